@@ -23,7 +23,7 @@ pub(crate) enum Cell<'a> {
 impl<'a> Cell<'a> {
     /// Converts a JSON value to `column_type`, or returns the reason why it does not fit.
     #[inline]
-    pub(crate) fn column_type(value: Value<'a>, column_type: ColumnType) -> Result<Self, String> {
+    pub(crate) fn from_json(value: Value<'a>, column_type: ColumnType) -> Result<Self, String> {
         if matches!(value, Value::Missing | Value::Null) {
             return Ok(Self::Null);
         }
@@ -86,13 +86,13 @@ mod tests {
 
     fn cell(json: &str, column_type: &str) -> Result<String, String> {
         let line = format!("{{\"a\":{json}}}");
-        let mut result = None;
+        let mut converted_cell = None;
         ndjson::for_each_field(line.as_bytes(), |_, value| {
-            result =
-                Some(Cell::column_type(value, column_type.parse().unwrap()).map(|cell| format!("{cell:?}")));
+            converted_cell =
+                Some(Cell::from_json(value, column_type.parse().unwrap()).map(|cell| format!("{cell:?}")));
         })
         .unwrap();
-        result.unwrap()
+        converted_cell.unwrap()
     }
 
     #[test]

@@ -14,9 +14,9 @@ pub struct Inconsistency {
     pub check: &'static str,
     /// The affected file, or topic and partition.
     pub target: String,
-    /// The actual value, or `None` if there is none.
+    /// The value that the check found, such as the size of the stored file; `None` if there is none.
     pub current: Option<String>,
-    /// The expected value.
+    /// The value that the check expected, such as the file size in the commit log; `None` if there is none.
     pub want: Option<String>,
     /// Whether a commit that is still in progress may explain the inconsistency.
     pub may_be_transient: bool,
@@ -36,7 +36,7 @@ impl Inconsistency {
     }
 }
 
-/// The result of [`Lake::check`].
+/// The totals of a lake's commit log, and the inconsistencies that [`Lake::check`] found.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CheckReport {
     /// The number of log entries.
@@ -45,7 +45,7 @@ pub struct CheckReport {
     pub files: u64,
     /// The number of rows in those files.
     pub rows: u64,
-    /// The inconsistencies found.
+    /// The mismatches within the commit log, and between the log and the data files.
     pub inconsistencies: Vec<Inconsistency>,
 }
 
@@ -69,9 +69,9 @@ impl Lake {
         report.commits = commits.len() as u64;
         report.inconsistencies.extend(check_continuity(&commits));
         let mut stored_sizes: BTreeMap<String, u64> = self.store.list_data_files()?.into_iter().collect();
-        let mut committed = BTreeSet::new();
+        let mut committed_files = BTreeSet::new();
         for file in commits.iter().flat_map(|commit| &commit.files) {
-            if !committed.insert(&file.file) {
+            if !committed_files.insert(&file.file) {
                 report.inconsistencies.push(Inconsistency::new("file-twice", &*file.file));
                 continue;
             }
@@ -137,29 +137,29 @@ impl Lake {
 /// Parses the Parquet footer from the last bytes of a file. If `tail` is too short, the error holds the
 /// length needed.
 fn parse_footer(tail: &[u8]) -> std::result::Result<ParquetMetaData, Option<u64>> {
-    let Some((rest, [a, b, c, d, b'P', b'A', b'R', b'1'])) = tail.split_last_chunk::<8>() else {
+    let Some((before_trailer, [a, b, c, d, b'P', b'A', b'R', b'1'])) = tail.split_last_chunk::<8>() else {
         return Err(None);
     };
     let length = u32::from_le_bytes([*a, *b, *c, *d]);
-    let start = usize::try_from(length).ok().and_then(|length| rest.len().checked_sub(length));
+    let start = usize::try_from(length).ok().and_then(|length| before_trailer.len().checked_sub(length));
     let start = start.ok_or(Some(u64::from(length) + 8))?;
-    ParquetMetaDataReader::decode_metadata(&rest[start..]).map_err(|_| None)
+    ParquetMetaDataReader::decode_metadata(&before_trailer[start..]).map_err(|_| None)
 }
 
 /// Checks that the entry numbers, and the offsets of each partition, are contiguous.
 fn check_continuity(commits: &[Commit]) -> Vec<Inconsistency> {
     let mut inconsistencies = Vec::new();
-    let mut ends: BTreeMap<(&str, &str), u64> = BTreeMap::new();
+    let mut end_offsets: BTreeMap<(&str, &str), u64> = BTreeMap::new();
     for (previous, commit) in std::iter::once(None).chain(commits.iter().map(Some)).zip(commits) {
-        let expected = previous.map_or(1, |previous| previous.number + 1);
-        if commit.number != expected {
+        let expected_number = previous.map_or(1, |previous| previous.number + 1);
+        if commit.number != expected_number {
             inconsistencies.push(
-                Inconsistency::new("log-gap", format!("commit {expected}"))
+                Inconsistency::new("log-gap", format!("commit {expected_number}"))
                     .with_want(format!("there are commits before it and after it, up to {}", commit.number)),
             );
         }
         let partition = format!("{} {}", commit.topic, commit.partition);
-        let end = ends.insert((&commit.topic, &commit.partition), commit.to);
+        let end = end_offsets.insert((&commit.topic, &commit.partition), commit.to);
         let end = end.unwrap_or(commit.from);
         if commit.from > end {
             inconsistencies.push(
@@ -175,13 +175,16 @@ fn check_continuity(commits: &[Commit]) -> Vec<Inconsistency> {
                     .with_want(end.to_string()),
             );
         }
-        let committed = commit.held.get(&commit.topic).and_then(|committed| committed.get(&commit.partition));
-        if committed.is_none_or(|committed| committed.to != commit.to) {
-            let committed =
-                committed.map_or_else(|| "nothing".to_owned(), |committed| committed.to.to_string());
+        let committed_offsets = commit
+            .held
+            .get(&commit.topic)
+            .and_then(|committed_offsets| committed_offsets.get(&commit.partition));
+        if committed_offsets.is_none_or(|committed_offsets| committed_offsets.to != commit.to) {
+            let committed_offsets = committed_offsets
+                .map_or_else(|| "nothing".to_owned(), |committed_offsets| committed_offsets.to.to_string());
             inconsistencies.push(
                 Inconsistency::new("offsets-held", partition)
-                    .with_current(committed)
+                    .with_current(committed_offsets)
                     .with_want(commit.to.to_string()),
             );
         }
@@ -195,7 +198,7 @@ mod tests {
     use crate::log::CommittedOffsets;
 
     fn commit(number: u64, partition: &str, from: u64, to: u64) -> Commit {
-        let committed = CommittedOffsets { to, ..CommittedOffsets::default() };
+        let committed_offsets = CommittedOffsets { to, ..CommittedOffsets::default() };
         Commit {
             version: 1,
             number,
@@ -205,7 +208,7 @@ mod tests {
             to,
             rejected: 0,
             files: Vec::new(),
-            held: [("P".to_owned(), [(partition.to_owned(), committed)].into())].into(),
+            held: [("P".to_owned(), [(partition.to_owned(), committed_offsets)].into())].into(),
             schemas: BTreeMap::new(),
             folders: BTreeMap::new(),
         }
@@ -220,8 +223,8 @@ mod tests {
 
     #[test]
     fn reports_gaps_and_overlaps() {
-        let contiguous = [commit(1, "0", 5, 9), commit(2, "1", 0, 3), commit(3, "0", 9, 10)];
-        assert_eq!(failed_checks(&contiguous), [""; 0]);
+        let contiguous_commits = [commit(1, "0", 5, 9), commit(2, "1", 0, 3), commit(3, "0", 9, 10)];
+        assert_eq!(failed_checks(&contiguous_commits), [""; 0]);
         assert_eq!(failed_checks(&[commit(1, "0", 0, 5), commit(2, "0", 6, 7)]), ["offsets-gap P 0"]);
         assert_eq!(failed_checks(&[commit(1, "0", 0, 5), commit(2, "0", 4, 7)]), ["offsets-overlap P 0"]);
         assert_eq!(failed_checks(&[commit(1, "0", 0, 5), commit(3, "0", 5, 7)]), ["log-gap commit 2"]);

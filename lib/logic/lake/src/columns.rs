@@ -23,13 +23,13 @@ pub(crate) struct RowGroupBuffer {
 
 #[derive(Debug)]
 struct ColumnBuffer {
-    values: Values,
+    values: ColumnValues,
     /// Parquet definition levels: 1 for a value, 0 for a null.
     definition_levels: Vec<i16>,
 }
 
 #[derive(Debug)]
-enum Values {
+enum ColumnValues {
     Bool(Vec<bool>),
     Int64(Vec<i64>),
     Int32(Vec<i32>),
@@ -41,7 +41,7 @@ enum Values {
 impl RowGroupBuffer {
     pub(crate) fn new(schema: &Schema) -> Self {
         let column = |column_type: ColumnType| ColumnBuffer {
-            values: Values::column_type(column_type),
+            values: ColumnValues::for_column_type(column_type),
             definition_levels: Vec::new(),
         };
         Self { columns: schema.columns().iter().map(|c| column(c.data_type)).collect(), rows: 0, bytes: 0 }
@@ -64,26 +64,34 @@ impl RowGroupBuffer {
             if let Some(mut writer) = group.next_column()? {
                 let levels = Some(&*column.definition_levels);
                 match &mut column.values {
-                    Values::Bool(values) => writer.typed::<BoolType>().write_batch(values, levels, None),
-                    Values::Int64(values) => writer.typed::<Int64Type>().write_batch(values, levels, None),
-                    Values::Int32(values) => writer.typed::<Int32Type>().write_batch(values, levels, None),
-                    Values::Double(values) => writer.typed::<DoubleType>().write_batch(values, levels, None),
-                    Values::Int128(values) => {
+                    ColumnValues::Bool(values) => {
+                        writer.typed::<BoolType>().write_batch(values, levels, None)
+                    }
+                    ColumnValues::Int64(values) => {
+                        writer.typed::<Int64Type>().write_batch(values, levels, None)
+                    }
+                    ColumnValues::Int32(values) => {
+                        writer.typed::<Int32Type>().write_batch(values, levels, None)
+                    }
+                    ColumnValues::Double(values) => {
+                        writer.typed::<DoubleType>().write_batch(values, levels, None)
+                    }
+                    ColumnValues::Int128(values) => {
                         let to_fixed_bytes = |value: &i128| {
                             FixedLenByteArray::from(ByteArray::from(value.to_be_bytes().to_vec()))
                         };
                         let values: Vec<_> = values.iter().map(to_fixed_bytes).collect();
                         writer.typed::<FixedLenByteArrayType>().write_batch(&values, levels, None)
                     }
-                    Values::Text { bytes, ends } => {
+                    ColumnValues::Text { bytes, ends } => {
                         let buffer = Bytes::from(std::mem::take(bytes));
                         let mut start = 0;
-                        let text = |end: &usize| {
-                            let text = buffer.slice(start..*end);
+                        let next_byte_array = |end: &usize| {
+                            let value_bytes = buffer.slice(start..*end);
                             start = *end;
-                            ByteArray::from(text)
+                            ByteArray::from(value_bytes)
                         };
-                        let values: Vec<_> = ends.iter().map(text).collect();
+                        let values: Vec<_> = ends.iter().map(next_byte_array).collect();
                         writer.typed::<ByteArrayType>().write_batch(&values, levels, None)
                     }
                 }?;
@@ -98,8 +106,8 @@ impl RowGroupBuffer {
     }
 }
 
-impl Values {
-    fn column_type(column_type: ColumnType) -> Self {
+impl ColumnValues {
+    fn for_column_type(column_type: ColumnType) -> Self {
         match column_type {
             ColumnType::Bool => Self::Bool(Vec::new()),
             ColumnType::Int | ColumnType::Timestamp | ColumnType::Decimal { precision: ..=18, .. } => {

@@ -21,14 +21,14 @@ impl Topic {
             .data_columns()
             .map(|column| format!("  {} {}", quote_identifier(&column.name), column.data_type.hive_name()));
         let columns: Vec<_> = columns.collect();
-        let mut text = format!("CREATE EXTERNAL TABLE IF NOT EXISTS {name} (\n{}\n)\n", columns.join(",\n"));
+        let mut ddl = format!("CREATE EXTERNAL TABLE IF NOT EXISTS {name} (\n{}\n)\n", columns.join(",\n"));
         let partition_columns: Vec<_> =
             self.partition_columns().iter().map(|partition| quote_identifier(&partition.name)).collect();
         if !partition_columns.is_empty() {
-            let _ = writeln!(text, "PARTITIONED BY ({} string)", partition_columns.join(" string, "));
+            let _ = writeln!(ddl, "PARTITIONED BY ({} string)", partition_columns.join(" string, "));
         }
         let _ = writeln!(
-            text,
+            ddl,
             "STORED AS PARQUET\nLOCATION {}\nTBLPROPERTIES ('parquet.compression'='ZSTD');",
             quote_literal(&location)
         );
@@ -36,26 +36,26 @@ impl Topic {
         // discovers it.
         let has_null_value = |directory: &&&str| self.partition_values_in(directory).contains(&None);
         if !partition_columns.is_empty() && directories.iter().any(|directory| has_null_value(&directory)) {
-            let _ = writeln!(text, "MSCK REPAIR TABLE {name};");
+            let _ = writeln!(ddl, "MSCK REPAIR TABLE {name};");
         }
         for directory in
             directories.iter().filter(|directory| !partition_columns.is_empty() && !has_null_value(directory))
         {
-            let values = self.partition_values_in(directory);
-            let value = |value: Option<String>| quote_literal(&value.unwrap_or_default());
+            let partition_values = self.partition_values_in(directory);
+            let quote_value = |quote_value: Option<String>| quote_literal(&quote_value.unwrap_or_default());
             let assignments: Vec<_> = partition_columns
                 .iter()
-                .zip(values)
-                .map(|(name, partition_value)| format!("{name}={}", value(partition_value)))
+                .zip(partition_values)
+                .map(|(name, partition_value)| format!("{name}={}", quote_value(partition_value)))
                 .collect();
             let _ = writeln!(
-                text,
+                ddl,
                 "ALTER TABLE {name} ADD IF NOT EXISTS PARTITION ({}) LOCATION {};",
                 assignments.join(", "),
                 quote_literal(&format!("{url}/{directory}/"))
             );
         }
-        text
+        ddl
     }
 }
 

@@ -11,8 +11,8 @@ pub(crate) fn count_digits(text: &str) -> (usize, usize) {
 /// Parses a JSON number and returns it multiplied by 10^`scale`. Returns `None` if it has more than `scale`
 /// decimal places or needs more than `precision` digits.
 pub(crate) fn parse_unscaled(text: &str, precision: u8, scale: u8) -> Option<i128> {
-    if let Some(short) = parse_short(text.as_bytes(), precision, scale) {
-        return Some(short);
+    if let Some(short_value) = parse_short(text.as_bytes(), precision, scale) {
+        return Some(short_value);
     }
     let (is_negative, text) = match text.strip_prefix('-') {
         Some(rest) => (true, rest),
@@ -25,22 +25,22 @@ pub(crate) fn parse_unscaled(text: &str, precision: u8, scale: u8) -> Option<i12
     let (integer, fraction) = text.split_once('.').unwrap_or((text, ""));
     let digits = [integer, fraction].concat();
     let digits = digits.trim_start_matches('0');
-    let significant = digits.trim_end_matches('0');
-    if significant.is_empty() {
+    let significant_digits = digits.trim_end_matches('0');
+    if significant_digits.is_empty() {
         return Some(0);
     }
-    let zeros = i64::try_from(digits.len() - significant.len()).ok()?;
+    let trailing_zeros = i64::try_from(digits.len() - significant_digits.len()).ok()?;
     // The number of zeros to append to the significant digits.
     let shift = exponent
         .checked_sub(i64::try_from(fraction.len()).ok()?)?
-        .checked_add(zeros)?
+        .checked_add(trailing_zeros)?
         .checked_add(i64::from(scale))?;
     let shift = usize::try_from(shift).ok()?;
-    if significant.len().checked_add(shift)? > usize::from(precision) {
+    if significant_digits.len().checked_add(shift)? > usize::from(precision) {
         return None;
     }
-    let value = significant.parse::<i128>().ok()? * 10_i128.pow(u32::try_from(shift).ok()?);
-    Some(if is_negative { -value } else { value })
+    let unscaled = significant_digits.parse::<i128>().ok()? * 10_i128.pow(u32::try_from(shift).ok()?);
+    Some(if is_negative { -unscaled } else { unscaled })
 }
 
 /// Parses the common case quickly: up to 17 digits and no exponent.
@@ -62,21 +62,21 @@ fn parse_short(text: &[u8], precision: u8, scale: u8) -> Option<i128> {
     if digits.len() > 17 {
         return None;
     }
-    let mut value = 0_i64;
+    let mut unscaled = 0_i64;
     let mut point = digits.len();
     for (index, byte) in digits.iter().enumerate() {
         match byte {
-            b'0'..=b'9' => value = value * 10 + i64::from(byte - b'0'),
+            b'0'..=b'9' => unscaled = unscaled * 10 + i64::from(byte - b'0'),
             b'.' => point = index + 1,
             _ => return None,
         }
     }
     let padding = usize::from(scale).checked_sub(digits.len() - point)?;
-    let value = i128::from(value) * i128::from(*POWERS_OF_TEN.get(padding)?);
-    if digits.len() + padding > usize::from(precision) && value >= 10_i128.pow(u32::from(precision)) {
+    let unscaled = i128::from(unscaled) * i128::from(*POWERS_OF_TEN.get(padding)?);
+    if digits.len() + padding > usize::from(precision) && unscaled >= 10_i128.pow(u32::from(precision)) {
         return None;
     }
-    Some(if is_negative { -value } else { value })
+    Some(if is_negative { -unscaled } else { unscaled })
 }
 
 /// Formats an unscaled decimal as a JSON number.
@@ -113,9 +113,9 @@ mod tests {
         ] {
             assert_eq!(parse_unscaled(text, 10, 2), unscaled_value, "{text}");
         }
-        let long = "12345678901234567890123456789012345678";
-        assert_eq!(parse_unscaled(long, 38, 0), long.parse().ok());
-        assert_eq!(parse_unscaled(&format!("{long}9"), 38, 0), None);
+        let max_digits_number = "12345678901234567890123456789012345678";
+        assert_eq!(parse_unscaled(max_digits_number, 38, 0), max_digits_number.parse().ok());
+        assert_eq!(parse_unscaled(&format!("{max_digits_number}9"), 38, 0), None);
     }
 
     #[test]

@@ -16,7 +16,7 @@ pub enum Error {
     Corrupt {
         /// The name of the entry or file.
         name: String,
-        /// The description of the problem.
+        /// The way in which the log entry or data file is invalid.
         reason: String,
     },
     /// A data file to be created already exists with different content.
@@ -25,9 +25,9 @@ pub enum Error {
     /// Another writer has committed these offsets in the meantime.
     #[error("{topic} partition {partition}: another writer has committed up to offset {end_offset}")]
     Fenced {
-        /// The topic.
+        /// The topic whose offsets the other writer committed.
         topic: String,
-        /// The partition.
+        /// The topic partition whose offsets the other writer committed.
         partition: String,
         /// The offset after the partition's last committed row.
         end_offset: u64,

@@ -13,7 +13,7 @@ use crate::{Error, Result};
 pub struct Lake {
     pub(crate) store: Store,
     /// The latest log entry that this process has read or written.
-    latest: Option<Commit>,
+    latest_commit: Option<Commit>,
 }
 
 /// An entry of the log.
@@ -36,7 +36,8 @@ pub struct Commit {
     pub rejected: u64,
     /// The data files that the commit adds.
     pub files: Vec<DataFile>,
-    /// The offsets that the lake holds after this commit, by topic and partition.
+    /// The offset range that the lake has stored of each topic partition after this commit, by topic and
+    /// partition.
     pub held: BTreeMap<String, BTreeMap<String, CommittedOffsets>>,
     /// The schema of each topic.
     pub schemas: BTreeMap<String, Schema>,
@@ -49,16 +50,16 @@ pub struct Commit {
 pub struct DataFile {
     /// The path relative to the lake's root.
     pub file: String,
-    /// The number of rows.
+    /// The number of rows in the Parquet file.
     pub rows: u64,
-    /// The size in bytes.
+    /// The size of the Parquet file in bytes.
     pub bytes: u64,
 }
 
 /// The contiguous range of a partition's offsets that the lake holds.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CommittedOffsets {
-    /// The first offset.
+    /// The lowest offset of the partition that the lake has committed.
     pub from: u64,
     /// The offset after the last row.
     pub to: u64,
@@ -70,7 +71,7 @@ pub struct CommittedOffsets {
     pub batch: Option<String>,
 }
 
-const VERSION: u32 = 1;
+const LOG_FORMAT_VERSION: u32 = 1;
 
 /// Parses the sequence number from the file name of a log entry.
 pub(crate) fn parse_entry_number(name: &str) -> Option<u64> {
@@ -83,12 +84,14 @@ fn entry_path(number: u64) -> String {
 
 /// Rejects a file that was written by a newer release.
 fn check_version(name: &str, content: &[u8]) -> Result<()> {
-    let supported = VERSION.into();
-    match files::unsupported_version(content, supported) {
-        Some(version) => {
-            Err(files::Error::UnsupportedVersion { path: name.into(), version, max_version: supported }
-                .into())
+    let supported_version = LOG_FORMAT_VERSION.into();
+    match files::unsupported_version(content, supported_version) {
+        Some(version) => Err(files::Error::UnsupportedVersion {
+            path: name.into(),
+            version,
+            max_version: supported_version,
         }
+        .into()),
         None => Ok(()),
     }
 }
@@ -104,7 +107,8 @@ pub(crate) struct Intent {
     pub(crate) to: u64,
     pub(crate) files: Vec<String>,
     pub(crate) schema: Schema,
-    pub(crate) folders: Vec<String>,
+    #[serde(rename = "folders")]
+    pub(crate) partition_levels: Vec<String>,
 }
 
 impl Intent {
@@ -130,8 +134,8 @@ impl Lake {
     /// # Errors
     /// Fails if the store cannot be read or the latest log entry is corrupt.
     pub fn open(store: Store) -> Result<Self> {
-        let mut lake = Self { store, latest: None };
-        lake.latest = match lake.store.latest_entry_number()? {
+        let mut lake = Self { store, latest_commit: None };
+        lake.latest_commit = match lake.store.latest_entry_number()? {
             0 => None,
             newest => Some(lake.read_entry(newest)?),
         };
@@ -143,11 +147,11 @@ impl Lake {
     /// # Errors
     /// Fails if the store cannot be read.
     pub fn open_skipping_corrupt(store: Store) -> Result<Self> {
-        let mut lake = Self { store, latest: None };
+        let mut lake = Self { store, latest_commit: None };
         for number in lake.entry_numbers()?.into_iter().rev() {
             match lake.read_entry(number) {
                 Ok(entry) => {
-                    lake.latest = Some(entry);
+                    lake.latest_commit = Some(entry);
                     break;
                 }
                 Err(Error::Corrupt { .. }) => {}
@@ -179,19 +183,19 @@ impl Lake {
 
     pub(crate) fn read_entry(&self, number: u64) -> Result<Commit> {
         let name = entry_path(number);
-        let content = self.store.read(&name)?.unwrap_or_default();
+        let content = self.store.read_file(&name)?.unwrap_or_default();
         check_version(&name, &content)?;
         Commit::parse(&content, number).map_err(|reason| Error::Corrupt { name, reason })
     }
 
     /// Returns the committed offsets of a partition, or `None` if it has none.
     pub fn committed_offsets(&self, topic: &str, partition: &str) -> Option<&CommittedOffsets> {
-        self.latest.as_ref().and_then(|latest| latest.held.get(topic)?.get(partition))
+        self.latest_commit.as_ref().and_then(|latest| latest.held.get(topic)?.get(partition))
     }
 
     /// Returns every topic and partition that has committed offsets.
     pub fn partitions(&self) -> impl Iterator<Item = (&str, &str, &CommittedOffsets)> {
-        let topics = self.latest.iter().flat_map(|latest| &latest.held);
+        let topics = self.latest_commit.iter().flat_map(|latest| &latest.held);
         topics.flat_map(|(topic, offsets)| {
             offsets.iter().map(move |(partition, offsets)| (&**topic, &**partition, offsets))
         })
@@ -199,7 +203,7 @@ impl Lake {
 
     /// Returns whether the lake has a commit for `topic`.
     pub fn has_topic(&self, topic: &str) -> bool {
-        self.latest.as_ref().is_some_and(|latest| latest.schemas.contains_key(topic))
+        self.latest_commit.as_ref().is_some_and(|latest| latest.schemas.contains_key(topic))
     }
 
     /// Returns a topic's schema and partition directories, or `None` if the lake has no rows of it.
@@ -207,7 +211,7 @@ impl Lake {
     /// # Errors
     /// Fails if the log cannot be read.
     pub fn table_layout(&self, topic: &str) -> Result<Option<(Schema, Vec<String>)>> {
-        if let Some(latest) = &self.latest
+        if let Some(latest) = &self.latest_commit
             && let Some(schema) = latest.schemas.get(topic)
         {
             return Ok(Some((schema.clone(), latest.folders.get(topic).cloned().unwrap_or_default())));
@@ -215,12 +219,15 @@ impl Lake {
         // An interrupted commit has already fixed the layout.
         let prefix = format!("intent-{topic}-");
         for name in self.store.list_log(&prefix)? {
-            let Some(rest) = name.strip_prefix(&prefix) else { continue };
-            let Some(partition) = rest.strip_suffix(".json").filter(|rest| !rest.contains('-')) else {
+            let Some(partition_file_name) = name.strip_prefix(&prefix) else { continue };
+            let Some(partition) = partition_file_name
+                .strip_suffix(".json")
+                .filter(|partition_file_name| !partition_file_name.contains('-'))
+            else {
                 continue;
             };
             if let Some(intent) = self.pending_intent(topic, partition)? {
-                return Ok(Some((intent.schema, intent.folders)));
+                return Ok(Some((intent.schema, intent.partition_levels)));
             }
         }
         Ok(None)
@@ -230,7 +237,7 @@ impl Lake {
     /// entry.
     pub(crate) fn pending_intent(&self, topic: &str, partition: &str) -> Result<Option<Intent>> {
         let name = intent_path(&format!("{topic}-{partition}"));
-        let Some(content) = self.store.read(&name)? else { return Ok(None) };
+        let Some(content) = self.store.read_file(&name)? else { return Ok(None) };
         check_version(&name, &content)?;
         let intent = Intent::parse(&content).map_err(|reason| Error::Corrupt { name, reason })?;
         let end_offset =
@@ -300,41 +307,41 @@ impl Lake {
         loop {
             // The writer of another partition may have widened the schema.
             if let Some(latest_schema) =
-                self.latest.as_ref().and_then(|latest| latest.schemas.get(&request.topic))
+                self.latest_commit.as_ref().and_then(|latest| latest.schemas.get(&request.topic))
             {
                 request.schema = latest_schema
-                    .merged(&request.schema)
+                    .merged_with(&request.schema)
                     .ok_or_else(|| Error::SchemaConflict(request.topic.clone()))?;
             }
-            let committed = self
+            let committed_end = self
                 .committed_offsets(&request.topic, &request.partition)
-                .map_or(request.from, |committed| committed.to);
-            if committed != request.from {
+                .map_or(request.from, |committed_end| committed_end.to);
+            if committed_end != request.from {
                 return Err(Error::Fenced {
                     topic: request.topic,
                     partition: request.partition,
-                    end_offset: committed,
+                    end_offset: committed_end,
                 });
             }
-            let next = request.to_commit(self.latest.as_ref());
-            let mut content = serde_json::to_vec(&next).map_err(|error| Error::Corrupt {
-                name: entry_path(next.number),
+            let next_commit = request.to_commit(self.latest_commit.as_ref());
+            let mut content = serde_json::to_vec(&next_commit).map_err(|error| Error::Corrupt {
+                name: entry_path(next_commit.number),
                 reason: error.to_string(),
             })?;
             content.push(b'\n');
-            match self.store.create(&entry_path(next.number), &content)? {
+            match self.store.create(&entry_path(next_commit.number), &content)? {
                 CreateOutcome::Created => {
-                    self.latest = Some(next.clone());
-                    return Ok(next);
+                    self.latest_commit = Some(next_commit.clone());
+                    return Ok(next_commit);
                 }
                 CreateOutcome::AlreadyExists => {
-                    let existing = self.read_entry(next.number)?;
+                    let existing_commit = self.read_entry(next_commit.number)?;
                     // The entry may be this writer's own, if the response to an earlier attempt was lost.
-                    if existing == next {
-                        self.latest = Some(next.clone());
-                        return Ok(next);
+                    if existing_commit == next_commit {
+                        self.latest_commit = Some(next_commit.clone());
+                        return Ok(next_commit);
                     }
-                    self.latest = Some(existing);
+                    self.latest_commit = Some(existing_commit);
                 }
             }
         }
@@ -353,23 +360,23 @@ pub(crate) struct CommitRequest {
     pub(crate) rejected: u64,
     pub(crate) files: Vec<DataFile>,
     pub(crate) schema: Schema,
-    pub(crate) folders: Vec<String>,
+    pub(crate) partition_levels: Vec<String>,
 }
 
 impl CommitRequest {
     fn to_commit(&self, latest: Option<&Commit>) -> Commit {
-        let (mut held, mut schemas, mut folders) = match latest {
+        let (mut committed_offsets, mut schemas, mut partition_levels) = match latest {
             Some(latest) => (latest.held.clone(), latest.schemas.clone(), latest.folders.clone()),
             None => Default::default(),
         };
         schemas.insert(self.topic.clone(), self.schema.clone());
-        folders.insert(self.topic.clone(), self.folders.clone());
-        let partitions = held.entry(self.topic.clone()).or_default();
+        partition_levels.insert(self.topic.clone(), self.partition_levels.clone());
+        let partitions = committed_offsets.entry(self.topic.clone()).or_default();
         let from = partitions.get(&self.partition).map_or(self.from, |committed| committed.from);
         let (last_sha256, batch) = (self.last_sha256.clone(), self.batch.clone());
         partitions.insert(self.partition.clone(), CommittedOffsets { from, to: self.to, last_sha256, batch });
         Commit {
-            version: VERSION,
+            version: LOG_FORMAT_VERSION,
             number: latest.map_or(1, |latest| latest.number + 1),
             topic: self.topic.clone(),
             partition: self.partition.clone(),
@@ -377,9 +384,9 @@ impl CommitRequest {
             to: self.to,
             rejected: self.rejected,
             files: self.files.clone(),
-            held,
+            held: committed_offsets,
             schemas,
-            folders,
+            folders: partition_levels,
         }
     }
 }
@@ -391,7 +398,7 @@ impl Commit {
     /// Returns a description of the problem.
     pub fn parse(content: &[u8], number: u64) -> std::result::Result<Self, String> {
         let commit: Self = serde_json::from_slice(content).map_err(|error| error.to_string())?;
-        if commit.version != VERSION {
+        if commit.version != LOG_FORMAT_VERSION {
             return Err(format!("version {} is not supported", commit.version));
         }
         if commit.number != number {

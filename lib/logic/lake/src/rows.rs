@@ -25,17 +25,17 @@ impl Lake {
     ///
     /// # Errors
     /// Fails if the file cannot be read or does not match its log entry.
-    pub fn read(&self, topic: &str, file: &DataFile) -> Result<RowReader> {
+    pub fn open_rows(&self, topic: &str, file: &DataFile) -> Result<RowReader> {
         let corrupt = |reason: String| Error::Corrupt { name: file.file.clone(), reason };
         let Some((schema, _)) = self.table_layout(topic)? else {
             return Err(corrupt(format!("no topic {topic} in the lake")));
         };
-        let opened = self.store.open(&file.file, file.bytes)?;
-        let content = opened.ok_or_else(|| corrupt("it no longer exists".to_owned()))?;
+        let opened_file = self.store.open(&file.file, file.bytes)?;
+        let content = opened_file.ok_or_else(|| corrupt("it no longer exists".to_owned()))?;
         let path = Path::new(&file.file);
-        let bytes = content.metadata().map_err(io_error(path))?.len();
-        if bytes != file.bytes {
-            return Err(corrupt(format!("it has {bytes} bytes, not {}", file.bytes)));
+        let file_size = content.metadata().map_err(io_error(path))?.len();
+        if file_size != file.bytes {
+            return Err(corrupt(format!("it has {file_size} bytes, not {}", file.bytes)));
         }
         let sha256 = files::sha256_hex_reader(&content).map_err(io_error(path))?;
         let reader = SerializedFileReader::new(content).map_err(|error| corrupt(error.to_string()))?;
@@ -89,14 +89,14 @@ fn write_json_string(text: &str, line: &mut Vec<u8>) {
 /// hold the type that the column had before it was widened.
 fn write_json_value(column_type: Option<ColumnType>, field: &Field, line: &mut Vec<u8>) -> Option<()> {
     if let (ColumnType::Text, Field::Long(_) | Field::Decimal(_) | Field::Date(_)) = (column_type?, field) {
-        let mut value = Vec::new();
+        let mut value_json = Vec::new();
         let stored_type = match field {
             Field::Long(_) => ColumnType::Int,
             Field::Date(_) => ColumnType::Date,
             _ => ColumnType::Decimal { precision: 38, scale: 0 },
         };
-        write_json_value(Some(stored_type), field, &mut value)?;
-        write_json_string(String::from_utf8_lossy(&value).trim_matches('"'), line);
+        write_json_value(Some(stored_type), field, &mut value_json)?;
+        write_json_string(String::from_utf8_lossy(&value_json).trim_matches('"'), line);
         return Some(());
     }
     match (column_type?, field) {
@@ -104,30 +104,33 @@ fn write_json_value(column_type: Option<ColumnType>, field: &Field, line: &mut V
         (ColumnType::Bool, Field::Bool(flag)) => {
             line.extend_from_slice(if *flag { b"true" } else { b"false" });
         }
-        (ColumnType::Int | ColumnType::Decimal { .. }, Field::Long(value)) => {
-            line.extend_from_slice(value.to_string().as_bytes());
+        (ColumnType::Int | ColumnType::Decimal { .. }, Field::Long(value_json)) => {
+            line.extend_from_slice(value_json.to_string().as_bytes());
         }
-        (ColumnType::Double, Field::Double(value)) => line.extend_from_slice(format!("{value:?}").as_bytes()),
-        (ColumnType::Decimal { .. }, Field::Decimal(value)) => {
-            let scale = u8::try_from(value.scale()).ok()?;
-            let bytes = value.data();
-            let is_negative = bytes.first().is_some_and(|byte| *byte >= 0x80);
+        (ColumnType::Double, Field::Double(value_json)) => {
+            line.extend_from_slice(format!("{value_json:?}").as_bytes());
+        }
+        (ColumnType::Decimal { .. }, Field::Decimal(value_json)) => {
+            let scale = u8::try_from(value_json.scale()).ok()?;
+            let unscaled_bytes = value_json.data();
+            let is_negative = unscaled_bytes.first().is_some_and(|byte| *byte >= 0x80);
             let sign_extension = if is_negative { -1 } else { 0 };
-            let value =
-                bytes.iter().fold(sign_extension, |value: i128, byte| (value << 8) | i128::from(*byte));
-            line.extend_from_slice(decimal::format_unscaled(value, scale).as_bytes());
+            let value_json = unscaled_bytes
+                .iter()
+                .fold(sign_extension, |value_json: i128, byte| (value_json << 8) | i128::from(*byte));
+            line.extend_from_slice(decimal::format_unscaled(value_json, scale).as_bytes());
         }
-        (ColumnType::Text, Field::Str(value)) => write_json_string(value, line),
-        (ColumnType::Json, Field::Str(value)) => line.extend_from_slice(value.as_bytes()),
+        (ColumnType::Text, Field::Str(value_json)) => write_json_string(value_json, line),
+        (ColumnType::Json, Field::Str(value_json)) => line.extend_from_slice(value_json.as_bytes()),
         (ColumnType::Timestamp, Field::TimestampMicros(micros)) => {
-            let mut formatted = String::new();
-            time::write_rfc3339(*micros, &mut formatted);
-            write_json_string(&formatted, line);
+            let mut timestamp = String::new();
+            time::write_rfc3339(*micros, &mut timestamp);
+            write_json_string(&timestamp, line);
         }
         (ColumnType::Date, Field::Date(days)) => {
-            let mut formatted = String::new();
-            time::write_rfc3339(i64::from(*days) * time::MICROS_PER_DAY, &mut formatted);
-            write_json_string(formatted.split('T').next().unwrap_or_default(), line);
+            let mut midnight_timestamp = String::new();
+            time::write_rfc3339(i64::from(*days) * time::MICROS_PER_DAY, &mut midnight_timestamp);
+            write_json_string(midnight_timestamp.split('T').next().unwrap_or_default(), line);
         }
         _ => return None,
     }
@@ -156,9 +159,9 @@ mod tests {
             max_directories: 64,
             should_hash_last_row: false,
         };
-        let mut stream = PartitionWriter::open(&lake, "P", "0", 0, Arc::new(table), limits).unwrap();
-        stream.push(0, br#"{"a":1}"#).unwrap();
-        let file = stream.commit(&mut lake, 1).unwrap().unwrap().files.remove(0);
+        let mut writer = PartitionWriter::open(&lake, "P", "0", 0, Arc::new(table), limits).unwrap();
+        writer.push(0, br#"{"a":1}"#).unwrap();
+        let file = writer.commit(&mut lake, 1).unwrap().unwrap().files.remove(0);
         (lake, file)
     }
 
@@ -172,10 +175,10 @@ mod tests {
         let length = u32::from_le_bytes(content[content.len() - 8..][..4].try_into().unwrap());
         let footer = &content[content.len() - 8 - usize::try_from(length).unwrap()..];
         file.bytes = 300 << 20;
-        let large = std::fs::OpenOptions::new().write(true).open(&path).unwrap();
-        large.write_all_at(footer, file.bytes - footer.len() as u64).unwrap();
+        let sparse_file = std::fs::OpenOptions::new().write(true).open(&path).unwrap();
+        sparse_file.write_all_at(footer, file.bytes - footer.len() as u64).unwrap();
         let mut line = Vec::new();
-        assert!(lake.read("P", &file).unwrap().read_row(&mut line).unwrap());
+        assert!(lake.open_rows("P", &file).unwrap().read_row(&mut line).unwrap());
         assert_eq!(line, br#"{"a":1}"#);
     }
 
@@ -183,10 +186,10 @@ mod tests {
     fn a_corrupt_file_is_a_permanent_error() {
         let directory = tempfile::tempdir().unwrap();
         let (lake, file) = lake(directory.path());
-        assert!(lake.read("P", &file).is_ok());
+        assert!(lake.open_rows("P", &file).is_ok());
         let length = usize::try_from(file.bytes).unwrap();
         std::fs::write(directory.path().join(&file.file), vec![b'x'; length]).unwrap();
-        assert_eq!(lake.read("P", &file).unwrap_err().kind(), FaultKind::Invalid);
+        assert_eq!(lake.open_rows("P", &file).unwrap_err().kind(), FaultKind::Invalid);
     }
 
     #[test]
@@ -197,13 +200,14 @@ mod tests {
         )
         .unwrap();
         let row = r#"{"i":-7,"x":-1.50,"w":-1234567890123456789.5000000000,"f":1e-7,"b":true,"s":"é\n","t":"1970-01-01T00:00:00.000001Z","d":"1970-01-02","j":[1,{}]}"#;
-        let empty = r#"{"i":null,"x":null,"w":null,"f":null,"b":null,"s":null,"t":null,"d":null,"j":null}"#;
+        let null_row =
+            r#"{"i":null,"x":null,"w":null,"f":null,"b":null,"s":null,"t":null,"d":null,"j":null}"#;
         let table = Table::new(schema.clone(), Vec::new()).unwrap();
         let (file, _) = table.encode([row.as_bytes(), b"{}"]).unwrap();
         let reader = RowIter::from_file_into(Box::new(SerializedFileReader::new(Bytes::from(file)).unwrap()));
         let mut rows = RowReader { schema, name: String::new(), reader, sha256: String::new() };
         let mut line = Vec::new();
-        for expected in [row, empty] {
+        for expected in [row, null_row] {
             assert!(rows.read_row(&mut line).unwrap());
             assert_eq!(std::str::from_utf8(&line).unwrap(), expected);
         }

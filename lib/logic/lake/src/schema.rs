@@ -27,7 +27,7 @@ pub enum ColumnType {
         /// The number of digits after the point.
         scale: u8,
     },
-    /// A string.
+    /// A UTF-8 string, called `string` in schemas.
     Text,
     /// A UTC timestamp with microsecond precision.
     Timestamp,
@@ -98,10 +98,12 @@ impl FromStr for ColumnType {
         if let Some((_, column_type)) = TYPE_NAMES.iter().find(|(name, _)| *name == text) {
             return Ok(*column_type);
         }
-        let inner = text.strip_prefix("decimal(").and_then(|rest| rest.strip_suffix(')'));
-        let digits = inner.and_then(|inner| inner.split_once(',')).and_then(|(precision, scale)| {
-            Some((precision.trim().parse::<u8>().ok()?, scale.trim().parse::<u8>().ok()?))
-        });
+        let decimal_arguments = text.strip_prefix("decimal(").and_then(|rest| rest.strip_suffix(')'));
+        let digits = decimal_arguments
+            .and_then(|decimal_arguments| decimal_arguments.split_once(','))
+            .and_then(|(precision, scale)| {
+                Some((precision.trim().parse::<u8>().ok()?, scale.trim().parse::<u8>().ok()?))
+            });
         match digits {
             Some((precision @ 1..=38, scale)) if scale <= precision => Ok(Self::Decimal { precision, scale }),
             _ => Err(format!(
@@ -175,14 +177,14 @@ impl Schema {
     /// the user changes the schema.
     pub fn widened(&self, line: &[u8], fixed: &[&str]) -> Option<Self> {
         let mut columns = self.columns.clone();
-        let mut fits = true;
+        let mut does_row_fit = true;
         ndjson::for_each_field(line, |name, value| {
             let name = name.decode();
             match columns.iter_mut().find(|column| column.name == name) {
-                Some(column) if crate::cell::Cell::column_type(value, column.data_type).is_ok() => {}
+                Some(column) if crate::cell::Cell::from_json(value, column.data_type).is_ok() => {}
                 Some(column) => match (column.data_type.widened_for(&value), fixed.contains(&&*name)) {
                     (Some(wider_type), false) => column.data_type = wider_type,
-                    _ => fits = false,
+                    _ => does_row_fit = false,
                 },
                 None if value == Value::Null => {}
                 None => {
@@ -193,17 +195,19 @@ impl Schema {
             }
         })
         .ok()?;
-        Self::new(columns).ok().filter(|wider| fits && wider != self)
+        Self::new(columns).ok().filter(|wider| does_row_fit && wider != self)
     }
 
     /// Merges two schemas: this one's columns first, then the other's new ones. Returns `None` if a column's
     /// two types have no common type.
-    pub fn merged(&self, other: &Self) -> Option<Self> {
+    pub fn merged_with(&self, other: &Self) -> Option<Self> {
         let mut columns = self.columns.clone();
-        for incoming in &other.columns {
-            match columns.iter_mut().find(|existing| existing.name == incoming.name) {
-                Some(existing) => existing.data_type = existing.data_type.common_type(incoming.data_type)?,
-                None => columns.push(incoming.clone()),
+        for other_column in &other.columns {
+            match columns.iter_mut().find(|existing| existing.name == other_column.name) {
+                Some(existing) => {
+                    existing.data_type = existing.data_type.common_type(other_column.data_type)?;
+                }
+                None => columns.push(other_column.clone()),
             }
         }
         Self::new(columns).ok()
@@ -217,17 +221,17 @@ impl Schema {
 
 impl Serialize for Schema {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut map = serializer.serialize_map(Some(self.columns.len()))?;
+        let mut map_serializer = serializer.serialize_map(Some(self.columns.len()))?;
         for column in &self.columns {
-            map.serialize_entry(&column.name, &column.data_type.to_string())?;
+            map_serializer.serialize_entry(&column.name, &column.data_type.to_string())?;
         }
-        map.end()
+        map_serializer.end()
     }
 }
 
 impl<'de> Deserialize<'de> for Schema {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let map = serde_json::Map::deserialize(deserializer)?;
+        let types_by_name = serde_json::Map::deserialize(deserializer)?;
         let column = |(name, data_type): (String, serde_json::Value)| {
             let data_type =
                 data_type.as_str().ok_or_else(|| D::Error::custom(format!("{name}: a type is a text")))?;
@@ -235,7 +239,7 @@ impl<'de> Deserialize<'de> for Schema {
                 data_type.parse().map_err(|error| D::Error::custom(format!("{name}: {error}")))?;
             Ok(Column { name, data_type })
         };
-        let columns = map.into_iter().map(column).collect::<Result<_, D::Error>>()?;
+        let columns = types_by_name.into_iter().map(column).collect::<Result<_, D::Error>>()?;
         Self::new(columns).map_err(D::Error::custom)
     }
 }
@@ -249,7 +253,7 @@ pub struct SchemaSampler {
 /// Statistics on the sampled values of one field.
 #[derive(Debug, Default)]
 struct FieldStats {
-    /// The kinds of values seen, as a bit set of `BOOL`, `INT` and the other flags below.
+    /// The kinds of values seen, as a bit set of `KIND_BOOL`, `KIND_INT` and the other flags below.
     kinds: u8,
     /// The most digits seen before the point; `scale` is the most seen after it.
     integer_digits: usize,
@@ -258,14 +262,14 @@ struct FieldStats {
     exceeds_double: bool,
 }
 
-const BOOL: u8 = 1;
-const INT: u8 = 2;
-const DECIMAL: u8 = 4;
-const DOUBLE: u8 = 8;
-const TIME: u8 = 16;
-const DAY: u8 = 32;
-const TEXT: u8 = 64;
-const NESTED: u8 = 128;
+const KIND_BOOL: u8 = 1;
+const KIND_INT: u8 = 2;
+const KIND_DECIMAL: u8 = 4;
+const KIND_DOUBLE: u8 = 8;
+const KIND_TIMESTAMP: u8 = 16;
+const KIND_DATE: u8 = 32;
+const KIND_TEXT: u8 = 64;
+const KIND_NESTED: u8 = 128;
 
 impl SchemaSampler {
     /// Adds a row to the sample.
@@ -316,17 +320,17 @@ impl FieldStats {
     fn observe(&mut self, value: &Value) {
         self.kinds |= match value {
             Value::Missing | Value::Null => 0,
-            Value::Bool(_) => BOOL,
-            Value::Array(_) | Value::Object(_) => NESTED,
+            Value::Bool(_) => KIND_BOOL,
+            Value::Array(_) | Value::Object(_) => KIND_NESTED,
             Value::Number(text) => self.observe_number(text),
             Value::Text(text) => {
                 let text = text.decode();
                 if time::parse_days(&text).is_some() {
-                    DAY
+                    KIND_DATE
                 } else if crate::cell::parse_timestamp_us(&text).is_ok() && text.as_bytes()[10] == b'T' {
-                    TIME
+                    KIND_TIMESTAMP
                 } else {
-                    TEXT
+                    KIND_TEXT
                 }
             }
         }
@@ -334,7 +338,7 @@ impl FieldStats {
 
     fn observe_number(&mut self, text: &str) -> u8 {
         if text.contains(['e', 'E']) {
-            return DOUBLE;
+            return KIND_DOUBLE;
         }
         self.exceeds_double |= !number::fits_float(text, false);
         let (integer_digits, mut scale) = decimal::count_digits(text);
@@ -346,23 +350,25 @@ impl FieldStats {
         }
         (self.integer_digits, self.scale) = (self.integer_digits.max(integer_digits), self.scale.max(scale));
         if scale > 0 {
-            DECIMAL
+            KIND_DECIMAL
         } else if text.parse::<i64>().is_ok() {
-            INT
+            KIND_INT
         } else {
             // Too large for 64 bits.
-            DECIMAL
+            KIND_DECIMAL
         }
     }
 
     fn inferred_type(&self) -> ColumnType {
         match self.kinds {
-            BOOL => ColumnType::Bool,
-            INT => ColumnType::Int,
-            TIME => ColumnType::Timestamp,
-            DAY => ColumnType::Date,
-            kinds if kinds & !(TIME | DAY | TEXT) == 0 && kinds != 0 => ColumnType::Text,
-            kinds if kinds & !(INT | DECIMAL | DOUBLE) == 0 && kinds != 0 => self.numeric_type(),
+            KIND_BOOL => ColumnType::Bool,
+            KIND_INT => ColumnType::Int,
+            KIND_TIMESTAMP => ColumnType::Timestamp,
+            KIND_DATE => ColumnType::Date,
+            kinds if kinds & !(KIND_TIMESTAMP | KIND_DATE | KIND_TEXT) == 0 && kinds != 0 => ColumnType::Text,
+            kinds if kinds & !(KIND_INT | KIND_DECIMAL | KIND_DOUBLE) == 0 && kinds != 0 => {
+                self.numeric_type()
+            }
             _ => ColumnType::Json,
         }
     }
@@ -372,9 +378,9 @@ impl FieldStats {
     fn numeric_type(&self) -> ColumnType {
         let scale = u8::try_from(self.scale).unwrap_or(u8::MAX);
         match self.integer_digits + self.scale {
-            _ if (self.kinds & DOUBLE != 0 || scale > 12) && !self.exceeds_double => ColumnType::Double,
+            _ if (self.kinds & KIND_DOUBLE != 0 || scale > 12) && !self.exceeds_double => ColumnType::Double,
             digits if scale > 12 && digits <= 38 => ColumnType::Decimal { precision: 38, scale },
-            _ if self.kinds & DOUBLE != 0 => ColumnType::Json,
+            _ if self.kinds & KIND_DOUBLE != 0 => ColumnType::Json,
             // These numbers look computed, so later ones may have more decimal places.
             0..=26 if scale > 4 => ColumnType::Decimal { precision: 38, scale: 12 },
             // This leaves room for numbers a thousand times larger and still fits in 64 bits.
@@ -391,9 +397,9 @@ mod tests {
     use super::*;
 
     fn infer(rows: &[&str]) -> String {
-        let mut sample = SchemaSampler::default();
-        rows.iter().for_each(|row| sample.add_row(row.as_bytes()).unwrap());
-        serde_json::to_string(&sample.schema().unwrap()).unwrap()
+        let mut sampler = SchemaSampler::default();
+        rows.iter().for_each(|row| sampler.add_row(row.as_bytes()).unwrap());
+        serde_json::to_string(&sampler.schema().unwrap()).unwrap()
     }
 
     #[test]
@@ -415,31 +421,31 @@ mod tests {
     #[test]
     fn widens_only_for_numbers_and_new_fields() {
         let schema: Schema = serde_json::from_str(r#"{"n":"int","x":"decimal(18,1)","s":"string"}"#).unwrap();
-        let wider = |row: &str, fixed: &[&str]| {
+        let widened_schema = |row: &str, fixed: &[&str]| {
             schema.widened(row.as_bytes(), fixed).map(|schema| serde_json::to_string(&schema).unwrap())
         };
         assert_eq!(
-            wider(r#"{"n":7.25,"x":1.255,"shop":"north","none":null}"#, &[]).as_deref(),
+            widened_schema(r#"{"n":7.25,"x":1.255,"shop":"north","none":null}"#, &[]).as_deref(),
             Some(r#"{"n":"decimal(22,2)","x":"decimal(20,3)","s":"string","shop":"string"}"#)
         );
-        assert_eq!(wider(r#"{"x":1.255}"#, &["x"]), None, "a partition column is fixed");
+        assert_eq!(widened_schema(r#"{"x":1.255}"#, &["x"]), None, "a partition column is fixed");
         for row in [r#"{"n":"x"}"#, r#"{"s":1}"#, r#"{"n":7}"#, r#"{"x":1e-40}"#, "{"] {
-            assert_eq!(wider(row, &[]), None, "{row}");
+            assert_eq!(widened_schema(row, &[]), None, "{row}");
         }
     }
 
     #[test]
     fn merges_schemas_whose_columns_have_a_common_type() {
-        let merged = |left: &str, right: &str| {
+        let merged_type = |left: &str, right: &str| {
             let parse = |column_type: &str| {
                 serde_json::from_str::<Schema>(&format!(r#"{{"a":"{column_type}"}}"#)).unwrap()
             };
-            parse(left).merged(&parse(right)).map(|schema| schema.columns[0].data_type.to_string())
+            parse(left).merged_with(&parse(right)).map(|schema| schema.columns[0].data_type.to_string())
         };
-        assert_eq!(merged("int", "decimal(18,2)").as_deref(), Some("decimal(22,2)"));
-        assert_eq!(merged("decimal(38,3)", "int").as_deref(), Some("decimal(38,3)"));
-        assert_eq!(merged("string", "int").as_deref(), Some("string"));
-        assert_eq!(merged("bool", "int"), None);
+        assert_eq!(merged_type("int", "decimal(18,2)").as_deref(), Some("decimal(22,2)"));
+        assert_eq!(merged_type("decimal(38,3)", "int").as_deref(), Some("decimal(38,3)"));
+        assert_eq!(merged_type("string", "int").as_deref(), Some("string"));
+        assert_eq!(merged_type("bool", "int"), None);
     }
 
     #[test]
@@ -452,21 +458,21 @@ mod tests {
 
     #[test]
     fn stops_sampling_fields_at_the_column_limit() {
-        let mut sample = SchemaSampler::default();
+        let mut sampler = SchemaSampler::default();
         for row in 0..100 {
-            let fields: Vec<_> = (0..1000).map(|field| format!("\"{row}-{field}\":1")).collect();
-            sample.add_row(format!("{{{}}}", fields.join(",")).as_bytes()).unwrap();
+            let json_members: Vec<_> = (0..1000).map(|field| format!("\"{row}-{field}\":1")).collect();
+            sampler.add_row(format!("{{{}}}", json_members.join(",")).as_bytes()).unwrap();
         }
-        assert_eq!(sample.columns.len(), MAX_COLUMNS + 1);
-        assert!(sample.schema().unwrap_err().contains("columns"));
+        assert_eq!(sampler.columns.len(), MAX_COLUMNS + 1);
+        assert!(sampler.schema().unwrap_err().contains("columns"));
     }
 
     #[test]
     fn a_schema_round_trips_and_invalid_ones_are_rejected() {
-        let text = r#"{"b":"decimal(38,10)","a":"timestamp"}"#;
-        let schema: Schema = serde_json::from_str(text).unwrap();
-        assert_eq!(serde_json::to_string(&schema).unwrap(), text);
-        for bad in [
+        let schema_json = r#"{"b":"decimal(38,10)","a":"timestamp"}"#;
+        let schema: Schema = serde_json::from_str(schema_json).unwrap();
+        assert_eq!(serde_json::to_string(&schema).unwrap(), schema_json);
+        for invalid_schema in [
             "{}",
             r#"{"a":1}"#,
             r#"{"a":"float"}"#,
@@ -475,7 +481,7 @@ mod tests {
             r#"{"a":"int","A":"int"}"#,
             r#"{"":"int"}"#,
         ] {
-            assert!(serde_json::from_str::<Schema>(bad).is_err(), "{bad}");
+            assert!(serde_json::from_str::<Schema>(invalid_schema).is_err(), "{invalid_schema}");
         }
     }
 }

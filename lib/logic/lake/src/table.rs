@@ -40,9 +40,10 @@ impl Table {
     pub fn new(schema: Schema, partitioning: Vec<Partition>) -> Result<Self> {
         let source_columns =
             partitioning.iter().map(|level| source_column(level, &schema)).collect::<Result<_>>()?;
-        let fields = schema.columns().iter().map(|column| parquet_field(&column.name, column.data_type));
-        let fields = fields.collect::<Result<_>>()?;
-        let parquet_schema = Node::group_type_builder("row").with_fields(fields).build()?;
+        let parquet_fields =
+            schema.columns().iter().map(|column| parquet_field(&column.name, column.data_type));
+        let parquet_fields = parquet_fields.collect::<Result<_>>()?;
+        let parquet_schema = Node::group_type_builder("row").with_fields(parquet_fields).build()?;
         let properties = WriterProperties::builder()
             .set_compression(Compression::ZSTD(ZstdLevel::try_new(1)?))
             .set_statistics_enabled(EnabledStatistics::Chunk)
@@ -57,7 +58,7 @@ impl Table {
         })
     }
 
-    /// Returns the schema.
+    /// Returns the columns with which the table's Parquet files are written.
     pub fn schema(&self) -> &Schema {
         &self.schema
     }
@@ -73,9 +74,9 @@ impl Table {
         let mut buffer = RowGroupBuffer::new(&self.schema);
         let mut directory = String::new();
         for row in rows {
-            let mut values = vec![Value::Missing; self.schema.columns().len()];
-            let mut cells = vec![Cell::Null; values.len()];
-            if self.parse_row(row, &mut values, &mut cells).is_ok()
+            let mut field_values = vec![Value::Missing; self.schema.columns().len()];
+            let mut cells = vec![Cell::Null; field_values.len()];
+            if self.parse_row(row, &mut field_values, &mut cells).is_ok()
                 && self.partition_directory("t", &cells, &mut directory).is_ok()
             {
                 buffer.push(&cells);
@@ -139,12 +140,12 @@ fn write_partition_value(level: &PartitionSource, cell: &Cell, column_type: Colu
 
 /// Writes a timestamp's date, followed by its hour if `with_hour` is set.
 fn write_date(micros: i64, with_hour: bool, out: &mut String) {
-    let mut text = String::new();
-    time::write_rfc3339(micros, &mut text);
-    let (day, rest) = text.split_once('T').unwrap_or((&text, ""));
+    let mut timestamp = String::new();
+    time::write_rfc3339(micros, &mut timestamp);
+    let (day, time_of_day) = timestamp.split_once('T').unwrap_or((&timestamp, ""));
     out.push_str(day);
     if with_hour {
-        let _ = write!(out, "-{}", &rest[..2]);
+        let _ = write!(out, "-{}", &time_of_day[..2]);
     }
 }
 
@@ -153,10 +154,11 @@ fn source_column(level: &Partition, schema: &Schema) -> Result<Option<usize>> {
         PartitionSource::Topic => return Ok(None),
         PartitionSource::Field(field) | PartitionSource::Day(field) | PartitionSource::Hour(field) => field,
     };
-    let invalid = |reason: String| Err(Error::InvalidPartitioning(format!("folders by {level}: {reason}")));
+    let partitioning_error =
+        |reason: String| Err(Error::InvalidPartitioning(format!("folders by {level}: {reason}")));
     let Some(index) = schema.position(field) else {
         let names: Vec<_> = schema.columns().iter().map(|column| &*column.name).collect();
-        return invalid(format!("no column {field}; there are: {}", names.join(", ")));
+        return partitioning_error(format!("no column {field}; there are: {}", names.join(", ")));
     };
     let column_type = schema.columns()[index].data_type;
     let is_supported = match &level.source {
@@ -165,11 +167,11 @@ fn source_column(level: &Partition, schema: &Schema) -> Result<Option<usize>> {
         // Timestamps would give one directory per row, doubles are inexact, and JSON has no canonical form.
         _ => !matches!(column_type, ColumnType::Timestamp | ColumnType::Double | ColumnType::Json),
     };
-    if is_supported { Ok(Some(index)) } else { invalid(format!("{field} holds {column_type}")) }
+    if is_supported { Ok(Some(index)) } else { partitioning_error(format!("{field} holds {column_type}")) }
 }
 
 fn parquet_field(name: &str, column_type: ColumnType) -> Result<Arc<Node>> {
-    let (physical, logical) = match column_type {
+    let (physical_type, logical_type) = match column_type {
         ColumnType::Bool => (Physical::BOOLEAN, None),
         ColumnType::Int => (Physical::INT64, None),
         ColumnType::Double => (Physical::DOUBLE, None),
@@ -181,9 +183,9 @@ fn parquet_field(name: &str, column_type: ColumnType) -> Result<Arc<Node>> {
         ColumnType::Timestamp => (Physical::INT64, Some(LogicalType::timestamp(true, TimeUnit::MICROS))),
         ColumnType::Date => (Physical::INT32, Some(LogicalType::Date)),
     };
-    let mut builder = Node::primitive_type_builder(name, physical)
+    let mut builder = Node::primitive_type_builder(name, physical_type)
         .with_repetition(Repetition::OPTIONAL)
-        .with_logical_type(logical);
+        .with_logical_type(logical_type);
     if let ColumnType::Decimal { precision, scale } = column_type {
         builder = builder.with_precision(i32::from(precision)).with_scale(i32::from(scale));
         if precision > 18 {
@@ -219,7 +221,7 @@ mod tests {
         let mut cells = vec![Cell::Null; table.schema.columns().len()];
         ndjson::for_each_field(row.as_bytes(), |name, value| {
             let index = table.schema.position(&name.decode()).unwrap();
-            cells[index] = Cell::column_type(value, table.schema.columns()[index].data_type).unwrap();
+            cells[index] = Cell::from_json(value, table.schema.columns()[index].data_type).unwrap();
         })
         .unwrap();
         let mut out = String::new();
@@ -245,8 +247,8 @@ mod tests {
         ] {
             assert_eq!(directory_for(columns, &levels, row).as_deref(), Ok(expected), "{row}");
         }
-        let long = format!(r#"{{"c":"{}"}}"#, "x".repeat(201));
-        assert!(directory_for(columns, &["c"], &long).is_err());
+        let long_value_row = format!(r#"{{"c":"{}"}}"#, "x".repeat(201));
+        assert!(directory_for(columns, &["c"], &long_value_row).is_err());
     }
 
     #[test]
@@ -264,9 +266,9 @@ mod tests {
         let (file, count) = table.encode(rows.map(str::as_bytes)).unwrap();
         assert_eq!(count, 3);
         let reader = SerializedFileReader::new(bytes::Bytes::from(file)).unwrap();
-        let decoded: Vec<_> =
+        let decoded_rows: Vec<_> =
             reader.get_row_iter(None).unwrap().map(|row| row.unwrap().to_string()).collect();
-        assert_eq!(decoded.len(), 3);
+        assert_eq!(decoded_rows.len(), 3);
         for expected in [
             "i: -7",
             "x: -1.50",
@@ -275,13 +277,13 @@ mod tests {
             "s: \"é\n\"",
             "j: \"[1,{}]\"",
         ] {
-            assert!(decoded[0].contains(expected), "{expected} in {}", decoded[0]);
+            assert!(decoded_rows[0].contains(expected), "{expected} in {}", decoded_rows[0]);
         }
-        assert!(decoded[1].contains("i: null, x: null"), "{}", decoded[1]);
+        assert!(decoded_rows[1].contains("i: null, x: null"), "{}", decoded_rows[1]);
         assert!(
-            decoded[2].contains("i: 9223372036854775807") && decoded[2].contains("s: \"\""),
+            decoded_rows[2].contains("i: 9223372036854775807") && decoded_rows[2].contains("s: \"\""),
             "{}",
-            decoded[2]
+            decoded_rows[2]
         );
     }
 

@@ -16,7 +16,7 @@ use crate::{Error, Result};
 /// A topic's committed files, and the table that SQL engines see.
 #[derive(Clone, Debug)]
 pub struct Topic {
-    /// The topic's name.
+    /// The name of the topic, from which [`Topic::table_name`] derives the SQL table name.
     pub name: String,
     /// The schema of the data files.
     pub schema: Schema,
@@ -67,10 +67,11 @@ impl Topic {
     pub(crate) fn partition_values_in(&self, path: &str) -> Vec<Option<String>> {
         let components = path.split('/').skip(usize::from(self.has_topic_directory()));
         let decode = |value| percent_decode_str(value).decode_utf8_lossy().into_owned();
-        let values =
+        let decoded_values =
             components.filter_map(|component| component.split_once('=')).map(|(_, value)| decode(value));
-        let values = values.map(|value| (value != crate::table::NULL_PARTITION).then_some(value));
-        values.chain(std::iter::repeat(None)).take(self.partition_columns().len()).collect()
+        let decoded_values =
+            decoded_values.map(|value| (value != crate::table::NULL_PARTITION).then_some(value));
+        decoded_values.chain(std::iter::repeat(None)).take(self.partition_columns().len()).collect()
     }
 }
 
@@ -81,15 +82,15 @@ impl Lake {
     /// Fails if the log cannot be read.
     pub fn topics(&self) -> Result<Vec<Topic>> {
         let commits = self.read_all_commits()?;
-        let Some(last) = commits.last() else { return Ok(Vec::new()) };
+        let Some(last_commit) = commits.last() else { return Ok(Vec::new()) };
         let mut topics = Vec::new();
-        for (name, schema) in &last.schemas {
+        for (name, schema) in &last_commit.schemas {
             let corrupt =
                 |reason: String| Error::Corrupt { name: format!("the log's folders of {name}"), reason };
-            let partitioning = last.folders.get(name).into_iter().flatten();
+            let partitioning = last_commit.folders.get(name).into_iter().flatten();
             let partitioning = partitioning.map(|text| text.parse()).collect::<std::result::Result<_, _>>();
             let topic_commits = || commits.iter().filter(|commit| commit.topic == *name);
-            let latest_files = last.held.get(name).into_iter().flatten().flat_map(|(partition, _)| {
+            let latest_files = last_commit.held.get(name).into_iter().flatten().flat_map(|(partition, _)| {
                 let with_files =
                     |commit: &&Commit| commit.partition == *partition && !commit.files.is_empty();
                 topic_commits().rev().find(with_files).into_iter().flat_map(|commit| commit.files.clone())
@@ -116,7 +117,7 @@ impl Lake {
         // An older file may lack the column.
         let is_timestamp_column =
             |chunk: &&ColumnChunkMetaData| chunk.column_path().parts() == [&*column.name];
-        let mut latest = None;
+        let mut latest_us = None;
         for file in &topic.latest_files {
             let footer = self.read_footer(file)?;
             let groups = footer.iter().flat_map(ParquetMetaData::row_groups);
@@ -126,18 +127,18 @@ impl Lake {
                     _ => None,
                 }
             });
-            latest = latest.max(maxima.max());
+            latest_us = latest_us.max(maxima.max());
         }
-        Ok(latest)
+        Ok(latest_us)
     }
 
     /// Reads the whole log in order, with concurrent requests if the store benefits from them.
     fn read_all_commits(&self) -> Result<Vec<Commit>> {
         let numbers = self.entry_numbers()?;
-        let next = AtomicUsize::new(0);
+        let next_index = AtomicUsize::new(0);
         let worker = || {
             let mut entries = Vec::new();
-            while let Some(number) = numbers.get(next.fetch_add(1, Ordering::Relaxed)) {
+            while let Some(number) = numbers.get(next_index.fetch_add(1, Ordering::Relaxed)) {
                 entries.push(self.read_entry(*number)?);
             }
             Ok(entries)
@@ -145,9 +146,9 @@ impl Lake {
         let mut commits: Vec<Commit> = thread::scope(|scope| {
             let threads: Vec<_> =
                 (1..self.store.read_concurrency().min(numbers.len())).map(|_| scope.spawn(worker)).collect();
-            let mut results: Vec<Result<Vec<Commit>>> = vec![worker()];
-            results.extend(threads.into_iter().filter_map(|thread| thread.join().ok()));
-            results.into_iter().collect::<Result<Vec<_>>>()
+            let mut worker_results: Vec<Result<Vec<Commit>>> = vec![worker()];
+            worker_results.extend(threads.into_iter().filter_map(|thread| thread.join().ok()));
+            worker_results.into_iter().collect::<Result<Vec<_>>>()
         })?
         .into_iter()
         .flatten()
@@ -164,11 +165,11 @@ impl Lake {
     ///
     /// # Errors
     /// Fails if the file cannot be read or ends before the range does.
-    pub fn range(&self, file: &str, range: Range<u64>) -> Result<Vec<u8>> {
+    pub fn read_range(&self, file: &str, range: Range<u64>) -> Result<Vec<u8>> {
         let (start, end) = (range.start, range.end);
-        let bytes = self.store.range(file, range)?;
-        if bytes.len() as u64 == end.saturating_sub(start) {
-            return Ok(bytes);
+        let range_bytes = self.store.read_range(file, range)?;
+        if range_bytes.len() as u64 == end.saturating_sub(start) {
+            return Ok(range_bytes);
         }
         Err(Error::Corrupt { name: file.to_owned(), reason: "it is shorter than its commit says".to_owned() })
     }
@@ -192,9 +193,9 @@ mod tests {
             files: Vec::new(),
             latest_files: Vec::new(),
         };
-        let values = topic
+        let partition_values = topic
             .partition_values(&file("topic=P/c=a%2Fb%3Dc%25é/dt=__HIVE_DEFAULT_PARTITION__/P-0-0-4.parquet"));
-        assert_eq!(values, [Some("a/b=c%é".to_owned()), None]);
+        assert_eq!(partition_values, [Some("a/b=c%é".to_owned()), None]);
         assert_eq!(topic.data_columns().map(|column| &*column.name).collect::<Vec<_>>(), ["ts", "x"]);
         assert_eq!(topic.table_name(), "a_b_c");
         topic.partitioning.clear();

@@ -42,7 +42,7 @@ pub fn row_hash(line: &[u8]) -> String {
     files::sha256_hex(&line[..line.len().min(MAX_HASHED_BYTES)])
 }
 
-/// The result of [`PartitionWriter::push`].
+/// Tells the caller of [`PartitionWriter::push`] whether the row was buffered, and if not, what to do next.
 #[derive(Debug)]
 pub enum PushOutcome {
     /// The row was added.
@@ -60,7 +60,7 @@ pub enum PushOutcome {
 pub struct InvalidRow {
     /// The invalid field, or `None` if the problem concerns the whole row.
     pub field: Option<String>,
-    /// The description of the problem.
+    /// The message that explains why the row was rejected, such as `no such column`.
     pub reason: String,
 }
 
@@ -83,7 +83,7 @@ pub struct PartitionWriter {
     partition: String,
     table: Arc<Table>,
     options: WriterOptions,
-    spool: PathBuf,
+    spool_dir: PathBuf,
     _lock: files::Lock,
     /// Whether the lake has nothing of this partition yet, so that its range starts at the first row's
     /// offset.
@@ -94,7 +94,7 @@ pub struct PartitionWriter {
     uncommitted_offset: u64,
     /// The offset of the next row.
     next_offset: u64,
-    rejected: u64,
+    rejected_rows: u64,
     /// The intent of a commit that a crash interrupted. The commit is replayed with the same rows.
     pending_intent: Option<Intent>,
     /// The name of the batch to which all rows belong.
@@ -112,7 +112,7 @@ pub struct PartitionWriter {
     spilled_file_count: usize,
     background_write: Option<BackgroundWrite>,
     /// Scratch buffers that are reused for each row.
-    values: Vec<Value<'static>>,
+    field_values: Vec<Value<'static>>,
     cells: Vec<Cell<'static>>,
     directory: String,
 }
@@ -185,12 +185,12 @@ impl PartitionWriter {
             table,
             options,
             is_new_partition,
-            spool,
+            spool_dir: spool,
             _lock: lock,
             first_offset,
             uncommitted_offset,
             next_offset: uncommitted_offset,
-            rejected: 0,
+            rejected_rows: 0,
             pending_intent,
             batch: None,
             last_row: Vec::new(),
@@ -200,7 +200,7 @@ impl PartitionWriter {
             written_bytes: 0,
             spilled_file_count: 0,
             background_write: None,
-            values: vec![Value::Missing; column_count],
+            field_values: vec![Value::Missing; column_count],
             cells: vec![Cell::Null; column_count],
             directory: String::new(),
         })
@@ -211,7 +211,8 @@ impl PartitionWriter {
     pub fn begin_batch(&mut self, name: &str) {
         let files = self.pending_intent.take().map(|pending| pending.files).unwrap_or_default();
         let (from, schema) = (self.uncommitted_offset, self.table.schema.clone());
-        self.pending_intent = Some(Intent { from, to: u64::MAX, files, schema, folders: Vec::new() });
+        self.pending_intent =
+            Some(Intent { from, to: u64::MAX, files, schema, partition_levels: Vec::new() });
         self.batch = Some(name.to_owned());
     }
 
@@ -222,7 +223,8 @@ impl PartitionWriter {
     pub fn widen(&mut self, table: Arc<Table>) -> Result<()> {
         self.finish_open_files()?;
         let column_count = table.schema.columns().len();
-        (self.values, self.cells) = (vec![Value::Missing; column_count], vec![Cell::Null; column_count]);
+        (self.field_values, self.cells) =
+            (vec![Value::Missing; column_count], vec![Cell::Null; column_count]);
         self.table = table;
         Ok(())
     }
@@ -232,7 +234,7 @@ impl PartitionWriter {
         self.join_background_write()?;
         for (directory, open_file) in std::mem::take(&mut self.open_files) {
             let (part_path, rows, bytes) = open_file.finish(&self.table)?;
-            let path = self.spool.join(format!("{}.done", self.finished_files.len()));
+            let path = self.spool_dir.join(format!("{}.done", self.finished_files.len()));
             fs::rename(&part_path, &path).map_err(io_error(&part_path))?;
             self.finished_files.push(FinishedFile { directory, path, rows, bytes });
         }
@@ -303,24 +305,24 @@ impl PartitionWriter {
             return Ok(PushOutcome::Invalid(InvalidRow { field: None, reason: "no value".to_owned() }));
         }
         let mut values: Vec<Value> =
-            std::mem::take(&mut self.values).into_iter().map(|_| Value::Missing).collect();
+            std::mem::take(&mut self.field_values).into_iter().map(|_| Value::Missing).collect();
         let mut cells: Vec<Cell> = std::mem::take(&mut self.cells).into_iter().map(|_| Cell::Null).collect();
-        let parsed = self
+        let parse_result = self
             .table
             .parse_row(line, &mut values, &mut cells)
             .and_then(|()| self.table.partition_directory(&self.topic, &cells, &mut self.directory));
-        let outcome = match parsed {
+        let outcome = match parse_result {
             Ok(()) => self.buffer_row(offset, line, &cells),
             Err(invalid) => Ok(PushOutcome::Invalid(invalid)),
         };
-        self.values = ndjson::recycle_slots(values);
+        self.field_values = ndjson::recycle_slots(values);
         self.cells = cells.into_iter().map(|_| Cell::Null).collect();
         outcome
     }
 
     /// Counts a row as rejected and skips its offset.
     pub fn reject(&mut self, offset: u64, line: &[u8]) {
-        self.rejected += 1;
+        self.rejected_rows += 1;
         self.advance_past(offset, line);
     }
 
@@ -339,17 +341,17 @@ impl PartitionWriter {
     /// Buffers a row for the file of its partition directory.
     #[inline]
     fn buffer_row(&mut self, offset: u64, line: &[u8], cells: &[Cell]) -> Result<PushOutcome> {
-        let count = self.open_files.len();
+        let open_file_count = self.open_files.len();
         let open_file = match self.open_files.get_mut(&self.directory) {
             Some(open_file) => open_file,
-            None if count >= self.options.max_directories && self.pending_intent.is_none() => {
+            None if open_file_count >= self.options.max_directories && self.pending_intent.is_none() => {
                 return Ok(PushOutcome::Full);
             }
             None => self.open_files.entry(self.directory.clone()).or_insert(OpenFile {
                 buffer: RowGroupBuffer::new(&self.table.schema),
                 file: Some(SpoolFile {
                     rows: 0,
-                    path: self.spool.join(format!("{count}.part")),
+                    path: self.spool_dir.join(format!("{open_file_count}.part")),
                     writer: None,
                     spare_buffer: RowGroupBuffer::new(&self.table.schema),
                 }),
@@ -368,8 +370,8 @@ impl PartitionWriter {
     /// Writes the largest buffer as a row group, in a background thread.
     fn spill(&mut self) -> Result<()> {
         self.join_background_write()?;
-        let largest = self.open_files.iter_mut().max_by_key(|(_, open_file)| open_file.buffer.bytes);
-        let Some((directory, open_file)) = largest else { return Ok(()) };
+        let largest_file = self.open_files.iter_mut().max_by_key(|(_, open_file)| open_file.buffer.bytes);
+        let Some((directory, open_file)) = largest_file else { return Ok(()) };
         let Some(mut file) = open_file.file.take() else { return Ok(()) };
         self.spilled_file_count += usize::from(file.rows == 0);
         let rows_bytes = open_file.buffer.bytes;
@@ -377,8 +379,8 @@ impl PartitionWriter {
         self.buffered_bytes -= rows_bytes;
         let table = Arc::clone(&self.table);
         let thread = thread::spawn(move || {
-            let written = file.write_row_group(&table);
-            (file, written)
+            let written_bytes = file.write_row_group(&table);
+            (file, written_bytes)
         });
         self.background_write = Some(BackgroundWrite { directory: directory.clone(), rows_bytes, thread });
         Ok(())
@@ -387,11 +389,12 @@ impl PartitionWriter {
     /// Waits for the background thread to finish its row group.
     fn join_background_write(&mut self) -> Result<()> {
         let Some(write) = self.background_write.take() else { return Ok(()) };
-        let (file, written) = write.thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+        let (file, written_bytes) =
+            write.thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
         if let Some(open_file) = self.open_files.get_mut(&write.directory) {
             open_file.file = Some(file);
         }
-        self.written_bytes += written?;
+        self.written_bytes += written_bytes?;
         Ok(())
     }
 
@@ -417,7 +420,7 @@ impl PartitionWriter {
         self.finish_open_files()?;
         let (from, to) = (self.uncommitted_offset, self.next_offset);
         let mut files: Vec<DataFile> = Vec::new();
-        let mut spooled = Vec::new();
+        let mut spool_paths = Vec::new();
         for FinishedFile { directory, path, rows, bytes } in std::mem::take(&mut self.finished_files) {
             let name = format!("{directory}{}-{}-{from}-{}", self.topic, self.partition, to - 1);
             // A directory has several files if the schema was widened during the commit.
@@ -428,37 +431,39 @@ impl PartitionWriter {
                 format!("{name}.{}.parquet", earlier_files + 1)
             };
             files.push(DataFile { file, rows, bytes });
-            spooled.push(path);
+            spool_paths.push(path);
         }
-        let folders: Vec<_> = self.table.partitioning.iter().map(ToString::to_string).collect();
+        let partition_levels: Vec<_> = self.table.partitioning.iter().map(ToString::to_string).collect();
         let names: Vec<_> = files.iter().map(|file| file.file.clone()).collect();
-        let interrupted = self.pending_intent.take().map(|interrupted| interrupted.files).unwrap_or_default();
+        let interrupted_files =
+            self.pending_intent.take().map(|interrupted_files| interrupted_files.files).unwrap_or_default();
         // Remove files of the interrupted commit that this one does not recreate, because their rows are no
         // longer available.
-        for leftover in interrupted.iter().filter(|leftover| !names.contains(leftover)) {
+        for leftover in interrupted_files.iter().filter(|leftover| !names.contains(leftover)) {
             lake.store.remove(leftover)?;
         }
         let writer_id = format!("{}-{}", self.topic, self.partition);
         let schema = self.table.schema.clone();
-        let mut intent = Intent { from, to, files: names, schema, folders: folders.clone() };
+        let mut intent =
+            Intent { from, to, files: names, schema, partition_levels: partition_levels.clone() };
         if !files.is_empty() {
             lake.write_intent(&writer_id, &intent)?;
         }
-        let mut created = Vec::new();
-        for (file, spooled) in files.iter().zip(&spooled) {
-            match lake.store.publish(spooled, &file.file)? {
-                CreateOutcome::Created => created.push(file.file.clone()),
-                CreateOutcome::AlreadyExists if lake.store.has_same_content(&file.file, spooled)? => {
-                    fs::remove_file(spooled).map_err(io_error(spooled))?;
+        let mut created_files = Vec::new();
+        for (file, spool_path) in files.iter().zip(&spool_paths) {
+            match lake.store.publish(spool_path, &file.file)? {
+                CreateOutcome::Created => created_files.push(file.file.clone()),
+                CreateOutcome::AlreadyExists if lake.store.has_same_content(&file.file, spool_path)? => {
+                    fs::remove_file(spool_path).map_err(io_error(spool_path))?;
                 }
-                CreateOutcome::AlreadyExists if interrupted.contains(&file.file) => {
+                CreateOutcome::AlreadyExists if interrupted_files.contains(&file.file) => {
                     lake.store.remove(&file.file)?;
-                    lake.store.publish(spooled, &file.file)?;
+                    lake.store.publish(spool_path, &file.file)?;
                 }
                 CreateOutcome::AlreadyExists => {
                     // Drop the other writer's file from the intent, or the next run would replace it as a
                     // leftover.
-                    intent.files = created;
+                    intent.files = created_files;
                     lake.write_intent(&writer_id, &intent)?;
                     return Err(Error::FileExists(file.file.clone()));
                 }
@@ -471,22 +476,23 @@ impl PartitionWriter {
             to,
             last_sha256: self.options.should_hash_last_row.then(|| row_hash(&self.last_row)),
             batch: self.batch.clone(),
-            rejected: self.rejected,
+            rejected: self.rejected_rows,
             files,
             schema: self.table.schema.clone(),
-            folders,
+            partition_levels,
         });
         if let Err(Error::Fenced { .. }) = &commit {
             // No writer will commit a file that starts at this offset any more, so files that the log does
             // not list are orphans.
-            for name in created {
+            for name in created_files {
                 if !lake.is_committed(&name)? {
                     lake.store.remove(&name)?;
                 }
             }
         }
         let commit = commit?;
-        (self.uncommitted_offset, self.rejected, self.buffered_bytes, self.written_bytes) = (to, 0, 0, 0);
+        (self.uncommitted_offset, self.rejected_rows, self.buffered_bytes, self.written_bytes) =
+            (to, 0, 0, 0);
         Ok(commit)
     }
 }
@@ -500,12 +506,12 @@ impl SpoolFile {
             let file = fs::File::create(&self.path).map_err(io_error(&self.path))?;
             SerializedFileWriter::new(file, Arc::clone(&table.parquet_schema), Arc::clone(&table.properties))?
         };
-        let before = writer.bytes_written();
+        let size_before = writer.bytes_written();
         self.rows += self.spare_buffer.rows;
         self.spare_buffer.write(&mut writer)?;
-        let after = writer.bytes_written();
+        let size_after = writer.bytes_written();
         self.writer = Some(writer);
-        Ok((after - before) as u64)
+        Ok((size_after - size_before) as u64)
     }
 }
 
@@ -537,35 +543,35 @@ impl Table {
     ) -> std::result::Result<(), InvalidRow> {
         let columns = self.schema.columns();
         // Rows mostly list their fields in the same order, so try the next column first.
-        let mut next = 0;
-        let mut unknown = None;
+        let mut next_column = 0;
+        let mut unknown_field = None;
         ndjson::for_each_field(line, |name, value| {
-            let decoded;
+            let decoded_name;
             let name = if let Some(name) = name.as_plain_str() {
                 name
             } else {
-                decoded = name.decode();
-                &decoded
+                decoded_name = name.decode();
+                &decoded_name
             };
-            let index = match columns.get(next) {
-                Some(column) if column.name == name => Some(next),
+            let index = match columns.get(next_column) {
+                Some(column) if column.name == name => Some(next_column),
                 _ => self.schema.position(name),
             };
             match index {
                 Some(index) => {
                     values[index] = value;
-                    next = index + 1;
+                    next_column = index + 1;
                 }
                 // An unknown field that is null is the same as a missing one.
                 None if value == Value::Null => {}
-                None => unknown = Some(name.to_owned()),
+                None => unknown_field = Some(name.to_owned()),
             }
         })?;
-        if let Some(name) = unknown {
+        if let Some(name) = unknown_field {
             return Err(InvalidRow::for_field(&name, "no such column"));
         }
         for ((cell, value), column) in cells.iter_mut().zip(values).zip(columns) {
-            *cell = Cell::column_type(*value, column.data_type)
+            *cell = Cell::from_json(*value, column.data_type)
                 .map_err(|reason| InvalidRow::for_field(&column.name, reason))?;
         }
         Ok(())
@@ -604,12 +610,12 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let mut lake = lake(&directory);
         let files = vec!["P-0-0-4.parquet".to_owned()];
-        let intent = Intent { from: 0, to: 5, files, schema: schema(), folders: Vec::new() };
+        let intent = Intent { from: 0, to: 5, files, schema: schema(), partition_levels: Vec::new() };
         lake.write_intent("P-0", &intent).unwrap();
         let mut writer = open_writer(&lake);
         assert!(matches!(writer.push(7, ROW).unwrap(), PushOutcome::Full));
-        let next = writer.next_offset();
-        let commit = writer.commit(&mut lake, next).unwrap().unwrap();
+        let next_offset = writer.next_offset();
+        let commit = writer.commit(&mut lake, next_offset).unwrap().unwrap();
         assert_eq!((commit.from, commit.to, commit.files), (0, 5, Vec::new()));
         assert!(matches!(writer.push(7, ROW).unwrap(), PushOutcome::Accepted));
     }
@@ -636,17 +642,17 @@ mod tests {
         let mut lake = lake(&directory);
         let mut writer = open_writer(&lake);
         assert!(matches!(writer.push(0, ROW).unwrap(), PushOutcome::Accepted));
-        let wide = br#"{"a":1.5,"b":"x"}"#;
-        assert!(matches!(writer.push(1, wide).unwrap(), PushOutcome::Invalid(_)));
-        let wider = schema().widened(wide, &[]).unwrap();
-        writer.widen(Arc::new(Table::new(wider, Vec::new()).unwrap())).unwrap();
-        assert!(matches!(writer.push(1, wide).unwrap(), PushOutcome::Accepted));
+        let wide_row = br#"{"a":1.5,"b":"x"}"#;
+        assert!(matches!(writer.push(1, wide_row).unwrap(), PushOutcome::Invalid(_)));
+        let wider_schema = schema().widened(wide_row, &[]).unwrap();
+        writer.widen(Arc::new(Table::new(wider_schema, Vec::new()).unwrap())).unwrap();
+        assert!(matches!(writer.push(1, wide_row).unwrap(), PushOutcome::Accepted));
         let commit = writer.commit(&mut lake, 2).unwrap().unwrap();
         let names: Vec<_> = commit.files.iter().map(|file| &*file.file).collect();
         assert_eq!(names, ["P-0-0-1.parquet", "P-0-0-1.2.parquet"]);
         let (mut line, mut lines) = (Vec::new(), Vec::new());
         for file in &commit.files {
-            let mut rows = lake.read("P", file).unwrap();
+            let mut rows = lake.open_rows("P", file).unwrap();
             while rows.read_row(&mut line).unwrap() {
                 lines.push(String::from_utf8(line.clone()).unwrap());
             }
@@ -663,8 +669,8 @@ mod tests {
         assert!(matches!(writer.push(0, ROW).unwrap(), PushOutcome::Accepted));
         assert!(matches!(writer.commit(&mut lake, 1), Err(Error::FileExists(_))));
         assert_eq!(writer.next_offset(), 0);
-        let next = writer.next_offset();
-        assert_eq!(writer.commit(&mut lake, next).unwrap(), None);
+        let next_offset = writer.next_offset();
+        assert_eq!(writer.commit(&mut lake, next_offset).unwrap(), None);
         assert!(lake.committed_offsets("P", "0").is_none());
         let intent_files = lake.pending_intent("P", "0").unwrap().unwrap().files;
         assert!(intent_files.is_empty(), "the other's file would be replaced");

@@ -73,7 +73,7 @@ impl ObjectStore for LakeObjectStore {
             stream::empty().boxed()
         } else {
             let (lake, byte_range): (_, Range<u64>) = (self.lake, range.clone());
-            let read = tokio::task::spawn_blocking(move || lake.range(&path, byte_range)).await?;
+            let read = tokio::task::spawn_blocking(move || lake.read_range(&path, byte_range)).await?;
             let bytes = read.map_err(|error| {
                 let text = error.to_string();
                 let _ = self.first_error.set(error);

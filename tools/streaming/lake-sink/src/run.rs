@@ -484,7 +484,7 @@ fn resolve_table(
     let schema = match (&job.schema, lake.table_layout(topic).context(&context)?, sample) {
         (_, Some((_, existing)), _) if existing != folders => return changed("folders"),
         // An explicit schema may widen the existing columns, even to text.
-        (Some(requested), Some((existing, _)), _) => match existing.merged(requested) {
+        (Some(requested), Some((existing, _)), _) => match existing.merged_with(requested) {
             Some(merged) if merged.columns().iter().all(|column| requested.columns().contains(column)) => {
                 merged
             }

@@ -53,12 +53,12 @@ impl LocalStore {
     }
 
     /// Hard-links a finished spool file to `name`, unless that name exists.
-    pub(super) fn publish(&self, spooled: &Path, name: &str) -> Result<CreateOutcome> {
+    pub(super) fn publish(&self, spool_path: &Path, name: &str) -> Result<CreateOutcome> {
         let path = self.path(name);
         if let Some(directory) = path.parent() {
             create_dir_durably(directory)?;
         }
-        let outcome = match fs::hard_link(spooled, &path) {
+        let outcome = match fs::hard_link(spool_path, &path) {
             Ok(()) => CreateOutcome::Created,
             Err(error) if error.kind() == ErrorKind::AlreadyExists => {
                 return Ok(CreateOutcome::AlreadyExists);
@@ -81,16 +81,17 @@ impl LocalStore {
         let directory = path.parent().unwrap_or(Path::new("."));
         create_dir_durably(directory)?;
         let temp_path = unique_temp_path(directory);
-        let written = fs::File::create_new(&temp_path).and_then(|mut file| {
+        let write_result = fs::File::create_new(&temp_path).and_then(|mut file| {
             file.write_all(content)?;
             file.sync_all()
         });
-        let outcome =
-            written.map_err(io_error(&temp_path)).and_then(|()| match fs::hard_link(&temp_path, &path) {
+        let outcome = write_result.map_err(io_error(&temp_path)).and_then(|()| {
+            match fs::hard_link(&temp_path, &path) {
                 Ok(()) => Ok(CreateOutcome::Created),
                 Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(CreateOutcome::AlreadyExists),
                 Err(error) => Err(io_error(&path)(error)),
-            });
+            }
+        });
         let _ = fs::remove_file(&temp_path);
         if matches!(outcome, Ok(CreateOutcome::Created)) {
             files::sync_directory(&path)?;
@@ -106,7 +107,7 @@ impl LocalStore {
     }
 
     /// Reads a small file. Returns `None` if it does not exist.
-    pub(super) fn read(&self, name: &str) -> Result<Option<Vec<u8>>> {
+    pub(super) fn read_file(&self, name: &str) -> Result<Option<Vec<u8>>> {
         match files::read(&self.path(name), MAX_READ_BYTES) {
             Ok(content) => Ok(Some(content)),
             Err(files::Error::Io { source, .. }) if source.kind() == ErrorKind::NotFound => Ok(None),
@@ -175,23 +176,24 @@ impl LocalStore {
     }
 
     /// Reads a byte range of a file, or fewer bytes if the file ends earlier.
-    pub(super) fn range(&self, name: &str, range: Range<u64>) -> Result<Vec<u8>> {
+    pub(super) fn read_range(&self, name: &str, range: Range<u64>) -> Result<Vec<u8>> {
         let path = self.path(name);
         let length = range.end.saturating_sub(range.start);
-        let mut bytes = Vec::with_capacity(usize::try_from(length.min(MAX_READ_BYTES)).unwrap_or_default());
+        let mut range_bytes =
+            Vec::with_capacity(usize::try_from(length.min(MAX_READ_BYTES)).unwrap_or_default());
         let mut file = fs::File::open(&path).map_err(io_error(&path))?;
         let seek_result = file.seek(SeekFrom::Start(range.start));
-        seek_result.and_then(|_| file.take(length).read_to_end(&mut bytes)).map_err(io_error(&path))?;
-        Ok(bytes)
+        seek_result.and_then(|_| file.take(length).read_to_end(&mut range_bytes)).map_err(io_error(&path))?;
+        Ok(range_bytes)
     }
 }
 
 /// Returns a unique path for a temporary file. The process ID alone is not enough, because processes on other
 /// hosts and in other containers may have the same one.
 pub(super) fn unique_temp_path(directory: &Path) -> PathBuf {
-    static COUNT: AtomicU32 = AtomicU32::new(0);
+    static TEMP_FILE_COUNTER: AtomicU32 = AtomicU32::new(0);
     let (since_epoch, count) =
-        (UNIX_EPOCH.elapsed().unwrap_or_default(), COUNT.fetch_add(1, Ordering::Relaxed));
+        (UNIX_EPOCH.elapsed().unwrap_or_default(), TEMP_FILE_COUNTER.fetch_add(1, Ordering::Relaxed));
     directory.join(format!(".{}-{}-{count}.tmp", std::process::id(), since_epoch.as_nanos()))
 }
 
@@ -219,7 +221,7 @@ mod tests {
     fn a_range_read_stops_at_the_end_of_the_file() {
         let temp_dir = tempfile::tempdir().unwrap();
         fs::write(temp_dir.path().join("f"), "abc").unwrap();
-        assert_eq!(LocalStore(temp_dir.path().to_owned()).range("f", 1..u64::MAX).unwrap(), b"bc");
+        assert_eq!(LocalStore(temp_dir.path().to_owned()).read_range("f", 1..u64::MAX).unwrap(), b"bc");
     }
 
     #[test]
@@ -233,13 +235,13 @@ mod tests {
             fs::write(log.join(name), "{").unwrap();
         }
         for name in [".1-2-3.tmp", ".intent-P-0.json.1-a.tmp", entry] {
-            let old = SystemTime::now() - 2 * STALE_TEMP_FILE_AGE;
-            fs::File::open(log.join(name)).unwrap().set_modified(old).unwrap();
+            let stale_time = SystemTime::now() - 2 * STALE_TEMP_FILE_AGE;
+            fs::File::open(log.join(name)).unwrap().set_modified(stale_time).unwrap();
         }
         store.prepare_spool("P-0").unwrap();
-        let mut remaining = store.list_names("_log").unwrap();
-        remaining.sort_unstable();
-        assert_eq!(remaining, [".4-5-6.tmp", entry, "spool"]);
+        let mut remaining_names = store.list_names("_log").unwrap();
+        remaining_names.sort_unstable();
+        assert_eq!(remaining_names, [".4-5-6.tmp", entry, "spool"]);
     }
 
     #[test]
@@ -258,7 +260,7 @@ mod tests {
             let winners: Vec<_> =
                 outcomes.iter().filter(|(_, outcome)| *outcome == CreateOutcome::Created).collect();
             assert_eq!(winners.len(), 1, "{outcomes:?}");
-            assert_eq!(store.read(&name).unwrap(), Some(vec![winners[0].0; 1000]));
+            assert_eq!(store.read_file(&name).unwrap(), Some(vec![winners[0].0; 1000]));
         }
     }
 }

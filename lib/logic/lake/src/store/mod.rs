@@ -78,25 +78,25 @@ impl Store {
     }
 
     /// Publishes a finished spool file as `name`, unless that name exists.
-    pub(crate) fn publish(&self, spooled: &Path, name: &str) -> Result<CreateOutcome> {
+    pub(crate) fn publish(&self, spool_path: &Path, name: &str) -> Result<CreateOutcome> {
         let outcome = match &self.0 {
-            Backend::Local(store) => store.publish(spooled, name),
-            Backend::S3(store) => store.publish(spooled, name),
+            Backend::Local(store) => store.publish(spool_path, name),
+            Backend::S3(store) => store.publish(spool_path, name),
         }?;
         if outcome == CreateOutcome::Created {
-            let _ = fs::remove_file(spooled);
+            let _ = fs::remove_file(spool_path);
         }
         Ok(outcome)
     }
 
     /// Returns whether the stored file `name` has the same content as a spool file.
-    pub(crate) fn has_same_content(&self, name: &str, spooled: &Path) -> Result<bool> {
+    pub(crate) fn has_same_content(&self, name: &str, spool_path: &Path) -> Result<bool> {
         match &self.0 {
             Backend::Local(store) => {
-                let spool_file = fs::File::open(spooled).map_err(io_error(spooled))?;
+                let spool_file = fs::File::open(spool_path).map_err(io_error(spool_path))?;
                 contents_equal(spool_file, store.open(name)?).map_err(io_error(Path::new(name)))
             }
-            Backend::S3(store) => store.has_same_content(name, spooled),
+            Backend::S3(store) => store.has_same_content(name, spool_path),
         }
     }
 
@@ -117,10 +117,10 @@ impl Store {
     }
 
     /// Reads a small file. Returns `None` if it does not exist.
-    pub(crate) fn read(&self, name: &str) -> Result<Option<Vec<u8>>> {
+    pub(crate) fn read_file(&self, name: &str) -> Result<Option<Vec<u8>>> {
         match &self.0 {
-            Backend::Local(store) => store.read(name),
-            Backend::S3(store) => store.read(name),
+            Backend::Local(store) => store.read_file(name),
+            Backend::S3(store) => store.read_object(name),
         }
     }
 
@@ -198,9 +198,9 @@ impl Store {
     }
 
     /// Reads a byte range of a file, or fewer bytes if the file ends earlier.
-    pub(crate) fn range(&self, name: &str, range: Range<u64>) -> Result<Vec<u8>> {
+    pub(crate) fn read_range(&self, name: &str, range: Range<u64>) -> Result<Vec<u8>> {
         match &self.0 {
-            Backend::Local(store) => store.range(name, range),
+            Backend::Local(store) => store.read_range(name, range),
             Backend::S3(store) => store.read_range(name, range.start, Some(range.end)),
         }
     }
@@ -231,16 +231,16 @@ fn contents_equal(mut left: impl Read, mut right: impl Read) -> std::io::Result<
 }
 
 fn read_full(reader: &mut impl Read, buffer: &mut [u8]) -> std::io::Result<usize> {
-    let mut filled = 0;
-    while filled < buffer.len() {
-        match reader.read(&mut buffer[filled..]) {
+    let mut filled_bytes = 0;
+    while filled_bytes < buffer.len() {
+        match reader.read(&mut buffer[filled_bytes..]) {
             Ok(0) => break,
-            Ok(length) => filled += length,
+            Ok(length) => filled_bytes += length,
             Err(error) if error.kind() == ErrorKind::Interrupted => {}
             Err(error) => return Err(error),
         }
     }
-    Ok(filled)
+    Ok(filled_bytes)
 }
 
 #[cfg(test)]
@@ -249,9 +249,9 @@ mod tests {
 
     #[test]
     fn compares_contents_byte_for_byte() {
-        let long = vec![7; 600 << 10];
-        assert!(contents_equal(&long[..], &long[..]).unwrap());
-        assert!(!contents_equal(&long[..], &long[1..]).unwrap());
+        let large_content = vec![7; 600 << 10];
+        assert!(contents_equal(&large_content[..], &large_content[..]).unwrap());
+        assert!(!contents_equal(&large_content[..], &large_content[1..]).unwrap());
         assert!(!contents_equal(&b"ab"[..], &b"ac"[..]).unwrap());
         assert!(contents_equal(&b""[..], &b""[..]).unwrap());
     }

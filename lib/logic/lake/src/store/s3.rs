@@ -141,12 +141,12 @@ impl S3Store {
         Ok(directory)
     }
 
-    pub(super) fn publish(&self, spooled: &Path, name: &str) -> Result<CreateOutcome> {
-        let file = fs::File::open(spooled).map_err(io_error(spooled))?;
-        let length = file.metadata().map_err(io_error(spooled))?.len();
+    pub(super) fn publish(&self, spool_path: &Path, name: &str) -> Result<CreateOutcome> {
+        let file = fs::File::open(spool_path).map_err(io_error(spool_path))?;
+        let length = file.metadata().map_err(io_error(spool_path))?.len();
         let read_part = |offset: u64| -> Result<Bytes> {
             let mut buffer = vec![0; usize::try_from(PART_BYTES.min(length - offset)).unwrap_or(usize::MAX)];
-            file.read_exact_at(&mut buffer, offset).map_err(io_error(spooled)).map(|()| buffer.into())
+            file.read_exact_at(&mut buffer, offset).map_err(io_error(spool_path)).map(|()| buffer.into())
         };
         if length <= PART_BYTES {
             self.put_if_absent(name, read_part(0)?)
@@ -161,8 +161,8 @@ impl S3Store {
         length: u64,
         read_part: impl Fn(u64) -> Result<Bytes>,
     ) -> Result<CreateOutcome> {
-        let initiate = S3Request { query: &[("uploads", "")], ..S3Request::new("POST", name) };
-        let response_body = self.fetch_text(&initiate, name)?;
+        let initiate_request = S3Request { query: &[("uploads", "")], ..S3Request::new("POST", name) };
+        let response_body = self.fetch_text(&initiate_request, name)?;
         let upload_id =
             xml::element_text(&response_body, "UploadId").ok_or_else(|| self.malformed_response(name))?;
         let outcome = self.upload_parts(name, &upload_id, length, read_part);
@@ -245,12 +245,12 @@ impl S3Store {
         .map(|_| ())
     }
 
-    pub(super) fn read(&self, name: &str) -> Result<Option<Vec<u8>>> {
+    pub(super) fn read_object(&self, name: &str) -> Result<Option<Vec<u8>>> {
         self.with_retries(|| {
             let response = self.send_once(&S3Request::new("GET", name)).map_err(self.request_error(name))?;
             if response.status() == 404 {
-                let text = response.text(MAX_RESPONSE_BYTES).unwrap_or_default();
-                return match xml::element_text(&text, "Code") {
+                let error_body = response.text(MAX_RESPONSE_BYTES).unwrap_or_default();
+                return match xml::element_text(&error_body, "Code") {
                     Some(code) if code != "NoSuchKey" => {
                         Err(Error::UnexpectedResponse { url: self.object_url(name), reason: code })
                     }
@@ -266,8 +266,9 @@ impl S3Store {
     /// disappears when it is closed.
     pub(super) fn open(&self, name: &str, bytes: u64) -> Result<Option<fs::File>> {
         let path = unique_temp_path(&self.options.spool_dir);
-        let created = fs::OpenOptions::new().read(true).write(true).create_new(true).mode(0o600).open(&path);
-        let mut copy = created.map_err(io_error(&path))?;
+        let create_result =
+            fs::OpenOptions::new().read(true).write(true).create_new(true).mode(0o600).open(&path);
+        let mut local_copy = create_result.map_err(io_error(&path))?;
         fs::remove_file(&path).map_err(io_error(&path))?;
         for offset in (0..bytes).step_by(usize::try_from(PART_BYTES).unwrap_or(1)) {
             let part = match self.read_range(name, offset, Some(bytes.min(offset + PART_BYTES))) {
@@ -278,16 +279,16 @@ impl S3Store {
                 }
                 part => part?,
             };
-            copy.write_all(&part).map_err(io_error(&path))?;
+            local_copy.write_all(&part).map_err(io_error(&path))?;
         }
-        copy.rewind().map_err(io_error(&path))?;
-        Ok(Some(copy))
+        local_copy.rewind().map_err(io_error(&path))?;
+        Ok(Some(local_copy))
     }
 
     /// Returns whether the object `name` has the same content as a spool file.
-    pub(super) fn has_same_content(&self, name: &str, spooled: &Path) -> Result<bool> {
+    pub(super) fn has_same_content(&self, name: &str, spool_path: &Path) -> Result<bool> {
         self.with_retries(|| {
-            let spool_file = fs::File::open(spooled).map_err(io_error(spooled))?;
+            let spool_file = fs::File::open(spool_path).map_err(io_error(spool_path))?;
             let response = self
                 .send_once(&S3Request::new("GET", name))
                 .and_then(Response::error_for_status)
@@ -307,7 +308,7 @@ impl S3Store {
 
     pub(super) fn list_names(&self, directory: &str, prefix: &str) -> Result<Vec<String>> {
         let directory = format!("{}{directory}/", self.prefix);
-        let names = self.list(&format!("{directory}{prefix}"))?.into_iter();
+        let names = self.list_objects(&format!("{directory}{prefix}"))?.into_iter();
         Ok(names.filter_map(|(name, _)| name.strip_prefix(&directory).map(str::to_owned)).collect())
     }
 
@@ -320,17 +321,17 @@ impl S3Store {
                 [("list-type", "2"), ("max-keys", "1"), ("prefix", &*prefix), ("start-after", &*start)];
             let page = self
                 .fetch_text(&S3Request { name: None, query: &query, ..S3Request::new("GET", "") }, "_log/")?;
-            let first = xml::element_text(&page, "Key");
-            Ok(first.and_then(|key| parse_entry_number(key.strip_prefix(&log)?)).unwrap_or(0))
+            let first_key = xml::element_text(&page, "Key");
+            Ok(first_key.and_then(|key| parse_entry_number(key.strip_prefix(&log)?)).unwrap_or(0))
         })
     }
 
     /// Lists all objects of the lake with their sizes.
     pub(super) fn list_files(&self) -> Result<Vec<(String, u64)>> {
-        let names = self.list(&self.prefix)?.into_iter();
-        let relative =
+        let names = self.list_objects(&self.prefix)?.into_iter();
+        let strip_lake_prefix =
             |(name, bytes): (String, u64)| Some((name.strip_prefix(&self.prefix)?.to_owned(), bytes));
-        Ok(names.filter_map(relative).collect())
+        Ok(names.filter_map(strip_lake_prefix).collect())
     }
 
     /// Reads an object from `range_start` up to `range_end`, or to its last byte if `range_end` is `None`.
@@ -344,7 +345,7 @@ impl S3Store {
     }
 
     /// Lists the keys that start with `prefix`, with their sizes.
-    fn list(&self, prefix: &str) -> Result<Vec<(String, u64)>> {
+    fn list_objects(&self, prefix: &str) -> Result<Vec<(String, u64)>> {
         let mut keys = Vec::new();
         let mut continuation: Option<String> = None;
         loop {
@@ -396,7 +397,7 @@ impl S3Store {
             let response = self.send_once(request).map_err(self.request_error(name))?;
             let (status, retry_after) = (response.status(), response.retry_after());
             let etag = response.header("etag").unwrap_or_default().to_owned();
-            let text = response.text(MAX_RESPONSE_BYTES).map_err(self.request_error(name))?;
+            let response_body = response.text(MAX_RESPONSE_BYTES).map_err(self.request_error(name))?;
             match status {
                 // Another conditional write to the same key is in progress.
                 409 => Err(Error::UnexpectedResponse {
@@ -404,10 +405,12 @@ impl S3Store {
                     reason: "another writer is active".to_owned(),
                 }),
                 // Amazon S3 also uses 400 for a request body that arrived too slowly.
-                400 | 408 | 429 | 500.. => {
-                    Err(self.request_error(name)(http_client::Error::Status { status, retry_after, text }))
-                }
-                _ => Ok(S3Response { status, etag, body: text }),
+                400 | 408 | 429 | 500.. => Err(self.request_error(name)(http_client::Error::Status {
+                    status,
+                    retry_after,
+                    text: response_body,
+                })),
+                _ => Ok(S3Response { status, etag, body: response_body }),
             }
         })
     }
@@ -454,7 +457,7 @@ impl S3Store {
             S3Request { range_start: 1.., .. } | S3Request { range_end: Some(_), .. } => &[("range", &range)],
             _ => &[],
         };
-        let signing = SignableRequest {
+        let signable_request = SignableRequest {
             service: "s3",
             method: s3_request.method,
             host: &self.host,
@@ -464,7 +467,7 @@ impl S3Store {
             headers: extra_headers,
         };
         let S3Options { credentials, region, request_timeout, .. } = &self.options;
-        let signature_headers = signing.sign(credentials, region, SystemTime::now());
+        let signature_headers = signable_request.sign(credentials, region, SystemTime::now());
         let separator = if query.is_empty() { "" } else { "?" };
         let mut request =
             Request::new(s3_request.method, &format!("{}{path}{separator}{query}", self.base_url));
@@ -555,10 +558,10 @@ mod tests {
     #[test]
     fn accepts_an_own_spool_directory_and_rejects_a_symlink() {
         let parent = tempfile::tempdir().unwrap();
-        let (owned, link) = (parent.path().join("ours"), parent.path().join("link"));
-        create_private_dir(&owned).unwrap();
-        create_private_dir(&owned).unwrap();
-        std::os::unix::fs::symlink(&owned, &link).unwrap();
+        let (own_directory, link) = (parent.path().join("ours"), parent.path().join("link"));
+        create_private_dir(&own_directory).unwrap();
+        create_private_dir(&own_directory).unwrap();
+        std::os::unix::fs::symlink(&own_directory, &link).unwrap();
         assert!(create_private_dir(&link).unwrap_err().to_string().starts_with("written by another program"));
     }
 
@@ -573,11 +576,14 @@ mod tests {
             (1..=123_456).collect(),
         ] {
             let requests = std::cell::Cell::new(0);
-            let next = |after: u64| {
+            let next_entry_number = |after: u64| {
                 requests.set(requests.get() + 1);
                 Ok(numbers.get(numbers.partition_point(|n| *n <= after)).copied().unwrap_or(0))
             };
-            assert_eq!(search_highest_number(next).unwrap(), numbers.last().copied().unwrap_or(0));
+            assert_eq!(
+                search_highest_number(next_entry_number).unwrap(),
+                numbers.last().copied().unwrap_or(0)
+            );
             assert!(requests.get() <= 64, "{} requests for {} entries", requests.get(), numbers.len());
         }
     }

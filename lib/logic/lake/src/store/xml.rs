@@ -2,13 +2,13 @@
 
 /// Returns the text of every element called `name`, in document order.
 pub(super) fn element_texts(xml: &str, name: &str) -> Vec<String> {
-    let (open, close) = (format!("<{name}>"), format!("</{name}>"));
-    let mut rest = xml;
+    let (open_tag, close_tag) = (format!("<{name}>"), format!("</{name}>"));
+    let mut remaining_xml = xml;
     let mut texts = Vec::new();
-    while let Some((_, after)) = rest.split_once(&open) {
-        let Some((text, after)) = after.split_once(&close) else { break };
+    while let Some((_, after)) = remaining_xml.split_once(&open_tag) {
+        let Some((text, after)) = after.split_once(&close_tag) else { break };
         texts.push(unescape(text));
-        rest = after;
+        remaining_xml = after;
     }
     texts
 }
@@ -20,18 +20,19 @@ pub(super) fn element_text(xml: &str, name: &str) -> Option<String> {
 
 /// Resolves XML entities, and leaves unknown ones unchanged.
 fn unescape(text: &str) -> String {
-    let mut unescaped = String::with_capacity(text.len());
-    let mut rest = text;
-    while let Some(position) = rest.find('&') {
-        unescaped.push_str(&rest[..position]);
-        rest = &rest[position..];
-        let decoded = rest.find(';').and_then(|end| Some((decode_entity(&rest[1..end])?, end + 1)));
-        let (c, length) = decoded.unwrap_or(('&', 1));
-        unescaped.push(c);
-        rest = &rest[length..];
+    let mut unescaped_text = String::with_capacity(text.len());
+    let mut remaining_text = text;
+    while let Some(position) = remaining_text.find('&') {
+        unescaped_text.push_str(&remaining_text[..position]);
+        remaining_text = &remaining_text[position..];
+        let decoded_entity =
+            remaining_text.find(';').and_then(|end| Some((decode_entity(&remaining_text[1..end])?, end + 1)));
+        let (c, length) = decoded_entity.unwrap_or(('&', 1));
+        unescaped_text.push(c);
+        remaining_text = &remaining_text[length..];
     }
-    unescaped.push_str(rest);
-    unescaped
+    unescaped_text.push_str(remaining_text);
+    unescaped_text
 }
 
 fn decode_entity(name: &str) -> Option<char> {

@@ -66,7 +66,7 @@ pub(crate) fn load(
 fn commit_sha256(lake: &Lake, commit: &Commit) -> Option<String> {
     let mut hash = Sha256::new();
     for file in &commit.files {
-        hash.update(lake.read(&commit.topic, file).ok()?.sha256());
+        hash.update(lake.open_rows(&commit.topic, file).ok()?.sha256());
     }
     Some(data_encoding::HEXLOWER.encode(&hash.finalize()))
 }
@@ -81,7 +81,7 @@ fn read_commit(
 ) -> cli::Result<String> {
     let (mut hash, mut line, mut number) = (Sha256::new(), Vec::new(), 0);
     for file in &commit.files {
-        let mut rows = lake.read(&commit.topic, file).context(context)?;
+        let mut rows = lake.open_rows(&commit.topic, file).context(context)?;
         hash.update(rows.sha256());
         let rows_before = number;
         while rows.read_row(&mut line).context(context)? {
