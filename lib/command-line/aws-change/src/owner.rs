@@ -42,21 +42,22 @@ pub struct AdoptArgs {
 /// Reads tags in any of the API's forms: a map, or a list of `Key` and `Value` in either case.
 pub fn parse_tags(tags: &Value) -> Tags {
     let pair = |key: Option<&str>, value: Option<&str>| Some((key?.to_owned(), value?.to_owned()));
-    let from_map =
+    let tags_from_map =
         tags.as_object().into_iter().flatten().filter_map(|(key, value)| pair(Some(key), value.as_str()));
-    let from_list = tags.as_array().into_iter().flatten().filter_map(|tag| {
+    let tags_from_list = tags.as_array().into_iter().flatten().filter_map(|tag| {
         pair(tag["Key"].as_str().or(tag["key"].as_str()), tag["Value"].as_str().or(tag["value"].as_str()))
     });
-    from_map.chain(from_list).collect()
+    tags_from_map.chain(tags_from_list).collect()
 }
 
 /// Names the tool that manages a resource, if its tags do.
 pub fn foreign_owner(tags: &Tags) -> Option<String> {
-    let letters = |text: &str| text.to_ascii_lowercase().replace(|c: char| !c.is_ascii_alphabetic(), "");
+    let lowercase_letters =
+        |text: &str| text.to_ascii_lowercase().replace(|c: char| !c.is_ascii_alphabetic(), "");
     let known_owner = OWNER_TAGS.iter().find_map(|(key, owner)| Some(format!("{owner} {}", tags.get(*key)?)));
     known_owner.or_else(|| {
         tags.iter().find_map(|(key, value)| {
-            let (key_letters, value_letters) = (letters(key), letters(value));
+            let (key_letters, value_letters) = (lowercase_letters(key), lowercase_letters(value));
             let is_manager = ["managedby", "provisionedby", "provisioner", "iac"]
                 .iter()
                 .any(|suffix| key_letters.ends_with(suffix));

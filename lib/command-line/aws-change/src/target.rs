@@ -16,15 +16,15 @@ const MAX_WRITE_GAP: Duration = Duration::from_mins(1);
 pub fn server_identity(client: &ServiceClient, is_undo: bool) -> ServerIdentity {
     let options = client.options();
     let endpoint = client.custom_endpoint().unwrap_or_else(|| "AWS".to_owned());
-    let mut target = ServerIdentity::new("region", &options.region).with("endpoint", endpoint);
+    let mut identity = ServerIdentity::new("region", &options.region).with("endpoint", endpoint);
     let account = client.account_id();
     if options.credentials.session_token.is_none() && !(is_undo && account.is_some()) {
-        let hash = files::sha256_hex(options.credentials.access_key_id.as_bytes());
-        target = target.with("access key hash", format!("{hash:.12}"));
+        let access_key_hash = files::sha256_hex(options.credentials.access_key_id.as_bytes());
+        identity = identity.with("access key hash", format!("{access_key_hash:.12}"));
     }
     match account {
-        Some(account) => target.with("account", account),
-        None => target,
+        Some(account) => identity.with("account", account),
+        None => identity,
     }
 }
 
@@ -37,7 +37,7 @@ pub fn parse_epoch_time(seconds: &Value) -> Option<SystemTime> {
 /// its journal.
 #[derive(Debug, Default)]
 pub struct WriteTimes {
-    earliest: Option<SystemTime>,
+    earliest_write_at: Option<SystemTime>,
 }
 
 impl WriteTimes {
@@ -45,9 +45,9 @@ impl WriteTimes {
     /// first. If the server reports no time, the content has to suffice.
     pub fn accept(&mut self, name: &str, modified_at: Option<SystemTime>, applied_at: SystemTime) -> bool {
         let Some(modified_at) = modified_at else { return true };
-        let earliest = self.earliest.unwrap_or(applied_at);
+        let earliest_write_at = self.earliest_write_at.unwrap_or(applied_at);
         let is_late = modified_at.duration_since(applied_at).is_ok_and(|gap| gap > MAX_CLOCK_SKEW);
-        let is_early = earliest.duration_since(modified_at).is_ok_and(|gap| gap > MAX_WRITE_GAP);
+        let is_early = earliest_write_at.duration_since(modified_at).is_ok_and(|gap| gap > MAX_WRITE_GAP);
         if is_late || is_early {
             let (modified_at, applied_at) = (cli::rfc3339(modified_at), cli::rfc3339(applied_at));
             cli::warn_with_hint(
@@ -58,7 +58,7 @@ impl WriteTimes {
             );
             return false;
         }
-        self.earliest = Some(earliest.min(modified_at));
+        self.earliest_write_at = Some(earliest_write_at.min(modified_at));
         true
     }
 }
@@ -70,12 +70,12 @@ mod tests {
     #[test]
     fn accepts_a_chain_of_writes_that_ends_at_the_journal() {
         let at = |seconds| SystemTime::UNIX_EPOCH + Duration::from_secs(seconds);
-        let accepted = |times: &[u64]| {
+        let accepts_all = |times: &[u64]| {
             let mut writes = WriteTimes::default();
             times.iter().all(|time| writes.accept("a", Some(at(*time)), at(1000)))
         };
-        assert!(accepted(&[1001, 960, 910, 860]));
-        assert!(!accepted(&[860]), "the source of a copy");
-        assert!(!accepted(&[1030]), "a later copy");
+        assert!(accepts_all(&[1001, 960, 910, 860]));
+        assert!(!accepts_all(&[860]), "the source of a copy");
+        assert!(!accepts_all(&[1030]), "a later copy");
     }
 }
