@@ -19,7 +19,7 @@ pub(crate) struct BlockDeviceMapping {
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct EbsBlockDevice {
-    /// The size in GiB.
+    /// The size of the EBS volume in GiB.
     volume_size: Option<String>,
 }
 
@@ -30,8 +30,8 @@ impl BlockDeviceMapping {
 }
 
 /// Iterates over a list of block device mappings. An empty list arrives as an empty string.
-pub(crate) fn disks(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
+pub(crate) fn disks(mappings: &Value) -> impl Iterator<Item = &Value> {
+    mappings.as_array().into_iter().flatten()
 }
 
 /// Returns the image's EBS mapping for the same device as the template's `disk`.
@@ -42,8 +42,8 @@ fn find_image_mapping<'a>(image: &'a Image, disk: &Value) -> Option<&'a BlockDev
 
 /// Converts a template's block device mappings for a request, because a new version inherits no snapshots. A
 /// device that the new image provides loses its snapshot ID, which belongs to the old image.
-pub(crate) fn mappings_for_request(data: &Value, image: Option<&Image>) -> Value {
-    let convert = |disk: &Value| {
+pub(crate) fn mappings_for_request(template_data: &Value, image: Option<&Image>) -> Value {
+    let convert_mapping = |disk: &Value| {
         let mut mapping = capitalize_keys(disk);
         let is_from_image = image.is_some_and(|image| {
             disk["deviceName"].as_str() == image.root_device_name.as_deref()
@@ -54,22 +54,22 @@ pub(crate) fn mappings_for_request(data: &Value, image: Option<&Image>) -> Value
         }
         mapping
     };
-    disks(&data["blockDeviceMappingSet"]).map(convert).collect()
+    disks(&template_data["blockDeviceMappingSet"]).map(convert_mapping).collect()
 }
 
 /// Returns the template's disks that are smaller than the image's, as device name, actual GiB and required
 /// GiB.
-pub(crate) fn undersized_disks<'a>(data: &Value, image: &'a Image) -> Vec<(&'a str, u64, u64)> {
-    let mut undersized = Vec::new();
-    for disk in disks(&data["blockDeviceMappingSet"]) {
+pub(crate) fn undersized_disks<'a>(template_data: &Value, image: &'a Image) -> Vec<(&'a str, u64, u64)> {
+    let mut small_disks = Vec::new();
+    for disk in disks(&template_data["blockDeviceMappingSet"]) {
         if let Some(mapping) = find_image_mapping(image, disk)
-            && let (Some(actual), Some(required)) = (volume_size_gib(disk), mapping.size_gib())
-            && actual < required
+            && let (Some(actual_gib), Some(required_gib)) = (volume_size_gib(disk), mapping.size_gib())
+            && actual_gib < required_gib
         {
-            undersized.push((mapping.device_name.as_str(), actual, required));
+            small_disks.push((mapping.device_name.as_str(), actual_gib, required_gib));
         }
     }
-    undersized
+    small_disks
 }
 
 fn volume_size_gib(disk: &Value) -> Option<u64> {
@@ -80,14 +80,14 @@ fn volume_size_gib(disk: &Value) -> Option<u64> {
 /// requests.
 fn capitalize_keys(value: &Value) -> Value {
     let Value::Object(fields) = value else { return value.clone() };
-    let field = |(name, value): (&String, &Value)| {
+    let capitalize_field = |(name, value): (&String, &Value)| {
         let mut name = name.clone();
-        if let Some(first) = name.get_mut(..1) {
-            first.make_ascii_uppercase();
+        if let Some(initial) = name.get_mut(..1) {
+            initial.make_ascii_uppercase();
         }
         (name, capitalize_keys(value))
     };
-    Value::Object(fields.iter().map(field).collect())
+    Value::Object(fields.iter().map(capitalize_field).collect())
 }
 
 #[cfg(test)]
@@ -104,20 +104,20 @@ mod tests {
     // aws/aws-cli#4297
     #[test]
     fn keeps_data_disk_snapshots_and_drops_the_root_snapshot() {
-        let data = json!({"blockDeviceMappingSet": [
+        let template_data = json!({"blockDeviceMappingSet": [
             {"deviceName": "/dev/xvda", "ebs": {"snapshotId": "snap-1", "volumeSize": "8"}},
             {"deviceName": "/dev/sdf", "ebs": {"snapshotId": "snap-2"}}]});
         let expected = json!([
             {"DeviceName": "/dev/xvda", "Ebs": {"VolumeSize": "8"}},
             {"DeviceName": "/dev/sdf", "Ebs": {"SnapshotId": "snap-2"}}]);
-        assert_eq!(mappings_for_request(&data, Some(&image(&json!("")))), expected);
+        assert_eq!(mappings_for_request(&template_data, Some(&image(&json!("")))), expected);
     }
 
     #[test]
     fn reports_a_disk_smaller_than_the_image() {
         let mappings = |size: &str| json!([{"deviceName": "/dev/xvda", "ebs": {"volumeSize": size}}]);
-        let data = json!({"blockDeviceMappingSet": mappings("20")});
-        assert_eq!(undersized_disks(&data, &image(&mappings("100"))), [("/dev/xvda", 20, 100)]);
-        assert!(undersized_disks(&data, &image(&mappings("20"))).is_empty());
+        let template_data = json!({"blockDeviceMappingSet": mappings("20")});
+        assert_eq!(undersized_disks(&template_data, &image(&mappings("100"))), [("/dev/xvda", 20, 100)]);
+        assert!(undersized_disks(&template_data, &image(&mappings("20"))).is_empty());
     }
 }

@@ -29,9 +29,9 @@ pub(crate) struct Fleet {
 }
 
 impl Fleet {
-    pub(crate) fn new(account: &AccountArgs, deadline: &RunContext, is_undo: bool) -> cli::Result<Self> {
+    pub(crate) fn new(account: &AccountArgs, run_context: &RunContext, is_undo: bool) -> cli::Result<Self> {
         let (ec2, autoscaling) =
-            (account.client(aws::EC2, deadline)?, account.client(aws::AUTOSCALING, deadline)?);
+            (account.client(aws::EC2, run_context)?, account.client(aws::AUTOSCALING, run_context)?);
         Ok(Self { ec2, autoscaling, is_undo, templates: BTreeMap::new(), group_templates: BTreeMap::new() })
     }
 
@@ -68,17 +68,18 @@ pub(crate) fn desired_state(
     groups: &[String],
     refresh: bool,
 ) -> Vec<DesiredObject> {
-    let entry = |kind: &str, name: &String, object| DesiredObject {
+    let desired_object = |kind: &str, name: &String, object| DesiredObject {
         name: format!("{kind}/{name}"),
         object: Some(object),
     };
     let templates = templates.iter().collect::<BTreeSet<_>>().into_iter();
     let groups: BTreeSet<_> = groups.iter().collect();
     let mut entries: Vec<_> =
-        templates.map(|name| entry("template", name, json!({"image": image}))).collect();
-    entries.extend(groups.iter().map(|name| entry("group", name, json!({"image": image}))));
+        templates.map(|name| desired_object("template", name, json!({"image": image}))).collect();
+    entries.extend(groups.iter().map(|name| desired_object("group", name, json!({"image": image}))));
     if refresh {
-        entries.extend(groups.iter().map(|name| entry("machines", name, json!({"images": [image]}))));
+        entries
+            .extend(groups.iter().map(|name| desired_object("machines", name, json!({"images": [image]}))));
     }
     entries
 }
@@ -127,9 +128,11 @@ impl ObjectServer for Fleet {
             return self.is_undo || is_replaced && live["refreshing"].is_null();
         }
         // A later version with the same image has settings that undo would lose.
-        let is_later =
+        let is_later_version =
             self.is_undo && desired["version"].is_string() && live["version"] != desired["version"];
-        live["image"] == desired["image"] && !is_later && (self.is_undo || live["override_images"].is_null())
+        live["image"] == desired["image"]
+            && !is_later_version
+            && (self.is_undo || live["override_images"].is_null())
     }
 
     fn merge(&self, name: &str, live: Option<&Value>, desired: &Value) -> Result<Value, RefusedChange> {
@@ -137,8 +140,8 @@ impl ObjectServer for Fleet {
         let version = live["version"].as_str().unwrap_or_default();
         let template = self.templates.get(name).map(|versions| &versions.default.template_id);
         let template = template.or(self.group_templates.get(name)).filter(|_| is_version_number(version));
-        let planned = template.and_then(|template| self.planned_version(template, image));
-        Ok(json!({"image": image, "version": planned.as_deref().unwrap_or(version)}))
+        let planned_version = template.and_then(|template| self.planned_version(template, image));
+        Ok(json!({"image": image, "version": planned_version.as_deref().unwrap_or(version)}))
     }
 
     /// Whether ami-deploy created the template's default version, as it does for every version that an apply
@@ -170,7 +173,7 @@ impl ObjectServer for Fleet {
 
     /// Changes templates, then groups, then instances, also for an undo: instances launch from templates.
     fn apply_batch(&mut self, changes: &[DesiredObject]) -> cli::Result<Vec<RefusedChange>> {
-        let mut refused = Vec::new();
+        let mut refused_changes = Vec::new();
         let is_refresh_only = changes.iter().all(|change| change.name.starts_with("machines/"));
         for prefix in ["template/", "group/", "machines/"] {
             for change in changes {
@@ -186,18 +189,18 @@ impl ObjectServer for Fleet {
                         && is_refresh_only
                         && !self.launches_images(name, &object["images"])? =>
                     {
-                        refused.push(RefusedChange {
+                        refused_changes.push(RefusedChange {
                             name: change.name.clone(),
                             reason: "the last apply only replaced machines; the group keeps its image"
                                 .to_owned(),
                             fix: Some("apply the previous image with --refresh".to_owned()),
                         });
                     }
-                    _ => refused.extend(self.refresh(name, &object)?),
+                    _ => refused_changes.extend(self.refresh(name, &object)?),
                 }
             }
         }
-        Ok(refused)
+        Ok(refused_changes)
     }
 }
 

@@ -50,7 +50,7 @@ pub(crate) struct LaunchTemplateSpecification {
 struct GroupInstance {
     instance_id: String,
     lifecycle_state: String,
-    /// `true` or `false`.
+    /// Whether the instance has scale-in protection, as the string `true` or `false`.
     protected_from_scale_in: String,
 }
 
@@ -81,7 +81,7 @@ pub(crate) struct Group {
     /// The mixed instances policy, if the group names its template there.
     policy: Option<Value>,
     pub(crate) template: LaunchTemplateSpecification,
-    /// Without instances that are terminating.
+    /// The IDs of the group's instances, without those that are terminating.
     instance_ids: Vec<String>,
     /// The number of instances that a refresh cannot replace.
     pub(crate) blocking_instances: usize,
@@ -105,8 +105,8 @@ impl Group {
     /// Returns the version of the group, and then those of its overrides.
     fn versions(&self) -> impl Iterator<Item = &str> {
         let overrides = self.policy.iter().flat_map(override_templates);
-        let overridden = overrides.filter_map(|template| template["Version"].as_str());
-        self.template.version.as_deref().into_iter().chain(overridden)
+        let override_versions = overrides.filter_map(|template| template["Version"].as_str());
+        self.template.version.as_deref().into_iter().chain(override_versions)
     }
 }
 
@@ -117,7 +117,7 @@ pub(crate) fn is_version_number(version: &str) -> bool {
 
 /// Returns a mixed instances policy for an update, with each version number replaced by `number`.
 fn with_version(mut policy: Value, number: &str) -> Value {
-    let update = |template: &mut Value| {
+    let set_version = |template: &mut Value| {
         if template["Version"].as_str().is_some_and(is_version_number) {
             template["Version"] = number.into();
         }
@@ -129,9 +129,9 @@ fn with_version(mut policy: Value, number: &str) -> Value {
         }
     };
     let launch_template = &mut policy["LaunchTemplate"];
-    update(&mut launch_template["LaunchTemplateSpecification"]);
+    set_version(&mut launch_template["LaunchTemplateSpecification"]);
     let overrides = launch_template.get_mut("Overrides").and_then(Value::as_array_mut).into_iter().flatten();
-    overrides.filter_map(|entry| entry.get_mut("LaunchTemplateSpecification")).for_each(update);
+    overrides.filter_map(|entry| entry.get_mut("LaunchTemplateSpecification")).for_each(set_version);
     policy
 }
 
@@ -160,9 +160,10 @@ fn parse_group(response: Value, context: &str) -> cli::Result<Group> {
         let hint = "move it to a launch template first: a launch configuration cannot be changed";
         return Err(Error::invalid(context, "it has no launch template").hint(hint));
     };
-    let is_other = |specification: &&Value| specification["LaunchTemplateId"] != *template.id;
-    if let Some(other) = policy.iter().flat_map(override_templates).find(is_other) {
-        let name = other["LaunchTemplateName"].as_str().or(other["LaunchTemplateId"].as_str());
+    let is_other_template = |specification: &&Value| specification["LaunchTemplateId"] != *template.id;
+    if let Some(other_template) = policy.iter().flat_map(override_templates).find(is_other_template) {
+        let name =
+            other_template["LaunchTemplateName"].as_str().or(other_template["LaunchTemplateId"].as_str());
         let reason =
             format!("it starts some machines from another launch template, {}", name.unwrap_or_default());
         let hint = "two templates have two images: give each a group of its own";
@@ -208,20 +209,21 @@ impl Fleet {
     pub(crate) fn instances_by_image(&mut self, name: &str) -> cli::Result<BTreeMap<String, usize>> {
         const OPERATION: &str = "DescribeInstances";
         let instance_ids = self.group(name)?.instance_ids;
-        let mut counts = BTreeMap::new();
+        let mut counts_by_image = BTreeMap::new();
         if instance_ids.is_empty() {
-            return Ok(counts);
+            return Ok(counts_by_image);
         }
         let context = format!("looking for the machines of {name}");
-        let items = self
+        let reservation_set = self
             .ec2
             .call_paginated(OPERATION, &json!({"InstanceId": instance_ids}), "reservationSet")
             .context(&context)?;
-        let reservations: Vec<Reservation> = aws::parse_response(OPERATION, items).context(&context)?;
+        let reservations: Vec<Reservation> =
+            aws::parse_response(OPERATION, reservation_set).context(&context)?;
         for instance in reservations.into_iter().flat_map(|reservation| reservation.instances) {
-            *counts.entry(instance.image_id).or_default() += 1;
+            *counts_by_image.entry(instance.image_id).or_default() += 1;
         }
-        Ok(counts)
+        Ok(counts_by_image)
     }
 
     /// Returns the AMI IDs of a group's instances as a sorted JSON array.
@@ -241,23 +243,24 @@ impl Fleet {
         let group = self.group(name)?;
         // `$Latest` does not follow the default: after an undo, the latest version still has the new image.
         if group.version() == "$Latest" {
-            let latest = self.group_version(&group)?;
-            if latest.image() != image {
-                self.create_version(&latest, image, &context)?;
+            let latest_version = self.group_version(&group)?;
+            if latest_version.image() != image {
+                self.create_version(&latest_version, image, &context)?;
             }
         }
         if !group.is_pinned() {
             return Ok(());
         }
-        let number = match restored_version {
-            Some(number) => number.to_owned(),
+        let version_number = match restored_version {
+            Some(version_number) => version_number.to_owned(),
             None => self.template_version(TemplateRef::Id(&group.template.id), "$Default")?.number,
         };
         let mut request = json!({"AutoScalingGroupName": name});
         match group.policy {
-            Some(policy) => request["MixedInstancesPolicy"] = with_version(policy, &number),
+            Some(policy) => request["MixedInstancesPolicy"] = with_version(policy, &version_number),
             None => {
-                request["LaunchTemplate"] = json!({"LaunchTemplateId": group.template.id, "Version": number});
+                request["LaunchTemplate"] =
+                    json!({"LaunchTemplateId": group.template.id, "Version": version_number});
             }
         }
         self.autoscaling.call("UpdateAutoScalingGroup", &request).context(context).map(drop)
@@ -293,23 +296,24 @@ mod tests {
     #[test]
     fn a_policy_is_sent_back_without_the_name_of_its_template() {
         let template = json!({"LaunchTemplateId": "lt-1", "LaunchTemplateName": "web", "Version": "1"});
-        let sent = with_version(json!({"LaunchTemplate": {"LaunchTemplateSpecification": template}}), "2");
-        let template = &sent["LaunchTemplate"]["LaunchTemplateSpecification"];
+        let request_policy =
+            with_version(json!({"LaunchTemplate": {"LaunchTemplateSpecification": template}}), "2");
+        let template = &request_policy["LaunchTemplate"]["LaunchTemplateSpecification"];
         assert_eq!(*template, json!({"LaunchTemplateId": "lt-1", "Version": "2"}));
     }
 
     // hashicorp/terraform-provider-aws#29827
     #[test]
     fn protected_and_standby_instances_block_a_refresh() {
-        let blocking = |protected: &str, state: &str| {
+        let count_blocking = |protected: &str, state: &str| {
             let instance =
                 json!({"InstanceId": "i-1", "ProtectedFromScaleIn": protected, "LifecycleState": state});
             let group = json!({"LaunchTemplate": {"LaunchTemplateId": "lt-1"}, "Instances": [instance]});
             parse(&group).unwrap().blocking_instances
         };
-        assert_eq!(blocking("true", "InService"), 1);
-        assert_eq!(blocking("false", "Standby"), 1);
-        assert_eq!(blocking("false", "InService"), 0);
+        assert_eq!(count_blocking("true", "InService"), 1);
+        assert_eq!(count_blocking("false", "Standby"), 1);
+        assert_eq!(count_blocking("false", "InService"), 0);
     }
 
     #[test]

@@ -170,13 +170,15 @@ impl DeployArgs {
     /// Reports the templates and groups that would change but are managed by another tool, whose next run
     /// would revert the image.
     fn check_owners(&self, fleet: &mut Fleet) -> cli::Result<Vec<Finding>> {
-        const OWNER: Rule = Rule::new(TOOL, "owner", Severity::High, "another tool manages it")
+        const OWNER_RULE: Rule = Rule::new(TOOL, "owner", Severity::High, "another tool manages it")
             .fix("change the image there, or use --adopt");
         let mut findings = Vec::new();
         for name in &self.template {
             if fleet.default_version(name)?.image() != self.image {
                 findings.extend(
-                    fleet.template_owner(name)?.map(|owner| OWNER.pass_if(name, false).with_current(owner)),
+                    fleet
+                        .template_owner(name)?
+                        .map(|owner| OWNER_RULE.pass_if(name, false).with_current(owner)),
                 );
             }
         }
@@ -185,7 +187,7 @@ impl DeployArgs {
             if let Some(owner) = group.owner.as_ref().filter(|_| group.is_pinned())
                 && fleet.group_version(&group)?.image() != self.image
             {
-                findings.push(OWNER.pass_if(name, false).with_current(owner));
+                findings.push(OWNER_RULE.pass_if(name, false).with_current(owner));
             }
         }
         Ok(findings)
@@ -194,7 +196,7 @@ impl DeployArgs {
     /// Checks that each group uses one of the templates, and that it would lose no settings by switching to a
     /// copy of the default version.
     fn check_groups(&self, fleet: &mut Fleet) -> cli::Result<Vec<Finding>> {
-        const SETTINGS: Rule = Rule::new(
+        const GROUP_SETTINGS_RULE: Rule = Rule::new(
             TOOL,
             "group-settings",
             Severity::High,
@@ -206,7 +208,7 @@ impl DeployArgs {
         let mut findings = Vec::new();
         for name in &self.group {
             let group = fleet.group(name)?;
-            let Some(default) =
+            let Some(default_version) =
                 default_versions.iter().find(|version| group.template.id == version.template_id)
             else {
                 let template_name = group.template.name.as_deref().unwrap_or("another one");
@@ -227,15 +229,17 @@ impl DeployArgs {
                 );
             }
             let version = fleet.group_version(&group)?;
-            let lost_settings = version.settings_changed_since(default);
-            if !lost_settings.is_empty() && (version.image() != self.image || default.image() != self.image) {
-                let current = format!(
+            let lost_settings = version.settings_changed_since(default_version);
+            if !lost_settings.is_empty()
+                && (version.image() != self.image || default_version.image() != self.image)
+            {
+                let difference = format!(
                     "version {} differs from {} in {}",
                     version.number,
-                    default.number,
+                    default_version.number,
                     lost_settings.join(", ")
                 );
-                findings.push(SETTINGS.pass_if(name, false).with_current(current));
+                findings.push(GROUP_SETTINGS_RULE.pass_if(name, false).with_current(difference));
             }
         }
         Ok(findings)
@@ -244,7 +248,7 @@ impl DeployArgs {
 
 /// Checks that the templates and groups have the image, and reports the progress of each instance refresh.
 fn status(deploy: &DeployArgs, out: &mut Out) -> cli::Result {
-    const MACHINES: Rule = Rule::new(
+    const MACHINES_RULE: Rule = Rule::new(
         TOOL,
         "machines",
         Severity::Medium,
@@ -261,14 +265,17 @@ fn status(deploy: &DeployArgs, out: &mut Out) -> cli::Result {
     let mut findings: Vec<Finding> = Vec::new();
     for name in &deploy.group {
         let refresh = fleet.newest_refresh(name)?;
-        let counts = fleet.instances_by_image(name)?;
-        let (total, updated) =
-            (counts.values().sum::<usize>(), counts.get(&deploy.image).copied().unwrap_or(0));
-        let is_done = total == updated && !refresh.as_ref().is_some_and(refresh::InstanceRefresh::is_running);
+        let counts_by_image = fleet.instances_by_image(name)?;
+        let (instance_count, updated_count) = (
+            counts_by_image.values().sum::<usize>(),
+            counts_by_image.get(&deploy.image).copied().unwrap_or(0),
+        );
+        let is_done = instance_count == updated_count
+            && !refresh.as_ref().is_some_and(refresh::InstanceRefresh::is_running);
         let refresh = refresh.map_or_else(String::new, |refresh| format!("; {refresh}"));
-        let finding = MACHINES
+        let finding = MACHINES_RULE
             .pass_if(name, is_done)
-            .with_current(format!("{updated} of {total} run {}{refresh}", deploy.image));
+            .with_current(format!("{updated_count} of {instance_count} run {}{refresh}", deploy.image));
         findings.push(finding);
     }
     let instances_result = out.emit_findings(findings)?;

@@ -98,10 +98,12 @@ impl Fleet {
             if self.is_undo {
                 self.autoscaling.call("CancelInstanceRefresh", &request).context(&context)?;
             }
-            let finished = self.wait_for_refresh(name)?;
+            let finished_refresh = self.wait_for_refresh(name)?;
             // That refresh may have started before the template changed, so check the images that run now.
             if self.running_images(name)? == object["images"] {
-                return Ok(finished.filter(|_| !self.is_undo).and_then(|refresh| refresh.failure(name)));
+                return Ok(finished_refresh
+                    .filter(|_| !self.is_undo)
+                    .and_then(|refresh| refresh.failure(name)));
             }
         }
         let mut request = request;

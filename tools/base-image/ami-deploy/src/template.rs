@@ -9,7 +9,7 @@ use serde_json::{Map, Value, json};
 
 use crate::disk::{disks, mappings_for_request};
 use crate::fleet::Fleet;
-use crate::image::describe;
+use crate::image::describe_image;
 
 /// The start of the description of each version that ami-deploy creates.
 const DESCRIPTION_PREFIX: &str = "ami-deploy: ";
@@ -54,9 +54,13 @@ impl LaunchTemplateVersion {
         if self.number.parse::<u64>().ok() <= default.number.parse::<u64>().ok() {
             return Vec::new();
         }
-        let (newer, older) = (without_image(&self.data), without_image(&default.data));
-        let names: BTreeSet<_> = newer.keys().chain(older.keys()).collect();
-        names.into_iter().filter(|name| newer.get(*name) != older.get(*name)).cloned().collect()
+        let (newer_settings, older_settings) = (without_image(&self.data), without_image(&default.data));
+        let names: BTreeSet<_> = newer_settings.keys().chain(older_settings.keys()).collect();
+        names
+            .into_iter()
+            .filter(|name| newer_settings.get(*name) != older_settings.get(*name))
+            .cloned()
+            .collect()
     }
 
     pub(crate) fn is_created_by_ami_deploy(&self) -> bool {
@@ -115,15 +119,16 @@ impl Fleet {
         version: &str,
     ) -> cli::Result<LaunchTemplateVersion> {
         const OPERATION: &str = "DescribeLaunchTemplateVersions";
-        let (field, key) = match template {
+        let (id_field, id_or_name) = match template {
             TemplateRef::Id(id) => ("LaunchTemplateId", id),
             TemplateRef::Name(name) => ("LaunchTemplateName", name),
         };
-        let context = format!("looking for the launch template {key}");
-        let request = json!({field: key, "LaunchTemplateVersion": [version]});
-        let items =
+        let context = format!("looking for the launch template {id_or_name}");
+        let request = json!({id_field: id_or_name, "LaunchTemplateVersion": [version]});
+        let version_set =
             self.ec2.call_paginated(OPERATION, &request, "launchTemplateVersionSet").context(&context)?;
-        let versions: Vec<LaunchTemplateVersion> = aws::parse_response(OPERATION, items).context(&context)?;
+        let versions: Vec<LaunchTemplateVersion> =
+            aws::parse_response(OPERATION, version_set).context(&context)?;
         versions.into_iter().next().ok_or_else(|| Error::invalid(context, "none found"))
     }
 
@@ -132,8 +137,11 @@ impl Fleet {
     }
 
     pub(crate) fn default_and_latest(&mut self, name: &str) -> cli::Result<TemplateVersions> {
-        let default = self.default_version(name)?;
-        Ok(TemplateVersions { default, latest: self.template_version(TemplateRef::Name(name), "$Latest")? })
+        let default_version = self.default_version(name)?;
+        Ok(TemplateVersions {
+            default: default_version,
+            latest: self.template_version(TemplateRef::Name(name), "$Latest")?,
+        })
     }
 
     /// Returns the other tool that manages a template, according to its tags.
@@ -151,20 +159,21 @@ impl Fleet {
         context: &str,
     ) -> cli::Result<String> {
         const OPERATION: &str = "CreateLaunchTemplateVersion";
-        let mut data = json!({"ImageId": image});
+        let mut template_data = json!({"ImageId": image});
         if disks(&source.data["blockDeviceMappingSet"]).any(|disk| disk["ebs"]["snapshotId"].is_string()) {
-            data["BlockDeviceMapping"] = mappings_for_request(&source.data, describe(self, image)?.as_ref());
+            template_data["BlockDeviceMapping"] =
+                mappings_for_request(&source.data, describe_image(self, image)?.as_ref());
         }
         let request = json!({
             "LaunchTemplateId": source.template_id,
             "SourceVersion": source.number,
             "VersionDescription": source.copy_description(image),
-            "LaunchTemplateData": data,
+            "LaunchTemplateData": template_data,
         });
         let response = self.ec2.call_once(OPERATION, &request).context(context)?;
-        let created: CreatedVersion =
+        let created_version: CreatedVersion =
             aws::parse_field(OPERATION, response, "launchTemplateVersion").context(context)?;
-        Ok(created.version_number)
+        Ok(created_version.version_number)
     }
 
     /// Makes a version with `image` the default, or `restored_version` during an undo.
@@ -175,8 +184,8 @@ impl Fleet {
         restored_version: Option<&str>,
     ) -> cli::Result<()> {
         let context = format!("changing the launch template {name}");
-        let number = if let Some(number) = restored_version {
-            number.to_owned()
+        let version_number = if let Some(version_number) = restored_version {
+            version_number.to_owned()
         } else {
             let TemplateVersions { default, latest } = self.default_and_latest(name)?;
             if latest.is_copy_of(&default, image) {
@@ -185,7 +194,7 @@ impl Fleet {
                 self.create_version(&default, image, &context)?
             }
         };
-        let request = json!({"LaunchTemplateName": name, "SetDefaultVersion": number});
+        let request = json!({"LaunchTemplateName": name, "SetDefaultVersion": version_number});
         self.ec2.call("ModifyLaunchTemplate", &request).context(context).map(drop)
     }
 }
@@ -203,10 +212,10 @@ mod tests {
             description: None,
             data: json!({"imageId": number, "instanceType": instance_type}),
         };
-        let default = version("9", "small");
-        assert_eq!(version("10", "large").settings_changed_since(&default), ["instanceType"]);
-        assert!(version("10", "small").settings_changed_since(&default).is_empty());
-        assert!(version("8", "large").settings_changed_since(&default).is_empty());
+        let default_version = version("9", "small");
+        assert_eq!(version("10", "large").settings_changed_since(&default_version), ["instanceType"]);
+        assert!(version("10", "small").settings_changed_since(&default_version).is_empty());
+        assert!(version("8", "large").settings_changed_since(&default_version).is_empty());
     }
 
     #[test]
