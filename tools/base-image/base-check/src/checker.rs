@@ -60,25 +60,26 @@ impl Checker<'_> {
 
     fn check_image(&mut self, name: &str, image: &Image) -> Result<Base> {
         let platform = image.config.as_ref().map(|config| config.platform.clone()).unwrap_or_default();
-        let declared = self.declared_base(image);
+        let declared_base = self.declared_base(image);
         let mut record = Base {
             image: name.to_owned(),
             platform: Some(platform.to_string()),
-            base: declared.name,
-            used_digest: declared.digest.as_ref().map(ToString::to_string),
+            base: declared_base.name,
+            used_digest: declared_base.digest.as_ref().map(ToString::to_string),
             current_digest: None,
             state: BaseState::Unknown,
-            why: declared.missing_reason.to_owned(),
+            why: declared_base.missing_reason.to_owned(),
             behind_days: None,
             updates: None,
             rebuild_rank: None,
             error: None,
         };
-        let annotated = image.manifest.as_ref().and_then(|manifest| manifest.annotations.get(BASE_NAME_KEY));
-        let annotated = annotated.filter(|name| !name.is_empty());
-        let Some(location) = declared.location else {
+        let annotated_base =
+            image.manifest.as_ref().and_then(|manifest| manifest.annotations.get(BASE_NAME_KEY));
+        let annotated_base = annotated_base.filter(|name| !name.is_empty());
+        let Some(location) = declared_base.location else {
             // Labels are inherited from the base, so only an annotation reliably describes the image itself.
-            if annotated.is_some_and(|name| name == SCRATCH) {
+            if annotated_base.is_some_and(|name| name == SCRATCH) {
                 (record.state, record.why) = (BaseState::Current, "it is built from scratch".into());
             }
             return Ok(record);
@@ -89,35 +90,36 @@ impl Checker<'_> {
         };
         record.current_digest = Some(source.root.digest.to_string());
         let image_layers = Layers::from(image);
-        let current = match select_base_image(&image_layers, &source, &platform) {
-            Ok(current) => current,
+        let current_base = match select_base_image(&image_layers, &source, &platform) {
+            Ok(current_base) => current_base,
             Err(error) if error.kind() == FaultKind::Invalid => {
                 record.why = format!("the current base: {error}");
                 return Ok(record);
             }
             Err(error) => return Err(error.into()),
         };
-        let used = match (registry::parse_reference(&location), &declared.digest) {
+        let used_base = match (registry::parse_reference(&location), &declared_base.digest) {
             (Some(reference), Some(digest)) => {
                 self.fetch_used_base(&image_layers, &reference.with_digest(digest.clone()), &platform)?
             }
             _ => None,
         };
-        let used_layers = used.as_ref().map(Layers::from);
+        let used_layers = used_base.as_ref().map(Layers::from);
         (record.state, record.why) =
-            layers::classify(&image_layers, &(&current).into(), used_layers.as_ref());
-        if record.state == BaseState::Current && self.base.is_none() && annotated.is_none() {
+            layers::classify(&image_layers, &(&current_base).into(), used_layers.as_ref());
+        if record.state == BaseState::Current && self.base.is_none() && annotated_base.is_none() {
             record.why.push_str("; a label names it, which may be inherited from an image in between");
         }
         if record.state == BaseState::Stale {
             record.behind_days =
-                days_between(created_at(used.as_ref().unwrap_or(image)), created_at(&current));
+                days_between(created_at(used_base.as_ref().unwrap_or(image)), created_at(&current_base));
         }
         if self.should_list_packages && record.state == BaseState::Current {
             record.updates = Some(Vec::new());
         } else if self.should_list_packages {
-            let read = |image: &Image| image_packages::scan_image(image, name, self.cache_dir);
-            record.updates = Some(updates(&read(image)?.packages, &read(&current)?.packages));
+            let scan_packages = |image: &Image| image_packages::scan_image(image, name, self.cache_dir);
+            record.updates =
+                Some(updates(&scan_packages(image)?.packages, &scan_packages(&current_base)?.packages));
         }
         Ok(record)
     }
@@ -132,14 +134,14 @@ impl Checker<'_> {
         let digest = metadata(BASE_DIGEST_KEY).and_then(|text| text.parse().ok());
         if let Some(location) = self.base {
             let reference = registry::parse_reference(location);
-            let is_same =
+            let is_same_base =
                 metadata(BASE_NAME_KEY).and_then(|name| name.parse::<Reference>().ok()) == reference;
             let name = reference.map_or_else(|| location.to_string(), |reference| reference.to_string());
             // The recorded digest is ignored if it belongs to another base.
             return DeclaredBase {
                 location: Some(location.clone()),
                 name: Some(name),
-                digest: digest.filter(|_| is_same),
+                digest: digest.filter(|_| is_same_base),
                 missing_reason: "",
             };
         }
@@ -167,10 +169,10 @@ impl Checker<'_> {
                 "its recorded base is a digest, which never changes: give a tag with --base",
             );
         }
-        let tagged = Reference { digest: None, ..reference.clone() };
-        let name = Some(tagged.to_string());
+        let tag_reference = Reference { digest: None, ..reference.clone() };
+        let name = Some(tag_reference.to_string());
         DeclaredBase {
-            location: Some(ImageLocation::Registry(tagged)),
+            location: Some(ImageLocation::Registry(tag_reference)),
             name,
             digest: digest.or(reference.digest),
             missing_reason: "",
@@ -179,9 +181,9 @@ impl Checker<'_> {
 
     /// Fetches a base image through the cache. Returns `None` if it no longer exists.
     fn fetch_base(&mut self, location: &ImageLocation) -> Result<Option<ImageSource>> {
-        let key = location.to_string();
-        if let Some(cached) = self.base_cache.get(&key) {
-            return Ok(cached.clone());
+        let cache_key = location.to_string();
+        if let Some(cached_source) = self.base_cache.get(&cache_key) {
+            return Ok(cached_source.clone());
         }
         let source = match registry::parse_reference(location) {
             Some(reference) => self
@@ -190,7 +192,7 @@ impl Checker<'_> {
                 .source(reference.digest_or_tag())?,
             None => Some(location.open_source()?.drop_missing_platforms()?.0),
         };
-        self.base_cache.insert(key, source.clone());
+        self.base_cache.insert(cache_key, source.clone());
         Ok(source)
     }
 
@@ -210,20 +212,20 @@ impl Checker<'_> {
 /// Selects the base's image for a platform. If several match, as Windows versions and ARM variants do,
 /// prefers the one that `image_layers` are built on.
 fn select_base_image(image_layers: &Layers, source: &ImageSource, platform: &Platform) -> oci::Result<Image> {
-    let first = Image::open(source, Some(platform))?;
-    if image_layers.is_built_on(&(&first).into()) || !source.root.is_index() {
-        return Ok(first);
+    let first_image = Image::open(source, Some(platform))?;
+    if image_layers.is_built_on(&(&first_image).into()) || !source.root.is_index() {
+        return Ok(first_image);
     }
     let manifests = Index::parse(&source.read_document(&source.root)?)?.manifests.into_iter();
-    let matching = manifests
+    let matching_manifests = manifests
         .filter(|manifest| manifest.platform.as_ref().is_some_and(|candidate| candidate.satisfies(platform)));
-    for root in matching.skip(1) {
+    for root in matching_manifests.skip(1) {
         let candidate = Image::open(&ImageSource { root, ..source.clone() }, Some(platform))?;
         if image_layers.is_built_on(&(&candidate).into()) {
             return Ok(candidate);
         }
     }
-    Ok(first)
+    Ok(first_image)
 }
 
 /// Opens the image of the requested platform, or those of all platforms.
@@ -236,13 +238,13 @@ fn open_images(source: &ImageSource, platform: Option<&Platform>) -> Result<Vec<
         |platform: &Option<Platform>| platform.as_ref().is_none_or(|platform| platform.os != "unknown");
     let manifests = Index::parse(&source.read_document(&source.root)?)?.manifests;
     let manifests = manifests.into_iter().filter(|manifest| is_known(&manifest.platform));
-    let open = |root| Image::open(&ImageSource { root, ..source.clone() }, None);
-    Ok(manifests.map(open).collect::<oci::Result<_>>()?)
+    let open_image = |root| Image::open(&ImageSource { root, ..source.clone() }, None);
+    Ok(manifests.map(open_image).collect::<oci::Result<_>>()?)
 }
 
 fn created_at(image: &Image) -> Option<SystemTime> {
-    let text = image.config.as_ref()?.created.as_ref()?;
-    text.parse::<Timestamp>().ok().map(SystemTime::from).filter(|time| *time > SystemTime::UNIX_EPOCH)
+    let created_text = image.config.as_ref()?.created.as_ref()?;
+    created_text.parse::<Timestamp>().ok().map(SystemTime::from).filter(|time| *time > SystemTime::UNIX_EPOCH)
 }
 
 /// Returns the whole days between two times, or `None` if either is unknown or `to` is before `from`.

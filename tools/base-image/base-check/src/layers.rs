@@ -28,10 +28,10 @@ impl Layers {
     /// Whether the lowest layers were created by the same build steps as those of the base.
     fn has_same_steps_as(&self, base: &Self) -> bool {
         let is_same_step = |(image_step, base_step): (&Option<String>, &Option<String>)| {
-            let words = image_step.as_deref().map(step_words);
+            let step_tokens = image_step.as_deref().map(tokenize_step);
             // A step as short as `/bin/sh` is too generic to identify a base.
-            words.as_ref().is_some_and(|words| words.len() > 2)
-                && words == base_step.as_deref().map(self::step_words)
+            step_tokens.as_ref().is_some_and(|step_tokens| step_tokens.len() > 2)
+                && step_tokens == base_step.as_deref().map(self::tokenize_step)
         };
         self.diff_ids.len() > base.diff_ids.len()
             && !base.diff_ids.is_empty()
@@ -39,17 +39,20 @@ impl Layers {
     }
 }
 
-/// Returns the words of a build step, without versions, times and digests.
-fn step_words(step: &str) -> Vec<&str> {
-    let words = step.split(|c: char| !c.is_ascii_alphanumeric());
-    words.filter(|word| !word.is_empty() && !word.contains(|c: char| c.is_ascii_digit())).collect()
+/// Returns the alphabetic tokens of a build step, without versions, times and digests.
+fn tokenize_step(step: &str) -> Vec<&str> {
+    let tokens = step.split(|c: char| !c.is_ascii_alphanumeric());
+    tokens.filter(|word| !word.is_empty() && !word.contains(|c: char| c.is_ascii_digit())).collect()
 }
 
 /// Compares an image with its current base and, if that is still available, with the base it was built on.
 pub(crate) fn classify(image: &Layers, current: &Layers, used: Option<&Layers>) -> (BaseState, String) {
-    let count = current.diff_ids.len();
+    let base_layer_count = current.diff_ids.len();
     if image.is_built_on(current) {
-        return (BaseState::Current, format!("its lowest layers are the {count} of the current base"));
+        return (
+            BaseState::Current,
+            format!("its lowest layers are the {base_layer_count} of the current base"),
+        );
     }
     if used.is_some_and(|used| image.is_built_on(used)) {
         return (BaseState::Stale, "its lowest layers are those of an earlier base".to_owned());

@@ -90,12 +90,12 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         cache_dir: args.cache.as_deref(),
         base_cache: HashMap::new(),
     };
-    let (mut checked, mut errors) = (Vec::new(), Vec::new());
+    let (mut checked_images, mut errors) = (Vec::new(), Vec::new());
     for location in &args.images {
         match checker.check(location) {
-            Ok(image) => checked.push(image),
+            Ok(image) => checked_images.push(image),
             Err(error) => {
-                checked.push(unreadable_image(location, error.code()));
+                checked_images.push(unreadable_image(location, error.code()));
                 errors.push(registry_options::registry_error(
                     format!("reading {location}"),
                     error.code(),
@@ -104,7 +104,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             }
         }
     }
-    let records: Vec<_> = rank_for_rebuild(checked).into_iter().flat_map(|image| image.records).collect();
+    let records: Vec<_> =
+        rank_for_rebuild(checked_images).into_iter().flat_map(|image| image.records).collect();
     records.iter().try_for_each(|record| out.emit(record))?;
     if errors.len() == args.images.len() {
         // Prefer a retryable error: a retry is worthwhile if it may help for any image.

@@ -35,36 +35,42 @@ pub(crate) fn rank_for_rebuild(mut images: Vec<CheckedImage>) -> Vec<CheckedImag
             images[base].name.as_deref().unwrap_or("its base")
         );
         for image in dependent_indexes {
-            let current =
+            let current_records =
                 images[*image].records.iter_mut().filter(|record| record.state == BaseState::Current);
-            current.for_each(|record| (record.state, record.why) = (BaseState::Stale, reason.clone()));
+            current_records
+                .for_each(|record| (record.state, record.why) = (BaseState::Stale, reason.clone()));
         }
     }
     let sort_key = |(index, image): (usize, &CheckedImage)| {
         let max_of = |count: fn(&Base) -> usize| image.records.iter().map(count).max().unwrap_or_default();
-        let updates = max_of(|record| record.updates.as_ref().map_or(0, Vec::len));
+        let update_count = max_of(|record| record.updates.as_ref().map_or(0, Vec::len));
         let behind_days = max_of(|record| record.behind_days.unwrap_or_default() as usize);
-        (image.state(), usize::MAX - dependents[index].len(), usize::MAX - updates, usize::MAX - behind_days)
+        (
+            image.state(),
+            usize::MAX - dependents[index].len(),
+            usize::MAX - update_count,
+            usize::MAX - behind_days,
+        )
     };
-    let keys: Vec<_> = images.iter().enumerate().map(sort_key).collect();
-    let mut ordered: Vec<_> = keys.into_iter().zip(images).collect();
-    ordered.sort_by_key(|(key, _)| *key);
-    let ranks = (1..).zip(&mut ordered).take_while(|(_, (key, _))| key.0 == BaseState::Stale);
+    let sort_keys: Vec<_> = images.iter().enumerate().map(sort_key).collect();
+    let mut sorted_images: Vec<_> = sort_keys.into_iter().zip(images).collect();
+    sorted_images.sort_by_key(|(key, _)| *key);
+    let ranks = (1..).zip(&mut sorted_images).take_while(|(_, (key, _))| key.0 == BaseState::Stale);
     for (rank, (_, image)) in ranks {
-        let stale = image.records.iter_mut().filter(|record| record.state == BaseState::Stale);
-        stale.for_each(|record| record.rebuild_rank = Some(rank));
+        let stale_records = image.records.iter_mut().filter(|record| record.state == BaseState::Stale);
+        stale_records.for_each(|record| record.rebuild_rank = Some(rank));
     }
-    ordered.into_iter().map(|(_, image)| image).collect()
+    sorted_images.into_iter().map(|(_, image)| image).collect()
 }
 
 /// Returns, for each image, the indexes of the images that are built on it, directly or indirectly.
 fn transitive_dependents(images: &[CheckedImage]) -> Vec<BTreeSet<usize>> {
     let dependents_of = |base: usize| {
-        let (mut dependents, mut pending) = (BTreeSet::new(), vec![base]);
-        while let Some(parent) = pending.pop() {
+        let (mut dependents, mut unvisited_indexes) = (BTreeSet::new(), vec![base]);
+        while let Some(parent) = unvisited_indexes.pop() {
             for (index, image) in images.iter().enumerate() {
                 if index != base && image.has_base(&images[parent]) && dependents.insert(index) {
-                    pending.push(index);
+                    unvisited_indexes.push(index);
                 }
             }
         }
@@ -104,8 +110,8 @@ mod tests {
             image("java", "debian", BaseState::Stale, 3),
             image("other", "debian", BaseState::Stale, 100),
         ];
-        let ordered = rank_for_rebuild(images);
-        let ranks: Vec<_> = ordered
+        let sorted_images = rank_for_rebuild(images);
+        let ranks: Vec<_> = sorted_images
             .iter()
             .map(|image| (image.records[0].image.as_str(), image.records[0].rebuild_rank))
             .collect();
