@@ -114,14 +114,14 @@ impl Catalogue {
     pub(crate) fn read(inputs: &[Input]) -> cli::Result<Self> {
         let mut catalogue = Self::default();
         for input in inputs {
-            let text = input.read_text(MAX_FILE_BYTES)?;
+            let catalogue_json = input.read_text(MAX_FILE_BYTES)?;
             let context = format!("reading {input}");
-            if let Ok(service) = serde_json::from_str::<Service>(&text) {
+            if let Ok(service) = serde_json::from_str::<Service>(&catalogue_json) {
                 catalogue.add_aws_service(service);
-            } else if let Ok(definitions) = serde_json::from_str::<Vec<ParliamentService>>(&text) {
+            } else if let Ok(definitions) = serde_json::from_str::<Vec<ParliamentService>>(&catalogue_json) {
                 definitions.into_iter().for_each(|definition| catalogue.add_parliament_service(definition));
             } else {
-                serde_json::from_str::<Value>(&text).invalid(&context)?;
+                serde_json::from_str::<Value>(&catalogue_json).invalid(&context)?;
                 let hint = "https://servicereference.us-east-1.amazonaws.com has a file for every service";
                 return Err(Error::invalid(context, "it lists no actions of a service").hint(hint));
             }
@@ -136,19 +136,19 @@ impl Catalogue {
             let actions = operation.authorized_actions.into_iter().map(qualified_name).collect();
             self.operations.insert(format!("{prefix}:{}", operation.name.to_ascii_lowercase()), actions);
         }
-        let action = |entry: ServiceAction| Action {
+        let to_action = |entry: ServiceAction| Action {
             supports_resources: !entry.resources.is_empty(),
             name: entry.name,
         };
-        self.services.entry(prefix).or_default().extend(service.actions.into_iter().map(action));
+        self.services.entry(prefix).or_default().extend(service.actions.into_iter().map(to_action));
     }
 
     fn add_parliament_service(&mut self, service: ParliamentService) {
-        let action = |entry: Privilege| Action {
+        let to_action = |entry: Privilege| Action {
             supports_resources: entry.resource_types.iter().any(|kind| !kind.resource_type.is_empty()),
             name: entry.privilege,
         };
-        let actions = service.privileges.into_iter().map(action);
+        let actions = service.privileges.into_iter().map(to_action);
         // Some prefixes are shared by two services.
         self.services.entry(service.prefix.to_ascii_lowercase()).or_default().extend(actions);
     }
@@ -183,8 +183,8 @@ impl Catalogue {
 
     /// Returns the actions that an API operation requires.
     pub(crate) fn required_actions(&self, service: &str, operation: &str) -> Option<&[String]> {
-        let required = self.operations.get(&format!("{service}:{}", operation.to_ascii_lowercase()))?;
-        Some(required).filter(|actions| !actions.is_empty()).map(Vec::as_slice)
+        let action_names = self.operations.get(&format!("{service}:{}", operation.to_ascii_lowercase()))?;
+        Some(action_names).filter(|actions| !actions.is_empty()).map(Vec::as_slice)
     }
 }
 
@@ -215,17 +215,20 @@ mod tests {
         let parliament = r#"[{"prefix": "s3", "privileges": [{"privilege": "GetObject", "resource_types": [{"resource_type": "object*"}]},
             {"privilege": "ListAllMyBuckets", "resource_types": [{"resource_type": ""}]}]}]"#;
         for text in [aws, parliament] {
-            let parsed = catalogue(text).unwrap();
+            let action_catalogue = catalogue(text).unwrap();
             assert_eq!(
                 (
-                    parsed.has_action("S3:getobject"),
-                    parsed.has_action("s3:HeadBucket"),
-                    parsed.has_action("sqs:X")
+                    action_catalogue.has_action("S3:getobject"),
+                    action_catalogue.has_action("s3:HeadBucket"),
+                    action_catalogue.has_action("sqs:X")
                 ),
                 (Some(true), Some(false), None)
             );
             assert_eq!(
-                (parsed.supports_resources("s3:List*"), parsed.supports_resources("s3:*")),
+                (
+                    action_catalogue.supports_resources("s3:List*"),
+                    action_catalogue.supports_resources("s3:*")
+                ),
                 (Some(false), Some(true))
             );
         }

@@ -148,8 +148,10 @@ impl<'a> Identity<'a> {
         let allows = self
             .statements()
             .filter(|grant| grant.statement.is_allow && grant.statement.actions.matches(action));
-        let broad = allows.filter_map(|grant| Some((is_broad(grant.statement)?, grant)));
-        broad.max_by_key(|(broad, _)| *broad).map(|(broad, grant)| (grant, broad))
+        let grants_with_breadth = allows.filter_map(|grant| Some((is_broad(grant.statement)?, grant)));
+        grants_with_breadth
+            .max_by_key(|(grants_with_breadth, _)| *grants_with_breadth)
+            .map(|(grants_with_breadth, grant)| (grant, grants_with_breadth))
     }
 
     fn find_path(&self, description: &str, actions: &[&str]) -> Option<EscalationPath<'a>> {
@@ -171,7 +173,7 @@ impl<'a> Identity<'a> {
             DIRECT_ESCALATIONS.iter().filter_map(|action| self.find_path(action, &[action])).collect();
         let pass_role = self.broadest_grant("iam:PassRole");
         for (service, actions) in &PASS_ROLE_ESCALATIONS {
-            let Some((Grant { statement, file }, broad)) = &pass_role else { break };
+            let Some((Grant { statement, file }, is_broad_grant)) = &pass_role else { break };
             if !can_pass_role_to(statement, service) {
                 continue;
             }
@@ -181,16 +183,16 @@ impl<'a> Identity<'a> {
                 path.grants.insert(0, Grant { file, statement });
                 // The identity creates the instance or function itself, so only the limits on the passed role
                 // matter.
-                path.is_certain = *broad;
+                path.is_certain = *is_broad_grant;
                 paths.push(path);
             }
         }
-        let via_existing = EXISTING_RESOURCE_ESCALATIONS
+        let existing_resource_paths = EXISTING_RESOURCE_ESCALATIONS
             .iter()
             .filter_map(|actions| self.find_path(&actions.join(" + "), actions));
         // Access to one named role or instance is taken to be intended.
         paths.extend(
-            via_existing
+            existing_resource_paths
                 .filter(|path| path.is_certain)
                 .map(|path| EscalationPath { is_certain: false, ..path }),
         );
@@ -214,10 +216,13 @@ impl<'a> Identity<'a> {
                 None => groups.push((locations, path)),
             }
         }
-        let finding = |(mut locations, path): (Vec<String>, EscalationPath)| {
-            let first = path.grants.first()?;
-            let location =
-                Location { file: first.file, pointer: &first.statement.pointer, line: first.statement.line };
+        let build_finding = |(mut locations, path): (Vec<String>, EscalationPath)| {
+            let first_grant = path.grants.first()?;
+            let location = Location {
+                file: first_grant.file,
+                pointer: &first_grant.statement.pointer,
+                line: first_grant.statement.line,
+            };
             let status = if path.is_certain { Status::Fail } else { Status::Warn };
             locations.dedup();
             let suffix = if locations.len() > 1 {
@@ -225,18 +230,19 @@ impl<'a> Identity<'a> {
             } else {
                 String::new()
             };
-            let mut finding = location
+            let mut build_finding = location
                 .finding(&rules::ESCALATION, status)
                 .with_current(format!("{}{suffix}", path.description));
             if !path.is_certain {
-                "it may lead to more rights, depending on the roles it reaches".clone_into(&mut finding.why);
+                "it may lead to more rights, depending on the roles it reaches"
+                    .clone_into(&mut build_finding.why);
             }
-            if self.name != finding.target {
-                finding.target.clone_from(&self.name);
+            if self.name != build_finding.target {
+                build_finding.target.clone_from(&self.name);
             }
-            Some(finding)
+            Some(build_finding)
         };
-        groups.into_iter().filter_map(finding).collect()
+        groups.into_iter().filter_map(build_finding).collect()
     }
 
     /// Lists the statements that allow any action matching the pattern `query`.
@@ -244,10 +250,10 @@ impl<'a> Identity<'a> {
         let mut records = Vec::new();
         let denies = |statement: &Statement| {
             let terms = &statement.actions.patterns;
-            let covers = terms.iter().any(|term| pattern::covers(&term.text, query));
+            let covers_query = terms.iter().any(|term| pattern::covers(&term.text, query));
             !statement.is_allow
                 && !statement.actions.is_negated
-                && covers
+                && covers_query
                 && statement.resources.matches_all()
                 && statement.conditions.is_empty()
         };
@@ -256,9 +262,9 @@ impl<'a> Identity<'a> {
         }
         for Grant { file, statement } in self.statements().filter(|grant| grant.statement.is_allow) {
             let actions = &statement.actions;
-            let matching: Vec<_> = if actions.is_negated {
-                let excluded = actions.patterns.iter().any(|term| pattern::covers(&term.text, query));
-                if excluded {
+            let matching_actions: Vec<_> = if actions.is_negated {
+                let is_excluded = actions.patterns.iter().any(|term| pattern::covers(&term.text, query));
+                if is_excluded {
                     Vec::new()
                 } else {
                     vec![(format!("* but {}", join_terms(actions)), actions.line, &actions.pointer)]
@@ -274,7 +280,7 @@ impl<'a> Identity<'a> {
             } else {
                 resources
             };
-            records.extend(matching.into_iter().map(|(action, line, pointer)| Access {
+            records.extend(matching_actions.into_iter().map(|(action, line, pointer)| Access {
                 who: self.name.clone(),
                 action,
                 resources: resources.clone(),
@@ -307,9 +313,9 @@ fn is_broad(statement: &Statement) -> Option<bool> {
         .peekable();
     other_resources.peek()?;
     // These conditions limit the action by permissions boundary, policy ARN or resource tag.
-    let keys = ["iam:permissionsboundary", "iam:policyarn"];
+    let limiting_keys = ["iam:permissionsboundary", "iam:policyarn"];
     let is_limited = statement.conditions.iter().any(|condition| {
-        (keys.contains(&&*condition.key) || condition.key.contains("resourcetag/"))
+        (limiting_keys.contains(&&*condition.key) || condition.key.contains("resourcetag/"))
             && is_restrictive(condition)
     });
     Some(!is_limited && other_resources.any(|term| is_wildcard_resource(&term.text)))
@@ -317,12 +323,13 @@ fn is_broad(statement: &Statement) -> Option<bool> {
 
 /// Returns whether the statement's conditions allow passing a role to `service`.
 fn can_pass_role_to(statement: &Statement, service: &str) -> bool {
-    let name = format!("{service}.amazonaws.com");
+    let service_principal = format!("{service}.amazonaws.com");
     let mut conditions = statement
         .conditions
         .iter()
         .filter(|condition| condition.key == "iam:passedtoservice" && is_restrictive(condition));
-    conditions.all(|condition| condition.values.iter().any(|value| pattern::matches(value, &name)))
+    conditions
+        .all(|condition| condition.values.iter().any(|value| pattern::matches(value, &service_principal)))
 }
 
 #[cfg(test)]
@@ -331,8 +338,8 @@ mod tests {
 
     fn escalation_paths(policies: &[&str]) -> Vec<String> {
         let parse = |statements: &&str| {
-            let text = format!(r#"{{"Version": "2012-10-17", "Statement": [{statements}]}}"#);
-            iam::find_policies(&text).unwrap().policies.remove(0)
+            let policy_json = format!(r#"{{"Version": "2012-10-17", "Statement": [{statements}]}}"#);
+            iam::find_policies(&policy_json).unwrap().policies.remove(0)
         };
         let policies: Vec<_> = policies.iter().map(parse).collect();
         let policies = ["f", "g"].into_iter().zip(&policies).collect();
@@ -352,12 +359,13 @@ mod tests {
     // salesforce/cloudsplaining#188: each policy alone is harmless.
     #[test]
     fn finds_a_path_across_two_policies_of_one_role() {
-        let run = allow(r#""ec2:RunInstances""#, "*");
-        assert_eq!((escalation_paths(&[PASS_ROLE]), escalation_paths(&[&run])), (vec![], vec![]));
-        let both = escalation_paths(&[PASS_ROLE, &run]);
+        let run_instances = allow(r#""ec2:RunInstances""#, "*");
+        assert_eq!((escalation_paths(&[PASS_ROLE]), escalation_paths(&[&run_instances])), (vec![], vec![]));
+        let combined_paths = escalation_paths(&[PASS_ROLE, &run_instances]);
         assert!(
-            both.len() == 1 && both[0].ends_with("+ ec2:RunInstances (by f#/Statement/0 and g#/Statement/0)"),
-            "{both:?}"
+            combined_paths.len() == 1
+                && combined_paths[0].ends_with("+ ec2:RunInstances (by f#/Statement/0 and g#/Statement/0)"),
+            "{combined_paths:?}"
         );
     }
 
@@ -381,14 +389,14 @@ mod tests {
     // salesforce/cloudsplaining#97: a conditional deny affects only sessions issued before some time.
     #[test]
     fn only_an_unconditional_deny_blocks_a_path() {
-        let attach = allow(r#""iam:Attach*""#, "*");
+        let attach_statement = allow(r#""iam:Attach*""#, "*");
         let deny = r#"{"Effect": "Deny", "Action": "IAM:*", "Resource": "*"}"#;
-        assert!(escalation_paths(&[&attach, deny]).is_empty());
+        assert!(escalation_paths(&[&attach_statement, deny]).is_empty());
         let conditional_deny = deny.replace(
             '}',
             r#", "Condition": {"DateLessThan": {"aws:TokenIssueTime": "2026-01-01T00:00:00Z"}}}"#,
         );
-        assert_eq!(escalation_paths(&[&attach, &conditional_deny]).len(), 1);
+        assert_eq!(escalation_paths(&[&attach_statement, &conditional_deny]).len(), 1);
     }
 
     #[test]

@@ -131,7 +131,7 @@ enum PolicyKindArg {
 /// The policies parsed from one file.
 struct InputFile {
     name: String,
-    parsed: PolicyFile,
+    policy_file: PolicyFile,
 }
 
 fn main() -> ExitCode {
@@ -150,45 +150,47 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
     };
     let mut sources = Vec::new();
     let is_foreign = |error: &iam::Error| matches!(error, iam::Error::NoPolicy);
-    let unread = args.policies.read(&["json"], iam::find_policies, is_foreign, |file| {
-        sources.push(InputFile { name: file.name, parsed: file.report });
+    let unread_files = args.policies.read(&["json"], iam::find_policies, is_foreign, |file| {
+        sources.push(InputFile { name: file.name, policy_file: file.report });
     })?;
-    sources.iter_mut().for_each(|source| args.kind.apply_to(&mut source.parsed));
+    sources.iter_mut().for_each(|source| args.kind.apply_to(&mut source.policy_file));
     let identities = identities(&sources, args.one_role);
     if let Some(action) = &args.who_can {
         let access: Vec<_> = identities.iter().flat_map(|identity| identity.access(action)).collect();
         access.iter().try_for_each(|record| out.emit(record))?;
-        let is_unsure = access.is_empty() && !unread.is_complete();
-        return unread.answer((!is_unsure).then_some(!access.is_empty()));
+        let is_unsure = access.is_empty() && !unread_files.is_complete();
+        return unread_files.answer((!is_unsure).then_some(!access.is_empty()));
     }
     let mut findings: Vec<_> =
         sources.iter().flat_map(|source| check_file(source, trail.as_ref(), &catalogue)).collect();
     findings.extend(identities.iter().flat_map(Identity::check_escalation));
-    findings.extend(unmatched(&unread));
+    findings.extend(unmatched_pattern_findings(&unread_files));
     findings.retain(|finding| !args.skip.contains(&finding.check));
     findings.sort_by(|a, b| (&a.file, a.line, &a.check).cmp(&(&b.file, b.line, &b.check)));
     cases.extend(findings.iter().map(TestCase::from));
-    let answer = out.emit_findings(&findings)?;
+    let findings_status = out.emit_findings(&findings)?;
     if let Some(trail) = trail.filter(|_| args.minimal) {
-        for InputFile { name, parsed } in &sources {
-            let smaller = parsed.policies.iter().filter_map(|policy| usage::minimize(policy, name, &trail));
-            smaller.into_iter().try_for_each(|policy| out.emit(&policy))?;
+        for InputFile { name, policy_file } in &sources {
+            let smaller_policies =
+                policy_file.policies.iter().filter_map(|policy| usage::minimize(policy, name, &trail));
+            smaller_policies.into_iter().try_for_each(|policy| out.emit(&policy))?;
         }
     }
-    let verdict = if answer == Answer::Yes { unread.is_complete().then_some(true) } else { Some(false) };
-    unread.answer(verdict)
+    let verdict =
+        if findings_status == Answer::Yes { unread_files.is_complete().then_some(true) } else { Some(false) };
+    unread_files.answer(verdict)
 }
 
 impl PolicyKindArg {
-    fn apply_to(self, parsed: &mut PolicyFile) {
+    fn apply_to(self, policy_file: &mut PolicyFile) {
         let kind = match self {
             Self::Managed => return,
             Self::User => PolicyKind::User,
             Self::Group => PolicyKind::Group,
             Self::Role => PolicyKind::Role,
         };
-        if parsed.account.is_none() {
-            parsed
+        if policy_file.account.is_none() {
+            policy_file
                 .policies
                 .iter_mut()
                 .filter(|policy| policy.kind == PolicyKind::Managed)
@@ -201,19 +203,21 @@ impl PolicyKindArg {
 /// policy.
 fn identities(sources: &[InputFile], one_role: bool) -> Vec<Identity<'_>> {
     let mut identities = Vec::new();
-    for InputFile { name, parsed } in sources {
-        let policy_at = |index: &usize| (&**name, &parsed.policies[*index]);
-        match &parsed.account {
+    for InputFile { name, policy_file } in sources {
+        let policy_at = |index: &usize| (&**name, &policy_file.policies[*index]);
+        match &policy_file.account {
             Some(account) => identities.extend(account.identities.iter().map(|entity| Identity {
                 name: entity.name.clone(),
                 policies: entity.policies.iter().map(policy_at).collect(),
-                boundary: entity.boundary.flatten().map(|index| &parsed.policies[index]),
+                boundary: entity.boundary.flatten().map(|index| &policy_file.policies[index]),
             })),
             None => identities.extend(
-                parsed.policies.iter().filter(|policy| is_identity_policy(policy)).map(|policy| Identity {
-                    name: Location { file: name, pointer: &policy.pointer, line: policy.line }.target(),
-                    policies: vec![(name, policy)],
-                    boundary: None,
+                policy_file.policies.iter().filter(|policy| is_identity_policy(policy)).map(|policy| {
+                    Identity {
+                        name: Location { file: name, pointer: &policy.pointer, line: policy.line }.target(),
+                        policies: vec![(name, policy)],
+                        boundary: None,
+                    }
                 }),
             ),
         }
@@ -231,39 +235,42 @@ fn is_identity_policy(policy: &Policy) -> bool {
 }
 
 fn check_file(
-    InputFile { name, parsed }: &InputFile,
+    InputFile { name, policy_file }: &InputFile,
     trail: Option<&Trail>,
     catalogue: &Catalogue,
 ) -> Vec<Finding> {
-    let identities = parsed.account.iter().flat_map(|account| &account.identities);
+    let identities = policy_file.account.iter().flat_map(|account| &account.identities);
     let account = identities.clone().find_map(|identity| identity.arn.split(':').nth(4));
     let mut findings = Vec::new();
-    let mut sizes = BTreeMap::new();
-    for policy in &parsed.policies {
+    let mut size_by_owner = BTreeMap::new();
+    for policy in &policy_file.policies {
         findings.extend(statement::check(policy, name, account, catalogue));
         findings.extend(trail.iter().flat_map(|trail| usage::check(policy, name, trail)));
         // The size limit applies to the sum of an identity's inline policies.
         let owner = policy.pointer.find("PolicyList/").map_or(&*policy.pointer, |end| &policy.pointer[..end]);
-        let total = sizes.entry((owner, policy.kind)).or_insert((policy, 0));
-        total.1 += policy.character_count();
+        let owner_size = size_by_owner.entry((owner, policy.kind)).or_insert((policy, 0));
+        owner_size.1 += policy.character_count();
     }
-    for ((_, kind), (policy, size)) in sizes {
+    for ((_, kind), (policy, size)) in size_by_owner {
         if let Some(limit) = rules::size_limit(kind).filter(|limit| size > *limit) {
             let location = Location { file: name, pointer: &policy.pointer, line: policy.line };
-            let sizes = (format!("{size} characters"), format!("at most {limit}"));
+            let size_labels = (format!("{size} characters"), format!("at most {limit}"));
             findings.push(
-                location.finding(&rules::SIZE, Status::Fail).with_current(sizes.0).with_expected(sizes.1),
+                location
+                    .finding(&rules::POLICY_SIZE, Status::Fail)
+                    .with_current(size_labels.0)
+                    .with_expected(size_labels.1),
             );
         }
     }
     for identity in identities {
-        for missing in &identity.missing_policies {
-            let is_admin = missing.arn.ends_with(":aws:policy/AdministratorAccess");
-            let rule = if is_admin { &rules::FULL_ACCESS } else { &rules::NOT_READ };
+        for missing_policy in &identity.missing_policies {
+            let is_admin = missing_policy.arn.ends_with(":aws:policy/AdministratorAccess");
+            let rule = if is_admin { &rules::FULL_ACCESS } else { &rules::MISSING_ATTACHED_POLICY };
             let status = if is_admin { Status::Fail } else { Status::Unknown };
-            let mut finding = Location { file: name, pointer: "", line: missing.line }
+            let mut finding = Location { file: name, pointer: "", line: missing_policy.line }
                 .finding(rule, status)
-                .with_current(&missing.arn);
+                .with_current(&missing_policy.arn);
             finding.target.clone_from(&identity.name);
             findings.push(finding);
         }
@@ -272,7 +279,7 @@ fn check_file(
 }
 
 /// Returns a finding for each path or pattern that matches no policy.
-fn unmatched(unread: &UnreadReports) -> impl Iterator<Item = Finding> {
+fn unmatched_pattern_findings(unread: &UnreadReports) -> impl Iterator<Item = Finding> {
     let rule = records::Rule::new("iam-lint", "missing", Severity::Unknown, "");
     unread.unmatched_patterns.iter().map(move |name| rule.unknown(name, "it matches no policy"))
 }

@@ -7,7 +7,7 @@ const fn rule(check: &'static str, severity: Severity, reason: &'static str, fix
     Rule::new("iam-lint", check, severity, reason).fix(fix)
 }
 
-pub(crate) const MALFORMED: Rule = rule(
+pub(crate) const MALFORMED_POLICY: Rule = rule(
     "malformed",
     Severity::High,
     "AWS rejects it, or reads it differently than intended",
@@ -58,7 +58,7 @@ pub(crate) const ESCALATION: Rule = rule(
     "remove one action of each path, or limit it to named resources",
 )
 .reference("https://pathfinding.cloud/");
-pub(crate) const PUBLIC: Rule = rule(
+pub(crate) const PUBLIC_ACCESS: Rule = rule(
     "public",
     Severity::Critical,
     "anyone can use it, from any account",
@@ -78,7 +78,7 @@ pub(crate) const EXTERNAL_ID: Rule = rule(
     "add a condition on sts:ExternalId, or on aws:PrincipalOrgID if the account is of the same organization",
 )
 .reference("https://docs.aws.amazon.com/IAM/latest/UserGuide/id_roles_common-scenarios_third-party.html");
-pub(crate) const FEDERATED: Rule = rule(
+pub(crate) const FEDERATED_SUBJECT: Rule = rule(
     "federated-subject",
     Severity::Critical,
     "every identity of this provider can assume the role, such as any foreign repository",
@@ -90,12 +90,12 @@ pub(crate) const UNKNOWN_ACTION: Rule = rule(
     "no such action: it allows or denies nothing",
     "look its name up in the service authorization reference",
 );
-pub(crate) const SIZE: Rule =
+pub(crate) const POLICY_SIZE: Rule =
     rule("size", Severity::High, "AWS rejects a longer one", "split it, or use patterns and fewer Sids")
         .reference("https://docs.aws.amazon.com/IAM/latest/UserGuide/reference_iam-quotas.html");
-pub(crate) const NOT_READ: Rule =
+pub(crate) const MISSING_ATTACHED_POLICY: Rule =
     rule("not-read", Severity::Unknown, "the policy is attached, but not in the file", "");
-pub(crate) const UNUSED: Rule =
+pub(crate) const UNUSED_ACTION: Rule =
     rule("unused", Severity::Low, "no event shows its use", "remove it; --minimal shows the rest");
 
 /// All checks, for `--skip`.

@@ -14,12 +14,12 @@ pub(crate) fn check(
     catalogue: &Catalogue,
 ) -> Vec<Finding> {
     let location = |pointer, line| Location { file, pointer, line };
-    let malformed = policy.errors.iter().map(|fault| {
+    let malformed_findings = policy.errors.iter().map(|fault| {
         location(&fault.pointer, fault.line)
-            .finding(&rules::MALFORMED, Status::Fail)
+            .finding(&rules::MALFORMED_POLICY, Status::Fail)
             .with_current(&fault.message)
     });
-    let mut findings: Vec<_> = malformed.collect();
+    let mut findings: Vec<_> = malformed_findings.collect();
     for statement in &policy.statements {
         let mut checker = StatementChecker { file, statement, catalogue, findings: &mut findings };
         checker.check_unknown_actions();
@@ -54,10 +54,10 @@ impl<'a> StatementChecker<'a> {
 
     fn check_unknown_actions(&mut self) {
         for term in &self.statement.actions.patterns {
-            let exists = self.catalogue.has_action(&term.text);
+            let action_exists = self.catalogue.has_action(&term.text);
             let (service, name) = term.text.split_once(':').unwrap_or_default();
-            let correction = catalogue::correct_service(service).filter(|_| exists != Some(true));
-            if exists == Some(false) || correction.is_some() {
+            let correction = catalogue::correct_service(service).filter(|_| action_exists != Some(true));
+            if action_exists == Some(false) || correction.is_some() {
                 let finding = self
                     .term_location(term)
                     .finding(&rules::UNKNOWN_ACTION, Status::Fail)
@@ -72,17 +72,21 @@ impl<'a> StatementChecker<'a> {
     /// nothing.
     fn check_s3_resources(&mut self) {
         let Statement { actions, resources, .. } = self.statement;
-        let name =
-            |term: &'a Pattern| term.text.strip_prefix("arn:aws:s3:::").filter(|name| !name.contains("${"));
-        let names: Option<Vec<_>> = resources.patterns.iter().map(name).collect();
+        let s3_resource_name = |term: &'a Pattern| {
+            term.text
+                .strip_prefix("arn:aws:s3:::")
+                .filter(|s3_resource_name| !s3_resource_name.contains("${"))
+        };
+        let names: Option<Vec<_>> = resources.patterns.iter().map(s3_resource_name).collect();
         let Some(names) =
             names.filter(|names| !names.is_empty() && !resources.is_negated && !actions.is_negated)
         else {
             return;
         };
-        let only_buckets = names.iter().all(|name| !name.contains(['/', '*', '?']));
-        let is_object =
-            |name: &&str| name.split_once('/').is_some_and(|(bucket, _)| !bucket.contains(['*', '?']));
+        let only_buckets = names.iter().all(|s3_resource_name| !s3_resource_name.contains(['/', '*', '?']));
+        let is_object = |s3_resource_name: &&str| {
+            s3_resource_name.split_once('/').is_some_and(|(bucket, _)| !bucket.contains(['*', '?']))
+        };
         let only_objects = names.iter().all(is_object);
         for term in &actions.patterns {
             let action = term
@@ -92,16 +96,17 @@ impl<'a> StatementChecker<'a> {
                 .unwrap_or_default();
             let is_bucket_action = action.contains("Bucket") && action != "ListAllMyBuckets";
             let is_object_action = action.contains("Object") && !is_bucket_action;
-            let want = match (is_bucket_action && only_objects, is_object_action && only_buckets) {
+            let expected_resource = match (is_bucket_action && only_objects, is_object_action && only_buckets)
+            {
                 (true, _) => "the bucket: arn:aws:s3:::NAME",
                 (_, true) => "its objects: arn:aws:s3:::NAME/*",
                 _ => continue,
             };
-            let finding = self.term_location(term).finding(&rules::MALFORMED, Status::Fail);
+            let finding = self.term_location(term).finding(&rules::MALFORMED_POLICY, Status::Fail);
             self.findings.push(
                 finding
                     .with_current(format!("{} on {}", term.text, join_terms(&resources.patterns)))
-                    .with_expected(want),
+                    .with_expected(expected_resource),
             );
         }
     }
@@ -157,17 +162,18 @@ impl<'a> StatementChecker<'a> {
                 .unwrap_or_else(|| !starts_with_any(name, &["List", "Describe"]))
                 && !pattern::matches_action(&term.text, "iam:PassRole")
         };
-        let broad: Vec<_> = actions.patterns.iter().filter(is_broad).cloned().collect();
-        if broad.is_empty() {
+        let broad_actions: Vec<_> = actions.patterns.iter().filter(is_broad).cloned().collect();
+        if broad_actions.is_empty() {
             return;
         }
         let read_prefixes = ["Get", "BatchGet", "Head", "List", "Describe", "View", "Search", "Lookup"];
-        let only_reads = broad.iter().all(|term| {
+        let only_reads = broad_actions.iter().all(|term| {
             term.text.split_once(':').is_some_and(|(_, name)| starts_with_any(name, &read_prefixes))
         });
         let status = if only_reads { Status::Warn } else { Status::Fail };
         let location = self.location(&resources.pointer, resources.line);
-        self.findings.push(location.finding(&rules::RESOURCE_STAR, status).with_current(join_terms(&broad)));
+        self.findings
+            .push(location.finding(&rules::RESOURCE_STAR, status).with_current(join_terms(&broad_actions)));
     }
 
     fn check_pass_role(&mut self) {
@@ -197,8 +203,9 @@ impl<'a> StatementChecker<'a> {
             let principal_id = &*principal.identifier.text;
             if is_public(principal) {
                 if !restricts_caller(conditions) {
-                    self.findings
-                        .push(location.finding(&rules::PUBLIC, Status::Fail).with_current(principal_id));
+                    self.findings.push(
+                        location.finding(&rules::PUBLIC_ACCESS, Status::Fail).with_current(principal_id),
+                    );
                 }
                 continue;
             }
@@ -214,8 +221,9 @@ impl<'a> StatementChecker<'a> {
                     if principal_id.contains(":oidc-provider/")
                         && !restricts_subject(conditions, principal_id) =>
                 {
-                    self.findings
-                        .push(location.finding(&rules::FEDERATED, Status::Fail).with_current(principal_id));
+                    self.findings.push(
+                        location.finding(&rules::FEDERATED_SUBJECT, Status::Fail).with_current(principal_id),
+                    );
                 }
                 "AWS"
                     if account.is_some_and(|own_account| {
@@ -245,7 +253,8 @@ impl<'a> StatementChecker<'a> {
             let location = self.term_location(&principal.identifier);
             let principal_id = &principal.identifier.text;
             if is_public(principal) && !restricts_caller(conditions) && !restricts_source(conditions) {
-                self.findings.push(location.finding(&rules::PUBLIC, Status::Fail).with_current(principal_id));
+                self.findings
+                    .push(location.finding(&rules::PUBLIC_ACCESS, Status::Fail).with_current(principal_id));
             } else if principal.kind == "Service" && !principal.is_negated && !restricts_source(conditions) {
                 self.findings
                     .push(location.finding(&rules::CONFUSED_DEPUTY, Status::Fail).with_current(principal_id));
@@ -294,7 +303,7 @@ fn restricts_by_tag(conditions: &[Condition]) -> bool {
 }
 
 fn restricts_caller(conditions: &[Condition]) -> bool {
-    let keys = [
+    let caller_keys = [
         "aws:principalorgid",
         "aws:principalorgpaths",
         "aws:principalaccount",
@@ -305,11 +314,11 @@ fn restricts_caller(conditions: &[Condition]) -> bool {
         "kms:calleraccount",
         "s3:dataaccesspointaccount",
     ];
-    restricts_any_key(conditions, &keys)
+    restricts_any_key(conditions, &caller_keys)
 }
 
 fn restricts_source(conditions: &[Condition]) -> bool {
-    let keys = [
+    let source_keys = [
         "aws:sourcearn",
         "aws:sourceaccount",
         "aws:sourceowner",
@@ -317,7 +326,7 @@ fn restricts_source(conditions: &[Condition]) -> bool {
         "aws:sourceorgpaths",
         "kms:calleraccount",
     ];
-    restricts_any_key(conditions, &keys)
+    restricts_any_key(conditions, &source_keys)
 }
 
 fn is_public(principal: &Principal) -> bool {
@@ -326,8 +335,9 @@ fn is_public(principal: &Principal) -> bool {
 
 /// Extracts the account ID from an ARN such as `arn:aws:iam::123456789012:root`, or from a bare ID.
 fn account_id(principal_id: &str) -> Option<&str> {
-    let number = principal_id.split(':').nth(4).unwrap_or(principal_id);
-    (number.len() == 12 && number.bytes().all(|byte| byte.is_ascii_digit())).then_some(number)
+    let account_number = principal_id.split(':').nth(4).unwrap_or(principal_id);
+    (account_number.len() == 12 && account_number.bytes().all(|byte| byte.is_ascii_digit()))
+        .then_some(account_number)
 }
 
 /// Returns whether a condition limits the subjects of an OIDC provider. The `aud` claim does not count,
@@ -354,8 +364,8 @@ mod tests {
 
     /// Returns the check, status and target of each finding for a statement.
     fn findings_for(statement: &str) -> Vec<String> {
-        let text = format!(r#"{{"Version": "2012-10-17", "Statement": [{statement}]}}"#);
-        let policy = iam::find_policies(&text).unwrap().policies.remove(0);
+        let policy_json = format!(r#"{{"Version": "2012-10-17", "Statement": [{statement}]}}"#);
+        let policy = iam::find_policies(&policy_json).unwrap().policies.remove(0);
         let findings = check(&policy, "f", Some("111111111111"), &Catalogue::default());
         findings
             .iter()
@@ -387,37 +397,47 @@ mod tests {
 
     #[test]
     fn reports_mismatched_s3_bucket_and_object_resources() {
-        let count = |actions: &str, name: &str| {
+        let count_findings = |actions: &str, name: &str| {
             findings_for(&format!(
                 r#"{{"Effect": "Allow", "Action": [{actions}], "Resource": "arn:aws:s3:::{name}"}}"#
             ))
             .len()
         };
-        let (read, list) = (r#""s3:GetObject""#, r#""s3:ListBucket""#);
+        let (get_object, list_bucket) = (r#""s3:GetObject""#, r#""s3:ListBucket""#);
         assert_eq!(
-            [count(read, "x"), count(read, "x/*"), count(read, "x*"), count(read, "${b}")],
+            [
+                count_findings(get_object, "x"),
+                count_findings(get_object, "x/*"),
+                count_findings(get_object, "x*"),
+                count_findings(get_object, "${b}")
+            ],
             [1, 0, 0, 0]
         );
         assert_eq!(
-            [count(list, "x"), count(list, "x/*"), count(list, "*/x"), count(list, "x*")],
+            [
+                count_findings(list_bucket, "x"),
+                count_findings(list_bucket, "x/*"),
+                count_findings(list_bucket, "*/x"),
+                count_findings(list_bucket, "x*")
+            ],
             [0, 1, 0, 0]
         );
-        assert_eq!(count(r#""s3:ListAllMyBuckets", "s3:Get*""#, "x"), 0);
+        assert_eq!(count_findings(r#""s3:ListAllMyBuckets", "s3:Get*""#, "x"), 0);
     }
 
     #[test]
     fn passing_a_named_role_is_a_warning() {
-        let role = |resource: &str, extra: &str| {
+        let role_findings = |resource: &str, extra: &str| {
             findings_for(&format!(
                 r#"{{"Effect": "Allow", "Action": "iam:passrole", "Resource": "{resource}"{extra}}}"#
             ))
         };
-        assert_eq!(role("*", ""), ["pass-role Fail f#/Statement/0/Action"]);
-        assert_eq!(role("arn:aws:iam::*:role/ecs", ""), ["pass-role Warn f#/Statement/0/Action"]);
+        assert_eq!(role_findings("*", ""), ["pass-role Fail f#/Statement/0/Action"]);
+        assert_eq!(role_findings("arn:aws:iam::*:role/ecs", ""), ["pass-role Warn f#/Statement/0/Action"]);
         let to_ec2 = r#", "Condition": {"StringEquals": {"IAM:PassedToService": "ec2.amazonaws.com"}}"#;
-        assert_eq!(role("arn:aws:iam::1:role/*", to_ec2), [""; 0]);
+        assert_eq!(role_findings("arn:aws:iam::1:role/*", to_ec2), [""; 0]);
         assert_eq!(
-            role("*", &to_ec2.replace("StringEquals", "StringEqualsIfExists")).len(),
+            role_findings("*", &to_ec2.replace("StringEquals", "StringEqualsIfExists")).len(),
             1,
             "IfExists passes without the key"
         );
@@ -425,7 +445,7 @@ mod tests {
 
     #[test]
     fn oidc_trust_must_restrict_the_subject() {
-        let role = |values: &str| {
+        let role_findings = |values: &str| {
             findings_for(&format!(
                 r#"{{"Effect": "Allow", "Action": "sts:AssumeRoleWithWebIdentity",
                 "Principal": {{"Federated": "arn:aws:iam::1:oidc-provider/token.actions.githubusercontent.com"}},
@@ -436,35 +456,38 @@ mod tests {
             r#""token.actions.githubusercontent.com:aud": "sts.amazonaws.com""#,
             "token.actions.githubusercontent.com:sub",
         );
-        assert_eq!(role(aud).len(), 1);
-        assert_eq!(role(&format!(r#"{aud}, "{sub}": "repo:*""#)).len(), 1);
-        assert_eq!(role(&format!(r#"{aud}, "{sub}": "repo:acme/*""#)), [""; 0]);
+        assert_eq!(role_findings(aud).len(), 1);
+        assert_eq!(role_findings(&format!(r#"{aud}, "{sub}": "repo:*""#)).len(), 1);
+        assert_eq!(role_findings(&format!(r#"{aud}, "{sub}": "repo:acme/*""#)), [""; 0]);
     }
 
     #[test]
     fn resource_policy_must_restrict_public_and_service_principals() {
-        let bucket = |principal: &str, condition: &str| {
+        let bucket_findings = |principal: &str, condition: &str| {
             findings_for(&format!(
                 r#"{{"Effect": "Allow", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::x/*", "Principal": {principal}, "Condition": {{{condition}}}}}"#
             ))
         };
-        assert_eq!(bucket(r#""*""#, ""), ["public Fail f#/Statement/0/Principal"]);
-        assert_eq!(bucket(r#"{"AWS": ["*"]}"#, r#""Bool": {"aws:SecureTransport": "true"}"#).len(), 1);
-        assert_eq!(bucket(r#""*""#, r#""StringEquals": {"aws:PrincipalOrgID": "o-1"}"#), [""; 0]);
+        assert_eq!(bucket_findings(r#""*""#, ""), ["public Fail f#/Statement/0/Principal"]);
         assert_eq!(
-            bucket(r#"{"Service": "logging.s3.amazonaws.com"}"#, ""),
+            bucket_findings(r#"{"AWS": ["*"]}"#, r#""Bool": {"aws:SecureTransport": "true"}"#).len(),
+            1
+        );
+        assert_eq!(bucket_findings(r#""*""#, r#""StringEquals": {"aws:PrincipalOrgID": "o-1"}"#), [""; 0]);
+        assert_eq!(
+            bucket_findings(r#"{"Service": "logging.s3.amazonaws.com"}"#, ""),
             ["confused-deputy Fail f#/Statement/0/Principal/Service"]
         );
     }
 
     #[test]
     fn another_account_needs_an_external_id() {
-        let role = |account: &str| {
+        let role_findings = |account: &str| {
             findings_for(&format!(
                 r#"{{"Effect": "Allow", "Action": "sts:AssumeRole", "Principal": {{"AWS": "arn:aws:iam::{account}:root"}}}}"#
             ))
         };
-        assert_eq!(role("222222222222"), ["external-id Warn f#/Statement/0/Principal/AWS"]);
-        assert_eq!(role("111111111111"), [""; 0]);
+        assert_eq!(role_findings("222222222222"), ["external-id Warn f#/Statement/0/Principal/AWS"]);
+        assert_eq!(role_findings("111111111111"), [""; 0]);
     }
 }

@@ -105,8 +105,8 @@ impl Trail {
             for file in files {
                 let input = if file == Path::new("-") { Input::Stdin } else { Input::File(file) };
                 let context = format!("reading {input}");
-                let text = BufReader::new(InputReader::records(input.open().context(&context)?));
-                trail.read_events(text, principal, catalogue).invalid(&context)?;
+                let event_reader = BufReader::new(InputReader::records(input.open().context(&context)?));
+                trail.read_events(event_reader, principal, catalogue).invalid(&context)?;
             }
         }
         if trail.event_count > 0 {
@@ -168,12 +168,12 @@ impl Trail {
 
     /// Describes the number of events and their time range.
     pub(crate) fn summary(&self) -> String {
-        let text = |time: &Option<String>| time.clone().unwrap_or_default();
+        let format_time = |time: &Option<String>| time.clone().unwrap_or_default();
         format!(
             "{} events from {} to {}",
             self.event_count,
-            text(&self.first_event_at),
-            text(&self.last_event_at)
+            format_time(&self.first_event_at),
+            format_time(&self.last_event_at)
         )
     }
 }
@@ -242,13 +242,13 @@ fn actions_for_event(source: &str, name: &str, catalogue: &Catalogue) -> Vec<Str
     if let Some(required) = catalogue.required_actions(service, name) {
         return required.to_vec();
     }
-    let action = |name: &str| vec![format!("{service}:{name}")];
+    let single_action = |name: &str| vec![format!("{service}:{name}")];
     match service {
         "s3" => match S3_OPERATION_ACTIONS.iter().find(|(operation, _)| *operation == name) {
             Some((_, required)) => required.iter().map(|name| format!("s3:{name}")).collect(),
-            None => action(name),
+            None => single_action(name),
         },
-        "lambda" if name == "Invoke" => action("InvokeFunction"),
+        "lambda" if name == "Invoke" => single_action("InvokeFunction"),
         // The IAM actions of API Gateway are HTTP methods.
         "apigateway" => {
             let methods = [
@@ -261,9 +261,9 @@ fn actions_for_event(source: &str, name: &str, catalogue: &Catalogue) -> Vec<Str
             methods
                 .iter()
                 .find(|(prefix, _)| name.starts_with(prefix))
-                .map_or_else(|| action("POST"), |(_, method)| action(method))
+                .map_or_else(|| single_action("POST"), |(_, method)| single_action(method))
         }
-        _ => action(name),
+        _ => single_action(name),
     }
 }
 
@@ -271,9 +271,9 @@ fn actions_for_event(source: &str, name: &str, catalogue: &Catalogue) -> Vec<Str
 /// and `CreateDistribution2020_05_31`.
 fn strip_api_version(name: &str) -> &str {
     let is_version = |c: char| c.is_ascii_digit() || matches!(c, '_' | 'v');
-    let short = name.trim_end_matches(is_version);
-    let version = &name[short.len()..];
-    if version.starts_with("20") && version.len() >= 8 { short } else { name }
+    let unversioned_name = name.trim_end_matches(is_version);
+    let version = &name[unversioned_name.len()..];
+    if version.starts_with("20") && version.len() >= 8 { unversioned_name } else { name }
 }
 
 #[cfg(test)]
@@ -295,16 +295,20 @@ mod tests {
 
     #[test]
     fn reads_all_event_formats_and_filters_events() {
-        let single = event("ListObjects", "");
-        let lookup_response =
-            format!(r#"{{"Events": [{{"CloudTrailEvent": {}}}]}}"#, serde_json::to_string(&single).unwrap());
-        for text in
-            [format!(r#"{{"Records": [{single}]}}"#), format!("{single}\n{single}\n"), lookup_response]
-        {
+        let single_event = event("ListObjects", "");
+        let lookup_response = format!(
+            r#"{{"Events": [{{"CloudTrailEvent": {}}}]}}"#,
+            serde_json::to_string(&single_event).unwrap()
+        );
+        for text in [
+            format!(r#"{{"Records": [{single_event}]}}"#),
+            format!("{single_event}\n{single_event}\n"),
+            lookup_response,
+        ] {
             assert_eq!(used_actions(&text, None), ["s3:ListBucket"], "{text}");
         }
-        assert_eq!(used_actions(&single, Some("ci")).len(), 1);
-        assert_eq!(used_actions(&single, Some("deploy")).len(), 0);
+        assert_eq!(used_actions(&single_event, Some("ci")).len(), 1);
+        assert_eq!(used_actions(&single_event, Some("deploy")).len(), 0);
         assert_eq!(used_actions(&event("CreateBucket", r#", "errorCode": "AccessDenied""#), None).len(), 0);
     }
 

@@ -69,26 +69,27 @@ enum Usage {
 
 fn usage(term: &Pattern, trail: &Trail) -> Usage {
     let is_pattern = term.text.contains(['*', '?']);
-    let used: Vec<_> = if is_pattern {
-        let matching = trail.actions.iter().filter(|(name, _)| pattern::matches_action(&term.text, name));
-        matching.map(|(_, name)| name.clone()).collect()
+    let used_actions: Vec<_> = if is_pattern {
+        let matching_actions =
+            trail.actions.iter().filter(|(name, _)| pattern::matches_action(&term.text, name));
+        matching_actions.map(|(_, name)| name.clone()).collect()
     } else {
         trail.actions.get(&term.text.to_ascii_lowercase()).cloned().into_iter().collect()
     };
-    match used.is_empty() {
-        false => Usage::Used(used),
-        true if unrecorded(term).is_empty() => Usage::Unused,
+    match used_actions.is_empty() {
+        false => Usage::Used(used_actions),
+        true if unrecorded_actions(term).is_empty() => Usage::Unused,
         true => Usage::Unknown,
     }
 }
 
 /// Returns the parts of a pattern that `CloudTrail` may not record, or the entire pattern if it cannot be
 /// split.
-fn unrecorded(term: &Pattern) -> Vec<String> {
-    let overlapping: Vec<_> =
+fn unrecorded_actions(term: &Pattern) -> Vec<String> {
+    let overlapping_actions: Vec<_> =
         UNRECORDED_ACTIONS.into_iter().filter(|action| pattern::overlaps(&term.text, action)).collect();
-    if overlapping.iter().all(|action| pattern::covers(&term.text, action)) {
-        overlapping.into_iter().map(str::to_owned).collect()
+    if overlapping_actions.iter().all(|action| pattern::covers(&term.text, action)) {
+        overlapping_actions.into_iter().map(str::to_owned).collect()
     } else {
         vec![term.text.clone()]
     }
@@ -102,17 +103,19 @@ pub(crate) fn check(policy: &Policy, file: &str, trail: &Trail) -> Vec<Finding> 
         match usage(term, trail) {
             Usage::Used(used) if used[0].eq_ignore_ascii_case(&term.text) => {}
             Usage::Used(used) => {
-                let mut finding = location.finding(&rules::UNUSED, Status::Warn).with_current(&term.text);
+                let mut finding =
+                    location.finding(&rules::UNUSED_ACTION, Status::Warn).with_current(&term.text);
                 finding.why =
                     format!("it is only partly used: {} only show {}", trail.summary(), used.join(", "));
                 findings.push(finding);
             }
             Usage::Unknown => {
                 let reason = "CloudTrail records its use only as data events, or not at all";
-                findings.push(location.unknown(&rules::UNUSED, reason).with_current(&term.text));
+                findings.push(location.unknown(&rules::UNUSED_ACTION, reason).with_current(&term.text));
             }
             Usage::Unused => {
-                let mut finding = location.finding(&rules::UNUSED, Status::Fail).with_current(&term.text);
+                let mut finding =
+                    location.finding(&rules::UNUSED_ACTION, Status::Fail).with_current(&term.text);
                 finding.why = format!("none of {} shows its use", trail.summary());
                 findings.push(finding);
             }
@@ -136,56 +139,56 @@ pub(crate) fn minimize(policy: &Policy, file: &str, trail: &Trail) -> Option<Sma
     if !is_identity_policy(policy) || policy.has_branches() {
         return None;
     }
-    let (mut denied, mut unknown) = (Vec::new(), Vec::new());
+    let (mut removed_actions, mut unverified_actions) = (Vec::new(), Vec::new());
     let mut document = Value::from(&policy.document);
-    let mut emptied = Vec::new();
+    let mut empty_statement_indexes = Vec::new();
     for (index, statement) in policy.statements.iter().enumerate() {
         if !statement.is_allow || statement.actions.is_negated {
             continue;
         }
-        let mut retained = Vec::new();
+        let mut retained_actions = Vec::new();
         for term in &statement.actions.patterns {
-            let mut unverifiable = unrecorded(term);
+            let mut unverifiable_actions = unrecorded_actions(term);
             if let Usage::Used(used) = usage(term, trail) {
                 if used[0].eq_ignore_ascii_case(&term.text) {
-                    retained.push(term.text.clone());
+                    retained_actions.push(term.text.clone());
                     continue;
                 }
-                let recorded = used
-                    .into_iter()
-                    .filter(|name| !unverifiable.iter().any(|action| pattern::matches_action(action, name)));
-                retained.extend(recorded.collect::<Vec<_>>());
+                let recorded_actions = used.into_iter().filter(|name| {
+                    !unverifiable_actions.iter().any(|action| pattern::matches_action(action, name))
+                });
+                retained_actions.extend(recorded_actions.collect::<Vec<_>>());
             }
-            if unverifiable != [term.text.clone()] {
-                denied.push(term.text.clone());
+            if unverifiable_actions != [term.text.clone()] {
+                removed_actions.push(term.text.clone());
             }
-            unknown.extend(unverifiable.iter().cloned());
-            retained.append(&mut unverifiable);
+            unverified_actions.extend(unverifiable_actions.iter().cloned());
+            retained_actions.append(&mut unverifiable_actions);
         }
-        retained.sort_unstable();
-        retained.dedup();
-        if retained.is_empty() {
-            emptied.push(index);
+        retained_actions.sort_unstable();
+        retained_actions.dedup();
+        if retained_actions.is_empty() {
+            empty_statement_indexes.push(index);
         } else if let Some(node) = document.pointer_mut(&statement.pointer[policy.pointer.len()..]) {
-            node["Action"] = retained.into();
+            node["Action"] = retained_actions.into();
         }
     }
-    if denied.is_empty() {
+    if removed_actions.is_empty() {
         return None;
     }
-    let is_empty = emptied.len() == policy.statements.len();
+    let is_empty = empty_statement_indexes.len() == policy.statements.len();
     if let Some(Value::Array(statements)) = document.get_mut("Statement") {
-        emptied.into_iter().rev().for_each(|index| drop(statements.remove(index)));
+        empty_statement_indexes.into_iter().rev().for_each(|index| drop(statements.remove(index)));
     }
-    unknown.sort_unstable();
-    unknown.dedup();
-    let minimal = (!is_empty).then_some(document);
+    unverified_actions.sort_unstable();
+    unverified_actions.dedup();
+    let minimal_policy = (!is_empty).then_some(document);
     Some(SmallerPolicy {
         file: file.to_owned(),
         pointer: policy.pointer.clone(),
-        policy: minimal,
-        denied,
-        unknown,
+        policy: minimal_policy,
+        denied: removed_actions,
+        unknown: unverified_actions,
     })
 }
 
@@ -209,27 +212,27 @@ mod tests {
 
     #[test]
     fn removes_unused_actions_and_keeps_unrecorded_ones() {
-        let (findings, smaller) = analyze(
+        let (findings, smaller_policy) = analyze(
             &json!(["ec2:RunInstances", "ec2:stopinstances", "s3:GetObject"]),
             &["ec2:StopInstances"],
         );
         assert_eq!(findings, ["Fail ec2:RunInstances", "Unknown s3:GetObject"]);
-        let smaller = smaller.unwrap();
+        let smaller_policy = smaller_policy.unwrap();
         assert_eq!(
-            (&*smaller.denied, &*smaller.unknown),
+            (&*smaller_policy.denied, &*smaller_policy.unknown),
             (&["ec2:RunInstances".to_owned()][..], &["s3:GetObject".to_owned()][..])
         );
         assert_eq!(
-            smaller.policy.unwrap()["Statement"][0]["Action"],
+            smaller_policy.policy.unwrap()["Statement"][0]["Action"],
             json!(["ec2:stopinstances", "s3:GetObject"])
         );
     }
 
     #[test]
     fn expands_a_pattern_into_its_used_actions() {
-        let (findings, smaller) = analyze(&json!("s3:*"), &["s3:CreateBucket", "s3:GetObject"]);
+        let (findings, smaller_policy) = analyze(&json!("s3:*"), &["s3:CreateBucket", "s3:GetObject"]);
         assert_eq!(findings, ["Warn s3:*"]);
-        let policy = smaller.unwrap().policy.unwrap();
+        let policy = smaller_policy.unwrap().policy.unwrap();
         assert_eq!(
             policy["Statement"][0]["Action"],
             json!(["s3:*MultipartUpload*", "s3:*Object*", "s3:CreateBucket", "s3:ListBucket*"])
