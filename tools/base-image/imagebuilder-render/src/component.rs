@@ -46,12 +46,12 @@ fn render_command(script: &str) -> String {
         return format!("|\n{}", lines.collect::<String>()).trim_end().to_owned();
     }
     let script = format!("{script}\n");
-    let mut compressed = Vec::new();
+    let mut gzip_bytes = Vec::new();
     // Reading from memory never fails.
-    let _ = GzEncoder::new(script.as_bytes(), Compression::best()).read_to_end(&mut compressed);
-    let encoded = data_encoding::BASE64.encode(&compressed);
+    let _ = GzEncoder::new(script.as_bytes(), Compression::best()).read_to_end(&mut gzip_bytes);
+    let base64_script = data_encoding::BASE64.encode(&gzip_bytes);
     quoting::yaml_string(&format!(
-        "echo {encoded} | base64 -d | gzip -d >/tmp/component.sh && bash /tmp/component.sh"
+        "echo {base64_script} | base64 -d | gzip -d >/tmp/component.sh && bash /tmp/component.sh"
     ))
 }
 
@@ -60,32 +60,32 @@ mod tests {
     use super::*;
 
     fn parsed_debug_text(script: &str) -> String {
-        let text = render("x", Some(script), None);
-        let tree = yaml::parse(&text).unwrap();
+        let component_yaml = render("x", Some(script), None);
+        let tree = yaml::parse(&component_yaml).unwrap();
         // The last scalar of the document is the script.
         format!("{tree:?}")
     }
 
     #[test]
     fn embeds_a_plain_script_verbatim() {
-        let text = render("x", Some("#!/bin/bash\nset -e\n\n  echo \"a: b\"\t# c\n"), Some("true"));
-        assert!(text.contains("            - |\n              #!/bin/bash\n              set -e\n\n                echo \"a: b\"\t# c\n"), "{text}");
-        assert!(text.contains("  - name: test\n"));
+        let component_yaml = render("x", Some("#!/bin/bash\nset -e\n\n  echo \"a: b\"\t# c\n"), Some("true"));
+        assert!(component_yaml.contains("            - |\n              #!/bin/bash\n              set -e\n\n                echo \"a: b\"\t# c\n"), "{component_yaml}");
+        assert!(component_yaml.contains("  - name: test\n"));
         assert!(parsed_debug_text("#!/bin/sh\necho x").contains("#!/bin/sh\\necho x"));
     }
 
     #[test]
     fn encodes_a_script_with_substitution_syntax() {
-        let text = render("x", Some("docker ps --format '{{.Names}}'"), None);
-        assert!(!text.contains("{{") && text.contains("base64 -d"), "{text}");
+        let component_yaml = render("x", Some("docker ps --format '{{.Names}}'"), None);
+        assert!(!component_yaml.contains("{{") && component_yaml.contains("base64 -d"), "{component_yaml}");
     }
 
     #[test]
     fn a_long_script_is_compressed_and_round_trips() {
         let script = "echo one more line of a long script\n".repeat(1000);
-        let text = render("x", Some(&script), None);
-        assert!(text.len() < MAX_INLINE_CHARS);
-        let command = text.lines().last().unwrap().trim_start_matches([' ', '-']).trim_matches('"');
+        let component_yaml = render("x", Some(&script), None);
+        assert!(component_yaml.len() < MAX_INLINE_CHARS);
+        let command = component_yaml.lines().last().unwrap().trim_start_matches([' ', '-']).trim_matches('"');
         let decode_command =
             command.replace("&& bash /tmp/component.sh", "").replace(">/tmp/component.sh", "");
         let output = std::process::Command::new("sh").args(["-c", &decode_command]).output().unwrap();

@@ -81,29 +81,29 @@ fn with_tags(mut body: Value, image: &Image) -> Value {
 }
 
 fn component_body(custom: &CustomComponent, base_dir: &Path) -> cli::Result<Value> {
-    let read = |name: &String| {
+    let read_file = |name: &String| {
         let path = base_dir.join(name);
         let context = format!("reading {}", path.display());
-        let text = files::read(&path, MAX_SCRIPT_BYTES).context(&context)?;
-        String::from_utf8(text).invalid(context)
+        let file_bytes = files::read(&path, MAX_SCRIPT_BYTES).context(&context)?;
+        String::from_utf8(file_bytes).invalid(context)
     };
-    let data = match &custom.source {
+    let document_text = match &custom.source {
         Source::Uri(uri) => return Ok(json!({"uri": uri})),
-        Source::Document(file) => read(file)?,
+        Source::Document(file) => read_file(file)?,
         Source::Scripts { script, test } => {
-            let script = script.as_ref().map(read).transpose()?;
-            let test = test.as_ref().map(read).transpose()?;
+            let script = script.as_ref().map(read_file).transpose()?;
+            let test = test.as_ref().map(read_file).transpose()?;
             component::render(&custom.name, script.as_deref(), test.as_deref())
         }
     };
-    let length = data.chars().count();
+    let length = document_text.chars().count();
     if length > MAX_INLINE_CHARS {
         let reason =
             format!("its document has {length} characters; at most {MAX_INLINE_CHARS} can be sent directly");
         let hint = "put the document into S3 and use uri: s3://BUCKET/KEY, or split it into two components";
         return Err(Error::invalid(format!("making the component {}", custom.name), reason).hint(hint));
     }
-    Ok(json!({"data": data}))
+    Ok(json!({"data": document_text}))
 }
 
 fn infrastructure_body(image: &Image) -> Value {
@@ -144,20 +144,24 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         std::fs::write(dir.path().join("harden.sh"), script).unwrap();
         std::fs::write(dir.path().join("audit.sh"), "true\n").unwrap();
-        let desired = resources(&parse(IMAGE).unwrap(), dir.path()).unwrap();
-        desired.into_iter().map(|resource| resource.name).collect()
+        let desired_resources = resources(&parse(IMAGE).unwrap(), dir.path()).unwrap();
+        desired_resources.into_iter().map(|resource| resource.name).collect()
     }
 
     #[test]
     fn only_a_changed_script_changes_the_component_and_recipe() {
-        let (original, crlf, changed) =
+        let (original_names, crlf_names, changed_names) =
             (resource_names("a\n"), resource_names("a\r\n"), resource_names("b\n"));
-        assert_eq!(original, crlf);
+        assert_eq!(original_names, crlf_names);
         assert_eq!(
-            (original[0] == changed[0], original[1] == changed[1], original[2..] == changed[2..]),
+            (
+                original_names[0] == changed_names[0],
+                original_names[1] == changed_names[1],
+                original_names[2..] == changed_names[2..]
+            ),
             (false, false, true)
         );
-        let kinds: Vec<_> = original.iter().map(|name| name.split('/').next().unwrap()).collect();
+        let kinds: Vec<_> = original_names.iter().map(|name| name.split('/').next().unwrap()).collect();
         assert_eq!(kinds, ["component", "recipe", "infrastructure", "distribution", "pipeline"]);
     }
 

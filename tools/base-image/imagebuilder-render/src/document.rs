@@ -86,12 +86,13 @@ fn parse_image(root: &Field) -> Option<Image> {
     let account = keys.required("account", parse_account);
     let region = keys.required("region", parse_region);
     let parent = keys.required("parent", |field| {
-        let text = field.text()?;
-        let has_valid_prefix = ["ami-", "ssm:", "arn:aws"].iter().any(|prefix| text.starts_with(prefix));
+        let parent_image = field.text()?;
+        let has_valid_prefix =
+            ["ami-", "ssm:", "arn:aws"].iter().any(|prefix| parent_image.starts_with(prefix));
         if !has_valid_prefix {
             field.report("the base image must be ami-…, ssm:PARAMETER, or the ARN of an image");
         }
-        Some(text)
+        Some(parent_image)
     });
     let components = keys.required("components", |field| field.list(parse_component));
     let disk = keys.optional("disk", parse_disk);
@@ -106,16 +107,18 @@ fn parse_image(root: &Field) -> Option<Image> {
             Some(Distribution { regions: regions?, accounts })
         });
     let schedule = keys.optional("schedule", |field| {
-        let text = field.text()?;
-        if !["cron(", "rate("].iter().any(|prefix| text.starts_with(prefix)) || !text.ends_with(')') {
+        let expression = field.text()?;
+        if !["cron(", "rate("].iter().any(|prefix| expression.starts_with(prefix))
+            || !expression.ends_with(')')
+        {
             field.report("a schedule must be cron(…) or rate(…)");
-        } else if text.strip_prefix("cron(").is_some_and(|fields| !is_cron(fields)) {
+        } else if expression.strip_prefix("cron(").is_some_and(|fields| !is_cron(fields)) {
             field.report_with_hint(
                 "cron(…) needs six fields, with `?` for the day of the month or of the week",
                 "for example cron(0 4 ? * mon *)",
             );
         }
-        Some(text)
+        Some(expression)
     });
     let tags = keys.optional_or("tags", Vec::new(), |field| {
         let entries = field.entries()?.into_iter();
@@ -157,40 +160,40 @@ fn is_cron(fields: &str) -> bool {
 
 /// Parses a resource name. Only names that appear unchanged in ARNs are accepted.
 fn parse_name(field: &Field) -> Option<String> {
-    let text = field.text()?;
+    let name = field.text()?;
     let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
-    if !(3..=128).contains(&text.len()) || !text.chars().all(is_allowed) {
+    if !(3..=128).contains(&name.len()) || !name.chars().all(is_allowed) {
         field.report("a name must have 3 to 128 lower-case letters, digits and dashes");
     }
-    Some(text)
+    Some(name)
 }
 
 fn parse_account(field: &Field) -> Option<String> {
-    let text = field.text()?;
-    if text.len() != 12 || !text.bytes().all(|byte| byte.is_ascii_digit()) {
+    let account_id = field.text()?;
+    if account_id.len() != 12 || !account_id.bytes().all(|byte| byte.is_ascii_digit()) {
         field.report_with_hint("an account has 12 digits", "in quotes, or YAML drops a 0 at the beginning");
     }
-    Some(text)
+    Some(account_id)
 }
 
 fn parse_region(field: &Field) -> Option<String> {
-    let text = field.text()?;
+    let region = field.text()?;
     let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
-    if text.is_empty() || !text.chars().all(is_allowed) {
+    if region.is_empty() || !region.chars().all(is_allowed) {
         field.report("a region must look like eu-west-1");
     }
-    Some(text)
+    Some(region)
 }
 
 fn parse_component(field: &Field) -> Option<Component> {
     if let yaml::Value::Text(_) = field.value() {
-        let text = field.text()?;
-        if !text.starts_with("arn:aws")
-            || !text.split(':').nth(5).is_some_and(|resource| resource.starts_with("component/"))
+        let arn = field.text()?;
+        if !arn.starts_with("arn:aws")
+            || !arn.split(':').nth(5).is_some_and(|resource| resource.starts_with("component/"))
         {
             field.report("a component is an ARN, or has a name and a script");
         }
-        return Some(Component::Arn(text));
+        return Some(Component::Arn(arn));
     }
     let mut keys = field.mapping()?;
     let name = keys.required("name", self::parse_name);
@@ -238,12 +241,12 @@ fn parse_disk(field: &Field) -> Option<Disk> {
 fn parse_build(field: &Field) -> Option<BuildSettings> {
     let mut keys = field.mapping()?;
     let profile = keys.required("profile", |field| {
-        let text = field.text()?;
+        let profile_name = field.text()?;
         let is_allowed = |c: char| c.is_ascii_alphanumeric() || "_+=,.@-".contains(c);
-        if text.is_empty() || text.len() > 256 || !text.chars().all(is_allowed) {
+        if profile_name.is_empty() || profile_name.len() > 256 || !profile_name.chars().all(is_allowed) {
             field.report("not the name of an instance profile (its ARN is not accepted)");
         }
-        Some(text)
+        Some(profile_name)
     });
     let instance_types = keys.optional_or("types", Vec::new(), |field| field.list(Field::text));
     let subnet = keys.optional("subnet", Field::text);
@@ -273,13 +276,13 @@ build: {profile: image-builder}
 
     #[test]
     fn reports_all_problems_at_once() {
-        let invalid = IMAGE
+        let invalid_document = IMAGE
             .replace("\"012345678901\"", "12345678901")
             .replace("name: base", "name: Base Image")
             .replace("parent: ami", "parent: debian")
             .replace("script: harden.sh", "document: a.yaml")
             .replace("{profile: image-builder}", "{profile: a/b, subnet: subnet-1}");
-        assert_eq!(parse(&invalid).unwrap_err().len(), 6, "{:?}", parse(&invalid));
+        assert_eq!(parse(&invalid_document).unwrap_err().len(), 6, "{:?}", parse(&invalid_document));
         assert!(parse(IMAGE).is_ok());
     }
 

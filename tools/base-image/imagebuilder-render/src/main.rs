@@ -123,16 +123,16 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     };
     // The input is parsed before the store is opened, because it names the expected account and region.
     let document = RefCell::new(None::<(Vec<DesiredObject>, AccountRegion)>);
-    let open = |options: &Options, deadline: &RunContext| {
+    let open_store = |options: &Options, run_context: &RunContext| {
         let (resources, location) = document.take().unzip();
-        let mut store = Store::new(options.account.client(aws::IMAGEBUILDER, deadline)?, location);
+        let mut store = Store::new(options.account.client(aws::IMAGEBUILDER, run_context)?, location);
         store.check_location()?;
         if !options.ownership.adopt {
             store.find_owner(&resources.unwrap_or_default())?;
         }
         Ok(store)
     };
-    command.run(env!("CARGO_PKG_NAME"), out, open, |input| {
+    command.run(env!("CARGO_PKG_NAME"), out, open_store, |input| {
         let (resources, location) = read_document(input)?;
         document.replace(Some((resources.clone(), location)));
         Ok(resources)

@@ -32,7 +32,7 @@ impl AccountRegion {
 }
 
 /// Builds a request body without its `clientToken`. `find_arn` resolves a reference.
-pub(crate) fn build(
+pub(crate) fn build_body(
     object: &Value,
     version: Option<&str>,
     find_arn: &dyn Fn(&str) -> Option<String>,
@@ -47,11 +47,11 @@ pub(crate) fn build(
 fn resolve_references(value: &Value, find_arn: &dyn Fn(&str) -> Option<String>) -> Value {
     match value {
         Value::Object(fields) => {
-            let resolve = |(name, value): (&String, &Value)| {
+            let resolve_field = |(name, value): (&String, &Value)| {
                 let arn = value.as_str().filter(|_| name.ends_with("Arn")).and_then(find_arn);
                 (name.clone(), arn.map_or_else(|| resolve_references(value, find_arn), Value::String))
             };
-            Value::Object(fields.iter().map(resolve).collect())
+            Value::Object(fields.iter().map(resolve_field).collect())
         }
         Value::Array(items) => items.iter().map(|item| resolve_references(item, find_arn)).collect(),
         other => other.clone(),
@@ -66,8 +66,8 @@ pub(crate) fn references(value: &Value) -> Vec<String> {
                 .iter()
                 .filter(|(name, _)| name.ends_with("Arn"))
                 .filter_map(|(_, value)| value.as_str());
-            let direct = arns.filter(|text| parse_reference(text).is_some()).map(str::to_owned);
-            direct.chain(fields.values().flat_map(references)).collect()
+            let direct_references = arns.filter(|text| parse_reference(text).is_some()).map(str::to_owned);
+            direct_references.chain(fields.values().flat_map(references)).collect()
         }
         Value::Array(items) => items.iter().flat_map(references).collect(),
         _ => Vec::new(),
@@ -95,7 +95,7 @@ pub(crate) fn create_requests(
         Some(ImageBuilderRequest {
             name: resource.name.clone(),
             operation: format!("Create{}", kind.api_name),
-            request: build(resource.object.as_ref()?, hash.map(|_| FIRST_VERSION), &find_arn),
+            request: build_body(resource.object.as_ref()?, hash.map(|_| FIRST_VERSION), &find_arn),
         })
     };
     resources.iter().filter_map(create_request).collect()
@@ -111,7 +111,7 @@ mod tests {
         let object = json!({"name": "recipe/x", "components": [{"componentArn": "component/a@1"}, {"componentArn": "arn:x"}]});
         assert_eq!(references(&object), ["component/a@1"]);
         let request =
-            build(&object, Some("1.0.0"), &|name| (name == "component/a@1").then(|| "arn:a".to_owned()));
+            build_body(&object, Some("1.0.0"), &|name| (name == "component/a@1").then(|| "arn:a".to_owned()));
         let arns = json!([{"componentArn": "arn:a"}, {"componentArn": "arn:x"}]);
         assert_eq!(request, json!({"name": "recipe/x", "components": arns, "semanticVersion": "1.0.0"}));
     }

@@ -52,10 +52,10 @@ impl Version {
         if segments.next()? != name {
             return None;
         }
-        let mut number = segments.next()?.split('.').map(str::parse);
-        let mut next = || number.next()?.ok();
+        let mut version_parts = segments.next()?.split('.').map(str::parse);
+        let mut next_part = || version_parts.next()?.ok();
         let hash = summary.tags.as_ref().and_then(|tags| tags.get(HASH_TAG)).cloned();
-        Some(Self { number: [next()?, next()?, next()?], arn: summary.arn.clone(), hash })
+        Some(Self { number: [next_part()?, next_part()?, next_part()?], arn: summary.arn.clone(), hash })
     }
 }
 

@@ -13,33 +13,36 @@ const MANAGED_FIELDS: [&str; 5] = ["instanceTypes", "logging", "schedule", "secu
 const CLAIMS_TAG: &str = "bareplane-tags";
 const CLAIM_LENGTH: usize = 5;
 
-fn claim(key: &str) -> String {
+fn tag_key_hash(key: &str) -> String {
     format!("{:.CLAIM_LENGTH$}", files::sha256_hex(key.as_bytes()))
 }
 
-/// Adds the tag that claims the other tags of a desired object.
+/// Adds the `bareplane-tags` tag, which lists the hashed keys of the desired object's other tags.
 pub(crate) fn claim_tags(object: &mut Value) {
-    let claims: String = parse_tags(&object["tags"]).keys().map(|key| claim(key)).collect();
-    if !claims.is_empty() {
-        object["tags"][CLAIMS_TAG] = claims.into();
+    let key_hashes: String = parse_tags(&object["tags"]).keys().map(|key| tag_key_hash(key)).collect();
+    if !key_hashes.is_empty() {
+        object["tags"][CLAIMS_TAG] = key_hashes.into();
     }
 }
 
 /// Returns the keys of the live tags that an earlier document set, and `desired` lacks.
 pub(crate) fn dropped_tags(live: &Tags, desired: &Tags) -> Vec<String> {
-    let claims = live.get(CLAIMS_TAG).map(String::as_bytes).unwrap_or_default();
+    let key_hashes = live.get(CLAIMS_TAG).map(String::as_bytes).unwrap_or_default();
     let is_claimed = |key: &str| {
-        key == CLAIMS_TAG || claims.chunks(CLAIM_LENGTH).any(|chunk| chunk == claim(key).as_bytes())
+        key == CLAIMS_TAG
+            || key_hashes.chunks(CLAIM_LENGTH).any(|chunk| chunk == tag_key_hash(key).as_bytes())
     };
     live.keys().filter(|key| !desired.contains_key(*key) && is_claimed(key)).cloned().collect()
 }
 
-/// Whether the tags are in the desired state. A missing claims tag is accepted, because earlier releases did
-/// not set it.
+/// Whether the live tags match the desired ones. A missing `bareplane-tags` tag is accepted, because earlier
+/// releases did not set it.
 pub(crate) fn same_tags(live: &Value, desired: &Value) -> bool {
-    let (live, desired) = (parse_tags(&live["tags"]), parse_tags(&desired["tags"]));
-    dropped_tags(&live, &desired).is_empty()
-        && desired.iter().all(|(key, value)| live.get(key).map_or(key == CLAIMS_TAG, |live| live == value))
+    let (live_tags, desired_tags) = (parse_tags(&live["tags"]), parse_tags(&desired["tags"]));
+    dropped_tags(&live_tags, &desired_tags).is_empty()
+        && desired_tags
+            .iter()
+            .all(|(key, value)| live_tags.get(key).map_or(key == CLAIMS_TAG, |live_tags| live_tags == value))
 }
 
 /// Returns an object without the fields that update requests do not take: ARN, name and tags.
@@ -49,7 +52,7 @@ pub(crate) fn updatable_fields(object: &Value) -> Value {
     Value::Object(fields.map(|(field, value)| (field.clone(), value.clone())).collect())
 }
 
-/// Whether the settings are in the desired state.
+/// Whether the live pipeline or configuration has the desired settings, apart from tags.
 pub(crate) fn same_settings(live: &Value, desired: &Value) -> bool {
     is_superset(live, &updatable_fields(desired))
         && launch_accounts(live) == launch_accounts(desired)
@@ -67,41 +70,42 @@ fn is_unset(value: &Value) -> bool {
 
 /// Returns the live object as it is after the update, with its foreign settings and tags.
 pub(crate) fn merge(live: &Value, desired: &Value) -> Value {
-    let mut merged = deep_merge(&updatable_fields(live), &updatable_fields(desired));
+    let mut merged_object = deep_merge(&updatable_fields(live), &updatable_fields(desired));
     let (mut tags, desired_tags) = (parse_tags(&live["tags"]), parse_tags(&desired["tags"]));
     for key in dropped_tags(&tags, &desired_tags) {
         tags.remove(&key);
     }
     tags.extend(desired_tags);
     if !tags.is_empty() {
-        merged["tags"] = json!(tags);
+        merged_object["tags"] = json!(tags);
     }
-    merged["arn"] = live["arn"].clone();
-    merged
+    merged_object["arn"] = live["arn"].clone();
+    merged_object
 }
 
 /// Merges unmanaged fields at any depth, such as a schedule's time zone, into the desired state.
 fn deep_merge(live: &Value, desired: &Value) -> Value {
     match (live, desired) {
         (Value::Object(live), Value::Object(desired)) => {
-            let mut merged = live.clone();
-            if let Some(Value::Object(permission)) = merged.get_mut("launchPermission") {
+            let mut merged_fields = live.clone();
+            if let Some(Value::Object(permission)) = merged_fields.get_mut("launchPermission") {
                 permission.remove("userIds");
             }
-            merged.retain(|field, value| {
+            merged_fields.retain(|field, value| {
                 desired.contains_key(field) || (!MANAGED_FIELDS.contains(&&**field) && *value != json!({}))
             });
             for (field, value) in desired {
-                merged.insert(field.clone(), deep_merge(live.get(field).unwrap_or(&Value::Null), value));
+                merged_fields
+                    .insert(field.clone(), deep_merge(live.get(field).unwrap_or(&Value::Null), value));
             }
-            merged.into()
+            merged_fields.into()
         }
         (Value::Array(live), Value::Array(desired)) => {
             let merge_item = |merge_item: &Value| {
-                let old = live
-                    .iter()
-                    .find(|old| merge_item["region"].is_string() && old["region"] == merge_item["region"]);
-                deep_merge(old.unwrap_or(&Value::Null), merge_item)
+                let live_item = live.iter().find(|live_item| {
+                    merge_item["region"].is_string() && live_item["region"] == merge_item["region"]
+                });
+                deep_merge(live_item.unwrap_or(&Value::Null), merge_item)
             };
             desired.iter().map(merge_item).collect()
         }
@@ -127,20 +131,24 @@ mod tests {
     #[test]
     fn an_update_keeps_the_time_zone_of_a_schedule() {
         let live = json!({"schedule": {"scheduleExpression": "old", "timezone": "Asia/Tokyo"}});
-        let after = deep_merge(&live, &json!({"schedule": {"scheduleExpression": "new"}}));
-        assert_eq!(after, json!({"schedule": {"scheduleExpression": "new", "timezone": "Asia/Tokyo"}}));
+        let merged_object = deep_merge(&live, &json!({"schedule": {"scheduleExpression": "new"}}));
+        assert_eq!(
+            merged_object,
+            json!({"schedule": {"scheduleExpression": "new", "timezone": "Asia/Tokyo"}})
+        );
         assert_eq!(deep_merge(&live, &json!({})), json!({}));
     }
 
     #[test]
     fn a_region_keeps_its_kms_key_but_loses_removed_accounts() {
         let region = |name: &str, ami: Value| json!({"region": name, "amiDistributionConfiguration": ami});
-        let shared = json!({"name": "n", "kmsKeyId": "k", "launchPermission": {"userIds": ["210987654321"]}});
-        let live = json!({"distributions": [region("a", shared)]});
-        let new = region("b", json!({"name": "n"}));
-        let desired = json!({"distributions": [new, region("a", json!({"name": "n"}))]});
+        let shared_ami =
+            json!({"name": "n", "kmsKeyId": "k", "launchPermission": {"userIds": ["210987654321"]}});
+        let live = json!({"distributions": [region("a", shared_ami)]});
+        let added_region = region("b", json!({"name": "n"}));
+        let desired = json!({"distributions": [added_region, region("a", json!({"name": "n"}))]});
         assert_ne!(launch_accounts(&live), launch_accounts(&desired));
         let merged_region = region("a", json!({"name": "n", "kmsKeyId": "k"}));
-        assert_eq!(deep_merge(&live, &desired), json!({"distributions": [new, merged_region]}));
+        assert_eq!(deep_merge(&live, &desired), json!({"distributions": [added_region, merged_region]}));
     }
 }

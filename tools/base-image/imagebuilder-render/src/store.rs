@@ -28,7 +28,7 @@ pub(crate) struct Store {
     arns: BTreeMap<String, String>,
     /// Makes the idempotency tokens of this run differ from those of other runs.
     run_id: String,
-    /// The other owner of a name in the document, if there is one.
+    /// The other tool or stack that owns a resource named in the document, if there is one.
     owner: Option<String>,
     write_times: WriteTimes,
 }
@@ -51,15 +51,17 @@ impl Store {
     fn update_tags(&mut self, arn: &str, live: &Value, desired: &Value) -> cli::Result<()> {
         let path = format!("/tags/{}", arn.replace(':', "%3A").replace('/', "%2F"));
         let context = format!("tagging {arn}");
-        let (live, mut desired) = (parse_tags(&live["tags"]), parse_tags(&desired["tags"]));
-        // Remove tags first, while the old claims tag still lists them.
-        let dropped = dropped_tags(&live, &desired);
-        if !dropped.is_empty() {
-            self.client.call(&format!("DELETE {path}"), &json!({"tagKeys": dropped})).context(&context)?;
+        let (live_tags, mut desired_tags) = (parse_tags(&live["tags"]), parse_tags(&desired["tags"]));
+        // Remove tags first, while the old `bareplane-tags` tag still lists them.
+        let dropped_keys = dropped_tags(&live_tags, &desired_tags);
+        if !dropped_keys.is_empty() {
+            self.client
+                .call(&format!("DELETE {path}"), &json!({"tagKeys": dropped_keys}))
+                .context(&context)?;
         }
-        desired.retain(|key, value| live.get(key) != Some(value));
-        if !desired.is_empty() {
-            self.client.call(&format!("POST {path}"), &json!({"tags": desired})).context(&context)?;
+        desired_tags.retain(|key, value| live_tags.get(key) != Some(value));
+        if !desired_tags.is_empty() {
+            self.client.call(&format!("POST {path}"), &json!({"tags": desired_tags})).context(&context)?;
         }
         Ok(())
     }
@@ -90,14 +92,14 @@ impl Store {
         object: &Value,
         reference: &str,
     ) -> cli::Result<()> {
-        let number = match hash {
+        let version_number = match hash {
             Some(_) => self.versions(kind, name)?.first().map_or([1, 0, 0], |newest| {
                 let [major, minor, patch] = newest.number;
                 [major, minor, patch + 1]
             }),
             None => [0; 3],
         };
-        let version = hash.map(|_| number.map(|part| part.to_string()).join("."));
+        let version = hash.map(|_| version_number.map(|part| part.to_string()).join("."));
         let request = self.build_request(object, version.as_deref())?;
         let operation = format!("Create{}", kind.api_name);
         let response = self.send(&format!("PUT /{operation}"), request, reference)?;
@@ -105,7 +107,8 @@ impl Store {
             aws::parse_field(&operation, response, kind.arn_field).context(format!("making {reference}"))?;
         self.check_arn(&arn)?;
         if let Some(hash) = hash {
-            self.versions(kind, name)?.insert(0, Version { number, arn, hash: Some(hash.to_owned()) });
+            self.versions(kind, name)?
+                .insert(0, Version { number: version_number, arn, hash: Some(hash.to_owned()) });
         } else {
             self.arns.insert(reference.to_owned(), arn);
         }
@@ -116,10 +119,11 @@ impl Store {
         let mut arns = BTreeMap::new();
         for reference in references(object) {
             let arn = self.find_arn(&reference)?;
-            let missing = || Error::invalid(format!("looking for {reference}"), "it no longer exists");
-            arns.insert(reference.clone(), arn.ok_or_else(missing)?);
+            let not_found_error =
+                || Error::invalid(format!("looking for {reference}"), "it no longer exists");
+            arns.insert(reference.clone(), arn.ok_or_else(not_found_error)?);
         }
-        Ok(request::build(object, version, &|reference| arns.get(reference).cloned()))
+        Ok(request::build_body(object, version, &|reference| arns.get(reference).cloned()))
     }
 }
 
@@ -133,7 +137,7 @@ impl ObjectServer for Store {
             return Ok(false);
         };
         let dates = self
-            .get(kind, arn)?
+            .get_resource(kind, arn)?
             .into_iter()
             .flat_map(|resource| [resource.date_updated, resource.date_created])
             .flatten();
@@ -158,7 +162,7 @@ impl ObjectServer for Store {
             return Ok(version.map(|version| json!({"arn": arn(version)})));
         }
         let Some(arn) = self.find_by_name(kind, name)? else { return Ok(None) };
-        let Some(Resource { tags, mut fields, .. }) = self.get(kind, &arn)? else { return Ok(None) };
+        let Some(Resource { tags, mut fields, .. }) = self.get_resource(kind, &arn)? else { return Ok(None) };
         fields.retain(|field, value| kind.update_fields.contains(&&**field) && !value.is_null());
         if let Some(tags) = tags.filter(|tags| !tags.is_empty()) {
             fields.insert("tags".to_owned(), json!(tags));
@@ -175,17 +179,19 @@ impl ObjectServer for Store {
 
     fn write(&mut self, reference: &str, object: &Value) -> cli::Result<()> {
         let Some((kind, name, hash)) = parse_reference(reference) else { return Ok(()) };
-        let live = if hash.is_some() { None } else { self.read(reference)? };
-        let Some((live, arn)) = live.as_ref().and_then(|live| Some((live, live["arn"].as_str()?))) else {
+        let live_object = if hash.is_some() { None } else { self.read(reference)? };
+        let Some((live_object, arn)) =
+            live_object.as_ref().and_then(|live_object| Some((live_object, live_object["arn"].as_str()?)))
+        else {
             return self.create(kind, name, hash, object, reference);
         };
-        if updatable_fields(live) != updatable_fields(object) {
+        if updatable_fields(live_object) != updatable_fields(object) {
             // An update replaces all settings; `object` has the foreign ones too.
             let mut request = self.build_request(&updatable_fields(object), None)?;
             request[kind.arn_field] = arn.into();
             self.send(&format!("PUT /Update{}", kind.api_name), request, reference)?;
         }
-        self.update_tags(arn, live, object)
+        self.update_tags(arn, live_object, object)
     }
 
     fn remove(&mut self, reference: &str) -> cli::Result<()> {

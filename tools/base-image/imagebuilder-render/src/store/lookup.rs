@@ -9,7 +9,7 @@ use crate::response::{Resource, ResourceSummary, Version, is_not_found};
 
 impl Store {
     /// Fetches a resource; `None` if it does not exist.
-    pub(super) fn get(&mut self, kind: &Kind, arn: &str) -> cli::Result<Option<Resource>> {
+    pub(super) fn get_resource(&mut self, kind: &Kind, arn: &str) -> cli::Result<Option<Resource>> {
         let operation = format!("Get{}", kind.api_name);
         let response = self.client.call(&format!("GET /{operation}"), &json!({kind.arn_field: arn}));
         match response.and_then(|response| aws::parse_field(&operation, response, kind.response_field)) {
@@ -19,7 +19,7 @@ impl Store {
     }
 
     /// Lists the resources of a kind; `field` is the name of the list in the response.
-    fn list(
+    fn list_resources(
         &mut self,
         kind: &Kind,
         request: &Value,
@@ -34,39 +34,42 @@ impl Store {
 
     /// Returns the ARN of a mutable resource; `None` if it does not exist.
     pub(super) fn find_by_name(&mut self, kind: &Kind, name: &str) -> cli::Result<Option<String>> {
-        let key = format!("{}/{name}", kind.prefix);
-        if !self.arns.contains_key(&key) {
-            let field = if kind.prefix == "pipeline" {
+        let cache_key = format!("{}/{name}", kind.prefix);
+        if !self.arns.contains_key(&cache_key) {
+            let list_field = if kind.prefix == "pipeline" {
                 "imagePipelineList".to_owned()
             } else {
                 format!("{}SummaryList", kind.response_field)
             };
             let request = json!({"filters": [{"name": "name", "values": [name]}]});
-            let summaries = self.list(kind, &request, &field).context(format!("looking for {key}"))?;
+            let summaries = self
+                .list_resources(kind, &request, &list_field)
+                .context(format!("looking for {cache_key}"))?;
             let Some(summary) = summaries.into_iter().find(|summary| summary.name == name) else {
                 return Ok(None);
             };
             self.check_arn(&summary.arn)?;
-            self.arns.insert(key.clone(), summary.arn);
+            self.arns.insert(cache_key.clone(), summary.arn);
         }
-        Ok(self.arns.get(&key).cloned())
+        Ok(self.arns.get(&cache_key).cloned())
     }
 
     /// Returns all versions of a component or recipe, the newest first.
     pub(super) fn versions(&mut self, kind: &Kind, name: &str) -> cli::Result<&mut Vec<Version>> {
-        let key = format!("{}/{name}", kind.prefix);
-        if !self.versions.contains_key(&key) {
-            let field =
+        let cache_key = format!("{}/{name}", kind.prefix);
+        if !self.versions.contains_key(&cache_key) {
+            let list_field =
                 if kind.prefix == "component" { "componentVersionList" } else { "imageRecipeSummaryList" };
             let request = json!({"owner": "Self", "filters": [{"name": "name", "values": [name]}]});
-            let summaries =
-                self.list(kind, &request, field).context(format!("looking for versions of {key}"))?;
+            let summaries = self
+                .list_resources(kind, &request, list_field)
+                .context(format!("looking for versions of {cache_key}"))?;
             let mut versions: Vec<_> =
                 summaries.iter().filter_map(|summary| Version::from_summary(summary, name)).collect();
             versions.sort_by_key(|version| std::cmp::Reverse(version.number));
-            self.versions.insert(key.clone(), versions);
+            self.versions.insert(cache_key.clone(), versions);
         }
-        Ok(self.versions.entry(key).or_default())
+        Ok(self.versions.entry(cache_key).or_default())
     }
 
     /// Returns the newest version that has this content hash.
@@ -87,11 +90,11 @@ impl Store {
         name: &str,
         predicate: impl Fn(&str) -> bool,
     ) -> cli::Result<Option<Version>> {
-        let count = self.versions(kind, name)?.len();
-        for index in 0..count {
+        let version_count = self.versions(kind, name)?.len();
+        for index in 0..version_count {
             let mut version = self.versions(kind, name)?[index].clone();
             if version.hash.is_none() {
-                let resource = self.get(kind, &version.arn)?;
+                let resource = self.get_resource(kind, &version.arn)?;
                 version.hash = Some(resource.as_ref().and_then(Resource::hash).cloned().unwrap_or_default());
                 self.versions(kind, name)?[index] = version.clone();
             }
@@ -124,7 +127,7 @@ impl Store {
                 if self.find_by_name(kind, name)?.as_ref() == Some(&arn) {
                     *value = format!("{}/{name}", kind.prefix).into();
                 }
-            } else if let Some(resource) = self.get(kind, &arn)?
+            } else if let Some(resource) = self.get_resource(kind, &arn)?
                 && let Some(hash) = resource.hash()
             {
                 *value = format!("{}/{name}@{hash}", kind.prefix).into();

@@ -47,13 +47,13 @@ impl Store {
             let Some(arn) = arn else { continue };
             has_recipe |=
                 kind.prefix == "recipe" && self.find_version(kind, name, |hash| !hash.is_empty())?.is_some();
-            let mut tags = self.get(kind, &arn)?.and_then(|live| live.tags).unwrap_or_default();
+            let mut tags = self.get_resource(kind, &arn)?.and_then(|live| live.tags).unwrap_or_default();
             let has_hash_tag = tags.contains_key(HASH_TAG);
             // The tags of this and earlier documents may name any tool.
             let desired_tags =
                 resource.object.as_ref().map(|desired| parse_tags(&desired["tags"])).unwrap_or_default();
-            let claimed = dropped_tags(&tags, &Tags::new());
-            tags.retain(|key, value| desired_tags.get(key) != Some(value) && !claimed.contains(key));
+            let managed_tag_keys = dropped_tags(&tags, &Tags::new());
+            tags.retain(|key, value| desired_tags.get(key) != Some(value) && !managed_tag_keys.contains(key));
             let unknown_owner = || (hash.is_none() && !has_recipe).then(|| "another creator".to_owned());
             if !has_hash_tag && let Some(owner) = foreign_owner(&tags).or_else(unknown_owner) {
                 self.owner = Some(format!("{owner}, which has {}/{name}", kind.prefix));
