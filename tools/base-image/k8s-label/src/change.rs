@@ -19,63 +19,83 @@ const SEALING_SCOPES: [&str; 2] =
 
 /// The result of relabelling one file.
 #[derive(Debug, Default)]
-pub(crate) struct Relabelled {
+pub(crate) struct RelabelledFile {
     /// The new text of the file.
     pub(crate) body: String,
     /// The changes that were refused, with their reasons.
-    pub(crate) refused: Vec<Finding>,
+    pub(crate) refusals: Vec<Finding>,
     /// The workloads whose pods restart when the manifest is applied.
-    pub(crate) restarted: Vec<String>,
+    pub(crate) restarted_workloads: Vec<String>,
 }
 
 /// Sets labels and annotations of every object in a file.
 pub(crate) fn relabel(
-    text: &ManifestFile,
+    manifest: &ManifestFile,
     desired: &DesiredMetadata,
     with_template: bool,
     selectors: &Selectors,
-) -> Result<Relabelled> {
-    let context = format!("editing {}", text.name);
-    let mut relabelled = Relabelled { body: text.body().to_owned(), ..Relabelled::default() };
-    let Ok(stream) = Stream::parse(text.body()) else {
-        let line = first_template_line(text.body()).unwrap_or(1);
-        relabelled.refused.push(validate::refused(
-            &text.name,
+) -> Result<RelabelledFile> {
+    let context = format!("editing {}", manifest.name);
+    let mut relabelled_file =
+        RelabelledFile { body: manifest.body().to_owned(), ..RelabelledFile::default() };
+    let Ok(stream) = Stream::parse(manifest.body()) else {
+        let line = first_template_line(manifest.body()).unwrap_or(1);
+        relabelled_file.refusals.push(validate::refused_change(
+            &manifest.name,
             line,
-            &text.name,
+            &manifest.name,
             "a template cannot be edited",
         ));
-        return Ok(relabelled);
+        return Ok(relabelled_file);
     };
-    let protection = text.protection();
+    let protection = manifest.protection();
     let mut editor = Editor::new(&stream);
     for document in &stream.documents {
-        let values = ResolvedDocument::new(&document.root);
-        for (line, reason) in overridden_by_kustomize(&values, &desired.labels) {
-            relabelled.refused.push(validate::refused(&text.name, line, "Kustomization", &reason));
+        let resolved_document = ResolvedDocument::new(&document.root);
+        for (line, reason) in overridden_by_kustomize(&resolved_document, &desired.labels) {
+            relabelled_file.refusals.push(validate::refused_change(
+                &manifest.name,
+                line,
+                "Kustomization",
+                &reason,
+            ));
         }
-        for object in objects(&values) {
-            if let Some(line) = custom_pod_template_line(&values, &object).filter(|_| with_template) {
+        for object in objects(&resolved_document) {
+            if let Some(line) =
+                custom_pod_template_line(&resolved_document, &object).filter(|_| with_template)
+            {
                 let reason = "Kubernetes itself does not know how its pods are made";
-                relabelled.refused.push(validate::refused(&text.name, line, &object.display_name(), reason));
+                relabelled_file.refusals.push(validate::refused_change(
+                    &manifest.name,
+                    line,
+                    &object.display_name(),
+                    reason,
+                ));
             }
-            for label_set in label_sets(&values, &object, with_template) {
-                let refusal =
-                    |reason: &str| validate::refused(&text.name, label_set.line, &label_set.target, reason);
-                let mut labels = pending_changes(&values, &label_set, "labels", &desired.labels);
+            for label_set in label_sets(&resolved_document, &object, with_template) {
+                let refusal = |reason: &str| {
+                    validate::refused_change(&manifest.name, label_set.line, &label_set.target, reason)
+                };
+                let mut labels = pending_changes(&resolved_document, &label_set, "labels", &desired.labels);
                 let mut annotations =
-                    pending_changes(&values, &label_set, "annotations", &desired.annotations);
+                    pending_changes(&resolved_document, &label_set, "annotations", &desired.annotations);
                 annotations.retain(|_, _| !label_set.is_template);
                 if labels.is_empty() && annotations.is_empty() {
                     continue;
                 }
                 if let Some((reason, fix)) = protection {
-                    relabelled.refused.push(Finding { fix: Some(fix.to_owned()), ..refusal(reason) });
+                    relabelled_file.refusals.push(Finding { fix: Some(fix.to_owned()), ..refusal(reason) });
                     continue;
                 }
-                let reasons =
-                    remove_unsafe(&values, &object, &label_set, selectors, &mut labels, &mut annotations);
-                relabelled.refused.extend(reasons.iter().map(|reason| refusal(reason)));
+                let reasons = remove_unsafe(
+                    &resolved_document,
+                    &object,
+                    &label_set,
+                    selectors,
+                    &mut labels,
+                    &mut annotations,
+                );
+                relabelled_file.refusals.extend(reasons.iter().map(|reason| refusal(reason)));
                 if labels.is_empty() && annotations.is_empty() {
                     continue;
                 }
@@ -83,15 +103,15 @@ pub(crate) fn relabel(
                 // Other kinds do not replace their running pods when the template changes.
                 if label_set.is_template && ["Deployment", "DaemonSet", "StatefulSet"].contains(&object.kind)
                 {
-                    relabelled.restarted.push(object.display_name());
+                    relabelled_file.restarted_workloads.push(object.display_name());
                 }
             }
         }
     }
     if !editor.is_empty() {
-        relabelled.body = editor.finish().context(context)?;
+        relabelled_file.body = editor.finish().context(context)?;
     }
-    Ok(relabelled)
+    Ok(relabelled_file)
 }
 
 /// Removes the unsafe changes from `labels` and `annotations`, and returns the reasons.
@@ -108,13 +128,13 @@ fn remove_unsafe<'n>(
         changes.retain(|key, _| {
             let is_scope = object.kind == "SealedSecret" && SEALING_SCOPES.contains(&key.as_str());
             let scope = is_scope.then_some("it cannot be decrypted with another scope: seal it again");
-            let obstacle = scope.or_else(|| label_set.obstacle(values, kind, key));
+            let obstacle = scope.or_else(|| label_set.refusal_reason(values, kind, key));
             reasons.extend(obstacle.map(str::to_owned));
             obstacle.is_none()
         });
     }
-    let before = label_set.labels(values);
-    while let Some((key, reason)) = selectors.conflict(label_set, &before, labels) {
+    let current_labels = label_set.labels(values);
+    while let Some((key, reason)) = selectors.conflict(label_set, &current_labels, labels) {
         labels.remove(&key);
         reasons.push(reason);
     }
@@ -127,13 +147,14 @@ fn overridden_by_kustomize(values: &ResolvedDocument, desired: &Labels) -> Vec<(
     let pairs = values.items(values.root, "labels").filter_map(|labels| values.get(labels, "pairs"));
     let is_kustomization = values.get_str(values.root, "kind") == Some("Kustomization")
         || values.items(values.root, "resources").next().is_some();
-    let maps = values.get(values.root, "commonLabels").into_iter().chain(pairs).filter(|_| is_kustomization);
-    let overridden = maps.flat_map(|map| values.entries(map)).filter_map(|(key, value)| {
-        let (desired_value, current) = (desired.get(key)?, value.text()?);
-        (desired_value != current)
-            .then(|| (value.line, format!("it overrides {key} with {current}: change it here")))
+    let label_maps =
+        values.get(values.root, "commonLabels").into_iter().chain(pairs).filter(|_| is_kustomization);
+    let overrides = label_maps.flat_map(|map| values.entries(map)).filter_map(|(key, value)| {
+        let (desired_value, kustomize_value) = (desired.get(key)?, value.text()?);
+        (desired_value != kustomize_value)
+            .then(|| (value.line, format!("it overrides {key} with {kustomize_value}: change it here")))
     });
-    overridden.collect()
+    overrides.collect()
 }
 
 /// Returns the desired entries that are missing or have another value.
@@ -143,14 +164,14 @@ fn pending_changes(
     kind: &str,
     desired: &BTreeMap<String, String>,
 ) -> BTreeMap<String, String> {
-    let current = values.get_path(label_set.owner, &["metadata", kind]);
+    let current_entries = values.get_path(label_set.owner, &["metadata", kind]);
     let is_already_set = |key: &str, text: &str| {
-        current
+        current_entries
             .and_then(|map| values.get(map, key))
             .is_some_and(|value| value.text() == Some(text) && !validate::is_non_string(value))
     };
-    let differing = desired.iter().filter(|(key, text)| !is_already_set(key, text));
-    differing.map(|(key, text)| (key.clone(), text.clone())).collect()
+    let changed_entries = desired.iter().filter(|(key, text)| !is_already_set(key, text));
+    changed_entries.map(|(key, text)| (key.clone(), text.clone())).collect()
 }
 
 /// Returns the line of the pod template in an object whose kind is not built in.
@@ -172,23 +193,25 @@ fn write_metadata(
         // Only a pod template can lack metadata, and templates get no annotations.
         return editor.add_entries(label_set.owner, None, &["metadata", "labels"], &entries(labels));
     };
-    let mut missing: Vec<(&str, Vec<(String, String)>)> = Vec::new();
+    let mut missing_mappings: Vec<(&str, Vec<(String, String)>)> = Vec::new();
     for (kind, desired) in [("labels", labels), ("annotations", annotations)] {
-        let Some(map) = metadata.get(kind) else {
-            missing.push((kind, entries(desired)));
+        let Some(mapping_node) = metadata.get(kind) else {
+            missing_mappings.push((kind, entries(desired)));
             continue;
         };
-        let existing_value = |key: &str| map.get(key).filter(|value: &&Node| value.text().is_some());
+        let existing_value = |key: &str| mapping_node.get(key).filter(|value: &&Node| value.text().is_some());
         for (key, text) in desired {
             if let Some(value) = existing_value(key) {
                 editor.set_scalar(value, text)?;
             }
         }
-        let new: Vec<_> =
+        let new_entries: Vec<_> =
             entries(desired).into_iter().filter(|(key, _)| existing_value(key).is_none()).collect();
-        editor.add_entries(map, None, &[], &new)?;
+        editor.add_entries(mapping_node, None, &[], &new_entries)?;
     }
-    missing.iter().try_for_each(|(kind, entries)| editor.add_entries(metadata, None, &[kind], entries))
+    missing_mappings
+        .iter()
+        .try_for_each(|(kind, entries)| editor.add_entries(metadata, None, &[kind], entries))
 }
 
 fn entries(map: &BTreeMap<String, String>) -> Vec<(String, String)> {

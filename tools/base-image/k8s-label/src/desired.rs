@@ -50,9 +50,9 @@ pub(crate) struct DesiredMetadata {
     pub(crate) annotations: BTreeMap<String, String>,
 }
 
-const VERSION: &str = "org.opencontainers.image.version";
-const REVISION: &str = "org.opencontainers.image.revision";
-const SOURCE: &str = "org.opencontainers.image.source";
+const OCI_VERSION_KEY: &str = "org.opencontainers.image.version";
+const OCI_REVISION_KEY: &str = "org.opencontainers.image.revision";
+const OCI_SOURCE_KEY: &str = "org.opencontainers.image.source";
 
 impl LabelArgs {
     /// Validates the options and merges them with the image's metadata. Explicit values take precedence.
@@ -74,21 +74,23 @@ impl LabelArgs {
             let error = Error::invalid("reading arguments", format!("the value of {key} is empty"));
             return Err(error.hint("is a variable unset? To set an empty value, add --allow-empty"));
         }
-        let mut desired = self
+        let mut desired_metadata = self
             .image_from
             .as_ref()
             .map(|image| self.read_image_metadata(image))
             .transpose()?
             .unwrap_or_default();
-        desired.labels.extend(self.labels.iter().map(|KeyValue(key, value)| (key.clone(), value.clone())));
-        desired
+        desired_metadata
+            .labels
+            .extend(self.labels.iter().map(|KeyValue(key, value)| (key.clone(), value.clone())));
+        desired_metadata
             .annotations
             .extend(self.annotations.iter().map(|KeyValue(key, value)| (key.clone(), value.clone())));
-        if desired.labels.is_empty() && desired.annotations.is_empty() {
+        if desired_metadata.labels.is_empty() && desired_metadata.annotations.is_empty() {
             let reason = "nothing to change: use --set, --annotation or --image-from";
             return Err(Error::invalid("reading arguments", reason));
         }
-        Ok(desired)
+        Ok(desired_metadata)
     }
 
     fn read_image_metadata(&self, location: &ImageLocation) -> Result<DesiredMetadata> {
@@ -97,21 +99,21 @@ impl LabelArgs {
             location.open_image(None).context(&context)?
         } else {
             let registries = Registries::new(self.registries.access()?).context("reading arguments")?;
-            let result = registries.image(location, None);
-            result.map_err(|error| registry_options::registry_error(&context, error.code(), error))?
+            let image_result = registries.image(location, None);
+            image_result.map_err(|error| registry_options::registry_error(&context, error.code(), error))?
         };
         let labels = image.config.iter().flat_map(|config| &config.config.labels);
         let annotations = image.manifest.iter().flat_map(|manifest| &manifest.annotations);
         // Labels override annotations, because the config survives every copy of the image.
         let metadata: BTreeMap<_, _> =
             annotations.chain(labels).filter(|(_, text)| !text.is_empty()).collect();
-        let derived = derive_metadata(|key| metadata.get(&key.to_owned()).map(|text| text.as_str()));
-        match derived.problems.as_slice() {
+        let image_metadata = derive_metadata(|key| metadata.get(&key.to_owned()).map(|text| text.as_str()));
+        match image_metadata.problems.as_slice() {
             [] => {}
-            problems if derived.is_empty() => return Err(Error::invalid_all(context, problems)),
+            problems if image_metadata.is_empty() => return Err(Error::invalid_all(context, problems)),
             problems => problems.iter().for_each(|problem| cli::warn(format!("{context}: {problem}"))),
         }
-        Ok(derived.desired)
+        Ok(image_metadata.desired)
     }
 }
 
@@ -130,21 +132,24 @@ impl ImageMetadata {
 /// Maps version and revision to labels, and the source to an annotation, since a URL is not a valid label
 /// value.
 fn derive_metadata<'t>(lookup: impl Fn(&str) -> Option<&'t str>) -> ImageMetadata {
-    let mut derived = ImageMetadata { desired: DesiredMetadata::default(), problems: Vec::new() };
-    for (key, label) in [(VERSION, "app.kubernetes.io/version"), (REVISION, REVISION)] {
+    let mut image_metadata = ImageMetadata { desired: DesiredMetadata::default(), problems: Vec::new() };
+    for (key, label) in [(OCI_VERSION_KEY, "app.kubernetes.io/version"), (OCI_REVISION_KEY, OCI_REVISION_KEY)]
+    {
         match lookup(key).map(grammar::version_to_label) {
-            None => derived.problems.push(format!("the image has no label {key}")),
+            None => image_metadata.problems.push(format!("the image has no label {key}")),
             Some(text) => match grammar::value_problem(&text) {
-                Some(problem) => derived.problems.push(format!("{key}: {problem}")),
-                None => drop(derived.desired.labels.insert(label.to_owned(), text)),
+                Some(problem) => image_metadata.problems.push(format!("{key}: {problem}")),
+                None => drop(image_metadata.desired.labels.insert(label.to_owned(), text)),
             },
         }
     }
-    match lookup(SOURCE) {
-        None => derived.problems.push(format!("the image has no label {SOURCE}")),
-        Some(text) => drop(derived.desired.annotations.insert(SOURCE.to_owned(), text.to_owned())),
+    match lookup(OCI_SOURCE_KEY) {
+        None => image_metadata.problems.push(format!("the image has no label {OCI_SOURCE_KEY}")),
+        Some(text) => {
+            drop(image_metadata.desired.annotations.insert(OCI_SOURCE_KEY.to_owned(), text.to_owned()));
+        }
     }
-    derived
+    image_metadata
 }
 
 #[cfg(test)]
@@ -153,16 +158,19 @@ mod tests {
 
     #[test]
     fn maps_version_and_revision_to_labels_and_source_to_an_annotation() {
-        let derived = derive_metadata(|key| match key {
-            VERSION => Some("1.4.2+5"),
-            SOURCE => Some("https://git.example/shop"),
+        let image_metadata = derive_metadata(|key| match key {
+            OCI_VERSION_KEY => Some("1.4.2+5"),
+            OCI_SOURCE_KEY => Some("https://git.example/shop"),
             _ => None,
         });
         let format_map = |map: &BTreeMap<String, String>| {
             map.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(" ")
         };
-        assert_eq!(format_map(&derived.desired.labels), "app.kubernetes.io/version=1.4.2_5");
-        assert_eq!(format_map(&derived.desired.annotations), format!("{SOURCE}=https://git.example/shop"));
-        assert_eq!(derived.problems, [format!("the image has no label {REVISION}")]);
+        assert_eq!(format_map(&image_metadata.desired.labels), "app.kubernetes.io/version=1.4.2_5");
+        assert_eq!(
+            format_map(&image_metadata.desired.annotations),
+            format!("{OCI_SOURCE_KEY}=https://git.example/shop")
+        );
+        assert_eq!(image_metadata.problems, [format!("the image has no label {OCI_REVISION_KEY}")]);
     }
 }

@@ -51,10 +51,10 @@ pub(crate) fn version_to_label(text: &str) -> String {
 
 fn is_name(text: &str) -> bool {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
-    let ends = [text.bytes().next(), text.bytes().last()];
+    let edge_bytes = [text.bytes().next(), text.bytes().last()];
     text.len() <= MAX_NAME_LENGTH
         && text.bytes().all(is_allowed)
-        && ends.iter().all(|end| end.is_some_and(|byte| byte.is_ascii_alphanumeric()))
+        && edge_bytes.iter().all(|end| end.is_some_and(|byte| byte.is_ascii_alphanumeric()))
 }
 
 fn is_domain(text: &str) -> bool {

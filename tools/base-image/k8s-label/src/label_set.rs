@@ -40,7 +40,7 @@ pub(crate) fn label_sets<'n>(
     if object.group() == Some("kustomize.config.k8s.io") {
         return Vec::new();
     }
-    let template = object.pod_template_path().filter(|path| !path.is_empty());
+    let template_path = object.pod_template_path().filter(|path| !path.is_empty());
     let object_labels = LabelSet {
         target: object.display_name(),
         line: metadata.line,
@@ -48,9 +48,9 @@ pub(crate) fn label_sets<'n>(
         is_template: false,
         is_pod: object.pod_template_path().is_some_and(<[_]>::is_empty),
         immutable_reason: None,
-        is_selected: template.is_none(),
+        is_selected: template_path.is_none(),
     };
-    let template = template.filter(|_| with_template).and_then(|path| {
+    let template_labels = template_path.filter(|_| with_template).and_then(|path| {
         let owner = values.get_path(object.node, path)?;
         Some(LabelSet {
             target: format!("{} {}", object.display_name(), path.join(".")),
@@ -62,7 +62,7 @@ pub(crate) fn label_sets<'n>(
             is_selected: true,
         })
     });
-    [object_labels].into_iter().chain(template).collect()
+    [object_labels].into_iter().chain(template_labels).collect()
 }
 
 impl<'n> LabelSet<'n> {
@@ -75,7 +75,7 @@ impl<'n> LabelSet<'n> {
     }
 
     /// Returns why this key of `labels` or `annotations` cannot be set here.
-    pub(crate) fn obstacle(
+    pub(crate) fn refusal_reason(
         &self,
         values: &ResolvedDocument<'n>,
         kind: &str,

@@ -149,14 +149,14 @@ fn run(args: &Args, out: &mut Out) -> Result {
         Command::Check { scope, junit } => junit.report("k8s-label", |cases| {
             let default_keys = DEFAULT_REQUIRED_LABELS.map(str::to_owned);
             let require = if scope.require.is_empty() { &default_keys[..] } else { &scope.require };
-            let texts = scope.files.read()?;
+            let manifest_files = scope.files.read()?;
             let mut findings = Vec::new();
-            for text in &texts {
-                match FileReport::from_text(&text.name, text.body(), require, scope.template) {
+            for manifest in &manifest_files {
+                match FileReport::from_text(&manifest.name, manifest.body(), require, scope.template) {
                     Ok(report) => findings.extend(report.findings.into_iter().chain(report.unchecked_pods)),
                     // An unparsable file becomes a finding, so that the other files are still checked.
-                    Err(error) if texts.len() > 1 => {
-                        findings.push(validate::unparsable_file(&text.name, &error));
+                    Err(error) if manifest_files.len() > 1 => {
+                        findings.push(validate::unparsable_file(&manifest.name, &error));
                     }
                     Err(error) => return Err(error),
                 }
@@ -192,24 +192,32 @@ impl FileReport {
         };
         let (mut report, mut has_labels_to_check) = (Self::default(), false);
         for document in &stream.documents {
-            let values = ResolvedDocument::new(&document.root);
-            if let Some(line) = kustomize_labels_line(&values) {
+            let resolved_document = ResolvedDocument::new(&document.root);
+            if let Some(line) = kustomize_labels_line(&resolved_document) {
                 has_labels_to_check = true;
                 report.findings.push(validate::added_by_kustomize(name, line));
             }
-            for object in objects(&values) {
+            for object in objects(&resolved_document) {
                 if let Some(line) =
-                    change::custom_pod_template_line(&values, &object).filter(|_| with_template)
+                    change::custom_pod_template_line(&resolved_document, &object).filter(|_| with_template)
                 {
                     report.unchecked_pods.push(validate::custom_kind_pods(name, line, &object));
                 }
-                report.findings.extend(validate::check_selector_values(name, &values, &object));
-                for label_set in label_set::label_sets(&values, &object, with_template) {
+                report.findings.extend(validate::check_selector_values(name, &resolved_document, &object));
+                for label_set in label_set::label_sets(&resolved_document, &object, with_template) {
                     has_labels_to_check = true;
-                    report.findings.extend(validate::check_labels(name, &values, &label_set, require));
-                    report
-                        .findings
-                        .extend(validate::check_selector_matches_pods(name, &values, &object, &label_set));
+                    report.findings.extend(validate::check_labels(
+                        name,
+                        &resolved_document,
+                        &label_set,
+                        require,
+                    ));
+                    report.findings.extend(validate::check_selector_matches_pods(
+                        name,
+                        &resolved_document,
+                        &object,
+                        &label_set,
+                    ));
                 }
             }
         }
@@ -222,9 +230,9 @@ impl FileReport {
 
 /// Returns the line of the labels that a Kustomize file adds to all objects, if the document has any.
 fn kustomize_labels_line(values: &ResolvedDocument) -> Option<u32> {
-    let common = values.get(values.root, "commonLabels");
+    let common_labels = values.get(values.root, "commonLabels");
     let pairs = || values.items(values.root, "labels").find(|labels| labels.get("pairs").is_some());
-    Some(common.or_else(pairs)?.line)
+    Some(common_labels.or_else(pairs)?.line)
 }
 
 /// Fails if no file has a Kubernetes object, so that an empty input does not pass.
@@ -240,8 +248,9 @@ fn ensure_any_object(findings: &[Finding]) -> Result<()> {
 impl EditArgs {
     fn run(&self, out: &mut Out, plan_or_apply: fn(&[FileEdit], &mut Out) -> Result) -> Result {
         let ScopeArgs { require, template, files } = &self.scope;
-        let texts = files.read_to_edit()?;
-        let reports = texts.iter().map(|text| FileReport::from_text(&text.name, text.body(), &[], *template));
+        let manifest_files = files.read_to_edit()?;
+        let reports =
+            manifest_files.iter().map(|text| FileReport::from_text(&text.name, text.body(), &[], *template));
         let reports = reports.collect::<Result<Vec<_>>>()?;
         // An object without labels has no findings, but a file without objects has one.
         if reports.iter().all(|report| !report.findings.is_empty()) {
@@ -250,36 +259,40 @@ impl EditArgs {
             )?;
         }
         let mut selectors = Selectors::default();
-        for text in &texts {
-            for document in Stream::parse(text.body()).iter().flat_map(|stream| &stream.documents) {
-                selectors.add(&text.name, &ResolvedDocument::new(&document.root));
+        for manifest in &manifest_files {
+            for document in Stream::parse(manifest.body()).iter().flat_map(|stream| &stream.documents) {
+                selectors.add(&manifest.name, &ResolvedDocument::new(&document.root));
             }
         }
-        let desired = self.label_args.resolve()?;
-        let (mut edited, mut refused, mut restarted, mut is_label_missing) =
+        let desired_metadata = self.label_args.resolve()?;
+        let (mut file_edits, mut refusals, mut restarted_workloads, mut is_label_missing) =
             (Vec::new(), Vec::new(), Vec::new(), false);
-        for text in &texts {
-            let relabelled = change::relabel(text, &desired, *template, &selectors)?;
-            is_label_missing |= self.lacks_required_labels(text, &relabelled.body, require)?;
-            refused.extend(relabelled.refused);
-            restarted.extend(relabelled.restarted);
-            edited.extend(text.edit(&relabelled.body));
+        for manifest in &manifest_files {
+            let relabelled_file = change::relabel(manifest, &desired_metadata, *template, &selectors)?;
+            is_label_missing |= self.lacks_required_labels(manifest, &relabelled_file.body, require)?;
+            refusals.extend(relabelled_file.refusals);
+            restarted_workloads.extend(relabelled_file.restarted_workloads);
+            file_edits.extend(manifest.edit(&relabelled_file.body));
         }
         if is_label_missing {
-            manifest_options::report_refused(&refused, out)?;
+            manifest_options::report_refused(&refusals, out)?;
             return Ok(Answer::No);
         }
-        if !restarted.is_empty() {
-            cli::warn(format!("applying this restarts the pods of: {}", restarted.join(", ")));
+        if !restarted_workloads.is_empty() {
+            cli::warn(format!("applying this restarts the pods of: {}", restarted_workloads.join(", ")));
         }
-        let answer = plan_or_apply(&edited, out)?;
-        Ok(if manifest_options::report_refused(&refused, out)? == Answer::Yes { answer } else { Answer::No })
+        let edit_status = plan_or_apply(&file_edits, out)?;
+        Ok(if manifest_options::report_refused(&refusals, out)? == Answer::Yes {
+            edit_status
+        } else {
+            Answer::No
+        })
     }
 
     /// Warns about the remaining problems of the edited text, and returns whether a required label is
     /// missing.
-    fn lacks_required_labels(&self, text: &ManifestFile, body: &str, require: &[String]) -> Result<bool> {
-        let findings = FileReport::from_text(&text.name, body, require, self.scope.template)?.findings;
+    fn lacks_required_labels(&self, manifest: &ManifestFile, body: &str, require: &[String]) -> Result<bool> {
+        let findings = FileReport::from_text(&manifest.name, body, require, self.scope.template)?.findings;
         let problems: Vec<_> = findings.iter().filter(|finding| finding.is_failing()).collect();
         problems.iter().for_each(|finding| manifest_options::warn_finding(finding));
         Ok(!require.is_empty() && problems.iter().any(|finding| finding.check == validate::REQUIRED_CHECK))

@@ -90,7 +90,8 @@ impl Selectors {
                 if object.kind == "ReplicationController"
                     && values.get_path(object.node, &["spec", "selector"]).is_none()
                 {
-                    let requirements = labels.iter().map(|(key, value)| equals(key, value)).collect();
+                    let requirements =
+                        labels.iter().map(|(key, value)| equality_requirement(key, value)).collect();
                     let owner = object.display_name();
                     self.selectors.push(Selector {
                         owner,
@@ -112,20 +113,21 @@ impl Selectors {
         };
         let mut stack = vec![root];
         while let Some(node) = stack.pop() {
-            let labels = values.get(node, "matchLabels").map(|labels| equalities(values, labels));
-            let expressions =
-                values.items(node, "matchExpressions").filter_map(|item| expression(values, item));
+            let labels = values.get(node, "matchLabels").map(|labels| equality_requirements(values, labels));
+            let expressions = values
+                .items(node, "matchExpressions")
+                .filter_map(|item| parse_match_expression(values, item));
             add_selector(labels.into_iter().flatten().chain(expressions).collect(), Vec::new());
             // Istio routes to the pods that have the labels of a subset.
             for labels in values.items(node, "subsets").filter_map(|subset| values.get(subset, "labels")) {
-                add_selector(equalities(values, labels), Vec::new());
+                add_selector(equality_requirements(values, labels), Vec::new());
             }
             for (_, value) in node.entries().iter().filter(|(key, _)| key.text().is_some_and(is_selector)) {
                 let value = values.resolve_alias(value);
                 let labels =
                     values.get(value, "labels").filter(|labels| matches!(labels.value, Value::Map(_)));
                 add_selector(
-                    equalities(values, labels.unwrap_or(value)),
+                    equality_requirements(values, labels.unwrap_or(value)),
                     tokenize(value.text().unwrap_or_default()),
                 );
             }
@@ -140,28 +142,29 @@ impl Selectors {
         before: &Labels,
         changes: &Labels,
     ) -> Option<(String, String)> {
-        let after: Labels = before.clone().into_iter().chain(changes.clone()).collect();
+        let new_labels: Labels = before.clone().into_iter().chain(changes.clone()).collect();
         for selector in &self.selectors {
             let owner = &selector.owner;
-            let is_lost = label_set.is_selected && selector.matches(before) && !selector.matches(&after);
+            let is_lost = label_set.is_selected && selector.matches(before) && !selector.matches(&new_labels);
             // A Service without pods may be waiting for this label.
             let is_captured = selector.is_service
                 && label_set.is_pod
                 && !selector.matches(before)
-                && selector.matches(&after)
+                && selector.matches(&new_labels)
                 && self.pods.iter().any(|pod| selector.matches(pod));
-            for (key, new) in changes {
-                let old = before.get(key).filter(|old| *old != new);
+            for (key, new_value) in changes {
+                let old_value = before.get(key).filter(|old_value| *old_value != new_value);
                 let is_violated =
-                    |requirement: &Requirement| requirement.key == *key && !requirement.matches(&after);
-                let reason = if let Some(old) = old.filter(|old| {
-                    selector.mentions(key, old) || (label_set.is_selected && selector.requires(key, old))
+                    |requirement: &Requirement| requirement.key == *key && !requirement.matches(&new_labels);
+                let reason = if let Some(old_value) = old_value.filter(|old_value| {
+                    selector.mentions(key, old_value)
+                        || (label_set.is_selected && selector.requires(key, old_value))
                 }) {
-                    format!("{owner} selects the current {key}={old}, and would lose it")
+                    format!("{owner} selects the current {key}={old_value}, and would lose it")
                 } else if is_lost && selector.requirements.iter().any(is_violated) {
-                    format!("{owner} would no longer select it with {key}={new}")
-                } else if is_captured && selector.requires(key, new) {
-                    format!("{owner} would send its traffic to these pods too with {key}={new}")
+                    format!("{owner} would no longer select it with {key}={new_value}")
+                } else if is_captured && selector.requires(key, new_value) {
+                    format!("{owner} would send its traffic to these pods too with {key}={new_value}")
                 } else {
                     continue;
                 };
@@ -178,24 +181,24 @@ fn is_selector(key: &str) -> bool {
         && !["nodeSelector", "fieldSelector", "annotationSelector"].contains(&key)
 }
 
-fn equals(key: &str, value: &str) -> Requirement {
+fn equality_requirement(key: &str, value: &str) -> Requirement {
     // Cilium writes the source of a label before its key.
     let key = key.rsplit(':').next().unwrap_or(key).to_owned();
     Requirement { key, operator: Operator::In(vec![value.to_owned()]) }
 }
 
-fn equalities<'n>(values: &ResolvedDocument<'n>, map: &'n Node) -> Vec<Requirement> {
+fn equality_requirements<'n>(values: &ResolvedDocument<'n>, map: &'n Node) -> Vec<Requirement> {
     let entries = values.entries(map).into_iter().filter(|(_, value)| !value.is_null());
-    entries.filter_map(|(key, value)| Some(equals(key, value.text()?))).collect()
+    entries.filter_map(|(key, value)| Some(equality_requirement(key, value.text()?))).collect()
 }
 
-fn expression<'n>(values: &ResolvedDocument<'n>, node: &'n Node) -> Option<Requirement> {
-    let listed = values.items(node, "values").filter_map(Node::text).map(str::to_owned).collect();
+fn parse_match_expression<'n>(values: &ResolvedDocument<'n>, node: &'n Node) -> Option<Requirement> {
+    let listed_values = values.items(node, "values").filter_map(Node::text).map(str::to_owned).collect();
     let operator = match values.get_str(node, "operator")? {
-        "NotIn" => Operator::NotIn(listed),
+        "NotIn" => Operator::NotIn(listed_values),
         "Exists" => Operator::Exists,
         "DoesNotExist" => Operator::DoesNotExist,
-        _ => Operator::In(listed),
+        _ => Operator::In(listed_values),
     };
     Some(Requirement { key: values.get_str(node, "key")?.to_owned(), operator })
 }
@@ -213,18 +216,22 @@ mod tests {
 
     /// Returns whether these documents prevent setting a label on a pod with `app: api`.
     fn is_refused(documents: &str, key: &str, value: &str) -> bool {
-        let text =
+        let manifest_yaml =
             format!("{{apiVersion: v1, kind: Pod, metadata: {{labels: {{app: api}}}}}}\n---\n{documents}");
-        let stream = Stream::parse(&text).unwrap();
+        let stream = Stream::parse(&manifest_yaml).unwrap();
         let mut selectors = Selectors::default();
         stream
             .documents
             .iter()
             .for_each(|document| selectors.add("f", &ResolvedDocument::new(&document.root)));
-        let values = ResolvedDocument::new(&stream.documents[0].root);
-        let label_set = label_sets(&values, &objects(&values)[0], true).remove(0);
+        let resolved_document = ResolvedDocument::new(&stream.documents[0].root);
+        let label_set = label_sets(&resolved_document, &objects(&resolved_document)[0], true).remove(0);
         selectors
-            .conflict(&label_set, &label_set.labels(&values), &Labels::from([(key.into(), value.into())]))
+            .conflict(
+                &label_set,
+                &label_set.labels(&resolved_document),
+                &Labels::from([(key.into(), value.into())]),
+            )
             .is_some()
     }
 

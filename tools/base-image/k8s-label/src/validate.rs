@@ -17,11 +17,11 @@ const NON_STRING_MESSAGE: &str =
 
 /// Name of the check for required labels.
 pub(crate) const REQUIRED_CHECK: &str = "label-required";
-const REQUIRED: Rule =
+const REQUIRED_RULE: Rule =
     Rule::new(TOOL, REQUIRED_CHECK, Severity::Medium, "it is set").reference(RECOMMENDED_LABELS_URL);
-const VALUE: Rule = Rule::new(TOOL, "label-value", Severity::High, "").reference(SYNTAX_DOCS_URL);
-const REFUSED: Rule = Rule::new(TOOL, "refused", Severity::Medium, "");
-const READ: Rule = Rule::new(TOOL, "read", Severity::Medium, "");
+const LABEL_VALUE_RULE: Rule = Rule::new(TOOL, "label-value", Severity::High, "").reference(SYNTAX_DOCS_URL);
+const REFUSED_RULE: Rule = Rule::new(TOOL, "refused", Severity::Medium, "");
+const READ_RULE: Rule = Rule::new(TOOL, "read", Severity::Medium, "");
 
 /// Checks that the required labels are present, and that the API server would accept all labels.
 pub(crate) fn check_labels(
@@ -32,46 +32,53 @@ pub(crate) fn check_labels(
 ) -> Vec<Finding> {
     let labels = values.get_path(label_set.owner, &["metadata", "labels"]);
     let line = labels.map_or(label_set.line, |labels| labels.line);
-    let required = require.iter().map(|key| {
-        let value = labels.and_then(|labels| values.get_str(labels, key));
-        let mut finding = REQUIRED.pass_if(&label_set.target, value.is_some());
+    let required_findings = require.iter().map(|key| {
+        let label_value = labels.and_then(|labels| values.get_str(labels, key));
+        let mut finding = REQUIRED_RULE.pass_if(&label_set.target, label_value.is_some());
         finding.file(file).line(line);
-        if let Some(value) = value {
-            return finding.with_current(format!("{key}={value}"));
+        if let Some(label_value) = label_value {
+            return finding.with_current(format!("{key}={label_value}"));
         }
         let template = if label_set.is_template { " --template" } else { "" };
         finding.fix(format!("`k8s-label apply{template}` with --set {key}=VALUE"));
         Finding { want: Some(key.clone()), why: format!("{key} is missing"), ..finding }
     });
-    let invalid = labels.map(Node::entries).unwrap_or_default().iter().filter_map(|(key, value)| {
-        let value = values.resolve_alias(value);
-        let key = key.text().filter(|key| *key != "<<")?;
-        let reason = match value.text() {
-            None => "a label must be a single text".to_owned(),
-            Some(_) if is_non_string(value) => {
-                format!("{key}: {NON_STRING_MESSAGE}")
-            }
-            Some(text) => grammar::key_problem(key).or_else(|| grammar::value_problem(text))?,
-        };
-        let mut finding = VALUE.finding(&label_set.target, Status::Fail);
-        finding.file(file).line(value.line).current(format!("{key}={}", value.text().unwrap_or("…")));
-        Some(Finding { why: reason, ..finding })
-    });
-    required.chain(invalid).collect()
+    let invalid_findings =
+        labels.map(Node::entries).unwrap_or_default().iter().filter_map(|(key, label_value)| {
+            let label_value = values.resolve_alias(label_value);
+            let key = key.text().filter(|key| *key != "<<")?;
+            let reason = match label_value.text() {
+                None => "a label must be a single text".to_owned(),
+                Some(_) if is_non_string(label_value) => {
+                    format!("{key}: {NON_STRING_MESSAGE}")
+                }
+                Some(text) => grammar::key_problem(key).or_else(|| grammar::value_problem(text))?,
+            };
+            let mut finding = LABEL_VALUE_RULE.finding(&label_set.target, Status::Fail);
+            finding
+                .file(file)
+                .line(label_value.line)
+                .current(format!("{key}={}", label_value.text().unwrap_or("…")));
+            Some(Finding { why: reason, ..finding })
+        });
+    required_findings.chain(invalid_findings).collect()
 }
 
 /// Reports selector values that are not strings, which the API server rejects as it does in labels.
 pub(crate) fn check_selector_values(file: &str, values: &ResolvedDocument, object: &Object) -> Vec<Finding> {
     // Services and replication controllers have the labels directly in `spec.selector`.
     let path = ["spec", "selector", "matchLabels"];
-    let selected = values.get_path(object.node, if object.group().is_none() { &path[..2] } else { &path });
-    let invalid = selected.map(Node::entries).unwrap_or_default().iter().filter_map(|(key, value)| {
-        let value = Some(values.resolve_alias(value)).filter(|value| is_non_string(value))?;
-        let mut finding = VALUE.finding(&format!("{} spec.selector", object.display_name()), Status::Fail);
-        finding.file(file).line(value.line).current(format!("{}={}", key.text()?, value.text()?));
-        Some(Finding { why: format!("{}: {NON_STRING_MESSAGE}", key.text()?), ..finding })
-    });
-    invalid.collect()
+    let selector_labels =
+        values.get_path(object.node, if object.group().is_none() { &path[..2] } else { &path });
+    let invalid_findings =
+        selector_labels.map(Node::entries).unwrap_or_default().iter().filter_map(|(key, value)| {
+            let value = Some(values.resolve_alias(value)).filter(|value| is_non_string(value))?;
+            let mut finding =
+                LABEL_VALUE_RULE.finding(&format!("{} spec.selector", object.display_name()), Status::Fail);
+            finding.file(file).line(value.line).current(format!("{}={}", key.text()?, value.text()?));
+            Some(Finding { why: format!("{}: {NON_STRING_MESSAGE}", key.text()?), ..finding })
+        });
+    invalid_findings.collect()
 }
 
 /// Reports labels that a workload selects but its pod template lacks. The API server rejects such a workload.
@@ -81,22 +88,28 @@ pub(crate) fn check_selector_matches_pods(
     object: &Object,
     label_set: &LabelSet,
 ) -> Vec<Finding> {
-    let selected =
+    let selector_labels =
         values.get_path(object.node, &["spec", "selector", "matchLabels"]).filter(|_| label_set.is_template);
     let labels = values.get_path(label_set.owner, &["metadata", "labels"]);
-    let lacking = selected.map(Node::entries).unwrap_or_default().iter().filter_map(|(key, value)| {
-        let (key, value) = (key.text().filter(|key| *key != "<<")?, values.resolve_alias(value).text()?);
-        let actual = labels.and_then(|labels| values.get(labels, key)?.text());
-        if actual == Some(value) {
-            return None;
-        }
-        let mut finding =
-            VALUE.finding(&label_set.target, Status::Fail).with_expected(format!("{key}={value}"));
-        finding.file(file).line(labels.map_or(label_set.line, |labels| labels.line));
-        let reason = format!("spec.selector requires {key}={value}, which the pods do not have");
-        Some(Finding { why: reason, current: actual.map(|actual| format!("{key}={actual}")), ..finding })
-    });
-    lacking.collect()
+    let mismatch_findings =
+        selector_labels.map(Node::entries).unwrap_or_default().iter().filter_map(|(key, value)| {
+            let (key, value) = (key.text().filter(|key| *key != "<<")?, values.resolve_alias(value).text()?);
+            let pod_value = labels.and_then(|labels| values.get(labels, key)?.text());
+            if pod_value == Some(value) {
+                return None;
+            }
+            let mut finding = LABEL_VALUE_RULE
+                .finding(&label_set.target, Status::Fail)
+                .with_expected(format!("{key}={value}"));
+            finding.file(file).line(labels.map_or(label_set.line, |labels| labels.line));
+            let reason = format!("spec.selector requires {key}={value}, which the pods do not have");
+            Some(Finding {
+                why: reason,
+                current: pod_value.map(|pod_value| format!("{key}={pod_value}")),
+                ..finding
+            })
+        });
+    mismatch_findings.collect()
 }
 
 /// Returns whether Kubernetes, which parses YAML 1.1, reads a scalar as a number or a boolean.
@@ -114,8 +127,8 @@ pub(crate) fn is_non_string(value: &Node) -> bool {
 }
 
 /// Builds the finding for a change that `plan` and `apply` refuse.
-pub(crate) fn refused(file: &str, line: u32, target: &str, reason: &str) -> Finding {
-    let mut finding = REFUSED.finding(target, Status::Fail);
+pub(crate) fn refused_change(file: &str, line: u32, target: &str, reason: &str) -> Finding {
+    let mut finding = REFUSED_RULE.finding(target, Status::Fail);
     finding.file(file).line(line);
     let object = if target == file { String::new() } else { format!("{target}: ") };
     Finding { why: format!("left as it is: {object}{reason}"), ..finding }
@@ -123,7 +136,7 @@ pub(crate) fn refused(file: &str, line: u32, target: &str, reason: &str) -> Find
 
 /// Builds the finding for a template file, which cannot be checked.
 pub(crate) fn unrendered_template(file: &str, line: u32) -> Finding {
-    let mut finding = READ.unknown(file, "a template: only its rendered output is a manifest");
+    let mut finding = READ_RULE.unknown(file, "a template: only its rendered output is a manifest");
     finding.file(file).line(line).fix("`helm template CHART | k8s-label check -`");
     finding
 }
@@ -134,28 +147,28 @@ pub(crate) fn custom_kind_pods(file: &str, line: u32, object: &Object) -> Findin
         "the labels of its pods were not checked: {} is not a kind of Kubernetes itself",
         object.kind
     );
-    let mut finding = READ.unknown(&object.display_name(), &reason);
+    let mut finding = READ_RULE.unknown(&object.display_name(), &reason);
     finding.file(file).line(line);
     finding
 }
 
 /// Builds the finding for a file that cannot be parsed.
 pub(crate) fn unparsable_file(file: &str, error: &cli::Error) -> Finding {
-    let mut finding = READ.finding(file, Status::Fail);
+    let mut finding = READ_RULE.finding(file, Status::Fail);
     finding.file(file);
     Finding { why: error.to_string(), ..finding }
 }
 
 /// Builds the finding for labels that Kustomize adds to the manifests.
 pub(crate) fn added_by_kustomize(file: &str, line: u32) -> Finding {
-    let mut finding = READ.unknown(file, "Kustomize adds these labels to those of the manifests");
+    let mut finding = READ_RULE.unknown(file, "Kustomize adds these labels to those of the manifests");
     finding.file(file).line(line).fix("`kubectl kustomize FOLDER | k8s-label check -`");
     finding
 }
 
 /// Builds the finding for a file without Kubernetes objects.
 pub(crate) fn no_object(file: &str) -> Finding {
-    let mut finding = READ.not_applicable(file, "no Kubernetes object in it");
+    let mut finding = READ_RULE.not_applicable(file, "no Kubernetes object in it");
     finding.file(file);
     finding
 }
