@@ -14,7 +14,7 @@ use hardening::Files;
 use records::{Finding, Status};
 
 use crate::facts::Facts;
-use crate::rules::{Check, Expected, Rule};
+use crate::rules::{Check, Rule, ValueConstraint};
 
 /// The result of a check at one location, such as a file or a line.
 #[derive(Clone, Debug)]
@@ -22,8 +22,8 @@ pub(crate) struct Outcome {
     status: Status,
     file: Option<String>,
     line: Option<u32>,
-    current: Option<String>,
-    expected: Option<String>,
+    current_value: Option<String>,
+    expected_value: Option<String>,
     /// Detail that is appended to the rule's own explanation.
     note: Option<String>,
     remedy: Option<Remedy>,
@@ -31,7 +31,15 @@ pub(crate) struct Outcome {
 
 impl Outcome {
     fn new(status: Status) -> Self {
-        Self { status, file: None, line: None, current: None, expected: None, note: None, remedy: None }
+        Self {
+            status,
+            file: None,
+            line: None,
+            current_value: None,
+            expected_value: None,
+            note: None,
+            remedy: None,
+        }
     }
 
     fn pass_if(is_passing: bool) -> Self {
@@ -54,12 +62,12 @@ impl Outcome {
     }
 
     fn with_current(mut self, current: impl Into<String>) -> Self {
-        self.current = Some(current.into());
+        self.current_value = Some(current.into());
         self
     }
 
     fn with_expected(mut self, expected: impl Into<String>) -> Self {
-        self.expected = Some(expected.into());
+        self.expected_value = Some(expected.into());
         self
     }
 
@@ -100,24 +108,24 @@ pub(crate) fn evaluate(rule: &Rule, target: &str, facts: &Facts) -> Vec<AuditFin
 }
 
 fn run_check(rule: &Rule, facts: &Facts) -> Result<Vec<Outcome>, String> {
-    let single = |outcome: Result<Outcome, String>| outcome.map(|outcome| vec![outcome]);
+    let wrap_in_vec = |outcome: Result<Outcome, String>| outcome.map(|outcome| vec![outcome]);
     match &rule.check {
         Check::File(access) => files::check_access(access, facts),
         Check::Content(content) => files::check_content(content, rule.is_image_only, facts),
         Check::Search(search) => files::search(search, facts),
         Check::Accounts(check) => accounts::check(*check, facts),
         Check::Sshd { keyword, value } => sshd::check(keyword, value, facts),
-        Check::Sysctl { key, value } => single(kernel::check_sysctl(key, value, facts)),
-        Check::Mount { path, options } => single(kernel::check_mount(path, options, facts)),
-        Check::Module { name, is_required } => single(kernel::check_module(name, *is_required, facts)),
+        Check::Sysctl { key, value } => wrap_in_vec(kernel::check_sysctl(key, value, facts)),
+        Check::Mount { path, options } => wrap_in_vec(kernel::check_mount(path, options, facts)),
+        Check::Module { name, is_required } => wrap_in_vec(kernel::check_module(name, *is_required, facts)),
         Check::Service { units, state } => services::check(units, *state, facts),
         Check::Package { names, should_be_installed } => {
-            single(packages::check_installed(names, *should_be_installed, facts))
+            wrap_in_vec(packages::check_installed(names, *should_be_installed, facts))
         }
-        Check::Setting(setting) => single(settings::check(setting, facts)),
+        Check::Setting(setting) => wrap_in_vec(settings::check(setting, facts)),
         Check::ForbiddenWords(forbidden) => settings::check_forbidden_words(forbidden, facts),
         Check::Sources(check) => packages::check_sources(*check, facts),
-        Check::Release => single(release::check(facts)),
+        Check::Release => wrap_in_vec(release::check(facts)),
     }
 }
 
@@ -141,8 +149,8 @@ fn build_finding(rule: &Rule, target: &str, outcome: Outcome) -> AuditFinding {
             severity: rule.severity,
             file: outcome.file,
             line: outcome.line,
-            current: outcome.current,
-            want: outcome.expected,
+            current: outcome.current_value,
+            want: outcome.expected_value,
             why: explanation,
             fix: fix.filter(|_| is_violation),
             reference: rule.reference.clone(),
@@ -153,7 +161,7 @@ fn build_finding(rule: &Rule, target: &str, outcome: Outcome) -> AuditFinding {
 }
 
 /// Checks the configured value, or the default if nothing sets it.
-fn check_value(expected: &Expected, configured: Option<&str>, default: Option<&str>) -> Outcome {
+fn check_value(expected: &ValueConstraint, configured: Option<&str>, default: Option<&str>) -> Outcome {
     let outcome = match (configured, default) {
         (Some(value), _) => Outcome::pass_if(expected.accepts(value)).with_current(value),
         (None, Some(value)) => Outcome::pass_if(expected.accepts(value))

@@ -25,7 +25,7 @@ pub(crate) struct Facts<'a> {
     sysctl: OnceCell<Result<SysctlParameters, String>>,
     packages: OnceCell<Result<Option<BTreeMap<String, String>>, String>>,
     modules: OnceCell<Result<Option<BTreeSet<String>>, String>>,
-    units: OnceCell<BTreeMap<String, String>>,
+    unit_links: OnceCell<BTreeMap<String, String>>,
 }
 
 /// The contents of `/etc/passwd`, `/etc/group` and `/etc/shadow`.
@@ -39,7 +39,7 @@ pub(crate) struct AccountDatabase {
 
 /// The configuration and OpenSSH version of the SSH daemon.
 pub(crate) struct Sshd {
-    pub(crate) lines: Vec<Directive>,
+    pub(crate) directives: Vec<Directive>,
     pub(crate) version: Option<(u32, u32)>,
 }
 
@@ -71,23 +71,23 @@ impl<'a> Facts<'a> {
             sysctl: OnceCell::new(),
             packages: OnceCell::new(),
             modules: OnceCell::new(),
-            units: OnceCell::new(),
+            unit_links: OnceCell::new(),
         }
     }
 
     pub(crate) fn accounts(&self) -> Result<&AccountDatabase, String> {
-        let cached = self.accounts.get_or_init(|| {
-            let text = |path| Ok::<_, String>(self.system.read_text(path)?.unwrap_or_default());
+        let cached_accounts = self.accounts.get_or_init(|| {
+            let read_text = |path| Ok::<_, String>(self.system.read_text(path)?.unwrap_or_default());
             Ok(AccountDatabase {
-                users: accounts::parse_passwd(&text("/etc/passwd")?),
-                groups: accounts::parse_group(&text("/etc/group")?),
+                users: accounts::parse_passwd(&read_text("/etc/passwd")?),
+                groups: accounts::parse_group(&read_text("/etc/group")?),
                 shadow_entries: self
                     .system
                     .read_text("/etc/shadow")?
-                    .map(|text| accounts::parse_shadow(&text)),
+                    .map(|read_text| accounts::parse_shadow(&read_text)),
             })
         });
-        cached.as_ref().map_err(Clone::clone)
+        cached_accounts.as_ref().map_err(Clone::clone)
     }
 
     /// Whether file owners are meaningful. In a tree that an unprivileged user unpacked, that user owns every
@@ -100,16 +100,19 @@ impl<'a> Facts<'a> {
 
     /// Returns the SSH daemon's configuration, or `None` if sshd is not installed.
     pub(crate) fn sshd(&self) -> Option<Result<&Sshd, String>> {
-        let cached = self.sshd.get_or_init(|| {
+        let cached_sshd = self.sshd.get_or_init(|| {
             let program = SSHD_PATHS.iter().find(|path| self.system.exists(path))?;
             Some(self.read_sshd(program))
         });
-        cached.as_ref().map(|result| result.as_ref().map_err(Clone::clone))
+        cached_sshd.as_ref().map(|result| result.as_ref().map_err(Clone::clone))
     }
 
     fn read_sshd(&self, program: &str) -> Result<Sshd, String> {
         let lines = hardening::sshd::read_directives(self.system)?;
-        Ok(Sshd { lines, version: openssh_version(&self.system.bytes(program)?.unwrap_or_default()) })
+        Ok(Sshd {
+            directives: lines,
+            version: openssh_version(&self.system.read_bytes(program)?.unwrap_or_default()),
+        })
     }
 
     pub(crate) fn sysctl(&self) -> Result<&SysctlParameters, String> {
@@ -119,14 +122,15 @@ impl<'a> Facts<'a> {
     /// Returns the installed distribution packages with their versions, or `None` if there is no supported
     /// package database.
     pub(crate) fn packages(&self) -> Result<Option<&BTreeMap<String, String>>, String> {
-        let cached = self.packages.get_or_init(|| {
+        let cached_packages = self.packages.get_or_init(|| {
             let (mut read_paths, mut versions) = (BTreeSet::new(), BTreeMap::new());
             for path in PACKAGE_DATABASES.iter().flat_map(|pattern| self.system.glob(pattern)) {
-                let bytes = |path: &str| Ok::<_, String>(self.system.bytes(path)?.unwrap_or_default());
+                let read_bytes =
+                    |path: &str| Ok::<_, String>(self.system.read_bytes(path)?.unwrap_or_default());
                 // Database directories may be symlinks to each other; read each file once.
                 if self.system.find(&path).is_some_and(|(resolved, _)| read_paths.insert(resolved)) {
-                    let wal = bytes(&format!("{path}-wal"))?;
-                    let contents = image_packages::scan_file_with_wal(&path[1..], &bytes(&path)?, &wal);
+                    let wal = read_bytes(&format!("{path}-wal"))?;
+                    let contents = image_packages::scan_file_with_wal(&path[1..], &read_bytes(&path)?, &wal);
                     if let Some(failure) = contents.unread.first() {
                         return Err(format!("{path}: {}", failure.why));
                     }
@@ -136,33 +140,33 @@ impl<'a> Facts<'a> {
             }
             Ok((!read_paths.is_empty()).then_some(versions))
         });
-        cached.as_ref().map(Option::as_ref).map_err(Clone::clone)
+        cached_packages.as_ref().map(Option::as_ref).map_err(Clone::clone)
     }
 
     /// Returns the module names of all installed kernels, with `-` replaced by `_`, or `None` if no kernel is
     /// installed.
     pub(crate) fn modules(&self) -> Result<Option<&BTreeSet<String>>, String> {
-        let cached = self.modules.get_or_init(|| {
-            let kernels = self.system.glob("/lib/modules/*/modules.dep");
+        let cached_modules = self.modules.get_or_init(|| {
+            let dependency_files = self.system.glob("/lib/modules/*/modules.dep");
             let mut modules = BTreeSet::new();
-            for path in &kernels {
-                let text = self.system.read_text(path)?.unwrap_or_default();
+            for path in &dependency_files {
+                let modules_dep = self.system.read_text(path)?.unwrap_or_default();
                 // `kernel/fs/udf/udf.ko.xz: kernel/lib/crc-itu-t.ko.xz`
-                let names = text.lines().filter_map(|line| {
+                let names = modules_dep.lines().filter_map(|line| {
                     let path = line.split(':').next()?;
                     Some(path.rsplit('/').next()?.split_once(".ko")?.0.replace('-', "_"))
                 });
                 modules.extend(names);
             }
-            Ok((!kernels.is_empty()).then_some(modules))
+            Ok((!dependency_files.is_empty()).then_some(modules))
         });
-        cached.as_ref().map(Option::as_ref).map_err(Clone::clone)
+        cached_modules.as_ref().map(Option::as_ref).map_err(Clone::clone)
     }
 
     /// Returns the `.wants` or `.requires` link that enables a systemd unit, from one of the unit
     /// directories.
     pub(crate) fn enabling_link(&self, unit: &str, directories: &[&str]) -> Option<&String> {
-        let cached = self.units.get_or_init(|| {
+        let cached_links = self.unit_links.get_or_init(|| {
             let mut links = BTreeMap::new();
             for directory in directories {
                 let entries = self.system.list_directory(directory);
@@ -179,7 +183,7 @@ impl<'a> Facts<'a> {
             }
             links
         });
-        cached.get(unit)
+        cached_links.get(unit)
     }
 
     pub(crate) fn release(&self) -> Result<Option<OsRelease>, String> {
@@ -189,18 +193,18 @@ impl<'a> Facts<'a> {
 
 /// Finds the major and minor version in an OpenSSH binary, from a string such as `OpenSSH_9.2p1`.
 fn openssh_version(binary: &[u8]) -> Option<(u32, u32)> {
-    const PREFIX: &[u8] = b"OpenSSH_";
-    let mut rest = binary;
-    while let Some(start) = rest.iter().position(|byte| *byte == b'O') {
-        rest = &rest[start..];
-        if let Some(version) = rest.strip_prefix(PREFIX) {
+    const VERSION_PREFIX: &[u8] = b"OpenSSH_";
+    let mut unscanned_bytes = binary;
+    while let Some(start) = unscanned_bytes.iter().position(|byte| *byte == b'O') {
+        unscanned_bytes = &unscanned_bytes[start..];
+        if let Some(version) = unscanned_bytes.strip_prefix(VERSION_PREFIX) {
             let version: String = version.iter().take(8).map(|byte| char::from(*byte)).collect();
             let mut numbers = version.split(|c: char| !c.is_ascii_digit()).map(str::parse);
             if let (Some(Ok(major)), Some(Ok(minor))) = (numbers.next(), numbers.next()) {
                 return Some((major, minor));
             }
         }
-        rest = &rest[1..];
+        unscanned_bytes = &unscanned_bytes[1..];
     }
     None
 }

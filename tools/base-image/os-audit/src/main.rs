@@ -180,8 +180,9 @@ fn load_rules(args: &Args) -> cli::Result<Vec<Rule>> {
         }
     }
     rules.retain(|rule| rule.profiles.contains(&args.profile));
-    let unknown = args.only.iter().chain(&args.skip).find(|name| rules.iter().all(|rule| rule.id != **name));
-    if let Some(name) = unknown {
+    let unknown_rule =
+        args.only.iter().chain(&args.skip).find(|name| rules.iter().all(|rule| rule.id != **name));
+    if let Some(name) = unknown_rule {
         let reason = format!("the profile {} has no rule {name}", args.profile.name());
         return Err(Error::invalid("reading arguments", reason));
     }
@@ -210,18 +211,19 @@ fn open_system(args: &Args) -> cli::Result<(String, System)> {
 }
 
 fn summarize(args: &Args, target: String, facts: &Facts, findings: &[AuditFinding]) -> Audit {
-    let count = |status| findings.iter().filter(|result| result.finding.status == status).count() as u64;
+    let count_status =
+        |status| findings.iter().filter(|result| result.finding.status == status).count() as u64;
     let distro = facts.release().ok().flatten();
     Audit {
         target,
         place: facts.system.origin,
         profile: args.profile.name().to_owned(),
         distro: distro.map(|os| os.name_and_version()),
-        pass: count(Status::Pass),
-        warn: count(Status::Warn),
-        fail: count(Status::Fail),
-        unknown: count(Status::Unknown),
-        not_applicable: count(Status::NotApplicable),
+        pass: count_status(Status::Pass),
+        warn: count_status(Status::Warn),
+        fail: count_status(Status::Fail),
+        unknown: count_status(Status::Unknown),
+        not_applicable: count_status(Status::NotApplicable),
         unseen: facts.system.skipped_dirs.clone(),
         root: args.root.as_ref().and_then(|root| Some(root.canonicalize().ok()?.display().to_string())),
         machine_id_sha256: hardening::machine_id_sha256(facts.system),

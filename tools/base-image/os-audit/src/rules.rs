@@ -52,7 +52,7 @@ pub(crate) struct Rule {
     pub(crate) warn_only: bool,
     /// Whether os-harden may fix a violation.
     pub(crate) remediate: bool,
-    /// os-harden must not fix it if one of these paths exists, because another program manages the setting.
+    /// os-harden must not fix a violation if one of these paths exists, because another program manages the setting.
     pub(crate) remediate_unless: Vec<String>,
     /// Whether the rule applies only to images and trees, and not to a running host.
     pub(crate) is_image_only: bool,
@@ -74,11 +74,11 @@ pub(crate) enum Check {
     Accounts(AccountCheck),
     Sshd {
         keyword: String,
-        value: Expected,
+        value: ValueConstraint,
     },
     Sysctl {
         key: String,
-        value: Expected,
+        value: ValueConstraint,
     },
     Mount {
         path: String,
@@ -185,7 +185,7 @@ pub(crate) struct SettingRule {
     pub(crate) format: SettingSyntax,
     pub(crate) section: Option<String>,
     pub(crate) key: String,
-    pub(crate) value: Expected,
+    pub(crate) value: ValueConstraint,
 }
 
 /// Words that must not occur in certain files.
@@ -214,33 +214,33 @@ const APT_SOURCE_CHECKS: [(&str, AptSourceCheck); 4] = [
 
 /// The conditions that a setting's value must meet.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Expected {
-    /// The accepted values.
+pub(crate) struct ValueConstraint {
+    /// The values that the setting may have.
     pub(crate) any_of: Vec<String>,
     pub(crate) min: Option<i64>,
     pub(crate) max: Option<i64>,
     /// Items that must not occur in a comma-separated list.
-    pub(crate) without: Vec<String>,
+    pub(crate) forbidden_items: Vec<String>,
     /// The value that os-harden writes.
     pub(crate) remedy_value: Option<String>,
     /// The value in effect if nothing sets one.
-    pub(crate) default: Option<String>,
+    pub(crate) default_value: Option<String>,
     pub(crate) scale: Scale,
 }
 
-impl Expected {
+impl ValueConstraint {
     /// Whether a value meets the conditions.
     pub(crate) fn accepts(&self, value: &str) -> bool {
-        self.scale.accepts(&self.accepted(), value)
+        self.scale.accepts(&self.accepted_values(), value)
     }
 
     /// Returns the conditions in the format of a remedy record.
-    pub(crate) fn accepted(&self) -> AcceptedValues {
+    pub(crate) fn accepted_values(&self) -> AcceptedValues {
         AcceptedValues {
             any: self.any_of.clone(),
             min: self.min,
             max: self.max,
-            without: self.without.clone(),
+            without: self.forbidden_items.clone(),
         }
     }
 
@@ -250,7 +250,7 @@ impl Expected {
             (Some(min), Some(max)) => format!("{min} to {max}"),
             (Some(min), None) => format!("{min} or more"),
             (None, Some(max)) => format!("{max} or less"),
-            (None, None) if self.any_of.is_empty() => format!("none of {}", self.without.join(", ")),
+            (None, None) if self.any_of.is_empty() => format!("none of {}", self.forbidden_items.join(", ")),
             (None, None) => self.any_of.join(" or "),
         }
     }
@@ -386,15 +386,15 @@ fn parse_check(keys: &mut MappingReader, rule: &Field) -> Option<Check> {
         ("sources", |field| field.one_of(&APT_SOURCE_CHECKS).map(Check::Sources)),
         ("release", |field| field.boolean().map(|_| Check::Release)),
     ];
-    let mut present =
+    let mut present_checks =
         CHECK_PARSERS.iter().filter_map(|(key, parser)| keys.get(key).map(|field| (field, parser)));
-    let Some((field, parser)) = present.next() else {
+    let Some((field, parser)) = present_checks.next() else {
         let names = CHECK_PARSERS.map(|(name, _)| name).join(", ");
         rule.report(format!("checks nothing; there are: {names}"));
         return None;
     };
-    if let Some((second, _)) = present.next() {
-        second.report("a rule can only check one thing: split it");
+    if let Some((second_check, _)) = present_checks.next() {
+        second_check.report("a rule can only check one thing: split it");
     }
     parser(&field)
 }
@@ -411,8 +411,8 @@ fn parse_access(field: &Field) -> Option<Check> {
 }
 
 fn parse_mode(field: &Field) -> Option<u32> {
-    let text = field.text()?;
-    let mode = u32::from_str_radix(&text, 8).ok().filter(|mode| *mode <= 0o7777);
+    let octal_text = field.text()?;
+    let mode = u32::from_str_radix(&octal_text, 8).ok().filter(|mode| *mode <= 0o7777);
     if mode.is_none() {
         field.report("not permission bits such as \"0640\"");
     }
@@ -434,23 +434,23 @@ fn parse_content(field: &Field) -> Option<Check> {
 }
 
 /// Parses the name of a setting and the conditions on its value.
-fn parse_named_value(field: &Field, name: &'static str) -> Option<(String, Expected)> {
+fn parse_named_value(field: &Field, name: &'static str) -> Option<(String, ValueConstraint)> {
     let mut keys = field.mapping()?;
     let name = keys.required(name, Field::text);
-    let value = parse_expected(&mut keys, name.as_deref());
+    let constraint = parse_constraint(&mut keys, name.as_deref());
     keys.finish();
-    Some((name?, value))
+    Some((name?, constraint))
 }
 
-fn parse_expected(keys: &mut MappingReader, name: Option<&str>) -> Expected {
-    let number = |field: &Field| field.integer(i64::MIN..=i64::MAX);
-    Expected {
+fn parse_constraint(keys: &mut MappingReader, name: Option<&str>) -> ValueConstraint {
+    let parse_integer = |field: &Field| field.integer(i64::MIN..=i64::MAX);
+    ValueConstraint {
         any_of: keys.optional_or("is", Vec::new(), string_or_list),
-        min: keys.optional("min", number),
-        max: keys.optional("max", number),
-        without: keys.optional_or("without", Vec::new(), string_or_list),
+        min: keys.optional("min", parse_integer),
+        max: keys.optional("max", parse_integer),
+        forbidden_items: keys.optional_or("without", Vec::new(), string_or_list),
         remedy_value: keys.optional("set", Field::text),
-        default: keys.optional("default", Field::text),
+        default_value: keys.optional("default", Field::text),
         scale: name.map(Scale::for_key).unwrap_or_default(),
     }
 }
@@ -484,18 +484,18 @@ fn parse_setting(field: &Field) -> Option<Check> {
     });
     let section = keys.optional("section", Field::text);
     let key = keys.required("key", Field::text);
-    let value = parse_expected(&mut keys, key.as_deref());
+    let constraint = parse_constraint(&mut keys, key.as_deref());
     keys.finish();
-    Some(Check::Setting(SettingRule { file: file?, format, section, key: key?, value }))
+    Some(Check::Setting(SettingRule { file: file?, format, section, key: key?, value: constraint }))
 }
 
 fn parse_forbidden_words(field: &Field) -> Option<Check> {
     let mut keys = field.mapping()?;
     let paths = keys.required("path", string_or_list);
-    let words = keys.required("lacks", string_or_list);
+    let forbidden_words = keys.required("lacks", string_or_list);
     let line_filter = keys.optional("with", Field::text);
     keys.finish();
-    Some(Check::ForbiddenWords(ForbiddenWords { paths: paths?, words: words?, line_filter }))
+    Some(Check::ForbiddenWords(ForbiddenWords { paths: paths?, words: forbidden_words?, line_filter }))
 }
 
 /// Returns rules for the sysctls and kernel modules that node-prep sets, so that both commands agree.
@@ -515,25 +515,25 @@ pub(crate) fn node_prep_rules() -> Vec<Rule> {
         required_paths: Vec::new(),
         check,
     };
-    let parameters = node::REQUIRED_SYSCTLS.iter().map(|parameter| {
-        let value = parameter.value.to_string();
-        let expected = match parameter.min {
-            Some(minimum) => Expected {
+    let sysctl_rules = node::REQUIRED_SYSCTLS.iter().map(|parameter| {
+        let sysctl_value = parameter.value.to_string();
+        let constraint = match parameter.min {
+            Some(minimum) => ValueConstraint {
                 min: i64::try_from(minimum).ok(),
-                remedy_value: Some(value),
-                ..Expected::default()
+                remedy_value: Some(sysctl_value),
+                ..ValueConstraint::default()
             },
-            None => Expected { any_of: vec![value], ..Expected::default() },
+            None => ValueConstraint { any_of: vec![sysctl_value], ..ValueConstraint::default() },
         };
         let key = parameter.key.replace('/', ".");
         let id = format!("node-{}", key.replace(['.', '_'], "-"));
-        rule(id, parameter.reason, Check::Sysctl { key, value: expected })
+        rule(id, parameter.reason, Check::Sysctl { key, value: constraint })
     });
-    let modules = node::REQUIRED_MODULES.iter().map(|(name, rationale)| {
+    let module_rules = node::REQUIRED_MODULES.iter().map(|(name, rationale)| {
         let check = Check::Module { name: (*name).to_owned(), is_required: true };
         rule(format!("node-module-{}", name.replace('_', "-")), rationale, check)
     });
-    parameters.chain(modules).collect()
+    sysctl_rules.chain(module_rules).collect()
 }
 
 #[cfg(test)]
@@ -551,15 +551,17 @@ mod tests {
 
     #[test]
     fn accepts_listed_values_and_values_within_bounds() {
-        let any_of = |any_of: &[&str]| Expected {
+        let any_of = |any_of: &[&str]| ValueConstraint {
             any_of: any_of.iter().map(|&value| value.into()).collect(),
-            ..Expected::default()
+            ..ValueConstraint::default()
         };
         assert!(any_of(&["no", "prohibit-password"]).accepts("No") && !any_of(&["no"]).accepts("yes"));
-        let between = Expected { min: Some(1), max: Some(60), ..Expected::default() };
-        let results = ["1", "60", "1m", "0", "2m", "x"].map(|value| between.accepts(value));
+        let bounded_constraint =
+            ValueConstraint { min: Some(1), max: Some(60), ..ValueConstraint::default() };
+        let results = ["1", "60", "1m", "0", "2m", "x"].map(|value| bounded_constraint.accepts(value));
         assert_eq!(results, [true, true, true, false, false, false]);
-        let without_3des = Expected { without: vec!["3des-cbc".into()], ..Expected::default() };
+        let without_3des =
+            ValueConstraint { forbidden_items: vec!["3des-cbc".into()], ..ValueConstraint::default() };
         let results = ["aes128-ctr", "aes128-ctr,3des-cbc", "+3des-cbc", "-3des-cbc"]
             .map(|value| without_3des.accepts(value));
         assert_eq!(results, [true, false, false, true]);

@@ -44,9 +44,9 @@ pub(crate) struct System {
 #[derive(Clone, Debug)]
 pub(crate) struct Node {
     pub(crate) kind: NodeKind,
-    /// The permission bits.
+    /// The file's permission bits, including setuid, setgid and sticky.
     pub(crate) mode: u32,
-    /// The user ID and group ID.
+    /// The user ID and group ID that own the file.
     pub(crate) owner: (u32, u32),
 }
 
@@ -86,59 +86,59 @@ impl System {
 
     /// Resolves symlinks inside the system's root, and returns the resolved path with its node.
     pub(crate) fn find(&self, path: &str) -> Option<(String, &Node)> {
-        let mut resolved = String::new();
-        let mut pending: Vec<String> = reversed_components(path);
-        let mut links = 0;
-        while let Some(component) = pending.pop() {
-            let parent_len = resolved.len();
+        let mut resolved_path = String::new();
+        let mut pending_components: Vec<String> = reversed_components(path);
+        let mut symlink_count = 0;
+        while let Some(component) = pending_components.pop() {
+            let parent_len = resolved_path.len();
             if component == ".." {
-                resolved.truncate(resolved.rfind('/').unwrap_or(0));
+                resolved_path.truncate(resolved_path.rfind('/').unwrap_or(0));
                 continue;
             }
             if parent_len > 0 {
-                resolved.push('/');
+                resolved_path.push('/');
             }
-            resolved.push_str(&component);
-            if let Some(Node { kind: NodeKind::Link(target), .. }) = self.nodes.get(&resolved) {
-                links += 1;
-                if links > MAX_SYMLINKS {
+            resolved_path.push_str(&component);
+            if let Some(Node { kind: NodeKind::Link(target), .. }) = self.nodes.get(&resolved_path) {
+                symlink_count += 1;
+                if symlink_count > MAX_SYMLINKS {
                     return None;
                 }
-                resolved.truncate(if target.starts_with('/') { 0 } else { parent_len });
-                pending.extend(reversed_components(target));
+                resolved_path.truncate(if target.starts_with('/') { 0 } else { parent_len });
+                pending_components.extend(reversed_components(target));
             }
         }
-        let node = self.nodes.get(&resolved)?;
-        Some((format!("/{resolved}"), node))
+        let node = self.nodes.get(&resolved_path)?;
+        Some((format!("/{resolved_path}"), node))
     }
 
     /// Returns the target of the symlink at this path, or `None` if the path is not a symlink.
     pub(crate) fn read_link(&self, path: &str) -> Option<&str> {
         let (directory, name) = path.rsplit_once('/')?;
         let directory = if directory.is_empty() { "/".to_owned() } else { self.find(directory)?.0 };
-        let resolved = format!("{}/{name}", directory.trim_end_matches('/'));
-        match &self.nodes.get(resolved.trim_start_matches('/'))?.kind {
+        let resolved_path = format!("{}/{name}", directory.trim_end_matches('/'));
+        match &self.nodes.get(resolved_path.trim_start_matches('/'))?.kind {
             NodeKind::Link(target) => Some(target),
             _ => None,
         }
     }
 
     /// Returns a file's content, or `None` if there is no such file.
-    pub(crate) fn bytes(&self, path: &str) -> Result<Option<Arc<[u8]>>, String> {
-        let Some((resolved, Node { kind: NodeKind::File(stored), .. })) = self.find(path) else {
+    pub(crate) fn read_bytes(&self, path: &str) -> Result<Option<Arc<[u8]>>, String> {
+        let Some((resolved_path, Node { kind: NodeKind::File(stored_content), .. })) = self.find(path) else {
             return Ok(None);
         };
-        let cached = || self.content_cache.borrow().get(&resolved).cloned();
-        if let Some(content) = stored.clone().or_else(cached) {
+        let cached_content = || self.content_cache.borrow().get(&resolved_path).cloned();
+        if let Some(content) = stored_content.clone().or_else(cached_content) {
             return Ok(Some(content));
         }
         let Some(root) = &self.root else {
-            return Err(format!("{resolved} was not kept while the image was read"));
+            return Err(format!("{resolved_path} was not kept while the image was read"));
         };
         let content: Arc<[u8]> =
-            disk::read(root, Path::new(&resolved[1..]), max_file_bytes(&resolved))?.into();
+            disk::read_file(root, Path::new(&resolved_path[1..]), max_file_bytes(&resolved_path))?.into();
         if content.len() <= MAX_CACHED_FILE_BYTES {
-            self.content_cache.borrow_mut().insert(resolved, content.clone());
+            self.content_cache.borrow_mut().insert(resolved_path, content.clone());
         }
         Ok(Some(content))
     }
@@ -148,7 +148,7 @@ impl Files for System {
     type Error = String;
 
     fn read_text(&self, path: &str) -> Result<Option<String>, String> {
-        Ok(self.bytes(path)?.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
+        Ok(self.read_bytes(path)?.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
     }
 
     fn resolve(&self, path: &str) -> Option<String> {

@@ -9,9 +9,9 @@ use super::Outcome;
 use crate::facts::{AccountDatabase, Facts};
 use crate::rules::AccountCheck;
 
-const PASSWD: &str = "/etc/passwd";
-const GROUP: &str = "/etc/group";
-const SHADOW: &str = "/etc/shadow";
+const PASSWD_PATH: &str = "/etc/passwd";
+const GROUP_PATH: &str = "/etc/group";
+const SHADOW_PATH: &str = "/etc/shadow";
 
 pub(super) fn check(kind: AccountCheck, facts: &Facts) -> Result<Vec<Outcome>, String> {
     let accounts = facts.accounts()?;
@@ -22,7 +22,7 @@ pub(super) fn check(kind: AccountCheck, facts: &Facts) -> Result<Vec<Outcome>, S
         AccountCheck::OnlyRootIsZero => {
             let extra_roots = accounts.users.iter().filter(|user| user.uid == 0 && user.name != "root");
             (
-                PASSWD,
+                PASSWD_PATH,
                 extra_roots
                     .map(|user| user_violation(user).with_current(format!("{} is 0", user.name)))
                     .collect(),
@@ -31,47 +31,52 @@ pub(super) fn check(kind: AccountCheck, facts: &Facts) -> Result<Vec<Outcome>, S
         AccountCheck::OnlyRootGroupIsZero => {
             let extra_roots = accounts.groups.iter().filter(|group| group.gid == 0 && group.name != "root");
             (
-                GROUP,
+                GROUP_PATH,
                 extra_roots
-                    .map(|group| violation_at(GROUP, group.line).with_current(format!("{} is 0", group.name)))
+                    .map(|group| {
+                        violation_at(GROUP_PATH, group.line).with_current(format!("{} is 0", group.name))
+                    })
                     .collect(),
             )
         }
         AccountCheck::NoEmptyPassword => return Ok(check_empty_passwords(accounts)),
         AccountCheck::Shadowed => {
-            let unshadowed =
+            let unshadowed_users =
                 accounts.users.iter().filter(|user| !matches!(user.password.as_str(), "x" | "*" | "!"));
             (
-                PASSWD,
-                unshadowed
+                PASSWD_PATH,
+                unshadowed_users
                     .map(|user| user_violation(user).with_current(user.name.clone()).with_expected("x"))
                     .collect(),
             )
         }
         AccountCheck::UniqueIds => (
-            PASSWD,
-            find_duplicates(PASSWD, accounts.users.iter().map(|user| (user.uid.to_string(), user.line))),
+            PASSWD_PATH,
+            find_duplicates(PASSWD_PATH, accounts.users.iter().map(|user| (user.uid.to_string(), user.line))),
         ),
         AccountCheck::UniqueGroupIds => (
-            GROUP,
-            find_duplicates(GROUP, accounts.groups.iter().map(|group| (group.gid.to_string(), group.line))),
+            GROUP_PATH,
+            find_duplicates(
+                GROUP_PATH,
+                accounts.groups.iter().map(|group| (group.gid.to_string(), group.line)),
+            ),
         ),
         AccountCheck::UniqueNames => (
-            PASSWD,
-            find_duplicates(PASSWD, accounts.users.iter().map(|user| (user.name.clone(), user.line))),
+            PASSWD_PATH,
+            find_duplicates(PASSWD_PATH, accounts.users.iter().map(|user| (user.name.clone(), user.line))),
         ),
         AccountCheck::UniqueGroupNames => (
-            GROUP,
-            find_duplicates(GROUP, accounts.groups.iter().map(|group| (group.name.clone(), group.line))),
+            GROUP_PATH,
+            find_duplicates(GROUP_PATH, accounts.groups.iter().map(|group| (group.name.clone(), group.line))),
         ),
         AccountCheck::GroupsExist => {
-            let orphans = accounts
+            let users_without_group = accounts
                 .users
                 .iter()
                 .filter(|user| accounts.groups.iter().all(|group| group.gid != user.gid));
             (
-                PASSWD,
-                orphans
+                PASSWD_PATH,
+                users_without_group
                     .map(|user| {
                         user_violation(user).with_current(format!("{}: group {}", user.name, user.gid))
                     })
@@ -79,21 +84,21 @@ pub(super) fn check(kind: AccountCheck, facts: &Facts) -> Result<Vec<Outcome>, S
             )
         }
         AccountCheck::ShadowGroupEmpty => {
-            let Some(shadow) = accounts.groups.iter().find(|group| group.name == "shadow") else {
+            let Some(shadow_group) = accounts.groups.iter().find(|group| group.name == "shadow") else {
                 return Ok(vec![Outcome::not_applicable("there is no group shadow")]);
             };
             let primary_members =
-                accounts.users.iter().filter(|user| user.gid == shadow.gid).map(|user| &user.name);
-            let members: Vec<_> = shadow.members.iter().chain(primary_members).cloned().collect();
+                accounts.users.iter().filter(|user| user.gid == shadow_group.gid).map(|user| &user.name);
+            let members: Vec<_> = shadow_group.members.iter().chain(primary_members).cloned().collect();
             let violation = (!members.is_empty())
-                .then(|| violation_at(GROUP, shadow.line).with_current(members.join(", ")));
-            (GROUP, violation.into_iter().collect())
+                .then(|| violation_at(GROUP_PATH, shadow_group.line).with_current(members.join(", ")));
+            (GROUP_PATH, violation.into_iter().collect())
         }
         AccountCheck::SystemWithoutShell => {
             let is_system = |user: &&User| (1..1000).contains(&user.uid) && user.has_shell();
             let system_users = accounts.users.iter().filter(is_system);
             (
-                PASSWD,
+                PASSWD_PATH,
                 system_users
                     .map(|user| user_violation(user).with_current(format!("{}: {}", user.name, user.shell)))
                     .collect(),
@@ -109,37 +114,38 @@ fn violation_at(file: &str, line: u32) -> Outcome {
 }
 
 fn user_violation(user: &User) -> Outcome {
-    violation_at(PASSWD, user.line)
+    violation_at(PASSWD_PATH, user.line)
 }
 
 /// Returns a violation for each name or ID that already occurred on an earlier line.
 fn find_duplicates(file: &str, entries: impl Iterator<Item = (String, u32)>) -> Vec<Outcome> {
     let mut first_lines = BTreeMap::new();
     let as_duplicate = |(name, line): (String, u32)| {
-        let first = *first_lines.entry(name.clone()).or_insert(line);
-        (first != line).then(|| violation_at(file, line).with_current(format!("{name}, as line {first}")))
+        let first_line = *first_lines.entry(name.clone()).or_insert(line);
+        (first_line != line)
+            .then(|| violation_at(file, line).with_current(format!("{name}, as line {first_line}")))
     };
     entries.filter_map(as_duplicate).collect()
 }
 
 fn check_empty_passwords(accounts: &AccountDatabase) -> Vec<Outcome> {
-    let passwordless = accounts.users.iter().filter(|user| user.password.is_empty());
+    let passwordless_users = accounts.users.iter().filter(|user| user.password.is_empty());
     let mut violations: Vec<_> =
-        passwordless.map(|user| user_violation(user).with_current(user.name.clone())).collect();
+        passwordless_users.map(|user| user_violation(user).with_current(user.name.clone())).collect();
     let empty_entries = accounts.shadow_entries.iter().flatten().filter(|entry| entry.has_empty_password());
     violations.extend(empty_entries.map(|entry| {
-        let lock = Remedy::Lock { name: entry.name.clone() };
-        violation_at(SHADOW, entry.line)
+        let lock_remedy = Remedy::Lock { name: entry.name.clone() };
+        violation_at(SHADOW_PATH, entry.line)
             .with_current(entry.name.clone())
             .with_expected("a password, or locked")
-            .with_remedy(lock)
+            .with_remedy(lock_remedy)
     }));
     match (violations.is_empty(), &accounts.shadow_entries) {
-        (true, Some(_)) => vec![Outcome::pass_if(true).at(SHADOW, None)],
+        (true, Some(_)) => vec![Outcome::pass_if(true).at(SHADOW_PATH, None)],
         (true, None) if accounts.users.iter().any(|user| user.password == "x") => {
             vec![Outcome::unknown("there is no /etc/shadow")]
         }
-        (true, None) => vec![Outcome::pass_if(true).at(PASSWD, None)],
+        (true, None) => vec![Outcome::pass_if(true).at(PASSWD_PATH, None)],
         (false, _) => violations,
     }
 }
@@ -148,18 +154,19 @@ fn check_empty_passwords(accounts: &AccountDatabase) -> Vec<Outcome> {
 fn check_home_modes(accounts: &AccountDatabase, facts: &Facts) -> Vec<Outcome> {
     let login_users = accounts.users.iter().filter(|user| (1000..60000).contains(&user.uid) || user.uid == 0);
     let outcomes = login_users.filter(|user| user.has_shell()).filter_map(|user| {
-        let (resolved, node) = facts.system.find(&user.home)?;
+        let (resolved_path, node) = facts.system.find(&user.home)?;
         let mode = format!("{:04o}", node.mode & 0o7750);
         let forbidden = Some("0027".to_owned());
-        let remedy = Remedy::Access { path: resolved.clone(), mode, owner: None, group: None, forbidden };
+        let remedy =
+            Remedy::Access { path: resolved_path.clone(), mode, owner: None, group: None, forbidden };
         // Restricting a directory that another account owns, such as /usr/bin or an SFTP chroot, locks its
         // users out.
         let is_owner = if facts.has_real_owners() {
             node.owner.0 == user.uid
         } else {
-            resolved.starts_with("/home/") || resolved == "/root"
+            resolved_path.starts_with("/home/") || resolved_path == "/root"
         };
-        let outcome = Outcome::pass_if(node.mode & 0o0027 == 0).at(resolved, None);
+        let outcome = Outcome::pass_if(node.mode & 0o0027 == 0).at(resolved_path, None);
         let outcome = outcome.with_current(format!("{:04o}", node.mode)).with_expected("0750 or stricter");
         Some(if is_owner {
             outcome.with_remedy(remedy)
@@ -196,7 +203,7 @@ mod tests {
         outcomes
             .into_iter()
             .filter(|outcome| outcome.status == Status::Fail)
-            .map(|outcome| (outcome.line, outcome.current))
+            .map(|outcome| (outcome.line, outcome.current_value))
             .collect()
     }
 

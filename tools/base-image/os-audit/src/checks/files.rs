@@ -25,51 +25,62 @@ pub(super) fn check_access(rule: &AccessRule, facts: &Facts) -> Result<Vec<Outco
     if paths.is_empty() {
         return Ok(vec![Outcome::not_applicable(format!("no {}", rule.paths.join(" or ")))]);
     }
-    let user = |id: u32| accounts.users.iter().find(|user| user.uid == id).map(|user| user.name.as_str());
-    let group =
-        |id: u32| accounts.groups.iter().find(|group| group.gid == id).map(|group| group.name.as_str());
+    let user_name = |id: u32| {
+        accounts.users.iter().find(|user_name| user_name.uid == id).map(|user_name| user_name.name.as_str())
+    };
+    let group_name = |id: u32| {
+        accounts
+            .groups
+            .iter()
+            .find(|group_name| group_name.gid == id)
+            .map(|group_name| group_name.name.as_str())
+    };
     // A group that does not exist on this system cannot own a file.
-    let groups: Vec<_> =
-        rule.groups.iter().filter(|name| accounts.groups.iter().any(|group| group.name == **name)).collect();
+    let groups: Vec<_> = rule
+        .groups
+        .iter()
+        .filter(|name| accounts.groups.iter().any(|group_name| group_name.name == **name))
+        .collect();
     let has_real_owners = facts.has_real_owners();
     let mut outcomes = Vec::new();
     for path in paths {
         // A masked unit links to /dev/null, whose mode is irrelevant.
-        let Some((resolved, node)) =
+        let Some((resolved_path, node)) =
             facts.system.find(&path).filter(|(_, node)| !matches!(node.kind, NodeKind::Special))
         else {
             continue;
         };
         let (uid, gid) = node.owner;
         let has_allowed_owner = !has_real_owners
-            || (rule.owner.as_deref().is_none_or(|owner| user(uid) == Some(owner))
-                && (groups.is_empty() || groups.iter().any(|name| group(gid) == Some(name))));
-        let allowed = allowed_bits(rule, node, group(gid));
-        let is_passing = node.mode & !(allowed | STICKY) == 0 && has_allowed_owner;
+            || (rule.owner.as_deref().is_none_or(|owner| user_name(uid) == Some(owner))
+                && (groups.is_empty() || groups.iter().any(|name| group_name(gid) == Some(name))));
+        let allowed_mode = allowed_bits(rule, node, group_name(gid));
+        let is_passing = node.mode & !(allowed_mode | STICKY) == 0 && has_allowed_owner;
         let name_or_id = |name: Option<&str>, id: u32| name.map_or_else(|| id.to_string(), str::to_owned);
-        let format_owner = |user: &str, group: &str| {
-            if has_real_owners { format!(" {user}:{group}") } else { String::new() }
+        let format_owner = |user_name: &str, group_name: &str| {
+            if has_real_owners { format!(" {user_name}:{group_name}") } else { String::new() }
         };
-        let mode = node.mode & (allowed | STICKY);
-        let current_owner = format_owner(&name_or_id(user(uid), uid), &name_or_id(group(gid), gid));
+        let mode = node.mode & (allowed_mode | STICKY);
+        let current_owner = format_owner(&name_or_id(user_name(uid), uid), &name_or_id(group_name(gid), gid));
         let owner = rule.owner.clone();
-        let preferred_group = groups.first().map(|group| (*group).clone());
+        let preferred_group = groups.first().map(|group_name| (*group_name).clone());
         let expected_owner =
             format_owner(owner.as_deref().unwrap_or("*"), preferred_group.as_deref().unwrap_or("*"));
         let remedy = Remedy::Access {
-            path: resolved.clone(),
+            path: resolved_path.clone(),
             mode: format!("{mode:04o}"),
             owner: owner.filter(|_| has_real_owners),
             // Keep the current group if the rule allows it.
             group: preferred_group
-                .filter(|_| has_real_owners && !groups.iter().any(|name| group(gid) == Some(name))),
-            forbidden: Some(format!("{:04o}", 0o6777 & !allowed)),
+                .filter(|_| has_real_owners && !groups.iter().any(|name| group_name(gid) == Some(name))),
+            forbidden: Some(format!("{:04o}", 0o6777 & !allowed_mode)),
         };
-        let blocker = rule.owner.is_none().then(|| remedy_blocker(&path, &resolved, node, facts)).flatten();
+        let blocker =
+            rule.owner.is_none().then(|| remedy_blocker(&path, &resolved_path, node, facts)).flatten();
         let outcome = Outcome::pass_if(is_passing)
-            .at(resolved, None)
+            .at(resolved_path, None)
             .with_current(format!("{:04o}{current_owner}", node.mode));
-        let outcome = outcome.with_expected(format!("{allowed:04o}{expected_owner} or stricter"));
+        let outcome = outcome.with_expected(format!("{allowed_mode:04o}{expected_owner} or stricter"));
         outcomes.push(match blocker.filter(|_| !is_passing) {
             Some(reason) => outcome.with_note(reason),
             None => outcome.with_remedy(remedy),
@@ -82,23 +93,23 @@ pub(super) fn check_access(rule: &AccessRule, facts: &Facts) -> Result<Vec<Outco
 }
 
 fn allowed_bits(rule: &AccessRule, node: &Node, group: Option<&str>) -> u32 {
-    let mut bits = rule.mode;
+    let mut mode_bits = rule.mode;
     // A pattern for files may also match a directory, which must stay searchable.
-    if matches!(node.kind, NodeKind::Directory) && bits & 0o111 == 0 {
-        bits |= 0o200 | ((bits & 0o444) >> 2);
+    if matches!(node.kind, NodeKind::Directory) && mode_bits & 0o111 == 0 {
+        mode_bits |= 0o200 | ((mode_bits & 0o444) >> 2);
     }
     if rule.shared_with.as_deref().is_some_and(|name| Some(name) != group) {
-        bits &= !0o070;
+        mode_bits &= !0o070;
     }
-    bits
+    mode_bits
 }
 
 /// Explains why a file in a user's home must not be restricted: it belongs to another account.
 fn remedy_blocker(path: &str, resolved: &str, node: &Node, facts: &Facts) -> Option<String> {
     let users = &facts.accounts().ok().filter(|_| facts.has_real_owners())?.users;
-    let mut residents = users.iter().filter(|user| user.home != "/" && is_within(path, &user.home));
-    let user = residents.clone().find(|user| user.uid != 0)?;
-    if residents.any(|user| user.uid == node.owner.0) {
+    let mut home_users = users.iter().filter(|user| user.home != "/" && is_within(path, &user.home));
+    let user = home_users.clone().find(|user| user.uid != 0)?;
+    if home_users.any(|user| user.uid == node.owner.0) {
         None
     } else if !is_within(resolved, &facts.system.resolve(&user.home)?) {
         Some(format!("{path} is a link to a file that {} does not own", user.name))
@@ -148,10 +159,11 @@ pub(super) fn check_content(
             outcomes.collect()
         }
         FileState::Empty => {
-            let text = facts.system.read_text(&rule.path)?.unwrap_or_default();
+            let file_text = facts.system.read_text(&rule.path)?.unwrap_or_default();
             // Emptying the file would make systemd skip its first-boot units (machine-id(5)).
-            let is_unset = rule.path == "/etc/machine-id" && text.trim() == "uninitialized";
-            let outcome = outcome_at(text.trim().is_empty() || is_unset, &rule.path).with_expected("empty");
+            let is_unset = rule.path == "/etc/machine-id" && file_text.trim() == "uninitialized";
+            let outcome =
+                outcome_at(file_text.trim().is_empty() || is_unset, &rule.path).with_expected("empty");
             vec![outcome.with_remedy(remedy(&rule.path, Some("")))]
         }
     })
@@ -161,10 +173,10 @@ pub(super) fn check_content(
 fn new_file_access(path: &str, facts: &Facts) -> (u32, Option<String>) {
     let is_match = |pattern: &String| glob::Pattern::new(pattern).is_ok_and(|pattern| pattern.matches(path));
     let rules = facts.file_rules.iter().filter(|rule| rule.paths.iter().any(is_match));
-    let exists = |name: &&String| {
+    let group_exists = |name: &&String| {
         facts.accounts().is_ok_and(|accounts| accounts.groups.iter().any(|group| group.name == **name))
     };
-    let group = rules.clone().flat_map(|rule| &rule.groups).find(exists).cloned();
+    let group = rules.clone().flat_map(|rule| &rule.groups).find(group_exists).cloned();
     (rules.fold(0o644, |mode, rule| mode & rule.mode), group)
 }
 
@@ -173,9 +185,9 @@ pub(super) fn search(search: &FileSearch, facts: &Facts) -> Result<Vec<Outcome>,
     if matches!(search, FileSearch::Unowned) && !facts.has_real_owners() {
         return Ok(vec![Outcome::unknown("the tree was not unpacked by root, so its owners are wrong")]);
     }
-    let users: BTreeSet<_> = accounts.users.iter().map(|user| user.uid).collect();
-    let groups: BTreeSet<_> = accounts.groups.iter().map(|group| group.gid).collect();
-    let is_unowned = |node: &Node| !users.contains(&node.owner.0) || !groups.contains(&node.owner.1);
+    let known_uids: BTreeSet<_> = accounts.users.iter().map(|user| user.uid).collect();
+    let known_gids: BTreeSet<_> = accounts.groups.iter().map(|group| group.gid).collect();
+    let is_unowned = |node: &Node| !known_uids.contains(&node.owner.0) || !known_gids.contains(&node.owner.1);
     let is_violation = |path: &str, node: &Node| match (search, &node.kind) {
         (FileSearch::Setuid(allowed), NodeKind::File(_)) => {
             node.mode & (SETUID | SETGID) != 0
@@ -202,9 +214,9 @@ pub(super) fn search(search: &FileSearch, facts: &Facts) -> Result<Vec<Outcome>,
         .map(|(path, node)| search_violation(search, &format!("/{path}"), node))
         .collect();
     if violations.len() > MAX_LISTED_PATHS {
-        let rest =
+        let overflow_outcome =
             Outcome::pass_if(false).with_current(format!("{} more", violations.len() - MAX_LISTED_PATHS));
-        outcomes.push(rest.with_note(format!("an audit lists {MAX_LISTED_PATHS} at a time")));
+        outcomes.push(overflow_outcome.with_note(format!("an audit lists {MAX_LISTED_PATHS} at a time")));
     }
     if outcomes.is_empty() {
         outcomes.push(Outcome::pass_if(true));
@@ -217,14 +229,14 @@ fn search_violation(search: &FileSearch, path: &str, node: &Node) -> Outcome {
         let (mode, forbidden) = (format!("{mode:04o}"), Some(format!("{:04o}", node.mode & !mode)));
         Some(Remedy::Access { path: path.to_owned(), mode, owner: None, group: None, forbidden })
     };
-    let (current, remedy) = match search {
+    let (current_value, remedy) = match search {
         // No remedy: the program may need the bit.
         FileSearch::Setuid(_) => (format!("{:04o}", node.mode), None),
         FileSearch::WorldWritable => (format!("{:04o}", node.mode), chmod(node.mode & !WORLD_WRITABLE)),
         FileSearch::MissingStickyBit => (format!("{:04o}", node.mode), chmod(node.mode | STICKY)),
         FileSearch::Unowned => (format!("{}:{}", node.owner.0, node.owner.1), None),
     };
-    Outcome::pass_if(false).at(path, None).with_current(current).with_remedy(remedy)
+    Outcome::pass_if(false).at(path, None).with_current(current_value).with_remedy(remedy)
 }
 
 /// Returns the file name, by which programs are matched: they may be in `/bin` or in `/usr/bin`.

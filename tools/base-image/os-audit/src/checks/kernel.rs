@@ -10,26 +10,29 @@ use hardening::kernel::find_module_block;
 
 use super::{Outcome, check_value, services};
 use crate::facts::Facts;
-use crate::rules::Expected;
+use crate::rules::ValueConstraint;
 
-pub(super) fn check_sysctl(key: &str, expected: &Expected, facts: &Facts) -> Result<Outcome, String> {
+pub(super) fn check_sysctl(key: &str, expected: &ValueConstraint, facts: &Facts) -> Result<Outcome, String> {
     let parameters = facts.sysctl()?;
-    let name = sysctl::normalize_key(key);
-    let accepted = Some(expected.accepted());
+    let normalized_key = sysctl::normalize_key(key);
+    let accepted = Some(expected.accepted_values());
     let remedy = expected.target_value().map(|value| Remedy::Sysctl { key: key.to_owned(), value, accepted });
     let assignments = parameters.effective_assignments(key);
     let is_accepted =
         |line: &&&sysctl::Assignment| line.value.as_ref().is_some_and(|value| expected.accepts(value));
     // systemd-sysctl and procps may end up with different values; the check fails if either is not accepted.
     let assignment = assignments.iter().find(|line| !is_accepted(line)).or_else(|| assignments.first());
-    let mut outcome =
-        check_value(expected, assignment.and_then(|line| line.value.as_deref()), expected.default.as_deref());
+    let mut outcome = check_value(
+        expected,
+        assignment.and_then(|line| line.value.as_deref()),
+        expected.default_value.as_deref(),
+    );
     if let Some(line) = assignment {
         outcome = outcome.at(&line.file, Some(line.line));
     }
-    let path = format!("/proc/sys/{name}");
+    let path = format!("/proc/sys/{normalized_key}");
     // In a container, only `net.*` parameters are namespaced; the others belong to the host.
-    let is_local = || name.starts_with("net/") || !node::Machine::running().is_container();
+    let is_local = || normalized_key.starts_with("net/") || !node::Machine::running().is_container();
     if facts.system.is_running() && outcome.status == records::Status::Pass && is_local() {
         match fs::read_to_string(&path) {
             Ok(running) if !expected.accepts(running.trim()) => {
@@ -44,28 +47,29 @@ pub(super) fn check_sysctl(key: &str, expected: &Expected, facts: &Facts) -> Res
 }
 
 pub(super) fn check_module(name: &str, is_required: bool, facts: &Facts) -> Result<Outcome, String> {
-    let block = find_module_block(facts.system, name)?;
-    let locate = |outcome: Outcome| match &block {
+    let blocking_line = find_module_block(facts.system, name)?;
+    let with_location = |outcome: Outcome| match &blocking_line {
         Some((file, line)) => outcome.at(file, Some(*line)),
         None => outcome,
     };
     if is_required {
-        let outcome = Outcome::pass_if(block.is_none()).with_current(name).with_expected("not forbidden");
-        return Ok(locate(outcome));
+        let outcome =
+            Outcome::pass_if(blocking_line.is_none()).with_current(name).with_expected("not forbidden");
+        return Ok(with_location(outcome));
     }
-    if let Some(list) = find_builtin_list(name, facts)? {
-        let outcome = Outcome::new(records::Status::Warn).at(list, None).with_current(name);
+    if let Some(builtin_list_path) = find_builtin_list(name, facts)? {
+        let outcome = Outcome::new(records::Status::Warn).at(builtin_list_path, None).with_current(name);
         return Ok(outcome.with_note("it is built into the kernel, so modprobe cannot disable it"));
     }
-    if block.is_none()
+    if blocking_line.is_none()
         && facts.modules()?.is_some_and(|modules| !modules.contains(&normalize_module_name(name)))
     {
         return Ok(Outcome::pass_if(true).with_current(name).with_note("no kernel here has it"));
     }
-    let outcome = Outcome::pass_if(block.is_some())
+    let outcome = Outcome::pass_if(blocking_line.is_some())
         .with_current(name)
         .with_expected(format!("install {name} /bin/false"));
-    Ok(locate(outcome).with_remedy(Remedy::Module { name: name.to_owned() }))
+    Ok(with_location(outcome).with_remedy(Remedy::Module { name: name.to_owned() }))
 }
 
 /// Returns the path of a `modules.builtin` file that lists the module.
@@ -91,11 +95,14 @@ fn normalize_module_name(name: &str) -> String {
 /// Checks the mount options of a path in fstab, or else in a mount unit. On a running host, a path without an
 /// fstab entry is checked in `/proc/self/mounts`.
 pub(super) fn check_mount(path: &str, options: &[String], facts: &Facts) -> Result<Outcome, String> {
-    let expected = if options.is_empty() { "a separate file system".to_owned() } else { options.join(",") };
-    let table = Fstab::new(facts.system.bytes("/etc/fstab")?.unwrap_or_default().to_vec());
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    let mut entries: Vec<_> =
-        table.entries().map(|entry| (entry.line, text(&entry.target), text(&entry.options))).collect();
+    let expected_options =
+        if options.is_empty() { "a separate file system".to_owned() } else { options.join(",") };
+    let fstab_file = Fstab::new(facts.system.read_bytes("/etc/fstab")?.unwrap_or_default().to_vec());
+    let decode_lossy = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+    let mut entries: Vec<_> = fstab_file
+        .entries()
+        .map(|entry| (entry.line, decode_lossy(&entry.target), decode_lossy(&entry.options)))
+        .collect();
     let mut file = "/etc/fstab";
     let live_mounts =
         if facts.system.is_running() { fs::read_to_string("/proc/self/mounts").ok() } else { None };
@@ -103,8 +110,8 @@ pub(super) fn check_mount(path: &str, options: &[String], facts: &Facts) -> Resu
     if let Some(live_mounts) = live_mounts.filter(|_| !has_entry) {
         file = "/proc/self/mounts";
         let rows = (1..).zip(live_mounts.lines()).filter_map(|(line, row)| {
-            let mut fields = row.split(' ').skip(1);
-            let (target, _, options) = (fields.next()?, fields.next()?, fields.next()?);
+            let mut mount_fields = row.split(' ').skip(1);
+            let (target, _, options) = (mount_fields.next()?, mount_fields.next()?, mount_fields.next()?);
             Some((line, target.to_owned(), options.to_owned()))
         });
         entries = rows.collect();
@@ -113,11 +120,11 @@ pub(super) fn check_mount(path: &str, options: &[String], facts: &Facts) -> Resu
     }
     // A later mount hides earlier ones at the same path.
     let entry = entries.iter().rfind(|(_, target, _)| fstab::is_same_mount_point(target, path));
-    let Some((line, _, present)) = entry else {
+    let Some((line, _, mount_options)) = entry else {
         if file == "/etc/fstab"
             && let Some(outcome) = check_mount_unit(path, options, facts)?
         {
-            return Ok(outcome.with_expected(expected));
+            return Ok(outcome.with_expected(expected_options));
         }
         // Without an entry, systemd mounts some file systems itself, with its own options.
         let requires_separate_fs = options.is_empty();
@@ -126,14 +133,14 @@ pub(super) fn check_mount(path: &str, options: &[String], facts: &Facts) -> Resu
         } else {
             Outcome::not_applicable("not a separate file system")
         };
-        return Ok(outcome.at(file, None).with_expected(expected));
+        return Ok(outcome.at(file, None).with_expected(expected_options));
     };
-    let missing: Vec<_> =
-        options.iter().filter(|option| !fstab::has_option(present, option)).cloned().collect();
-    let outcome = Outcome::pass_if(missing.is_empty())
+    let missing_options: Vec<_> =
+        options.iter().filter(|option| !fstab::has_option(mount_options, option)).cloned().collect();
+    let outcome = Outcome::pass_if(missing_options.is_empty())
         .at(file, Some(*line))
-        .with_current(present)
-        .with_expected(expected);
+        .with_current(mount_options)
+        .with_expected(expected_options);
     let is_on_this_mount = |store: &&String| {
         let mounts =
             entries.iter().map(|(_, target, _)| target).filter(|target| hardening::is_within(store, target));
@@ -142,12 +149,12 @@ pub(super) fn check_mount(path: &str, options: &[String], facts: &Facts) -> Resu
             .is_some_and(|target| fstab::is_same_mount_point(target, path))
     };
     if let Some(store) =
-        facts.system.pod_data.stores.iter().find(is_on_this_mount).filter(|_| !missing.is_empty())
+        facts.system.pod_data.stores.iter().find(is_on_this_mount).filter(|_| !missing_options.is_empty())
     {
         return Ok(outcome.with_note(format!("the option would also restrict the containers in {store}")));
     }
     Ok(outcome.with_remedy(
-        (file == "/etc/fstab").then(|| Remedy::Mount { path: path.to_owned(), options: missing }),
+        (file == "/etc/fstab").then(|| Remedy::Mount { path: path.to_owned(), options: missing_options }),
     ))
 }
 
@@ -157,16 +164,16 @@ fn check_mount_unit(path: &str, options: &[String], facts: &Facts) -> Result<Opt
     let name = path.trim_matches('/').replace('-', "\\x2d").replace('/', "-");
     let files = services::enabled_unit_files(&format!("{name}.mount"), facts)?;
     let Some(unit_file) = files.first() else { return Ok(None) };
-    let (mut file, mut line, mut present) = (unit_file, None, String::new());
+    let (mut file, mut line, mut mount_options) = (unit_file, None, String::new());
     for path in &files {
-        for (number, text) in (1..).zip(facts.system.read_text(path)?.unwrap_or_default().lines()) {
-            if let Some((_, value)) = text.split_once('=').filter(|(key, _)| key.trim() == "Options") {
-                (file, line, present) = (path, Some(number), value.trim().to_owned());
+        for (line_number, line_text) in (1..).zip(facts.system.read_text(path)?.unwrap_or_default().lines()) {
+            if let Some((_, value)) = line_text.split_once('=').filter(|(key, _)| key.trim() == "Options") {
+                (file, line, mount_options) = (path, Some(line_number), value.trim().to_owned());
             }
         }
     }
-    let has_all_options = options.iter().all(|option| fstab::has_option(&present, option));
-    Ok(Some(Outcome::pass_if(has_all_options).at(file, line).with_current(present)))
+    let has_all_options = options.iter().all(|option| fstab::has_option(&mount_options, option));
+    Ok(Some(Outcome::pass_if(has_all_options).at(file, line).with_current(mount_options)))
 }
 
 #[cfg(test)]
@@ -193,7 +200,7 @@ mod tests {
             ("etc/sysctl.d/10-c.conf", "kernel.dmesg_restrict = 1\n"),
         ]);
         let check = |key: &str, value: &str| {
-            let expected = Expected { any_of: vec![value.to_owned()], ..Expected::default() };
+            let expected = ValueConstraint { any_of: vec![value.to_owned()], ..ValueConstraint::default() };
             let outcome = check_sysctl(key, &expected, &facts(&tree)).unwrap();
             (outcome.status, outcome.file.unwrap_or_default())
         };

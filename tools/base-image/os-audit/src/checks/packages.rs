@@ -16,17 +16,17 @@ pub(super) fn check_installed(
     let Some(packages) = facts.packages()? else {
         return Err("no list of packages that os-audit can read: dpkg's, apk's or rpm's".to_owned());
     };
-    let installed = names.iter().find_map(|name| Some((name, packages.get(name)?)));
-    let expected = if should_be_installed {
+    let installed_package = names.iter().find_map(|name| Some((name, packages.get(name)?)));
+    let expected_state = if should_be_installed {
         format!("{} installed", names.join(" or "))
     } else {
         "not installed".to_owned()
     };
-    let current =
-        installed.map_or_else(|| "not installed".to_owned(), |(name, version)| format!("{name} {version}"));
-    Ok(Outcome::pass_if(installed.is_some() == should_be_installed)
-        .with_current(current)
-        .with_expected(expected))
+    let current_state = installed_package
+        .map_or_else(|| "not installed".to_owned(), |(name, version)| format!("{name} {version}"));
+    Ok(Outcome::pass_if(installed_package.is_some() == should_be_installed)
+        .with_current(current_state)
+        .with_expected(expected_state))
 }
 
 pub(super) fn check_sources(kind: AptSourceCheck, facts: &Facts) -> Result<Vec<Outcome>, String> {
@@ -48,8 +48,8 @@ pub(super) fn check_sources(kind: AptSourceCheck, facts: &Facts) -> Result<Vec<O
         .iter()
         .flat_map(|(path, file)| file.sources().into_iter().map(|source| (path.as_str(), source)))
         .collect();
-    let enabled = sources.iter().filter(|(_, source)| source.enabled);
-    let locate = |outcome: Outcome, path: &str, source: &Source| {
+    let enabled_sources = sources.iter().filter(|(_, source)| source.enabled);
+    let with_location = |outcome: Outcome, path: &str, source: &Source| {
         outcome.at(path, Some(source.line)).with_current(source.uris.join(" "))
     };
     // Debian's unstable has the code name of the next release, no version, and no security suite.
@@ -57,7 +57,7 @@ pub(super) fn check_sources(kind: AptSourceCheck, facts: &Facts) -> Result<Vec<O
     let is_rolling = || {
         let is_numbered = facts.release()?.is_none_or(|os| os.version.is_some());
         Ok::<_, String>(
-            !is_numbered && enabled.clone().any(|(_, source)| source.suites.iter().any(is_unstable)),
+            !is_numbered && enabled_sources.clone().any(|(_, source)| source.suites.iter().any(is_unstable)),
         )
     };
     let violations: Vec<Outcome> = match kind {
@@ -76,9 +76,9 @@ pub(super) fn check_sources(kind: AptSourceCheck, facts: &Facts) -> Result<Vec<O
                 };
                 ["trusted", "allow-insecure", "allow-weak"].into_iter().any(is_set)
             };
-            enabled
+            enabled_sources
                 .filter(|(_, source)| skips_verification(source))
-                .map(|(path, source)| locate(Outcome::pass_if(false), path, source))
+                .map(|(path, source)| with_location(Outcome::pass_if(false), path, source))
                 .collect()
         }
         AptSourceCheck::Readable => {
@@ -102,7 +102,7 @@ pub(super) fn check_sources(kind: AptSourceCheck, facts: &Facts) -> Result<Vec<O
                 source.uris.iter().any(is_distro_archive)
                     && source.suites.iter().map(release).any(|name| name != codename)
             };
-            let mismatches = enabled.filter(|(_, source)| is_other_release(source));
+            let mismatches = enabled_sources.filter(|(_, source)| is_other_release(source));
             mismatches
                 .map(|(path, source)| {
                     Outcome::pass_if(false)
@@ -131,8 +131,8 @@ fn check_security_source(sources: &[(&str, Source)], facts: &Facts) -> Result<Ou
         let has_binaries = source.types.iter().any(|kind| kind == "deb");
         has_binaries && source.suites.iter().any(|suite| security_suites.contains(suite))
     };
-    let matching = sources.iter().find(|(_, source)| source.enabled && is_security_source(source));
-    Ok(match matching {
+    let security_source = sources.iter().find(|(_, source)| source.enabled && is_security_source(source));
+    Ok(match security_source {
         Some((path, source)) => {
             Outcome::pass_if(true).at(*path, Some(source.line)).with_current(source.suites.join(" "))
         }
@@ -159,16 +159,20 @@ mod tests {
 
     #[test]
     fn reports_a_missing_security_suite() {
-        let (list, stanzas) = ("etc/apt/sources.list", "etc/apt/sources.list.d/debian.sources");
-        let main = "deb http://deb.debian.org/debian bookworm main\n";
-        assert_eq!(check(list, main, AptSourceCheck::Security), [(Status::Fail, None)]);
-        let both = format!("{main}deb http://security.debian.org/ bookworm-security main\n");
-        assert_eq!(check(list, &both, AptSourceCheck::Security), [(Status::Pass, Some(2))]);
-        let disabled =
+        let (list_path, deb822_path) = ("etc/apt/sources.list", "etc/apt/sources.list.d/debian.sources");
+        let main_source = "deb http://deb.debian.org/debian bookworm main\n";
+        assert_eq!(check(list_path, main_source, AptSourceCheck::Security), [(Status::Fail, None)]);
+        let with_security = format!("{main_source}deb http://security.debian.org/ bookworm-security main\n");
+        assert_eq!(check(list_path, &with_security, AptSourceCheck::Security), [(Status::Pass, Some(2))]);
+        let disabled_source =
             "Types: deb\nURIs: http://x/\nSuites: bookworm-security\nComponents: main\nEnabled: no\n";
-        assert_eq!(check(stanzas, disabled, AptSourceCheck::Security), [(Status::Fail, None)]);
+        assert_eq!(check(deb822_path, disabled_source, AptSourceCheck::Security), [(Status::Fail, None)]);
         assert_eq!(
-            check(list, &format!("{main}deb http://x/debian trixie main\n"), AptSourceCheck::OneRelease),
+            check(
+                list_path,
+                &format!("{main_source}deb http://x/debian trixie main\n"),
+                AptSourceCheck::OneRelease
+            ),
             [(Status::Fail, Some(2))]
         );
     }
@@ -187,7 +191,7 @@ mod tests {
         let rpm = crate::system::System::from_tree(dir.path()).unwrap();
         let facts = Facts::new(&rpm, SystemTime::now());
         let versions = ["big", "late", "none"]
-            .map(|name| check_installed(&[name.into()], true, &facts).unwrap().current);
+            .map(|name| check_installed(&[name.into()], true, &facts).unwrap().current_value);
         assert_eq!(
             versions,
             ["big 32:2.5-1.el9", "late 3.0-1.el9", "not installed"].map(|text| Some(text.into()))
@@ -205,18 +209,21 @@ mod tests {
 
     #[test]
     fn reports_a_source_without_signature_checks() {
-        let text = "deb [trusted=yes] http://x/ ./\ndeb http://y/ stable main\n";
-        assert_eq!(check("etc/apt/sources.list", text, AptSourceCheck::Trusted), [(Status::Fail, Some(1))]);
+        let sources_list = "deb [trusted=yes] http://x/ ./\ndeb http://y/ stable main\n";
+        assert_eq!(
+            check("etc/apt/sources.list", sources_list, AptSourceCheck::Trusted),
+            [(Status::Fail, Some(1))]
+        );
     }
 
     // CISOfy/lynis#906
     #[test]
     fn exempts_unstable_but_reports_a_release_that_uses_it() {
-        let (list, text) = ("etc/apt/sources.list", "deb http://x/debian sid main\n");
+        let (list_path, sources_list) = ("etc/apt/sources.list", "deb http://x/debian sid main\n");
         for kind in [AptSourceCheck::Security, AptSourceCheck::OneRelease] {
-            assert_eq!(check(list, text, kind), [(Status::NotApplicable, None)]);
+            assert_eq!(check(list_path, sources_list, kind), [(Status::NotApplicable, None)]);
             let release = (DEBIAN.0, "ID=debian\nVERSION_ID=12\nVERSION_CODENAME=bookworm\n");
-            let (_dir, system) = temp_system(&[release, (list, text)]);
+            let (_dir, system) = temp_system(&[release, (list_path, sources_list)]);
             assert_eq!(
                 check_sources(kind, &Facts::new(&system, SystemTime::now())).unwrap()[0].status,
                 Status::Fail

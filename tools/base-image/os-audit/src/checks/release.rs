@@ -15,26 +15,26 @@ use crate::facts::Facts;
 const DISTRO_INFO_DIR: &str = "/usr/share/distro-info";
 
 pub(super) fn check(facts: &Facts) -> Result<Outcome, String> {
-    let Some(text) = facts.system.read_text("/etc/os-release")? else {
+    let Some(os_release_text) = facts.system.read_text("/etc/os-release")? else {
         return Err("there is no /etc/os-release".to_owned());
     };
-    let os = conf::os_release::OsRelease::parse(&text);
+    let os = conf::os_release::OsRelease::parse(&os_release_text);
     let name = format!("{} {}", os.id, os.version.as_deref().unwrap_or("without a version"));
-    let support_end = text.lines().find_map(|line| line.strip_prefix("SUPPORT_END="));
+    let support_end = os_release_text.lines().find_map(|line| line.strip_prefix("SUPPORT_END="));
     if let Some(end) = support_end.map(|end| end.trim_matches(['"', '\'', ' '])) {
         return Ok(check_eol_dates(&name, &[("its end", end)], facts.now).at("/etc/os-release", None));
     }
     let file = format!("{DISTRO_INFO_DIR}/{}.csv", os.id);
     let system_table = facts.system.read_text(&file)?;
     // An ID with a slash is not a distribution name, and must not become a path on this host.
-    let table =
+    let release_csv =
         system_table.or_else(|| (!os.id.contains('/')).then(|| fs::read_to_string(&file).ok()).flatten());
-    let Some(table) = table else {
+    let Some(release_csv) = release_csv else {
         return Err(format!(
             "no end-of-life date known for {name}; distro-info-data covers Debian and Ubuntu"
         ));
     };
-    let Some(dates) = eol_dates(&table, os.codename.as_deref().unwrap_or_default()) else {
+    let Some(dates) = eol_dates(&release_csv, os.codename.as_deref().unwrap_or_default()) else {
         return if os.version.is_none() {
             Ok(Outcome::not_applicable(format!("{name} has no end-of-life date")))
         } else {
@@ -49,8 +49,8 @@ pub(super) fn check(facts: &Facts) -> Result<Outcome, String> {
 fn eol_dates(table: &str, codename: &str) -> Option<Vec<(String, String)>> {
     let mut rows = table.lines().map(|line| line.split(',').collect::<Vec<_>>());
     let header = rows.next()?;
-    let series = header.iter().position(|name| *name == "series")?;
-    let row = rows.find(|row| row.get(series) == Some(&codename))?;
+    let series_column = header.iter().position(|name| *name == "series")?;
+    let row = rows.find(|row| row.get(series_column) == Some(&codename))?;
     let column = |name: &str| {
         let date = row.get(header.iter().position(|title| *title == name)?)?;
         (!date.is_empty()).then(|| (name.to_owned(), (*date).to_owned()))
@@ -62,10 +62,10 @@ fn eol_dates(table: &str, codename: &str) -> Option<Vec<(String, String)>> {
 fn check_eol_dates(name: &str, dates: &[(&str, &str)], now: SystemTime) -> Outcome {
     let today = cli::rfc3339(now).to_string();
     let is_past = |end: &str| today.get(..10).is_some_and(|today| today > end);
-    let last = dates.iter().map(|(_, end)| *end).max();
-    let status = match (dates.first(), last) {
-        (Some((_, first)), Some(last)) if is_past(first) => {
-            if is_past(last) {
+    let last_eol_date = dates.iter().map(|(_, end)| *end).max();
+    let status = match (dates.first(), last_eol_date) {
+        (Some((_, first)), Some(last_eol_date)) if is_past(first) => {
+            if is_past(last_eol_date) {
                 Status::Fail
             } else {
                 Status::Warn

@@ -98,12 +98,12 @@ fn unit_state(unit: &str, facts: &Facts) -> Result<UnitState, String> {
         return Ok(UnitState::Masked);
     }
     let file = UNIT_DIRS.iter().map(|dir| format!("{dir}/{unit}")).find(|path| system.exists(path));
-    let script = format!("/etc/init.d/{}", unit.trim_end_matches(".service"));
+    let init_script = format!("/etc/init.d/{}", unit.trim_end_matches(".service"));
     let Some(file) = file else {
-        if !system.exists(&script) {
+        if !system.exists(&init_script) {
             return Ok(UnitState::Missing);
         }
-        let name = script.trim_start_matches("/etc/init.d/");
+        let name = init_script.trim_start_matches("/etc/init.d/");
         let links = system.glob("/etc/rc[2345].d/S[0-9][0-9]*");
         let link = links
             .into_iter()
@@ -137,10 +137,10 @@ fn unit_state(unit: &str, facts: &Facts) -> Result<UnitState, String> {
 /// matches, the unit is enabled (systemd.preset(5)).
 fn enabling_preset(unit: &str, system: &System) -> Result<Option<String>, String> {
     for path in system.drop_ins(&PRESET_DIRS, ".preset") {
-        let text = system.read_text(&path)?.unwrap_or_default();
-        for line in text.lines() {
-            let mut words = line.split_whitespace();
-            let (Some(directive @ ("enable" | "disable")), Some(pattern)) = (words.next(), words.next())
+        let preset_text = system.read_text(&path)?.unwrap_or_default();
+        for line in preset_text.lines() {
+            let mut tokens = line.split_whitespace();
+            let (Some(directive @ ("enable" | "disable")), Some(pattern)) = (tokens.next(), tokens.next())
             else {
                 continue;
             };
@@ -181,13 +181,13 @@ mod tests {
                 unit_state(&format!("{name}.service"), &Facts::new(&system, SystemTime::now())).unwrap()
             })
         };
-        let wants = "/etc/systemd/system/multi-user.target.wants/a.service";
+        let wants_link = "/etc/systemd/system/multi-user.target.wants/a.service";
         let enabled_by = |path: &str| UnitState::Enabled(path.to_owned());
         let script = enabled_by("/etc/rc2.d/S01old");
         assert_eq!(
             states(&files),
             [
-                enabled_by(wants),
+                enabled_by(wants_link),
                 UnitState::Masked,
                 UnitState::Disabled,
                 UnitState::Disabled,

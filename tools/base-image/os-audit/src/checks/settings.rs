@@ -18,16 +18,18 @@ pub(super) fn check(rule: &SettingRule, facts: &Facts) -> Result<Outcome, String
         section: rule.section.clone(),
         key: rule.key.clone(),
         value,
-        accepted: Some(rule.value.accepted()),
+        accepted: Some(rule.value.accepted_values()),
     });
-    let current = key.read(facts.system)?;
-    let text = current.as_ref().map(|current| current.text.as_str());
-    let outcome = check_value(&rule.value, text, rule.value.default.as_deref());
-    Ok(match current {
-        Some(current) if current.is_pam_argument => outcome
-            .at(current.file, Some(current.line))
+    let current_setting = key.read(facts.system)?;
+    let current_value = current_setting.as_ref().map(|current_setting| current_setting.text.as_str());
+    let outcome = check_value(&rule.value, current_value, rule.value.default_value.as_deref());
+    Ok(match current_setting {
+        Some(current_setting) if current_setting.is_pam_argument => outcome
+            .at(current_setting.file, Some(current_setting.line))
             .with_note("an argument of the PAM module overrides the file"),
-        Some(current) => outcome.at(current.file, Some(current.line)).with_remedy(remedy),
+        Some(current_setting) => {
+            outcome.at(current_setting.file, Some(current_setting.line)).with_remedy(remedy)
+        }
         None => outcome.at(&rule.file, None).with_remedy(remedy),
     })
 }
@@ -39,8 +41,8 @@ pub(super) fn check_forbidden_words(rule: &ForbiddenWords, facts: &Facts) -> Res
     }
     let mut violations = Vec::new();
     for path in paths {
-        let text = facts.system.read_text(&path)?.unwrap_or_default();
-        for (number, line) in (1..).zip(text.lines()) {
+        let file_text = facts.system.read_text(&path)?.unwrap_or_default();
+        for (line_number, line) in (1..).zip(file_text.lines()) {
             for word in rule
                 .words
                 .iter()
@@ -50,7 +52,7 @@ pub(super) fn check_forbidden_words(rule: &ForbiddenWords, facts: &Facts) -> Res
                     Remedy::Word { path: path.clone(), word: word.clone(), with: rule.line_filter.clone() };
                 violations.push(
                     Outcome::new(Status::Fail)
-                        .at(&path, Some(number))
+                        .at(&path, Some(line_number))
                         .with_current(line.trim())
                         .with_remedy(remedy),
                 );
@@ -67,7 +69,7 @@ mod tests {
     use base_image_records::SettingSyntax;
 
     use super::*;
-    use crate::rules::Expected;
+    use crate::rules::ValueConstraint;
     use crate::system::tests::temp_system;
 
     #[test]
@@ -84,7 +86,7 @@ mod tests {
         ]);
         let facts = Facts::new(&system, SystemTime::now());
         let evaluate = |file: &str, format, section: Option<&str>, key: &str, accepted: &str| {
-            let value = Expected { any_of: vec![accepted.into()], ..Expected::default() };
+            let value = ValueConstraint { any_of: vec![accepted.into()], ..ValueConstraint::default() };
             let (file, section, key) = (file.into(), section.map(str::to_owned), key.into());
             let outcome = check(&SettingRule { file, format, section, key, value }, &facts).unwrap();
             (outcome.status, outcome.line)

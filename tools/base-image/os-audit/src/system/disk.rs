@@ -31,7 +31,8 @@ const LOCAL_FILESYSTEMS: [FsType; 8] = [
     FsType(0x2fc1_2fc1),
 ];
 
-/// Direct reads, for the configuration that decides which directories the walk skips.
+/// Reads files directly from disk, before the index exists, to find the container directories that the walk
+/// skips.
 struct Disk<'a> {
     root: &'a Path,
 }
@@ -40,9 +41,10 @@ impl Files for Disk<'_> {
     type Error = String;
 
     fn read_text(&self, path: &str) -> Result<Option<String>, String> {
-        let resolved = self.resolve(path).filter(|resolved| self.root.join(&resolved[1..]).is_file());
-        let bytes = resolved
-            .map(|resolved| read(self.root, Path::new(&resolved[1..]), MAX_FILE_BYTES))
+        let resolved_path =
+            self.resolve(path).filter(|resolved_path| self.root.join(&resolved_path[1..]).is_file());
+        let bytes = resolved_path
+            .map(|resolved_path| read_file(self.root, Path::new(&resolved_path[1..]), MAX_FILE_BYTES))
             .transpose()?;
         Ok(bytes.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
     }
@@ -58,9 +60,10 @@ impl Files for Disk<'_> {
     }
 
     fn resolve(&self, path: &str) -> Option<String> {
-        let resolved =
-            files::resolve_in_root(self.root, Path::new(path)).ok().filter(|resolved| resolved.exists())?;
-        Some(format!("/{}", resolved.strip_prefix(self.root).ok()?.display()))
+        let resolved_path = files::resolve_in_root(self.root, Path::new(path))
+            .ok()
+            .filter(|resolved_path| resolved_path.exists())?;
+        Some(format!("/{}", resolved_path.strip_prefix(self.root).ok()?.display()))
     }
 }
 
@@ -98,18 +101,20 @@ impl System {
             queue: Mutex::new(queue),
             queue_changed: Condvar::new(),
         };
-        let results = Mutex::new(Vec::new());
-        let threads = thread::available_parallelism().map_or(1, usize::from).min(4);
+        let walk_results = Mutex::new(Vec::new());
+        let thread_count = thread::available_parallelism().map_or(1, usize::from).min(4);
         thread::scope(|scope| {
-            for _ in 0..threads {
+            for _ in 0..thread_count {
                 scope.spawn(|| {
-                    let result = walk.run();
-                    lock(&results).push(result);
+                    let walk_result = walk.run();
+                    lock(&walk_results).push(walk_result);
                 });
             }
         });
-        let (nodes, skipped_dirs): (Vec<_>, Vec<_>) =
-            lock(&results).drain(..).map(|result| (result.nodes, result.skipped_dirs)).unzip();
+        let (nodes, skipped_dirs): (Vec<_>, Vec<_>) = lock(&walk_results)
+            .drain(..)
+            .map(|walk_result| (walk_result.nodes, walk_result.skipped_dirs))
+            .unzip();
         self.nodes = nodes.into_iter().flatten().collect();
         self.skipped_dirs = skipped_dirs.concat();
         self.skipped_dirs.sort_unstable();
@@ -128,7 +133,7 @@ struct Walk<'a> {
     queue_changed: Condvar,
 }
 
-/// The work queue of a walk.
+/// The directories that the walk's threads have yet to read.
 struct WalkQueue {
     directories: Vec<PathBuf>,
     /// The number of threads that are reading a directory, and so may queue more.
@@ -150,16 +155,16 @@ fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
 
 impl Walk<'_> {
     fn run(&self) -> WalkResult {
-        let mut result = WalkResult::default();
+        let mut walk_result = WalkResult::default();
         while let Some(directory) = self.next_directory() {
-            let subdirectories = self.read_directory(&directory, &mut result);
+            let subdirectories = self.read_directory(&directory, &mut walk_result);
             let mut queue = lock(&self.queue);
             queue.directories.extend(subdirectories);
             queue.busy_threads -= 1;
             drop(queue);
             self.queue_changed.notify_all();
         }
-        result
+        walk_result
     }
 
     /// Waits for the next directory. Returns `None` once the queue is empty and all threads are idle.
@@ -234,10 +239,10 @@ fn is_local_filesystem(directory: &Path) -> bool {
 }
 
 /// Reads a file whose path had no symlinks when it was indexed. A symlink created since then is not followed.
-pub(super) fn read(root: &Path, path: &Path, max_bytes: u64) -> Result<Vec<u8>, String> {
+pub(super) fn read_file(root: &Path, path: &Path, max_bytes: u64) -> Result<Vec<u8>, String> {
     let display_path = || format!("/{}", path.display());
     let mut content = Vec::new();
-    let file = open(root, path).map_err(|error| format!("{}: {error}", display_path()))?;
+    let file = open_without_symlinks(root, path).map_err(|error| format!("{}: {error}", display_path()))?;
     file.take(max_bytes + 1)
         .read_to_end(&mut content)
         .map_err(|error| format!("{}: {error}", display_path()))?;
@@ -247,7 +252,7 @@ pub(super) fn read(root: &Path, path: &Path, max_bytes: u64) -> Result<Vec<u8>, 
     Ok(content)
 }
 
-fn open(root: &Path, path: &Path) -> io::Result<File> {
+fn open_without_symlinks(root: &Path, path: &Path) -> io::Result<File> {
     let flags = OFlag::O_RDONLY | OFlag::O_CLOEXEC | OFlag::O_NONBLOCK;
     let options =
         OpenHow::new().flags(flags).resolve(ResolveFlag::RESOLVE_NO_SYMLINKS | ResolveFlag::RESOLVE_BENEATH);

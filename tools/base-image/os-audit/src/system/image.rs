@@ -104,7 +104,7 @@ enum LayerChange {
 }
 
 fn read_change(entry: &Entry<'_>, path: &str, content: &mut impl Read) -> oci::Result<LayerChange> {
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+    let decode_lossy = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let node = |kind| Node { kind, mode: entry.mode, owner: entry.owner };
     Ok(match entry.kind {
         oci::EntryKind::File { size, .. } => {
@@ -118,8 +118,8 @@ fn read_change(entry: &Entry<'_>, path: &str, content: &mut impl Read) -> oci::R
             LayerChange::Add(node(NodeKind::File(should_store.then(|| bytes.into()))))
         }
         oci::EntryKind::Directory => LayerChange::Add(node(NodeKind::Directory)),
-        oci::EntryKind::Symlink { target } => LayerChange::Add(node(NodeKind::Link(text(target)))),
-        oci::EntryKind::HardLink { target } => LayerChange::HardLink(text(target)),
+        oci::EntryKind::Symlink { target } => LayerChange::Add(node(NodeKind::Link(decode_lossy(target)))),
+        oci::EntryKind::HardLink { target } => LayerChange::HardLink(decode_lossy(target)),
         oci::EntryKind::Special => LayerChange::Add(node(NodeKind::Special)),
         oci::EntryKind::Whiteout => LayerChange::Whiteout,
         oci::EntryKind::Opaque => LayerChange::OpaqueDirectory(node(NodeKind::Directory)),
