@@ -64,9 +64,10 @@ impl LiveSettings for TreeSettings {
         let metadata = fs::symlink_metadata(&path);
         let has_owner = metadata.is_ok_and(|metadata| (metadata.uid(), metadata.gid()) == (user, group));
         // chown clears the setuid bit, so the mode is set last.
-        let chowned = if has_owner { Ok(()) } else { chown(&path, Some(user), Some(group)) };
-        let result = chowned.and_then(|()| fs::set_permissions(&path, Permissions::from_mode(mode)));
-        result.map_err(|error| live_error(Fault::kind(&error), &format!("changing {name}: {error}")))
+        let chown_result = if has_owner { Ok(()) } else { chown(&path, Some(user), Some(group)) };
+        let chmod_result =
+            chown_result.and_then(|()| fs::set_permissions(&path, Permissions::from_mode(mode)));
+        chmod_result.map_err(|error| live_error(Fault::kind(&error), &format!("changing {name}: {error}")))
     }
 
     fn reload(&self, files: &[PathBuf]) -> Result<(), SettingError> {
@@ -82,14 +83,14 @@ impl LiveSettings for TreeSettings {
 fn reload_sshd() -> Result<(), SettingError> {
     for unit in ["ssh.service", "sshd.service"] {
         if Kernel.read(&format!("service {unit}"))?.is_some() {
-            run(Command::new("/usr/sbin/sshd").arg("-t"))?;
-            return run(Command::new("systemctl").args(["reload", unit]));
+            run_command(Command::new("/usr/sbin/sshd").arg("-t"))?;
+            return run_command(Command::new("systemctl").args(["reload", unit]));
         }
     }
     Ok(())
 }
 
-fn run(command: &mut Command) -> Result<(), SettingError> {
+fn run_command(command: &mut Command) -> Result<(), SettingError> {
     let name = command.get_program().to_string_lossy().into_owned();
     let output = process::run(command, &RunOptions::with_timeout(Duration::from_mins(1)));
     let output = output.map_err(|error| live_error(FaultKind::Unavailable, &error))?;
@@ -117,13 +118,13 @@ mod tests {
         fs::create_dir(tree.path().join("d")).unwrap();
         fs::set_permissions(tree.path().join("d"), Permissions::from_mode(0o2775)).unwrap();
         let settings = TreeSettings::new(tree.path().to_owned(), false);
-        let before = settings.read("/d").unwrap().unwrap();
-        assert!(before.starts_with("2775 "));
-        let stricter = before.replace("2775", "0700");
-        settings.write("/d", Some(&stricter)).unwrap();
-        assert_eq!(settings.read("/d").unwrap(), Some(stricter));
-        settings.write("/d", Some(&before)).unwrap();
-        assert_eq!(settings.read("/d").unwrap(), Some(before));
+        let original_value = settings.read("/d").unwrap().unwrap();
+        assert!(original_value.starts_with("2775 "));
+        let stricter_value = original_value.replace("2775", "0700");
+        settings.write("/d", Some(&stricter_value)).unwrap();
+        assert_eq!(settings.read("/d").unwrap(), Some(stricter_value));
+        settings.write("/d", Some(&original_value)).unwrap();
+        assert_eq!(settings.read("/d").unwrap(), Some(original_value));
         assert_eq!(settings.read("/none").unwrap(), None);
     }
 }

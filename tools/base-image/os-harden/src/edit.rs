@@ -22,13 +22,15 @@ pub(crate) fn comment_out(text: &str, number: u32) -> String {
 /// key and value.
 pub(crate) fn set_line(text: &str, key: &str, separator: &str, value: &str) -> String {
     let has_key = |line: &str| {
-        let rest = line.trim_start().strip_prefix(key);
-        rest.is_some_and(|rest| rest.starts_with(|c: char| c.is_whitespace() || c == '='))
+        let after_key = line.trim_start().strip_prefix(key);
+        after_key.is_some_and(|after_key| after_key.starts_with(|c: char| c.is_whitespace() || c == '='))
     };
     let new_line = format!("{key}{separator}{value}");
     let lines: Vec<&str> = text.split_inclusive('\n').collect();
-    let Some(index) = lines.iter().rposition(|line| has_key(line)) else { return append(text, &new_line) };
-    let replaced = lines.iter().enumerate().map(|(number, line)| {
+    let Some(index) = lines.iter().rposition(|line| has_key(line)) else {
+        return append_line(text, &new_line);
+    };
+    let new_lines = lines.iter().enumerate().map(|(number, line)| {
         if number == index {
             let line_ending = &line[line.trim_end_matches(['\r', '\n']).len()..];
             format!("{new_line}{line_ending}")
@@ -36,10 +38,10 @@ pub(crate) fn set_line(text: &str, key: &str, separator: &str, value: &str) -> S
             (*line).to_owned()
         }
     });
-    replaced.collect()
+    new_lines.collect()
 }
 
-fn append(text: &str, line: &str) -> String {
+fn append_line(text: &str, line: &str) -> String {
     let newline = if text.is_empty() || text.ends_with('\n') { "" } else { "\n" };
     format!("{text}{newline}{line}\n")
 }
@@ -55,37 +57,37 @@ pub(crate) fn set_value(
     match (format, section) {
         (SettingSyntax::Words, _) => {
             // Reuse the existing whitespace, to keep columns aligned.
-            let old = text.lines().rfind(|line| line.split_whitespace().next() == Some(key));
-            let gap = old.and_then(|line| {
-                let rest = line.trim_start().strip_prefix(key)?;
-                Some(&rest[..rest.len() - rest.trim_start().len()])
+            let existing_line = text.lines().rfind(|line| line.split_whitespace().next() == Some(key));
+            let gap = existing_line.and_then(|line| {
+                let after_key = line.trim_start().strip_prefix(key)?;
+                Some(&after_key[..after_key.len() - after_key.trim_start().len()])
             });
             set_line(text, key, gap.unwrap_or("\t"), value)
         }
         (SettingSyntax::Apt, _) => {
             // A line with other statements or scopes stays; the last assignment wins anyway.
             let sets_only_key = |line: &&str| {
-                let value = line.trim().strip_prefix(key).and_then(|rest| rest.strip_suffix("\";"));
+                let value = line.trim().strip_prefix(key).and_then(|after_key| after_key.strip_suffix("\";"));
                 value
-                    .and_then(|rest| rest.trim_start().strip_prefix('"'))
+                    .and_then(|after_key| after_key.trim_start().strip_prefix('"'))
                     .is_some_and(|value| !value.contains('"'))
             };
             let other_lines: String =
                 text.split_inclusive('\n').filter(|line| !sets_only_key(line)).collect();
-            append(&other_lines, &format!("{key} \"{value}\";"))
+            append_line(&other_lines, &format!("{key} \"{value}\";"))
         }
         (SettingSyntax::Equals, None) => set_line(text, key, " = ", value),
         (SettingSyntax::Equals, Some(section)) => {
             let header = format!("[{section}]");
             let Some(start) = text.split_inclusive('\n').position(|line| line.trim() == header) else {
-                return append(&append(text, &header), &format!("{key}={value}"));
+                return append_line(&append_line(text, &header), &format!("{key}={value}"));
             };
             let lines: Vec<&str> = text.split_inclusive('\n').collect();
-            let length = lines[start + 1..].iter().take_while(|line| !line.starts_with('[')).count();
+            let section_len = lines[start + 1..].iter().take_while(|line| !line.starts_with('[')).count();
             let (head, tail) = lines.split_at(start + 1);
-            let (body, after) = tail.split_at(length);
-            let head = append("", head.concat().trim_end_matches('\n'));
-            format!("{head}{}{}", set_line(&body.concat(), key, "=", value), after.concat())
+            let (body, later_sections) = tail.split_at(section_len);
+            let head = append_line("", head.concat().trim_end_matches('\n'));
+            format!("{head}{}{}", set_line(&body.concat(), key, "=", value), later_sections.concat())
         }
     }
 }
@@ -100,20 +102,20 @@ pub(crate) fn remove_word(text: &str, word: &str, line_filter: Option<&str>) -> 
         if !is_selected || !tokens().any(|token| token == word) {
             return line.to_owned();
         }
-        let mut edited = String::new();
-        let mut rest = line;
-        while let Some(start) = rest.find(word) {
-            let (before, after) = (&rest[..start], &rest[start + word.len()..]);
+        let mut edited_line = String::new();
+        let mut unscanned_text = line;
+        while let Some(start) = unscanned_text.find(word) {
+            let (before, after) = (&unscanned_text[..start], &unscanned_text[start + word.len()..]);
             let is_word = before.ends_with(char::is_whitespace)
                 && (after.is_empty() || after.starts_with(char::is_whitespace));
-            edited.push_str(if is_word {
+            edited_line.push_str(if is_word {
                 before.trim_end_matches([' ', '\t'])
             } else {
-                &rest[..start + word.len()]
+                &unscanned_text[..start + word.len()]
             });
-            rest = after;
+            unscanned_text = after;
         }
-        edited + rest
+        edited_line + unscanned_text
     });
     lines.collect()
 }
@@ -121,21 +123,22 @@ pub(crate) fn remove_word(text: &str, word: &str, line_filter: Option<&str>) -> 
 /// Adds the missing mount options to the fstab entry of `path`.
 pub(crate) fn add_mount_options(text: &str, path: &str, options: &[String]) -> String {
     let lines = text.split_inclusive('\n').map(|line| {
-        let fields: Vec<&str> = line.split_whitespace().collect();
+        let fstab_fields: Vec<&str> = line.split_whitespace().collect();
         if line.trim_start().starts_with('#')
-            || fields.len() < 3
-            || !fstab::is_same_mount_point(fields[1], path)
+            || fstab_fields.len() < 3
+            || !fstab::is_same_mount_point(fstab_fields[1], path)
         {
             return line.to_owned();
         }
         let is_present =
-            |option: &&String| fields.get(3).is_some_and(|present| fstab::has_option(present, option));
-        let added: String =
+            |option: &&String| fstab_fields.get(3).is_some_and(|present| fstab::has_option(present, option));
+        let added_options: String =
             options.iter().filter(|option| !is_present(option)).map(|option| format!(",{option}")).collect();
         // Append to the options field or, if there is none, after the type.
-        let (field, defaults) = fields.get(3).map_or((fields[2], " defaults"), |field| (field, ""));
+        let (field, defaults) =
+            fstab_fields.get(3).map_or((fstab_fields[2], " defaults"), |field| (field, ""));
         let end = field.as_ptr() as usize - line.as_ptr() as usize + field.len();
-        format!("{}{defaults}{added}{}", &line[..end], &line[end..])
+        format!("{}{defaults}{added_options}{}", &line[..end], &line[end..])
     });
     lines.collect()
 }
@@ -146,47 +149,48 @@ mod tests {
 
     #[test]
     fn replaces_a_value_in_place_or_appends_it() {
-        let text = "# UMASK x\r\nUMASK\t\t022\r\nUMASKS 1\r\n";
-        let changed = set_value(text, SettingSyntax::Words, None, "UMASK", "027");
-        assert_eq!(changed, text.replace("022", "027"));
+        let login_defs = "# UMASK x\r\nUMASK\t\t022\r\nUMASKS 1\r\n";
+        let new_text = set_value(login_defs, SettingSyntax::Words, None, "UMASK", "027");
+        assert_eq!(new_text, login_defs.replace("022", "027"));
         assert_eq!(set_value("a 1", SettingSyntax::Words, None, "B", "2"), "a 1\nB\t2\n");
         assert_eq!(set_line("minlen=8\n", "minlen", " = ", "14"), "minlen = 14\n");
     }
 
     #[test]
     fn finds_or_creates_the_section() {
-        let set =
+        let set_storage =
             |text: &str| set_value(text, SettingSyntax::Equals, Some("Journal"), "Storage", "persistent");
-        assert_eq!(set(""), "[Journal]\nStorage=persistent\n");
+        assert_eq!(set_storage(""), "[Journal]\nStorage=persistent\n");
         assert_eq!(
-            set("[Journal]\nStorage=auto\n[X]\nStorage=1\n"),
+            set_storage("[Journal]\nStorage=auto\n[X]\nStorage=1\n"),
             "[Journal]\nStorage=persistent\n[X]\nStorage=1\n"
         );
-        assert_eq!(set("[Journal]\nA=1\n"), "[Journal]\nA=1\nStorage=persistent\n");
+        assert_eq!(set_storage("[Journal]\nA=1\n"), "[Journal]\nA=1\nStorage=persistent\n");
         let apt = set_value("A::B \"1\";\n", SettingSyntax::Apt, None, "A::B", "0");
         assert_eq!(apt, "A::B \"0\";\n");
-        let shared = "A::B \"1\"; C \"2\";\nA::BC \"3\";\n";
+        let shared_line_config = "A::B \"1\"; C \"2\";\nA::BC \"3\";\n";
         assert_eq!(
-            set_value(shared, SettingSyntax::Apt, None, "A::B", "0"),
-            format!("{shared}A::B \"0\";\n")
+            set_value(shared_line_config, SettingSyntax::Apt, None, "A::B", "0"),
+            format!("{shared_line_config}A::B \"0\";\n")
         );
     }
 
     #[test]
     fn removes_a_word_and_keeps_the_rest_of_the_line() {
-        let text = "auth [success=1]\tpam_unix.so nullok try_first_pass\n# pam_unix.so nullok\nx nullok\nauth pam_unix.so nullok\n";
-        let edited = remove_word(text, "nullok", Some("pam_unix.so"));
+        let pam_config = "auth [success=1]\tpam_unix.so nullok try_first_pass\n# pam_unix.so nullok\nx nullok\nauth pam_unix.so nullok\n";
+        let new_config = remove_word(pam_config, "nullok", Some("pam_unix.so"));
         let expected = "auth [success=1]\tpam_unix.so try_first_pass\n# pam_unix.so nullok\nx nullok\nauth pam_unix.so\n";
-        assert_eq!(edited, expected);
+        assert_eq!(new_config, expected);
     }
 
     #[test]
     fn adds_mount_options_to_the_matching_entry_only() {
-        let text = "#tmpfs /tmp x y\ntmpfs  /tmp\ttmpfs defaults  0 0\n/dev/a /tmp/x ext4 defaults 0 0\n";
+        let fstab_text =
+            "#tmpfs /tmp x y\ntmpfs  /tmp\ttmpfs defaults  0 0\n/dev/a /tmp/x ext4 defaults 0 0\n";
         let options = ["nodev".to_owned(), "nosuid".to_owned()];
-        let changed = add_mount_options(text, "/tmp", &options);
-        assert_eq!(changed, text.replacen("tmpfs defaults  0", "tmpfs defaults,nodev,nosuid  0", 1));
-        assert_eq!(add_mount_options(&changed, "/tmp", &options), changed);
+        let new_fstab = add_mount_options(fstab_text, "/tmp", &options);
+        assert_eq!(new_fstab, fstab_text.replacen("tmpfs defaults  0", "tmpfs defaults,nodev,nosuid  0", 1));
+        assert_eq!(add_mount_options(&new_fstab, "/tmp", &options), new_fstab);
         assert_eq!(
             add_mount_options("tmpfs /tmp tmpfs\n", "/tmp", &options),
             "tmpfs /tmp tmpfs defaults,nodev,nosuid\n"
@@ -196,8 +200,8 @@ mod tests {
 
     #[test]
     fn adds_an_option_again_if_a_later_one_overrides_it() {
-        let changed =
+        let new_fstab =
             add_mount_options("tmpfs /tmp/ tmpfs noexec,exec 0 0\n", "/tmp", &["noexec".to_owned()]);
-        assert_eq!(changed, "tmpfs /tmp/ tmpfs noexec,exec,noexec 0 0\n");
+        assert_eq!(new_fstab, "tmpfs /tmp/ tmpfs noexec,exec,noexec 0 0\n");
     }
 }

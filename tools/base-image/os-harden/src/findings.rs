@@ -22,13 +22,13 @@ enum Record {
     Audit(Box<Audit>),
 }
 
-/// A complete audit.
+/// The output of one os-audit run: its summary record, and the checks that did not pass.
 #[derive(Debug)]
 pub(crate) struct Findings {
     pub(crate) audit: Audit,
     pub(crate) fixes: Vec<Fix>,
     /// Failed and unknown checks without a remedy.
-    pub(crate) manual: Vec<Finding>,
+    pub(crate) manual_fixes: Vec<Finding>,
 }
 
 /// A failed check and its remedy.
@@ -41,7 +41,7 @@ pub(crate) struct Fix {
 impl Findings {
     /// Requires the closing record: half an audit would look like a healthy system.
     pub(crate) fn read(input: &Input) -> cli::Result<Self> {
-        let (mut fixes, mut manual) = (Vec::new(), Vec::new());
+        let (mut fixes, mut manual_fixes) = (Vec::new(), Vec::new());
         let mut summary: Option<Box<Audit>> = None;
         for record in input.records::<Record>()? {
             match record? {
@@ -49,16 +49,20 @@ impl Findings {
                     AuditFinding { finding, remedy: Some(remedy), .. } => {
                         fixes.push(Fix::new(finding, remedy).context("reading what os-audit found")?);
                     }
-                    AuditFinding { finding, .. } => manual.extend(finding.is_failing().then_some(finding)),
+                    AuditFinding { finding, .. } => {
+                        manual_fixes.extend(finding.is_failing().then_some(finding));
+                    }
                 },
                 Record::Audit(audit) => {
-                    let system = |audit: &Audit| {
+                    let system_identity = |audit: &Audit| {
                         (audit.place, audit.root.clone().unwrap_or_else(|| audit.target.clone()))
                     };
-                    if let Some(first) = summary.filter(|first| system(first) != system(&audit)) {
+                    if let Some(first_audit) =
+                        summary.filter(|first_audit| system_identity(first_audit) != system_identity(&audit))
+                    {
                         let reason = format!(
                             "these are findings of two systems, {} and {}",
-                            first.target, audit.target
+                            first_audit.target, audit.target
                         );
                         return Err(cli::Error::invalid(format!("reading {input}"), reason));
                     }
@@ -70,7 +74,7 @@ impl Findings {
             let reason = "no record `audit` ends the findings: os-audit failed, or was cut off";
             return Err(cli::Error::invalid(format!("reading {input}"), reason));
         };
-        Ok(Self { audit: *audit, fixes, manual })
+        Ok(Self { audit: *audit, fixes, manual_fixes })
     }
 
     /// Fails unless the audited system is the one that would be changed.
@@ -95,14 +99,14 @@ impl Findings {
             _ => {}
         }
         let system = StagedSystem::open(destination)?;
-        let audited = root.as_ref().unwrap_or(target);
+        let audited_root = root.as_ref().unwrap_or(target);
         let release = system.read_text("/etc/os-release").context("reading the release")?;
         let local_distro = release.map(|text| OsRelease::parse(&text).name_and_version());
         let differ = |a: &Option<String>, b: &Option<String>| a.is_some() && b.is_some() && a != b;
         let reason = if self.audit.place == AuditTargetKind::Tree
-            && is_other_tree(Path::new(audited), &destination.root)
+            && is_other_tree(Path::new(audited_root), &destination.root)
         {
-            format!("these are findings of {audited}, not of {}", destination.root.display())
+            format!("these are findings of {audited_root}, not of {}", destination.root.display())
         } else if differ(distro, &local_distro) {
             format!(
                 "these are findings of {}, but this is {}",
@@ -129,15 +133,15 @@ impl Fix {
     /// Validates a remedy, and derives the fields that earlier releases did not write.
     fn new(finding: Finding, mut remedy: Remedy) -> Result<Self> {
         validate(&remedy)?;
-        let want = finding.want.as_deref().unwrap_or_default();
+        let expected_text = finding.want.as_deref().unwrap_or_default();
         match &mut remedy {
             Remedy::Sysctl { value, accepted, .. }
             | Remedy::Sshd { value, accepted, .. }
             | Remedy::Setting { value, accepted, .. } => {
-                accepted.get_or_insert_with(|| parse_want(want, value));
+                accepted.get_or_insert_with(|| parse_want(expected_text, value));
             }
             Remedy::File { keep_existing, image_only, .. } => {
-                *keep_existing |= want == "a file";
+                *keep_existing |= expected_text == "a file";
                 *image_only |= ["machine-id-empty", "random-seed-absent"].contains(&finding.check.as_str());
             }
             _ => {}
@@ -168,9 +172,9 @@ fn parse_want(want: &str, target: &str) -> AcceptedValues {
         [min, "or", "more"] => range(min, ""),
         [max, "or", "less"] => range("", max),
         _ => {
-            let words = want.split(" or ").filter(|word| !word.is_empty());
+            let alternatives = want.split(" or ").filter(|word| !word.is_empty());
             AcceptedValues {
-                any: words.chain([target]).map(str::to_owned).collect(),
+                any: alternatives.chain([target]).map(str::to_owned).collect(),
                 ..AcceptedValues::default()
             }
         }

@@ -16,11 +16,11 @@ use crate::state::{self, Requirement};
 const SYSCTL_DROP_IN: &str = "/etc/sysctl.d/99-zz-bareplane-hardening.conf";
 const SSHD_DROP_IN: &str = "/etc/ssh/sshd_config.d/00-bareplane-hardening.conf";
 const MODPROBE_DROP_IN: &str = "/etc/modprobe.d/bareplane-hardening.conf";
-const HEADER: &str = "# By os-harden.\n";
+const FILE_HEADER: &str = "# By os-harden.\n";
 
 /// The system after the fixes, and the fixes that change it.
 pub(crate) struct Staging<'a> {
-    pub(crate) after: StagedSystem,
+    pub(crate) fixed_system: StagedSystem,
     pub(crate) fixes: Vec<&'a Fix>,
 }
 
@@ -40,14 +40,14 @@ pub(crate) fn find_outdated(tree: &StagedSystem, fixes: &[Fix]) -> cli::Result<O
 
 /// Stages each fix whose check still fails. Edits that would not make it pass are dropped.
 pub(crate) fn stage<'a>(before: &StagedSystem, fixes: &'a [Fix]) -> cli::Result<Staging<'a>> {
-    let mut staging = Staging { after: before.clone(), fixes: Vec::new() };
+    let mut staging = Staging { fixed_system: before.clone(), fixes: Vec::new() };
     for fix in fixes {
         let context = format!("fixing {}", fix.finding.check);
         if state::passes(before, &fix.remedy).context(&context)? {
             continue;
         }
-        if let Some(after) = try_remedy(&staging.after, &fix.remedy).context(&context)? {
-            staging.after = after;
+        if let Some(fixed_system) = try_remedy(&staging.fixed_system, &fix.remedy).context(&context)? {
+            staging.fixed_system = fixed_system;
             staging.fixes.push(fix);
         }
     }
@@ -55,11 +55,11 @@ pub(crate) fn stage<'a>(before: &StagedSystem, fixes: &'a [Fix]) -> cli::Result<
 }
 
 fn try_remedy(tree: &StagedSystem, remedy: &Remedy) -> Result<Option<StagedSystem>> {
-    let mut after = tree.clone();
+    let mut fixed_system = tree.clone();
     if !state::passes(tree, remedy)? {
-        stage_remedy(&mut after, remedy)?;
+        stage_remedy(&mut fixed_system, remedy)?;
     }
-    Ok(state::passes(&after, remedy)?.then_some(after))
+    Ok(state::passes(&fixed_system, remedy)?.then_some(fixed_system))
 }
 
 fn stage_remedy(tree: &mut StagedSystem, remedy: &Remedy) -> Result<()> {
@@ -90,9 +90,10 @@ fn stage_remedy(tree: &mut StagedSystem, remedy: &Remedy) -> Result<()> {
         }
         Remedy::Module { name } => tree.edit(MODPROBE_DROP_IN, 0o644, |text| {
             // `blacklist` also prevents loading the module by an alias.
-            let text = edit::set_line(&with_header(text), &format!("install {name}"), " ", "/bin/false");
+            let modprobe_text =
+                edit::set_line(&with_header(text), &format!("install {name}"), " ", "/bin/false");
             let blacklist = format!("blacklist {name}\n");
-            if text.contains(&blacklist) { text } else { text + &blacklist }
+            if modprobe_text.contains(&blacklist) { modprobe_text } else { modprobe_text + &blacklist }
         })?,
         Remedy::Mask { unit } => tree.mask(unit),
         Remedy::Setting { path, form: format, section, key, value, accepted } => {
@@ -106,13 +107,19 @@ fn stage_remedy(tree: &mut StagedSystem, remedy: &Remedy) -> Result<()> {
             set_key(tree, &key, &requirement)?;
         }
         Remedy::Word { path, word, with: line_filter } => {
-            tree.edit(path, 0o644, |text| edit::remove_word(text, word, line_filter.as_deref()))?;
+            tree.edit(path, 0o644, |modprobe_text| {
+                edit::remove_word(modprobe_text, word, line_filter.as_deref())
+            })?;
         }
         Remedy::Mount { path, options } => {
-            tree.edit("/etc/fstab", 0o644, |text| edit::add_mount_options(text, path, options))?;
+            tree.edit("/etc/fstab", 0o644, |modprobe_text| {
+                edit::add_mount_options(modprobe_text, path, options)
+            })?;
         }
         Remedy::Lock { name } => {
-            tree.edit("/etc/shadow", 0o640, |text| accounts::lock_empty_password(text, name))?;
+            tree.edit("/etc/shadow", 0o640, |modprobe_text| {
+                accounts::lock_empty_password(modprobe_text, name)
+            })?;
         }
     }
     Ok(())
@@ -121,20 +128,23 @@ fn stage_remedy(tree: &mut StagedSystem, remedy: &Remedy) -> Result<()> {
 /// Sets a sysctl in os-harden's drop-in. The drop-in overrides other files, so it repeats a passing value
 /// that they or the running kernel already have.
 fn set_parameter(tree: &mut StagedSystem, key: &str, requirement: &Requirement) -> Result<()> {
-    let running = tree.running_parameter(key);
+    let running_value = tree.running_parameter(key);
     let parameters = SysctlParameters::read(tree)?;
-    let configured =
+    let configured_values =
         parameters.effective_assignments(key).into_iter().filter_map(|line| line.value.as_deref());
-    let passing = configured.chain(running.as_deref()).find(|value| requirement.accepts(value));
-    let value = passing.unwrap_or(requirement.target);
-    tree.edit(SYSCTL_DROP_IN, 0o644, |text| edit::set_line(&with_header(text), key, " = ", value))?;
-    if running.as_ref().is_some_and(|value| !requirement.accepts(value)) {
-        tree.set_running_parameter(key, value);
+    let passing_value =
+        configured_values.chain(running_value.as_deref()).find(|value| requirement.accepts(value));
+    let new_value = passing_value.unwrap_or(requirement.target_value);
+    tree.edit(SYSCTL_DROP_IN, 0o644, |text| edit::set_line(&with_header(text), key, " = ", new_value))?;
+    if running_value.as_ref().is_some_and(|new_value| !requirement.accepts(new_value)) {
+        tree.set_running_parameter(key, new_value);
     }
     loop {
         let parameters = SysctlParameters::read(tree)?;
         let mut assignments = parameters.effective_assignments(key).into_iter();
-        match assignments.find(|line| !line.value.as_ref().is_some_and(|value| requirement.accepts(value))) {
+        match assignments
+            .find(|line| !line.value.as_ref().is_some_and(|new_value| requirement.accepts(new_value)))
+        {
             Some(line) if line.file != SYSCTL_DROP_IN => {
                 tree.edit(&line.file, 0o644, |text| edit::comment_out(text, line.line))?;
             }
@@ -166,8 +176,8 @@ fn set_sshd_keyword(
     {
         *tree = with_drop_in;
     } else {
-        let shipped = tree.read_text(hardening::sshd::config_path(tree))?.unwrap_or_default();
-        tree.edit(sshd::CONFIG_PATHS[0], 0o600, |_| format!("{keyword} {value}\n{shipped}"))?;
+        let existing_config = tree.read_text(hardening::sshd::config_path(tree))?.unwrap_or_default();
+        tree.edit(sshd::CONFIG_PATHS[0], 0o600, |_| format!("{keyword} {value}\n{existing_config}"))?;
     }
     loop {
         match sshd::effective(&hardening::sshd::read_directives(tree)?, &lowercase_keyword) {
@@ -180,24 +190,26 @@ fn set_sshd_keyword(
 }
 
 fn set_key(tree: &mut StagedSystem, key: &ConfigKey, requirement: &Requirement) -> Result<()> {
-    let value = requirement.replacement(key.read(tree)?.as_ref().map(|current| current.text.as_str()));
-    let set = |text: &str| edit::set_value(text, key.form, key.section, key.name, &value);
+    let new_value = requirement.replacement(key.read(tree)?.as_ref().map(|current| current.text.as_str()));
+    let apply_setting = |text: &str| edit::set_value(text, key.form, key.section, key.name, &new_value);
     let edited_file = key.file_to_edit();
-    tree.edit(&edited_file, 0o644, set)?;
-    while let Some(effective) = key.read(tree)? {
-        if requirement.accepts(&effective.text) || effective.is_pam_argument || effective.file == edited_file
+    tree.edit(&edited_file, 0o644, apply_setting)?;
+    while let Some(effective_setting) = key.read(tree)? {
+        if requirement.accepts(&effective_setting.text)
+            || effective_setting.is_pam_argument
+            || effective_setting.file == edited_file
         {
             break;
         }
         // In apt's syntax, a line may also open a scope or set other options.
         if key.form == SettingSyntax::Apt {
-            return tree.edit(&effective.file, 0o644, set);
+            return tree.edit(&effective_setting.file, 0o644, apply_setting);
         }
-        tree.edit(&effective.file, 0o644, |text| edit::comment_out(text, effective.line))?;
+        tree.edit(&effective_setting.file, 0o644, |text| edit::comment_out(text, effective_setting.line))?;
     }
     Ok(())
 }
 
 fn with_header(text: &str) -> String {
-    if text.is_empty() { HEADER.to_owned() } else { text.to_owned() }
+    if text.is_empty() { FILE_HEADER.to_owned() } else { text.to_owned() }
 }

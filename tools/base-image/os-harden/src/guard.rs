@@ -42,7 +42,7 @@ enum Confidence {
 #[derive(Debug, Default)]
 struct Logins {
     /// The best confidence for each user and authentication method.
-    confidence: BTreeMap<(String, String), Confidence>,
+    confidence_by_login: BTreeMap<(String, String), Confidence>,
     key_files: BTreeSet<String>,
     /// The reasons why administrators or their keys are rejected.
     rejections: BTreeSet<String>,
@@ -62,24 +62,25 @@ pub(crate) fn check(before: &StagedSystem, after: &StagedSystem, now: SystemTime
         return refuse("sshd would have no usable host key: add one first", Vec::new());
     }
     // Any user can run su. Where administrators use sudo, the others are unlikely to know root's password.
-    let counts_su = !before
+    let should_count_su = !before
         .accounts()
         .any(|account| account.user.uid != 0 && privilege::sudo_or_doas_grant(&before, &account).is_some());
-    let (old, new) = (Logins::find(&before, counts_su), Logins::find(&after, counts_su));
+    let (old_logins, new_logins) =
+        (Logins::find(&before, should_count_su), Logins::find(&after, should_count_su));
     let is_lost = |(login, confidence): &(&(String, String), &Confidence)| {
-        new.confidence.get(*login) < Some(*confidence)
+        new_logins.confidence_by_login.get(*login) < Some(*confidence)
     };
     let affected_users: BTreeSet<_> =
-        old.confidence.iter().filter(is_lost).map(|((user, _), _)| user).collect();
+        old_logins.confidence_by_login.iter().filter(is_lost).map(|((user, _), _)| user).collect();
     if affected_users.is_empty() {
         return Verdict::default();
     }
-    let best = new.confidence.values().max();
-    if best < Some(&Confidence::Unverified) {
+    let best_confidence = new_logins.confidence_by_login.values().max();
+    if best_confidence < Some(&Confidence::Unverified) {
         let with_pam = sshd::parse("", "UsePAM yes\nKbdInteractiveAuthentication no", &mut |_| Vec::new());
         after.sshd_config.splice(..0, with_pam);
-        let advice = if Logins::find(&after, counts_su)
-            .confidence
+        let advice = if Logins::find(&after, should_count_su)
+            .confidence_by_login
             .values()
             .any(|confidence| *confidence == Confidence::Certain)
         {
@@ -87,31 +88,36 @@ pub(crate) fn check(before: &StagedSystem, after: &StagedSystem, now: SystemTime
         } else {
             "give an administrator a key first"
         };
-        return refuse(advice, new.rejections.into_iter().collect());
+        return refuse(advice, new_logins.rejections.into_iter().collect());
     }
-    let remaining = || new.confidence.iter().filter(|(_, confidence)| **confidence >= Confidence::Unverified);
-    let locked_out =
-        affected_users.into_iter().filter(|user| !remaining().any(|((name, _), _)| name == *user));
+    let remaining_logins = || {
+        new_logins.confidence_by_login.iter().filter(|(_, confidence)| **confidence >= Confidence::Unverified)
+    };
+    let locked_out_users =
+        affected_users.into_iter().filter(|user| !remaining_logins().any(|((name, _), _)| name == *user));
     let mut warnings: Vec<_> =
-        locked_out.map(|user| format!("{user} will no longer get a root shell over SSH")).collect();
-    if best == Some(&Confidence::Unverified) {
-        let logins: Vec<_> = remaining().map(|((user, method), _)| format!("{user} by {method}")).collect();
+        locked_out_users.map(|user| format!("{user} will no longer get a root shell over SSH")).collect();
+    if best_confidence == Some(&Confidence::Unverified) {
+        let logins: Vec<_> =
+            remaining_logins().map(|((user, method), _)| format!("{user} by {method}")).collect();
         warnings.push(format!(
             "the files cannot prove that the remaining logins work, so test one: {}",
             logins.join(", ")
         ));
     }
-    Verdict { blocking_advice: None, warnings, key_files: new.key_files }
+    Verdict { blocking_advice: None, warnings, key_files: new_logins.key_files }
 }
 
 impl Logins {
-    fn find(host: &Host, counts_su: bool) -> Self {
+    fn find(host: &Host, should_count_su: bool) -> Self {
         let mut logins = Self::default();
         if host.tree.masks_unit("ssh") {
             return logins;
         }
         for account in host.accounts() {
-            let Some(privilege) = privilege::find(host, &account, counts_su, &mut logins.rejections) else {
+            let Some(privilege) =
+                privilege::find_privilege(host, &account, should_count_su, &mut logins.rejections)
+            else {
                 continue;
             };
             for session in daemon::sessions(host, &account) {
@@ -134,8 +140,9 @@ impl Logins {
     }
 
     fn add(&mut self, user: &str, method: &str, confidence: Confidence) {
-        let best = self.confidence.entry((user.to_owned(), method.to_owned())).or_insert(confidence);
-        *best = confidence.max(*best);
+        let best_confidence =
+            self.confidence_by_login.entry((user.to_owned(), method.to_owned())).or_insert(confidence);
+        *best_confidence = confidence.max(*best_confidence);
     }
 
     /// Adds the methods, or the required sequences of methods, that succeed in a session.
@@ -145,8 +152,9 @@ impl Logins {
         if !["yes", "prohibit-password", "without-password"].contains(&root_login.as_str()) {
             return;
         }
-        let keys = keys::find(host, account, session, privilege.needs_terminal, &mut self.rejections);
-        let password = match account.shadow_entry {
+        let keys =
+            keys::find_credentials(host, account, session, privilege.needs_terminal, &mut self.rejections);
+        let password_confidence = match account.shadow_entry {
             _ if root_login != "yes" => None,
             Some(secret) if secret.has_empty_password() => {
                 session.is_enabled("permitemptypasswords").then_some(Confidence::Doubtful)
@@ -154,25 +162,27 @@ impl Logins {
             _ if account.expiry == Expiry::Password => account.has_password().then_some(Confidence::Doubtful),
             _ => host.password_confidence(account),
         };
-        for list in session.required_methods() {
+        for method_list in session.required_methods() {
             // Each `publickey` of a list needs another key.
-            let mut unused = keys.iter();
-            let succeeds = |method: &str| match daemon::method_name(method) {
+            let mut unused_keys = keys.iter();
+            let method_confidence = |method: &str| match daemon::method_name(method) {
                 method if !session.offers(method) => None,
-                "publickey" => unused.next().map(|key| key.confidence),
-                "password" => password,
+                "publickey" => unused_keys.next().map(|key| key.confidence),
+                "password" => password_confidence,
                 // As a second factor, PAM may ask for a code instead of the password.
                 "keyboard-interactive" if session.is_enabled("usepam") && root_login == "yes" => {
-                    password.or(list.contains(',').then_some(Confidence::Unverified))
+                    password_confidence.or(method_list.contains(',').then_some(Confidence::Unverified))
                 }
                 "gssapi-with-mic" => host.tree.exists("/etc/krb5.keytab").then_some(Confidence::Unverified),
                 "hostbased" => Some(Confidence::Doubtful),
                 _ => None,
             };
-            let Some(confidence) = list.split(',').map(succeeds).min().flatten() else { continue };
+            let Some(confidence) = method_list.split(',').map(method_confidence).min().flatten() else {
+                continue;
+            };
             let confidence = confidence.min(privilege.confidence);
-            self.add(&account.user.name, list, confidence);
-            if confidence == Confidence::Certain && list.contains("publickey") {
+            self.add(&account.user.name, method_list, confidence);
+            if confidence == Confidence::Certain && method_list.contains("publickey") {
                 self.key_files.extend(keys.iter().filter_map(|key| key.file.clone()));
             }
         }

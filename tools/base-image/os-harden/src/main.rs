@@ -180,28 +180,31 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 
 fn plan(options: &HardenArgs, format: Option<ExportFormat>, out: &mut Out) -> cli::Result {
     let (findings, tree) = options.read()?;
-    let before = StagedSystem::open(&options.place)?;
-    if let Some(error) = fix::find_outdated(&before, &findings.fixes)? {
+    let original_system = StagedSystem::open(&options.place)?;
+    if let Some(error) = fix::find_outdated(&original_system, &findings.fixes)? {
         return Err(error);
     }
-    let staging = fix::stage(&before, &findings.fixes)?;
-    let verdict = guard::check(&before, &staging.after, SystemTime::now());
+    let staging = fix::stage(&original_system, &findings.fixes)?;
+    let verdict = guard::check(&original_system, &staging.fixed_system, SystemTime::now());
     if !report_lockout(&verdict, out)? {
         return Ok(Answer::No);
     }
-    let ineffective = still_failing(&findings.fixes, &staging.after)?;
+    let ineffective_findings = still_failing(&findings.fixes, &staging.fixed_system)?;
     let status = if let Some(format) = format {
-        let text = match format {
-            ExportFormat::Ansible => render::ansible(&before, &staging.fixes, &verdict.key_files),
-            ExportFormat::Shell => render::shell(&before, &staging.fixes, &verdict.key_files),
+        let script_text = match format {
+            ExportFormat::Ansible => render::ansible(&original_system, &staging.fixes, &verdict.key_files),
+            ExportFormat::Shell => render::shell(&original_system, &staging.fixes, &verdict.key_files),
         };
-        out.write(text.as_bytes())?;
+        out.write(script_text.as_bytes())?;
         Answer::Yes
     } else {
-        let planned = plan_apply::plan(&tree, &staging.after.desired_state(), out)?;
-        if out.emit_findings(&ineffective)? == Answer::Yes { planned } else { Answer::No }
+        let plan_status = plan_apply::plan(&tree, &staging.fixed_system.desired_state(), out)?;
+        if out.emit_findings(&ineffective_findings)? == Answer::Yes { plan_status } else { Answer::No }
     };
-    report_remaining(&format!("{} to fix", staging.fixes.len()), &[ineffective, findings.manual].concat());
+    report_remaining(
+        &format!("{} to fix", staging.fixes.len()),
+        &[ineffective_findings, findings.manual_fixes].concat(),
+    );
     Ok(status)
 }
 
@@ -209,32 +212,36 @@ fn apply(options: &HardenArgs, journals_to_keep: usize, out: &mut Out) -> cli::R
     // New directories must be readable by services, and writable by root alone.
     umask(Mode::S_IWGRP | Mode::S_IWOTH);
     let (findings, tree) = options.read()?;
-    let rolled_back = roll_back(&tree, out)?;
-    let before = StagedSystem::open(&options.place)?;
-    let interrupted = INTERRUPTED_CHANGE.pass_if(&findings.audit.target, false);
-    if let Some(error) = fix::find_outdated(&before, &findings.fixes)? {
-        return if rolled_back.is_empty() { Err(error) } else { out.emit_findings([interrupted]) };
+    let rolled_back_changes = roll_back(&tree, out)?;
+    let original_system = StagedSystem::open(&options.place)?;
+    let interruption_finding = INTERRUPTED_CHANGE.pass_if(&findings.audit.target, false);
+    if let Some(error) = fix::find_outdated(&original_system, &findings.fixes)? {
+        return if rolled_back_changes.is_empty() {
+            Err(error)
+        } else {
+            out.emit_findings([interruption_finding])
+        };
     }
-    let staging = fix::stage(&before, &findings.fixes)?;
-    if !report_lockout(&guard::check(&before, &staging.after, SystemTime::now()), out)? {
+    let staging = fix::stage(&original_system, &findings.fixes)?;
+    if !report_lockout(&guard::check(&original_system, &staging.fixed_system, SystemTime::now()), out)? {
         return Ok(Answer::No);
     }
-    let desired = staging.after.desired_state();
-    let planned = tree.plan(&desired).context("comparing")?;
-    plan_apply::apply(&tree, &desired, journals_to_keep, out)?;
+    let desired_state = staging.fixed_system.desired_state();
+    let file_plan = tree.plan(&desired_state).context("comparing")?;
+    plan_apply::apply(&tree, &desired_state, journals_to_keep, out)?;
 
-    let mut failing = still_failing(&findings.fixes, &before)?;
-    let is_fixed = |fix: &&&Fix| !failing.contains(&fix.ineffective_finding());
-    let fixed = staging.fixes.iter().filter(is_fixed).count();
+    let mut failing_findings = still_failing(&findings.fixes, &original_system)?;
+    let is_fixed = |fix: &&&Fix| !failing_findings.contains(&fix.ineffective_finding());
+    let fixed_count = staging.fixes.iter().filter(is_fixed).count();
     // An audit of the half-changed tree has no findings for the changes that the rollback reverted.
     let is_reapplied = |old: &Change| {
-        planned.changes().any(|new| new.path == old.path && new.after_sha256 == old.before_sha256)
+        file_plan.changes().any(|new| new.path == old.path && new.after_sha256 == old.before_sha256)
     };
-    if !rolled_back.iter().all(is_reapplied) {
-        failing.push(interrupted);
+    if !rolled_back_changes.iter().all(is_reapplied) {
+        failing_findings.push(interruption_finding);
     }
-    let status = out.emit_findings(&failing)?;
-    report_remaining(&format!("{fixed} fixed"), &[failing, findings.manual].concat());
+    let status = out.emit_findings(&failing_findings)?;
+    report_remaining(&format!("{fixed_count} fixed"), &[failing_findings, findings.manual_fixes].concat());
     Ok(status)
 }
 
@@ -243,12 +250,12 @@ fn roll_back(tree: &FileTree, out: &mut Out) -> cli::Result<Vec<Change>> {
     let mut changes = Vec::new();
     if tree.has_journals().context("comparing")? {
         let mut writer = tree.open().context("taking the lock")?;
-        for recovered in writer.recover().context("undoing an unfinished change")? {
-            cli::warn(format!("change {} was left unfinished: undone", recovered.id));
-            for path in &recovered.conflicts {
+        for recovered_change in writer.recover().context("undoing an unfinished change")? {
+            cli::warn(format!("change {} was left unfinished: undone", recovered_change.id));
+            for path in &recovered_change.conflicts {
                 cli::warn(format!("{} was changed by another program: left alone", path.display()));
             }
-            changes.extend(recovered.changes);
+            changes.extend(recovered_change.changes);
         }
     }
     changes.iter().try_for_each(|change| out.emit(change))?;
@@ -257,16 +264,16 @@ fn roll_back(tree: &FileTree, out: &mut Out) -> cli::Result<Vec<Change>> {
 
 /// Returns the findings whose fix is not in effect on a tree.
 fn still_failing(fixes: &[Fix], tree: &StagedSystem) -> cli::Result<Vec<Finding>> {
-    let mut failing = Vec::new();
+    let mut failing_findings = Vec::new();
     for fix in fixes {
         if !state::passes(tree, &fix.remedy).context("reading the settings back")? {
-            failing.push(fix.ineffective_finding());
+            failing_findings.push(fix.ineffective_finding());
         }
     }
-    Ok(failing)
+    Ok(failing_findings)
 }
 
-/// Prints the guard's warnings, and returns whether the changes may be made.
+/// Prints the warnings of the lockout check, and returns whether the changes may be made.
 fn report_lockout(verdict: &guard::Verdict, out: &mut Out) -> cli::Result<bool> {
     verdict
         .warnings
@@ -284,9 +291,9 @@ fn report_lockout(verdict: &guard::Verdict, out: &mut Out) -> cli::Result<bool> 
 fn report_remaining(summary: &str, remaining: &[Finding]) {
     if !remaining.is_empty() {
         let checks: BTreeSet<_> = remaining.iter().map(|finding| finding.check.as_str()).collect();
-        let need = if remaining.len() == 1 { "needs" } else { "need" };
+        let need_verb = if remaining.len() == 1 { "needs" } else { "need" };
         cli::warn_with_hint(
-            format!("{summary}, {} {need} you: {}", remaining.len(), Vec::from_iter(checks).join(", ")),
+            format!("{summary}, {} {need_verb} you: {}", remaining.len(), Vec::from_iter(checks).join(", ")),
             "os-audit shows the file and the fix of each",
         );
     }

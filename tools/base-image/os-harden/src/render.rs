@@ -12,10 +12,10 @@ use hardening::{Files, Scale};
 
 use crate::findings::{Fix, parse_mode};
 use crate::staged::StagedSystem;
-use crate::state::{self, Requirement, STICKY};
+use crate::state::{self, Requirement, STICKY_BIT};
 
 const SHELL_FUNCTIONS: &str = include_str!("render/functions.sh");
-const HEADER: &str = "# By os-harden: for machines like the one that was judged.\n";
+const SCRIPT_HEADER: &str = "# By os-harden: for machines like the one that was judged.\n";
 
 /// A group of shell commands. Tasks run in the order of the variants, so that nothing changes before the key
 /// check.
@@ -57,9 +57,9 @@ impl Task {
 
 pub(crate) fn shell(tree: &StagedSystem, fixes: &[&Fix], key_files: &BTreeSet<String>) -> String {
     let tasks = group_by_task(tree, fixes, key_files);
-    let mut text = format!("#!/bin/sh\n{HEADER}{SHELL_FUNCTIONS}");
+    let mut script = format!("#!/bin/sh\n{SCRIPT_HEADER}{SHELL_FUNCTIONS}");
     for (task, commands) in &tasks {
-        text += &format!("\n# {}\n{}\n", task.name(), commands.join("\n"));
+        script += &format!("\n# {}\n{}\n", task.name(), commands.join("\n"));
     }
     let reloads: String = tasks
         .keys()
@@ -67,28 +67,28 @@ pub(crate) fn shell(tree: &StagedSystem, fixes: &[&Fix], key_files: &BTreeSet<St
         .map(|command| format!("  {command}\n"))
         .collect();
     if !reloads.is_empty() {
-        text += &format!("\nif [ -d /run/systemd/system ]; then\n{reloads}fi\n");
+        script += &format!("\nif [ -d /run/systemd/system ]; then\n{reloads}fi\n");
     }
-    text
+    script
 }
 
 /// Renders a playbook. Commands are `!unsafe` and go to standard input, so that Ansible expands neither `{{
 /// }}` nor `$NAME`.
 pub(crate) fn ansible(tree: &StagedSystem, fixes: &[&Fix], key_files: &BTreeSet<String>) -> String {
     let tasks = group_by_task(tree, fixes, key_files);
-    let mut text = format!("{HEADER}- name: Harden\n  hosts: all\n  gather_facts: false\n");
+    let mut playbook = format!("{SCRIPT_HEADER}- name: Harden\n  hosts: all\n  gather_facts: false\n");
     if tasks.is_empty() {
-        return text + "  tasks: []\n";
+        return playbook + "  tasks: []\n";
     }
-    text += "  vars:\n    os_harden_functions: !unsafe |\n";
-    text.extend(SHELL_FUNCTIONS.lines().map(|line| format!("{}\n", format!("      {line}").trim_end())));
-    text += "  tasks:\n";
+    playbook += "  vars:\n    os_harden_functions: !unsafe |\n";
+    playbook.extend(SHELL_FUNCTIONS.lines().map(|line| format!("{}\n", format!("      {line}").trim_end())));
+    playbook += "  tasks:\n";
     for (task, commands) in &tasks {
-        text += &format!("    - name: {}\n      vars:\n        os_harden_commands:\n", task.name());
-        text.extend(
+        playbook += &format!("    - name: {}\n      vars:\n        os_harden_commands:\n", task.name());
+        playbook.extend(
             commands.iter().map(|command| format!("          - !unsafe {}\n", quoting::yaml_string(command))),
         );
-        text += r#"      ansible.builtin.command:
+        playbook += r#"      ansible.builtin.command:
         cmd: /bin/sh -s
         stdin: "{{ os_harden_functions }}{{ os_harden_commands | join('\n') }}"
       register: os_harden_result
@@ -96,11 +96,11 @@ pub(crate) fn ansible(tree: &StagedSystem, fixes: &[&Fix], key_files: &BTreeSet<
 "#;
     }
     for command in tasks.keys().filter_map(|task| task.reload_command(tree)) {
-        text += &format!(
+        playbook += &format!(
             "    - name: {command}\n      ansible.builtin.command:\n        cmd: {command}\n        removes: /run/systemd/system\n"
         );
     }
-    text
+    playbook
 }
 
 fn group_by_task(
@@ -124,24 +124,32 @@ fn group_by_task(
 }
 
 fn remedy_command(tree: &StagedSystem, remedy: &Remedy) -> (Task, String) {
-    let text = |value: &Option<String>| value.clone().unwrap_or_default();
+    let or_empty = |value: &Option<String>| value.clone().unwrap_or_default();
     match remedy {
         Remedy::Access { path, mode, owner, group, forbidden } => {
-            let forbidden = state::forbidden_bits(mode, forbidden.as_deref()).unwrap_or_default();
-            let sticky = parse_mode(mode).unwrap_or_default() & STICKY;
-            let expected_owner = required_directory_owner(tree, path, forbidden).filter(|_| owner.is_none());
-            let (forbidden, sticky) = (format!("{forbidden:04o}"), format!("{sticky:o}"));
+            let forbidden_bits = state::forbidden_bits(mode, forbidden.as_deref()).unwrap_or_default();
+            let sticky = parse_mode(mode).unwrap_or_default() & STICKY_BIT;
+            let expected_owner =
+                required_directory_owner(tree, path, forbidden_bits).filter(|_| owner.is_none());
+            let (forbidden_bits, sticky) = (format!("{forbidden_bits:04o}"), format!("{sticky:o}"));
             (
                 Task::Files,
                 shell_call(
                     "restrict",
-                    &[path, &forbidden, &sticky, &text(owner), &text(group), &text(&expected_owner)],
+                    &[
+                        path,
+                        &forbidden_bits,
+                        &sticky,
+                        &or_empty(owner),
+                        &or_empty(group),
+                        &or_empty(&expected_owner),
+                    ],
                 ),
             )
         }
         Remedy::File { path, content, mode, group, keep_existing, image_only } => {
             let command = match content {
-                Some(content) => shell_call("put", &[path, mode, &text(group), content]),
+                Some(content) => shell_call("put", &[path, mode, &or_empty(group), content]),
                 None => shell_call("remove", &[path]),
             };
             let unless_exists = if *keep_existing {
@@ -175,13 +183,13 @@ fn remedy_command(tree: &StagedSystem, remedy: &Remedy) -> (Task, String) {
             };
             (
                 Task::Settings,
-                shell_call("setting", &[format, file, &edited_file, &text(section), key, value, &rule]),
+                shell_call("setting", &[format, file, &edited_file, &or_empty(section), key, value, &rule]),
             )
         }
         Remedy::Module { name } => (Task::Settings, shell_call("block_module", &[name])),
         Remedy::Mask { unit } => (Task::Units, shell_call("mask", &[unit])),
         Remedy::Word { path, word, with: line_filter } => {
-            (Task::Settings, shell_call("remove_word", &[path, word, &text(line_filter)]))
+            (Task::Settings, shell_call("remove_word", &[path, word, &or_empty(line_filter)]))
         }
         Remedy::Mount { path, options } => {
             let commands: Vec<_> =
@@ -215,8 +223,9 @@ fn encode_requirement(requirement: &Requirement) -> String {
         }
         _ if accepted.any.is_empty() => format!("range;{};{}", bound(accepted.min), bound(accepted.max)),
         _ => {
-            let words: BTreeSet<_> = accepted.any.iter().flat_map(|word| scale.equivalents(word)).collect();
-            format!("any;{}", Vec::from_iter(words).join(";"))
+            let accepted_values: BTreeSet<_> =
+                accepted.any.iter().flat_map(|word| scale.equivalents(word)).collect();
+            format!("any;{}", Vec::from_iter(accepted_values).join(";"))
         }
     }
 }

@@ -16,7 +16,7 @@ use crate::access;
 use crate::error::{Error, Result};
 
 const UNIT_DIR: &str = "/etc/systemd/system";
-const SHADOW: &str = "/etc/shadow";
+const SHADOW_PATH: &str = "/etc/shadow";
 
 /// Mode and owner of a file or directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,7 +38,7 @@ pub(crate) struct StagedSystem {
     stats: BTreeMap<String, Stat>,
     masked_units: BTreeSet<String>,
     /// Values for the running kernel, by path.
-    parameters: BTreeMap<String, String>,
+    kernel_parameters: BTreeMap<String, String>,
 }
 
 impl StagedSystem {
@@ -46,7 +46,7 @@ impl StagedSystem {
         let root = target.root.canonicalize().context(format!("opening {}", target.root.display()))?;
         let machine = if target.is_live() { Machine::running() } else { Machine::tree(&root) };
         let (contents, stats, masks, parameters) = Default::default();
-        Ok(Self { root, machine, contents, stats, masked_units: masks, parameters })
+        Ok(Self { root, machine, contents, stats, masked_units: masks, kernel_parameters: parameters })
     }
 
     pub(crate) fn is_running(&self) -> bool {
@@ -54,14 +54,14 @@ impl StagedSystem {
     }
 
     /// Returns the path without links; the file need not exist.
-    fn canonical(&self, path: &str) -> String {
+    fn canonical_path(&self, path: &str) -> String {
         let host_path = self.machine.resolve(path);
-        let relative = host_path.as_ref().and_then(|host_path| host_path.strip_prefix(&self.root).ok());
-        relative.map_or_else(|| path.to_owned(), |relative| format!("/{}", relative.display()))
+        let relative_path = host_path.as_ref().and_then(|host_path| host_path.strip_prefix(&self.root).ok());
+        relative_path.map_or_else(|| path.to_owned(), |relative_path| format!("/{}", relative_path.display()))
     }
 
     pub(crate) fn stat(&self, path: &str) -> Option<Stat> {
-        let path = self.canonical(path);
+        let path = self.canonical_path(path);
         if self.contents.get(&path) == Some(&None) {
             return None;
         }
@@ -81,8 +81,8 @@ impl StagedSystem {
         fs::read_link(files::resolve_in_root_no_follow(&self.root, Path::new(path)).ok()?).ok()
     }
 
-    pub(crate) fn bytes(&self, path: &str) -> Result<Option<Vec<u8>>> {
-        match self.contents.get(&self.canonical(path)) {
+    pub(crate) fn read_bytes(&self, path: &str) -> Result<Option<Vec<u8>>> {
+        match self.contents.get(&self.canonical_path(path)) {
             Some(content) => Ok(content.clone().map(String::into_bytes)),
             None => Ok(self.machine.read_bytes(path)?),
         }
@@ -90,8 +90,8 @@ impl StagedSystem {
 
     /// Returns the ID of a user or group; `file` is `/etc/passwd` or `/etc/group`.
     pub(crate) fn lookup_id(&self, file: &str, name: &str) -> Result<u32> {
-        let text = self.read_text(file)?.unwrap_or_default();
-        let mut rows = text.lines().map(|line| line.split(':').collect::<Vec<_>>());
+        let database_text = self.read_text(file)?.unwrap_or_default();
+        let mut rows = database_text.lines().map(|line| line.split(':').collect::<Vec<_>>());
         let id = rows.find(|row| row.first() == Some(&name)).and_then(|row| row.get(2)?.parse().ok());
         id.ok_or_else(|| Error::invalid(format!("{file} has no {name}")))
     }
@@ -104,7 +104,10 @@ impl StagedSystem {
             return None;
         }
         let path = format!("/proc/sys/{name}");
-        self.parameters.get(&path).cloned().or_else(|| Some(fs::read_to_string(path).ok()?.trim().to_owned()))
+        self.kernel_parameters
+            .get(&path)
+            .cloned()
+            .or_else(|| Some(fs::read_to_string(path).ok()?.trim().to_owned()))
     }
 
     /// Whether a unit is masked and not running.
@@ -123,9 +126,10 @@ impl StagedSystem {
 
     /// Edits a file's text. An existing file keeps its mode and owner; `mode` applies to a new file.
     pub(crate) fn edit(&mut self, path: &str, mode: u32, change: impl FnOnce(&str) -> String) -> Result<()> {
-        let text = String::from_utf8(self.bytes(path)?.unwrap_or_default());
-        let text = text.map_err(|_| Error::invalid(format!("{path}: not UTF-8, so it is not edited")))?;
-        self.write(path, mode, change(&text));
+        let old_text = String::from_utf8(self.read_bytes(path)?.unwrap_or_default());
+        let old_text =
+            old_text.map_err(|_| Error::invalid(format!("{path}: not UTF-8, so it is not edited")))?;
+        self.write(path, mode, change(&old_text));
         Ok(())
     }
 
@@ -134,16 +138,16 @@ impl StagedSystem {
         let (user, group) = (nix::unistd::geteuid().as_raw(), nix::unistd::getegid().as_raw());
         let group = if user == 0 { 0 } else { group };
         self.set_stat(path, self.stat(path).unwrap_or(Stat { mode, user, group, is_directory: false }));
-        self.contents.insert(self.canonical(path), Some(text));
+        self.contents.insert(self.canonical_path(path), Some(text));
     }
 
     pub(crate) fn remove(&mut self, path: &str) {
-        self.stats.remove(&self.canonical(path));
-        self.contents.insert(self.canonical(path), None);
+        self.stats.remove(&self.canonical_path(path));
+        self.contents.insert(self.canonical_path(path), None);
     }
 
     pub(crate) fn set_stat(&mut self, path: &str, stat: Stat) {
-        self.stats.insert(self.canonical(path), stat);
+        self.stats.insert(self.canonical_path(path), stat);
     }
 
     pub(crate) fn mask(&mut self, unit: &str) {
@@ -151,18 +155,18 @@ impl StagedSystem {
     }
 
     pub(crate) fn set_running_parameter(&mut self, key: &str, value: &str) {
-        self.parameters.insert(format!("/proc/sys/{}", sysctl::normalize_key(key)), value.to_owned());
+        self.kernel_parameters.insert(format!("/proc/sys/{}", sysctl::normalize_key(key)), value.to_owned());
     }
 
     /// Returns the staged changes as the desired state of a file transaction.
     pub(crate) fn desired_state(&self) -> Vec<DesiredEntry> {
-        let shadow = self.canonical(SHADOW);
+        let shadow_path = self.canonical_path(SHADOW_PATH);
         let files = self.contents.iter().map(|(path, content)| {
             let Some((text, stat)) = content.as_ref().zip(self.stats.get(path)) else {
                 return DesiredEntry::absent(path);
             };
             let file = DesiredEntry::file(path, text.as_str(), stat.mode).owned_by((stat.user, stat.group));
-            if *path == shadow { file.secret() } else { file }
+            if *path == shadow_path { file.secret() } else { file }
         });
         let masks = self
             .masked_units
@@ -172,13 +176,14 @@ impl StagedSystem {
         let stats = stats.map(|(path, stat)| {
             DesiredEntry::setting(path, Some(&access::format_value(stat.mode, (stat.user, stat.group))))
         });
-        let stops = self
+        let service_stops = self
             .masked_units
             .iter()
             .filter(|_| self.is_running())
             .map(|unit| DesiredEntry::setting(format!("service {unit}"), None));
-        let parameters = self.parameters.iter().map(|(path, value)| DesiredEntry::setting(path, Some(value)));
-        files.chain(masks).chain(stats).chain(stops).chain(parameters).collect()
+        let parameters =
+            self.kernel_parameters.iter().map(|(path, value)| DesiredEntry::setting(path, Some(value)));
+        files.chain(masks).chain(stats).chain(service_stops).chain(parameters).collect()
     }
 }
 
@@ -186,11 +191,11 @@ impl Files for StagedSystem {
     type Error = Error;
 
     fn read_text(&self, path: &str) -> Result<Option<String>> {
-        Ok(self.bytes(path)?.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
+        Ok(self.read_bytes(path)?.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
     }
 
     fn list_directory(&self, directory: &str) -> Vec<String> {
-        let prefix = format!("{}/", self.canonical(directory).trim_end_matches('/'));
+        let prefix = format!("{}/", self.canonical_path(directory).trim_end_matches('/'));
         let mut names = BTreeSet::from_iter(self.machine.list_directory(directory));
         for (path, content) in &self.contents {
             if let Some(name) = path.strip_prefix(&prefix).filter(|name| !name.contains('/')) {
@@ -205,6 +210,6 @@ impl Files for StagedSystem {
     }
 
     fn resolve(&self, path: &str) -> Option<String> {
-        self.stat(path).map(|_| self.canonical(path))
+        self.stat(path).map(|_| self.canonical_path(path))
     }
 }

@@ -11,19 +11,24 @@ use crate::error::Result;
 use crate::findings::{Fix, parse_mode};
 use crate::staged::{StagedSystem, Stat};
 
-pub(crate) const STICKY: u32 = 0o1000;
+pub(crate) const STICKY_BIT: u32 = 0o1000;
 
 /// The condition on the value of a sysctl, an sshd keyword or a setting.
 pub(crate) struct Requirement<'a> {
     pub(crate) scale: Scale,
     pub(crate) accepted: AcceptedValues,
-    pub(crate) target: &'a str,
+    pub(crate) target_value: &'a str,
 }
 
 impl<'a> Requirement<'a> {
-    pub(crate) fn new(key: &str, target: &'a str, accepted: Option<&AcceptedValues>) -> Self {
-        let exact = || AcceptedValues { any: vec![target.to_owned()], ..AcceptedValues::default() };
-        Self { scale: Scale::for_key(key), accepted: accepted.cloned().unwrap_or_else(exact), target }
+    pub(crate) fn new(key: &str, target_value: &'a str, accepted: Option<&AcceptedValues>) -> Self {
+        let only_target =
+            || AcceptedValues { any: vec![target_value.to_owned()], ..AcceptedValues::default() };
+        Self {
+            scale: Scale::for_key(key),
+            accepted: accepted.cloned().unwrap_or_else(only_target),
+            target_value,
+        }
     }
 
     pub(crate) fn accepts(&self, value: &str) -> bool {
@@ -32,13 +37,13 @@ impl<'a> Requirement<'a> {
 
     /// Returns the value that replaces a failing one.
     pub(crate) fn replacement(&self, current: Option<&str>) -> String {
-        self.scale.tighten(&self.accepted, current, self.target)
+        self.scale.tighten(&self.accepted, current, self.target_value)
     }
 }
 
 /// Whether the check that produced a remedy passes on this system.
 pub(crate) fn passes(tree: &StagedSystem, remedy: &Remedy) -> Result<bool> {
-    let text = |path: &str| tree.read_text(path).map(Option::unwrap_or_default);
+    let read_text = |path: &str| tree.read_text(path).map(Option::unwrap_or_default);
     Ok(match remedy {
         Remedy::Access { path, .. } => restricted_stat(tree, remedy)? == tree.stat(path),
         Remedy::File { path, content: None, .. } => !tree.exists(path),
@@ -60,12 +65,12 @@ pub(crate) fn passes(tree: &StagedSystem, remedy: &Remedy) -> Result<bool> {
         }
         Remedy::Module { name } => kernel::find_module_block(tree, name)?.is_some(),
         Remedy::Mask { unit } => tree.is_masked(unit)?,
-        Remedy::Word { path, word, with: line_filter } => !text(path)?
+        Remedy::Word { path, word, with: line_filter } => !read_text(path)?
             .lines()
             .any(|line| hardening::words::line_contains(line, word, line_filter.as_deref())),
         Remedy::Mount { options, .. } => current_value(tree, remedy)?
             .is_none_or(|present| options.iter().all(|option| fstab::has_option(&present, option))),
-        Remedy::Lock { name } => !accounts::parse_shadow(&text("/etc/shadow")?)
+        Remedy::Lock { name } => !accounts::parse_shadow(&read_text("/etc/shadow")?)
             .iter()
             .any(|entry| entry.name == *name && entry.has_empty_password()),
     })
@@ -95,8 +100,8 @@ pub(crate) fn current_value(tree: &StagedSystem, remedy: &Remedy) -> Result<Opti
             key.read(tree)?.map(|value| value.text)
         }
         Remedy::Mount { path, .. } => {
-            let table = Fstab::new(tree.bytes("/etc/fstab")?.unwrap_or_default());
-            let entries = table
+            let fstab_file = Fstab::new(tree.read_bytes("/etc/fstab")?.unwrap_or_default());
+            let entries = fstab_file
                 .entries()
                 .filter(|entry| fstab::is_same_mount_point(&String::from_utf8_lossy(&entry.target), path));
             entries.last().map(|entry| String::from_utf8_lossy(&entry.options).into_owned())
@@ -107,7 +112,7 @@ pub(crate) fn current_value(tree: &StagedSystem, remedy: &Remedy) -> Result<Opti
 
 /// Returns the bits that an `Access` remedy clears.
 pub(crate) fn forbidden_bits(mode: &str, forbidden: Option<&str>) -> Result<u32> {
-    Ok(forbidden.map_or(Ok(!parse_mode(mode)?), parse_mode)? & 0o7777 & !STICKY)
+    Ok(forbidden.map_or(Ok(!parse_mode(mode)?), parse_mode)? & 0o7777 & !STICKY_BIT)
 }
 
 /// Returns mode and owner after an `Access` remedy, if the file exists.
@@ -116,7 +121,7 @@ pub(crate) fn restricted_stat(tree: &StagedSystem, remedy: &Remedy) -> Result<Op
     let Some(mut stat) = tree.stat(path) else { return Ok(None) };
     stat.mode &= !forbidden_bits(mode, forbidden.as_deref())?;
     if stat.mode & 0o002 != 0 {
-        stat.mode |= parse_mode(mode)? & STICKY;
+        stat.mode |= parse_mode(mode)? & STICKY_BIT;
     }
     stat.user = owner.as_ref().map_or(Ok(stat.user), |name| tree.lookup_id("/etc/passwd", name))?;
     stat.group = group.as_ref().map_or(Ok(stat.group), |name| tree.lookup_id("/etc/group", name))?;
@@ -127,19 +132,23 @@ pub(crate) fn restricted_stat(tree: &StagedSystem, remedy: &Remedy) -> Result<Op
 /// other fixes of the same audit make do not count.
 pub(crate) fn change_since_audit(tree: &StagedSystem, fix: &Fix) -> Result<Option<String>> {
     let Fix { finding, remedy } = fix;
-    let audited = finding.current.as_deref();
+    let audited_value = finding.current.as_deref();
     if let Remedy::Access { path, .. } = remedy {
         if tree.resolve(path).is_some_and(|resolved| resolved != *path) {
             return Ok(Some(format!("{path} now leads through a link")));
         }
-        let audited = audited.and_then(|text| parse_mode(text.split(' ').next()?).ok());
-        let modes = audited.zip(tree.stat(path)).filter(|(old, new)| new.mode & !(old | STICKY) != 0);
+        let audited_mode = audited_value.and_then(|text| parse_mode(text.split(' ').next()?).ok());
+        let modes =
+            audited_mode.zip(tree.stat(path)).filter(|(old, new)| new.mode & !(old | STICKY_BIT) != 0);
         return Ok(modes.map(|(old, new)| format!("{path} had mode {old:04o}, and now has {:04o}", new.mode)));
     }
     let is_runtime_value = finding.file.as_ref().is_some_and(|file| file.starts_with("/proc/"));
-    let Some((old, new)) = audited.filter(|_| !is_runtime_value).zip(current_value(tree, remedy)?) else {
+    let Some((old_value, new_value)) =
+        audited_value.filter(|_| !is_runtime_value).zip(current_value(tree, remedy)?)
+    else {
         return Ok(None);
     };
-    let is_same = new == old || (matches!(remedy, Remedy::Mount { .. }) && new.starts_with(old));
-    Ok((!is_same).then(|| format!("the value was {old}, and now is {new}")))
+    let is_same = new_value == old_value
+        || (matches!(remedy, Remedy::Mount { .. }) && new_value.starts_with(old_value));
+    Ok((!is_same).then(|| format!("the value was {old_value}, and now is {new_value}")))
 }

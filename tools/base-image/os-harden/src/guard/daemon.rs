@@ -67,20 +67,21 @@ impl<'a> Session<'a> {
     /// Returns the lines of a keyword in matching `Match` blocks, or else those outside of any block.
     fn lines(&self, keyword: &str) -> Vec<&'a Directive> {
         let keyword_lines = self.config.iter().filter(|line| line.keyword == keyword);
-        let matched: Vec<_> = keyword_lines
+        let match_block_lines: Vec<_> = keyword_lines
             .clone()
             .filter(|line| {
                 line.match_criteria.as_ref().is_some_and(|conditions| self.satisfies_match(conditions))
             })
             .collect();
-        if matched.is_empty() {
+        if match_block_lines.is_empty() {
             keyword_lines.filter(|line| line.match_criteria.is_none()).collect()
         } else {
-            matched
+            match_block_lines
         }
     }
 
-    /// Returns the value in effect; empty if there is no known default.
+    /// Returns the effective value of an sshd keyword for this connection; empty if it is unset and has no
+    /// known default.
     pub(super) fn value(&self, keyword: &str) -> &'a str {
         let line = self.lines(keyword).first().map(|line| line.value.as_str());
         line.or_else(|| sshd::default_value(keyword, (99, 0))).unwrap_or_default()
@@ -234,13 +235,13 @@ pub(super) fn has_enabled_methods(config: &[Directive]) -> bool {
 /// Whether sshd has a usable host key. It ignores a root-owned key that others can read, except for Red Hat's
 /// group `ssh_keys`.
 pub(super) fn has_host_key(host: &Host) -> bool {
-    let configured = host.sshd_config.iter().filter(|line| line.keyword == "hostkey");
-    let mut paths: Vec<_> = configured.map(|line| line.value.clone()).collect();
+    let host_key_lines = host.sshd_config.iter().filter(|line| line.keyword == "hostkey");
+    let mut paths: Vec<_> = host_key_lines.map(|line| line.value.clone()).collect();
     if paths.is_empty() {
         paths = host.tree.glob("/etc/ssh/ssh_host_*_key");
     }
     paths.iter().filter_map(|path| host.tree.stat(path)).any(|stat| {
-        let forbidden = if host.group_name(stat.group) == Some("ssh_keys") { 0o037 } else { 0o077 };
-        stat.user != 0 || stat.mode & forbidden == 0
+        let forbidden_bits = if host.group_name(stat.group) == Some("ssh_keys") { 0o037 } else { 0o077 };
+        stat.user != 0 || stat.mode & forbidden_bits == 0
     })
 }

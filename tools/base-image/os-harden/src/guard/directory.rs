@@ -22,7 +22,7 @@ pub(super) fn logins<'a>(host: &'a Host) -> Vec<(&'a str, Confidence)> {
     let session = Session::new(&host.sshd_config, "", groups);
     let has_command = keys::usable_command(host, &session, "authorizedkeyscommand")
         .is_some_and(|program| !program.contains("userdbctl"));
-    let works = |method: &str| match daemon::method_name(method) {
+    let is_method_usable = |method: &str| match daemon::method_name(method) {
         method if !session.offers(method) => false,
         "publickey" => has_command || keys::has_trusted_user_ca(host, &session) || has_key_file(host),
         "password" => true,
@@ -30,13 +30,13 @@ pub(super) fn logins<'a>(host: &'a Host) -> Vec<(&'a str, Confidence)> {
         "gssapi-with-mic" => host.tree.exists("/etc/krb5.keytab"),
         _ => false,
     };
-    let lists = session.required_methods().filter(|list| list.split(',').all(works));
-    lists.map(|list| (list, Confidence::Unverified)).collect()
+    let method_lists = session.required_methods().filter(|list| list.split(',').all(is_method_usable));
+    method_lists.map(|list| (list, Confidence::Unverified)).collect()
 }
 
 fn is_configured(host: &Host) -> bool {
-    let text = host.text("/etc/nsswitch.conf").unwrap_or_default();
-    let line = text.lines().find_map(|line| line.trim().strip_prefix("passwd:")).unwrap_or_default();
+    let nsswitch_text = host.read_text("/etc/nsswitch.conf").unwrap_or_default();
+    let line = nsswitch_text.lines().find_map(|line| line.trim().strip_prefix("passwd:")).unwrap_or_default();
     let sources = line.split('#').next().unwrap_or_default().split_whitespace();
     sources.filter(|word| !word.contains(['[', ']', '='])).any(|source| match source {
         // Red Hat systems list `sss` even if they have not joined a domain.
@@ -45,9 +45,9 @@ fn is_configured(host: &Host) -> bool {
                 || host.tree.exists("/etc/sssd/sssd.conf")
                 || !host.tree.list_directory("/etc/sssd/conf.d").is_empty()
         }
-        "compat" => {
-            host.text("/etc/passwd").is_some_and(|text| text.lines().any(|line| line.starts_with('+')))
-        }
+        "compat" => host
+            .read_text("/etc/passwd")
+            .is_some_and(|nsswitch_text| nsswitch_text.lines().any(|line| line.starts_with('+'))),
         source => !LOCAL_SOURCES.contains(&source),
     })
 }
@@ -59,7 +59,7 @@ fn has_key_file(host: &Host) -> bool {
         host.tree
             .stat(&path)
             .is_some_and(|stat| stat.mode & 0o022 == 0 && host.users.iter().all(|user| user.uid != stat.user))
-            && authorized_keys::parse_keys(&host.text(&path).unwrap_or_default())
+            && authorized_keys::parse_keys(&host.read_text(&path).unwrap_or_default())
                 .iter()
                 .any(|key| key.options.get("command").is_none())
     })

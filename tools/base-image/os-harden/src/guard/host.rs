@@ -26,7 +26,7 @@ pub(super) struct Host<'a> {
     /// `None` if `/etc/sudoers` cannot be read.
     pub(super) sudoers: Option<Sudoers>,
     /// The host name that sudo uses.
-    pub(super) name: Option<String>,
+    pub(super) hostname: Option<String>,
     /// The current time, as `YYYYMMDDHHMMSS` in UTC.
     pub(super) now: String,
     days_since_epoch: i64,
@@ -59,28 +59,31 @@ impl Account<'_> {
 
 impl<'a> Host<'a> {
     pub(super) fn read(tree: &'a StagedSystem, now: SystemTime) -> Self {
-        let text = |path| tree.read_text(path).ok().flatten().unwrap_or_default();
-        let name =
-            if tree.is_running() { cli::host_name(None).unwrap_or_default() } else { text("/etc/hostname") };
+        let read_text = |path| tree.read_text(path).ok().flatten().unwrap_or_default();
+        let name = if tree.is_running() {
+            cli::host_name(None).unwrap_or_default()
+        } else {
+            read_text("/etc/hostname")
+        };
         let seconds = now.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         let mut host = Self {
             tree,
             sshd_config: hardening::sshd::read_directives(tree).unwrap_or_default(),
-            users: accounts::parse_passwd(&text("/etc/passwd")),
-            groups: accounts::parse_group(&text("/etc/group")),
-            shadow_entries: accounts::parse_shadow(&text("/etc/shadow")),
+            users: accounts::parse_passwd(&read_text("/etc/passwd")),
+            groups: accounts::parse_group(&read_text("/etc/group")),
+            shadow_entries: accounts::parse_shadow(&read_text("/etc/shadow")),
             sudoers: None,
-            name: None,
+            hostname: None,
             now: cli::rfc3339(now).to_string().chars().filter(char::is_ascii_digit).take(14).collect(),
             days_since_epoch: i64::try_from(seconds / 86400).unwrap_or(i64::MAX),
         };
         let name = name.lines().map(str::trim).find(|line| !line.is_empty() && !line.starts_with('#'));
-        host.name = name.map(|name| host.name_for_sudo(name));
+        host.hostname = name.map(|name| host.name_for_sudo(name));
         host.sudoers = privilege::read_sudoers(&host);
         host
     }
 
-    pub(super) fn text(&self, path: &str) -> Option<String> {
+    pub(super) fn read_text(&self, path: &str) -> Option<String> {
         self.tree.read_text(path).ok().flatten()
     }
 
@@ -128,7 +131,7 @@ impl<'a> Host<'a> {
 
     /// Whether an account can reach a file and has `permission` on it: 4 to read, 1 to execute.
     pub(super) fn permits(&self, account: &Account, path: &str, permission: u32) -> bool {
-        let Some(resolved) = self.tree.resolve(path) else { return false };
+        let Some(resolved_path) = self.tree.resolve(path) else { return false };
         let allows = |path: &str, permission: u32| {
             self.tree.stat(path).is_some_and(|stat| {
                 let is_member =
@@ -140,7 +143,7 @@ impl<'a> Host<'a> {
         account.user.uid == 0
             || !self.has_real_owners()
             || (allows(path, permission)
-                && parents(path).chain(parents(&resolved)).all(|parent| allows(parent, 0o1)))
+                && parents(path).chain(parents(&resolved_path)).all(|parent| allows(parent, 0o1)))
     }
 
     /// Returns the file or directory for which `StrictModes` rejects a path: from the file up to the home,
@@ -167,20 +170,22 @@ impl<'a> Host<'a> {
     /// Whether the user is the group's only member, on Debian. Its sshd accepts write access for such a
     /// group.
     fn is_private_group(&self, user: &User, id: u32) -> bool {
-        let primary = self.users.iter().filter(|member| member.gid == id).map(|member| &member.name);
-        let listed = self.groups.iter().filter(|group| group.gid == id).flat_map(|group| &group.members);
-        let members: BTreeSet<_> = primary.chain(listed).collect();
+        let primary_members = self.users.iter().filter(|member| member.gid == id).map(|member| &member.name);
+        let listed_members =
+            self.groups.iter().filter(|group| group.gid == id).flat_map(|group| &group.members);
+        let members: BTreeSet<_> = primary_members.chain(listed_members).collect();
         members == BTreeSet::from([&user.name]) && self.is_debian()
     }
 
     fn is_debian(&self) -> bool {
-        self.text("/etc/os-release").is_some_and(|text| OsRelease::parse(&text).family() == Family::Debian)
+        self.read_text("/etc/os-release")
+            .is_some_and(|text| OsRelease::parse(&text).family() == Family::Debian)
     }
 
     /// Returns the host name that sudo matches. Debian's sudo has `fqdn` on, so it uses the first name on the
     /// host's line in `/etc/hosts`.
     fn name_for_sudo(&self, name: &str) -> String {
-        let hosts = self.text("/etc/hosts").filter(|_| self.is_debian()).unwrap_or_default();
+        let hosts = self.read_text("/etc/hosts").filter(|_| self.is_debian()).unwrap_or_default();
         let mut lines =
             hosts.lines().map(|line| line.split('#').next().unwrap_or_default().split_whitespace().skip(1));
         let names = lines.find(|names| names.clone().any(|alias| alias == name));

@@ -25,7 +25,7 @@ pub(super) struct Credential {
 }
 
 /// Returns the credentials of an account, the most reliable first, and notes why others are rejected.
-pub(super) fn find(
+pub(super) fn find_credentials(
     host: &Host,
     account: &Account,
     session: &Session,
@@ -35,21 +35,22 @@ pub(super) fn find(
     let mut reject = |path: &str, reason: &str| {
         rejections.insert(format!("{}: {path}: {reason}", account.user.name));
     };
-    let revoked =
-        session.optional_value("revokedkeys").map(|path| (path, host.tree.bytes(path).ok().flatten()));
-    if let Some((path, None)) = revoked {
+    let revocation_list =
+        session.optional_value("revokedkeys").map(|path| (path, host.tree.read_bytes(path).ok().flatten()));
+    if let Some((path, None)) = revocation_list {
         reject(path, "RevokedKeys is missing, so sshd rejects all keys");
         return Vec::new();
     }
-    let revoked = revoked.and_then(|(_, list)| list).unwrap_or_default();
+    let revocation_list = revocation_list.and_then(|(_, list)| list).unwrap_or_default();
     let mut credentials = Vec::new();
     let mut seen_keys = BTreeSet::new();
     for path in key_files(account, session) {
-        let text = read_as_user(host, account, session, &path).inspect_err(|reason| reject(&path, reason));
-        for key in authorized_keys::parse_keys(&text.unwrap_or_default()) {
-            let usable = check_options(host, session, &key.options, needs_terminal)
-                .and_then(|()| check_key(session, &key, &revoked));
-            match usable {
+        let key_file_text =
+            read_as_user(host, account, session, &path).inspect_err(|reason| reject(&path, reason));
+        for key in authorized_keys::parse_keys(&key_file_text.unwrap_or_default()) {
+            let key_verdict = check_options(host, session, &key.options, needs_terminal)
+                .and_then(|()| check_key(session, &key, &revocation_list));
+            match key_verdict {
                 // The first matching line of a key decides on its options.
                 _ if key.options.get("from").is_none() && !seen_keys.insert(key.blob.clone()) => {}
                 Ok(confidence) => {
@@ -87,21 +88,21 @@ pub(super) fn find(
 pub(super) fn source_patterns(host: &Host, account: &Account, session: &Session) -> Vec<String> {
     let keys = key_files(account, session)
         .into_iter()
-        .flat_map(|path| authorized_keys::parse_keys(&host.text(&path).unwrap_or_default()));
+        .flat_map(|path| authorized_keys::parse_keys(&host.read_text(&path).unwrap_or_default()));
     keys.filter_map(|key| key.options.get("from").map(str::to_owned)).collect()
 }
 
 pub(super) fn has_trusted_user_ca(host: &Host, session: &Session) -> bool {
-    let text =
-        session.optional_value("trustedusercakeys").and_then(|path| host.text(path)).unwrap_or_default();
-    let revoked = session
+    let ca_keys_text =
+        session.optional_value("trustedusercakeys").and_then(|path| host.read_text(path)).unwrap_or_default();
+    let revocation_list = session
         .optional_value("revokedkeys")
-        .and_then(|path| host.tree.bytes(path).ok()?)
+        .and_then(|path| host.tree.read_bytes(path).ok()?)
         .unwrap_or_default();
     accepts_certificates(session)
-        && authorized_keys::parse_keys(&text)
-            .iter()
-            .any(|key| is_accepted(session, "casignaturealgorithms", key) && !is_revoked(key, &revoked))
+        && authorized_keys::parse_keys(&ca_keys_text).iter().any(|key| {
+            is_accepted(session, "casignaturealgorithms", key) && !is_revoked(key, &revocation_list)
+        })
 }
 
 /// Returns the program of `AuthorizedKeysCommand` or `AuthorizedPrincipalsCommand`, if sshd would run it.
@@ -139,7 +140,7 @@ fn expand_tokens(file: &str, account: &Account) -> String {
 
 /// Reads a file as sshd does: with the rights of the user. A missing file is empty.
 fn read_as_user(host: &Host, account: &Account, session: &Session, path: &str) -> Result<String, String> {
-    let Some(text) = host.text(path) else { return Ok(String::new()) };
+    let Some(file_text) = host.read_text(path) else { return Ok(String::new()) };
     if !host.permits(account, path, 0o4) {
         return Err("the user cannot read it".to_owned());
     }
@@ -148,13 +149,13 @@ fn read_as_user(host: &Host, account: &Account, session: &Session, path: &str) -
     }
     match host.strict_modes_violation(account.user, path).filter(|_| session.is_enabled("strictmodes")) {
         Some(unsafe_path) => Err(format!("StrictModes rejects the owner or mode of {unsafe_path}")),
-        None => Ok(text),
+        None => Ok(file_text),
     }
 }
 
 fn is_automounted(host: &Host, path: &str) -> bool {
     let maps = ["/etc/auto.*", "/etc/auto.master.d/*"].iter().flat_map(|pattern| host.tree.glob(pattern));
-    maps.filter_map(|map| host.text(&map)).any(|text| {
+    maps.filter_map(|map| host.read_text(&map)).any(|text| {
         let mut mount_points = text.lines().filter_map(|line| line.split_whitespace().next());
         mount_points.any(|point| point.starts_with('/') && is_within(path, point))
     })
@@ -210,14 +211,14 @@ fn is_revoked(key: &Key, list: &[u8]) -> bool {
             .iter()
             .any(|revoked| revoked.blob == key.blob);
     }
-    let hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
-    let list = hex(list);
-    list.contains(&hex(&key.blob)) || list.contains(&files::sha256_hex(&key.blob))
+    let to_hex = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
+    let list_hex = to_hex(list);
+    list_hex.contains(&to_hex(&key.blob)) || list_hex.contains(&files::sha256_hex(&key.blob))
 }
 
 fn accepts_certificates(session: &Session) -> bool {
-    let list = session.value("pubkeyacceptedalgorithms");
-    CERTIFICATE_ALGORITHMS.iter().any(|algorithm| is_listed(list, algorithm))
+    let algorithm_list = session.value("pubkeyacceptedalgorithms");
+    CERTIFICATE_ALGORITHMS.iter().any(|algorithm| is_listed(algorithm_list, algorithm))
 }
 
 fn is_accepted(session: &Session, keyword: &str, key: &Key) -> bool {

@@ -7,23 +7,24 @@ use super::Confidence;
 use super::daemon::matches_client;
 use super::host::{Account, Host};
 
-const DIRECTORIES: [&str; 3] = ["/etc/pam.d", "/usr/lib/pam.d", "/usr/etc/pam.d"];
+const PAM_DIRS: [&str; 3] = ["/etc/pam.d", "/usr/lib/pam.d", "/usr/etc/pam.d"];
 const MAX_INCLUDE_DEPTH: usize = 4;
 
 /// Returns control, module and arguments of each line of a type, with includes expanded.
 fn read_stack(host: &Host, service: &str, kind: &str) -> Vec<Vec<String>> {
-    let exists = DIRECTORIES.iter().any(|directory| host.tree.exists(&format!("{directory}/{service}")));
-    expand_includes(host, if exists { service } else { "other" }, kind, MAX_INCLUDE_DEPTH)
+    let service_exists = PAM_DIRS.iter().any(|directory| host.tree.exists(&format!("{directory}/{service}")));
+    expand_includes(host, if service_exists { service } else { "other" }, kind, MAX_INCLUDE_DEPTH)
 }
 
 fn expand_includes(host: &Host, name: &str, kind: &str, depth: usize) -> Vec<Vec<String>> {
     let path =
         |directory| if name.starts_with('/') { name.to_owned() } else { format!("{directory}/{name}") };
-    let text = DIRECTORIES.iter().find_map(|directory| host.text(&path(directory))).unwrap_or_default();
+    let stack_text =
+        PAM_DIRS.iter().find_map(|directory| host.read_text(&path(directory))).unwrap_or_default();
     let mut lines = Vec::new();
-    for line in text.lines().filter(|_| depth > 0) {
-        let words: Vec<_> = line.split('#').next().unwrap_or_default().split_whitespace().collect();
-        match words[..] {
+    for line in stack_text.lines().filter(|_| depth > 0) {
+        let tokens: Vec<_> = line.split('#').next().unwrap_or_default().split_whitespace().collect();
+        match tokens[..] {
             ["@include", file] => lines.extend(expand_includes(host, file, kind, depth - 1)),
             [line_kind, "include" | "substack", file] if line_kind == kind => {
                 lines.extend(expand_includes(host, file, kind, depth - 1));
@@ -99,14 +100,17 @@ fn access_rules(host: &Host) -> Vec<[String; 3]> {
         Some(file) => vec![file],
         None => vec!["/etc/security/access.conf", "/etc/security/access.d/*.conf"],
     };
-    let texts =
-        patterns.iter().flat_map(|pattern| host.tree.glob(pattern)).filter_map(|path| host.text(&path));
-    let rule = |line: &str| {
+    let access_conf_texts =
+        patterns.iter().flat_map(|pattern| host.tree.glob(pattern)).filter_map(|path| host.read_text(&path));
+    let parse_rule = |line: &str| {
         line.splitn(3, ':').map(|field| field.trim().to_owned()).collect::<Vec<_>>().try_into().ok()
     };
-    texts
+    access_conf_texts
         .flat_map(|text| {
-            text.lines().filter(|line| line.starts_with(['+', '-'])).filter_map(rule).collect::<Vec<_>>()
+            text.lines()
+                .filter(|line| line.starts_with(['+', '-']))
+                .filter_map(parse_rule)
+                .collect::<Vec<_>>()
         })
         .collect()
 }

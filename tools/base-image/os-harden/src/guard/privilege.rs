@@ -9,7 +9,7 @@ use hardening::Files;
 use super::host::{Account, Host};
 use super::{Confidence, pam};
 
-const SUDOERS: [&str; 2] = ["/etc/sudoers", "/usr/etc/sudoers"];
+const SUDOERS_PATHS: [&str; 2] = ["/etc/sudoers", "/usr/etc/sudoers"];
 /// The groups to which distributions give sudo.
 const ADMINISTRATOR_GROUPS: [&str; 3] = ["sudo", "wheel", "admin"];
 const FIRST_USER_ID: u32 = 1000;
@@ -23,40 +23,40 @@ pub(super) struct Privilege {
 
 /// Reads the sudoers policy, without the files that sudo ignores because of their name, owner or mode.
 pub(super) fn read_sudoers(host: &Host) -> Option<Sudoers> {
-    let read = |path: String| {
+    let read_policy_file = |path: String| {
         let stat = host.tree.stat(&path)?;
         let is_safe = stat.user == 0 && stat.mode & 0o002 == 0 && (stat.mode & 0o020 == 0 || stat.group == 0);
-        let text = host.text(&path).filter(|_| is_safe || !host.has_real_owners())?;
-        Some((path, text))
+        let file_text = host.read_text(&path).filter(|_| is_safe || !host.has_real_owners())?;
+        Some((path, file_text))
     };
-    let (path, text) = match SUDOERS.into_iter().find(|path| host.tree.exists(path)) {
+    let (path, sudoers_text) = match SUDOERS_PATHS.into_iter().find(|path| host.tree.exists(path)) {
         Some(path) => {
-            host.text(path)?;
-            read(path.to_owned()).unwrap_or_default()
+            host.read_text(path)?;
+            read_policy_file(path.to_owned()).unwrap_or_default()
         }
         None if host.has_programs() => return Some(Sudoers::default()),
         None => (String::new(), "%sudo, %wheel, %admin ALL=(ALL) ALL\n@includedir /etc/sudoers.d".to_owned()),
     };
-    let short_name = host.name.as_deref().and_then(|name| name.split('.').next()).unwrap_or_default();
-    Some(Sudoers::parse(&path, &text, &mut |include| match include {
-        Include::File(path) => read(path.replace("%h", short_name)).into_iter().collect(),
+    let short_name = host.hostname.as_deref().and_then(|name| name.split('.').next()).unwrap_or_default();
+    Some(Sudoers::parse(&path, &sudoers_text, &mut |include| match include {
+        Include::File(path) => read_policy_file(path.replace("%h", short_name)).into_iter().collect(),
         Include::Directory(path) => {
             let names = host
                 .tree
                 .list_directory(path)
                 .into_iter()
                 .filter(|name| !name.contains('.') && !name.ends_with('~'));
-            names.filter_map(|name| read(format!("{path}/{name}"))).collect()
+            names.filter_map(|name| read_policy_file(format!("{path}/{name}"))).collect()
         }
     }))
 }
 
 /// Returns the account's most reliable method to become root. Adds a grant that it cannot use to
 /// `rejections`.
-pub(super) fn find(
+pub(super) fn find_privilege(
     host: &Host,
     account: &Account,
-    counts_su: bool,
+    should_count_su: bool,
     rejections: &mut BTreeSet<String>,
 ) -> Option<Privilege> {
     if account.user.uid == 0 {
@@ -64,8 +64,8 @@ pub(super) fn find(
     }
     let root_password =
         || host.accounts().find(|root| root.user.uid == 0).and_then(|root| host.password_confidence(&root));
-    let by_grant = sudo_or_doas_grant(host, account).and_then(|(grant, confidence)| {
-        let password = match grant.password {
+    let granted_privilege = sudo_or_doas_grant(host, account).and_then(|(grant, confidence)| {
+        let password_confidence = match grant.password {
             Password::None => Some(Confidence::Certain),
             Password::Own if account.shadow_entry.is_some_and(ShadowEntry::has_empty_password) => {
                 pam::accepts_empty_password(host).then_some(Confidence::Certain)
@@ -73,17 +73,20 @@ pub(super) fn find(
             Password::Own => host.password_confidence(account),
             Password::Root => root_password(),
         };
-        if password.is_none() {
+        if password_confidence.is_none() {
             rejections.insert(format!(
                 "{}: sudo or doas would ask for a password that is not set",
                 account.user.name
             ));
         }
-        Some(Privilege { confidence: password?.min(confidence), needs_terminal: grant.needs_terminal })
+        Some(Privilege {
+            confidence: password_confidence?.min(confidence),
+            needs_terminal: grant.needs_terminal,
+        })
     });
-    by_grant.or_else(|| {
+    granted_privilege.or_else(|| {
         root_password().filter(|_| account.user.uid >= FIRST_USER_ID && may_run_su(host, account))?;
-        let confidence = if counts_su { Confidence::Unverified } else { Confidence::Doubtful };
+        let confidence = if should_count_su { Confidence::Unverified } else { Confidence::Doubtful };
         Some(Privilege { confidence, needs_terminal: false })
     })
 }
@@ -109,12 +112,12 @@ fn sudo_grant(host: &Host, account: &Account) -> Option<(Grant, Confidence)> {
         name: &user.name,
         id: user.uid,
         groups: &account.groups,
-        host: host.name.as_deref(),
+        host: host.hostname.as_deref(),
         now: &host.now,
         should_match_unresolved: false,
     };
-    let certain = sudoers.root_access(&caller).map(|grant| (grant, Confidence::Certain));
-    certain.or_else(|| {
+    let certain_grant = sudoers.root_access(&caller).map(|grant| (grant, Confidence::Certain));
+    certain_grant.or_else(|| {
         Some((
             sudoers.root_access(&Caller { should_match_unresolved: true, ..caller })?,
             Confidence::Doubtful,
@@ -125,13 +128,13 @@ fn sudo_grant(host: &Host, account: &Account) -> Option<(Grant, Confidence)> {
 /// Returns the account's grant in doas.conf(5): the last matching rule without `cmd` decides.
 fn doas_grant(host: &Host, account: &Account) -> Option<Grant> {
     let paths = ["/etc/doas.conf", "/etc/doas.d/*.conf"].iter().flat_map(|pattern| host.tree.glob(pattern));
-    let text = paths.filter_map(|path| host.text(&path)).collect::<Vec<_>>().join("\n");
-    let rules = text
+    let doas_config = paths.filter_map(|path| host.read_text(&path)).collect::<Vec<_>>().join("\n");
+    let rules = doas_config
         .lines()
         .map(|line| line.split('#').next().unwrap_or_default().split_whitespace().collect::<Vec<_>>());
-    let rule = rules.rev().find(|words| {
+    let rule = rules.rev().find(|tokens| {
         let (rule, target) =
-            words.split_at(words.iter().position(|word| *word == "as").unwrap_or(words.len()));
+            tokens.split_at(tokens.iter().position(|word| *word == "as").unwrap_or(tokens.len()));
         let is_caller = |name: &&str| {
             name.strip_prefix(':').map_or(*name == account.user.name, |group| account.is_in_group(group))
         };
@@ -143,7 +146,7 @@ fn doas_grant(host: &Host, account: &Account) -> Option<Grant> {
 }
 
 fn may_run_su(host: &Host, account: &Account) -> bool {
-    let stack = host.text("/etc/pam.d/su").unwrap_or_default();
+    let pam_stack = host.read_text("/etc/pam.d/su").unwrap_or_default();
     let is_restriction = |line: &&str| {
         line.starts_with("auth")
             && line.contains("requi")
@@ -154,7 +157,7 @@ fn may_run_su(host: &Host, account: &Account) -> bool {
         Some(group) => account.is_in_group(group),
         None => account.is_in_group("wheel") || account.is_in_group("root"),
     };
-    may_run(host, account, "su") && stack.lines().filter(is_restriction).all(is_member)
+    may_run(host, account, "su") && pam_stack.lines().filter(is_restriction).all(is_member)
 }
 
 fn may_run(host: &Host, account: &Account, program: &str) -> bool {

@@ -7,15 +7,15 @@ use plan_apply::RootArgs;
 
 use super::*;
 
-const KEY: &str = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEB\n";
-const ANNS_KEY: (&str, &str) = ("home/ann/.ssh/authorized_keys", KEY);
-const ROOTS_KEY: (&str, &str) = ("root/.ssh/authorized_keys", KEY);
+const PUBLIC_KEY: &str = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIAEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEB\n";
+const ANNS_KEY: (&str, &str) = ("home/ann/.ssh/authorized_keys", PUBLIC_KEY);
+const ROOTS_KEY: (&str, &str) = ("root/.ssh/authorized_keys", PUBLIC_KEY);
 const NO_PASSWORDS: &str = "PasswordAuthentication no\nKbdInteractiveAuthentication no\n";
 
 /// Checks the addition of `change` to the top of `config`. ann has sudo, and she and bob have passwords.
 fn verdict(files: &[(&str, &str)], config: &str, change: &str) -> Verdict {
     let root = tempfile::tempdir().unwrap();
-    let base = [
+    let base_files = [
         (
             "etc/passwd",
             "root:x:0:0::/root:/bin/bash\nann:x:1000:1000::/home/ann:/bin/bash\nbob:x:1001:1001::/home/bob:/bin/bash\n",
@@ -25,7 +25,7 @@ fn verdict(files: &[(&str, &str)], config: &str, change: &str) -> Verdict {
         ("etc/sudoers", "%sudo ALL=(ALL) ALL\n"),
         ("etc/ssh/sshd_config", config),
     ];
-    for (path, text) in base.iter().chain(files) {
+    for (path, text) in base_files.iter().chain(files) {
         let path = root.path().join(path);
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         fs::write(&path, text).unwrap();
@@ -40,7 +40,7 @@ fn verdict(files: &[(&str, &str)], config: &str, change: &str) -> Verdict {
     check(&before, &after, SystemTime::now())
 }
 
-/// Whether the guard allows disabling password logins.
+/// Whether the lockout check allows disabling password logins.
 fn allows_disabling_passwords(files: &[(&str, &str)], config: &str) -> bool {
     verdict(files, config, NO_PASSWORDS).blocking_advice.is_none()
 }
@@ -49,11 +49,11 @@ fn allows_disabling_passwords(files: &[(&str, &str)], config: &str) -> bool {
 fn passwords_stay_until_an_administrator_has_a_key() {
     assert!(
         !allows_disabling_passwords(&[], "")
-            && !allows_disabling_passwords(&[("home/bob/.ssh/authorized_keys", KEY)], "")
+            && !allows_disabling_passwords(&[("home/bob/.ssh/authorized_keys", PUBLIC_KEY)], "")
     );
-    let allowed = verdict(&[ANNS_KEY], "", NO_PASSWORDS);
-    assert!(allowed.blocking_advice.is_none() && allowed.warnings.is_empty());
-    assert_eq!(Vec::from_iter(allowed.key_files), ["/home/ann/.ssh/authorized_keys"]);
+    let key_verdict = verdict(&[ANNS_KEY], "", NO_PASSWORDS);
+    assert!(key_verdict.blocking_advice.is_none() && key_verdict.warnings.is_empty());
+    assert_eq!(Vec::from_iter(key_verdict.key_files), ["/home/ann/.ssh/authorized_keys"]);
 }
 
 #[test]
@@ -105,29 +105,32 @@ fn directory_users_need_keys_of_their_own() {
         let nsswitch = format!("passwd:\tfiles {source}\n");
         assert!(!allows_disabling_passwords(&[only_root, ("etc/nsswitch.conf", &nsswitch)], ""), "{source}");
     }
-    let joined =
+    let domain_files =
         [only_root, ("etc/nsswitch.conf", "passwd: sss files\n"), ("usr/bin/sss_ssh_authorizedkeys", "")];
     let command = "AuthorizedKeysCommand /usr/bin/sss_ssh_authorizedkeys\nAuthorizedKeysCommandUser nobody\n";
     assert!(
-        allows_disabling_passwords(&joined, command)
-            && allows_disabling_passwords(&joined, "Match Group sudo\nPasswordAuthentication yes\n")
+        allows_disabling_passwords(&domain_files, command)
+            && allows_disabling_passwords(&domain_files, "Match Group sudo\nPasswordAuthentication yes\n")
     );
-    assert!(!allows_disabling_passwords(&joined[2..], command), "it has no keys for local users");
-    assert!(verdict(&[joined[1], ANNS_KEY], "", NO_PASSWORDS).warnings[0].starts_with("directory users"));
+    assert!(!allows_disabling_passwords(&domain_files[2..], command), "it has no keys for local users");
+    assert!(
+        verdict(&[domain_files[1], ANNS_KEY], "", NO_PASSWORDS).warnings[0].starts_with("directory users")
+    );
 }
 
 #[test]
 fn a_client_restricted_key_counts_with_a_warning_unless_local() {
-    let limited = |clients| verdict(&[(ANNS_KEY.0, &format!("from=\"{clients}\" {KEY}"))], "", NO_PASSWORDS);
-    assert!(limited("10.0.0.0/8").warnings[0].ends_with("ann by publickey"));
+    let verdict_for_clients =
+        |clients| verdict(&[(ANNS_KEY.0, &format!("from=\"{clients}\" {PUBLIC_KEY}"))], "", NO_PASSWORDS);
+    assert!(verdict_for_clients("10.0.0.0/8").warnings[0].ends_with("ann by publickey"));
     for clients in ["127.0.0.1,::1", "bastion.example.org", "!10.0.0.0/8"] {
-        assert!(limited(clients).blocking_advice.is_some(), "{clients}");
+        assert!(verdict_for_clients(clients).blocking_advice.is_some(), "{clients}");
     }
 }
 
 #[test]
 fn doas_and_su_also_grant_root() {
-    let bob = ("home/bob/.ssh/authorized_keys", KEY);
+    let bob = ("home/bob/.ssh/authorized_keys", PUBLIC_KEY);
     assert!(allows_disabling_passwords(&[bob, ("etc/doas.conf", "permit persist :bob as root\n")], ""));
     assert!(!allows_disabling_passwords(&[bob, ("etc/doas.conf", "permit nopass bob cmd reboot\n")], ""));
     let shadow = ("etc/shadow", "root:$y$r:::::::\nann:$y$a:::::::\nbob:$y$b:::::::\n");
