@@ -34,96 +34,103 @@ impl EditArgs {
         if self.rules.policy.is_none() && !self.pin {
             return Err(Error::invalid("reading arguments", "nothing to change: use --policy or --pin"));
         }
-        let texts = self.files.read_to_edit()?;
+        let manifest_files = self.files.read_to_edit()?;
         // Fail on an invalid file before querying a registry or changing anything.
-        for text in &texts {
-            FileReport::from_text(&text.name, text.body(), &self.rules)?;
+        for manifest in &manifest_files {
+            FileReport::from_text(&manifest.name, manifest.body(), &self.rules)?;
         }
-        crate::check_files(&texts, &self.rules)?;
+        crate::check_files(&manifest_files, &self.rules)?;
         let mut resolver = if self.pin { Some(DigestResolver::new(&self.registries)?) } else { None };
-        let (mut edited, mut refused, mut is_compliant) = (Vec::new(), Vec::new(), true);
-        for text in &texts {
-            let body = self.edit(text, &mut resolver, &mut refused)?;
+        let (mut file_edits, mut refusals, mut is_compliant) = (Vec::new(), Vec::new(), true);
+        for manifest in &manifest_files {
+            let body = self.edit(manifest, &mut resolver, &mut refusals)?;
             is_compliant &= warn_about_remaining(
-                &text.name,
-                &FileReport::from_text(&text.name, &body, &self.rules)?.findings,
+                &manifest.name,
+                &FileReport::from_text(&manifest.name, &body, &self.rules)?.findings,
             );
-            edited.extend(text.edit(&body));
+            file_edits.extend(manifest.edit(&body));
         }
-        let answer = plan_or_apply(&edited, out)?;
-        is_compliant &= manifest_options::report_refused(&refused, out)? == Answer::Yes;
-        Ok(if is_compliant { answer } else { Answer::No })
+        let edit_status = plan_or_apply(&file_edits, out)?;
+        is_compliant &= manifest_options::report_refused(&refusals, out)? == Answer::Yes;
+        Ok(if is_compliant { edit_status } else { Answer::No })
     }
 
-    /// Returns the edited text of a file, and appends the changes that it refuses to `refused`.
+    /// Returns the edited text of a file, and appends the changes that it refuses to `refusals`.
     fn edit(
         &self,
-        text: &ManifestFile,
+        manifest: &ManifestFile,
         resolver: &mut Option<DigestResolver>,
-        refused: &mut Vec<Finding>,
+        refusals: &mut Vec<Finding>,
     ) -> Result<String> {
-        let context = format!("editing {}", text.name);
-        let Ok(stream) = Stream::parse(text.body()) else {
-            let line = (1..).zip(text.body().lines()).find(|(_, line)| line.contains("image:"));
+        let context = format!("editing {}", manifest.name);
+        let Ok(stream) = Stream::parse(manifest.body()) else {
+            let line = (1..).zip(manifest.body().lines()).find(|(_, line)| line.contains("image:"));
             let reason = "a template cannot be edited: name only the chart's values";
-            refused.extend(line.map(|(line, _)| rules::refused(&text.name, line, &text.name, reason)));
-            return Ok(text.body().to_owned());
+            refusals.extend(
+                line.map(|(line, _)| rules::refused_change(&manifest.name, line, &manifest.name, reason)),
+            );
+            return Ok(manifest.body().to_owned());
         };
-        let protection = text.protection();
+        let protection = manifest.protection();
         let mut templates =
-            text.path().filter(|_| self.pin).map(Templates::for_values_file).unwrap_or_default();
-        templates.add(&text.name, text.body(), None);
+            manifest.path().filter(|_| self.pin).map(Templates::for_values_file).unwrap_or_default();
+        templates.add(&manifest.name, manifest.body(), None);
         let mut editor = Editor::new(&stream);
         for document in &stream.documents {
-            let values = ResolvedDocument::new(&document.root);
-            let images = report::find_images(&values, &self.rules).images;
+            let resolved_document = ResolvedDocument::new(&document.root);
+            let images = report::find_images(&resolved_document, &self.rules).images;
             for image in &images {
-                let refusal = |reason: &str| rules::refused(&text.name, image.line, &image.field, reason);
-                let unpinned = match image.parse_name() {
+                let refusal = |reason: &str| {
+                    rules::refused_change(&manifest.name, image.line, &image.field_path, reason)
+                };
+                let unpinned_reference = match image.parse_name() {
                     ParsedName::Valid(reference) if self.pin && reference.digest.is_none() => Some(reference),
                     _ => None,
                 };
                 if let Some((reason, fix)) = protection {
-                    if unpinned.is_some() || self.new_policy(image, None).is_some() {
-                        refused.push(Finding { fix: Some(fix.to_owned()), ..refusal(reason) });
+                    if unpinned_reference.is_some() || self.new_policy(image, None).is_some() {
+                        refusals.push(Finding { fix: Some(fix.to_owned()), ..refusal(reason) });
                     }
                     continue;
                 }
-                let mut pinned = None;
-                if let (Some(reference), Some(resolver)) = (unpinned, resolver.as_mut()) {
+                let mut pinned_digest = None;
+                if let (Some(reference), Some(resolver)) = (unpinned_reference, resolver.as_mut()) {
                     let target = reference
                         .tag
                         .as_ref()
-                        .map(|_| DigestTarget::find(image, &images, &values, &templates));
+                        .map(|_| DigestTarget::find(image, &images, &resolved_document, &templates));
                     match target.unwrap_or_else(|| Err("no tag is written here".to_owned())) {
                         Ok(target) => {
                             let digest = resolver.digest(&reference)?;
-                            editor.set_scalar(target.node, &target.text(&digest)).context(&context)?;
-                            pinned = Some(digest);
+                            editor
+                                .set_scalar(target.node, &target.text_with_digest(&digest))
+                                .context(&context)?;
+                            pinned_digest = Some(digest);
                             if target.is_unchecked {
                                 let warning =
                                     "the digest is added to the tag, whose templates were not found";
                                 let hint =
                                     "if the chart also uses the tag in a label, the API server refuses it";
                                 cli::warn_with_hint(
-                                    format!("{} line {}: {warning}", text.name, image.line),
+                                    format!("{} line {}: {warning}", manifest.name, image.line),
                                     hint,
                                 );
                             }
                         }
-                        Err(reason) => refused.push(refusal(&format!("not pinned: {reason}"))),
+                        Err(reason) => refusals.push(refusal(&format!("not pinned: {reason}"))),
                     }
                 }
-                match self.new_policy(image, pinned.as_ref()) {
+                match self.new_policy(image, pinned_digest.as_ref()) {
                     Some(_) if image.policy_node.is_some_and(is_placeholder) => {
-                        refused.push(refusal("a template fills in the policy: change the template's values"));
+                        refusals
+                            .push(refusal("a template fills in the policy: change the template's values"));
                     }
                     Some(policy) => write_policy(&mut editor, image, policy).context(&context)?,
                     None => {}
                 }
             }
         }
-        if editor.is_empty() { Ok(text.body().to_owned()) } else { editor.finish().context(&context) }
+        if editor.is_empty() { Ok(manifest.body().to_owned()) } else { editor.finish().context(&context) }
     }
 
     /// Returns the policy to write, if any. A chart reads only keys that already exist in its values.
@@ -169,7 +176,7 @@ fn write_policy(
     }
     // Insert after the image's key, unless that key was merged in from another mapping.
     let is_in_this_map =
-        |node: &&Node| image.map.entries().iter().any(|(_, value)| value.range == node.range);
+        |node: &&Node| image.mapping.entries().iter().any(|(_, value)| value.range == node.range);
     let entry = (image.policy_key.to_owned(), policy.as_str().to_owned());
-    editor.add_entries(image.map, name_node.filter(is_in_this_map), &[], &[entry])
+    editor.add_entries(image.mapping, name_node.filter(is_in_this_map), &[], &[entry])
 }

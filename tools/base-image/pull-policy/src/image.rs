@@ -9,13 +9,13 @@ pub(crate) struct Image<'n> {
     /// Title of the object that contains the image. `None` in Helm values.
     pub(crate) object: Option<String>,
     /// Path of the image in the document.
-    pub(crate) field: String,
+    pub(crate) field_path: String,
     /// Line of the image's name.
     pub(crate) line: u32,
     /// The nodes that make up the image's name.
     pub(crate) name: ImageName<'n>,
     /// The mapping that contains the name.
-    pub(crate) map: &'n Node,
+    pub(crate) mapping: &'n Node,
     /// The explicit pull policy, if there is one.
     pub(crate) policy_node: Option<&'n Node>,
     /// The key of the pull policy in that mapping.
@@ -53,7 +53,7 @@ pub(crate) enum DefaultedBy {
     Chart,
 }
 
-/// The result of parsing an image's name.
+/// An image name, classified as a valid reference, a placeholder, invalid or missing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ParsedName {
     /// A valid reference. Without a tag and a digest, the tag is the chart's own version.
@@ -96,7 +96,7 @@ impl Image<'_> {
         }
     }
 
-    /// Parses the image's name.
+    /// Parses the image's name as an OCI reference, unless it is missing or has a placeholder.
     pub(crate) fn parse_name(&self) -> ParsedName {
         let Some(name) = self.written_name() else { return ParsedName::Missing };
         match name.parse::<Reference>() {
@@ -114,19 +114,19 @@ impl Image<'_> {
     /// Returns the effective policy. With `pinned`, returns the policy after that digest is added to the
     /// name.
     pub(crate) fn effective_policy(&self, pinned: Option<&Digest>) -> EffectivePolicy {
-        let determined = |policy: &str, reason: &str| EffectivePolicy {
+        let known_policy = |policy: &str, reason: &str| EffectivePolicy {
             policy: Some(policy.to_owned()),
             reason: reason.to_owned(),
         };
-        let unknown = |reason: &str| EffectivePolicy { policy: None, reason: reason.to_owned() };
+        let unknown_policy = |reason: &str| EffectivePolicy { policy: None, reason: reason.to_owned() };
         match non_empty_text(self.policy_node) {
-            Some(policy) if has_placeholder(policy) => return unknown("it is a template value"),
-            Some(policy) => return determined(policy, "it is set there"),
+            Some(policy) if has_placeholder(policy) => return unknown_policy("it is a template value"),
+            Some(policy) => return known_policy(policy, "it is set there"),
             None if self.defaulted_by == DefaultedBy::Chart && self.object.is_some() => {
-                return unknown("the controller of this kind chooses it");
+                return unknown_policy("the controller of this kind chooses it");
             }
             None if self.defaulted_by == DefaultedBy::Chart => {
-                return unknown("the chart's templates choose it");
+                return unknown_policy("the chart's templates choose it");
             }
             None => {}
         }
@@ -135,23 +135,25 @@ impl Image<'_> {
         match self.parse_name() {
             ParsedName::Valid(image) => match (image.tag.as_deref(), &image.digest, pinned) {
                 (Some("latest"), None, Some(_)) if !self.has_explicit_tag() => {
-                    determined("IfNotPresent", "the default of a digest without a tag")
+                    known_policy("IfNotPresent", "the default of a digest without a tag")
                 }
-                (Some("latest"), _, _) => determined("Always", "the default of the tag latest, or none"),
-                (None, _, _) => determined("IfNotPresent", "the default of a digest without a tag"),
-                _ => determined("IfNotPresent", "the default of a tag other than latest"),
+                (Some("latest"), _, _) => known_policy("Always", "the default of the tag latest, or none"),
+                (None, _, _) => known_policy("IfNotPresent", "the default of a digest without a tag"),
+                _ => known_policy("IfNotPresent", "the default of a tag other than latest"),
             },
-            ParsedName::Invalid(_) => determined("IfNotPresent", "the default of a name that cannot be read"),
-            ParsedName::Placeholder => unknown("it depends on the tag, which is a template value"),
-            ParsedName::Missing => unknown("it depends on the tag, and the image is set elsewhere"),
+            ParsedName::Invalid(_) => {
+                known_policy("IfNotPresent", "the default of a name that cannot be read")
+            }
+            ParsedName::Placeholder => unknown_policy("it depends on the tag, which is a template value"),
+            ParsedName::Missing => unknown_policy("it depends on the tag, and the image is set elsewhere"),
         }
     }
 
     /// Returns whether the name has an explicit tag.
     pub(crate) fn has_explicit_tag(&self) -> bool {
         let name = self.written_name().unwrap_or_default();
-        let last = name.split('@').next().and_then(|name| name.rsplit('/').next());
-        last.is_some_and(|last| last.contains(':'))
+        let last_segment = name.split('@').next().and_then(|name| name.rsplit('/').next());
+        last_segment.is_some_and(|last_segment| last_segment.contains(':'))
     }
 }
 
@@ -171,15 +173,15 @@ mod tests {
     use yaml_edit::Stream;
 
     fn policy(name: &str, is_pinned: bool) -> Option<String> {
-        let text = format!("image: \"{name}\"");
-        let stream = Stream::parse(&text).unwrap();
-        let map = &stream.documents[0].root;
+        let image_yaml = format!("image: \"{name}\"");
+        let stream = Stream::parse(&image_yaml).unwrap();
+        let mapping = &stream.documents[0].root;
         let image = Image {
             object: None,
-            field: String::new(),
+            field_path: String::new(),
             line: 1,
-            name: ImageName::Single(map.get("image").unwrap()),
-            map,
+            name: ImageName::Single(mapping.get("image").unwrap()),
+            mapping,
             policy_node: None,
             policy_key: "imagePullPolicy",
             defaulted_by: DefaultedBy::ApiServer,

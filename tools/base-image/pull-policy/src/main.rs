@@ -137,9 +137,9 @@ fn main() -> ExitCode {
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     match &args.command {
         Command::Get { places, files } => {
-            let texts = files.read()?;
+            let manifest_files = files.read()?;
             let rules = Rules { places: places.clone(), ..Rules::default() };
-            let reports = check_files(&texts, &rules)?;
+            let reports = check_files(&manifest_files, &rules)?;
             for report in &reports {
                 report.images.iter().try_for_each(|image| out.emit(image))?;
                 report
@@ -151,9 +151,9 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             Ok(Answer::from(reports.iter().all(|report| !report.is_partial())))
         }
         Command::Check { rules, junit, files } => junit.report("pull-policy", |cases| {
-            let texts = files.read()?;
+            let manifest_files = files.read()?;
             let findings: Vec<Finding> =
-                check_files(&texts, rules)?.into_iter().flat_map(|report| report.findings).collect();
+                check_files(&manifest_files, rules)?.into_iter().flat_map(|report| report.findings).collect();
             cases.extend(findings.iter().map(Into::into));
             out.emit_findings(&findings)
         }),
@@ -163,15 +163,15 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 }
 
 /// Checks every file. Fails if none has an image, so that an empty input does not pass.
-fn check_files(texts: &[ManifestFile], rules: &Rules) -> cli::Result<Vec<FileReport>> {
+fn check_files(manifest_files: &[ManifestFile], rules: &Rules) -> cli::Result<Vec<FileReport>> {
     let check_file = |text: &ManifestFile| match FileReport::from_text(&text.name, text.body(), rules) {
         // An unparsable file becomes a finding, so that the other files are still checked.
-        Err(error) if texts.len() > 1 => Ok(FileReport::from_error(&text.name, &error)),
+        Err(error) if manifest_files.len() > 1 => Ok(FileReport::from_error(&text.name, &error)),
         result => result,
     };
-    let reports = texts.iter().map(check_file).collect::<cli::Result<Vec<_>>>()?;
+    let reports = manifest_files.iter().map(check_file).collect::<cli::Result<Vec<_>>>()?;
     if reports.iter().all(FileReport::is_empty) {
-        let names: Vec<_> = texts.iter().map(|text| text.name.as_str()).collect();
+        let names: Vec<_> = manifest_files.iter().map(|text| text.name.as_str()).collect();
         return Err(Error::invalid(format!("reading {}", names.join(", ")), "no image in it"));
     }
     let is_used = |pod_path: &&PodPath| reports.iter().any(|report| report.kinds.contains(&pod_path.kind));

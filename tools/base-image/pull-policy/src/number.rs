@@ -7,16 +7,16 @@ use yaml_edit::{Node, Style, Value};
 pub(crate) fn rendered_if_different(node: &Node) -> Option<String> {
     let Value::Scalar(text, Style::Plain) = &node.value else { return None };
     let number = parse_yaml_number(&text.replace('_', ""))?;
-    let scientific = format!("{number:e}");
-    let (digits, exponent) = scientific.split_once('e')?;
+    let scientific_text = format!("{number:e}");
+    let (digits, exponent) = scientific_text.split_once('e')?;
     let exponent: i32 = exponent.parse().ok()?;
     // Format like Go's `%v` for floats. Helm reads all numbers in values as floats.
-    let printed = if (-4..6).contains(&exponent) {
+    let rendered_text = if (-4..6).contains(&exponent) {
         number.to_string()
     } else {
         format!("{digits}e{}{:02}", if exponent < 0 { '-' } else { '+' }, exponent.abs())
     };
-    (printed != *text).then_some(printed)
+    (rendered_text != *text).then_some(rendered_text)
 }
 
 fn parse_yaml_number(text: &str) -> Option<f64> {

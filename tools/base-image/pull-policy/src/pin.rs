@@ -24,12 +24,12 @@ impl DigestResolver {
             return Ok(digest.clone());
         }
         let context = format!("asking for {image}");
-        let resolved = self
+        let registry_digest = self
             .registries
             .repository(image, Permission::Pull)
             .and_then(|repository| repository.digest(image.digest_or_tag()))
             .map_err(|error| registry_options::registry_error(&context, error.code(), error))?;
-        let digest = resolved.ok_or_else(|| Error::invalid(&context, "there is no such image"))?;
+        let digest = registry_digest.ok_or_else(|| Error::invalid(&context, "there is no such image"))?;
         self.cache.insert(image.clone(), digest.clone());
         Ok(digest)
     }

@@ -34,7 +34,7 @@ pub(crate) struct UncheckedContainers {
     pub(crate) object: String,
     pub(crate) kind: String,
     pub(crate) line: u32,
-    /// Path of the mapping that holds them.
+    /// Path of the mapping that holds the containers or the image.
     pub(crate) path: String,
     /// Whether this is a single image outside a list of containers.
     pub(crate) is_single_image: bool,
@@ -49,7 +49,7 @@ pub(crate) fn images<'n>(
     pod_paths: &[PodPath],
 ) -> Option<(Vec<Image<'n>>, Vec<UncheckedContainers>)> {
     let objects = objects(values);
-    let (mut images, mut unchecked) = (Vec::new(), Vec::new());
+    let (mut images, mut unchecked_containers) = (Vec::new(), Vec::new());
     for object in &objects {
         let paths_of_kind: Vec<_> =
             pod_paths.iter().filter(|pod_path| pod_path.kind == object.kind).collect();
@@ -67,7 +67,7 @@ pub(crate) fn images<'n>(
                 .collect(),
         };
         if template.is_none() && paths_of_kind.is_empty() {
-            unchecked.extend(find_unchecked(object));
+            unchecked_containers.extend(find_unchecked(object));
         }
         let title = object.display_name();
         for (path, map) in pods.iter().filter(|_| template.is_none()) {
@@ -76,7 +76,7 @@ pub(crate) fn images<'n>(
         }
         images.extend(pods.iter().flat_map(|(path, spec)| pod_images(values, &title, path, spec)));
     }
-    (!objects.is_empty()).then_some((images, unchecked))
+    (!objects.is_empty()).then_some((images, unchecked_containers))
 }
 
 /// Returns every node at a path. A list on the path expands to all its items.
@@ -111,10 +111,10 @@ fn pod_images<'n>(values: &ResolvedDocument<'n>, object: &str, path: &str, spec:
         let node = values.get(map, name).filter(|node| !node.is_null());
         Image {
             object: Some(object.to_owned()),
-            field,
+            field_path: field,
             line: node.unwrap_or(map).line,
             name: node.map_or(ImageName::Elsewhere, ImageName::Single),
-            map,
+            mapping: map,
             policy_node: values.get(map, key),
             policy_key: key,
             defaulted_by: DefaultedBy::ApiServer,
@@ -128,8 +128,8 @@ fn pod_images<'n>(values: &ResolvedDocument<'n>, object: &str, path: &str, spec:
         items.map(move |(item, map)| image(map, format!("{path}.{list}[{item}]"), "image", "imagePullPolicy"))
     });
     let volumes = values.items(spec, "volumes").enumerate().filter_map(|(item, volume)| {
-        let map = values.get(volume, "image")?;
-        Some(image(map, format!("{path}.volumes[{item}].image"), "reference", "pullPolicy"))
+        let image_source = values.get(volume, "image")?;
+        Some(image(image_source, format!("{path}.volumes[{item}].image"), "reference", "pullPolicy"))
     });
     containers.chain(volumes).collect()
 }
@@ -147,15 +147,15 @@ fn find_unchecked(object: &Object) -> Vec<UncheckedContainers> {
         path: path.to_owned(),
         is_single_image,
     };
-    let (mut unchecked, mut stack) = (Vec::new(), vec![(String::new(), object.node)]);
+    let (mut unchecked_containers, mut stack) = (Vec::new(), vec![(String::new(), object.node)]);
     while let Some((path, node)) = stack.pop() {
         if is_custom && path.split('.').next() == Some("spec") && is_image(node) {
-            unchecked.push(unchecked_at(node.line, &path, true));
+            unchecked_containers.push(unchecked_at(node.line, &path, true));
         }
         for (key, value) in node.entries() {
             let Some(key) = key.text() else { continue };
             if CONTAINER_KEYS.contains(&key) && value.items().iter().any(is_image) {
-                unchecked.push(unchecked_at(value.line, &path, false));
+                unchecked_containers.push(unchecked_at(value.line, &path, false));
                 break;
             }
             let dot = if path.is_empty() { "" } else { "." };
@@ -163,8 +163,8 @@ fn find_unchecked(object: &Object) -> Vec<UncheckedContainers> {
         }
         stack.extend(node.items().iter().map(|item| (path.clone(), item)));
     }
-    unchecked.sort_by_key(|entry| entry.line);
-    unchecked
+    unchecked_containers.sort_by_key(|entry| entry.line);
+    unchecked_containers
 }
 
 #[cfg(test)]
@@ -175,11 +175,11 @@ mod tests {
     /// Returns each image with its path, and the paths of unchecked containers.
     fn find_images(text: &str, pod_paths: &[&str]) -> (Vec<String>, Vec<String>) {
         let stream = Stream::parse(text).unwrap();
-        let values = ResolvedDocument::new(&stream.documents[0].root);
+        let resolved_document = ResolvedDocument::new(&stream.documents[0].root);
         let pod_paths: Vec<_> = pod_paths.iter().map(|pod_path| pod_path.parse().unwrap()).collect();
-        let (images, unchecked) = images(&values, &pod_paths).unwrap();
+        let (images, unchecked) = images(&resolved_document, &pod_paths).unwrap();
         let describe =
-            |image: &Image| format!("{} {}", image.field, image.written_name().unwrap_or_default());
+            |image: &Image| format!("{} {}", image.field_path, image.written_name().unwrap_or_default());
         (
             images.iter().map(describe).collect(),
             unchecked.into_iter().map(|unchecked| unchecked.path).collect(),
@@ -205,10 +205,10 @@ mod tests {
 
     #[test]
     fn finds_pods_of_custom_kinds_only_with_a_path() {
-        let text = "{apiVersion: argoproj.io/v1alpha1, kind: Rollout, spec: {template: {spec: {containers: [{image: a}]}}}}";
-        assert_eq!(find_images(text, &[]), (vec![], vec!["spec.template.spec".to_owned()]));
+        let manifest = "{apiVersion: argoproj.io/v1alpha1, kind: Rollout, spec: {template: {spec: {containers: [{image: a}]}}}}";
+        assert_eq!(find_images(manifest, &[]), (vec![], vec!["spec.template.spec".to_owned()]));
         let expected = (vec!["spec.template.spec.containers[0] a".to_owned()], vec![]);
-        assert_eq!(find_images(text, &["Rollout=spec.template.spec"]), expected);
+        assert_eq!(find_images(manifest, &["Rollout=spec.template.spec"]), expected);
         let tasks = "{apiVersion: batch.volcano.sh/v1alpha1, kind: Job, spec: {tasks: [{template: {spec: {containers: [{image: a}]}}}]}}";
         assert_eq!(
             find_images(tasks, &["Job=spec.tasks.template.spec"]).0,
@@ -218,16 +218,17 @@ mod tests {
 
     #[test]
     fn follows_aliases_and_merge_keys() {
-        let text = "apiVersion: v1\nkind: Pod\nx: &x {image: a}\nspec:\n  containers:\n  - {<<: *x, name: b}\n  - *x\n";
-        assert_eq!(find_images(text, &[]).0, ["spec.containers[0] a", "spec.containers[1] a"]);
+        let manifest = "apiVersion: v1\nkind: Pod\nx: &x {image: a}\nspec:\n  containers:\n  - {<<: *x, name: b}\n  - *x\n";
+        assert_eq!(find_images(manifest, &[]).0, ["spec.containers[0] a", "spec.containers[1] a"]);
     }
 
     // NVIDIA/gpu-operator#153
     #[test]
     fn image_in_a_custom_resource_is_unchecked_without_a_path() {
-        let text = "{apiVersion: ci.example/v1, kind: Task, spec: {steps: [{image: a}]}, status: {image: b}}";
-        assert_eq!(find_images(text, &[]), (vec![], vec!["spec.steps".to_owned()]));
-        assert_eq!(find_images(text, &["Task=spec.steps"]), (vec!["spec.steps[0] a".to_owned()], vec![]));
+        let manifest =
+            "{apiVersion: ci.example/v1, kind: Task, spec: {steps: [{image: a}]}, status: {image: b}}";
+        assert_eq!(find_images(manifest, &[]), (vec![], vec!["spec.steps".to_owned()]));
+        assert_eq!(find_images(manifest, &["Task=spec.steps"]), (vec!["spec.steps[0] a".to_owned()], vec![]));
         assert_eq!(find_images("{apiVersion: v1, kind: ConfigMap, data: {image: a}}", &[]), (vec![], vec![]));
     }
 }

@@ -25,17 +25,17 @@ pub(crate) struct FileReport {
 /// The images and unchecked containers of one document.
 pub(crate) struct DocumentImages<'n> {
     pub(crate) images: Vec<Image<'n>>,
-    pub(crate) unchecked: Vec<UncheckedContainers>,
+    pub(crate) unchecked_containers: Vec<UncheckedContainers>,
 }
 
 /// Finds the images of a document, which holds either Kubernetes objects or Helm values.
 pub(crate) fn find_images<'n>(values: &ResolvedDocument<'n>, rules: &Rules) -> DocumentImages<'n> {
     match pods::images(values, &rules.places) {
-        Some((images, unchecked)) => DocumentImages { images, unchecked },
+        Some((images, unchecked)) => DocumentImages { images, unchecked_containers: unchecked },
         None if kustomize_overrides(values).is_some() => {
-            DocumentImages { images: Vec::new(), unchecked: Vec::new() }
+            DocumentImages { images: Vec::new(), unchecked_containers: Vec::new() }
         }
-        None => DocumentImages { images: values::images(values), unchecked: Vec::new() },
+        None => DocumentImages { images: values::images(values), unchecked_containers: Vec::new() },
     }
 }
 
@@ -64,20 +64,25 @@ impl FileReport {
         };
         let mut report = Self::default();
         for (index, document) in stream.documents.iter().enumerate() {
-            let values = ResolvedDocument::new(&document.root);
-            report.kinds.extend(manifests::objects(&values).iter().map(|object| object.kind.to_owned()));
-            if let Some(images) = kustomize_overrides(&values) {
+            let resolved_document = ResolvedDocument::new(&document.root);
+            report
+                .kinds
+                .extend(manifests::objects(&resolved_document).iter().map(|object| object.kind.to_owned()));
+            if let Some(images) = kustomize_overrides(&resolved_document) {
                 let reason = "Kustomize replaces images in manifests with these";
                 report.findings.push(rules::unrendered_template(name, images.line, reason));
             }
-            let document_images = find_images(&values, rules);
+            let document_images = find_images(&resolved_document, rules);
             for image in &document_images.images {
-                report.images.push(record(name, index, image));
+                report.images.push(image_record(name, index, image));
                 report.findings.extend(rules.check(name, image));
             }
-            report
-                .findings
-                .extend(document_images.unchecked.iter().map(|unchecked| rules::unchecked(name, unchecked)));
+            report.findings.extend(
+                document_images
+                    .unchecked_containers
+                    .iter()
+                    .map(|unchecked| rules::unchecked_finding(name, unchecked)),
+            );
         }
         Ok(report)
     }
@@ -98,22 +103,22 @@ impl FileReport {
     }
 }
 
-fn record(file: &str, document: usize, image: &Image) -> PodImage {
+fn image_record(file: &str, document: usize, image: &Image) -> PodImage {
     let reference =
         if let ParsedName::Valid(reference) = image.parse_name() { Some(reference) } else { None };
-    let effect = image.effective_policy(None);
+    let effective_policy = image.effective_policy(None);
     PodImage {
         file: file.to_owned(),
         document: u32::try_from(document + 1).unwrap_or(u32::MAX),
         line: image.line,
         object: image.object.clone(),
-        field: image.field.clone(),
+        field: image.field_path.clone(),
         image: image.written_name(),
         registry: reference.as_ref().map(|image| image.registry.clone()),
         repository: reference.as_ref().map(|image| image.repository.clone()),
         tag: reference.as_ref().and_then(|image| image.tag.clone()),
         digest: reference.and_then(|image| image.digest).map(|digest| digest.to_string()),
-        pull_policy: effect.policy,
-        why: effect.reason,
+        pull_policy: effective_policy.policy,
+        why: effective_policy.reason,
     }
 }

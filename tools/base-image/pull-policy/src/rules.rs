@@ -36,7 +36,7 @@ impl Policy {
     }
 }
 
-/// The requirements for images.
+/// The pull policy, digest and tag requirements that each image is checked against.
 #[derive(Clone, Debug, Default, clap::Args)]
 pub(crate) struct Rules {
     /// Required pull policy
@@ -56,74 +56,77 @@ pub(crate) struct Rules {
 const TOOL: &str = "pull-policy";
 const IMAGES_DOCS_URL: &str = "https://kubernetes.io/docs/concepts/containers/images/";
 
-const POLICY: Rule = Rule::new(TOOL, "policy", Severity::Medium, "").reference(IMAGES_DOCS_URL);
-const MOVING_TAG: Rule = Rule::new(TOOL, "moving-tag", Severity::Medium, "")
+const POLICY_RULE: Rule = Rule::new(TOOL, "policy", Severity::Medium, "").reference(IMAGES_DOCS_URL);
+const MOVING_TAG_RULE: Rule = Rule::new(TOOL, "moving-tag", Severity::Medium, "")
     .reference(IMAGES_DOCS_URL)
     .fix("use a version, or add the digest with `pull-policy apply --pin`");
-const TAG: Rule = Rule::new(TOOL, "tag", Severity::Medium, "").fix("use another tag");
-const DIGEST: Rule = Rule::new(TOOL, "digest", Severity::Medium, "a tag can move to another image")
+const TAG_RULE: Rule = Rule::new(TOOL, "tag", Severity::Medium, "").fix("use another tag");
+const DIGEST_RULE: Rule = Rule::new(TOOL, "digest", Severity::Medium, "a tag can move to another image")
     .fix("add it with `pull-policy apply --pin`");
-const NAME: Rule = Rule::new(TOOL, "image", Severity::High, "").reference(IMAGES_DOCS_URL);
-const REFUSED: Rule = Rule::new(TOOL, "refused", Severity::Medium, "");
-const READ: Rule = Rule::new(TOOL, "read", Severity::Medium, "");
+const IMAGE_NAME_RULE: Rule = Rule::new(TOOL, "image", Severity::High, "").reference(IMAGES_DOCS_URL);
+const REFUSED_RULE: Rule = Rule::new(TOOL, "refused", Severity::Medium, "");
+const READ_RULE: Rule = Rule::new(TOOL, "read", Severity::Medium, "");
 
 impl Rules {
     /// Returns the findings for an image: first that for its policy, then any violations.
     pub(crate) fn check(&self, file: &str, image: &Image) -> Vec<Finding> {
-        let parsed = image.parse_name();
+        let parsed_name = image.parse_name();
         let mut findings = vec![self.check_policy(image)];
-        match &parsed {
+        match &parsed_name {
             ParsedName::Valid(reference) => {
                 let (tag, is_pinned) = (reference.tag.as_deref(), reference.digest.is_some());
-                let forbidden = tag.filter(|_| !is_pinned).and_then(|tag| {
+                let forbidden_match = tag.filter(|_| !is_pinned).and_then(|tag| {
                     self.forbid_tag.iter().find(|pattern| pattern.matches(tag)).map(|pattern| (tag, pattern))
                 });
-                if let Some((tag, pattern)) = forbidden {
-                    let finding = TAG
+                if let Some((tag, pattern)) = forbidden_match {
+                    let finding = TAG_RULE
                         .finding("", Status::Fail)
                         .with_current(tag)
                         .with_expected(format!("no tag like {pattern}"));
                     findings.push(with_reason(finding, "this tag is forbidden"));
                 } else if tag.is_none() && !is_pinned && !self.forbid_tag.is_empty() {
                     findings.push(with_reason(
-                        TAG.finding("", Status::Unknown),
+                        TAG_RULE.finding("", Status::Unknown),
                         "the tag is the chart's own version",
                     ));
                 }
                 if self.require_digest && !is_pinned {
-                    findings.push(DIGEST.finding("", Status::Fail).with_expected("NAME@sha256:…"));
+                    findings.push(DIGEST_RULE.finding("", Status::Fail).with_expected("NAME@sha256:…"));
                 }
-                if tag == Some("latest") && !is_pinned && forbidden.is_none() {
+                if tag == Some("latest") && !is_pinned && forbidden_match.is_none() {
                     findings.extend(moving_tag(&image.effective_policy(None)));
                 }
             }
             ParsedName::Invalid(error) => {
                 findings.push(with_reason(
-                    NAME.finding("", Status::Fail),
+                    IMAGE_NAME_RULE.finding("", Status::Fail),
                     &format!("the kubelet refuses it: {error}"),
                 ));
             }
             ParsedName::Placeholder | ParsedName::Missing => {
-                let reason = match parsed {
+                let reason = match parsed_name {
                     ParsedName::Missing => "the image is set elsewhere",
                     _ => "part of the name is a template value",
                 };
                 if self.require_digest || !self.forbid_tag.is_empty() || findings[0].status == Status::Pass {
-                    findings.push(with_reason(with_render_hint(NAME.finding("", Status::Unknown)), reason));
+                    findings.push(with_reason(
+                        with_render_hint(IMAGE_NAME_RULE.finding("", Status::Unknown)),
+                        reason,
+                    ));
                 }
             }
         }
         if let ImageName::Parts { tag: Some(tag), .. } = &image.name
-            && let Some(printed) = number::rendered_if_different(tag)
+            && let Some(rendered_tag) = number::rendered_if_different(tag)
         {
-            let reason = format!("without quotes the tag is a number: templates make {printed} of it");
-            let mut finding = with_reason(NAME.finding("", Status::Fail), &reason);
+            let reason = format!("without quotes the tag is a number: templates make {rendered_tag} of it");
+            let mut finding = with_reason(IMAGE_NAME_RULE.finding("", Status::Fail), &reason);
             finding.fix("write the tag in quotes");
             findings.push(finding);
         }
         for finding in &mut findings {
             let object = image.object.as_ref().map(|object| format!("{object} ")).unwrap_or_default();
-            finding.target = format!("{object}{}", image.field);
+            finding.target = format!("{object}{}", image.field_path);
             finding.current = finding.current.take().or_else(|| image.written_name());
             finding.file(file).line(image.line);
         }
@@ -134,26 +137,28 @@ impl Rules {
     fn check_policy(&self, image: &Image) -> Finding {
         let EffectivePolicy { policy, reason } = image.effective_policy(None);
         let name = image.written_name().map(|name| format!("{name}: ")).unwrap_or_default();
-        let required = self.policy.map(Policy::as_str);
-        let (status, want) = match (policy.as_deref(), required) {
+        let required_policy = self.policy.map(Policy::as_str);
+        let (status, expected_policy) = match (policy.as_deref(), required_policy) {
             (Some(policy), _) if !Policy::is_valid_name(policy) => {
                 (Status::Fail, Some("Always, IfNotPresent or Never"))
             }
-            (Some(policy), Some(required)) if policy != required => (Status::Fail, Some(required)),
-            (None, Some(required)) => (Status::Unknown, Some(required)),
+            (Some(policy), Some(required_policy)) if policy != required_policy => {
+                (Status::Fail, Some(required_policy))
+            }
+            (None, Some(required_policy)) => (Status::Unknown, Some(required_policy)),
             // The policy is unknown, but a fixed version yields the same image under any policy.
             (None, None) if matches!(image.parse_name(), ParsedName::Valid(_)) => (Status::Pass, None),
             (None, None) => (Status::Unknown, None),
             (Some(_), _) => (Status::Pass, None),
         };
-        let finding = POLICY.finding("", status);
+        let finding = POLICY_RULE.finding("", status);
         let finding = if status == Status::Unknown { with_render_hint(finding) } else { finding };
         Finding {
             current: Some(policy.unwrap_or_else(|| "unknown".to_owned())),
-            want: want.map(str::to_owned),
-            fix: match (status, required) {
-                (Status::Fail, Some(required)) => {
-                    Some(format!("set it with `pull-policy apply --policy {required}`"))
+            want: expected_policy.map(str::to_owned),
+            fix: match (status, required_policy) {
+                (Status::Fail, Some(required_policy)) => {
+                    Some(format!("set it with `pull-policy apply --policy {required_policy}`"))
                 }
                 _ => finding.fix.clone(),
             },
@@ -166,18 +171,19 @@ impl Rules {
 /// Returns the finding for the tag `latest`, whose status depends on the policy.
 fn moving_tag(effective: &EffectivePolicy) -> Option<Finding> {
     Some(match effective.policy.as_deref()? {
-        "Always" => {
-            with_reason(MOVING_TAG.finding("", Status::Warn), "each container start may use another version")
-        }
+        "Always" => with_reason(
+            MOVING_TAG_RULE.finding("", Status::Warn),
+            "each container start may use another version",
+        ),
         _ => with_reason(
-            MOVING_TAG.finding("", Status::Fail),
+            MOVING_TAG_RULE.finding("", Status::Fail),
             "each node keeps the version it pulled first, so two nodes may run different versions",
         ),
     })
 }
 
-fn with_reason(finding: Finding, why: &str) -> Finding {
-    Finding { why: why.to_owned(), ..finding }
+fn with_reason(finding: Finding, reason: &str) -> Finding {
+    Finding { why: reason.to_owned(), ..finding }
 }
 
 fn with_render_hint(finding: Finding) -> Finding {
@@ -186,7 +192,7 @@ fn with_render_hint(finding: Finding) -> Finding {
 }
 
 /// Builds the finding for containers in a kind that is not built in.
-pub(crate) fn unchecked(file: &str, unchecked: &UncheckedContainers) -> Finding {
+pub(crate) fn unchecked_finding(file: &str, unchecked: &UncheckedContainers) -> Finding {
     let UncheckedContainers { object, kind, line, path, is_single_image } = unchecked;
     let (contents, condition) = if *is_single_image {
         ("an image", "to check it")
@@ -194,7 +200,7 @@ pub(crate) fn unchecked(file: &str, unchecked: &UncheckedContainers) -> Finding 
         ("containers", "if they belong to a pod")
     };
     let mut finding = with_reason(
-        READ.finding(object, Status::Unknown),
+        READ_RULE.finding(object, Status::Unknown),
         &format!("{path} has {contents}, but {kind} is not a kind of Kubernetes itself"),
     );
     finding.file(file).line(*line).fix(format!("{condition}, use --path {kind}={path}"));
@@ -203,21 +209,21 @@ pub(crate) fn unchecked(file: &str, unchecked: &UncheckedContainers) -> Finding 
 
 /// Builds the finding for a file whose images are determined only by rendering.
 pub(crate) fn unrendered_template(file: &str, line: u32, reason: &str) -> Finding {
-    let mut finding = with_render_hint(with_reason(READ.finding(file, Status::Unknown), reason));
+    let mut finding = with_render_hint(with_reason(READ_RULE.finding(file, Status::Unknown), reason));
     finding.file(file).line(line);
     finding
 }
 
 /// Builds the finding for a change that `plan` and `apply` refuse.
-pub(crate) fn refused(file: &str, line: u32, target: &str, reason: &str) -> Finding {
-    let mut finding = with_reason(REFUSED.finding(target, Status::Fail), reason);
+pub(crate) fn refused_change(file: &str, line: u32, target: &str, reason: &str) -> Finding {
+    let mut finding = with_reason(REFUSED_RULE.finding(target, Status::Fail), reason);
     finding.file(file).line(line);
     finding
 }
 
 /// Builds the finding for a file that cannot be parsed.
 pub(crate) fn unparsable_file(file: &str, error: &cli::Error) -> Finding {
-    let mut finding = with_reason(READ.finding(file, Status::Fail), &error.to_string());
+    let mut finding = with_reason(READ_RULE.finding(file, Status::Fail), &error.to_string());
     finding.file(file);
     finding
 }
@@ -230,10 +236,10 @@ mod tests {
 
     /// Returns the check and status of each finding for a container that does not pass.
     fn problems(container: &str, rules: &Rules) -> Vec<(String, Status)> {
-        let text = format!("{{apiVersion: v1, kind: Pod, spec: {{containers: [{{{container}}}]}}}}");
-        let stream = Stream::parse(&text).unwrap();
-        let values = ResolvedDocument::new(&stream.documents[0].root);
-        let images = crate::report::find_images(&values, rules).images;
+        let pod_yaml = format!("{{apiVersion: v1, kind: Pod, spec: {{containers: [{{{container}}}]}}}}");
+        let stream = Stream::parse(&pod_yaml).unwrap();
+        let resolved_document = ResolvedDocument::new(&stream.documents[0].root);
+        let images = crate::report::find_images(&resolved_document, rules).images;
         let findings = images.iter().flat_map(|image| rules.check("f", image));
         findings
             .filter(|finding| finding.status != Status::Pass)
@@ -241,7 +247,7 @@ mod tests {
             .collect()
     }
 
-    fn single(check: &str, status: Status) -> Vec<(String, Status)> {
+    fn one_problem(check: &str, status: Status) -> Vec<(String, Status)> {
         vec![(check.to_owned(), status)]
     }
 
@@ -249,14 +255,18 @@ mod tests {
     #[test]
     fn image_with_a_digest_needs_neither_a_tag_nor_a_policy() {
         let digest = oci::Digest::sha256(b"");
-        let forbid = Rules {
+        let strict_rules = Rules {
             forbid_tag: vec![Pattern::new("latest").unwrap()],
             require_digest: true,
             ..Rules::default()
         };
         for name in [format!("nginx@{digest}"), format!("r.lan:5000/nginx:latest@{digest}")] {
             for policy in ["", ", imagePullPolicy: IfNotPresent", ", imagePullPolicy: Always"] {
-                assert_eq!(problems(&format!("image: '{name}'{policy}"), &forbid), [], "{name}{policy}");
+                assert_eq!(
+                    problems(&format!("image: '{name}'{policy}"), &strict_rules),
+                    [],
+                    "{name}{policy}"
+                );
             }
         }
     }
@@ -267,23 +277,26 @@ mod tests {
         let rules = Rules::default();
         assert_eq!(
             problems("image: 'r.lan:5000/a', imagePullPolicy: IfNotPresent", &rules),
-            single("moving-tag", Status::Fail)
+            one_problem("moving-tag", Status::Fail)
         );
-        assert_eq!(problems("image: a", &rules), single("moving-tag", Status::Warn));
+        assert_eq!(problems("image: a", &rules), one_problem("moving-tag", Status::Warn));
         assert_eq!(problems("image: 'a:befacaad', imagePullPolicy: IfNotPresent", &rules), []);
-        let forbid = Rules { forbid_tag: vec![Pattern::new("latest").unwrap()], ..Rules::default() };
-        assert_eq!(problems("image: a", &forbid), single("tag", Status::Fail));
+        let strict_rules = Rules { forbid_tag: vec![Pattern::new("latest").unwrap()], ..Rules::default() };
+        assert_eq!(problems("image: a", &strict_rules), one_problem("tag", Status::Fail));
     }
 
     #[test]
     fn invalid_name_fails_and_a_placeholder_is_unknown() {
         let rules = Rules::default();
-        assert_eq!(problems("image: 'Nginx:1'", &rules), single("image", Status::Fail));
-        assert_eq!(problems("image: '$(IMAGE)'", &rules), single("policy", Status::Unknown));
+        assert_eq!(problems("image: 'Nginx:1'", &rules), one_problem("image", Status::Fail));
+        assert_eq!(problems("image: '$(IMAGE)'", &rules), one_problem("policy", Status::Unknown));
         assert_eq!(
             problems("image: '$(IMAGE)', imagePullPolicy: Always", &rules),
-            single("image", Status::Unknown)
+            one_problem("image", Status::Unknown)
         );
-        assert_eq!(problems("image: 'a:1', imagePullPolicy: always", &rules), single("policy", Status::Fail));
+        assert_eq!(
+            problems("image: 'a:1', imagePullPolicy: always", &rules),
+            one_problem("policy", Status::Fail)
+        );
     }
 }

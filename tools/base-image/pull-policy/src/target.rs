@@ -57,7 +57,7 @@ impl<'n> DigestTarget<'n> {
     /// Targets the chart's digest key. Charts differ on whether `sha` includes the algorithm, so the
     /// templates decide the format.
     fn in_digest_key(image: &Image, digest: DigestKey<'n>, templates: &Templates) -> Option<Self> {
-        let uses = templates.uses(&image.field, digest.key);
+        let uses = templates.uses(&image.field_path, digest.key);
         let format = match uses.iter().find(|usage| usage.is_digest()) {
             Some(usage) if usage.adds_algorithm() => DigestFormat::Hex,
             None if !digest.key.to_lowercase().ends_with("digest") => return None,
@@ -72,9 +72,9 @@ impl<'n> DigestTarget<'n> {
         values: &ResolvedDocument<'n>,
         templates: &Templates,
     ) -> Result<Self, String> {
-        let entries = values.entries(image.map);
+        let entries = values.entries(image.mapping);
         let key = entries.iter().find(|(_, value)| std::ptr::eq(*value, tag)).map_or("tag", |(key, _)| key);
-        let uses = templates.uses(&image.field, key);
+        let uses = templates.uses(&image.field_path, key);
         if let Some(usage) = uses.iter().find(|usage| usage.appends_digest()) {
             let Line { file, number, .. } = usage.line;
             return Err(format!("{file} line {number} adds a digest from another value: set that one"));
@@ -88,8 +88,8 @@ impl<'n> DigestTarget<'n> {
         }
     }
 
-    /// Returns the new text of the value.
-    pub(crate) fn text(&self, digest: &Digest) -> String {
+    /// Returns the new text of the target's YAML value, with `digest` in the form that the chart expects.
+    pub(crate) fn text_with_digest(&self, digest: &Digest) -> String {
         match self.format {
             DigestFormat::Appended => format!("{}@{digest}", self.node.text().unwrap_or_default()),
             DigestFormat::Digest => digest.to_string(),
@@ -103,8 +103,8 @@ fn has_tag_elsewhere<'n>(image: &Image<'n>, values: &ResolvedDocument<'n>, templ
     let is_version = |key: &str| ["tag", "version"].iter().any(|end| key.to_lowercase().ends_with(end));
     image.defaulted_by == DefaultedBy::Chart
         && !image.has_explicit_tag()
-        && (values.entries(image.map).iter().any(|(key, _)| is_version(key))
-            || templates.uses(&image.field, "image").iter().any(crate::templates::ValueUse::appends_tag))
+        && (values.entries(image.mapping).iter().any(|(key, _)| is_version(key))
+            || templates.uses(&image.field_path, "image").iter().any(crate::templates::ValueUse::appends_tag))
 }
 
 /// Returns whether aliases or merge keys share the value with anything other than the same image.
@@ -116,8 +116,8 @@ fn is_shared<'n>(
 ) -> bool {
     let is_node = |other: &Node| std::ptr::eq(other, node);
     let mut aliases = Vec::new();
-    for other in images {
-        let parts = match &other.name {
+    for other_image in images {
+        let parts = match &other_image.name {
             ImageName::Single(name) => [Some(*name), None],
             ImageName::Parts { tag, digest, .. } => [*tag, digest.map(|digest| digest.node)],
             ImageName::Elsewhere => [None, None],
@@ -125,10 +125,10 @@ fn is_shared<'n>(
         if !parts.into_iter().flatten().any(is_node) {
             continue;
         }
-        if other.written_name() != image.written_name() {
+        if other_image.written_name() != image.written_name() {
             return true;
         }
-        let mut map_values = other.map.entries().iter().map(|(_, value)| value);
+        let mut map_values = other_image.mapping.entries().iter().map(|(_, value)| value);
         let is_anchored_here = map_values.clone().any(is_node);
         let alias = map_values
             .find(|value| matches!(value.value, Value::Alias(_)) && is_node(values.resolve_alias(value)));

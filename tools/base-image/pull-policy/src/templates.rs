@@ -29,18 +29,18 @@ pub(crate) struct ValueUse<'t> {
 impl ValueUse<'_> {
     /// Returns the line's text before the action that contains the reference.
     fn prefix(&self) -> &str {
-        let before = &self.line.text[..self.offset];
-        before.rfind("{{").map_or("", |start| &before[..start])
+        let preceding_text = &self.line.text[..self.offset];
+        preceding_text.rfind("{{").map_or("", |start| &preceding_text[..start])
     }
 
     /// Returns whether `TAG@DIGEST` works instead of a tag: the value follows a colon in an image name, or
     /// the template strips the digest.
     pub(crate) fn accepts_digest(&self) -> bool {
-        let text = &self.line.text;
-        let strips_digest =
-            ["split", "regex"].iter().any(|function| text.contains(function)) && text.contains("\"@");
-        let is_formatted = [":%s", ":%v", "%s%s", "\":\""].iter().any(|format| text.contains(format));
-        strips_digest || self.prefix().ends_with(':') || (is_formatted && !text.contains("replace"))
+        let line_text = &self.line.text;
+        let strips_digest = ["split", "regex"].iter().any(|function| line_text.contains(function))
+            && line_text.contains("\"@");
+        let is_formatted = [":%s", ":%v", "%s%s", "\":\""].iter().any(|format| line_text.contains(format));
+        strips_digest || self.prefix().ends_with(':') || (is_formatted && !line_text.contains("replace"))
     }
 
     /// Whether the template appends a tag to the value.
@@ -76,21 +76,21 @@ impl Templates {
         let Some(chart) = directories.find(|directory| directory.join("Chart.yaml").exists()) else {
             return templates;
         };
-        templates.read(&chart.join("templates"), None);
+        templates.read_directory(&chart.join("templates"), None);
         for subchart in fs::read_dir(chart.join("charts")).into_iter().flatten().flatten() {
-            templates.read(&subchart.path().join("templates"), subchart.file_name().to_str());
+            templates.read_directory(&subchart.path().join("templates"), subchart.file_name().to_str());
         }
         templates
     }
 
-    fn read(&mut self, directory: &Path, subchart: Option<&str>) {
+    fn read_directory(&mut self, directory: &Path, subchart: Option<&str>) {
         let mut entries: Vec<_> = fs::read_dir(directory).into_iter().flatten().flatten().collect();
         entries.sort_by_key(fs::DirEntry::file_name);
         for entry in entries.iter().filter(|entry| entry.file_name() != "NOTES.txt") {
             if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
-                self.read(&entry.path(), subchart);
-            } else if let Ok(text) = fs::read_to_string(entry.path()) {
-                self.add(&entry.path().display().to_string(), &text, subchart);
+                self.read_directory(&entry.path(), subchart);
+            } else if let Ok(template_text) = fs::read_to_string(entry.path()) {
+                self.add(&entry.path().display().to_string(), &template_text, subchart);
             }
         }
     }
@@ -119,11 +119,12 @@ impl Templates {
     /// Returns the uses of a key of the mapping at `field`, followed through variables and named templates.
     pub(crate) fn uses(&self, field: &str, key: &str) -> Vec<ValueUse<'_>> {
         let path: Vec<&str> = field.split('.').filter(|part| !part.is_empty()).chain([key]).collect();
-        let mut pending = self.find(|line, token| refers_to(token, &path, line.subchart.as_deref()));
+        let mut pending_uses =
+            self.find_tokens(|line, token| refers_to(token, &path, line.subchart.as_deref()));
         let mut uses = Vec::new();
         for _ in 0..MAX_DEPTH {
-            let mut followed = Vec::new();
-            for usage in pending {
+            let mut indirect_uses = Vec::new();
+            for usage in pending_uses {
                 let line = usage.line;
                 let action =
                     line.text[usage.prefix().len()..usage.offset].trim_start_matches(['{', '-', ' ']);
@@ -134,13 +135,14 @@ impl Templates {
                     ["if" | "else", ..] => {}
                     ["with", ..] => {
                         let is_body = |other: &Line| (line.number..=line.number + 1).contains(&other.number);
-                        followed.extend(
-                            self.find(|other, token| token == "." && is_neighbour(other) && is_body(other)),
-                        );
+                        indirect_uses.extend(self.find_tokens(|other, token| {
+                            token == "." && is_neighbour(other) && is_body(other)
+                        }));
                     }
                     [variable, ":=" | "=", ..] if !usage.accepts_digest() => {
                         let is_later = |other: &Line| is_neighbour(other) && other.number > line.number;
-                        followed.extend(self.find(|other, token| token == variable && is_later(other)));
+                        indirect_uses
+                            .extend(self.find_tokens(|other, token| token == variable && is_later(other)));
                     }
                     _ if line.define.is_some()
                         && usage.prefix().trim().is_empty()
@@ -150,24 +152,22 @@ impl Templates {
                         let name = format!("\"{}\"", line.define.as_deref().unwrap_or_default());
                         let is_call =
                             |other: &Line| other.define != line.define && other.text.contains(&name);
-                        followed.extend(
-                            self.find(|other, token| {
-                                ["include", "template"].contains(&token) && is_call(other)
-                            }),
-                        );
+                        indirect_uses.extend(self.find_tokens(|other, token| {
+                            ["include", "template"].contains(&token) && is_call(other)
+                        }));
                     }
                     _ => uses.push(usage),
                 }
             }
-            followed.sort_by_key(|usage| (&usage.line.file, usage.line.number, usage.offset));
-            followed.dedup_by_key(|usage| (&usage.line.file, usage.line.number, usage.offset));
-            pending = followed;
+            indirect_uses.sort_by_key(|usage| (&usage.line.file, usage.line.number, usage.offset));
+            indirect_uses.dedup_by_key(|usage| (&usage.line.file, usage.line.number, usage.offset));
+            pending_uses = indirect_uses;
         }
         uses
     }
 
     /// Returns the tokens inside actions that satisfy `predicate`, except the targets of assignments.
-    fn find(&self, predicate: impl Fn(&Line, &str) -> bool) -> Vec<ValueUse<'_>> {
+    fn find_tokens(&self, predicate: impl Fn(&Line, &str) -> bool) -> Vec<ValueUse<'_>> {
         let is_separator = |character: char| !character.is_ascii_alphanumeric() && !"._$".contains(character);
         let mut uses = Vec::new();
         for line in &self.0 {
@@ -208,7 +208,7 @@ fn refers_to(token: &str, path: &[&str], subchart: Option<&str>) -> bool {
 mod tests {
     use super::*;
 
-    const IMAGE: &str =
+    const IMAGE_TEMPLATE: &str =
         "image: \"{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}\"\n";
 
     /// Returns the numbers of the lines that break if the tag includes a digest.
@@ -223,13 +223,15 @@ mod tests {
     #[test]
     fn tag_in_an_image_name_accepts_a_digest() {
         for template in [
-            IMAGE,
+            IMAGE_TEMPLATE,
             "{{- with .Values.image }}\nimage: {{ .repository }}:{{ .tag }}\n{{- end }}",
             "{{- if .Values.image.tag }}\nimage: {{ printf \"%s:%s\" .Values.image.repository .Values.image.tag }}",
             "{{- $tag := .Values.image.tag }}\nimage: r:{{ $tag }}",
             "{{- define \"tag\" -}}\n{{ .Values.image.tag }}\n{{- end }}\n{{- define \"b\" }}\nimage: r:{{ include \"tag\" . }}",
             "version: {{ .Values.image.tag | splitList \"@\" | first }}",
-            &format!("{IMAGE}version: {{{{ .Values.proxy.image.tag }}}}\n# {{{{ .Values.image.tag }}}}"),
+            &format!(
+                "{IMAGE_TEMPLATE}version: {{{{ .Values.proxy.image.tag }}}}\n# {{{{ .Values.image.tag }}}}"
+            ),
         ] {
             assert_eq!(lines_broken_by_digest(template), [0; 0], "{template}");
         }
@@ -248,7 +250,7 @@ mod tests {
                 6,
             ),
         ] {
-            assert_eq!(lines_broken_by_digest(&format!("{IMAGE}{template}")), [line], "{template}");
+            assert_eq!(lines_broken_by_digest(&format!("{IMAGE_TEMPLATE}{template}")), [line], "{template}");
         }
     }
 }

@@ -61,48 +61,63 @@ impl<'n> ImageSearch<'_, 'n> {
         }
     }
 
-    fn image(&self, map: &'n Node, parent: Option<&'n Node>, path: &str, in_list: bool) -> Option<Image<'n>> {
+    fn image(
+        &self,
+        mapping: &'n Node,
+        parent: Option<&'n Node>,
+        path: &str,
+        in_list: bool,
+    ) -> Option<Image<'n>> {
         let values = self.values;
-        let text = |key: &str| values.get_str(map, key);
-        let get = |key: &str| values.get(map, key);
-        let policy = |map: &'n Node| POLICY_KEYS.iter().find_map(|key| Some((*key, values.get(map, key)?)));
+        let get_text = |key: &str| values.get_str(mapping, key);
+        let get_node = |key: &str| values.get(mapping, key);
+        let find_policy =
+            |map: &'n Node| POLICY_KEYS.iter().find_map(|key| Some((*key, values.get(map, key)?)));
         let last_key = path.rsplit('.').next().unwrap_or_default().to_ascii_lowercase();
         let is_image = last_key.ends_with("image");
-        let has_any_key = |keys: &[&str]| keys.iter().any(|key| get(key).is_some());
-        let is_used = text("useDigest") != Some("false");
-        let digests = DIGEST_KEYS.iter().filter_map(|key| Some(DigestKey { key, node: get(key)?, is_used }));
+        let has_any_key = |keys: &[&str]| keys.iter().any(|key| get_node(key).is_some());
+        let is_used = get_text("useDigest") != Some("false");
+        let digests =
+            DIGEST_KEYS.iter().filter_map(|key| Some(DigestKey { key, node: get_node(key)?, is_used }));
         // Ignore a short `sha`: it may be a commit hash.
         let digest = digests
-            .filter(|digest| digest.key == "digest" || text(digest.key).is_none_or(|text| text.len() >= 64))
-            .min_by_key(|digest| text(digest.key).is_none());
-        let repository = text("repository")
-            .filter(|_| {
-                has_any_key(&["tag", "digest", "registry"]) || digest.is_some() || policy(map).is_some()
+            .filter(|digest| {
+                digest.key == "digest" || get_text(digest.key).is_none_or(|get_text| get_text.len() >= 64)
             })
-            .or_else(|| text("name").filter(|_| is_image && has_any_key(&["tag", "digest"])));
+            .min_by_key(|digest| get_text(digest.key).is_none());
+        let repository = get_text("repository")
+            .filter(|_| {
+                has_any_key(&["tag", "digest", "registry"])
+                    || digest.is_some()
+                    || find_policy(mapping).is_some()
+            })
+            .or_else(|| get_text("name").filter(|_| is_image && has_any_key(&["tag", "digest"])));
         // Some charts keep the last part of the name separate: `repository: r.lan/team`, `image: api`.
-        let is_rest = |rest: &&str| !rest.contains(['/', ':', '@']) && !["true", "false"].contains(rest);
-        let rest = text("repository").and(text("image")).filter(is_rest);
-        let version = || get("version").filter(|_| text("version").is_some());
-        let (name, line) = if let Some(repository) = repository.or_else(|| rest.and(text("repository"))) {
-            let repository = rest.map_or(repository.to_owned(), |rest| format!("{repository}/{rest}"));
-            let registry = self.global_registry.or_else(|| text("registry"));
-            let repository = registry.map_or(repository.clone(), |host| format!("{host}/{repository}"));
-            let tag = get("tag").or_else(|| rest.and_then(|_| version()));
-            (ImageName::Parts { repository, tag, digest }, tag.map_or(map.line, |tag| tag.line))
-        } else {
-            let node =
-                get("image").filter(|node| !["true", "false"].contains(&node.text().unwrap_or_default()))?;
-            let repository = text("image")?;
-            let tag = get("imageTag").or_else(|| get("tag")).filter(|tag| tag.text().is_some());
-            let has_digest =
-                !repository.contains('@') && digest.is_some_and(|digest| text(digest.key).is_some());
-            let parts = ImageName::Parts { repository: repository.to_owned(), tag, digest };
-            (if tag.is_some() || has_digest { parts } else { ImageName::Single(node) }, node.line)
-        };
+        let is_name_suffix =
+            |rest: &&str| !rest.contains(['/', ':', '@']) && !["true", "false"].contains(rest);
+        let name_suffix = get_text("repository").and(get_text("image")).filter(is_name_suffix);
+        let version = || get_node("version").filter(|_| get_text("version").is_some());
+        let (name, line) =
+            if let Some(repository) = repository.or_else(|| name_suffix.and(get_text("repository"))) {
+                let repository = name_suffix
+                    .map_or(repository.to_owned(), |name_suffix| format!("{repository}/{name_suffix}"));
+                let registry = self.global_registry.or_else(|| get_text("registry"));
+                let repository = registry.map_or(repository.clone(), |host| format!("{host}/{repository}"));
+                let tag = get_node("tag").or_else(|| name_suffix.and_then(|_| version()));
+                (ImageName::Parts { repository, tag, digest }, tag.map_or(mapping.line, |tag| tag.line))
+            } else {
+                let node = get_node("image")
+                    .filter(|node| !["true", "false"].contains(&node.text().unwrap_or_default()))?;
+                let repository = get_text("image")?;
+                let tag = get_node("imageTag").or_else(|| get_node("tag")).filter(|tag| tag.text().is_some());
+                let has_digest =
+                    !repository.contains('@') && digest.is_some_and(|digest| get_text(digest.key).is_some());
+                let parts = ImageName::Parts { repository: repository.to_owned(), tag, digest };
+                (if tag.is_some() || has_digest { parts } else { ImageName::Single(node) }, node.line)
+            };
         // A policy next to an `image:` mapping applies to that image.
-        let sibling_policy = parent.filter(|_| is_image).and_then(policy);
-        let (policy_key, policy_node) = policy(map)
+        let sibling_policy = parent.filter(|_| is_image).and_then(find_policy);
+        let (policy_key, policy_node) = find_policy(mapping)
             .or(sibling_policy)
             .map_or((POLICY_KEYS[1], None), |(policy_key, node)| (policy_key, Some(node)));
         // Templates pass a list of containers through unchanged, so the API server's default applies.
@@ -110,10 +125,10 @@ impl<'n> ImageSearch<'_, 'n> {
         let defaulted_by = if is_container { DefaultedBy::ApiServer } else { DefaultedBy::Chart };
         Some(Image {
             object: None,
-            field: path.to_owned(),
+            field_path: path.to_owned(),
             line,
             name,
-            map,
+            mapping,
             policy_node,
             policy_key,
             defaulted_by,
@@ -131,7 +146,7 @@ mod tests {
         let values = ResolvedDocument::new(&stream.documents[0].root);
         let describe = |image: &Image| {
             let policy = image.effective_policy(None).policy.unwrap_or_else(|| "?".to_owned());
-            format!("{} {} {policy}", image.field, image.written_name().unwrap_or_default())
+            format!("{} {} {policy}", image.field_path, image.written_name().unwrap_or_default())
         };
         images(&values).iter().map(describe).collect()
     }
