@@ -21,7 +21,8 @@ pub(crate) struct GetDocumentResult {
     pub(crate) content: String,
     #[serde(deserialize_with = "number_from_string")]
     pub(crate) document_version: u64,
-    /// Seconds since the Unix epoch; null if the server reports no time.
+    /// The creation time of the document version, in seconds since the Unix epoch; null if the server reports
+    /// none.
     #[serde(default)]
     pub(crate) created_date: Value,
 }
@@ -34,7 +35,7 @@ pub(crate) struct AssociationExecution {
     pub(crate) execution_id: String,
     pub(crate) association_version: Option<String>,
     pub(crate) status: Option<String>,
-    /// Seconds since the Unix epoch.
+    /// The time at which the execution was created, in seconds since the Unix epoch.
     pub(crate) created_time: Option<f64>,
 }
 

@@ -19,7 +19,7 @@ pub(crate) struct Spec {
     max_errors: Option<String>,
     severity: Option<&'static str>,
     /// The S3 bucket and key prefix for the script's output.
-    output: Option<(String, String)>,
+    output_location: Option<(String, String)>,
 }
 
 /// The size limit of an SSM document.
@@ -48,7 +48,7 @@ fn parse_spec(keys: &mut MappingReader) -> Option<Spec> {
     let name = keys.required("name", parse_name);
     let targets = keys.required("targets", parse_targets);
     let schedule = keys.optional("schedule", parse_schedule);
-    let now = keys.get("now");
+    let now_field = keys.get("now");
     let max_concurrency =
         keys.optional_with_alias("max_concurrency", "at_once", |field| parse_count_or_percent(field, 1));
     let max_errors =
@@ -57,8 +57,8 @@ fn parse_spec(keys: &mut MappingReader) -> Option<Spec> {
     let output = keys.optional("output", parse_s3_location);
     let timeout = keys.optional_or("timeout", 3600, parse_timeout_secs);
     let script = keys.optional("script", Field::text);
-    let runs_immediately = now.as_ref().and_then(Field::boolean);
-    if let Some(field) = now.filter(|_| runs_immediately == Some(false))
+    let runs_immediately = now_field.as_ref().and_then(Field::boolean);
+    if let Some(field) = now_field.filter(|_| runs_immediately == Some(false))
         && !schedule.as_ref().is_some_and(|schedule| schedule.starts_with("cron("))
     {
         field.report("only a `cron(…)` schedule can wait; others start at once");
@@ -73,7 +73,7 @@ fn parse_spec(keys: &mut MappingReader) -> Option<Spec> {
         max_concurrency,
         max_errors,
         severity,
-        output,
+        output_location: output,
     })
 }
 
@@ -130,29 +130,29 @@ fn scalar_string(field: &Field) -> Option<String> {
 }
 
 fn parse_schedule(field: &Field) -> Option<String> {
-    let text = field.text()?;
+    let schedule = field.text()?;
     let expression =
-        ["cron(", "rate(", "at("].iter().find_map(|prefix| text.strip_prefix(prefix)?.strip_suffix(')'));
-    if expression.is_none_or(|expression| expression.trim().is_empty()) || text.len() > 256 {
+        ["cron(", "rate(", "at("].iter().find_map(|prefix| schedule.strip_prefix(prefix)?.strip_suffix(')'));
+    if expression.is_none_or(|expression| expression.trim().is_empty()) || schedule.len() > 256 {
         field.report("a schedule must be `cron(…)`, `rate(…)` or `at(…)`, such as cron(0 2 ? * SUN *)");
     }
-    Some(text)
+    Some(schedule)
 }
 
 /// Parses an instance count such as `10`, or a percentage such as `10%`.
 fn parse_count_or_percent(field: &Field, min: u32) -> Option<String> {
-    let text = scalar_string(field)?;
-    let (number, max) = text.strip_suffix('%').map_or((&*text, 999_999), |number| (number, 100));
+    let amount = scalar_string(field)?;
+    let (number, max) = amount.strip_suffix('%').map_or((&*amount, 999_999), |number| (number, 100));
     let is_canonical = number == "0" || !number.starts_with('0');
     if !number.parse().is_ok_and(|count: u32| is_canonical && (min..=max).contains(&count)) {
         field.report(format!("use a number of machines, at least {min}, or a percentage such as 10%"));
     }
-    Some(text)
+    Some(amount)
 }
 
 fn parse_s3_location(field: &Field) -> Option<(String, String)> {
-    let text = field.text()?;
-    let location = text.strip_prefix("s3://").unwrap_or_default();
+    let s3_url = field.text()?;
+    let location = s3_url.strip_prefix("s3://").unwrap_or_default();
     let (bucket, key_prefix) = location.split_once('/').unwrap_or((location, ""));
     if !(3..=63).contains(&bucket.len()) {
         field.report("expected a place such as s3://BUCKET/FOLDER");
@@ -171,7 +171,7 @@ fn parse_timeout_secs(field: &Field) -> Option<u64> {
 
 impl Spec {
     /// Renders the content of the SSM document that runs the script.
-    pub(crate) fn content(&self) -> Result<Value> {
+    pub(crate) fn ssm_document(&self) -> Result<Value> {
         let context = format!("rendering {}", self.name);
         let script = self.script.as_deref().filter(|script| !script.trim().is_empty());
         let script = script.ok_or_else(|| {
@@ -184,13 +184,13 @@ impl Spec {
                 "action": "aws:runShellScript",
                 "name": "run",
                 "precondition": {"StringEquals": ["platformType", "Linux"]},
-                "inputs": {"timeoutSeconds": self.timeout_secs.to_string(), "runCommand": script::lines(script)},
+                "inputs": {"timeoutSeconds": self.timeout_secs.to_string(), "runCommand": script::command_lines(script)},
             }],
         });
-        let bytes = content.to_string().len();
-        if bytes > MAX_DOCUMENT_BYTES {
+        let document_bytes = content.to_string().len();
+        if document_bytes > MAX_DOCUMENT_BYTES {
             let reason = format!(
-                "with the script, the SSM document has {bytes} bytes; at most {MAX_DOCUMENT_BYTES} are allowed"
+                "with the script, the SSM document has {document_bytes} bytes; at most {MAX_DOCUMENT_BYTES} are allowed"
             );
             return Err(Error::invalid(context, reason)
                 .hint("let the script download its larger part, for example from S3"));
@@ -217,7 +217,7 @@ impl Spec {
         if let Some(runs_immediately) = self.runs_immediately {
             association["ApplyOnlyAtCronInterval"] = (!runs_immediately).into();
         }
-        if let Some((bucket, key_prefix)) = &self.output {
+        if let Some((bucket, key_prefix)) = &self.output_location {
             let mut location = json!({"OutputS3BucketName": bucket});
             if !key_prefix.is_empty() {
                 location["OutputS3KeyPrefix"] = key_prefix.as_str().into();
@@ -233,8 +233,8 @@ mod tests {
     use super::*;
 
     fn parse_with(extra_keys: &str) -> std::result::Result<Spec, String> {
-        let text = format!("version: 1\nname: base\ntargets: {{\"tag:Role\": web}}\n{extra_keys}\n");
-        parse(&text)
+        let document_yaml = format!("version: 1\nname: base\ntargets: {{\"tag:Role\": web}}\n{extra_keys}\n");
+        parse(&document_yaml)
             .map_err(|problems| problems.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n"))
     }
 
@@ -264,7 +264,7 @@ mod tests {
             assert!(parse_with(setting).unwrap_err().contains(message), "{setting}");
         }
         assert!(parse("version: 1\nname: aws-x\ntargets: {role: web}\n").unwrap_err().len() == 2);
-        let large = Spec { script: Some("x".repeat(70_000)), ..parse_with("").unwrap() };
-        assert_eq!(large.content().unwrap_err().status(), 2);
+        let oversized_spec = Spec { script: Some("x".repeat(70_000)), ..parse_with("").unwrap() };
+        assert_eq!(oversized_spec.ssm_document().unwrap_err().status(), 2);
     }
 }

@@ -139,7 +139,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     match &args.command {
         Command::Render { document, script } => {
             let spec = script.read_spec(&document.file)?;
-            out.write(format!("{:#}\n", spec.content()?).as_bytes())?;
+            out.write(format!("{:#}\n", spec.ssm_document()?).as_bytes())?;
             Ok(Answer::Yes)
         }
         Command::Status { document, account, timeout } => {
@@ -161,20 +161,20 @@ fn reconcile(command: &ObjectCommand<ReconcileArgs>, out: &mut Out) -> cli::Resu
     let should_warn = matches!(command, ObjectCommand::Plan(_) | ObjectCommand::Apply { .. });
     // The input is parsed before the store is opened, because the store looks up the SSM document version by
     // its content.
-    let parsed = RefCell::new(None::<(String, serde_json::Value)>);
-    let open = |options: &ReconcileArgs, deadline: &RunContext| {
-        let mut store = Store::new(options.account.client(aws::SSM, deadline)?);
-        if let Some((name, content)) = parsed.take() {
+    let parsed_document = RefCell::new(None::<(String, serde_json::Value)>);
+    let open_store = |options: &ReconcileArgs, run_context: &RunContext| {
+        let mut store = Store::new(options.account.client(aws::SSM, run_context)?);
+        if let Some((name, content)) = parsed_document.take() {
             (store.should_warn, store.desired_content) = (should_warn, Some(content));
             store.find_conflict(&name, options.ownership.adopt)?;
         }
         Ok(store)
     };
-    command.run(env!("CARGO_PKG_NAME"), out, open, |input| {
+    command.run(env!("CARGO_PKG_NAME"), out, open_store, |input| {
         let Some(script) = script else { return Ok(Vec::new()) };
         let spec = script.read_spec(input)?;
-        let content = spec.content()?;
-        parsed.replace(Some((spec.name.clone(), content.clone())));
+        let content = spec.ssm_document()?;
+        parsed_document.replace(Some((spec.name.clone(), content.clone())));
         Ok(vec![
             DesiredObject { name: format!("document/{}", spec.name), object: Some(content) },
             DesiredObject { name: format!("association/{}", spec.name), object: Some(spec.association()) },

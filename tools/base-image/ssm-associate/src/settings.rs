@@ -80,10 +80,10 @@ pub(crate) fn merge(
     version: &str,
 ) -> std::result::Result<Value, (String, &'static str)> {
     const RENAME_HINT: &str = "choose another name";
-    let empty = json!({});
-    let live = live.unwrap_or(&empty);
+    let empty_object = json!({});
+    let live = live.unwrap_or(&empty_object);
     if desired["schemaVersion"].is_string() {
-        let is_managed = *live == empty || live["description"] == desired["description"];
+        let is_managed = *live == empty_object || live["description"] == desired["description"];
         return if is_managed {
             Ok(desired.clone())
         } else {
@@ -94,33 +94,35 @@ pub(crate) fn merge(
         let ids: Vec<_> = ids.iter().filter_map(|id| id.as_str().map(str::to_owned)).collect();
         return Err((ambiguous_name_message(&ids), "aws ssm delete-association --association-id ID"));
     }
-    if let Some(other) = live["Name"].as_str().filter(|name| desired["Name"] != **name) {
-        return Err((format!("an association that runs {other}"), RENAME_HINT));
+    if let Some(other_document) = live["Name"].as_str().filter(|name| desired["Name"] != **name) {
+        return Err((format!("an association that runs {other_document}"), RENAME_HINT));
     }
-    let mut merged = live.clone();
-    let defaults = updatable_fields(&empty);
-    if let Some(fields) = merged.as_object_mut() {
-        fields.retain(|field, value| {
+    let mut merged_association = live.clone();
+    let defaults = updatable_fields(&empty_object);
+    if let Some(association_fields) = merged_association.as_object_mut() {
+        association_fields.retain(|field, value| {
             !OPTIONAL_FIELDS.contains(&field.as_str())
                 || !desired[field].is_null()
                 || defaults[field] == *value
         });
     }
     for (field, value) in desired.as_object().into_iter().flatten() {
-        merged[field] = value.clone();
+        merged_association[field] = value.clone();
     }
-    if let Some(fields) = merged.as_object_mut().filter(|_| desired["ScheduleExpression"].is_null()) {
-        fields.retain(|field, _| !field.starts_with("Schedule"));
+    if let Some(association_fields) =
+        merged_association.as_object_mut().filter(|_| desired["ScheduleExpression"].is_null())
+    {
+        association_fields.retain(|field, _| !field.starts_with("Schedule"));
     }
-    if merged["ApplyOnlyAtCronInterval"] != true
+    if merged_association["ApplyOnlyAtCronInterval"] != true
         && let Some(field) =
-            ["ScheduleOffset", "Duration"].into_iter().find(|field| !merged[*field].is_null())
+            ["ScheduleOffset", "Duration"].into_iter().find(|field| !merged_association[*field].is_null())
         && live["ApplyOnlyAtCronInterval"] == true
     {
         return Err((format!("its {field} requires that it runs only on its schedule"), "set `now: false`"));
     }
-    merged["DocumentVersion"] = version.into();
-    Ok(merged)
+    merged_association["DocumentVersion"] = version.into();
+    Ok(merged_association)
 }
 
 #[cfg(test)]
@@ -129,13 +131,14 @@ mod tests {
 
     #[test]
     fn an_update_repeats_unmanaged_fields() {
-        let live = updatable_fields(
+        let live_association = updatable_fields(
             &json!({"AssociationId": "i", "Name": "base", "AssociationName": "base", "Parameters": {"a": ["b"]},
             "MaxErrors": "3", "AssociationVersion": "4", "CalendarNames": []}),
         );
-        let after = merge(Some(&live), &json!({"Name": "base", "MaxErrors": "1"}), "2").unwrap();
+        let merged_association =
+            merge(Some(&live_association), &json!({"Name": "base", "MaxErrors": "1"}), "2").unwrap();
         assert_eq!(
-            after,
+            merged_association,
             json!({"Name": "base", "AssociationName": "base", "Parameters": {"a": ["b"]}, "MaxErrors": "1",
                 "DocumentVersion": "2", "ApplyOnlyAtCronInterval": false, "MaxConcurrency": "100%"})
         );
@@ -143,16 +146,19 @@ mod tests {
 
     #[test]
     fn omitting_the_schedule_removes_its_fields() {
-        let live = json!({"Name": "base", "ScheduleExpression": "rate(1 day)", "ScheduleOffset": 1, "SyncCompliance": "MANUAL"});
-        let after = merge(Some(&live), &json!({"Name": "base"}), "2").unwrap();
-        assert_eq!(after, json!({"Name": "base", "SyncCompliance": "MANUAL", "DocumentVersion": "2"}));
+        let live_association = json!({"Name": "base", "ScheduleExpression": "rate(1 day)", "ScheduleOffset": 1, "SyncCompliance": "MANUAL"});
+        let merged_association = merge(Some(&live_association), &json!({"Name": "base"}), "2").unwrap();
+        assert_eq!(
+            merged_association,
+            json!({"Name": "base", "SyncCompliance": "MANUAL", "DocumentVersion": "2"})
+        );
     }
 
     #[test]
     fn rejects_foreign_and_duplicate_objects() {
-        let desired = json!({"Name": "base"});
+        let desired_association = json!({"Name": "base"});
         for live in [json!({"Name": "AWS-RunPatchBaseline"}), json!({"AssociationIds": ["1", "2"]})] {
-            assert!(merge(Some(&live), &desired, "1").is_err(), "{live}");
+            assert!(merge(Some(&live), &desired_association, "1").is_err(), "{live}");
         }
         let document = json!({"schemaVersion": "2.2", "description": "base, kept as code"});
         assert!(merge(Some(&json!({"schemaVersion": "0.3"})), &document, "1").is_err());
@@ -161,7 +167,7 @@ mod tests {
 
     #[test]
     fn an_omitted_setting_returns_to_its_default() {
-        let desired = json!({"Name": "base", "ScheduleExpression": "cron(0 2 ? * * *)"});
+        let desired_association = json!({"Name": "base", "ScheduleExpression": "cron(0 2 ? * * *)"});
         for (field, value) in [
             ("ApplyOnlyAtCronInterval", json!(true)),
             ("MaxConcurrency", json!("1")),
@@ -169,10 +175,10 @@ mod tests {
             ("ComplianceSeverity", json!("HIGH")),
             ("OutputLocation", json!({"S3Location": {"OutputS3BucketName": "logs"}})),
         ] {
-            let mut live = desired.clone();
+            let mut live = desired_association.clone();
             live[field] = value;
-            assert!(!is_up_to_date(&live, &desired), "{field}");
-            assert!(merge(Some(&live), &desired, "1").unwrap()[field].is_null(), "{field}");
+            assert!(!is_up_to_date(&live, &desired_association), "{field}");
+            assert!(merge(Some(&live), &desired_association, "1").unwrap()[field].is_null(), "{field}");
         }
         assert!(is_up_to_date(
             &json!({"ComplianceSeverity": "UNSPECIFIED", "MaxConcurrency": "100%"}),

@@ -24,7 +24,7 @@ pub(crate) fn follow(store: &mut Store, name: &str, out: &mut Out) -> Result {
         [] => return Err(Error::invalid(context, "there is no such association").hint("apply creates it")),
         ids => return out.emit_findings([ASSOCIATION_DONE.unknown(name, &ambiguous_name_message(ids))]),
     };
-    let mut polls = 0;
+    let mut poll_count = 0;
     loop {
         let request = json!({"AssociationId": association["AssociationId"]});
         let executions = api::describe_executions(&mut store.client, &request).context(&context)?;
@@ -36,8 +36,8 @@ pub(crate) fn follow(store: &mut Store, name: &str, out: &mut Out) -> Result {
                     ASSOCIATION_DONE.unknown(name, "it waits for its schedule and has not run yet")
                 ]);
             }
-            polls += 1;
-            if store.client.wait(process::backoff_delay(POLL_INTERVALS.0, POLL_INTERVALS.1, polls)) {
+            poll_count += 1;
+            if store.client.wait(process::backoff_delay(POLL_INTERVALS.0, POLL_INTERVALS.1, poll_count)) {
                 continue;
             }
         }
@@ -46,16 +46,16 @@ pub(crate) fn follow(store: &mut Store, name: &str, out: &mut Out) -> Result {
         if has_ended {
             findings.extend(missing_instance_findings(&association, &findings));
         }
-        let result = out.emit_findings(&findings)?;
+        let verdict = out.emit_findings(&findings)?;
         if has_ended {
-            return Ok(result);
+            return Ok(verdict);
         }
         out.flush()?;
-        let pending = findings.iter().filter(|finding| finding.status == Status::Unknown).count();
-        return match result {
+        let pending_count = findings.iter().filter(|finding| finding.status == Status::Unknown).count();
+        return match verdict {
             // One failure decides the result, even while other instances are still running.
             Answer::No if findings.iter().any(|finding| finding.status == Status::Fail) => Ok(Answer::No),
-            _ => Err(Error::unavailable(context, format!("{pending} machines are still running it"))
+            _ => Err(Error::unavailable(context, format!("{pending_count} machines are still running it"))
                 .hint("--timeout")),
         };
     }
@@ -102,9 +102,9 @@ fn missing_instance_findings(association: &Value, findings: &[Finding]) -> Vec<F
         _ => None,
     };
     let instance_ids = instance_ids.into_iter().flatten().filter_map(Value::as_str);
-    let missing =
+    let missing_ids =
         instance_ids.filter(|id| *id != "*" && findings.iter().all(|finding| finding.target != *id));
-    missing
+    missing_ids
         .map(|id| ASSOCIATION_DONE.unknown(id, "it was not part of the run: Systems Manager may not know it"))
         .collect()
 }

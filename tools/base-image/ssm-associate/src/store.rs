@@ -128,9 +128,9 @@ impl Store {
         let associations = api::list_associations(&mut self.client, &request);
         let associations = associations.context(format!("looking for {name}"))?;
         // The filter may also match a substring of a name.
-        let matching =
+        let named_associations =
             associations.into_iter().filter(|association| association.name.as_deref() == Some(name));
-        Ok(matching.map(|association| association.id).collect())
+        Ok(named_associations.map(|association| association.id).collect())
     }
 
     pub(crate) fn describe_association(&mut self, id: &str) -> Result<Value> {
@@ -160,41 +160,42 @@ impl Store {
     /// Returns the content of the version that has the desired script, because SSM rejects a second version
     /// with the same content. Without such a version, returns the content of the latest one.
     fn read_document(&mut self, name: &str) -> Result<Option<Value>> {
-        if let Some(desired) = self.desired_content.as_ref().or(self.restored_content.as_ref()).cloned()
+        if let Some(wanted_content) =
+            self.desired_content.as_ref().or(self.restored_content.as_ref()).cloned()
             && let Some((content, number)) =
-                self.get_document_version(name, "VersionName", &version_name(&desired))?
+                self.get_document_version(name, "VersionName", &version_name(&wanted_content))?
         {
             (self.latest_version, self.target_version) = (number, number.to_string());
             return Ok(Some(content));
         }
-        let latest = self.get_document_version(name, "DocumentVersion", "$LATEST")?;
-        self.latest_version = latest.as_ref().map_or(0, |(_, number)| *number);
+        let latest_document = self.get_document_version(name, "DocumentVersion", "$LATEST")?;
+        self.latest_version = latest_document.as_ref().map_or(0, |(_, number)| *number);
         self.target_version = (self.latest_version + 1).to_string();
-        Ok(latest.map(|(content, _)| content))
+        Ok(latest_document.map(|(content, _)| content))
     }
 
     fn write_document(&mut self, name: &str, content: &Value) -> Result<()> {
         let version = version_name(content);
         let mut body = json!({"Name": name, "Content": content.to_string(), "VersionName": version,
             "DocumentFormat": "JSON", "TargetType": "/"});
-        let result = if self.latest_version == 0 {
+        let write_result = if self.latest_version == 0 {
             body["DocumentType"] = "Command".into();
             self.client.call("CreateDocument", &body)
         } else {
             body["DocumentVersion"] = "$LATEST".into();
             self.client.call("UpdateDocument", &body)
         };
-        let number = match result {
+        let version_number = match write_result {
             Ok(response) => response["DocumentDescription"]["DocumentVersion"].as_str().map(str::to_owned),
             // A version with this content may exist already, or an earlier attempt succeeded and its response
             // was lost.
             Err(error) => match self.get_document_version(name, "VersionName", &version)? {
-                Some((_, number)) => Some(number.to_string()),
+                Some((_, version_number)) => Some(version_number.to_string()),
                 None => return Err(error).context(format!("writing the document {name}")),
             },
         };
         self.restored_content = self.desired_content.is_none().then(|| content.clone());
-        self.target_version = number.unwrap_or_else(|| self.target_version.clone());
+        self.target_version = version_number.unwrap_or_else(|| self.target_version.clone());
         Ok(())
     }
 
@@ -205,8 +206,8 @@ impl Store {
             object["DocumentVersion"] = self.target_version.as_str().into();
         }
         let mut body = object.clone();
-        if let Some(fields) = body.as_object_mut() {
-            fields.remove("Tags");
+        if let Some(body_fields) = body.as_object_mut() {
+            body_fields.remove("Tags");
         }
         let operation = match self.find_association_ids(name)?.as_slice() {
             [] => "CreateAssociation",
@@ -277,8 +278,8 @@ impl Store {
             .client
             .call_paginated("DescribeInstanceInformation", &request, "InstanceInformationList")
             .ok()?;
-        let connected = instances.iter().filter(|instance| instance["PingStatus"] == "Online").count();
-        Some((instances.len(), connected))
+        let online_count = instances.iter().filter(|instance| instance["PingStatus"] == "Online").count();
+        Some((instances.len(), online_count))
     }
 
     fn warn_about_execution(&mut self, association: &Value) {
@@ -301,10 +302,10 @@ fn version_name(content: &Value) -> String {
 fn sort_keys(value: &Value) -> Value {
     match value {
         Value::Object(fields) => {
-            let mut fields: Vec<_> =
+            let mut sorted_fields: Vec<_> =
                 fields.iter().map(|(name, value)| (name.clone(), sort_keys(value))).collect();
-            fields.sort_by(|a, b| a.0.cmp(&b.0));
-            Value::Object(fields.into_iter().collect())
+            sorted_fields.sort_by(|a, b| a.0.cmp(&b.0));
+            Value::Object(sorted_fields.into_iter().collect())
         }
         Value::Array(items) => items.iter().map(sort_keys).collect(),
         other => other.clone(),
@@ -340,7 +341,7 @@ impl ObjectServer for Store {
     }
 
     fn remove(&mut self, name: &str) -> Result<()> {
-        let result = match ObjectRef::parse(name) {
+        let delete_result = match ObjectRef::parse(name) {
             ObjectRef::Document(name) => self.client.call("DeleteDocument", &json!({"Name": name})),
             ObjectRef::Association(association_name) => match self
                 .find_association_ids(association_name)?
@@ -351,7 +352,7 @@ impl ObjectServer for Store {
                 ids => return Err(Error::invalid(format!("removing {name}"), ambiguous_name_message(ids))),
             },
         };
-        match result {
+        match delete_result {
             Err(error) if !matches!(&*error.code, "InvalidDocument" | "AssociationDoesNotExist") => {
                 Err(error).context(format!("removing {name}"))
             }
@@ -377,15 +378,13 @@ impl ObjectServer for Store {
         if let Some(conflict) = &self.conflict {
             return Err(RefusedChange { name: name.to_owned(), ..conflict.clone() });
         }
-        let merged = merge(live, desired, &self.target_version).map_err(|(reason, fix)| RefusedChange {
-            name: name.to_owned(),
-            reason,
-            fix: Some(fix.to_owned()),
+        let merged_object = merge(live, desired, &self.target_version).map_err(|(reason, fix)| {
+            RefusedChange { name: name.to_owned(), reason, fix: Some(fix.to_owned()) }
         })?;
-        if merged["AssociationName"].is_string() && merged["ApplyOnlyAtCronInterval"] != true {
-            self.triggered_association.replace(Some(merged.clone()));
+        if merged_object["AssociationName"].is_string() && merged_object["ApplyOnlyAtCronInterval"] != true {
+            self.triggered_association.replace(Some(merged_object.clone()));
         }
-        Ok(merged)
+        Ok(merged_object)
     }
 
     fn list_orphans(&mut self, _: &[DesiredObject]) -> Result<Vec<String>> {
