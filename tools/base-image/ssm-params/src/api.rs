@@ -12,7 +12,7 @@ pub(crate) struct ParameterMetadata {
     pub(crate) name: String,
     pub(crate) r#type: String,
     pub(crate) version: u64,
-    /// Seconds since the Unix epoch; null if the server reports no time.
+    /// The time of the last change, in seconds since the Unix epoch; null if the server reports none.
     #[serde(default)]
     pub(crate) last_modified_date: Value,
     description: Option<String>,
@@ -25,7 +25,7 @@ pub(crate) struct ParameterMetadata {
 impl ParameterMetadata {
     /// Returns the settings that the server has sent, with their field names in the API.
     pub(crate) fn settings(&self) -> impl Iterator<Item = (&'static str, &str)> {
-        let fields = [
+        let setting_fields = [
             ("Type", Some(&self.r#type)),
             ("Description", self.description.as_ref()),
             ("AllowedPattern", self.allowed_pattern.as_ref()),
@@ -33,7 +33,7 @@ impl ParameterMetadata {
             ("Tier", self.tier.as_ref()),
             ("DataType", self.data_type.as_ref()),
         ];
-        fields.into_iter().filter_map(|(field, value)| Some((field, value?.as_str())))
+        setting_fields.into_iter().filter_map(|(field, value)| Some((field, value?.as_str())))
     }
 }
 

@@ -44,10 +44,10 @@ fn parse_parameter(name: &str, field: &Field, prefix: &Prefix) -> Option<Paramet
     }
     let mut keys = field.mapping()?;
     let pattern = keys.optional("pattern", Field::text);
-    let (value, secret) = (keys.get("value"), keys.get("secret"));
-    let content = match (&value, &secret) {
-        (Some(value), None) => parse_content(value, pattern.as_deref()),
-        (None, Some(secret)) => parse_secret_source(secret),
+    let (value_field, secret_field) = (keys.get("value"), keys.get("secret"));
+    let content = match (&value_field, &secret_field) {
+        (Some(value_field), None) => parse_content(value_field, pattern.as_deref()),
+        (None, Some(secret_field)) => parse_secret_source(secret_field),
         _ => {
             field.report("it needs either a `value` or a `secret`");
             None
@@ -55,19 +55,19 @@ fn parse_parameter(name: &str, field: &Field, prefix: &Prefix) -> Option<Paramet
     };
     let description = keys.optional("about", |field| parse_limited_text(field, 1024));
     let kms_key = keys.optional("key", |field| parse_limited_text(field, 256));
-    if kms_key.is_some() && secret.is_none() {
+    if kms_key.is_some() && secret_field.is_none() {
         field.report("only a `secret` is encrypted by a `key`");
     }
     let data_type = keys.optional("data", |field| parse_limited_text(field, 128));
     let tier =
         keys.optional("tier", |field| field.one_of(&[("standard", "Standard"), ("advanced", ADVANCED_TIER)]));
-    let bytes = match &content {
+    let value_bytes = match &content {
         Some(Content::Text(text)) => text.len(),
         Some(Content::List(items)) => items.join(",").len(),
         _ => 0,
     };
-    if tier == Some("Standard") && bytes > MAX_STANDARD_BYTES {
-        field.report(format!("it has {bytes} bytes; the standard tier allows {MAX_STANDARD_BYTES}"));
+    if tier == Some("Standard") && value_bytes > MAX_STANDARD_BYTES {
+        field.report(format!("it has {value_bytes} bytes; the standard tier allows {MAX_STANDARD_BYTES}"));
     }
     keys.finish();
     Some(Parameter { description, pattern, kms_key, data_type, tier, ..with_content(content?) })
@@ -77,23 +77,23 @@ fn parse_parameter(name: &str, field: &Field, prefix: &Prefix) -> Option<Paramet
 fn parse_content(field: &Field, pattern: Option<&str>) -> Option<Content> {
     let content = match field.value() {
         Value::List(_) => Content::List(field.list(|item| {
-            let text = scalar_string(item)?;
-            if text.contains(',') {
+            let item_text = scalar_string(item)?;
+            if item_text.contains(',') {
                 item.report_with_hint(
                     "a list item cannot contain a comma: it would become two items",
                     "write one text",
                 );
             }
-            Some(text)
+            Some(item_text)
         })?),
         _ => Content::Text(scalar_string(field)?),
     };
-    let value = match &content {
+    let stored_value = match &content {
         Content::List(items) => items.join(","),
-        Content::Text(text) => text.clone(),
+        Content::Text(item_text) => item_text.clone(),
         Content::Secret(_) | Content::UnmanagedSecret => return Some(content),
     };
-    if let Some(reason) = value_error(&value, pattern) {
+    if let Some(reason) = value_error(&stored_value, pattern) {
         field.report(reason);
     }
     Some(content)
@@ -144,14 +144,14 @@ pub(crate) fn load_secrets(parameters: &[Parameter]) -> Result<BTreeMap<String, 
     let mut secrets = BTreeMap::new();
     for parameter in parameters {
         let Content::Secret(source) = &parameter.content else { continue };
-        let value = read_secret(source)?;
-        if let Some(reason) = value_error(&value, parameter.pattern.as_deref()) {
+        let secret_value = read_secret(source)?;
+        if let Some(reason) = value_error(&secret_value, parameter.pattern.as_deref()) {
             return Err(Error::invalid(
                 format!("reading the secret {source} for {}", parameter.name),
                 reason,
             ));
         }
-        secrets.insert(parameter.name.clone(), Secret { source: source.to_string(), value });
+        secrets.insert(parameter.name.clone(), Secret { source: source.to_string(), value: secret_value });
     }
     Ok(secrets)
 }
@@ -160,8 +160,8 @@ fn read_secret(source: &fault::SecretRef) -> Result<String> {
     let fault::SecretRef::File(path) = source else { return cli::read_secret(source) };
     let context = format!("reading the secret {source}");
     let bytes = files::read(Path::new(path), MAX_DOCUMENT_BYTES).context(&context)?;
-    let text = String::from_utf8(bytes).map_err(|_| Error::invalid(&context, "not text"))?;
-    Ok(trim_single_line(&text).to_owned())
+    let secret_text = String::from_utf8(bytes).map_err(|_| Error::invalid(&context, "not text"))?;
+    Ok(trim_single_line(&secret_text).to_owned())
 }
 
 /// Strips the line ending from a single line. Multi-line text is unchanged, because a private key needs its
@@ -180,16 +180,17 @@ mod tests {
     use serde_json::json;
 
     fn parse_with(parameters: &str) -> std::result::Result<Vec<Parameter>, String> {
-        let text = format!("version: 1\nparameters:\n{parameters}");
-        let result = parse(&text, &"/base".parse().unwrap());
-        result.map_err(|problems| problems.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n"))
+        let document_yaml = format!("version: 1\nparameters:\n{parameters}");
+        let parse_result = parse(&document_yaml, &"/base".parse().unwrap());
+        parse_result
+            .map_err(|problems| problems.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n"))
     }
 
     #[test]
     fn infers_the_parameter_type_from_the_yaml_value() {
         let parameters =
             parse_with("  a: 0644\n  b: [x, 2]\n  c: {secret: env:C}\n  d: {secret: kept}\n").unwrap();
-        let objects: Vec<_> = parameters.iter().map(Parameter::object).collect();
+        let objects: Vec<_> = parameters.iter().map(Parameter::desired_object).collect();
         assert_eq!(
             objects,
             [

@@ -7,36 +7,36 @@ use crate::parameter::{ADVANCED_TIER, MAX_STANDARD_BYTES, SECURE_STRING};
 use crate::store::Store;
 
 pub(crate) fn render_document(store: &Store) -> String {
-    let mut text = String::from("version: 1\nparameters:");
+    let mut document_yaml = String::from("version: 1\nparameters:");
     for (name, live) in store.parameters() {
-        text += &format!("\n  {}: {}", yaml_key(name), render_parameter(live));
+        document_yaml += &format!("\n  {}: {}", yaml_key(name), render_parameter(live));
     }
     // Without parameters the output is not a valid document, but it serves as a skeleton.
-    if text.ends_with(':') { text + " {}\n" } else { text + "\n" }
+    if document_yaml.ends_with(':') { document_yaml + " {}\n" } else { document_yaml + "\n" }
 }
 
 fn render_parameter(live: &Value) -> String {
-    let field = |name: &str| live[name].as_str().unwrap_or_default();
-    let value = field("Value");
-    let content = match field("Type") {
+    let field_text = |name: &str| live[name].as_str().unwrap_or_default();
+    let parameter_value = field_text("Value");
+    let content = match field_text("Type") {
         "StringList" => {
-            let items: Vec<_> = value.split(',').map(yaml_string).collect();
+            let items: Vec<_> = parameter_value.split(',').map(yaml_string).collect();
             format!("[{}]", items.join(", "))
         }
-        _ => yaml_string(value),
+        _ => yaml_string(parameter_value),
     };
     let mut settings = String::new();
     let setting_names =
         [("about", "Description"), ("pattern", "AllowedPattern"), ("key", "KeyId"), ("data", "DataType")];
     for (document_key, api_field) in setting_names {
-        if !field(api_field).is_empty() {
-            settings += &format!(", {document_key}: {}", yaml_string(field(api_field)));
+        if !field_text(api_field).is_empty() {
+            settings += &format!(", {document_key}: {}", yaml_string(field_text(api_field)));
         }
     }
-    if field("Tier") == ADVANCED_TIER && value.len() <= MAX_STANDARD_BYTES {
+    if field_text("Tier") == ADVANCED_TIER && parameter_value.len() <= MAX_STANDARD_BYTES {
         settings += ", tier: advanced";
     }
-    match field("Type") {
+    match field_text("Type") {
         SECURE_STRING => format!("{{secret: kept{settings}}}"),
         _ if settings.is_empty() => content,
         _ => format!("{{value: {content}{settings}}}"),
@@ -74,10 +74,10 @@ mod tests {
             .zip(["1", "true", "x/y.z", "no"])
             .map(|(object, name)| format!("  {}: {}", yaml_key(name), render_parameter(object)))
             .collect();
-        let text = format!("version: 1\nparameters:\n{}\n", lines.join("\n"));
-        let parameters = document::parse(&text, &"/b".parse().unwrap()).unwrap();
+        let document_yaml = format!("version: 1\nparameters:\n{}\n", lines.join("\n"));
+        let parameters = document::parse(&document_yaml, &"/b".parse().unwrap()).unwrap();
         let names: Vec<_> = parameters.iter().map(|parameter| &*parameter.name).collect();
         assert_eq!(names, ["/b/1", "/b/true", "/b/x/y.z", "/b/no"]);
-        assert_eq!(parameters.iter().map(Parameter::object).collect::<Vec<_>>(), objects);
+        assert_eq!(parameters.iter().map(Parameter::desired_object).collect::<Vec<_>>(), objects);
     }
 }

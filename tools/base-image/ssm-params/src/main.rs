@@ -177,32 +177,33 @@ fn reconcile(command: &ObjectCommand<ReconcileArgs>, out: &mut Out) -> cli::Resu
     };
     // The input is parsed before the store is opened, because it determines which secrets are decrypted and
     // compared.
-    let parsed = RefCell::new((BTreeMap::new(), BTreeMap::new()));
-    let open = |args: &ReconcileArgs, deadline: &RunContext| {
+    let parsed_document = RefCell::new((BTreeMap::new(), BTreeMap::new()));
+    let open_store = |args: &ReconcileArgs, run_context: &RunContext| {
         let (prune, prune_secrets, adopt) = (args.prune, args.prune_secrets, args.ownership.adopt);
-        let mut store = args.location.open_store(deadline, Options { mode, prune, prune_secrets, adopt })?;
-        let (desired, secrets) = parsed.take();
-        store.set_desired(desired, secrets)?;
+        let mut store =
+            args.location.open_store(run_context, Options { mode, prune, prune_secrets, adopt })?;
+        let (desired_parameters, secrets) = parsed_document.take();
+        store.set_desired(desired_parameters, secrets)?;
         Ok(store)
     };
-    command.run(env!("CARGO_PKG_NAME"), out, open, |input| {
+    command.run(env!("CARGO_PKG_NAME"), out, open_store, |input| {
         let Some(prefix) = prefix else { return Ok(Vec::new()) };
         let parameters =
             input.parse_document_with_limit(MAX_DOCUMENT_BYTES, |text| document::parse(text, prefix))?;
         let objects = parameters.iter().map(|parameter| DesiredObject {
             name: parameter.name.clone(),
-            object: Some(parameter.object()),
+            object: Some(parameter.desired_object()),
         });
         let objects = objects.collect();
-        let by_name =
-            parameters.iter().map(|parameter| (parameter.name.clone(), parameter.object())).collect();
-        parsed.replace((by_name, document::load_secrets(&parameters)?));
+        let objects_by_name =
+            parameters.iter().map(|parameter| (parameter.name.clone(), parameter.desired_object())).collect();
+        parsed_document.replace((objects_by_name, document::load_secrets(&parameters)?));
         Ok(objects)
     })
 }
 
 impl LocationArgs {
-    fn open_store(&self, deadline: &RunContext, options: Options) -> cli::Result<Store> {
-        Store::open(self.account.client(aws::SSM, deadline)?, self.prefix.clone(), options)
+    fn open_store(&self, run_context: &RunContext, options: Options) -> cli::Result<Store> {
+        Store::open(self.account.client(aws::SSM, run_context)?, self.prefix.clone(), options)
     }
 }

@@ -35,9 +35,9 @@ impl Prefix {
     /// Returns the validated full name for a name relative to this prefix.
     pub(crate) fn join(&self, name: &str) -> Result<String, String> {
         if name.starts_with('/') {
-            let relative = name.strip_prefix(&self.0).and_then(|rest| rest.strip_prefix('/'));
-            return Err(match relative {
-                Some(relative) => format!("leave out the --prefix: write `{relative}`"),
+            let relative_name = name.strip_prefix(&self.0).and_then(|rest| rest.strip_prefix('/'));
+            return Err(match relative_name {
+                Some(relative_name) => format!("leave out the --prefix: write `{relative_name}`"),
                 None => format!("it is not below --prefix, which is {self}"),
             });
         }
@@ -54,13 +54,13 @@ impl Prefix {
 fn validate_name(name: &str) -> Result<String, String> {
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || "_.-".contains(c);
     let mut segments = name[1..].split('/');
-    let first = segments.clone().next().unwrap_or_default().to_ascii_lowercase();
+    let first_segment = segments.clone().next().unwrap_or_default().to_ascii_lowercase();
     if segments.any(|segment| segment.is_empty() || !segment.chars().all(is_allowed)) {
         return Err(
             "a name has the letters a-z, A-Z, digits, `_`, `.` and `-`, with `/` between levels".into()
         );
     }
-    if first.starts_with("aws") || first.starts_with("ssm") {
+    if first_segment.starts_with("aws") || first_segment.starts_with("ssm") {
         return Err("names that begin with aws or ssm are reserved".to_owned());
     }
     if name.matches('/').count() > MAX_LEVELS {
@@ -78,18 +78,18 @@ mod tests {
 
     #[test]
     fn validates_names_like_parameter_store() {
-        let base: Prefix = "/base/".parse().unwrap();
-        assert_eq!(base.join("sysctl/net.ipv4.ip_forward").unwrap(), "/base/sysctl/net.ipv4.ip_forward");
-        assert!(base.join("/base/a").unwrap_err().contains("write `a`"));
-        assert!(base.join("/basement/a").unwrap_err().contains("not below"));
-        let deep = ["a"; 15].join("/");
-        for invalid in ["", "a b", "a//b", "a/", "é", &deep, &"x".repeat(970)] {
-            assert!(base.join(invalid).is_err(), "{invalid}");
+        let prefix: Prefix = "/base/".parse().unwrap();
+        assert_eq!(prefix.join("sysctl/net.ipv4.ip_forward").unwrap(), "/base/sysctl/net.ipv4.ip_forward");
+        assert!(prefix.join("/base/a").unwrap_err().contains("write `a`"));
+        assert!(prefix.join("/basement/a").unwrap_err().contains("not below"));
+        let deep_name = ["a"; 15].join("/");
+        for invalid in ["", "a b", "a//b", "a/", "é", &deep_name, &"x".repeat(970)] {
+            assert!(prefix.join(invalid).is_err(), "{invalid}");
         }
-        assert!(base.join(&deep[2..]).is_ok(), "15 levels");
+        assert!(prefix.join(&deep_name[2..]).is_ok(), "15 levels");
         for invalid in ["", "/", "base", "/aws/x", "/SSMx", "//"] {
             assert!(invalid.parse::<Prefix>().is_err(), "{invalid}");
         }
-        assert_eq!((base.strip("/base/a/b"), base.strip("/basement")), (Some("a/b"), None));
+        assert_eq!((prefix.strip("/base/a/b"), prefix.strip("/basement")), (Some("a/b"), None));
     }
 }

@@ -35,7 +35,7 @@ pub(crate) const SECURE_STRING: &str = "SecureString";
 impl Parameter {
     /// Returns the desired state with the API's field names. A secret is represented by its source, never by
     /// its value.
-    pub(crate) fn object(&self) -> Value {
+    pub(crate) fn desired_object(&self) -> Value {
         let mut object = match &self.content {
             Content::Text(text) => json!({"Type": "String", "Value": text}),
             Content::List(items) => json!({"Type": "StringList", "Value": items.join(",")}),

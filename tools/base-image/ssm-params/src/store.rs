@@ -22,11 +22,12 @@ use crate::settings::{
 };
 use crate::tags::{self, OWNER_TAG, RESETTABLE_FIELDS, other_owner};
 
-const TIER: Rule =
+const TIER_RULE: Rule =
     Rule::new("ssm-params", "tier", Severity::Low, "AWS cannot make an advanced parameter standard")
         .fix("add `tier: advanced`, or delete it and apply again; its versions go with it");
-const ORPHAN: Rule = Rule::new("ssm-params", "in-document", Severity::Low, "the document no longer names it")
-    .fix("remove it with --prune");
+const ORPHAN_RULE: Rule =
+    Rule::new("ssm-params", "in-document", Severity::Low, "the document no longer names it")
+        .fix("remove it with --prune");
 
 /// The maximum number of names in one `GetParameters` request.
 const MAX_NAMES_PER_REQUEST: usize = 10;
@@ -46,7 +47,7 @@ pub(crate) enum Mode {
     Undo,
 }
 
-/// The options of a run.
+/// The subcommand and the flags that decide which parameters a [`Store`] may change or delete.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Options {
     pub(crate) mode: Mode,
@@ -61,12 +62,12 @@ pub(crate) struct Store {
     client: ServiceClient,
     prefix: Prefix,
     options: Options,
-    live: BTreeMap<String, Value>,
+    live_parameters: BTreeMap<String, Value>,
     modified_at: BTreeMap<String, SystemTime>,
-    /// Set when `live` predates a write.
+    /// Set when `live_parameters` predates a write.
     is_stale: bool,
     /// The document's parameters, by full name.
-    desired: BTreeMap<String, Value>,
+    desired_parameters: BTreeMap<String, Value>,
     /// The document's secrets, by full name.
     secrets: BTreeMap<String, Secret>,
     /// The version that each write of this run created, if the response reported it; `None` for a deletion.
@@ -89,21 +90,24 @@ impl Store {
             client,
             prefix,
             options,
-            live: BTreeMap::new(),
+            live_parameters: BTreeMap::new(),
             modified_at: BTreeMap::new(),
             is_stale: false,
-            desired: BTreeMap::new(),
+            desired_parameters: BTreeMap::new(),
             secrets: BTreeMap::new(),
             written_versions: BTreeMap::new(),
             restored_versions: BTreeMap::new(),
             write_times: WriteTimes::default(),
         };
-        store.load()?;
+        store.load_parameters()?;
         Ok(store)
     }
 
     /// Describes the parameters below the prefix that also match `filter`.
-    fn describe(&mut self, filter: Option<Value>) -> std::result::Result<Vec<ParameterMetadata>, ApiError> {
+    fn describe_parameters(
+        &mut self,
+        filter: Option<Value>,
+    ) -> std::result::Result<Vec<ParameterMetadata>, ApiError> {
         let path = json!({"Key": "Path", "Option": "Recursive", "Values": [self.prefix.to_string()]});
         let filters: Vec<_> = std::iter::once(path).chain(filter).collect();
         api::describe_parameters(&mut self.client, &json!({"ParameterFilters": filters, "MaxResults": 50}))
@@ -119,16 +123,16 @@ impl Store {
         })
     }
 
-    fn load(&mut self) -> Result<()> {
+    fn load_parameters(&mut self) -> Result<()> {
         let context = format!("reading the parameters of {}", self.prefix);
-        let mut listing = self.describe(None).context(&context)?;
+        let mut listing = self.describe_parameters(None).context(&context)?;
         for attempt in 1..=MAX_POLLS {
             if self.is_current(&listing) || !self.back_off(attempt) {
                 break;
             }
-            listing = self.describe(None).context(&context)?;
+            listing = self.describe_parameters(None).context(&context)?;
         }
-        let mut live = BTreeMap::new();
+        let mut live_parameters = BTreeMap::new();
         for metadata in listing {
             let settings = metadata.settings().filter(|(field, value)| *value != default_value(field));
             let mut object: Map<_, _> =
@@ -138,23 +142,24 @@ impl Store {
             }
             let modified_at = parse_epoch_time(&metadata.last_modified_date);
             self.modified_at.extend(modified_at.map(|time| (metadata.name.clone(), time)));
-            live.insert(metadata.name, Value::Object(object));
+            live_parameters.insert(metadata.name, Value::Object(object));
         }
         let request = json!({"Path": self.prefix.to_string(), "Recursive": true, "MaxResults": 10});
         for parameter in api::get_parameters_by_path(&mut self.client, &request).context(&context)? {
             // A parameter that was created between the two calls is picked up by the next run.
-            if let Some(object) = live.get_mut(&parameter.name).filter(|_| parameter.r#type != SECURE_STRING)
+            if let Some(object) =
+                live_parameters.get_mut(&parameter.name).filter(|_| parameter.r#type != SECURE_STRING)
             {
                 object["Value"] = parameter.value.into();
             }
         }
-        (self.live, self.is_stale) = (live, false);
+        (self.live_parameters, self.is_stale) = (live_parameters, false);
         Ok(())
     }
 
     /// Iterates over the live parameters, with names relative to the prefix.
     pub(crate) fn parameters(&self) -> impl Iterator<Item = (&str, &Value)> {
-        self.live.iter().filter_map(|(name, live)| Some((self.prefix.strip(name)?, live)))
+        self.live_parameters.iter().filter_map(|(name, live)| Some((self.prefix.strip(name)?, live)))
     }
 
     /// Sets the desired state and compares its secrets with the stored ones. No other secrets are decrypted.
@@ -169,18 +174,18 @@ impl Store {
             let request = json!({"Names": batch, "WithDecryption": true});
             for parameter in api::get_parameters(&mut self.client, &request).context("comparing secrets")? {
                 let secret = secrets.get(&parameter.name).filter(|secret| parameter.value == secret.value);
-                if let (Some(live), Some(secret)) = (self.live.get_mut(&parameter.name), secret) {
+                if let (Some(live), Some(secret)) = (self.live_parameters.get_mut(&parameter.name), secret) {
                     live["Secret"] = (&*secret.source).into();
                 }
             }
         }
-        (self.desired, self.secrets) = (desired, secrets);
+        (self.desired_parameters, self.secrets) = (desired, secrets);
         Ok(())
     }
 
     /// Returns the live version of a secret.
     fn secret_version(&self, name: &str) -> Option<u64> {
-        self.live.get(name)?["Version"].as_u64()
+        self.live_parameters.get(name)?["Version"].as_u64()
     }
 
     /// Fetches and decrypts one version of a secret.
@@ -192,42 +197,45 @@ impl Store {
 
     /// Writes a parameter and its tags.
     fn put_tagged(&mut self, name: &str, object: &Value) -> Result<Option<RefusedChange>> {
-        let Some(live) =
-            self.live.get(name).filter(|live| live["Tags"].is_object() && object["Tags"].is_object())
+        let Some(live) = self
+            .live_parameters
+            .get(name)
+            .filter(|live| live["Tags"].is_object() && object["Tags"].is_object())
         else {
-            return self.put(name, object);
+            return self.put_parameter(name, object);
         };
         let context = format!("tagging {name}");
-        let (old, transitional) = (parse_tags(&live["Tags"]), tags::transitional(live, object));
-        tags::update(&mut self.client, name, &old, &transitional).context(&context)?;
-        let refused = self.put(name, object)?;
-        let new = if refused.is_some() { old } else { parse_tags(&object["Tags"]) };
-        tags::update(&mut self.client, name, &transitional, &new).context(&context)?;
-        Ok(refused)
+        let (old_tags, transitional_tags) =
+            (parse_tags(&live["Tags"]), tags::transitional_tags(live, object));
+        tags::update(&mut self.client, name, &old_tags, &transitional_tags).context(&context)?;
+        let refusal = self.put_parameter(name, object)?;
+        let new_tags = if refusal.is_some() { old_tags } else { parse_tags(&object["Tags"]) };
+        tags::update(&mut self.client, name, &transitional_tags, &new_tags).context(&context)?;
+        Ok(refusal)
     }
 
     /// Writes a parameter. After a lost response it reads the value back before retrying, because each write
     /// creates a version.
-    fn put(&mut self, name: &str, object: &Value) -> Result<Option<RefusedChange>> {
+    fn put_parameter(&mut self, name: &str, object: &Value) -> Result<Option<RefusedChange>> {
         let context = format!("writing {name}");
         let is_secret = object["Type"] == SECURE_STRING;
-        let value = match self.secrets.get(name) {
+        let new_value = match self.secrets.get(name) {
             Some(secret) if is_secret => secret.value.clone(),
             None if is_secret => {
-                self.read_secret_version(name, source_version(object, self.live.get(name)))?
+                self.read_secret_version(name, source_version(object, self.live_parameters.get(name)))?
             }
             _ => object["Value"].as_str().unwrap_or_default().to_owned(),
         };
-        let mut body = put_request(name, object, &value, self.live.get(name));
+        let mut body = put_request(name, object, &new_value, self.live_parameters.get(name));
         let tags = tags::for_creation(object);
-        if !self.live.contains_key(name) && !tags.is_empty() {
+        if !self.live_parameters.contains_key(name) && !tags.is_empty() {
             body["Tags"] = tags.into();
         }
         let mut attempts = 0;
         loop {
             let error = match self.client.call_once("PutParameter", &body) {
                 Ok(_) if object["DataType"] == IMAGE_DATA_TYPE => {
-                    return self.wait_for_image_validation(name, &value);
+                    return self.wait_for_image_validation(name, &new_value);
                 }
                 Ok(response) => {
                     self.written_versions
@@ -247,7 +255,7 @@ impl Store {
                 ErrorClass::Network if attempts < MAX_WRITE_ATTEMPTS => {
                     let request = json!({"Name": name, "WithDecryption": is_secret});
                     match api::get_parameter(&mut self.client, &request) {
-                        Ok(current) if current.value == value => return Ok(None),
+                        Ok(current) if current.value == new_value => return Ok(None),
                         Err(read_error) if read_error.retry_reason().is_some() => {
                             return Err(read_error).context(&context);
                         }
@@ -273,22 +281,27 @@ impl Store {
     /// Loads the tags of a live parameter, but only if they can affect the plan: each parameter costs a
     /// request.
     fn load_tags(&mut self, name: &str) -> Result<()> {
-        let Some(live) = self.live.get_mut(name).filter(|live| live["Tags"].is_null()) else {
+        let Some(live) = self.live_parameters.get_mut(name).filter(|live| live["Tags"].is_null()) else {
             return Ok(());
         };
-        let desired = self.desired.get(name);
-        let is_omitted =
-            |field: &str| desired.is_some_and(|desired| desired[field].is_null()) && !live[field].is_null();
-        let omitted: Vec<_> = RESETTABLE_FIELDS.into_iter().filter(|field| is_omitted(field)).collect();
-        let has_omitted = !omitted.is_empty() || (is_omitted("Tier") && live["Tier"] == ADVANCED_TIER);
-        if !has_omitted && desired.is_some_and(|desired| is_up_to_date(live, desired)) {
+        let desired_parameter = self.desired_parameters.get(name);
+        let is_omitted = |field: &str| {
+            desired_parameter.is_some_and(|desired_parameter| desired_parameter[field].is_null())
+                && !live[field].is_null()
+        };
+        let omitted_fields: Vec<_> =
+            RESETTABLE_FIELDS.into_iter().filter(|field| is_omitted(field)).collect();
+        let has_omitted = !omitted_fields.is_empty() || (is_omitted("Tier") && live["Tier"] == ADVANCED_TIER);
+        if !has_omitted
+            && desired_parameter.is_some_and(|desired_parameter| is_up_to_date(live, desired_parameter))
+        {
             return Ok(());
         }
         match ssm_tags(&mut self.client, "Parameter", name)? {
             Some(tags) => live["Tags"] = json!(tags),
-            None if omitted.is_empty() => {}
+            None if omitted_fields.is_empty() => {}
             None => cli::warn_with_hint(
-                format!("{name} keeps {}, which the document does not name", omitted.join(", ")),
+                format!("{name} keeps {}, which the document does not name", omitted_fields.join(", ")),
                 "allow ssm:ListTagsForResource, to reset what an earlier document has set",
             ),
         }
@@ -297,8 +310,8 @@ impl Store {
 
     /// Returns the names of the live parameters that the document does not declare.
     fn undeclared_names(&self, desired: &[DesiredObject]) -> Vec<String> {
-        let declared: BTreeSet<_> = desired.iter().map(|entry| &entry.name).collect();
-        self.live.keys().filter(|name| !declared.contains(name)).cloned().collect()
+        let declared_names: BTreeSet<_> = desired.iter().map(|entry| &entry.name).collect();
+        self.live_parameters.keys().filter(|name| !declared_names.contains(name)).cloned().collect()
     }
 
     /// Polls until an `aws:ec2:image` value is visible, because `PutParameter` succeeds before AWS has
@@ -350,20 +363,21 @@ impl ObjectServer for Store {
             );
         }
         if self.is_stale {
-            self.load()?;
+            self.load_parameters()?;
         }
         self.load_tags(name)?;
-        let mut live = self.live.get(name).cloned();
-        if let (Some(live), Some(version)) = (&mut live, self.restored_versions.get(name)) {
-            live["Version"] = (*version).into();
+        let mut live_parameter = self.live_parameters.get(name).cloned();
+        if let (Some(live_parameter), Some(version)) = (&mut live_parameter, self.restored_versions.get(name))
+        {
+            live_parameter["Version"] = (*version).into();
         }
-        Ok(live)
+        Ok(live_parameter)
     }
 
     fn invalidate_cache(&mut self) {
         self.is_stale = true;
         // The journal needs the tags of every parameter that is read back.
-        self.desired.clear();
+        self.desired_parameters.clear();
     }
 
     fn write(&mut self, name: &str, object: &Value) -> Result<()> {
@@ -382,21 +396,21 @@ impl ObjectServer for Store {
     }
 
     fn apply_batch(&mut self, changes: &[DesiredObject]) -> Result<Vec<RefusedChange>> {
-        let mut rejected = Vec::new();
+        let mut refusals = Vec::new();
         for DesiredObject { name, object } in changes {
             let Some(object) = object else {
                 self.remove(name)?;
                 continue;
             };
             match (self.put_tagged(name, object)?, object["Version"].as_u64()) {
-                (Some(refused), _) => rejected.push(refused),
+                (Some(refused), _) => refusals.push(refused),
                 (None, Some(version)) if self.options.mode == Mode::Undo => {
                     self.restored_versions.insert(name.clone(), version);
                 }
                 (None, _) => {}
             }
         }
-        Ok(rejected)
+        Ok(refusals)
     }
 
     fn is_up_to_date(&self, live: &Value, desired: &Value) -> bool {
@@ -423,24 +437,24 @@ impl ObjectServer for Store {
     }
 
     fn list_orphans(&mut self, desired: &[DesiredObject]) -> Result<Vec<String>> {
-        let undeclared = self.undeclared_names(desired);
+        let undeclared_names = self.undeclared_names(desired);
         if self.options.prune {
-            let mut pruned = Vec::new();
-            for name in undeclared {
+            let mut names_to_prune = Vec::new();
+            for name in undeclared_names {
                 match self.read(&name)?.and_then(|live| other_owner(&live, &self.prefix.to_string())) {
                     Some(owner) => cli::warn(format!("{name} is kept: it belongs to {owner}")),
-                    None => pruned.push(name),
+                    None => names_to_prune.push(name),
                 }
             }
-            return Ok(pruned);
+            return Ok(names_to_prune);
         }
-        if self.options.mode == Mode::Inspect && !undeclared.is_empty() {
-            let examples: Vec<_> = undeclared.iter().take(5).map(String::as_str).collect();
-            let ellipsis = if undeclared.len() > examples.len() { ", …" } else { "" };
+        if self.options.mode == Mode::Inspect && !undeclared_names.is_empty() {
+            let examples: Vec<_> = undeclared_names.iter().take(5).map(String::as_str).collect();
+            let ellipsis = if undeclared_names.len() > examples.len() { ", …" } else { "" };
             cli::warn_with_hint(
                 format!(
                     "{} not in the document: {}{ellipsis}",
-                    count_phrase(undeclared.len()),
+                    count_phrase(undeclared_names.len()),
                     examples.join(", ")
                 ),
                 "remove them with --prune",
@@ -450,7 +464,7 @@ impl ObjectServer for Store {
     }
 
     fn skip_reason(&self, name: &str, live: &Value) -> Option<RefusedChange> {
-        if self.desired.contains_key(name) {
+        if self.desired_parameters.contains_key(name) {
             let owner = other_owner(live, &self.prefix.to_string()).filter(|_| !self.options.adopt)?;
             return Some(refuse_owned(name, &owner));
         }
@@ -464,26 +478,28 @@ impl ObjectServer for Store {
     fn unresolved_findings(&mut self, desired: &[DesiredObject]) -> Result<Vec<Finding>> {
         let mut findings = Vec::new();
         for DesiredObject { name, object } in desired {
-            let is_advanced = self.live.get(name).is_some_and(|live| live["Tier"] == ADVANCED_TIER);
+            let is_advanced =
+                self.live_parameters.get(name).is_some_and(|live| live["Tier"] == ADVANCED_TIER);
             if is_advanced
                 && let (Some(live), Some(object)) = (self.read(name)?, object)
                 && is_stuck_in_tier(&live, object, self.secrets.get(name).map(|secret| &*secret.value))
             {
-                findings.push(TIER.pass_if(name, false).with_current("advanced").with_expected("standard"));
+                findings
+                    .push(TIER_RULE.pass_if(name, false).with_current("advanced").with_expected("standard"));
             }
         }
-        let undeclared = self.undeclared_names(desired);
-        if !self.options.prune && !undeclared.is_empty() {
+        let undeclared_names = self.undeclared_names(desired);
+        if !self.options.prune && !undeclared_names.is_empty() {
             let filter = json!({"Key": format!("tag:{OWNER_TAG}"), "Values": [self.prefix.to_string()]});
             let owned_names = self
-                .describe(Some(filter))
+                .describe_parameters(Some(filter))
                 .map(|owned| owned.into_iter().map(|metadata| metadata.name).collect());
             let owned_names =
                 aws_change::optional_tags(owned_names, &self.prefix.to_string())?.unwrap_or_default();
             let owned_names: BTreeSet<_> =
                 owned_names.as_array().into_iter().flatten().filter_map(Value::as_str).collect();
-            let orphans = undeclared.iter().filter(|name| owned_names.contains(name.as_str()));
-            findings.extend(orphans.map(|name| ORPHAN.finding(name, Status::Warn)));
+            let orphans = undeclared_names.iter().filter(|name| owned_names.contains(name.as_str()));
+            findings.extend(orphans.map(|name| ORPHAN_RULE.finding(name, Status::Warn)));
         }
         Ok(findings)
     }

@@ -5,9 +5,10 @@ use aws_change::{Tags, foreign_owner, parse_tags};
 use aws_options::ServiceClient;
 use serde_json::{Value, json};
 
-/// Holds the `--prefix` of the owning document.
+/// The tag that holds the `--prefix` of the document that owns a parameter.
 pub(crate) const OWNER_TAG: &str = "bareplane-owner";
-/// Holds a claim for each optional setting that the document names: its field, and a hash of its value.
+/// The tag that lists the optional settings that the document has set. Each entry (a claim) is `FIELD=HASH`,
+/// with a hash of the value.
 const CLAIMS_TAG: &str = "bareplane-fields";
 /// The optional settings that AWS can reset.
 pub(crate) const RESETTABLE_FIELDS: [&str; 4] = ["Description", "AllowedPattern", "KeyId", "DataType"];
@@ -36,7 +37,7 @@ pub(crate) fn other_owner(live: &Value, prefix: &str) -> Option<String> {
     }
 }
 
-/// Sets the owner tag of `object`, and claims `fields` in the claims tag.
+/// Sets the `bareplane-owner` tag of `object`, and records `fields` as managed in its `bareplane-fields` tag.
 pub(crate) fn set_ownership<'a>(object: &mut Value, prefix: &str, fields: impl Iterator<Item = &'a str>) {
     let claims: Vec<_> = fields.filter_map(|field| claim(object, field)).collect();
     let mut tags = parse_tags(&object["Tags"]);
@@ -49,15 +50,17 @@ pub(crate) fn set_ownership<'a>(object: &mut Value, prefix: &str, fields: impl I
     object["Tags"] = json!(tags);
 }
 
-/// Returns the tags to hold during a write. Tags and settings cannot change in one request, so these claim
-/// both the old and the new settings: a killed run leaves no setting unclaimed.
-pub(crate) fn transitional(live: &Value, object: &Value) -> Tags {
-    let old = RESETTABLE_FIELDS.into_iter().chain(["Tier"]).filter(|field| is_claimed(live, field));
-    let old = old.filter_map(|field| claim(live, field)).filter(|old| claims(object).all(|new| new != old));
-    let combined: Vec<_> = claims(object).map(str::to_owned).chain(old).collect();
+/// Returns the tags to hold during a write. Tags and settings cannot change in one request, so these mark
+/// both the old and the new settings as managed, in case the run is killed between the two.
+pub(crate) fn transitional_tags(live: &Value, object: &Value) -> Tags {
+    let old_claims = RESETTABLE_FIELDS.into_iter().chain(["Tier"]).filter(|field| is_claimed(live, field));
+    let old_claims = old_claims
+        .filter_map(|field| claim(live, field))
+        .filter(|old_claims| claims(object).all(|new| new != old_claims));
+    let combined_claims: Vec<_> = claims(object).map(str::to_owned).chain(old_claims).collect();
     let mut tags = parse_tags(&object["Tags"]);
-    if !combined.is_empty() {
-        tags.insert(CLAIMS_TAG.to_owned(), combined.join(" "));
+    if !combined_claims.is_empty() {
+        tags.insert(CLAIMS_TAG.to_owned(), combined_claims.join(" "));
     }
     tags
 }
@@ -68,16 +71,22 @@ pub(crate) fn for_creation(object: &Value) -> Vec<Value> {
     tags.map(|(key, value)| json!({"Key": key, "Value": value})).collect()
 }
 
-/// Updates the owner and claims tags, and no others. Missing permission to tag causes only a warning.
+/// Updates the `bareplane-owner` and `bareplane-fields` tags, and no others. Missing permission to tag causes
+/// only a warning.
 pub(crate) fn update(client: &mut ServiceClient, name: &str, old: &Tags, new: &Tags) -> Result<(), ApiError> {
-    let changed = [OWNER_TAG, CLAIMS_TAG].into_iter().filter(|key| old.get(*key) != new.get(*key));
-    let (set, removed): (Vec<_>, Vec<_>) = changed.partition(|key| new.contains_key(*key));
-    let set = set.into_iter().map(|key| json!({"Key": key, "Value": new.get(key)})).collect();
-    let removed = removed.into_iter().map(Value::from).collect();
+    let changed_keys = [OWNER_TAG, CLAIMS_TAG].into_iter().filter(|key| old.get(*key) != new.get(*key));
+    let (tags_to_add, keys_to_remove): (Vec<_>, Vec<_>) =
+        changed_keys.partition(|key| new.contains_key(*key));
+    let tags_to_add = tags_to_add.into_iter().map(|key| json!({"Key": key, "Value": new.get(key)})).collect();
+    let keys_to_remove = keys_to_remove.into_iter().map(Value::from).collect();
     let requests: [(_, _, Vec<Value>); 2] =
-        [("AddTagsToResource", "Tags", set), ("RemoveTagsFromResource", "TagKeys", removed)];
-    for (operation, field, list) in requests.into_iter().filter(|(.., list)| !list.is_empty()) {
-        match client.call(operation, &json!({"ResourceType": "Parameter", "ResourceId": name, field: list})) {
+        [("AddTagsToResource", "Tags", tags_to_add), ("RemoveTagsFromResource", "TagKeys", keys_to_remove)];
+    for (operation, field, tag_entries) in
+        requests.into_iter().filter(|(.., tag_entries)| !tag_entries.is_empty())
+    {
+        match client
+            .call(operation, &json!({"ResourceType": "Parameter", "ResourceId": name, field: tag_entries}))
+        {
             Err(error) if matches!(error.class, ErrorClass::Auth | ErrorClass::Rejected) => {
                 warn_untagged(name, &error);
             }
