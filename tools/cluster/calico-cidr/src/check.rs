@@ -83,11 +83,11 @@ impl Manifest<'_, '_> {
     /// Returns the active settings with this name, in `family` or, if that is `None`, in any family.
     pub(crate) fn active(
         &self,
-        name: SettingKind,
+        kind: SettingKind,
         family: Option<Family>,
     ) -> impl Iterator<Item = &Setting<'_>> {
         let is_match = move |setting: &&Setting| {
-            setting.kind == name
+            setting.kind == kind
                 && setting.state == SettingState::Active
                 && (family.is_none() || setting.family == family)
         };
@@ -103,20 +103,20 @@ impl Manifest<'_, '_> {
     fn check_block_size(&self, setting: &Setting) -> Option<Finding> {
         let is_ipv6 = setting.family == Some(Family::V6);
         let (min, max, default) = if is_ipv6 { (116, 128, 122) } else { (20, 32, 26) };
-        let configured = setting.value.as_deref().filter(|_| setting.state == SettingState::Active);
-        let size = configured.map_or(Some(default), |text| text.parse::<u8>().ok());
-        let Some(size) = size.filter(|size| (min..=max).contains(size)) else {
+        let configured_size = setting.value.as_deref().filter(|_| setting.state == SettingState::Active);
+        let block_size = configured_size.map_or(Some(default), |text| text.parse::<u8>().ok());
+        let Some(block_size) = block_size.filter(|block_size| (min..=max).contains(block_size)) else {
             let want = Some(format!("{min} to {max}"));
             let finding = self.fail(setting, "block-size", "Calico does not start with it");
             return Some(Finding { want, reference: Some(IPPOOL_REFERENCE.into()), ..finding });
         };
         let cni = self.platform?.cluster.cni.as_ref()?;
-        let want = if is_ipv6 { cni.block_size6 } else { cni.block_size };
+        let expected_size = if is_ipv6 { cni.block_size6 } else { cni.block_size };
         let is_required = setting.install_method != InstallMethod::Canal
             && (!is_ipv6 || self.pod_cidr(setting.family).is_some());
-        (is_required && size != want).then(|| Finding {
-            current: Some(size.to_string()),
-            want: Some(want.to_string()),
+        (is_required && block_size != expected_size).then(|| Finding {
+            current: Some(block_size.to_string()),
+            want: Some(expected_size.to_string()),
             fix: Some(SET_COMMAND.into()),
             reference: Some(IPPOOL_REFERENCE.into()),
             ..self.fail(setting, "block-size", "not what the platform says, and fixed once the pool exists")
@@ -134,14 +134,14 @@ impl Manifest<'_, '_> {
         let default = if has_ip_from_field { "kubernetes-internal-ip" } else { "first-found" };
         let method =
             setting.value.as_deref().filter(|_| setting.state == SettingState::Active).unwrap_or(default);
-        let expected = platform.cluster.cni.as_ref().map(|cni| cni.autodetect.clone());
-        let differs = expected.as_ref().is_some_and(|expected| expected != method);
-        let current = Some(method.to_owned());
+        let expected_method = platform.cluster.cni.as_ref().map(|cni| cni.autodetect.clone());
+        let differs = expected_method.as_ref().is_some_and(|expected_method| expected_method != method);
+        let current_method = Some(method.to_owned());
         let Some(vip) = platform.network.vips.iter().find(|vip| can_detect_vip(method, **vip)) else {
             let finding = self.fail(setting, "autodetect", "not how the platform finds a node's address");
             return differs.then(|| Finding {
-                current,
-                want: expected,
+                current: current_method,
+                want: expected_method,
                 fix: Some(SET_COMMAND.into()),
                 ..finding
             });
@@ -157,8 +157,8 @@ impl Manifest<'_, '_> {
             (false, false) => self.warn(setting, "autodetect-vip", reason),
         };
         Some(Finding {
-            current,
-            want: expected.filter(|_| differs).or_else(|| Some("kubernetes-internal-ip".into())),
+            current: current_method,
+            want: expected_method.filter(|_| differs).or_else(|| Some("kubernetes-internal-ip".into())),
             fix: Some(
                 "calico-cidr set --autodetect kubernetes-internal-ip, and node-ip for the kubelets".into(),
             ),

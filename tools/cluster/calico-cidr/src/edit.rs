@@ -59,15 +59,15 @@ fn parse_block_size(text: &str) -> Result<u8, String> {
 impl InputArgs {
     pub(crate) fn read_pools(&self) -> cli::Result<Vec<IpPool>> {
         let Some(input) = &self.pools else { return Ok(Vec::new()) };
-        let pools = input.parse_json(MAX_INPUT_BYTES, pools::parse);
+        let pools = input.parse_json(MAX_INPUT_BYTES, pools::parse_ip_pools);
         pools.map_err(|error| error.hint("kubectl get ippools -o json"))
     }
 }
 
 /// The manifest before and after the edit, and the checks that the new values fail.
 pub(crate) struct EditResult {
-    pub(crate) before: String,
-    pub(crate) after: String,
+    pub(crate) original_text: String,
+    pub(crate) edited_text: String,
     pub(crate) failures: Vec<Finding>,
 }
 
@@ -85,18 +85,21 @@ impl EditArgs {
         let platform =
             values.platform.as_ref().map(|file| file.parse_document(platform::parse)).transpose()?;
         let pools = self.source.read_pools()?;
-        let before = file.read_text(MAX_INPUT_BYTES)?;
-        let desired = values.desired_settings(platform.as_ref())?;
-        self.check_canal_support(&before, &desired)?;
-        let after = calico::edit_manifest(&before, &desired).context(format!("editing {file}"))?;
-        if let Some((reason, hint)) = manifests::edit_protection(&before).filter(|_| after != before) {
+        let original_text = file.read_text(MAX_INPUT_BYTES)?;
+        let desired_settings = values.desired_settings(platform.as_ref())?;
+        self.check_canal_support(&original_text, &desired_settings)?;
+        let edited_text =
+            calico::edit_manifest(&original_text, &desired_settings).context(format!("editing {file}"))?;
+        if let Some((reason, hint)) =
+            manifests::edit_protection(&original_text).filter(|_| edited_text != original_text)
+        {
             return Err(Error::invalid(format!("editing {file}"), reason).hint(hint));
         }
-        let findings = check_manifest(&after, file, platform.as_ref(), &pools)?;
+        let findings = check_manifest(&edited_text, file, platform.as_ref(), &pools)?;
         let (failures, warnings): (Vec<_>, Vec<_>) = findings
             .into_iter()
             .filter(check::applies_to_set)
-            .filter(|finding| finding.check != "family" || desired.cidr(Family::V6).is_none())
+            .filter(|finding| finding.check != "family" || desired_settings.cidr(Family::V6).is_none())
             .partition(|finding| finding.status == Status::Fail);
         for finding in failures.iter().chain(&warnings) {
             let current = finding.current.as_deref().unwrap_or_default();
@@ -106,7 +109,7 @@ impl EditArgs {
                 .as_ref()
                 .map_or_else(|| cli::warn(&message), |fix| cli::warn_with_hint(&message, fix));
         }
-        Ok(EditResult { before, after, failures })
+        Ok(EditResult { original_text, edited_text, failures })
     }
 
     /// Rejects values that canal.yaml has no setting for, and warns if it gets an IPv6 network.
@@ -137,12 +140,12 @@ impl EditArgs {
 impl ValueArgs {
     /// Returns the platform's values, overridden by the command-line options.
     fn desired_settings(&self, platform: Option<&Platform>) -> cli::Result<DesiredSettings> {
-        let mut desired = platform.map(DesiredSettings::from_platform).unwrap_or_default();
+        let mut desired_settings = platform.map(DesiredSettings::from_platform).unwrap_or_default();
         for family in [Family::V4, Family::V6] {
             let mut cidrs = self.cidr.iter().filter(|cidr| cidr.family() == family);
             if let Some(cidr) = cidrs.next() {
-                desired.cidrs.retain(|other| other.family() != family);
-                desired.cidrs.push(*cidr);
+                desired_settings.cidrs.retain(|other| other.family() != family);
+                desired_settings.cidrs.push(*cidr);
             }
             if cidrs.next().is_some() {
                 return Err(Error::invalid(
@@ -151,13 +154,17 @@ impl ValueArgs {
                 ));
             }
         }
-        desired.encap = self.encap.or(desired.encap);
-        desired.autodetect = self.autodetect.clone().or(desired.autodetect);
+        desired_settings.encap = self.encap.or(desired_settings.encap);
+        desired_settings.autodetect = self.autodetect.clone().or(desired_settings.autodetect);
         for size in &self.block_size {
-            let field = if *size <= 32 { &mut desired.block_size } else { &mut desired.block_size6 };
+            let field = if *size <= 32 {
+                &mut desired_settings.block_size
+            } else {
+                &mut desired_settings.block_size6
+            };
             *field = Some(*size);
         }
-        Ok(desired)
+        Ok(desired_settings)
     }
 }
 

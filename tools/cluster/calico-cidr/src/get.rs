@@ -7,13 +7,13 @@ use cluster_records::{CalicoSetting, CalicoState};
 
 /// Returns a record for each setting in manifest order, followed by those for encapsulation.
 pub(crate) fn records(settings: &[Setting], file: &Input) -> Vec<CalicoSetting> {
-    let plain = settings.iter().filter_map(|setting| {
+    let setting_records = settings.iter().filter_map(|setting| {
         let name = setting_name(setting.kind)?;
         // Canal leaves these settings to flannel, so their absence is not worth reporting.
         let is_unused =
             setting.install_method == InstallMethod::Canal && setting.state == SettingState::Absent;
         let value = setting.value.clone();
-        (!is_unused).then(|| record(setting, file, name, value))
+        (!is_unused).then(|| setting_record(setting, file, name, value))
     });
     let encapsulations = pool_encapsulations(settings)
         .into_iter()
@@ -21,18 +21,18 @@ pub(crate) fn records(settings: &[Setting], file: &Input) -> Vec<CalicoSetting> 
     let encapsulations = encapsulations.map(|config| {
         let value = config.encap.map_or(config.raw_value, |encap| encap_name(encap).to_owned());
         let effective = config.encap.map(|encap| encap_name(encap).to_owned());
-        let record = record(config.setting, file, "encap", Some(value));
+        let record = setting_record(config.setting, file, "encap", Some(value));
         CalicoSetting {
             value: record.value.filter(|_| config.setting.state == SettingState::Active),
             effective,
             ..record
         }
     });
-    plain.chain(encapsulations).collect()
+    setting_records.chain(encapsulations).collect()
 }
 
-fn setting_name(name: SettingKind) -> Option<&'static str> {
-    Some(match name {
+fn setting_name(kind: SettingKind) -> Option<&'static str> {
+    Some(match kind {
         SettingKind::Cidr => "cidr",
         SettingKind::FlannelNetwork => "network",
         SettingKind::BlockSize => "block-size",
@@ -49,8 +49,8 @@ fn setting_name(name: SettingKind) -> Option<&'static str> {
     })
 }
 
-fn record(setting: &Setting, file: &Input, name: &str, value: Option<String>) -> CalicoSetting {
-    let default = match (setting.kind, setting.family) {
+fn setting_record(setting: &Setting, file: &Input, name: &str, value: Option<String>) -> CalicoSetting {
+    let default_value = match (setting.kind, setting.family) {
         (SettingKind::BlockSize, Some(Family::V6)) => Some("122"),
         (SettingKind::BlockSize, _) => Some("26"),
         (SettingKind::Autodetect, _) => Some("first-found"),
@@ -73,7 +73,7 @@ fn record(setting: &Setting, file: &Input, name: &str, value: Option<String>) ->
         effective: value
             .clone()
             .filter(|_| is_active)
-            .or_else(|| default.filter(|_| !is_active).map(str::to_owned)),
+            .or_else(|| default_value.filter(|_| !is_active).map(str::to_owned)),
         value,
     }
 }

@@ -160,8 +160,8 @@ fn main() -> ExitCode {
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     match &args.command {
         Command::Get { file } => {
-            let text = file.read_text(MAX_INPUT_BYTES)?;
-            let stream = parse(&text, file)?;
+            let manifest_text = file.read_text(MAX_INPUT_BYTES)?;
+            let stream = parse(&manifest_text, file)?;
             get::records(&read_settings(&stream, file)?, file)
                 .iter()
                 .try_for_each(|record| out.emit(record))?;
@@ -171,25 +171,29 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             ensure_single_stdin([Some(&source.file), source.pools.as_ref(), platform.as_ref()])?;
             let platform = platform.as_ref().map(|file| file.parse_document(platform::parse)).transpose()?;
             let pools = source.read_pools()?;
-            let text = source.file.read_text(MAX_INPUT_BYTES)?;
-            let findings = check_manifest(&text, &source.file, platform.as_ref(), &pools)?;
+            let manifest_text = source.file.read_text(MAX_INPUT_BYTES)?;
+            let findings = check_manifest(&manifest_text, &source.file, platform.as_ref(), &pools)?;
             out.emit_findings(findings)
         }
         Command::Plan { edit_args } => {
-            let edited = edit_args.edit()?;
-            let is_changed = edited.is_usable() && edited.before != edited.after;
+            let edit_result = edit_args.edit()?;
+            let is_changed = edit_result.is_usable() && edit_result.original_text != edit_result.edited_text;
             if is_changed {
-                out.emit(&change_record(&edit_args.source.file, &edited.before, &edited.after))?;
+                out.emit(&change_record(
+                    &edit_args.source.file,
+                    &edit_result.original_text,
+                    &edit_result.edited_text,
+                ))?;
             }
-            let answer = out.emit_findings(&edited.failures)?;
+            let answer = out.emit_findings(&edit_result.failures)?;
             Ok(if is_changed { Answer::No } else { answer })
         }
         Command::Set { edit_args } => {
-            let edited = edit_args.edit()?;
-            if edited.is_usable() {
-                out.write(edited.after.as_bytes())?;
+            let edit_result = edit_args.edit()?;
+            if edit_result.is_usable() {
+                out.write(edit_result.edited_text.as_bytes())?;
             }
-            Ok(Answer::from(edited.failures.is_empty()))
+            Ok(Answer::from(edit_result.failures.is_empty()))
         }
     }
 }
@@ -221,11 +225,14 @@ fn check_manifest(
 }
 
 fn change_record(file: &Input, before: &str, after: &str) -> Change {
-    let name = file.to_string();
-    let path = matches!(file, Input::File(_)).then(|| name.clone());
-    let diff = similar::TextDiff::from_lines(before, after).unified_diff().header(&name, &name).to_string();
+    let file_name = file.to_string();
+    let path = matches!(file, Input::File(_)).then(|| file_name.clone());
+    let diff = similar::TextDiff::from_lines(before, after)
+        .unified_diff()
+        .header(&file_name, &file_name)
+        .to_string();
     Change {
-        target: name,
+        target: file_name,
         path,
         action: Action::Update,
         before_sha256: Some(files::sha256_hex(before.as_bytes())),

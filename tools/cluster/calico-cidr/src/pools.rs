@@ -41,7 +41,7 @@ enum KubectlOutput {
 }
 
 /// Parses the output of `kubectl get ippools -o json`.
-pub(crate) fn parse(bytes: &[u8]) -> Result<Vec<IpPool>, serde_json::Error> {
+pub(crate) fn parse_ip_pools(bytes: &[u8]) -> Result<Vec<IpPool>, serde_json::Error> {
     Ok(match serde_json::from_slice(bytes)? {
         KubectlOutput::List { items } => items,
         KubectlOutput::Single(pool) => vec![pool],
@@ -54,30 +54,31 @@ pub(crate) fn findings(manifest: &Manifest, pools: &[IpPool]) -> Vec<Finding> {
         |family: Option<Family>| pools.iter().filter(move |pool| Some(pool.spec.cidr.family()) == family);
     let mut findings = Vec::new();
     for setting in manifest.active(SettingKind::Cidr, None) {
-        let Some(first) = pools_in_family(setting.family).next() else { continue };
-        let desired = setting.value.as_deref().and_then(|text| text.parse::<Cidr>().ok());
-        match pools_in_family(setting.family).find(|pool| Some(pool.spec.cidr) == desired) {
+        let Some(first_pool) = pools_in_family(setting.family).next() else { continue };
+        let desired_cidr = setting.value.as_deref().and_then(|text| text.parse::<Cidr>().ok());
+        match pools_in_family(setting.family).find(|pool| Some(pool.spec.cidr) == desired_cidr) {
             None => {
-                let live = first.spec.cidr.to_string();
+                let live_cidr = first_pool.spec.cidr.to_string();
                 let fix = "add a new pool, disable the old one, and restart its pods (Calico: migrate from one IP pool to another)";
-                findings.push(no_effect_finding(manifest, setting, first, live, fix));
+                findings.push(no_effect_finding(manifest, setting, first_pool, live_cidr, fix));
             }
             Some(pool) => {
                 let mut sizes = manifest.settings.iter().filter(|size| size.kind == SettingKind::BlockSize);
                 let size = sizes.find(|size| size.family == setting.family).unwrap_or(setting);
-                let configured = manifest.active(SettingKind::BlockSize, setting.family).next();
+                let size_setting = manifest.active(SettingKind::BlockSize, setting.family).next();
                 // `set` omits a block size that equals Calico's default, so fall back to the platform's
                 // value.
                 let cni = manifest.platform.and_then(|platform| platform.cluster.cni.as_ref());
                 let is_ipv6 = setting.family == Some(Family::V6);
                 let platform_size = cni.map(|cni| if is_ipv6 { cni.block_size6 } else { cni.block_size });
-                let desired = configured.and_then(|size| size.value.as_ref()?.parse().ok()).or(platform_size);
-                if let (Some(desired), Some(live)) = (desired, pool.spec.block_size)
-                    && desired != live
+                let desired_size =
+                    size_setting.and_then(|size| size.value.as_ref()?.parse().ok()).or(platform_size);
+                if let (Some(desired_size), Some(live_cidr)) = (desired_size, pool.spec.block_size)
+                    && desired_size != live_cidr
                 {
                     let fix = "add a new pool, disable the old one, and restart its pods (Calico: change IP pool block size)";
-                    let finding = no_effect_finding(manifest, size, pool, live.to_string(), fix);
-                    findings.push(Finding { want: Some(desired.to_string()), ..finding });
+                    let finding = no_effect_finding(manifest, size, pool, live_cidr.to_string(), fix);
+                    findings.push(Finding { want: Some(desired_size.to_string()), ..finding });
                 }
             }
         }
@@ -92,22 +93,30 @@ pub(crate) fn findings(manifest: &Manifest, pools: &[IpPool]) -> Vec<Finding> {
         let cidr = manifest
             .active(SettingKind::Cidr, family)
             .find_map(|cidr| cidr.value.as_ref()?.parse::<Cidr>().ok());
-        let matching = pools_in_family(family).find(|pool| Some(pool.spec.cidr) == cidr);
-        let default = || pools_in_family(family).find(|pool| pool.metadata.name.starts_with("default-ipv"));
-        if let Some(pool) = matching.or_else(default).or_else(|| pools_in_family(family).next()) {
-            let live = parse_encap_mode(&pool.spec.ipip_mode)
+        let matching_pool = pools_in_family(family).find(|pool| Some(pool.spec.cidr) == cidr);
+        let find_default_pool =
+            || pools_in_family(family).find(|pool| pool.metadata.name.starts_with("default-ipv"));
+        if let Some(pool) =
+            matching_pool.or_else(find_default_pool).or_else(|| pools_in_family(family).next())
+        {
+            let live_encap = parse_encap_mode(&pool.spec.ipip_mode)
                 .zip(parse_encap_mode(&pool.spec.vxlan_mode))
                 .and_then(|(i, v)| encap_from_modes(i, v));
-            if let (Some(live), Some(desired)) = (live, config.encap)
-                && live != desired
+            if let (Some(live_encap), Some(desired_encap)) = (live_encap, config.encap)
+                && live_encap != desired_encap
             {
                 let fix = format!(
                     "kubectl patch ippool {} --type merge, with its ipipMode and vxlanMode",
                     pool.metadata.name
                 );
-                let finding =
-                    no_effect_finding(manifest, config.setting, pool, encap_name(live).to_owned(), &fix);
-                findings.push(Finding { want: Some(encap_name(desired).to_owned()), ..finding });
+                let finding = no_effect_finding(
+                    manifest,
+                    config.setting,
+                    pool,
+                    encap_name(live_encap).to_owned(),
+                    &fix,
+                );
+                findings.push(Finding { want: Some(encap_name(desired_encap).to_owned()), ..finding });
             }
         }
     }

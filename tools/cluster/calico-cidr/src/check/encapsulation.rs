@@ -15,19 +15,20 @@ impl Manifest<'_, '_> {
             .iter()
             .filter(|config| config.setting.install_method != InstallMethod::Canal)
         {
-            let current = Some(config.raw_value.clone()).filter(|text| !text.is_empty());
+            let current_encap = Some(config.raw_value.clone()).filter(|text| !text.is_empty());
             let is_ipv6 = config.setting.family == Some(Family::V6);
-            let expected =
+            let expected_encap =
                 self.platform.and_then(|platform| platform.cluster.cni.as_ref()).map(|cni| cni.encap);
-            let expected = expected.filter(|_| !is_ipv6 || self.pod_cidr(Some(Family::V6)).is_some());
-            let want = expected.map(|encap| encap_name(encap).to_owned());
+            let expected_encap =
+                expected_encap.filter(|_| !is_ipv6 || self.pod_cidr(Some(Family::V6)).is_some());
+            let want = expected_encap.map(|encap| encap_name(encap).to_owned());
             let Some(encap) = config.encap else {
                 let reason = "IP in IP and VXLAN are both on, or one has a value that Calico does not know";
                 let reference = Some(IPPOOL_REFERENCE.to_owned());
                 let severity = Severity::Critical;
                 findings.push(Finding {
                     severity,
-                    current,
+                    current: current_encap,
                     want,
                     reference,
                     ..self.fail(config.setting, "encap", reason)
@@ -37,13 +38,23 @@ impl Manifest<'_, '_> {
             if self.has_external_pool(encap) {
                 let reason = "the encapsulation is set in the pool, which this file does not create";
                 let fix = Some("kubectl get ippools -o yaml shows it".to_owned());
-                findings.push(Finding { current, want, fix, ..self.warn(config.setting, "encap", reason) });
+                findings.push(Finding {
+                    current: current_encap,
+                    want,
+                    fix,
+                    ..self.warn(config.setting, "encap", reason)
+                });
                 continue;
             }
-            if expected.is_some_and(|expected| expected != encap) {
-                let (current, fix) = (Some(encap_name(encap).to_owned()), Some(SET_COMMAND.to_owned()));
+            if expected_encap.is_some_and(|expected_encap| expected_encap != encap) {
+                let (current_encap, fix) = (Some(encap_name(encap).to_owned()), Some(SET_COMMAND.to_owned()));
                 let reason = "not the encapsulation that the platform sets";
-                findings.push(Finding { current, want, fix, ..self.fail(config.setting, "encap", reason) });
+                findings.push(Finding {
+                    current: current_encap,
+                    want,
+                    fix,
+                    ..self.fail(config.setting, "encap", reason)
+                });
             }
             findings.extend(self.check_backend(encap));
         }
@@ -61,9 +72,9 @@ impl Manifest<'_, '_> {
     /// Fails if BGP is disabled and the encapsulation needs it, as every one except VXLAN does.
     fn check_backend(&self, encap: Encap) -> Option<Finding> {
         let mut backends = self.active(SettingKind::Backend, None);
-        let without_bgp =
+        let non_bgp_backend =
             backends.find(|backend| matches!(backend.value.as_deref(), Some("vxlan" | "Disabled")))?;
-        let (want, fix) = match without_bgp.install_method {
+        let (want, fix) = match non_bgp_backend.install_method {
             InstallMethod::Operator => {
                 ("Enabled", "spec.calicoNetwork.bgp: Enabled; or an encapsulation of VXLAN")
             }
@@ -75,6 +86,6 @@ impl Manifest<'_, '_> {
         );
         let (severity, want, fix) = (Severity::Critical, Some(want.into()), Some(fix.into()));
         let needs_bgp = !matches!(encap, Encap::Vxlan | Encap::VxlanCrossSubnet);
-        needs_bgp.then(|| Finding { severity, want, fix, ..self.fail(without_bgp, "backend", reason) })
+        needs_bgp.then(|| Finding { severity, want, fix, ..self.fail(non_bgp_backend, "backend", reason) })
     }
 }

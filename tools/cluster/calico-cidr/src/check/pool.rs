@@ -36,8 +36,8 @@ impl Manifest<'_, '_> {
                 vec![Finding { want, fix, ..self.warn(setting, "commented", reason) }]
             }
             SettingState::Active => {
-                let text = setting.value.as_deref().unwrap_or_default();
-                match text.parse::<Cidr>() {
+                let cidr_text = setting.value.as_deref().unwrap_or_default();
+                match cidr_text.parse::<Cidr>() {
                     Ok(cidr) => self.check_pool_cidr(setting, &cidr, want),
                     Err(error) => vec![self.invalid_cidr(setting, &error)],
                 }
@@ -93,9 +93,10 @@ impl Manifest<'_, '_> {
                 });
             }
         }
-        let earlier = self.settings.iter().take_while(|candidate| !std::ptr::eq(*candidate, setting));
-        for pool in
-            earlier.filter(|pool| pool.kind == SettingKind::Cidr && pool.state == SettingState::Active)
+        let earlier_settings =
+            self.settings.iter().take_while(|candidate| !std::ptr::eq(*candidate, setting));
+        for pool in earlier_settings
+            .filter(|pool| pool.kind == SettingKind::Cidr && pool.state == SettingState::Active)
         {
             if pool
                 .value
@@ -146,7 +147,7 @@ impl Manifest<'_, '_> {
     }
 
     fn pool_block_size(&self, pool: &Setting) -> u8 {
-        let default = if pool.family == Some(Family::V6) { 122 } else { 26 };
+        let default_block_size = if pool.family == Some(Family::V6) { 122 } else { 26 };
         // The settings of an operator pool share a field path; those of a DaemonSet share the object.
         let is_of_pool = |setting: &&Setting| match pool.field.rsplit_once('.') {
             Some((path, _)) => setting.field.starts_with(path),
@@ -156,12 +157,12 @@ impl Manifest<'_, '_> {
             .active(SettingKind::BlockSize, pool.family)
             .find(is_of_pool)
             .and_then(|size| size.value.as_ref()?.parse().ok());
-        size.filter(|size| is_block_size(*size)).unwrap_or(default)
+        size.filter(|size| is_block_size(*size)).unwrap_or(default_block_size)
     }
 
     pub(super) fn check_flannel_network(&self, setting: &Setting) -> Vec<Finding> {
-        let text = setting.value.as_deref().unwrap_or_default();
-        match (text.parse::<Cidr>(), self.pod_cidr(Some(Family::V4))) {
+        let cidr_text = setting.value.as_deref().unwrap_or_default();
+        match (cidr_text.parse::<Cidr>(), self.pod_cidr(Some(Family::V4))) {
             (Err(error), _) => vec![self.invalid_cidr(setting, &error)],
             (Ok(cidr), Some(pod_cidr)) if cidr != pod_cidr => {
                 let reason =
