@@ -33,14 +33,14 @@ const KUBEADM_RENEW_NAMES: [(&str, &str); 11] = [
 ];
 
 /// The time, expiry thresholds and platform document that certificates are checked against.
-pub(crate) struct Checker<'a> {
+pub(crate) struct CertificateChecker<'a> {
     pub(crate) now: SystemTime,
     pub(crate) warn_threshold: Duration,
     pub(crate) critical_threshold: Duration,
     pub(crate) platform: Option<&'a Platform>,
 }
 
-impl Checker<'_> {
+impl CertificateChecker<'_> {
     /// Runs all checks on the scanned certificates, and reports unreachable servers.
     pub(crate) fn findings(&self, scan: &Scan) -> Vec<Finding> {
         let mut findings = Vec::new();
@@ -78,7 +78,11 @@ impl Checker<'_> {
             );
             let fix = Some("set the clock; or wait, if the issuing machine's clock is ahead".to_owned());
             let current = Some(format_time(certificate.not_before));
-            return Some(Finding { current, fix, ..fail(entry, "not-yet-valid", Severity::High, reason) });
+            return Some(Finding {
+                current,
+                fix,
+                ..failed_finding(entry, "not-yet-valid", Severity::High, reason)
+            });
         }
         let remaining_secs = seconds_until(certificate.not_after, self.now);
         let expires_within =
@@ -99,7 +103,7 @@ impl Checker<'_> {
             current: Some(format_time(certificate.not_after)),
             fix: Some(renewal_hint(entry, certificate)),
             reference: Some(RENEWAL_REFERENCE.into()),
-            ..fail(entry, "expiry", severity, reason)
+            ..failed_finding(entry, "expiry", severity, reason)
         })
     }
 
@@ -135,7 +139,7 @@ impl Checker<'_> {
                 want: Some(address.to_string()),
                 fix: Some(fix.to_owned()),
                 reference: Some(RENEWAL_REFERENCE.into()),
-                ..fail(entry, "san", Severity::High, reason)
+                ..failed_finding(entry, "san", Severity::High, reason)
             }
         };
         let has_san = |address: &IpAddr| leaf.ip_addresses.contains(address);
@@ -169,32 +173,38 @@ impl Checker<'_> {
 /// Checks that each certificate in a chain is signed by the next, and the last by itself or a scanned CA.
 fn check_signatures(entry: &ChainEntry, scan: &Scan) -> Option<Finding> {
     let broken_link = entry.chain.windows(2).position(|pair| !pair[0].is_signed_by(&pair[1]));
-    let last = &entry.chain[broken_link.unwrap_or(entry.chain.len() - 1)];
+    let last_certificate = &entry.chain[broken_link.unwrap_or(entry.chain.len() - 1)];
     let authorities = || {
         let certificates = |source| ChainEntry::certificates(source);
         scan.chains.iter().flat_map(certificates).filter(|(_, certificate)| certificate.is_ca)
     };
-    if last.is_signed_by(last) || authorities().any(|(_, authority)| last.is_signed_by(authority)) {
+    if last_certificate.is_signed_by(last_certificate)
+        || authorities().any(|(_, authority)| last_certificate.is_signed_by(authority))
+    {
         return None;
     }
-    let by_name = authorities().find(|(_, authority)| authority.subject == last.issuer);
-    let in_same_source = authorities().find(|(ca_entry, _)| {
+    let ca_by_name = authorities().find(|(_, authority)| authority.subject == last_certificate.issuer);
+    let ca_in_same_source = authorities().find(|(ca_entry, _)| {
         ca_entry.source_index == entry.source_index && matches!(entry.origin, Origin::File { .. })
     });
-    let (ca_entry, reason) = match (by_name, in_same_source) {
-        (Some((ca_entry, _)), _) => {
-            (ca_entry, format!("the CA {} in {} did not sign {}", last.issuer, ca_entry.source, last.subject))
-        }
+    let (ca_entry, reason) = match (ca_by_name, ca_in_same_source) {
+        (Some((ca_entry, _)), _) => (
+            ca_entry,
+            format!(
+                "the CA {} in {} did not sign {}",
+                last_certificate.issuer, ca_entry.source, last_certificate.subject
+            ),
+        ),
         (None, Some((ca_entry, _))) => {
-            (ca_entry, format!("no CA certificate found that issued {}", last.subject))
+            (ca_entry, format!("no CA certificate found that issued {}", last_certificate.subject))
         }
         (None, None) => return None,
     };
     Some(Finding {
-        current: Some(last.issuer.clone()),
+        current: Some(last_certificate.issuer.clone()),
         want: Some(format!("signed by {}", ca_entry.source)),
         fix: Some("renew it with the CA that is there, or restore the CA that signed it".into()),
-        ..fail(entry, "ca-mismatch", Severity::High, reason)
+        ..failed_finding(entry, "ca-mismatch", Severity::High, reason)
     })
 }
 
@@ -206,33 +216,41 @@ fn check_key(entry: &ChainEntry) -> Option<Finding> {
     (public_key != entry.chain[0].public_key).then(|| {
         let reason = format!("the key in {} belongs to another certificate", key_path.display());
         let fix = Some("restore the matching key, or renew both".to_owned());
-        Finding { fix, ..fail(entry, "key-mismatch", Severity::Critical, reason) }
+        Finding { fix, ..failed_finding(entry, "key-mismatch", Severity::Critical, reason) }
     })
 }
 
 /// Checks that a server presents the certificate in its file.
 fn check_served_certificate(entry: &ChainEntry, scan: &Scan) -> Option<Finding> {
     let Origin::Server(server) = &entry.origin else { return None };
-    let (file, expected) = match &scan.expected {
+    let (file, expected_certificate) = match &scan.expected_certificate {
         Some((path, certificate)) => (path.display().to_string(), certificate),
         None => local_certificate(server, scan)?,
     };
-    let served = &entry.chain[0];
-    if served.sha256 == expected.sha256 {
+    let served_certificate = &entry.chain[0];
+    if served_certificate.sha256 == expected_certificate.sha256 {
         return None;
     }
     let mismatch = Finding {
-        current: Some(format!("{}, from {}", served.serial, format_time(served.not_before))),
-        want: Some(format!("{}, from {}", expected.serial, format_time(expected.not_before))),
+        current: Some(format!(
+            "{}, from {}",
+            served_certificate.serial,
+            format_time(served_certificate.not_before)
+        )),
+        want: Some(format!(
+            "{}, from {}",
+            expected_certificate.serial,
+            format_time(expected_certificate.not_before)
+        )),
         reference: Some(RENEWAL_REFERENCE.into()),
-        ..fail(
+        ..failed_finding(
             entry,
             "stale",
             Severity::High,
             format!("renewed but not restarted: the server still presents the certificate before {file}"),
         )
     };
-    if expected.not_before > served.not_before {
+    if expected_certificate.not_before > served_certificate.not_before {
         let fix = "restart the server: move its manifest out of /etc/kubernetes/manifests for 20 s and back";
         return Some(Finding { fix: Some(fix.into()), ..mismatch });
     }
@@ -294,15 +312,16 @@ fn renewal_hint(entry: &ChainEntry, certificate: &Certificate) -> String {
 /// Formats a duration in its two largest units.
 fn format_duration(seconds: i64) -> String {
     let units = [(86_400, "d"), (3600, "h"), (60, "min"), (1, "s")];
-    let mut rest = seconds;
+    let mut remaining_secs = seconds;
     let parts = units.map(|(size, unit)| {
-        let count = rest / size;
-        rest %= size;
+        let count = remaining_secs / size;
+        remaining_secs %= size;
         (count, unit)
     });
-    let largest = parts.iter().skip_while(|(count, _)| *count == 0).take(2).filter(|(count, _)| *count > 0);
-    let largest: Vec<_> = largest.map(|(count, unit)| format!("{count} {unit}")).collect();
-    if largest.is_empty() { "0 s".into() } else { largest.join(" ") }
+    let largest_units =
+        parts.iter().skip_while(|(count, _)| *count == 0).take(2).filter(|(count, _)| *count > 0);
+    let largest_units: Vec<_> = largest_units.map(|(count, unit)| format!("{count} {unit}")).collect();
+    if largest_units.is_empty() { "0 s".into() } else { largest_units.join(" ") }
 }
 
 impl ChainEntry {
@@ -311,7 +330,7 @@ impl ChainEntry {
     }
 }
 
-fn fail(entry: &ChainEntry, check: &str, severity: Severity, reason: String) -> Finding {
+fn failed_finding(entry: &ChainEntry, check: &str, severity: Severity, reason: String) -> Finding {
     let (file, line) = match &entry.origin {
         Origin::File { .. } => (Some(entry.source.clone()), None),
         Origin::Kubeconfig { line, .. } => (Some(entry.source.clone()), Some(*line)),
@@ -379,10 +398,10 @@ mod tests {
     #[test]
     fn warns_if_the_served_certificate_is_newer_than_the_file() {
         let mut scan = scan("apiserver.crt", "10.77.0.21:6443", "apiserver.crt");
-        let older = scan.chains[0].chain[0].clone();
+        let older_certificate = scan.chains[0].chain[0].clone();
         scan.chains[1].chain[0].not_before += Duration::from_secs(1);
         scan.chains[1].chain[0].sha256 = "other".into();
-        scan.expected = Some(("apiserver.crt".into(), older));
+        scan.expected_certificate = Some(("apiserver.crt".into(), older_certificate));
         let finding = check_served_certificate(&scan.chains[1], &scan).unwrap();
         assert_eq!((finding.check.as_str(), finding.status), ("differs", Status::Warn));
     }

@@ -72,7 +72,7 @@ use std::time::{Instant, SystemTime};
 use clap::{Parser, Subcommand};
 use cli::{Answer, Error, Input, Out};
 
-use crate::checks::Checker;
+use crate::checks::CertificateChecker;
 use crate::source::{Scan, Source};
 
 #[derive(Parser)]
@@ -123,17 +123,17 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let platform = options.platform.as_ref().map(|file| file.parse_document(platform::parse)).transpose()?;
     let scan =
         Scan::collect(&options.sources, options.expected.as_deref(), Instant::now() + *options.timeout)?;
-    let checker = Checker {
+    let checker = CertificateChecker {
         now: options.at.map_or_else(SystemTime::now, Into::into),
         warn_threshold: *options.warn,
         critical_threshold: *options.crit.min(options.warn),
         platform: platform.as_ref(),
     };
-    let records = record::records(&scan, checker.now);
+    let records = record::certificate_records(&scan, checker.now);
     records.iter().try_for_each(|record| out.emit(record))?;
     let findings = checker.findings(&scan);
     findings.iter().try_for_each(|finding| out.emit(finding))?;
-    options.metrics.write_families(&metrics::series(&records, &findings))?;
+    options.metrics.write_families(&metrics::metric_families(&records, &findings))?;
     match (scan.errors, scan.unreachable.first()) {
         (errors, _) if !errors.is_empty() => {
             let is_file_missing = errors.iter().any(|message| message.ends_with("no such file or directory"));
@@ -141,8 +141,9 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             Err(if is_file_missing { error.hint("a server is named HOST:PORT") } else { error })
         }
         (_, Some((server, failure))) if scan.chains.is_empty() => {
-            let more = if scan.unreachable.len() > 1 { ", nor does any other server" } else { "" };
-            Err(Error::unavailable(format!("asking {server}"), format!("{failure}{more}")))
+            let other_servers_note =
+                if scan.unreachable.len() > 1 { ", nor does any other server" } else { "" };
+            Err(Error::unavailable(format!("asking {server}"), format!("{failure}{other_servers_note}")))
         }
         _ => Ok(Answer::from(findings.is_empty())),
     }

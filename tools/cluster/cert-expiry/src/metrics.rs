@@ -7,7 +7,7 @@ use cluster_records::Certificate;
 use records::{Finding, Status};
 
 /// Returns the expiry time of each certificate, and the numbers of warnings and failures.
-pub(crate) fn series<'a>(records: &[Certificate], findings: &[Finding]) -> Vec<MetricFamily<'a>> {
+pub(crate) fn metric_families<'a>(records: &[Certificate], findings: &[Finding]) -> Vec<MetricFamily<'a>> {
     let mut unique_keys = BTreeSet::new();
     let expiries =
         records.iter().filter(|record| unique_keys.insert((&record.source, &record.field, &record.serial)));
@@ -20,9 +20,9 @@ pub(crate) fn series<'a>(records: &[Certificate], findings: &[Finding]) -> Vec<M
         ];
         (labels, record.not_after.parse::<cli::Timestamp>().map_or(f64::NAN, unix_seconds))
     });
-    let count = |statuses: &[Status]| {
-        let count = findings.iter().filter(|finding| statuses.contains(&finding.status)).count();
-        vec![(Vec::new(), f64::from(u32::try_from(count).unwrap_or(u32::MAX)))]
+    let count_findings = |statuses: &[Status]| {
+        let finding_count = findings.iter().filter(|finding| statuses.contains(&finding.status)).count();
+        vec![(Vec::new(), f64::from(u32::try_from(finding_count).unwrap_or(u32::MAX)))]
     };
     vec![
         MetricFamily {
@@ -33,12 +33,12 @@ pub(crate) fn series<'a>(records: &[Certificate], findings: &[Finding]) -> Vec<M
         MetricFamily {
             name: "cert_expiry_warnings",
             help: "Findings that warn.",
-            values: count(&[Status::Warn]),
+            values: count_findings(&[Status::Warn]),
         },
         MetricFamily {
             name: "cert_expiry_failures",
             help: "Findings that fail, or servers that did not answer.",
-            values: count(&[Status::Fail, Status::Unknown]),
+            values: count_findings(&[Status::Fail, Status::Unknown]),
         },
     ]
 }

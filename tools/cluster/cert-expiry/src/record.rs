@@ -5,19 +5,19 @@ use std::time::SystemTime;
 use crate::source::{ChainEntry, Origin, Scan};
 
 /// Returns a record for each certificate of each chain.
-pub(crate) fn records(scan: &Scan, now: SystemTime) -> Vec<cluster_records::Certificate> {
+pub(crate) fn certificate_records(scan: &Scan, now: SystemTime) -> Vec<cluster_records::Certificate> {
     scan.chains
         .iter()
-        .flat_map(|entry| (0_u32..).zip(&entry.chain).map(move |item| record(entry, item, now)))
+        .flat_map(|entry| (0_u32..).zip(&entry.chain).map(move |item| certificate_record(entry, item, now)))
         .collect()
 }
 
-fn record(
+fn certificate_record(
     entry: &ChainEntry,
     (position, certificate): (u32, &x509::Certificate),
     now: SystemTime,
 ) -> cluster_records::Certificate {
-    let (field, leads_to) = match &entry.origin {
+    let (field, link_target_path) = match &entry.origin {
         Origin::Kubeconfig { field, .. } => (Some(field.clone()), None),
         Origin::File { link_target, .. } => {
             (None, link_target.as_ref().map(|path| path.display().to_string()))
@@ -28,7 +28,7 @@ fn record(
     cluster_records::Certificate {
         source: entry.source.clone(),
         field,
-        leads_to,
+        leads_to: link_target_path,
         position,
         subject: certificate.subject.clone(),
         issuer: certificate.issuer.clone(),
@@ -50,9 +50,9 @@ pub(crate) fn format_time(time: SystemTime) -> String {
 
 /// Returns the seconds from `now` until `end`; negative if `end` has passed.
 pub(crate) fn seconds_until(end: SystemTime, now: SystemTime) -> i64 {
-    let seconds = |duration: std::time::Duration| i64::try_from(duration.as_secs()).unwrap_or(i64::MAX);
+    let whole_seconds = |duration: std::time::Duration| i64::try_from(duration.as_secs()).unwrap_or(i64::MAX);
     match end.duration_since(now) {
-        Ok(remaining) => seconds(remaining),
-        Err(overdue) => -seconds(overdue.duration()),
+        Ok(remaining) => whole_seconds(remaining),
+        Err(overdue) => -whole_seconds(overdue.duration()),
     }
 }

@@ -43,7 +43,7 @@ pub(crate) struct ChainEntry {
     pub(crate) chain: Vec<Certificate>,
 }
 
-/// The origin of a certificate chain.
+/// The kind of source that a certificate chain was read from: a file, a kubeconfig or a TLS server.
 #[derive(Clone, Debug)]
 pub(crate) enum Origin {
     /// A certificate file, with its target if it is a symbolic link.
@@ -54,12 +54,12 @@ pub(crate) enum Origin {
     Server(HostPort),
 }
 
-/// The chains and errors collected from all sources.
+/// The certificate chains and errors collected from all files and servers.
 #[derive(Debug, Default)]
 pub(crate) struct Scan {
     pub(crate) chains: Vec<ChainEntry>,
     /// The `--file` path and its certificate, which every server should present.
-    pub(crate) expected: Option<(PathBuf, Certificate)>,
+    pub(crate) expected_certificate: Option<(PathBuf, Certificate)>,
     /// Servers that did not respond, each with the failure.
     pub(crate) unreachable: Vec<(HostPort, Failure)>,
     /// Error messages for sources that are unreadable or invalid.
@@ -70,7 +70,7 @@ pub(crate) struct Scan {
 const MAX_FILE_BYTES: u64 = 1 << 20;
 const MAX_DIRECTORY_DEPTH: usize = 8;
 /// Extensions of the files that a directory scan reads.
-const EXTENSIONS: [&str; 5] = ["crt", "pem", "cer", "conf", "kubeconfig"];
+const SCANNED_EXTENSIONS: [&str; 5] = ["crt", "pem", "cer", "conf", "kubeconfig"];
 /// Certificate directories of a kubeadm node, scanned if no source is given.
 const DEFAULT_DIRECTORIES: [&str; 2] = ["/etc/kubernetes", "/var/lib/kubelet/pki"];
 
@@ -84,10 +84,11 @@ impl Scan {
         expected: Option<&Path>,
         deadline: Instant,
     ) -> cli::Result<Self> {
-        let defaults: Vec<_> =
+        let default_sources: Vec<_> =
             DEFAULT_DIRECTORIES.iter().map(Path::new).filter(|path| path.exists()).collect();
-        let defaults: Vec<_> = defaults.iter().map(|path| Source::Path((*path).to_owned())).collect();
-        let sources = if sources.is_empty() { &defaults } else { sources };
+        let default_sources: Vec<_> =
+            default_sources.iter().map(|path| Source::Path((*path).to_owned())).collect();
+        let sources = if sources.is_empty() { &default_sources } else { sources };
         if sources.is_empty() {
             let reason = format!("found none of {}", DEFAULT_DIRECTORIES.join(" nor "));
             return Err(
@@ -102,7 +103,7 @@ impl Scan {
                 .context(format!("reading {}", path.display()))?
                 .into_iter()
                 .next();
-            scan.expected = leaf.map(|leaf| (path.to_owned(), leaf));
+            scan.expected_certificate = leaf.map(|leaf| (path.to_owned(), leaf));
         }
         let mut servers = Vec::new();
         for (source_index, source) in sources.iter().enumerate() {
@@ -129,18 +130,19 @@ impl Scan {
                 return self.errors.push(format!("{}: {}", directory.display(), error_message(error)));
             }
         };
-        let name = |path: &Path| path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+        let file_name = |path: &Path| path.file_name().unwrap_or_default().to_string_lossy().into_owned();
         let rotated_prefixes: Vec<_> = entries
             .iter()
-            .filter_map(|path| name(path).strip_suffix("-current.pem").map(|stem| format!("{stem}-")))
+            .filter_map(|path| file_name(path).strip_suffix("-current.pem").map(|stem| format!("{stem}-")))
             .collect();
         for path in &entries {
-            let name = name(path);
-            let is_old_version = |stem: &String| name.starts_with(stem) && !name.ends_with("-current.pem");
+            let file_name = file_name(path);
+            let is_old_version =
+                |stem: &String| file_name.starts_with(stem) && !file_name.ends_with("-current.pem");
             let extension = path.extension().unwrap_or_default().to_string_lossy().into_owned();
             if path.is_dir() && !path.is_symlink() && depth < MAX_DIRECTORY_DEPTH {
                 self.scan_directory(path, source_index, depth + 1);
-            } else if EXTENSIONS.contains(&extension.as_str())
+            } else if SCANNED_EXTENSIONS.contains(&extension.as_str())
                 && !rotated_prefixes.iter().any(is_old_version)
                 && path.is_file()
             {
@@ -153,18 +155,20 @@ impl Scan {
     /// explicitly.
     fn scan_file(&mut self, path: &Path, source_index: usize, is_explicit: bool) {
         let source = path.display().to_string();
-        let content = match read_file(path) {
-            Ok(content) => content,
+        let file_bytes = match read_file(path) {
+            Ok(file_bytes) => file_bytes,
             Err(reason) => return self.errors.push(reason),
         };
-        let text = String::from_utf8_lossy(&content);
+        let file_text = String::from_utf8_lossy(&file_bytes);
         let has_config_extension =
             path.extension().is_some_and(|extension| extension == "conf" || extension == "kubeconfig");
-        if text.contains("-----BEGIN ") || !(has_config_extension || is_explicit && text.contains("clusters"))
+        if file_text.contains("-----BEGIN ")
+            || !(has_config_extension || is_explicit && file_text.contains("clusters"))
         {
             // PEM files can also hold keys, signing requests or parameters.
-            let is_other_pem = text.contains("-----BEGIN ") && !text.contains("-----BEGIN CERTIFICATE-----");
-            match parse_certificates(&content) {
+            let is_other_pem =
+                file_text.contains("-----BEGIN ") && !file_text.contains("-----BEGIN CERTIFICATE-----");
+            match parse_certificates(&file_bytes) {
                 Ok(chain) => {
                     let link_target = path.is_symlink().then(|| fs::canonicalize(path).ok()).flatten();
                     let origin = Origin::File { path: path.to_owned(), link_target };
@@ -173,8 +177,8 @@ impl Scan {
                 Err(_) if is_other_pem && !is_explicit => {}
                 Err(error) => self.errors.push(format!("{source}: {error}")),
             }
-        } else if is_explicit || text.contains("clusters") {
-            match x509::kubeconfig_certificates(&text) {
+        } else if is_explicit || file_text.contains("clusters") {
+            match x509::kubeconfig_certificates(&file_text) {
                 Ok(entries) => {
                     entries
                         .into_iter()
@@ -209,13 +213,13 @@ impl Scan {
     }
 
     fn scan_servers(&mut self, servers: &[(usize, &HostPort)], deadline: Instant) {
-        let results: Vec<_> = thread::scope(|scope| {
+        let fetch_results: Vec<_> = thread::scope(|scope| {
             let handles =
                 servers.iter().map(|(_, server)| scope.spawn(move || fetch_chain(server, deadline)));
             // Collect first, so that all threads start before the first one is joined.
             handles.collect::<Vec<_>>().into_iter().map(thread::ScopedJoinHandle::join).collect()
         });
-        for ((source_index, server), result) in servers.iter().zip(results) {
+        for ((source_index, server), result) in servers.iter().zip(fetch_results) {
             let (source, origin) = (server.to_string(), Origin::Server((*server).clone()));
             match result.unwrap_or_else(|_| Err(FetchError::Invalid("no certificate found".into()))) {
                 Ok(chain) => {
@@ -238,14 +242,14 @@ enum FetchError {
 
 /// Connects to a server without verifying it, and returns the chain it presents.
 fn fetch_chain(server: &HostPort, deadline: Instant) -> Result<Vec<Certificate>, FetchError> {
-    let invalid = |cause: &dyn std::error::Error| FetchError::Invalid(cause.to_string());
+    let invalid_error = |cause: &dyn std::error::Error| FetchError::Invalid(cause.to_string());
     let url = format!("https://{server}/");
     let target = Target::new(&url, &Trust::Insecure, None, deadline).map_err(|error| match error {
         probe::Error::Resolve { ref source, .. } => FetchError::Unreachable(Failure {
             cause: Cause::Other,
             message: format!("cannot resolve the name: {}", error_message(source)),
         }),
-        error => invalid(&error),
+        error => invalid_error(&error),
     })?;
     let chain =
         target.certificate_chain(deadline).map_err(|(phase, failure)| match (phase, failure.cause) {
@@ -253,7 +257,7 @@ fn fetch_chain(server: &HostPort, deadline: Instant) -> Result<Vec<Certificate>,
             _ => FetchError::Unreachable(Failure { cause: failure.cause, message: error_message(failure) }),
         })?;
     let chain: Result<Vec<_>, _> = chain.iter().map(|der| Certificate::from_der(der)).collect();
-    match chain.map_err(|error| invalid(&error))? {
+    match chain.map_err(|error| invalid_error(&error))? {
         empty if empty.is_empty() => Err(FetchError::Invalid("the server presents no certificate".into())),
         chain => Ok(chain),
     }
