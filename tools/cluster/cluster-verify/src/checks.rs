@@ -20,7 +20,7 @@ use crate::external::ExternalRecords;
 use crate::snapshot::Snapshot;
 
 /// The target of findings that concern the whole cluster.
-const CLUSTER: &str = "cluster";
+const CLUSTER_TARGET: &str = "cluster";
 
 /// Runs the checks of `groups`, in that order.
 pub(crate) fn findings(
@@ -32,11 +32,12 @@ pub(crate) fn findings(
 ) -> Vec<Finding> {
     let mut findings = Vec::new();
     // Report a missing node list once, not in every check that needs it.
-    let needing_nodes = [CheckGroup::Nodes, CheckGroup::Versions, CheckGroup::Addresses, CheckGroup::Time];
+    let groups_needing_nodes =
+        [CheckGroup::Nodes, CheckGroup::Versions, CheckGroup::Addresses, CheckGroup::Time];
     if let Err(error) = &snapshot.nodes
-        && groups.iter().any(|group| needing_nodes.contains(group))
+        && groups.iter().any(|group| groups_needing_nodes.contains(group))
     {
-        findings.push(nodes::LIST_UNAVAILABLE.unknown(CLUSTER, &error.message));
+        findings.push(nodes::NODE_LIST_RULE.unknown(CLUSTER_TARGET, &error.message));
     }
     let nodes = snapshot.nodes.as_deref().unwrap_or_default();
     for group in groups {

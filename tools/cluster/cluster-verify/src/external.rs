@@ -37,13 +37,13 @@ fn read_vip_records(input: &Input) -> cli::Result<Vec<(Option<String>, Vip)>> {
 /// result.
 fn extract_vip_records(line: &Value) -> Vec<(Option<String>, Vip)> {
     let host = line["host"].as_str().map(str::to_owned);
-    let vip = |value: &Value| Some((host.clone(), parse_record::<Vip>(value, "vip")?));
+    let parse_vip = |value: &Value| Some((host.clone(), parse_record::<Vip>(value, "vip")?));
     match line["record"].as_str() {
         Some("ssh-result") => {
             let stdout = line["stdout"].as_str().unwrap_or_default();
-            stdout.lines().filter_map(|line| vip(&serde_json::from_str(line).ok()?)).collect()
+            stdout.lines().filter_map(|line| parse_vip(&serde_json::from_str(line).ok()?)).collect()
         }
-        _ => vip(line).into_iter().collect(),
+        _ => parse_vip(line).into_iter().collect(),
     }
 }
 

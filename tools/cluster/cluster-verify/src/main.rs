@@ -166,14 +166,15 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let Command::Run(options) = &args.command;
     let wait_deadline = Instant::now() + *options.wait;
     let platform = options.file.parse_document(platform::parse)?;
-    let external = ExternalRecords::read(options.vip.as_ref(), options.etcd.as_ref())?;
+    let external_records = ExternalRecords::read(options.vip.as_ref(), options.etcd.as_ref())?;
     let groups = options.selected_groups()?;
     let progress = Progress::default();
     let findings = loop {
-        let result = options.take_snapshot(&platform, &groups, Instant::now() + *options.timeout);
-        let result = result
-            .map(|snapshot| checks::findings(&platform, &snapshot, &external, &groups, *options.max_skew));
-        let retry_reason = match &result {
+        let round_result = options.take_snapshot(&platform, &groups, Instant::now() + *options.timeout);
+        let round_result = round_result.map(|snapshot| {
+            checks::findings(&platform, &snapshot, &external_records, &groups, *options.max_skew)
+        });
+        let retry_reason = match &round_result {
             Ok(findings) => findings
                 .iter()
                 .find(|finding| finding.is_failing())
@@ -184,7 +185,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             Some(reason) if Instant::now() + POLL_INTERVAL < wait_deadline => {
                 progress.update(format!("not yet well: {reason}"));
             }
-            _ => break result?,
+            _ => break round_result?,
         }
         thread::sleep(POLL_INTERVAL);
     };
@@ -215,7 +216,7 @@ impl RunArgs {
         deadline: Instant,
     ) -> cli::Result<Snapshot> {
         if let Some(input) = &self.objects {
-            return objects::read(input);
+            return objects::read_snapshot(input);
         }
         let path = self.kubeconfig.as_deref().unwrap_or(Path::new("/etc/kubernetes/admin.conf"));
         let config = kubernetes::Config::load(path)

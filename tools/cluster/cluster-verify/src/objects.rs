@@ -19,19 +19,19 @@ pub(crate) const OFFLINE_GROUPS: [CheckGroup; 5] =
 
 /// Output of `kubectl get … -o json`. A single object has no `items`.
 #[derive(Deserialize)]
-struct List {
+struct ObjectList {
     #[serde(default)]
     kind: String,
     items: Option<Vec<Value>>,
 }
 
 /// Reads a list of objects printed by kubectl.
-pub(crate) fn read(input: &Input) -> cli::Result<Snapshot> {
+pub(crate) fn read_snapshot(input: &Input) -> cli::Result<Snapshot> {
     let context = || format!("reading {input}");
-    let value: Value = input.parse_json(MAX_INPUT_BYTES, |text| serde_json::from_slice(text))?;
-    let list = List::deserialize(&value).invalid(context())?;
-    match list.items {
-        Some(items) if list.kind.ends_with("List") => build_snapshot(&items),
+    let list_json: Value = input.parse_json(MAX_INPUT_BYTES, |text| serde_json::from_slice(text))?;
+    let object_list = ObjectList::deserialize(&list_json).invalid(context())?;
+    match object_list.items {
+        Some(items) if object_list.kind.ends_with("List") => build_snapshot(&items),
         _ => Err(Error::invalid(context(), "is not what `kubectl get … -o json` prints")),
     }
     .map_err(|error| {
@@ -74,15 +74,15 @@ fn find_all<T: DeserializeOwned>(
     kind: &str,
     filter: impl Fn(&Value) -> bool,
 ) -> cli::Result<FetchResult<Vec<T>>> {
-    let of_kind: Vec<_> = items.iter().filter(|item| item["kind"] == kind).collect();
-    if of_kind.is_empty() {
+    let objects_of_kind: Vec<_> = items.iter().filter(|item| item["kind"] == kind).collect();
+    if objects_of_kind.is_empty() {
         return Ok(Err(FetchError {
             message: format!("there is no {kind} among the objects"),
             is_not_found: false,
         }));
     }
-    let matching = of_kind.into_iter().filter(|item| filter(item));
-    matching
+    let matching_objects = objects_of_kind.into_iter().filter(|item| filter(item));
+    matching_objects
         .map(|item| T::deserialize(item.clone()).invalid(format!("reading a {kind}")))
         .collect::<cli::Result<_>>()
         .map(Ok)

@@ -18,7 +18,7 @@ const KUBE_SYSTEM_PATH: &str = "/api/v1/namespaces/kube-system";
 /// Names of the cluster DNS service, in kubeadm and in kubespray.
 pub(crate) const DNS_SERVICE_NAMES: [&str; 2] = ["kube-dns", "coredns"];
 
-/// The result of one API request.
+/// The result of one request to the Kubernetes API.
 pub(crate) type FetchResult<T> = Result<T, FetchError>;
 
 /// A failed or skipped API request.
@@ -72,11 +72,15 @@ impl Snapshot {
         let port = platform.network.api_port;
         let servers: Vec<_> = platform
             .control_planes()
-            .filter_map(|host| Some((host.name.clone(), url(host.addresses().next()?, port))))
+            .filter_map(|host| Some((host.name.clone(), server_url(host.addresses().next()?, port))))
             .collect();
         let balanced_port = platform.balanced_port();
-        let vips: Vec<_> =
-            platform.network.vips.iter().map(|vip| (vip.to_string(), url(*vip, balanced_port))).collect();
+        let vips: Vec<_> = platform
+            .network
+            .vips
+            .iter()
+            .map(|vip| (vip.to_string(), server_url(*vip, balanced_port)))
+            .collect();
         let mut endpoints = vec![(String::new(), config.server().to_owned())];
         endpoints.extend(servers.iter().cloned());
         if groups.contains(&CheckGroup::Vip) {
@@ -98,9 +102,9 @@ impl Snapshot {
             }
             Self::fetch_objects(&client, groups, deadline)
         })?;
-        let mut states = probes.into_iter().skip(1).map(|probe| probe.server);
-        snapshot.servers = states.by_ref().take(servers.len()).collect();
-        snapshot.vips = states.collect();
+        let mut api_servers = probes.into_iter().skip(1).map(|probe| probe.server);
+        snapshot.servers = api_servers.by_ref().take(servers.len()).collect();
+        snapshot.vips = api_servers.collect();
         Ok(snapshot)
     }
 
@@ -173,9 +177,10 @@ impl Snapshot {
 
 /// Fetches the cluster DNS service, which kubeadm names kube-dns and kubespray names coredns.
 fn fetch_dns_service(client: &Client, deadline: Instant) -> kubernetes::Result<Service> {
-    let get = |name: &str| client.get::<Service>(&format!("{KUBE_SYSTEM_PATH}/services/{name}"), deadline);
-    match get(DNS_SERVICE_NAMES[0]) {
-        Err(error) if error.is_not_found() => get(DNS_SERVICE_NAMES[1]),
+    let get_service =
+        |name: &str| client.get::<Service>(&format!("{KUBE_SYSTEM_PATH}/services/{name}"), deadline);
+    match get_service(DNS_SERVICE_NAMES[0]) {
+        Err(error) if error.is_not_found() => get_service(DNS_SERVICE_NAMES[1]),
         result => result,
     }
 }
@@ -251,15 +256,15 @@ fn choose_client(config: &Config, default_client: &Client, probes: &[Probe]) -> 
     match probes.iter().position(|probe| probe.failure.is_none()) {
         Some(0) => return Ok(default_client.clone()),
         Some(index) => {
-            let first = probes[0].server.version.as_ref();
-            let reason = first.err().map(|error| error.message.clone()).unwrap_or_default();
-            let fallback = &probes[index];
+            let default_server_version = probes[0].server.version.as_ref();
+            let reason = default_server_version.err().map(|error| error.message.clone()).unwrap_or_default();
+            let fallback_probe = &probes[index];
             cli::warn(format!(
                 "asking {}: {reason}; asking {} instead",
                 config.server(),
-                fallback.server.name
+                fallback_probe.server.name
             ));
-            return Ok(fallback.client.clone());
+            return Ok(fallback_probe.client.clone());
         }
         None => {}
     }
@@ -269,21 +274,21 @@ fn choose_client(config: &Config, default_client: &Client, probes: &[Probe]) -> 
         .collect();
     // Report a permanent error in preference to a transient one.
     reasons.sort_by_key(|(_, error)| error.kind() != FaultKind::Invalid);
-    let Some((url, worst)) = reasons.first() else {
+    let Some((url, worst_error)) = reasons.first() else {
         return Err(Error::unavailable("asking the API", "not asked"));
     };
     let context = format!("asking {url}");
-    let error = match worst.kind() {
-        FaultKind::Invalid => Error::invalid(context, worst),
+    let error = match worst_error.kind() {
+        FaultKind::Invalid => Error::invalid(context, worst_error),
         FaultKind::Unavailable => {
-            Error::unavailable(context, format!("{}; no control plane answers", error_message(worst)))
+            Error::unavailable(context, format!("{}; no control plane answers", error_message(worst_error)))
         }
     };
     Err(match config.cert_expires_at().filter(|expires_at| *expires_at < SystemTime::now()) {
         Some(expires_at) => {
             error.hint(format!("the kubeconfig's certificate expired at {}", cli::rfc3339(expires_at)))
         }
-        None if worst.code() == "certificate" => {
+        None if worst_error.code() == "certificate" => {
             error.hint("the kubeconfig's certificate-authority did not sign it")
         }
         None => error,
@@ -292,8 +297,8 @@ fn choose_client(config: &Config, default_client: &Client, probes: &[Probe]) -> 
 
 /// Formats an error like other messages, without the "(os error N)" suffix.
 fn error_message(error: &kubernetes::Error) -> String {
-    let text = error.to_string();
-    text.split(" (os error").next().unwrap_or_default().replacen("Connection", "connection", 1)
+    let message = error.to_string();
+    message.split(" (os error").next().unwrap_or_default().replacen("Connection", "connection", 1)
 }
 
 /// Fetches the calico-node `DaemonSet` from the namespace of the manifest install, or else that of the
@@ -314,6 +319,6 @@ fn fetch_ip_pools(client: &Client, deadline: Instant) -> kubernetes::Result<Vec<
     }
 }
 
-fn url(address: IpAddr, port: u16) -> String {
+fn server_url(address: IpAddr, port: u16) -> String {
     format!("https://{}", SocketAddr::new(address, port))
 }

@@ -5,12 +5,12 @@ use records::{Finding, Rule, Severity};
 use super::{comma_list, rule};
 use crate::snapshot::ApiServer;
 
-const READY: Rule =
+const API_READY_RULE: Rule =
     rule("api-ready", Severity::High, "a balancer only sends clients to API servers that are ready")
         .fix("crictl logs of kube-apiserver on that host");
 
 pub(super) fn check(servers: &[ApiServer]) -> Vec<Finding> {
-    servers.iter().map(|server| check_ready(&READY, server)).collect()
+    servers.iter().map(|server| check_ready(&API_READY_RULE, server)).collect()
 }
 
 /// Passes if `/readyz` succeeds. Otherwise fails, with the failed readiness checks or the connection error.

@@ -5,53 +5,58 @@ use kubernetes::{DaemonSet, IpPool, Node};
 use platform::{Cni, Platform};
 use records::{Finding, Rule, Severity, Status};
 
-use super::{CLUSTER, comma_list, node_hosts, rule};
+use super::{CLUSTER_TARGET, comma_list, node_hosts, rule};
 use crate::snapshot::Snapshot;
 
-const NODES: Rule =
+const CALICO_READY_RULE: Rule =
     rule("calico-ready", Severity::High, "without Calico, pods cannot reach pods on other nodes")
         .fix("kubectl get pods -A -l k8s-app=calico-node -o wide");
-const POOL: Rule = rule(
+const POOL_CIDR_RULE: Rule = rule(
     "calico-pool",
     Severity::High,
     "Calico assigns pod addresses from its pools; CALICO_IPV4POOL_CIDR only counts at the first start",
 )
 .fix("add a new IPPool, disable the old one, recreate the pods")
 .reference("https://docs.tigera.io/calico/latest/networking/ipam/migrate-pools");
-const BLOCK_SIZE: Rule =
+const BLOCK_SIZE_RULE: Rule =
     rule("calico-block-size", Severity::Medium, "a pool keeps the block size that it was created with")
         .fix("restore cluster.cni.block_size, or migrate to a new IPPool");
-const ENCAP: Rule =
+const ENCAP_RULE: Rule =
     rule("calico-encap", Severity::High, "a pool keeps its encapsulation when the manifest changes")
         .fix("restore cluster.cni.encap, or patch ipipMode and vxlanMode of the IPPool");
-const VERSION: Rule = rule("calico-version", Severity::Medium, "the platform sets Calico's version")
+const VERSION_RULE: Rule = rule("calico-version", Severity::Medium, "the platform sets Calico's version")
     .fix("apply the manifest of that version, or correct cluster.cni.calico");
-const AUTODETECT: Rule =
+const AUTODETECT_RULE: Rule =
     rule("calico-autodetect", Severity::High, "the platform sets how Calico finds a node's address")
         .fix("apply the manifest that `calico-cidr set` prints");
-const WIREGUARD: Rule =
+const WIREGUARD_RULE: Rule =
     rule("calico-wireguard", Severity::High, "only nodes with a WireGuard key encrypt their traffic")
         .fix("set wireguardEnabled in the FelixConfiguration default, or correct cluster.cni.wireguard");
 
 pub(super) fn check(platform: &Platform, snapshot: &Snapshot) -> Vec<Finding> {
     let Some(cni) = &platform.cluster.cni else {
         let reason = "the platform names no network plugin";
-        return vec![NODES.not_applicable(CLUSTER, reason), POOL.not_applicable(CLUSTER, reason)];
+        return vec![
+            CALICO_READY_RULE.not_applicable(CLUSTER_TARGET, reason),
+            POOL_CIDR_RULE.not_applicable(CLUSTER_TARGET, reason),
+        ];
     };
     let readiness = match &snapshot.calico {
         Err(error) if error.is_not_found => {
-            NODES.finding("calico-node", Status::Fail).with_current("no such daemon set")
+            CALICO_READY_RULE.finding("calico-node", Status::Fail).with_current("no such daemon set")
         }
-        Err(error) => NODES.unknown("calico-node", &error.message),
+        Err(error) => CALICO_READY_RULE.unknown("calico-node", &error.message),
         Ok(daemon_set) => {
-            let (ready, desired) =
+            let (ready_pods, desired_pods) =
                 (daemon_set.status.number_ready, daemon_set.status.desired_number_scheduled);
             let node_count = snapshot.nodes.as_ref().map_or_else(|_| node_hosts(platform).count(), Vec::len);
-            // `desired` can still count a removed node, so compare with the number of existing nodes.
-            let finding =
-                NODES.pass_if("calico-node", usize::try_from(ready).is_ok_and(|ready| ready >= node_count));
+            // `desired_pods` can still count a removed node, so compare with the number of existing nodes.
+            let finding = CALICO_READY_RULE.pass_if(
+                "calico-node",
+                usize::try_from(ready_pods).is_ok_and(|ready_pods| ready_pods >= node_count),
+            );
             finding
-                .with_current(format!("{ready} ready, {desired} wanted"))
+                .with_current(format!("{ready_pods} ready, {desired_pods} wanted"))
                 .with_expected(format!("{node_count} ready"))
         }
     };
@@ -59,8 +64,10 @@ pub(super) fn check(platform: &Platform, snapshot: &Snapshot) -> Vec<Finding> {
     let mut findings = vec![readiness];
     for pod_cidr in [network.pod_cidr, network.pod_cidr6].into_iter().flatten() {
         findings.push(match &snapshot.pools {
-            Err(error) if error.is_not_found => POOL.unknown(CLUSTER, "the API shows no pools"),
-            Err(error) => POOL.unknown(CLUSTER, &error.message),
+            Err(error) if error.is_not_found => {
+                POOL_CIDR_RULE.unknown(CLUSTER_TARGET, "the API shows no pools")
+            }
+            Err(error) => POOL_CIDR_RULE.unknown(CLUSTER_TARGET, &error.message),
             Ok(pools) => check_pool_cidrs(pod_cidr, pools),
         });
     }
@@ -76,22 +83,26 @@ fn pool_differences(cni: &Cni, pool: &IpPool) -> Vec<Finding> {
     else {
         return Vec::new();
     };
-    let expected = if family == Family::V4 { cni.block_size } else { cni.block_size6 };
-    let size = spec.block_size.filter(|size| *size != expected);
-    let size =
-        size.map(|size| BLOCK_SIZE.finding(name, Status::Fail).with_current(size).with_expected(expected));
+    let expected_block_size = if family == Family::V4 { cni.block_size } else { cni.block_size6 };
+    let size = spec.block_size.filter(|size| *size != expected_block_size);
+    let block_size_finding = size.map(|block_size_finding| {
+        BLOCK_SIZE_RULE
+            .finding(name, Status::Fail)
+            .with_current(block_size_finding)
+            .with_expected(expected_block_size)
+    });
     // IP in IP does not exist for IPv6, so the platform's setting is that of the IPv4 pools.
     let has_modes = family == Family::V4 && (spec.ipip_mode.is_some() || spec.vxlan_mode.is_some());
     let [ipip, vxlan] = [&spec.ipip_mode, &spec.vxlan_mode]
         .map(|mode| calico::parse_encap_mode(mode.as_deref().unwrap_or_default()));
     let encap = ipip.zip(vxlan).and_then(|(ipip, vxlan)| calico::encap_from_modes(ipip, vxlan));
     let encap = encap.filter(|encap| has_modes && *encap != cni.encap).map(|encap| {
-        ENCAP
+        ENCAP_RULE
             .finding(name, Status::Fail)
             .with_current(calico::encap_name(encap))
             .with_expected(calico::encap_name(cni.encap))
     });
-    size.into_iter().chain(encap).collect()
+    block_size_finding.into_iter().chain(encap).collect()
 }
 
 fn container_differences(cni: &Cni, daemon_set: &DaemonSet) -> Vec<Finding> {
@@ -103,7 +114,10 @@ fn container_differences(cni: &Cni, daemon_set: &DaemonSet) -> Vec<Finding> {
             && tag.trim_start_matches('v') != cni.calico.trim_start_matches('v')
         {
             findings.push(
-                VERSION.finding("calico-node", Status::Fail).with_current(tag).with_expected(&cni.calico),
+                VERSION_RULE
+                    .finding("calico-node", Status::Fail)
+                    .with_current(tag)
+                    .with_expected(&cni.calico),
             );
         }
         let variables = container["env"].as_array().into_iter().flatten();
@@ -112,7 +126,7 @@ fn container_differences(cni: &Cni, daemon_set: &DaemonSet) -> Vec<Finding> {
             && method != cni.autodetect
         {
             findings.push(
-                AUTODETECT
+                AUTODETECT_RULE
                     .finding("calico-node", Status::Fail)
                     .with_current(method)
                     .with_expected(&cni.autodetect),
@@ -127,7 +141,7 @@ fn wireguard_difference(cni: &Cni, node: &Node) -> Option<Finding> {
     let has_key = annotations
         .any(|(name, key)| name.starts_with("projectcalico.org/WireguardPublicKey") && !key.is_empty());
     (has_key != cni.wireguard).then(|| {
-        WIREGUARD
+        WIREGUARD_RULE
             .finding(&node.metadata.name, Status::Fail)
             .with_current(has_key)
             .with_expected(cni.wireguard)
@@ -136,8 +150,8 @@ fn wireguard_difference(cni: &Cni, node: &Node) -> Option<Finding> {
 
 /// Checks the enabled pools of one address family. All must lie inside `pod_cidr`, and one should equal it.
 fn check_pool_cidrs(pod_cidr: Cidr, pools: &[IpPool]) -> Finding {
-    let enabled = pools.iter().filter(|pool| !pool.spec.disabled);
-    let cidrs: Vec<Cidr> = enabled
+    let enabled_pools = pools.iter().filter(|pool| !pool.spec.disabled);
+    let cidrs: Vec<Cidr> = enabled_pools
         .filter_map(|pool| pool.spec.cidr.parse::<Cidr>().ok())
         .filter(|cidr| cidr.family() == pod_cidr.family())
         .collect();
@@ -149,6 +163,6 @@ fn check_pool_cidrs(pod_cidr: Cidr, pools: &[IpPool]) -> Finding {
         // Smaller pools may be intended, such as one per rack.
         Status::Warn
     };
-    let finding = POOL.finding(CLUSTER, status).with_expected(pod_cidr);
+    let finding = POOL_CIDR_RULE.finding(CLUSTER_TARGET, status).with_expected(pod_cidr);
     if cidrs.is_empty() { finding.with_current("no pool") } else { finding.with_current(comma_list(cidrs)) }
 }

@@ -3,79 +3,84 @@
 use cluster_records::EtcdMember;
 use records::{Finding, Rule, Severity, Status};
 
-use super::{CLUSTER, comma_list, rule};
+use super::{CLUSTER_TARGET, comma_list, rule};
 use crate::snapshot::ApiServer;
 
-const REACHED: Rule = rule("etcd-reached", Severity::Critical, "an API server cannot answer without etcd")
-    .fix("etcd-check check on the etcd hosts");
-const QUORUM: Rule = rule("etcd-quorum", Severity::Critical, "without a majority, nothing can be written")
-    .fix("etcd-check check tells which members are down, and why");
-const FORWARDED: Rule =
+const ETCD_REACHED_RULE: Rule =
+    rule("etcd-reached", Severity::Critical, "an API server cannot answer without etcd")
+        .fix("etcd-check check on the etcd hosts");
+const QUORUM_RULE: Rule =
+    rule("etcd-quorum", Severity::Critical, "without a majority, nothing can be written")
+        .fix("etcd-check check tells which members are down, and why");
+const FORWARDED_FINDING_RULE: Rule =
     rule("etcd-found", Severity::High, "etcd-check reported a finding").fix("etcd-check check tells more");
 
 pub(super) fn check(
     servers: &[ApiServer],
     etcd_records: Option<&(Vec<EtcdMember>, Vec<Finding>)>,
 ) -> Vec<Finding> {
-    let mut results: Vec<_> = servers.iter().map(check_etcd_reachable).collect();
+    let mut etcd_findings: Vec<_> = servers.iter().map(check_etcd_reachable).collect();
     match etcd_records {
         None => {
             let reason = "etcd itself was not checked: pass the output of etcd-check with --etcd";
-            results.push(QUORUM.not_applicable(CLUSTER, reason));
+            etcd_findings.push(QUORUM_RULE.not_applicable(CLUSTER_TARGET, reason));
         }
         Some((members, findings)) => {
-            results.push(check_quorum(members, findings));
+            etcd_findings.push(check_quorum(members, findings));
             let problems = findings.iter().filter(|f| f.check != "quorum" && f.status != Status::Pass);
-            results.extend(problems.map(|problem| Finding {
+            etcd_findings.extend(problems.map(|problem| Finding {
                 severity: problem.severity,
                 why: format!("{}: {}", problem.check, problem.why),
                 current: problem.current.clone(),
                 want: problem.want.clone(),
                 fix: problem.fix.clone(),
-                ..FORWARDED.finding(&problem.target, problem.status)
+                ..FORWARDED_FINDING_RULE.finding(&problem.target, problem.status)
             }));
         }
     }
-    results
+    etcd_findings
 }
 
 /// Checks the etcd entries of an API server's `/readyz`.
 fn check_etcd_reachable(server: &ApiServer) -> Finding {
     let health = match &server.health {
         Ok(health) => health,
-        Err(error) => return REACHED.unknown(&server.name, &error.message),
+        Err(error) => return ETCD_REACHED_RULE.unknown(&server.name, &error.message),
     };
     let etcd_checks = |names: &[String]| -> Vec<String> {
         names.iter().filter(|name| name.starts_with("etcd")).cloned().collect()
     };
-    let (failed, passed) = (etcd_checks(&health.failed_checks), etcd_checks(&health.passed_checks));
-    match (failed.is_empty(), passed.is_empty()) {
-        (false, _) => {
-            REACHED.pass_if(&server.name, false).with_current(format!("failed: {}", comma_list(failed)))
+    let (failed_checks, passed_checks) =
+        (etcd_checks(&health.failed_checks), etcd_checks(&health.passed_checks));
+    match (failed_checks.is_empty(), passed_checks.is_empty()) {
+        (false, _) => ETCD_REACHED_RULE
+            .pass_if(&server.name, false)
+            .with_current(format!("failed: {}", comma_list(failed_checks))),
+        (true, false) => {
+            ETCD_REACHED_RULE.pass_if(&server.name, true).with_current(comma_list(passed_checks))
         }
-        (true, false) => REACHED.pass_if(&server.name, true).with_current(comma_list(passed)),
-        (true, true) => REACHED.unknown(&server.name, "/readyz says nothing about etcd"),
+        (true, true) => ETCD_REACHED_RULE.unknown(&server.name, "/readyz says nothing about etcd"),
     }
 }
 
 fn check_quorum(members: &[EtcdMember], findings: &[Finding]) -> Finding {
     // Prefer etcd-check's quorum finding, which accounts for learners and unstarted members.
-    if let Some(reported) = findings.iter().find(|finding| finding.check == "quorum") {
-        let fix = reported.fix.clone();
+    if let Some(quorum_finding) = findings.iter().find(|finding| finding.check == "quorum") {
+        let fix = quorum_finding.fix.clone();
         return Finding {
-            current: reported.current.clone(),
+            current: quorum_finding.current.clone(),
             fix,
-            ..QUORUM.finding(CLUSTER, reported.status)
+            ..QUORUM_RULE.finding(CLUSTER_TARGET, quorum_finding.status)
         };
     }
     let voters = members.iter().filter(|member| member.learner != Some(true));
-    let (total, healthy) = voters.fold((0, 0), |(total, healthy), member| {
-        (total + 1, healthy + usize::from(member.healthy == Some(true)))
+    let (voter_count, healthy_count) = voters.fold((0, 0), |(voter_count, healthy_count), member| {
+        (voter_count + 1, healthy_count + usize::from(member.healthy == Some(true)))
     });
-    if total == 0 {
-        return QUORUM.unknown(CLUSTER, "no record is about a member");
+    if voter_count == 0 {
+        return QUORUM_RULE.unknown(CLUSTER_TARGET, "no record is about a member");
     }
-    QUORUM
-        .pass_if(CLUSTER, healthy * 2 > total)
-        .with_current(format!("{healthy} of {total} voters are healthy"))
+    QUORUM_RULE
+        .pass_if(CLUSTER_TARGET, healthy_count * 2 > voter_count)
+        .with_current(format!("{healthy_count} of {voter_count} voters are healthy"))
 }

@@ -12,12 +12,12 @@ use crate::snapshot::{ApiServer, FetchResult, Snapshot};
 pub(super) const NOW: SystemTime = SystemTime::UNIX_EPOCH;
 
 pub(super) fn platform() -> Platform {
-    const TEXT: &str =
+    const PLATFORM_YAML: &str =
         include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/fixtures/examples/platform.yaml"));
-    platform::parse(TEXT).unwrap()
+    platform::parse(PLATFORM_YAML).unwrap()
 }
 
-fn parse<T: DeserializeOwned>(value: Value) -> T {
+fn from_json<T: DeserializeOwned>(value: Value) -> T {
     serde_json::from_value(value).unwrap()
 }
 
@@ -40,17 +40,17 @@ pub(super) fn nodes() -> Vec<Value> {
 }
 
 pub(super) fn server(name: &str) -> ApiServer {
-    let passed = vec!["ping".to_owned(), "etcd".to_owned(), "etcd-readiness".to_owned()];
+    let passed_checks = vec!["ping".to_owned(), "etcd".to_owned(), "etcd-readiness".to_owned()];
     ApiServer {
         name: name.to_owned(),
         url: format!("https://{name}:6443"),
-        health: Ok(Health { ok: true, status: 200, passed_checks: passed, failed_checks: vec![] }),
+        health: Ok(Health { ok: true, status: 200, passed_checks, failed_checks: vec![] }),
         version: Ok(Version { git_version: "v1.36.3".to_owned() }),
         date: Some((NOW + Duration::from_secs(100), NOW + Duration::from_millis(100_500))),
     }
 }
 
-pub(super) fn healthy() -> Snapshot {
+pub(super) fn healthy_snapshot() -> Snapshot {
     snapshot_with_nodes(nodes())
 }
 
@@ -60,19 +60,21 @@ pub(super) fn snapshot_with_nodes(nodes: Vec<Value>) -> Snapshot {
             "spec": {"leaseDurationSeconds": 40, "renewTime": "1970-01-01T00:01:35.000000Z"}})
     });
     Snapshot {
-        leases: parse::<Vec<_>>(leases.collect()).fetched(),
-        nodes: parse::<Vec<_>>(nodes.into()).fetched(),
-        coredns: parse::<kubernetes::Deployment>(
+        leases: from_json::<Vec<_>>(leases.collect()).into_fetched(),
+        nodes: from_json::<Vec<_>>(nodes.into()).into_fetched(),
+        coredns: from_json::<kubernetes::Deployment>(
             json!({"spec": {"replicas": 2}, "status": {"readyReplicas": 2}}),
         )
-        .fetched(),
-        dns_service: parse::<kubernetes::Service>(json!({"spec": {"clusterIPs": ["10.96.0.10"]}})).fetched(),
-        dns_endpoints: parse::<Vec<_>>(json!([{"endpoints": [{"addresses": ["10.244.31.2"]}]}])).fetched(),
-        calico: parse::<kubernetes::DaemonSet>(
+        .into_fetched(),
+        dns_service: from_json::<kubernetes::Service>(json!({"spec": {"clusterIPs": ["10.96.0.10"]}}))
+            .into_fetched(),
+        dns_endpoints: from_json::<Vec<_>>(json!([{"endpoints": [{"addresses": ["10.244.31.2"]}]}]))
+            .into_fetched(),
+        calico: from_json::<kubernetes::DaemonSet>(
             json!({"status": {"desiredNumberScheduled": 5, "numberReady": 5}}),
         )
-        .fetched(),
-        pools: parse::<Vec<_>>(json!([{"spec": {"cidr": "10.244.0.0/16"}}])).fetched(),
+        .into_fetched(),
+        pools: from_json::<Vec<_>>(json!([{"spec": {"cidr": "10.244.0.0/16"}}])).into_fetched(),
         servers: ["cp1", "cp2", "cp3"].map(server).to_vec(),
         vips: vec![server("10.77.0.100")],
         taken_at: NOW + Duration::from_secs(100),
@@ -80,7 +82,7 @@ pub(super) fn snapshot_with_nodes(nodes: Vec<Value>) -> Snapshot {
 }
 
 trait IntoFetched: Sized {
-    fn fetched(self) -> FetchResult<Self> {
+    fn into_fetched(self) -> FetchResult<Self> {
         Ok(self)
     }
 }

@@ -7,7 +7,7 @@ use load_balancing_records::VipVerdict;
 use records::{Finding, Status};
 use serde_json::{Value, json};
 
-use super::fixtures::{NOW, healthy, node, nodes, platform, server, snapshot_with_nodes};
+use super::fixtures::{NOW, healthy_snapshot, node, nodes, platform, server, snapshot_with_nodes};
 use crate::CheckGroup;
 use crate::external::ExternalRecords;
 use crate::snapshot::{FetchError, Snapshot};
@@ -20,13 +20,13 @@ fn all_findings(snapshot: &Snapshot, external: &ExternalRecords) -> Vec<Finding>
 
 /// Returns the applicable findings that do not pass, as `STATUS CHECK TARGET`.
 fn problems(snapshot: &Snapshot) -> Vec<String> {
-    non_passing(snapshot, &ExternalRecords::default())
+    non_passing_findings(snapshot, &ExternalRecords::default())
         .into_iter()
         .filter(|line| !line.starts_with("NotApplicable"))
         .collect()
 }
 
-fn non_passing(snapshot: &Snapshot, external: &ExternalRecords) -> Vec<String> {
+fn non_passing_findings(snapshot: &Snapshot, external: &ExternalRecords) -> Vec<String> {
     let findings =
         all_findings(snapshot, external).into_iter().filter(|finding| finding.status != Status::Pass);
     findings.map(|finding| format!("{:?} {} {}", finding.status, finding.check, finding.target)).collect()
@@ -41,8 +41,8 @@ fn problems_with_node(name: &str, change: impl Fn(&mut Value)) -> Vec<String> {
 
 #[test]
 fn healthy_cluster_passes_all_checks() {
-    assert_eq!(problems(&healthy()), Vec::<String>::new());
-    let checks = all_findings(&healthy(), &ExternalRecords::default());
+    assert_eq!(problems(&healthy_snapshot()), Vec::<String>::new());
+    let checks = all_findings(&healthy_snapshot(), &ExternalRecords::default());
     assert_eq!(checks.iter().filter(|finding| finding.status == Status::NotApplicable).count(), 2);
 }
 
@@ -57,11 +57,11 @@ fn reports_missing_and_extra_nodes() {
 
 #[test]
 fn reports_not_ready_pressured_and_cordoned_nodes() {
-    let down = |node: &mut Value| {
+    let mark_not_ready = |node: &mut Value| {
         node["status"]["conditions"] =
             json!([{"type": "Ready", "status": "Unknown", "reason": "NodeStatusUnknown"}]);
     };
-    assert_eq!(problems_with_node("w1", down), ["Fail node-ready w1", "Unknown node-clock w1"]);
+    assert_eq!(problems_with_node("w1", mark_not_ready), ["Fail node-ready w1", "Unknown node-clock w1"]);
     let under_pressure = |node: &mut Value| node["status"]["conditions"][0]["status"] = "True".into();
     assert_eq!(problems_with_node("w1", under_pressure), ["Fail node-pressure w1"]);
     assert_eq!(
@@ -89,9 +89,9 @@ fn reports_version_mismatch_and_skew() {
     assert_eq!(with_kubelet("v1.32.9"), ["Fail kubelet-version w1", "Fail kubelet-skew w1"]);
     assert_eq!(with_kubelet("v1.37.0"), ["Fail kubelet-version w1", "Fail kubelet-skew w1"]);
     assert_eq!(with_kubelet(""), ["Unknown kubelet-version w1"]);
-    let mut skewed = healthy();
-    skewed.servers[0].version.as_mut().unwrap().git_version = "v1.34.0".to_owned();
-    let actual = problems(&skewed);
+    let mut skewed_snapshot = healthy_snapshot();
+    skewed_snapshot.servers[0].version.as_mut().unwrap().git_version = "v1.34.0".to_owned();
+    let actual = problems(&skewed_snapshot);
     assert_eq!(actual[..2], ["Fail api-version cp1", "Fail api-skew cluster"]);
     assert_eq!(actual.len(), 7, "every kubelet is newer than cp1's API server: {actual:?}");
 }
@@ -117,21 +117,21 @@ fn reports_wrong_node_addresses_and_pod_cidrs() {
 
 #[test]
 fn reports_unready_and_unreachable_api_servers() {
-    let mut unready = healthy();
-    let health = unready.servers[1].health.as_mut().unwrap();
+    let mut unready_snapshot = healthy_snapshot();
+    let health = unready_snapshot.servers[1].health.as_mut().unwrap();
     (health.ok, health.failed_checks, health.passed_checks) = (false, vec!["etcd".to_owned()], vec![]);
-    assert_eq!(problems(&unready), ["Fail api-ready cp2", "Fail etcd-reached cp2"]);
-    let findings = all_findings(&unready, &ExternalRecords::default());
-    let ready =
+    assert_eq!(problems(&unready_snapshot), ["Fail api-ready cp2", "Fail etcd-reached cp2"]);
+    let findings = all_findings(&unready_snapshot, &ExternalRecords::default());
+    let ready_finding =
         findings.iter().find(|finding| finding.check == "api-ready" && finding.target == "cp2").unwrap();
-    assert_eq!(ready.current.as_deref(), Some("failed: etcd"));
-    let mut unreachable = healthy();
+    assert_eq!(ready_finding.current.as_deref(), Some("failed: etcd"));
+    let mut unreachable_snapshot = healthy_snapshot();
     let error = FetchError { message: "connection refused".to_owned(), is_not_found: false };
-    unreachable.servers[1].health = Err(error.clone());
-    unreachable.servers[1].version = Err(error.clone());
-    unreachable.servers[1].date = None;
+    unreachable_snapshot.servers[1].health = Err(error.clone());
+    unreachable_snapshot.servers[1].version = Err(error.clone());
+    unreachable_snapshot.servers[1].date = None;
     assert_eq!(
-        problems(&unreachable),
+        problems(&unreachable_snapshot),
         [
             "Unknown api-version cp2",
             "Fail api-ready cp2",
@@ -139,9 +139,9 @@ fn reports_unready_and_unreachable_api_servers() {
             "Unknown api-clock cp2"
         ]
     );
-    unreachable = healthy();
-    unreachable.vips[0].health = Err(error);
-    assert_eq!(problems(&unreachable), ["Fail vip-api 10.77.0.100"]);
+    unreachable_snapshot = healthy_snapshot();
+    unreachable_snapshot.vips[0].health = Err(error);
+    assert_eq!(problems(&unreachable_snapshot), ["Fail vip-api 10.77.0.100"]);
 }
 
 fn vip_holder_problems(records: &[(&str, bool, VipVerdict)]) -> Vec<String> {
@@ -151,19 +151,25 @@ fn vip_holder_problems(records: &[(&str, bool, VipVerdict)]) -> Vec<String> {
         (Some((*host).to_owned()), serde_json::from_value(record).unwrap())
     });
     let external = ExternalRecords { vips: Some(vips.collect()), etcd: None };
-    non_passing(&healthy(), &external).into_iter().filter(|line| line.contains("vip-holder")).collect()
+    non_passing_findings(&healthy_snapshot(), &external)
+        .into_iter()
+        .filter(|line| line.contains("vip-holder"))
+        .collect()
 }
 
 #[test]
 fn requires_exactly_one_vip_holder() {
     use VipVerdict as V;
     assert_eq!(vip_holder_problems(&[("lb1", true, V::One), ("lb2", false, V::One)]), Vec::<String>::new());
-    let fail = ["Fail vip-holder 10.77.0.100"];
-    assert_eq!(vip_holder_problems(&[("lb1", true, V::Duplicate), ("lb2", true, V::Duplicate)]), fail);
-    assert_eq!(vip_holder_problems(&[("lb1", true, V::One), ("lb2", true, V::One)]), fail);
-    assert_eq!(vip_holder_problems(&[("lb1", false, V::None), ("lb2", false, V::None)]), fail);
-    assert_eq!(vip_holder_problems(&[("lb1", true, V::Stale), ("lb2", false, V::One)]), fail);
-    assert_eq!(vip_holder_problems(&[("w1", true, V::One)]), fail);
+    let holder_failure = ["Fail vip-holder 10.77.0.100"];
+    assert_eq!(
+        vip_holder_problems(&[("lb1", true, V::Duplicate), ("lb2", true, V::Duplicate)]),
+        holder_failure
+    );
+    assert_eq!(vip_holder_problems(&[("lb1", true, V::One), ("lb2", true, V::One)]), holder_failure);
+    assert_eq!(vip_holder_problems(&[("lb1", false, V::None), ("lb2", false, V::None)]), holder_failure);
+    assert_eq!(vip_holder_problems(&[("lb1", true, V::Stale), ("lb2", false, V::One)]), holder_failure);
+    assert_eq!(vip_holder_problems(&[("w1", true, V::One)]), holder_failure);
     assert_eq!(vip_holder_problems(&[]), ["Unknown vip-holder 10.77.0.100"]);
 }
 
@@ -176,30 +182,34 @@ fn forwards_etcd_check_findings() {
         )
         .unwrap()
     };
-    let lines = |findings: Vec<Finding>| {
-        non_passing(&healthy(), &ExternalRecords { vips: None, etcd: Some((vec![], findings)) })
-            .into_iter()
-            .filter(|line| line.contains("etcd"))
-            .collect::<Vec<_>>()
+    let etcd_problems = |findings: Vec<Finding>| {
+        non_passing_findings(
+            &healthy_snapshot(),
+            &ExternalRecords { vips: None, etcd: Some((vec![], findings)) },
+        )
+        .into_iter()
+        .filter(|line| line.contains("etcd"))
+        .collect::<Vec<_>>()
     };
-    assert_eq!(lines(vec![quorum("pass")]), Vec::<String>::new());
-    assert_eq!(lines(vec![quorum("fail")]), ["Fail etcd-quorum cluster"]);
-    let stale = Finding { check: "stale-member".to_owned(), target: "cp9".to_owned(), ..quorum("fail") };
-    assert_eq!(lines(vec![quorum("pass"), stale]), ["Fail etcd-found cp9"]);
-    assert_eq!(lines(vec![]), ["Unknown etcd-quorum cluster"]);
+    assert_eq!(etcd_problems(vec![quorum("pass")]), Vec::<String>::new());
+    assert_eq!(etcd_problems(vec![quorum("fail")]), ["Fail etcd-quorum cluster"]);
+    let stale_member_finding =
+        Finding { check: "stale-member".to_owned(), target: "cp9".to_owned(), ..quorum("fail") };
+    assert_eq!(etcd_problems(vec![quorum("pass"), stale_member_finding]), ["Fail etcd-found cp9"]);
+    assert_eq!(etcd_problems(vec![]), ["Unknown etcd-quorum cluster"]);
 }
 
 #[test]
 fn reports_broken_coredns_deployment_service_and_endpoints() {
-    let mut degraded = healthy();
-    degraded.coredns.as_mut().unwrap().status.ready_replicas = 1;
-    assert_eq!(problems(&degraded), ["Fail coredns-ready kube-system/coredns"]);
-    degraded.coredns.as_mut().unwrap().spec.replicas = None;
-    assert_eq!(problems(&degraded), ["Warn coredns-ready kube-system/coredns"]);
-    let mut no_endpoints = healthy();
+    let mut degraded_snapshot = healthy_snapshot();
+    degraded_snapshot.coredns.as_mut().unwrap().status.ready_replicas = 1;
+    assert_eq!(problems(&degraded_snapshot), ["Fail coredns-ready kube-system/coredns"]);
+    degraded_snapshot.coredns.as_mut().unwrap().spec.replicas = None;
+    assert_eq!(problems(&degraded_snapshot), ["Warn coredns-ready kube-system/coredns"]);
+    let mut no_endpoints = healthy_snapshot();
     no_endpoints.dns_endpoints = Ok(vec![]);
     assert_eq!(problems(&no_endpoints), ["Fail dns-endpoints kube-system/kube-dns"]);
-    let mut bad_service = healthy();
+    let mut bad_service = healthy_snapshot();
     bad_service.dns_service.as_mut().unwrap().spec.cluster_ips = vec!["10.97.0.10".to_owned()];
     assert_eq!(problems(&bad_service), ["Fail dns-service kube-system/kube-dns"]);
     bad_service.dns_service = Err(FetchError { message: "answered 404".to_owned(), is_not_found: true });
@@ -209,7 +219,7 @@ fn reports_broken_coredns_deployment_service_and_endpoints() {
 #[test]
 fn checks_calico_pools_and_readiness() {
     let pools = |cidrs: &[&str]| {
-        let mut snapshot = healthy();
+        let mut snapshot = healthy_snapshot();
         let pools = cidrs.iter().map(|cidr| json!({"spec": {"cidr": cidr}}));
         snapshot.pools = Ok(serde_json::from_value(pools.collect()).unwrap());
         problems(&snapshot)
@@ -219,22 +229,22 @@ fn checks_calico_pools_and_readiness() {
     for cidrs in [&["192.168.0.0/16"][..], &[], &["10.244.0.0/16", "192.168.0.0/16"], &["10.0.0.0/8"]] {
         assert_eq!(pools(cidrs), ["Fail calico-pool cluster"], "{cidrs:?}");
     }
-    let mut partly_ready = healthy();
+    let mut partly_ready = healthy_snapshot();
     partly_ready.calico.as_mut().unwrap().status.number_ready = 4;
     assert_eq!(problems(&partly_ready), ["Fail calico-ready calico-node"]);
-    let mut no_pools = healthy();
+    let mut no_pools = healthy_snapshot();
     no_pools.pools = Err(FetchError { message: "answered 404".to_owned(), is_not_found: true });
     assert_eq!(problems(&no_pools), ["Unknown calico-pool cluster"]);
 }
 
 #[test]
 fn reports_clock_skew() {
-    let mut skewed = healthy();
-    skewed.servers[2] = server("cp3");
-    skewed.servers[2].date = Some((NOW + Duration::from_secs(104), NOW + Duration::from_secs(100)));
-    assert_eq!(problems(&skewed), ["Fail api-clock cp3"]);
+    let mut skewed_snapshot = healthy_snapshot();
+    skewed_snapshot.servers[2] = server("cp3");
+    skewed_snapshot.servers[2].date = Some((NOW + Duration::from_secs(104), NOW + Duration::from_secs(100)));
+    assert_eq!(problems(&skewed_snapshot), ["Fail api-clock cp3"]);
     let with_renew_time = |text: &str| {
-        let mut snapshot = healthy();
+        let mut snapshot = healthy_snapshot();
         snapshot.leases.as_mut().unwrap()[3].spec.renew_time = Some(text.to_owned());
         problems(&snapshot)
     };
@@ -247,7 +257,7 @@ fn reports_clock_skew() {
 
 #[test]
 fn reports_an_unavailable_node_list_once() {
-    let mut snapshot = healthy();
+    let mut snapshot = healthy_snapshot();
     snapshot.nodes = Err(FetchError { message: "no answer in time".to_owned(), is_not_found: false });
     assert_eq!(problems(&snapshot), ["Unknown nodes cluster"]);
 }
@@ -264,7 +274,7 @@ fn checks_the_version_of_a_node_with_a_fully_qualified_name() {
 #[test]
 fn calico_settings_that_differ_from_the_platform_are_reported() {
     let with_settings = |block_size: u8, vxlan: &str, tag: &str, method: &str| {
-        let mut snapshot = healthy();
+        let mut snapshot = healthy_snapshot();
         let pool = json!([{"metadata": {"name": "pool"},
             "spec": {"cidr": "10.244.0.0/16", "blockSize": block_size, "vxlanMode": vxlan}}]);
         snapshot.pools = Ok(serde_json::from_value(pool).unwrap());
@@ -281,8 +291,8 @@ fn calico_settings_that_differ_from_the_platform_are_reported() {
         "Fail calico-autodetect calico-node",
     ];
     assert_eq!(with_settings(24, "Never", "v3.29.0", "first-found"), expected);
-    let encrypting = problems_with_node("w1", |node| {
+    let wireguard_problems = problems_with_node("w1", |node| {
         node["metadata"]["annotations"] = json!({"projectcalico.org/WireguardPublicKey": "k"});
     });
-    assert_eq!(encrypting, ["Fail calico-wireguard w1"]);
+    assert_eq!(wireguard_problems, ["Fail calico-wireguard w1"]);
 }

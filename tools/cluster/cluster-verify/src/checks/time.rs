@@ -8,13 +8,13 @@ use records::{Finding, Rule, Severity, Status};
 use super::rule;
 use crate::snapshot::{ApiServer, Snapshot};
 
-const API: Rule = rule(
+const API_CLOCK_RULE: Rule = rule(
     "api-clock",
     Severity::High,
     "certificates, tokens and leases expire by the clock; a wrong clock breaks them",
 )
 .fix("chronyc tracking, or timedatectl timesync-status, on that host and on this machine");
-const NODE: Rule = rule(
+const NODE_CLOCK_RULE: Rule = rule(
     "node-clock",
     Severity::Medium,
     "certificates, tokens and leases expire by the clock; a wrong clock breaks them",
@@ -31,7 +31,7 @@ pub(super) fn check(nodes: &[Node], snapshot: &Snapshot, max_skew: Duration) -> 
         snapshot.servers.iter().map(|server| check_server_clock(server, max_skew)).collect();
     for node in nodes {
         findings.push(match &snapshot.leases {
-            Err(error) => NODE.unknown(&node.metadata.name, &error.message),
+            Err(error) => NODE_CLOCK_RULE.unknown(&node.metadata.name, &error.message),
             Ok(leases) => check_node_clock(node, leases, snapshot.taken_at, max_skew),
         });
     }
@@ -39,15 +39,15 @@ pub(super) fn check(nodes: &[Node], snapshot: &Snapshot, max_skew: Duration) -> 
 }
 
 fn check_server_clock(server: &ApiServer, max_skew: Duration) -> Finding {
-    let Some((remote, local)) = server.date else {
+    let Some((server_time, local_time)) = server.date else {
         return match &server.version {
-            Err(error) => API.unknown(&server.name, &error.message),
-            Ok(_) => API.unknown(&server.name, "it does not report its time"),
+            Err(error) => API_CLOCK_RULE.unknown(&server.name, &error.message),
+            Ok(_) => API_CLOCK_RULE.unknown(&server.name, "it does not report its time"),
         };
     };
     // The header is truncated to seconds, which loses half a second on average.
-    let offset = ClockOffset::between(remote + DATE_RESOLUTION / 2, local);
-    let finding = API.pass_if(&server.name, offset.magnitude <= max_skew + DATE_RESOLUTION / 2);
+    let offset = ClockOffset::between(server_time + DATE_RESOLUTION / 2, local_time);
+    let finding = API_CLOCK_RULE.pass_if(&server.name, offset.magnitude <= max_skew + DATE_RESOLUTION / 2);
     finding.with_current(offset.describe()).with_expected(format!("within {} s", max_skew.as_secs_f64()))
 }
 
@@ -56,10 +56,10 @@ fn check_node_clock(node: &Node, leases: &[Lease], now: SystemTime, max_skew: Du
     let name = &node.metadata.name;
     let lease = leases.iter().find(|lease| lease.metadata.name == *name);
     let Some((lease, renewed_at)) = lease.and_then(|lease| Some((lease, lease.renewed_at()?))) else {
-        return NODE.unknown(name, "it has no lease");
+        return NODE_CLOCK_RULE.unknown(name, "it has no lease");
     };
     if !node.is_ready() {
-        return NODE.unknown(name, "it is not ready, and may have stopped renewing its lease");
+        return NODE_CLOCK_RULE.unknown(name, "it is not ready, and may have stopped renewing its lease");
     }
     let renew_interval =
         Duration::from_secs(u64::from(lease.spec.lease_duration_seconds.unwrap_or(DEFAULT_LEASE_SECS) / 4));
@@ -71,13 +71,14 @@ fn check_node_clock(node: &Node, leases: &[Lease], now: SystemTime, max_skew: Du
         offset.magnitude <= 2 * renew_interval + max_skew
     };
     let status = if is_ok { Status::Pass } else { Status::Fail };
-    let current = if offset.is_ahead {
+    let renewal_description = if offset.is_ahead {
         format!("renewed its lease {:.1} s from now", offset.magnitude.as_secs_f64())
     } else {
         format!("renewed its lease {:.1} s ago", offset.magnitude.as_secs_f64())
     };
-    NODE.finding(name, status)
-        .with_current(current)
+    NODE_CLOCK_RULE
+        .finding(name, status)
+        .with_current(renewal_description)
         .with_expected(format!("every {} s", renew_interval.as_secs()))
 }
 

@@ -4,21 +4,23 @@ use kubernetes::Node;
 use platform::Platform;
 use records::{Finding, Rule, Severity, Status};
 
-use super::{CLUSTER, comma_list, rule};
+use super::{CLUSTER_TARGET, comma_list, rule};
 use crate::snapshot::ApiServer;
 
 const SKEW_POLICY_URL: &str = "https://kubernetes.io/releases/version-skew-policy/";
-const KUBELET: Rule = rule("kubelet-version", Severity::Medium, "the platform sets the version of each host")
-    .fix("upgrade the host, or correct its version in the platform");
-const API: Rule = rule("api-version", Severity::Medium, "the platform sets the version of each host")
-    .fix("upgrade the host, or correct its version in the platform");
-const KUBELET_SKEW: Rule = rule(
+const KUBELET_VERSION_RULE: Rule =
+    rule("kubelet-version", Severity::Medium, "the platform sets the version of each host")
+        .fix("upgrade the host, or correct its version in the platform");
+const API_VERSION_RULE: Rule =
+    rule("api-version", Severity::Medium, "the platform sets the version of each host")
+        .fix("upgrade the host, or correct its version in the platform");
+const KUBELET_SKEW_RULE: Rule = rule(
     "kubelet-skew",
     Severity::High,
     "a kubelet must not be newer than any API server, and at most three minor versions older",
 )
 .reference(SKEW_POLICY_URL);
-const API_SKEW: Rule =
+const API_SKEW_RULE: Rule =
     rule("api-skew", Severity::High, "API servers must be within one minor version of each other")
         .reference(SKEW_POLICY_URL);
 
@@ -30,44 +32,61 @@ pub(super) fn check(platform: &Platform, nodes: &[Node], servers: &[ApiServer]) 
     let mut findings = Vec::new();
     let mut api_versions = Vec::new();
     for server in servers {
-        let Some(expected) = expected_version(&server.name) else { continue };
+        let Some(platform_version) = expected_version(&server.name) else { continue };
         findings.push(match &server.version {
             Ok(version) => {
                 api_versions.extend(major_minor(&version.git_version));
-                let actual = &version.git_version;
-                API.pass_if(&server.name, *actual == expected).with_current(actual).with_expected(expected)
+                let server_version = &version.git_version;
+                API_VERSION_RULE
+                    .pass_if(&server.name, *server_version == platform_version)
+                    .with_current(server_version)
+                    .with_expected(platform_version)
             }
-            Err(error) => API.unknown(&server.name, &error.message).with_expected(expected),
+            Err(error) => {
+                API_VERSION_RULE.unknown(&server.name, &error.message).with_expected(platform_version)
+            }
         });
     }
     for node in nodes {
-        let actual = &node.status.node_info.kubelet_version;
-        if let Some(expected) = expected_version(&node.metadata.name) {
-            findings.push(match actual.as_str() {
-                "" => KUBELET.unknown(&node.metadata.name, "its kubelet has never reported"),
-                actual => KUBELET
-                    .pass_if(&node.metadata.name, actual == expected)
-                    .with_current(actual)
-                    .with_expected(expected),
+        let kubelet_version = &node.status.node_info.kubelet_version;
+        if let Some(platform_version) = expected_version(&node.metadata.name) {
+            findings.push(match kubelet_version.as_str() {
+                "" => KUBELET_VERSION_RULE.unknown(&node.metadata.name, "its kubelet has never reported"),
+                kubelet_version => KUBELET_VERSION_RULE
+                    .pass_if(&node.metadata.name, kubelet_version == platform_version)
+                    .with_current(kubelet_version)
+                    .with_expected(platform_version),
             });
         }
     }
-    let (Some(oldest), Some(newest)) = (api_versions.iter().min(), api_versions.iter().max()) else {
+    let (Some(oldest_api), Some(newest_api)) = (api_versions.iter().min(), api_versions.iter().max()) else {
         return findings;
     };
-    let current = comma_list(api_versions.iter().map(|(major, minor)| format!("v{major}.{minor}")));
+    let api_version_list = comma_list(api_versions.iter().map(|(major, minor)| format!("v{major}.{minor}")));
     findings.push(
-        API_SKEW.pass_if(CLUSTER, oldest.0 == newest.0 && newest.1 - oldest.1 <= 1).with_current(current),
+        API_SKEW_RULE
+            .pass_if(CLUSTER_TARGET, oldest_api.0 == newest_api.0 && newest_api.1 - oldest_api.1 <= 1)
+            .with_current(api_version_list),
     );
     for node in nodes {
         let Some(kubelet) = major_minor(&node.status.node_info.kubelet_version) else { continue };
-        let is_within_skew = kubelet <= *oldest && kubelet.0 == newest.0 && newest.1 - kubelet.1 <= 3;
-        let range = format!("v{}.{} to v{}.{}", newest.0, newest.1.saturating_sub(3), oldest.0, oldest.1);
-        let current = format!("v{}.{}", kubelet.0, kubelet.1);
+        let is_within_skew =
+            kubelet <= *oldest_api && kubelet.0 == newest_api.0 && newest_api.1 - kubelet.1 <= 3;
+        let allowed_range = format!(
+            "v{}.{} to v{}.{}",
+            newest_api.0,
+            newest_api.1.saturating_sub(3),
+            oldest_api.0,
+            oldest_api.1
+        );
+        let kubelet_release = format!("v{}.{}", kubelet.0, kubelet.1);
         // A kubelet must not be newer than the oldest API server.
         let status = if is_within_skew { Status::Pass } else { Status::Fail };
         findings.push(
-            KUBELET_SKEW.finding(&node.metadata.name, status).with_current(current).with_expected(range),
+            KUBELET_SKEW_RULE
+                .finding(&node.metadata.name, status)
+                .with_current(kubelet_release)
+                .with_expected(allowed_range),
         );
     }
     findings
