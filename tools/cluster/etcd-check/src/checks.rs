@@ -1,4 +1,4 @@
-//! Evaluates a survey of the members and produces findings.
+//! Evaluates the state that the etcd members reported, and produces findings.
 
 mod cluster;
 mod member;
@@ -10,7 +10,7 @@ use records::{Finding, Severity, Status};
 use crate::survey::{NodeState, Survey};
 
 /// The target of findings that concern the whole cluster.
-const CLUSTER: &str = "cluster";
+const CLUSTER_TARGET: &str = "cluster";
 
 /// Runs all checks. `hosts` are the platform's etcd hosts, if a platform document was given.
 pub(crate) fn findings(survey: &Survey, hosts: Option<&[Host]>) -> Vec<Finding> {

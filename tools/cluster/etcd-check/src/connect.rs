@@ -105,12 +105,12 @@ pub(crate) fn find_host<'a>(
 impl Connector {
     pub(crate) fn clients(&self, urls: &[String]) -> cli::Result<Vec<Client>> {
         let client = |url: &String| Client::new(url, &self.tls).context("reading arguments");
-        let hint = |error: Error| {
+        let add_tls_hint = |error: Error| {
             error.hint(
                 "etcd of kubeadm: --ca pki/etcd/ca.crt, --cert and --key of pki/etcd/healthcheck-client",
             )
         };
-        urls.iter().map(client).collect::<cli::Result<_>>().map_err(hint)
+        urls.iter().map(client).collect::<cli::Result<_>>().map_err(add_tls_hint)
     }
 
     /// Fetches the metrics of each `--metrics-url`, skipping those that fail.

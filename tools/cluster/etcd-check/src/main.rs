@@ -196,7 +196,7 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
         Command::Check { options, timeout } => {
             let connector = options.connector()?;
             let survey = Survey::collect(&connector, **timeout)?;
-            survey.nodes.iter().try_for_each(|node| out.emit(&record::record(node)))?;
+            survey.nodes.iter().try_for_each(|node| out.emit(&record::member_record(node)))?;
             ensure_any_response(&survey)?;
             out.emit_findings(checks::findings(&survey, connector.hosts.as_deref()))
         }
@@ -205,7 +205,7 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
             let connector = options.connector()?;
             let survey = Survey::collect(&connector, SURVEY_TIMEOUT.min(**timeout))?;
             ensure_any_response(&survey)?;
-            if !save::guard(&survey, *force, out)? {
+            if !save::check_backup_allowed(&survey, *force, out)? {
                 return Ok(Answer::No);
             }
             save::save(&connector, &survey, target, *force, deadline, out)

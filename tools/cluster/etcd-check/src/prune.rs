@@ -28,7 +28,7 @@ pub(crate) struct Retention {
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct BackupFile {
     path: PathBuf,
-    modified: SystemTime,
+    modified_at: SystemTime,
     /// The cluster's member IDs; `None` if the file is too damaged to read them.
     members: Option<MemberIds>,
     /// Set once the file has been verified.
@@ -36,7 +36,7 @@ struct BackupFile {
 }
 
 /// The backups to delete, oldest first, and whether any valid backup exists.
-struct Plan {
+struct PrunePlan {
     to_delete: Vec<BackupFile>,
     has_valid_backup: bool,
 }
@@ -46,7 +46,7 @@ pub(crate) fn plan(directory: &Path, retention: Retention, out: &mut cli::Out) -
     for file in &plan.to_delete {
         out.emit(&delete_record(file, directory))?;
     }
-    conclude(&plan, plan.to_delete.is_empty(), out)
+    report_outcome(&plan, plan.to_delete.is_empty(), out)
 }
 
 pub(crate) fn apply(directory: &Path, retention: Retention, out: &mut cli::Out) -> cli::Result {
@@ -55,16 +55,16 @@ pub(crate) fn apply(directory: &Path, retention: Retention, out: &mut cli::Out) 
         // Skip a file that was modified after planning: it may hold a new backup.
         if fs::metadata(&file.path)
             .and_then(|current| current.modified())
-            .is_ok_and(|current| current == file.modified)
+            .is_ok_and(|current| current == file.modified_at)
         {
             files::remove(&file.path).context("removing a backup")?;
             out.emit(&delete_record(file, directory))?;
         }
     }
-    conclude(&plan, true, out)
+    report_outcome(&plan, true, out)
 }
 
-fn conclude(plan: &Plan, nothing_to_do: bool, out: &mut cli::Out) -> cli::Result {
+fn report_outcome(plan: &PrunePlan, nothing_to_do: bool, out: &mut cli::Out) -> cli::Result {
     if !plan.has_valid_backup {
         StepReporter::new(out).failed("prune", "guard")?;
         cli::warn_with_hint("no complete backup found: nothing removed", "take one: etcd-check save");
@@ -73,25 +73,25 @@ fn conclude(plan: &Plan, nothing_to_do: bool, out: &mut cli::Out) -> cli::Result
     Ok(Answer::from(nothing_to_do))
 }
 
-fn build_plan(directory: &Path, retention: Retention, now: SystemTime) -> cli::Result<Plan> {
+fn build_plan(directory: &Path, retention: Retention, now: SystemTime) -> cli::Result<PrunePlan> {
     let candidates = list_backups(directory)?;
     let mut cluster_ids: Option<MemberIds> = None;
     let (mut valid_count, mut kept_revision, mut foreign_count) = (0, None, 0);
-    let mut expired = Vec::new();
+    let mut expired_backups = Vec::new();
     for file in candidates {
         if cluster_ids
             .as_ref()
             .zip(file.members.as_ref())
-            .is_some_and(|(cluster_ids, file_ids)| !cluster::is_same(cluster_ids, file_ids))
+            .is_some_and(|(cluster_ids, file_ids)| !cluster::is_same_cluster(cluster_ids, file_ids))
         {
             foreign_count += 1;
             continue;
         }
         let backup = verify::verify_file(&file.path)?;
         let revision = backup.revision.filter(|_| backup.ok);
-        let age = now.duration_since(file.modified).unwrap_or_default();
+        let age = now.duration_since(file.modified_at).unwrap_or_default();
         if valid_count >= retention.valid_count && retention.max_age.is_none_or(|max_age| age > max_age) {
-            expired.push((BackupFile { sha256: backup.sha256, ..file }, revision));
+            expired_backups.push((BackupFile { sha256: backup.sha256, ..file }, revision));
         } else if backup.ok {
             valid_count += 1;
             kept_revision = kept_revision.max(revision);
@@ -104,18 +104,22 @@ fn build_plan(directory: &Path, retention: Retention, now: SystemTime) -> cli::R
         let warning =
             format!("backups of another cluster are left alone: {foreign_count} in {}", directory.display());
         cli::warn_with_hint(warning, "give each cluster its own directory");
-        expired.retain(|(file, _)| file.members.is_some());
+        expired_backups.retain(|(file, _)| file.members.is_some());
     }
     // Copying files or a clock change can reorder modification times, so always keep the latest revision.
-    let latest = expired.iter().map(|(_, revision)| *revision).max().filter(|latest| *latest > kept_revision);
-    if let Some(index) = expired.iter().position(|(_, revision)| Some(*revision) == latest) {
+    let latest_revision = expired_backups
+        .iter()
+        .map(|(_, revision)| *revision)
+        .max()
+        .filter(|latest_revision| *latest_revision > kept_revision);
+    if let Some(index) = expired_backups.iter().position(|(_, revision)| Some(*revision) == latest_revision) {
         cli::warn(format!(
             "{}: kept, because it has the latest revision",
-            expired.remove(index).0.path.display()
+            expired_backups.remove(index).0.path.display()
         ));
     }
-    Ok(Plan {
-        to_delete: expired.into_iter().rev().map(|(file, _)| file).collect(),
+    Ok(PrunePlan {
+        to_delete: expired_backups.into_iter().rev().map(|(file, _)| file).collect(),
         has_valid_backup: valid_count > 0,
     })
 }
@@ -131,15 +135,15 @@ fn list_backups(directory: &Path) -> cli::Result<Vec<BackupFile>> {
             continue;
         }
         let file = fs::File::open(entry.path()).context(format!("reading {}", entry.path().display()))?;
-        let members = match cluster::origin(&file) {
+        let members = match cluster::read_origin(&file) {
             Some(Origin::Snapshot(members)) => Some(members),
             None if bolt::has_magic(&file) => None,
             _ => continue,
         };
-        let modified = entry.metadata().and_then(|file| file.modified()).context(context())?;
-        backups.push(BackupFile { path: entry.path(), modified, members, sha256: None });
+        let modified_at = entry.metadata().and_then(|file| file.modified()).context(context())?;
+        backups.push(BackupFile { path: entry.path(), modified_at, members, sha256: None });
     }
-    backups.sort_by(|a, b| (b.modified, &b.path).cmp(&(a.modified, &a.path)));
+    backups.sort_by(|a, b| (b.modified_at, &b.path).cmp(&(a.modified_at, &a.path)));
     Ok(backups)
 }
 
@@ -167,8 +171,8 @@ mod tests {
         for (age, (name, content)) in files.iter().enumerate() {
             let path = dir.path().join(name);
             fs::write(&path, content).unwrap();
-            let modified = now() - Duration::from_hours(24 * age as u64);
-            fs::File::options().append(true).open(path).unwrap().set_modified(modified).unwrap();
+            let modified_at = now() - Duration::from_hours(24 * age as u64);
+            fs::File::options().append(true).open(path).unwrap().set_modified(modified_at).unwrap();
         }
         dir
     }
@@ -194,8 +198,14 @@ mod tests {
 
     #[test]
     fn damaged_backups_do_not_count_and_are_deleted_when_old() {
-        let broken = &SNAPSHOT[..20_000];
-        let dir = directory(&[("a", broken), ("b", SNAPSHOT), ("c", broken), ("d", SNAPSHOT), ("e", broken)]);
+        let truncated_snapshot = &SNAPSHOT[..20_000];
+        let dir = directory(&[
+            ("a", truncated_snapshot),
+            ("b", SNAPSHOT),
+            ("c", truncated_snapshot),
+            ("d", SNAPSHOT),
+            ("e", truncated_snapshot),
+        ]);
         assert_eq!(deletions(&dir, 2, None).0, ["e"]);
         assert_eq!(deletions(&dir, 1, None).0, ["e", "d", "c"]);
     }
@@ -231,11 +241,11 @@ mod tests {
         assert!(
             matches!(bolt::read_origin(SNAPSHOT, SNAPSHOT.len() as u64), Ok(Origin::Snapshot(members)) if !members.is_empty())
         );
-        let mut damaged = SNAPSHOT.to_vec();
-        for offset in 0..damaged.len() {
-            damaged[offset] ^= 0xff;
-            let _ = bolt::read_origin(damaged.as_slice(), SNAPSHOT.len() as u64);
-            damaged[offset] ^= 0xff;
+        let mut damaged_snapshot = SNAPSHOT.to_vec();
+        for offset in 0..damaged_snapshot.len() {
+            damaged_snapshot[offset] ^= 0xff;
+            let _ = bolt::read_origin(damaged_snapshot.as_slice(), SNAPSHOT.len() as u64);
+            damaged_snapshot[offset] ^= 0xff;
         }
     }
 }

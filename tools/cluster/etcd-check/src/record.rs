@@ -1,4 +1,4 @@
-//! Converts a surveyed member to an output record.
+//! Converts the reported state of an etcd member to an output record.
 
 use cluster_records::EtcdMember;
 use etcd::Member;
@@ -6,7 +6,7 @@ use etcd::Member;
 use crate::checks::format_id;
 use crate::survey::{NodeState, alarm_name};
 
-pub(crate) fn record(node: &NodeState) -> EtcdMember {
+pub(crate) fn member_record(node: &NodeState) -> EtcdMember {
     let member = node.member.as_ref();
     let mut record = EtcdMember {
         id: member.map(|member| format_id(member.id)),
@@ -43,8 +43,8 @@ pub(crate) fn record(node: &NodeState) -> EtcdMember {
     record.db_in_use_bytes = status.db_in_use_bytes;
     record.quota_bytes = status.quota_bytes.or(response.metrics.and_then(|metrics| metrics.quota_bytes));
     record.leader_changes = response.metrics.and_then(|metrics| metrics.leader_changes);
-    let raised = response.alarms.iter().flatten().filter(|alarm| alarm.member_id == status.member_id);
-    record.alarms = raised.map(|alarm| alarm_name(alarm.kind)).collect();
+    let own_alarms = response.alarms.iter().flatten().filter(|alarm| alarm.member_id == status.member_id);
+    record.alarms = own_alarms.map(|alarm| alarm_name(alarm.kind)).collect();
     match &response.consensus {
         Ok(latency) => record.agree_ms = Some((latency.as_secs_f64() * 1e6).round() / 1e3),
         Err(_) if status.is_learner => {}

@@ -24,7 +24,7 @@ const MAX_LAG_ENTRIES: u64 = 1_000;
 
 /// Prints the findings that block a backup, and returns whether to proceed: if there are none, or with
 /// `force`.
-pub(crate) fn guard(survey: &Survey, force: bool, out: &mut cli::Out) -> cli::Result<bool> {
+pub(crate) fn check_backup_allowed(survey: &Survey, force: bool, out: &mut cli::Out) -> cli::Result<bool> {
     let blockers: Vec<_> = checks::findings(survey, None).into_iter().filter(checks::blocks_backup).collect();
     blockers.iter().try_for_each(|finding| out.emit(finding))?;
     if blockers.is_empty() {
@@ -55,42 +55,47 @@ pub(crate) fn save(
     let client = clients.first().ok_or_else(|| Error::invalid(context(), "no endpoint"))?;
     let mut snapshot = client.snapshot(deadline).context(context())?;
     // Catch signals only from here on. Until the member responds, there is no file to clean up.
-    let stop = StopSignal::on_signals().unavailable("catching signals")?;
-    let staged = StagedFile::create(target)?;
-    let mut trailer = SnapshotHasher::default();
+    let stop_signal = StopSignal::on_signals().unavailable("catching signals")?;
+    let staged_file = StagedFile::create(target)?;
+    let mut hasher = SnapshotHasher::default();
     let mut space_checked = None;
-    while let Some(chunk) =
-        next_chunk(&mut snapshot, deadline, &stop).map_err(|reason| Error::unavailable(context(), reason))?
+    while let Some(chunk) = next_chunk(&mut snapshot, deadline, &stop_signal)
+        .map_err(|reason| Error::unavailable(context(), reason))?
     {
         // Fail early instead of filling a disk that other services use.
         if space_checked.is_none() {
-            space_checked =
-                Some(ensure_free_space(&staged, target, chunk.bytes.len() as u64 + chunk.remaining_bytes)?);
+            space_checked = Some(ensure_free_space(
+                &staged_file,
+                target,
+                chunk.bytes.len() as u64 + chunk.remaining_bytes,
+            )?);
         }
-        trailer.update(&chunk.bytes);
-        staged.file().write_all(&chunk.bytes).context(format!("writing {}", target.display()))?;
+        hasher.update(&chunk.bytes);
+        staged_file.file().write_all(&chunk.bytes).context(format!("writing {}", target.display()))?;
     }
-    let backup = verify::evaluate(target, staged.file(), &trailer.finish(), start);
+    let backup = verify::check_database(target, staged_file.file(), &hasher.finish(), start);
     if let Some(reason) = &backup.error_text {
         return Err(Error::unavailable(context(), format!("the snapshot is incomplete: {reason}")));
     }
-    if !force && is_of_another_cluster(target, staged.file()) {
+    if !force && is_of_another_cluster(target, staged_file.file()) {
         let reason =
             format!("{} is a backup of another cluster, or of this one before a restore", target.display());
         cli::warn_with_hint(reason, "choose another name, or replace it with --force");
         StepReporter::new(out).failed("save", "guard")?;
         return Ok(Answer::No);
     }
-    staged.commit()?;
+    staged_file.commit()?;
     let elapsed_ms = u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX);
     out.emit(&cluster_records::EtcdBackup { endpoint: Some(url.to_owned()), elapsed_ms, ..backup })?;
     Ok(Answer::Yes)
 }
 
-fn is_of_another_cluster(target: &Path, new: &File) -> bool {
-    let old = target.is_file().then(|| File::open(target).ok()).flatten();
-    match (old.as_ref().and_then(cluster::origin), cluster::origin(new)) {
-        (Some(Origin::Snapshot(old)), Some(Origin::Snapshot(new))) => !cluster::is_same(&old, &new),
+fn is_of_another_cluster(target: &Path, new_backup: &File) -> bool {
+    let existing_backup = target.is_file().then(|| File::open(target).ok()).flatten();
+    match (existing_backup.as_ref().and_then(cluster::read_origin), cluster::read_origin(new_backup)) {
+        (Some(Origin::Snapshot(existing_members)), Some(Origin::Snapshot(new_members))) => {
+            !cluster::is_same_cluster(&existing_members, &new_members)
+        }
         _ => false,
     }
 }
@@ -116,10 +121,13 @@ fn next_chunk(
 fn ensure_free_space(staged: &StagedFile, target: &Path, bytes: u64) -> cli::Result<()> {
     let context = || format!("writing {}", target.display());
     let disk = fstatvfs(staged.file()).unavailable(context())?;
-    let free = disk.blocks_available().saturating_mul(disk.fragment_size());
-    if free < bytes {
-        let reason =
-            format!("the disk is full: {} MiB needed, {} MiB free", bytes.div_ceil(1 << 20), free >> 20);
+    let free_bytes = disk.blocks_available().saturating_mul(disk.fragment_size());
+    if free_bytes < bytes {
+        let reason = format!(
+            "the disk is full: {} MiB needed, {} MiB free",
+            bytes.div_ceil(1 << 20),
+            free_bytes >> 20
+        );
         return Err(Error::unavailable(context(), reason));
     }
     Ok(())
@@ -131,14 +139,14 @@ fn ensure_free_space(staged: &StagedFile, target: &Path, bytes: u64) -> cli::Res
 fn healthiest_endpoint(survey: &Survey) -> Option<&str> {
     let max_index =
         survey.responses().map(|(_, response)| response.status.raft_index).max().unwrap_or_default();
-    let best = survey.responses().max_by_key(|(_, response)| {
+    let best_member = survey.responses().max_by_key(|(_, response)| {
         let status = &response.status;
-        let raised = response.alarms.iter().flatten().filter(|alarm| alarm.member_id == status.member_id);
+        let own_alarms = response.alarms.iter().flatten().filter(|alarm| alarm.member_id == status.member_id);
         let speed = response.consensus.as_ref().ok().map(|latency| Reverse(*latency));
         let is_up_to_date = max_index.saturating_sub(status.raft_index) <= MAX_LAG_ENTRIES;
-        let has_no_alarm = raised.count() == 0;
+        let has_no_alarm = own_alarms.count() == 0;
         let is_follower = status.leader != Some(status.member_id);
         (response.consensus.is_ok(), !status.is_learner, is_up_to_date, has_no_alarm, is_follower, speed)
     });
-    best?.0.endpoint.as_deref()
+    best_member?.0.endpoint.as_deref()
 }

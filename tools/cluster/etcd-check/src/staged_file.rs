@@ -42,13 +42,13 @@ impl StagedFile {
             .custom_flags(nix::libc::O_NOFOLLOW)
             .open(&temp_path)
             .context(context())?;
-        let busy = || Error::unavailable(context(), "another run is writing it");
-        let file = Flock::lock(file, FlockArg::LockExclusiveNonblock).map_err(|_| busy())?;
+        let busy_error = || Error::unavailable(context(), "another run is writing it");
+        let file = Flock::lock(file, FlockArg::LockExclusiveNonblock).map_err(|_| busy_error())?;
         // Another run may have removed the file as a leftover before it was locked.
         let is_same_file = fs::metadata(&temp_path)
             .is_ok_and(|on_disk| file.metadata().is_ok_and(|opened| opened.ino() == on_disk.ino()));
         if !is_same_file {
-            return Err(busy());
+            return Err(busy_error());
         }
         Ok(Self { file, temp_path, target: target.to_owned(), is_committed: false })
     }
@@ -117,10 +117,10 @@ mod tests {
     fn target_appears_only_on_commit_and_is_private() {
         let dir = tempfile::tempdir().unwrap();
         let target = dir.path().join("a.db");
-        let staged = StagedFile::create(&target).unwrap();
-        staged.file().write_all(b"whole").unwrap();
+        let staged_file = StagedFile::create(&target).unwrap();
+        staged_file.file().write_all(b"whole").unwrap();
         assert_eq!(names(dir.path()), [".a.db.etcd-check"]);
-        staged.commit().unwrap();
+        staged_file.commit().unwrap();
         assert_eq!(names(dir.path()), ["a.db"]);
         assert_eq!(fs::metadata(&target).unwrap().permissions().mode() & 0o777, 0o600);
     }
@@ -140,11 +140,11 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join(".gone.db.etcd-check"), "half").unwrap();
         fs::write(dir.path().join(".other"), "").unwrap();
-        let running = StagedFile::create(&dir.path().join("a.db")).unwrap();
-        let second = StagedFile::create(&dir.path().join("b.db")).unwrap();
+        let running_save = StagedFile::create(&dir.path().join("a.db")).unwrap();
+        let second_save = StagedFile::create(&dir.path().join("b.db")).unwrap();
         assert_eq!(names(dir.path()), [".a.db.etcd-check", ".b.db.etcd-check", ".other"]);
         assert_eq!(StagedFile::create(&dir.path().join("a.db")).unwrap_err().status(), 3);
-        drop((running, second));
+        drop((running_save, second_save));
         assert_eq!(names(dir.path()), [".other"]);
     }
 }

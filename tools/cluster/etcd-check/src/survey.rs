@@ -62,8 +62,8 @@ impl Survey {
         let mut probes = probe_endpoints(connector.clients(&connector.urls)?, start + timeout / 3);
         let members = newest_member_list(&probes);
         if let Some(members) = &members {
-            let discovered = untried_urls(members, &probes);
-            probes.extend(probe_endpoints(connector.clients(&discovered)?, start + timeout * 2 / 3));
+            let discovered_urls = untried_urls(members, &probes);
+            probes.extend(probe_endpoints(connector.clients(&discovered_urls)?, start + timeout * 2 / 3));
         }
         // The members queried last may have a newer member list.
         let members = newest_member_list(&probes);
@@ -96,9 +96,9 @@ impl Survey {
     /// Assigns metrics from `--metrics-url` to members by the member ID that they contain.
     fn add_metrics(&mut self, metrics: &[Metrics]) {
         for response in self.nodes.iter_mut().filter_map(|node| node.response.as_mut()) {
-            let matching =
+            let member_metrics =
                 metrics.iter().find(|metrics| metrics.member_id == Some(response.status.member_id));
-            response.metrics = matching.copied().or(response.metrics);
+            response.metrics = member_metrics.copied().or(response.metrics);
         }
     }
 }
@@ -122,8 +122,8 @@ fn probe_endpoints(clients: Vec<Client>, deadline: Instant) -> Vec<Probe> {
 /// Returns the member list of the member with the highest Raft index, since the others may be out of date.
 fn newest_member_list(probes: &[Probe]) -> Option<Members> {
     let results = probes.iter().filter_map(|probe| probe.result.as_ref().ok());
-    let lists = results.filter_map(|(status, members)| Some((status, members.as_ref()?)));
-    lists.max_by_key(|(status, _)| status.raft_index).map(|(_, members)| members.clone())
+    let member_lists = results.filter_map(|(status, members)| Some((status, members.as_ref()?)));
+    member_lists.max_by_key(|(status, _)| status.raft_index).map(|(_, members)| members.clone())
 }
 
 /// Returns an untried client URL for each listed member that has not responded.
@@ -132,8 +132,8 @@ fn untried_urls(members: &Members, probes: &[Probe]) -> Vec<String> {
         probes.iter().any(|a| a.result.as_ref().is_ok_and(|(s, _)| s.member_id == member.id))
     };
     let is_new = |url: &&String| !probes.iter().any(|probe| is_same_url(probe.client.url(), url));
-    let missing = members.list.iter().filter(|member| !has_responded(member));
-    missing.filter_map(|member| member.client_urls.iter().find(is_new)).cloned().collect()
+    let silent_members = members.list.iter().filter(|member| !has_responded(member));
+    silent_members.filter_map(|member| member.client_urls.iter().find(is_new)).cloned().collect()
 }
 
 fn is_same_url(left: &str, right: &str) -> bool {

@@ -24,8 +24,8 @@ pub(crate) fn verify_file(path: &Path) -> cli::Result<EtcdBackup> {
     if !file.metadata().context(context())?.is_file() {
         return Err(Error::invalid(context(), "is not a file"));
     }
-    let digest = hash(&file).context(context())?;
-    let mut backup = evaluate(path, &file, &digest, started_at);
+    let digest = hash_file(&file).context(context())?;
+    let mut backup = check_database(path, &file, &digest, started_at);
     let mut magic = [0; 4];
     if !digest.is_valid
         && file.read_exact_at(&mut magic, 0).is_ok()
@@ -39,18 +39,23 @@ pub(crate) fn verify_file(path: &Path) -> cli::Result<EtcdBackup> {
     Ok(backup)
 }
 
-fn hash(mut file: &File) -> io::Result<SnapshotDigest> {
-    let (mut trailer, mut buffer) = (SnapshotHasher::default(), vec![0; READ_BUFFER_BYTES]);
+fn hash_file(mut file: &File) -> io::Result<SnapshotDigest> {
+    let (mut hasher, mut buffer) = (SnapshotHasher::default(), vec![0; READ_BUFFER_BYTES]);
     loop {
         match file.read(&mut buffer)? {
-            0 => return Ok(trailer.finish()),
-            length => trailer.update(&buffer[..length]),
+            0 => return Ok(hasher.finish()),
+            length => hasher.update(&buffer[..length]),
         }
     }
 }
 
 /// Checks the database pages of an already hashed file, and builds its backup record.
-pub(crate) fn evaluate(path: &Path, file: &File, digest: &SnapshotDigest, started_at: Instant) -> EtcdBackup {
+pub(crate) fn check_database(
+    path: &Path,
+    file: &File,
+    digest: &SnapshotDigest,
+    started_at: Instant,
+) -> EtcdBackup {
     let database = bolt::check(file, digest.bytes.saturating_sub(TRAILER_BYTES));
     let problem = match &database {
         // The length fits a database without a trailer: a copy of member/snap/db, or a file truncated at a
@@ -107,19 +112,19 @@ mod tests {
 
     #[test]
     fn reports_an_error_code_for_each_kind_of_damage() {
-        let mut flipped = SNAPSHOT.to_vec();
-        flipped[20_000] ^= 1;
-        assert_eq!(error_code(&flipped).as_deref(), Some("hash"));
+        let mut flipped_snapshot = SNAPSHOT.to_vec();
+        flipped_snapshot[20_000] ^= 1;
+        assert_eq!(error_code(&flipped_snapshot).as_deref(), Some("hash"));
         assert_eq!(error_code(&SNAPSHOT[..SNAPSHOT.len() - 32]).as_deref(), Some("no-trailer"));
         assert_eq!(error_code(&SNAPSHOT[..8192]).as_deref(), Some("no-trailer"));
         assert_eq!(error_code(&SNAPSHOT[..30_001]).as_deref(), Some("hash"));
         assert_eq!(error_code(b"").as_deref(), Some("no-trailer"));
         // A correct hash over content that is not a database.
-        let mut trailer = SnapshotHasher::default();
-        trailer.update(&[0; 32]);
+        let mut hasher = SnapshotHasher::default();
+        hasher.update(&[0; 32]);
         let hash = "66687aadf862bd776c8fc18b8e9f8e20089714856ee233b3902a591d0d5f2925";
-        let bytes: Vec<u8> =
+        let hash_bytes: Vec<u8> =
             (0..32).map(|i| u8::from_str_radix(&hash[2 * i..2 * i + 2], 16).unwrap()).collect();
-        assert_eq!(error_code(&[&[0; 32][..], &bytes].concat()).as_deref(), Some("structure"));
+        assert_eq!(error_code(&[&[0; 32][..], &hash_bytes].concat()).as_deref(), Some("structure"));
     }
 }

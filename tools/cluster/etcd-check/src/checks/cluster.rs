@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use etcd::Quorum;
 use records::{Finding, Severity, Status};
 
-use super::{CLUSTER, display_name, finding, format_id};
+use super::{CLUSTER_TARGET, display_name, finding, format_id};
 use crate::survey::{MemberResponse, NodeState, Survey};
 
 /// Upgrade guide: etcd supports mixing only adjacent minor versions, and only during an upgrade.
@@ -47,7 +47,7 @@ fn check_quorum(survey: &Survey) -> Finding {
             (Status::Fail, Severity::Critical, "without a majority of the voters nothing can be written")
         }
     };
-    let mut finding = finding(CLUSTER, "quorum", status, severity, reason);
+    let mut finding = finding(CLUSTER_TARGET, "quorum", status, severity, reason);
     finding.current = Some(format!("{} of {} voters answer", quorum.alive, quorum.voters));
     finding.want = Some(format!("at least {}", quorum.majority())).filter(|_| quorum.voters > 0);
     if status == Status::Fail && quorum.voters > 0 {
@@ -60,11 +60,11 @@ fn check_quorum(survey: &Survey) -> Finding {
 
 fn check_leader(survey: &Survey) -> Finding {
     let mut follower_counts: BTreeMap<u64, usize> = BTreeMap::new();
-    let mut leaderless = Vec::new();
+    let mut leaderless_members = Vec::new();
     for (node, response) in survey.responses() {
         match response.status.leader {
             Some(leader) => *follower_counts.entry(leader).or_default() += 1,
-            None => leaderless.push(display_name(node)),
+            None => leaderless_members.push(display_name(node)),
         }
     }
     let leader_name = |leader: &u64| {
@@ -73,7 +73,7 @@ fn check_leader(survey: &Survey) -> Finding {
         leader_node.map_or_else(|| format_id(*leader), display_name)
     };
     let leaders: Vec<_> = follower_counts.keys().map(leader_name).collect();
-    let (status, reason) = match (leaders.len(), leaderless.is_empty()) {
+    let (status, reason) = match (leaders.len(), leaderless_members.is_empty()) {
         (0, true) => (Status::Unknown, "not reported"),
         (0, false) => (Status::Fail, "without a leader nothing can be written"),
         (1, true) => (Status::Pass, "all answering members follow one leader"),
@@ -83,12 +83,12 @@ fn check_leader(survey: &Survey) -> Finding {
             "members follow different leaders: an election is going on, or the network is split",
         ),
     };
-    let mut finding = finding(CLUSTER, "leader", status, Severity::Critical, reason);
-    let mut current = leaders.join(", ");
-    if !leaderless.is_empty() && !leaders.is_empty() {
-        current = format!("{current}; none for {}", leaderless.join(", "));
+    let mut finding = finding(CLUSTER_TARGET, "leader", status, Severity::Critical, reason);
+    let mut leader_list = leaders.join(", ");
+    if !leaderless_members.is_empty() && !leaders.is_empty() {
+        leader_list = format!("{leader_list}; none for {}", leaderless_members.join(", "));
     }
-    finding.current = Some(current).filter(|current| !current.is_empty());
+    finding.current = Some(leader_list).filter(|leader_list| !leader_list.is_empty());
     finding
 }
 
@@ -97,7 +97,7 @@ fn check_even_voters(survey: &Survey) -> Option<Finding> {
     let voters = count_voters(survey).voters;
     (voters > 0 && voters.is_multiple_of(2)).then(|| {
         let reason = "an even number of members adds no fault tolerance";
-        let mut finding = finding(CLUSTER, "even-members", Status::Warn, Severity::Medium, reason);
+        let mut finding = finding(CLUSTER_TARGET, "even-members", Status::Warn, Severity::Medium, reason);
         finding.current = Some(format!("{voters} voters"));
         finding.want = Some("an odd number".into());
         finding
@@ -108,7 +108,7 @@ fn check_cluster_id(survey: &Survey) -> Option<Finding> {
     let groups = group_members_by(survey, |response| format_id(response.status.cluster_id));
     (groups.len() > 1).then(|| {
         let reason = "the endpoints belong to different clusters: one of them was initialised by itself";
-        let mut finding = finding(CLUSTER, "cluster-id", Status::Fail, Severity::Critical, reason);
+        let mut finding = finding(CLUSTER_TARGET, "cluster-id", Status::Fail, Severity::Critical, reason);
         finding.current = Some(format_groups(&groups));
         finding.want = Some("one cluster".into());
         finding.fix = Some("remove it from --endpoints, or rejoin it with an empty data directory".into());
@@ -122,7 +122,7 @@ fn check_raft_term(survey: &Survey) -> Option<Finding> {
     let groups = group_members_by(survey, |response| response.status.raft_term.to_string());
     (groups.len() > 1).then(|| {
         let reason = "members are in different terms: an election was going on, or one is cut off";
-        let mut finding = finding(CLUSTER, "raft-term", Status::Warn, Severity::High, reason);
+        let mut finding = finding(CLUSTER_TARGET, "raft-term", Status::Warn, Severity::High, reason);
         finding.current = Some(format_groups(&groups));
         finding
     })
@@ -140,7 +140,7 @@ fn check_versions(survey: &Survey) -> Option<Finding> {
         } else {
             (Status::Warn, Severity::Low, "mixed versions are only supported during an upgrade")
         };
-        let mut finding = finding(CLUSTER, "version-mix", status, severity, reason);
+        let mut finding = finding(CLUSTER_TARGET, "version-mix", status, severity, reason);
         finding.current = Some(format_groups(&groups));
         finding.reference = Some(UPGRADE_GUIDE_URL.into());
         finding

@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use etcd::{AlarmKind, Member};
 use records::{Finding, Severity, Status};
 
-use super::{CLUSTER, display_name, finding, format_id, format_mib};
+use super::{CLUSTER_TARGET, display_name, finding, format_id, format_mib};
 use crate::survey::{MemberResponse, NodeState, Survey, alarm_name};
 
 /// Number of log entries that the leader keeps for slow followers (etcd's `SnapshotCatchUpEntries`). A
@@ -40,9 +40,10 @@ pub(super) fn findings(node: &NodeState, survey: &Survey) -> Vec<Finding> {
     }
     if node.member.as_ref().is_some_and(|member| member.is_learner && member.has_started()) {
         let reason = "a learner has no vote and serves no linearizable read";
-        let mut learner = finding(display_name(node), "learner", Status::Warn, Severity::Medium, reason);
-        learner.fix = Some("promote it once it has caught up: etcdctl member promote".into());
-        findings.push(learner);
+        let mut learner_finding =
+            finding(display_name(node), "learner", Status::Warn, Severity::Medium, reason);
+        learner_finding.fix = Some("promote it once it has caught up: etcdctl member promote".into());
+        findings.push(learner_finding);
     }
     findings
 }
@@ -70,7 +71,7 @@ fn unreachable_finding(node: &NodeState) -> Finding {
     } else {
         Severity::High
     };
-    let (current, reason) = match (&node.failure, &node.member) {
+    let (failure_text, reason) = match (&node.failure, &node.member) {
         (Some((_, text)), Some(_)) => (text.clone(), "the member does not answer"),
         (Some((_, text)), None) => (text.clone(), "no answer, and the endpoint matches no known member"),
         (None, _) => ("no client URL is known".to_owned(), "no endpoint could be asked"),
@@ -78,8 +79,8 @@ fn unreachable_finding(node: &NodeState) -> Finding {
     let status = if node.failure.is_some() { Status::Fail } else { Status::Unknown };
     let mut finding = finding(display_name(node), "unreachable", status, severity, reason);
     finding.current = Some(match &node.endpoint {
-        Some(endpoint) => format!("{endpoint}: {current}"),
-        None => current,
+        Some(endpoint) => format!("{endpoint}: {failure_text}"),
+        None => failure_text,
     });
     finding
 }
@@ -90,19 +91,21 @@ fn check_consensus(node: &NodeState, response: &MemberResponse, survey: &Survey)
     match &response.consensus {
         Ok(latency) if *latency > MAX_CONSENSUS_LATENCY => {
             let reason = "commits are so slow that the leader may lose its role: check its disk and network";
-            let mut slow = finding(display_name(node), "latency", Status::Warn, Severity::Medium, reason);
-            slow.current = Some(format!("{} ms", latency.as_millis()));
-            slow.want = Some(format!("at most {} ms", MAX_CONSENSUS_LATENCY.as_millis()));
-            Some(slow)
+            let mut latency_finding =
+                finding(display_name(node), "latency", Status::Warn, Severity::Medium, reason);
+            latency_finding.current = Some(format!("{} ms", latency.as_millis()));
+            latency_finding.want = Some(format!("at most {} ms", MAX_CONSENSUS_LATENCY.as_millis()));
+            Some(latency_finding)
         }
         Err(reason)
             if !response.status.is_learner
                 && survey.responses().any(|(_, other)| other.consensus.is_ok()) =>
         {
-            let text = "it answers, but is cut off from the other members";
-            let mut partitioned = finding(display_name(node), "cut-off", Status::Fail, Severity::High, text);
-            partitioned.current = Some(reason.clone());
-            Some(partitioned)
+            let explanation = "it answers, but is cut off from the other members";
+            let mut cut_off_finding =
+                finding(display_name(node), "cut-off", Status::Fail, Severity::High, explanation);
+            cut_off_finding.current = Some(reason.clone());
+            Some(cut_off_finding)
         }
         _ => None,
     }
@@ -113,7 +116,8 @@ fn check_lag(node: &NodeState, response: &MemberResponse, survey: &Survey) -> Ve
     let max_index =
         survey.responses().map(|(_, response)| response.status.raft_index).max().unwrap_or_default();
     let raft_lag = max_index.saturating_sub(status.raft_index);
-    let unapplied = status.raft_index.saturating_sub(status.raft_applied_index.unwrap_or(status.raft_index));
+    let unapplied_entries =
+        status.raft_index.saturating_sub(status.raft_applied_index.unwrap_or(status.raft_index));
     let lag_finding = |check: &str, gap: u64, limit: u64, reason: &str| {
         let state = if gap > limit { Status::Fail } else { Status::Warn };
         let mut lag = finding(display_name(node), check, state, Severity::High, reason);
@@ -127,7 +131,7 @@ fn check_lag(node: &NodeState, response: &MemberResponse, survey: &Survey) -> Ve
         "it applies entries slower than the cluster commits; more than 5000 behind, it refuses requests";
     [
         lag_finding("raft-lag", raft_lag, CATCH_UP_ENTRIES, raft_lag_reason),
-        lag_finding("apply-lag", unapplied, MAX_APPLY_GAP, apply_lag_reason),
+        lag_finding("apply-lag", unapplied_entries, MAX_APPLY_GAP, apply_lag_reason),
     ]
     .into_iter()
     .flatten()
@@ -144,9 +148,10 @@ fn check_database_size(node: &NodeState, response: &MemberResponse) -> Vec<Findi
     if percent >= 80 {
         let state = if percent >= 95 { Status::Fail } else { Status::Warn };
         let reason = "at its quota, the cluster refuses writes (NOSPACE)";
-        let mut full = finding(display_name(node), "db-size", state, Severity::High, reason);
-        full.current = Some(format!("{} of {}, {percent} %", format_mib(status.db_bytes), format_mib(quota)));
-        full.want = Some(
+        let mut quota_finding = finding(display_name(node), "db-size", state, Severity::High, reason);
+        quota_finding.current =
+            Some(format!("{} of {}, {percent} %", format_mib(status.db_bytes), format_mib(quota)));
+        quota_finding.want = Some(
             if reported_quota.is_some() {
                 "below 80 %"
             } else {
@@ -154,18 +159,20 @@ fn check_database_size(node: &NodeState, response: &MemberResponse) -> Vec<Findi
             }
             .into(),
         );
-        full.fix = Some("compact, defragment, or raise --quota-backend-bytes".into());
-        full.reference = Some("https://etcd.io/docs/v3.6/op-guide/maintenance/#space-quota".into());
-        findings.push(full);
+        quota_finding.fix = Some("compact, defragment, or raise --quota-backend-bytes".into());
+        quota_finding.reference = Some("https://etcd.io/docs/v3.6/op-guide/maintenance/#space-quota".into());
+        findings.push(quota_finding);
     }
-    let used = status.db_in_use_bytes.unwrap_or(status.db_bytes);
-    if status.db_bytes > MIN_DEFRAG_BYTES && used < status.db_bytes / 2 {
+    let used_bytes = status.db_in_use_bytes.unwrap_or(status.db_bytes);
+    if status.db_bytes > MIN_DEFRAG_BYTES && used_bytes < status.db_bytes / 2 {
         let reason = "more than half of the database is free space, which counts against the quota";
-        let mut fragmented =
+        let mut fragmentation_finding =
             finding(display_name(node), "fragmentation", Status::Warn, Severity::Low, reason);
-        fragmented.current = Some(format!("{} of {} in use", format_mib(used), format_mib(status.db_bytes)));
-        fragmented.fix = Some("etcdctl defrag, one member after the other, the leader last".into());
-        findings.push(fragmented);
+        fragmentation_finding.current =
+            Some(format!("{} of {} in use", format_mib(used_bytes), format_mib(status.db_bytes)));
+        fragmentation_finding.fix =
+            Some("etcdctl defrag, one member after the other, the leader last".into());
+        findings.push(fragmentation_finding);
     }
     findings
 }
@@ -180,9 +187,9 @@ fn check_alarms(node: &NodeState, response: &MemberResponse) -> Vec<Finding> {
         let reason = "the member did not report its alarms";
         return vec![finding(display_name(node), "alarm", Status::Unknown, Severity::High, reason)];
     };
-    let raised =
+    let own_alarms =
         alarms.iter().filter(|alarm| alarm.member_id == response.status.member_id || alarm.member_id == 0);
-    raised
+    own_alarms
         .map(|alarm| {
             let (check, reason, fix) = match alarm.kind {
                 AlarmKind::Nospace => (
@@ -197,10 +204,11 @@ fn check_alarms(node: &NodeState, response: &MemberResponse) -> Vec<Finding> {
                 ),
                 AlarmKind::Other(_) => ("alarm", "the member raised an alarm", "etcdctl alarm list"),
             };
-            let mut result = finding(display_name(node), check, Status::Fail, Severity::Critical, reason);
-            result.current = Some(alarm_name(alarm.kind));
-            result.fix = Some(fix.into());
-            result
+            let mut alarm_finding =
+                finding(display_name(node), check, Status::Fail, Severity::Critical, reason);
+            alarm_finding.current = Some(alarm_name(alarm.kind));
+            alarm_finding.fix = Some(fix.into());
+            alarm_finding
         })
         .collect()
 }
@@ -209,18 +217,18 @@ fn check_alarms(node: &NodeState, response: &MemberResponse) -> Vec<Finding> {
 /// discounts an old burst.
 fn check_leader_changes(node: &NodeState, response: &MemberResponse) -> Option<Finding> {
     let metrics = response.metrics?;
-    let changes = metrics.leader_changes?.saturating_sub(1);
+    let leader_changes = metrics.leader_changes?.saturating_sub(1);
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs_f64();
-    let hours = (now - metrics.started_unix_s?) / 3600.0;
+    let uptime_hours = (now - metrics.started_unix_s?) / 3600.0;
     // Average over at least an hour: a recently started member has seen the other members restart.
-    let window_hours = hours.max(1.0);
+    let window_hours = uptime_hours.max(1.0);
     #[expect(clippy::cast_precision_loss, reason = "an approximate rate is enough")]
-    let rate = changes as f64 / window_hours;
-    (rate >= MAX_LEADER_CHANGES_PER_HOUR).then(|| {
+    let changes_per_hour = leader_changes as f64 / window_hours;
+    (changes_per_hour >= MAX_LEADER_CHANGES_PER_HOUR).then(|| {
         let reason = "leaders change often: heartbeats come late, from a slow disk or network";
         let mut warning =
             finding(display_name(node), "leader-changes", Status::Warn, Severity::Medium, reason);
-        warning.current = Some(format!("{changes} in {hours:.1} h"));
+        warning.current = Some(format!("{leader_changes} in {uptime_hours:.1} h"));
         warning.want = Some(format!("below {MAX_LEADER_CHANGES_PER_HOUR} an hour"));
         warning
     })
@@ -228,19 +236,19 @@ fn check_leader_changes(node: &NodeState, response: &MemberResponse) -> Option<F
 
 /// Reports alarms raised by members that did not respond.
 pub(super) fn orphaned_alarms(survey: &Survey) -> Vec<Finding> {
-    let responding: Vec<_> = survey.responses().map(|(_, response)| response.status.member_id).collect();
+    let responding_ids: Vec<_> = survey.responses().map(|(_, response)| response.status.member_id).collect();
     let alarms = survey.responses().find_map(|(_, response)| response.alarms.as_ref());
     let orphans = alarms
         .into_iter()
         .flatten()
-        .filter(|alarm| alarm.member_id != 0 && !responding.contains(&alarm.member_id));
+        .filter(|alarm| alarm.member_id != 0 && !responding_ids.contains(&alarm.member_id));
     orphans
         .map(|alarm| {
             let reason = "a member that does not answer has raised an alarm";
             let check = alarm_name(alarm.kind);
-            let mut result = finding(CLUSTER, &check, Status::Fail, Severity::Critical, reason);
-            result.current = Some(format!("raised by {}", format_id(alarm.member_id)));
-            result
+            let mut alarm_finding = finding(CLUSTER_TARGET, &check, Status::Fail, Severity::Critical, reason);
+            alarm_finding.current = Some(format!("raised by {}", format_id(alarm.member_id)));
+            alarm_finding
         })
         .collect()
 }

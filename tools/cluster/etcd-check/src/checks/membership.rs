@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use platform::Host;
 use records::{Finding, Severity, Status};
 
-use super::{CLUSTER, display_name, finding, format_id, member};
+use super::{CLUSTER_TARGET, display_name, finding, format_id, member};
 use crate::connect::find_host;
 use crate::survey::Survey;
 
@@ -23,20 +23,20 @@ pub(super) fn findings(survey: &Survey, hosts: Option<&[Host]>) -> Vec<Finding> 
 /// Warns if members disagree on the member list.
 fn check_member_lists(survey: &Survey) -> Option<Finding> {
     let member_ids = |list: &[etcd::Member]| list.iter().map(|member| member.id).collect::<BTreeSet<_>>();
-    let expected = member_ids(&survey.members.as_ref()?.list);
-    let cluster = survey.members.as_ref()?.cluster_id;
-    let differing: Vec<_> = survey
+    let expected_ids = member_ids(&survey.members.as_ref()?.list);
+    let cluster_id = survey.members.as_ref()?.cluster_id;
+    let disagreeing_members: Vec<_> = survey
         .responses()
         .filter(|(_, response)| {
-            response.status.cluster_id == cluster
-                && response.members.as_ref().is_some_and(|members| member_ids(&members.list) != expected)
+            response.status.cluster_id == cluster_id
+                && response.members.as_ref().is_some_and(|members| member_ids(&members.list) != expected_ids)
         })
         .map(|(node, _)| display_name(node))
         .collect();
-    (!differing.is_empty()).then(|| {
+    (!disagreeing_members.is_empty()).then(|| {
         let reason = "members disagree on the member list: a change is under way, or one lags behind";
-        let mut finding = finding(CLUSTER, "membership", Status::Warn, Severity::High, reason);
-        finding.current = Some(format!("another list at {}", differing.join(", ")));
+        let mut finding = finding(CLUSTER_TARGET, "membership", Status::Warn, Severity::High, reason);
+        finding.current = Some(format!("another list at {}", disagreeing_members.join(", ")));
         finding
     })
 }
@@ -44,10 +44,10 @@ fn check_member_lists(survey: &Survey) -> Option<Finding> {
 /// Reports responding servers that have the cluster's ID but are not in its member list.
 fn check_removed_members(survey: &Survey) -> Vec<Finding> {
     let Some(members) = &survey.members else { return Vec::new() };
-    let removed = survey
+    let removed_members = survey
         .responses()
         .filter(|(node, response)| node.member.is_none() && response.status.cluster_id == members.cluster_id);
-    removed
+    removed_members
         .map(|(node, response)| {
             let reason = "it runs, but was removed from the membership";
             let mut finding = finding(display_name(node), "no-member", Status::Fail, Severity::High, reason);
@@ -64,11 +64,11 @@ fn check_stale_members(survey: &Survey, hosts: &[Host]) -> Vec<Finding> {
     let mut findings = Vec::new();
     for node in &survey.nodes {
         let Some(member) = &node.member else { continue };
-        let by_address: Vec<_> =
+        let hosts_by_address: Vec<_> =
             member.peer_hosts().filter_map(|peer| find_host(hosts.iter(), peer)).collect();
-        let by_name = member.name.as_ref().and_then(|name| hosts.iter().find(|host| host.name == *name));
-        let current = member.peer_urls.join(", ");
-        match (by_address.first(), by_name) {
+        let host_by_name = member.name.as_ref().and_then(|name| hosts.iter().find(|host| host.name == *name));
+        let peer_urls = member.peer_urls.join(", ");
+        match (hosts_by_address.first(), host_by_name) {
             (None, Some(host)) => {
                 let reason = "its peer URL is not an address of its host";
                 let mut mismatch =
@@ -78,17 +78,17 @@ fn check_stale_members(survey: &Survey, hosts: &[Host]) -> Vec<Finding> {
                     "etcdctl member update {} --peer-urls=https://ADDRESS:2380",
                     format_id(member.id)
                 ));
-                findings.push(Finding { current: Some(current), ..mismatch });
+                findings.push(Finding { current: Some(peer_urls), ..mismatch });
             }
             (None, None) => {
                 let reason = "the platform has no etcd host at its address: a node was removed without leaving the cluster";
-                let mut stale =
+                let mut stale_finding =
                     finding(display_name(node), "stale-member", Status::Fail, Severity::High, reason);
-                stale.fix = Some(format!(
+                stale_finding.fix = Some(format!(
                     "once the node is gone for good: etcdctl member remove {}",
                     format_id(member.id)
                 ));
-                findings.push(Finding { current: Some(current), ..stale });
+                findings.push(Finding { current: Some(peer_urls), ..stale_finding });
             }
             (Some(address_host), Some(name_host)) if address_host.name != name_host.name => {
                 let reason = "its name is that of another host";
@@ -114,15 +114,15 @@ fn check_missing_members(survey: &Survey, hosts: &[Host]) -> Vec<Finding> {
                 || peers.any(|peer| find_host(std::iter::once(*host), peer).is_some())
         })
     };
-    let memberless = hosts.iter().filter(|host| !has_member(host));
-    memberless
+    let memberless_hosts = hosts.iter().filter(|host| !has_member(host));
+    memberless_hosts
         .map(|host| {
             let reason = "the platform has an etcd host here, but the cluster has no member";
-            let mut missing =
+            let mut missing_finding =
                 finding(host.name.clone(), "missing-member", Status::Fail, Severity::High, reason);
-            missing.want = host.addresses().next().map(|address| address.to_string());
-            missing.fix = Some("join the host as a control plane".into());
-            missing
+            missing_finding.want = host.addresses().next().map(|address| address.to_string());
+            missing_finding.fix = Some("join the host as a control plane".into());
+            missing_finding
         })
         .collect()
 }

@@ -1,4 +1,4 @@
-//! Tests of the checks on constructed surveys.
+//! Tests the health checks on constructed etcd member states.
 use std::time::Duration;
 
 use etcd::{Alarm, AlarmKind, Member, Members, Metrics};
@@ -65,8 +65,9 @@ fn survey_with_failures(size: u64, dead: u64) -> Survey {
 
 /// Returns the findings that do not pass, as `CHECK STATUS TARGET`.
 fn problems(survey: &Survey, hosts: Option<&[Host]>) -> Vec<String> {
-    let failing = findings(survey, hosts).into_iter().filter(|finding| finding.status != Status::Pass);
-    failing.map(|f| format!("{} {:?} {}", f.check, f.status, f.target)).collect()
+    let failing_findings =
+        findings(survey, hosts).into_iter().filter(|finding| finding.status != Status::Pass);
+    failing_findings.map(|f| format!("{} {:?} {}", f.check, f.status, f.target)).collect()
 }
 
 fn response_mut(survey: &mut Survey, number: usize) -> &mut MemberResponse {
@@ -84,11 +85,12 @@ fn problems_after(change: impl Fn(&mut MemberResponse)) -> Vec<String> {
 fn reports_quorum_for_every_number_of_failed_members() {
     assert_eq!(problems(&survey_with_failures(3, 0), None), [""; 0]);
     assert_eq!(problems(&survey_with_failures(3, 1), None), ["quorum Warn cluster", "unreachable Fail cp3"]);
-    let lost = ["quorum Fail cluster", "leader Fail cluster", "unreachable Fail cp2", "unreachable Fail cp3"];
-    assert_eq!(problems(&survey_with_failures(3, 2), None), lost);
+    let quorum_lost_problems =
+        ["quorum Fail cluster", "leader Fail cluster", "unreachable Fail cp2", "unreachable Fail cp3"];
+    assert_eq!(problems(&survey_with_failures(3, 2), None), quorum_lost_problems);
     assert_eq!(problems(&survey_with_failures(5, 1), None), ["unreachable Fail cp5"]);
-    let degraded = ["quorum Warn cluster", "unreachable Fail cp4", "unreachable Fail cp5"];
-    assert_eq!(problems(&survey_with_failures(5, 2), None), degraded);
+    let degraded_problems = ["quorum Warn cluster", "unreachable Fail cp4", "unreachable Fail cp5"];
+    assert_eq!(problems(&survey_with_failures(5, 2), None), degraded_problems);
     for dead in [3, 4] {
         let actual = problems(&survey_with_failures(5, dead), None);
         assert_eq!(actual[..2], ["quorum Fail cluster", "leader Fail cluster"], "{dead}");
@@ -105,12 +107,12 @@ fn blocks_backup_on_lost_quorum_or_corruption_only() {
             && !is_blocked(&survey_with_failures(5, 2))
             && is_blocked(&survey_with_failures(3, 2))
     );
-    let mut corrupt = healthy_survey(3);
+    let mut corrupt_survey = healthy_survey(3);
     let alarms = [AlarmKind::Nospace, AlarmKind::Corrupt].map(|kind| Alarm { member_id: 3, kind });
-    response_mut(&mut corrupt, 3).alarms = Some(alarms[..1].to_vec());
-    assert!(!is_blocked(&corrupt), "a full database can be saved, and should be");
-    response_mut(&mut corrupt, 3).alarms = Some(alarms.to_vec());
-    assert!(is_blocked(&corrupt));
+    response_mut(&mut corrupt_survey, 3).alarms = Some(alarms[..1].to_vec());
+    assert!(!is_blocked(&corrupt_survey), "a full database can be saved, and should be");
+    response_mut(&mut corrupt_survey, 3).alarms = Some(alarms.to_vec());
+    assert!(is_blocked(&corrupt_survey));
 }
 
 #[test]
@@ -205,12 +207,12 @@ fn reports_an_unstarted_member_and_counts_it_unless_it_is_a_learner() {
         let member = Member { id: 0xbeef, name: None, peer_urls, client_urls: vec![], is_learner: learner };
         survey.nodes.truncate(3);
         survey.nodes.push(NodeState { member: Some(member), ..NodeState::default() });
-        let results = findings(&survey, None);
-        let unstarted = results.iter().find(|finding| finding.check == "unstarted").unwrap();
-        assert_eq!(unstarted.target, "beef");
-        assert!(unstarted.current.as_ref().unwrap().ends_with("at https://10.77.0.24:2380"));
-        assert!(unstarted.fix.as_ref().unwrap().ends_with("etcdctl member remove beef"));
-        let quorum = &results[0];
+        let all_findings = findings(&survey, None);
+        let unstarted_finding = all_findings.iter().find(|finding| finding.check == "unstarted").unwrap();
+        assert_eq!(unstarted_finding.target, "beef");
+        assert!(unstarted_finding.current.as_ref().unwrap().ends_with("at https://10.77.0.24:2380"));
+        assert!(unstarted_finding.fix.as_ref().unwrap().ends_with("etcdctl member remove beef"));
+        let quorum = &all_findings[0];
         let voters = if learner { "3 of 3 voters answer" } else { "3 of 4 voters answer" };
         assert_eq!((quorum.check.as_str(), quorum.current.as_deref()), ("quorum", Some(voters)));
     }
@@ -219,34 +221,38 @@ fn reports_an_unstarted_member_and_counts_it_unless_it_is_a_learner() {
 #[test]
 fn warns_of_a_learner_without_reporting_it_as_cut_off() {
     let mut survey = healthy_survey(3);
-    let mut fourth = healthy_node(4, 4);
-    fourth.member.as_mut().unwrap().is_learner = true;
-    let response = fourth.response.as_mut().unwrap();
+    let mut learner_node = healthy_node(4, 4);
+    learner_node.member.as_mut().unwrap().is_learner = true;
+    let response = learner_node.response.as_mut().unwrap();
     (response.status.is_learner, response.consensus) = (true, Err("rpc not supported for learner".into()));
     (response.members, response.alarms) = (None, None);
-    survey.nodes.push(fourth);
+    survey.nodes.push(learner_node);
     assert_eq!(problems(&survey, None), ["learner Warn cp4"]);
 }
 
 fn hosts() -> Vec<Host> {
-    let text =
+    let platform_yaml =
         include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/fixtures/examples/platform.yaml"));
-    platform::parse(text).unwrap().with_role(platform::Role::Etcd).cloned().collect()
+    platform::parse(platform_yaml).unwrap().with_role(platform::Role::Etcd).cloned().collect()
 }
 
 #[test]
 fn reports_stale_and_missing_members_against_the_platform() {
     assert_eq!(problems(&healthy_survey(3), Some(&hosts())), [""; 0]);
-    let mut renamed = healthy_survey(3);
-    let third = renamed.nodes[2].member.as_mut().unwrap();
-    third.peer_urls = vec!["https://10.77.0.99:2380".into()];
-    assert_eq!(problems(&renamed, Some(&hosts())), ["peer-url Fail cp3"]);
-    let third = renamed.nodes[2].member.as_mut().unwrap();
-    third.name = Some("old".into());
-    assert_eq!(problems(&renamed, Some(&hosts())), ["stale-member Fail old", "missing-member Fail cp3"]);
-    let third = renamed.nodes[2].member.as_mut().unwrap();
-    (third.name, third.peer_urls) = (Some("cp2".into()), vec!["https://10.77.0.23:2380".into()]);
-    assert_eq!(problems(&renamed, Some(&hosts())), ["member-name Warn cp2"]);
+    let mut edited_survey = healthy_survey(3);
+    let third_member = edited_survey.nodes[2].member.as_mut().unwrap();
+    third_member.peer_urls = vec!["https://10.77.0.99:2380".into()];
+    assert_eq!(problems(&edited_survey, Some(&hosts())), ["peer-url Fail cp3"]);
+    let third_member = edited_survey.nodes[2].member.as_mut().unwrap();
+    third_member.name = Some("old".into());
+    assert_eq!(
+        problems(&edited_survey, Some(&hosts())),
+        ["stale-member Fail old", "missing-member Fail cp3"]
+    );
+    let third_member = edited_survey.nodes[2].member.as_mut().unwrap();
+    (third_member.name, third_member.peer_urls) =
+        (Some("cp2".into()), vec!["https://10.77.0.23:2380".into()]);
+    assert_eq!(problems(&edited_survey, Some(&hosts())), ["member-name Warn cp2"]);
     let two_members = healthy_survey(2);
     assert_eq!(
         problems(&two_members, Some(&hosts())),
