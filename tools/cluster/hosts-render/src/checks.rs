@@ -36,11 +36,11 @@ fn required_names(platform: &Platform) -> impl Iterator<Item = HostsLine> {
 
 /// Checks a host's /etc/hosts and cloud-init settings.
 pub(crate) fn inspect(machine: &Machine, platform: &Platform, host: &Host) -> node::Result<InspectionReport> {
-    let bytes = machine.read_bytes(HOSTS_FILE)?.unwrap_or_default();
+    let hosts_bytes = machine.read_bytes(HOSTS_FILE)?.unwrap_or_default();
     let mut report = InspectionReport::new(TOOL, &host.name);
     check_cloud_init(machine, &mut report)?;
-    if let Some(desired) = check_hosts(&Hosts::new(bytes), platform, host, &mut report) {
-        report.desired_entries.push(machine.with_content(HOSTS_FILE, desired.as_bytes()));
+    if let Some(desired_hosts) = check_hosts(&Hosts::new(hosts_bytes), platform, host, &mut report) {
+        report.desired_entries.push(machine.with_content(HOSTS_FILE, desired_hosts.as_bytes()));
     }
     Ok(report)
 }
@@ -48,31 +48,33 @@ pub(crate) fn inspect(machine: &Machine, platform: &Platform, host: &Host) -> no
 /// Checks `manage_etc_hosts`, which makes cloud-init rewrite the file at every boot, and plans a drop-in that
 /// disables it.
 fn check_cloud_init(machine: &Machine, report: &mut InspectionReport) -> node::Result<()> {
-    const DIRECTORY: &str = "/etc/cloud/cloud.cfg.d";
+    const CLOUD_CONFIG_DIR: &str = "/etc/cloud/cloud.cfg.d";
     const DROP_IN_PATH: &str = "/etc/cloud/cloud.cfg.d/99-zz-hosts-render.cfg";
     const DROP_IN_CONTENT: &str =
         "# By hosts-render: the block in /etc/hosts has to stay.\nmanage_etc_hosts: false\n";
-    let drop_ins =
-        machine.list_with_extension(DIRECTORY, "cfg").into_iter().map(|name| format!("{DIRECTORY}/{name}"));
-    let mut effective = None;
+    let drop_ins = machine
+        .list_with_extension(CLOUD_CONFIG_DIR, "cfg")
+        .into_iter()
+        .map(|name| format!("{CLOUD_CONFIG_DIR}/{name}"));
+    let mut effective_setting = None;
     for path in ["/etc/cloud/cloud.cfg".to_owned()].into_iter().chain(drop_ins) {
-        let text = machine.read_text(&path)?.unwrap_or_default();
-        if let Some((line, value)) = manage_etc_hosts(&text) {
-            effective = Some((path, line, value.to_owned()));
+        let config_text = machine.read_text(&path)?.unwrap_or_default();
+        if let Some((line, value)) = manage_etc_hosts(&config_text) {
+            effective_setting = Some((path, line, value.to_owned()));
         }
     }
-    if let Some((path, line, value)) = effective.filter(|(.., value)| is_rewriting(value)) {
+    if let Some((path, line, value)) = effective_setting.filter(|(.., value)| is_rewriting(value)) {
         let reason = "cloud-init rewrites the file at every boot, which removes the block";
         let finding = report.fail_fixable("hosts-cloud-init", reason).file(path).line(line);
         finding.current(format!("manage_etc_hosts: {value}")).want("manage_etc_hosts: false");
         report.desired_entries.push(DesiredEntry::file(DROP_IN_PATH, DROP_IN_CONTENT, 0o644));
     }
     // User data overrides all configuration files and cannot be edited here.
-    let user_data = "/var/lib/cloud/instance/cloud-config.txt";
-    let text = machine.read_text(user_data)?.unwrap_or_default();
-    if let Some((line, value)) = manage_etc_hosts(&text).filter(|(_, value)| is_rewriting(value)) {
+    let user_data_path = "/var/lib/cloud/instance/cloud-config.txt";
+    let user_data_text = machine.read_text(user_data_path)?.unwrap_or_default();
+    if let Some((line, value)) = manage_etc_hosts(&user_data_text).filter(|(_, value)| is_rewriting(value)) {
         let reason = "set in the instance's user data: cloud-init rewrites the file at every boot";
-        let finding = report.fail("hosts-cloud-init", reason).file(user_data).line(line);
+        let finding = report.fail("hosts-cloud-init", reason).file(user_data_path).line(line);
         finding.current(format!("manage_etc_hosts: {value}")).fix("remove it from the instance's user data");
     }
     Ok(())
@@ -104,13 +106,13 @@ pub(crate) fn marker_errors(report: &InspectionReport) -> impl Iterator<Item = S
 /// Adds findings to `report` and returns the desired file; `None` if it is up to date or its markers are
 /// damaged.
 fn check_hosts(
-    current: &Hosts,
+    current_hosts: &Hosts,
     platform: &Platform,
     host: &Host,
     report: &mut InspectionReport,
 ) -> Option<Hosts> {
-    let cluster = &platform.cluster.name;
-    let blocks = match current.managed_blocks() {
+    let cluster_name = &platform.cluster.name;
+    let blocks = match current_hosts.managed_blocks() {
         Ok(blocks) => blocks,
         Err(errors) => {
             for error in errors {
@@ -123,40 +125,42 @@ fn check_hosts(
             return None;
         }
     };
-    let managed = blocks.iter().find(|block| block.name == *cluster);
-    let mut desired = current.clone();
-    if current.as_bytes().is_empty() {
-        desired = Hosts::new(LOCALHOST_LINES);
+    let managed_block = blocks.iter().find(|block| block.name == *cluster_name);
+    let mut desired_hosts = current_hosts.clone();
+    if current_hosts.as_bytes().is_empty() {
+        desired_hosts = Hosts::new(LOCALHOST_LINES);
     }
     // Cannot fail: the markers were validated above.
-    let _ = desired.set_block(cluster, &block_lines(platform));
+    let _ = desired_hosts.set_block(cluster_name, &block_lines(platform));
     let is_outside = |entry: &Entry| {
-        managed.is_none_or(|managed| !(managed.first_line..=managed.last_line).contains(&entry.line))
+        managed_block.is_none_or(|managed_block| {
+            !(managed_block.first_line..=managed_block.last_line).contains(&entry.line)
+        })
     };
     // An administrator may already have listed the names outside the block.
-    let unmanaged: Vec<_> = current.entries().filter(is_outside).collect();
+    let unmanaged_entries: Vec<_> = current_hosts.entries().filter(is_outside).collect();
     let is_listed = |line: HostsLine| {
         let has_name =
             |entry: &Entry| entry.names.iter().any(|name| line.names.contains(&name.to_lowercase()));
-        unmanaged.iter().any(|entry| entry.address == line.address && has_name(entry))
+        unmanaged_entries.iter().any(|entry| entry.address == line.address && has_name(entry))
     };
-    if desired == *current {
+    if desired_hosts == *current_hosts {
         report.pass("hosts-block", "the block matches the platform").file(HOSTS_FILE).line =
-            managed.map(|block| block.first_line);
-    } else if managed.is_none() && required_names(platform).all(is_listed) {
+            managed_block.map(|block| block.first_line);
+    } else if managed_block.is_none() && required_names(platform).all(is_listed) {
         let reason = "the names are there, but not in the managed block";
         report.warn_fixable("hosts-block", reason).file(HOSTS_FILE);
     } else {
         let reason = "hosts that do not know each other's names cannot join the cluster";
         report.fail_fixable("hosts-block", reason).file(HOSTS_FILE).line =
-            managed.map(|block| block.first_line);
+            managed_block.map(|block| block.first_line);
     }
-    for block in blocks.iter().filter(|block| block.name != *cluster) {
-        check_renamed_cluster(block, &unmanaged, platform, report);
+    for block in blocks.iter().filter(|block| block.name != *cluster_name) {
+        check_renamed_cluster(block, &unmanaged_entries, platform, report);
     }
-    check_unmanaged_lines(unmanaged.into_iter(), platform, host, report);
-    check_localhost(&desired, report);
-    (desired != *current).then_some(desired)
+    check_unmanaged_lines(unmanaged_entries.into_iter(), platform, host, report);
+    check_localhost(&desired_hosts, report);
+    (desired_hosts != *current_hosts).then_some(desired_hosts)
 }
 
 /// Reports another block that has a control plane node of this cluster: the cluster was renamed.
@@ -167,9 +171,9 @@ fn check_renamed_cluster(
     report: &mut InspectionReport,
 ) {
     let is_listed = |line: HostsLine| {
-        let mut inside =
+        let mut block_entries =
             entries.iter().filter(|entry| (block.first_line..=block.last_line).contains(&entry.line));
-        inside.any(|entry| {
+        block_entries.any(|entry| {
             entry.address == line.address && entry.names.iter().any(|name| line.names.contains(name))
         })
     };
@@ -203,17 +207,20 @@ fn check_unmanaged_lines(
     for entry in entries {
         let mut names_by_problem: BTreeMap<NameProblem, Vec<&str>> = BTreeMap::new();
         for name in &entry.names {
-            let lower = name.to_lowercase();
-            let problem = match platform_addresses.get(&lower) {
+            let lowercase_name = name.to_lowercase();
+            let problem = match platform_addresses.get(&lowercase_name) {
                 Some(addresses) if addresses.contains(&entry.address) => NameProblem::Duplicate,
-                Some(_) if own_names.contains(&lower) && entry.address.is_loopback() => NameProblem::Loopback,
+                Some(_) if own_names.contains(&lowercase_name) && entry.address.is_loopback() => {
+                    NameProblem::Loopback
+                }
                 Some(_) => NameProblem::Conflict,
                 None => {
-                    let first = *first_lines
-                        .entry((lower, Family::from_address(entry.address)))
+                    let first_line = *first_lines
+                        .entry((lowercase_name, Family::from_address(entry.address)))
                         .or_insert(entry.line);
-                    if first != entry.line {
-                        let finding = report.warn("hosts-duplicate", format!("line {first} names it too"));
+                    if first_line != entry.line {
+                        let finding =
+                            report.warn("hosts-duplicate", format!("line {first_line} names it too"));
                         finding
                             .file(HOSTS_FILE)
                             .line(entry.line)
@@ -223,9 +230,14 @@ fn check_unmanaged_lines(
                 }
             };
             names_by_problem.entry(problem).or_default().push(name);
-            if *name != lower {
+            if *name != lowercase_name {
                 let finding = report.warn("hosts-case", "Kubernetes only accepts lower-case names");
-                finding.file(HOSTS_FILE).line(entry.line).current(name).want(lower).reference("RFC 1123");
+                finding
+                    .file(HOSTS_FILE)
+                    .line(entry.line)
+                    .current(name)
+                    .want(lowercase_name)
+                    .reference("RFC 1123");
             }
         }
         for (problem, names) in names_by_problem {
@@ -272,15 +284,15 @@ impl NameProblem {
 fn check_localhost(hosts: &Hosts, report: &mut InspectionReport) {
     let is_localhost = |entry: &Entry| entry.names.iter().any(|name| name.eq_ignore_ascii_case("localhost"));
     let entries: Vec<Entry> = hosts.entries().filter(is_localhost).collect();
-    if let Some(remote) = entries.iter().find(|entry| !entry.address.is_loopback()) {
+    if let Some(remote_entry) = entries.iter().find(|entry| !entry.address.is_loopback()) {
         report
             .fail("hosts-localhost", "localhost points to another machine")
             .file(HOSTS_FILE)
-            .line(remote.line)
-            .current(remote.address.to_string())
+            .line(remote_entry.line)
+            .current(remote_entry.address.to_string())
             .want("127.0.0.1");
-    } else if let Some(first) = entries.first() {
-        report.pass("hosts-localhost", "localhost is this machine").file(HOSTS_FILE).line(first.line);
+    } else if let Some(first_entry) = entries.first() {
+        report.pass("hosts-localhost", "localhost is this machine").file(HOSTS_FILE).line(first_entry.line);
     } else {
         report
             .warn("hosts-localhost", "no line for localhost, which some resolvers need")
@@ -386,13 +398,13 @@ mod tests {
 
     #[test]
     fn reports_the_block_of_a_renamed_cluster_but_not_of_another_cluster() {
-        let renamed = |line: &str| {
+        let is_reported_as_renamed = |line: &str| {
             let actual = problems(&format!(
                 "127.0.0.1 localhost\n# BEGIN bareplane old\n{line}\n# END bareplane old\n"
             ));
             actual.contains(&("hosts-renamed".into(), Status::Fail, Some(2)))
         };
-        assert!(renamed("10.77.0.22 cp2"));
-        assert!(!renamed("10.77.0.11 lb1"), "two clusters may share a balancer");
+        assert!(is_reported_as_renamed("10.77.0.22 cp2"));
+        assert!(!is_reported_as_renamed("10.77.0.11 lb1"), "two clusters may share a balancer");
     }
 }
