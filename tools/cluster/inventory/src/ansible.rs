@@ -9,7 +9,7 @@ use serde_json::{Map, Value, json};
 use crate::text::addresses;
 
 /// Builds the whole inventory. It includes `_meta`, so that Ansible does not call `--host` for each host.
-pub(crate) fn list(platform: &Platform) -> Value {
+pub(crate) fn build_inventory(platform: &Platform) -> Value {
     let hosts: Vec<_> = platform.host_entries().collect();
     let variables: Map<_, _> = hosts.iter().map(|host| (host.name.clone(), host_variables(host))).collect();
     let groups = groups(&hosts);
@@ -20,17 +20,17 @@ pub(crate) fn list(platform: &Platform) -> Value {
             ));
         }
     }
-    let in_cluster: Vec<_> = ["control_plane", "etcd", "workers"]
+    let cluster_groups: Vec<_> = ["control_plane", "etcd", "workers"]
         .into_iter()
         .filter(|group| groups.contains_key(*group))
         .collect();
-    let mut top_level: Vec<&str> =
-        groups.keys().map(String::as_str).filter(|group| !in_cluster.contains(group)).collect();
-    top_level.push("k8s_cluster");
+    let mut top_level_groups: Vec<&str> =
+        groups.keys().map(String::as_str).filter(|group| !cluster_groups.contains(group)).collect();
+    top_level_groups.push("k8s_cluster");
     let mut inventory = json!({
         "_meta": {"hostvars": variables},
-        "all": {"children": top_level, "vars": cluster_variables(platform)},
-        "k8s_cluster": {"children": in_cluster},
+        "all": {"children": top_level_groups, "vars": cluster_variables(platform)},
+        "k8s_cluster": {"children": cluster_groups},
     });
     for (group, members) in groups {
         inventory[group] = json!({"hosts": members.hosts});
@@ -39,7 +39,7 @@ pub(crate) fn list(platform: &Platform) -> Value {
 }
 
 /// Returns the variables of the named host, or `None` if there is no such host.
-pub(crate) fn host(platform: &Platform, name: &str) -> Option<Value> {
+pub(crate) fn find_host_variables(platform: &Platform, name: &str) -> Option<Value> {
     platform.host_entries().find(|host| host.name == name).map(|host| host_variables(&host))
 }
 
@@ -107,7 +107,7 @@ fn host_variables(host: &HostEntry) -> Value {
         "node_labels": host.labels,
         "kubernetes_version": host.kubernetes,
     });
-    let optional = [
+    let optional_variables = [
         ("ansible_user", json!(host.ssh.user)),
         ("ansible_ssh_private_key_file", json!(host.ssh.key)),
         ("ip", json!(host.ip)),
@@ -119,7 +119,7 @@ fn host_variables(host: &HostEntry) -> Value {
         ("os", json!(host.os)),
     ];
     // Ansible distinguishes undefined from null, so unset values are left out.
-    for (name, value) in optional.into_iter().filter(|(_, value)| !value.is_null()) {
+    for (name, value) in optional_variables.into_iter().filter(|(_, value)| !value.is_null()) {
         variables[name] = value;
     }
     mark_templates_unsafe(&mut variables);
@@ -147,15 +147,16 @@ mod tests {
     const EXAMPLE: &str = include_str!("../../../../tests/fixtures/examples/platform.yaml");
 
     fn platform_with_zones(first: &str, second: &str) -> Platform {
-        let text =
+        let platform_yaml =
             EXAMPLE.replace("0.31}, labels: {zone: a}", &format!("0.31}}, labels: {{zone: '{first}'}}"));
-        let text = text.replace("ipmi}, labels: {zone: b}", &format!("ipmi}}, labels: {{zone: '{second}'}}"));
-        platform::parse(&text).unwrap()
+        let platform_yaml = platform_yaml
+            .replace("ipmi}, labels: {zone: b}", &format!("ipmi}}, labels: {{zone: '{second}'}}"));
+        platform::parse(&platform_yaml).unwrap()
     }
 
     #[test]
     fn keeps_non_ascii_letters_in_group_names() {
-        let inventory = list(&platform_with_zones("Łódź", "Jerez"));
+        let inventory = build_inventory(&platform_with_zones("Łódź", "Jerez"));
         assert_eq!(inventory["zone_Łódź"], json!({"hosts": ["w1"]}));
         assert_eq!(inventory["zone_Jerez"], json!({"hosts": ["w2"]}));
     }
@@ -171,7 +172,7 @@ mod tests {
 
     #[test]
     fn marks_labels_with_jinja_braces_as_unsafe() {
-        let host = host(&platform_with_zones("{{ item }}", "{a}"), "w1").unwrap();
+        let host = find_host_variables(&platform_with_zones("{{ item }}", "{a}"), "w1").unwrap();
         assert_eq!(host["node_labels"]["zone"], json!({"__ansible_unsafe": "{{ item }}"}));
     }
 }

@@ -6,18 +6,18 @@ use platform::Platform;
 use records::Difference;
 use serde_json::Value;
 
-use crate::value::normalised;
+use crate::value::to_normalised_json;
 
 /// Returns the fields that differ, sorted by path.
 pub(crate) fn differences(before: &Platform, after: &Platform) -> cli::Result<Vec<Difference>> {
-    let (mut old, mut new) = (BTreeMap::new(), BTreeMap::new());
-    flatten(&normalised(before)?, String::new(), &mut old);
-    flatten(&normalised(after)?, String::new(), &mut new);
-    let mut paths: Vec<_> = old.keys().chain(new.keys()).cloned().collect();
+    let (mut old_fields, mut new_fields) = (BTreeMap::new(), BTreeMap::new());
+    flatten(&to_normalised_json(before)?, String::new(), &mut old_fields);
+    flatten(&to_normalised_json(after)?, String::new(), &mut new_fields);
+    let mut paths: Vec<_> = old_fields.keys().chain(new_fields.keys()).cloned().collect();
     paths.sort();
     paths.dedup();
     let differences = paths.into_iter().filter_map(|path| {
-        let (before, after) = (old.remove(&path), new.remove(&path));
+        let (before, after) = (old_fields.remove(&path), new_fields.remove(&path));
         (before != after).then_some(Difference { path, before, after })
     });
     Ok(differences.collect())

@@ -8,7 +8,7 @@ use serde_json::{Map, Value, json};
 use crate::text::addresses;
 
 /// Renders one target group per host for Prometheus's file-based service discovery.
-pub(crate) fn prometheus(hosts: &[HostEntry], port: u16) -> String {
+pub(crate) fn render_prometheus_targets(hosts: &[HostEntry], port: u16) -> String {
     let groups: Vec<_> = hosts
         .iter()
         .filter_map(|host| {
@@ -35,19 +35,19 @@ pub(crate) fn prometheus(hosts: &[HostEntry], port: u16) -> String {
 }
 
 /// Renders one row per host for a Zabbix low-level discovery rule.
-pub(crate) fn zabbix(hosts: &[HostEntry]) -> String {
+pub(crate) fn render_zabbix_discovery(hosts: &[HostEntry]) -> String {
     let rows: Vec<_> = hosts
         .iter()
         .map(|host| {
-            let text = |value: Option<String>| value.unwrap_or_default();
+            let or_empty = |value: Option<String>| value.unwrap_or_default();
             json!({
                 "{#HOST}": host.name,
                 "{#CLUSTER}": host.cluster,
-                "{#IP}": text(addresses(host).next().map(|ip| ip.to_string())),
+                "{#IP}": or_empty(addresses(host).next().map(|ip| ip.to_string())),
                 "{#ROLES}": host.roles.join(","),
-                "{#BMC}": text(host.bmc.as_ref().map(|bmc| bmc.address.to_string())),
-                "{#BMC.KIND}": text(host.bmc.as_ref().map(|bmc| bmc.kind.clone())),
-                "{#OS}": text(host.os.clone()),
+                "{#BMC}": or_empty(host.bmc.as_ref().map(|bmc| bmc.address.to_string())),
+                "{#BMC.KIND}": or_empty(host.bmc.as_ref().map(|bmc| bmc.kind.clone())),
+                "{#OS}": or_empty(host.os.clone()),
             })
         })
         .collect();

@@ -180,13 +180,13 @@ impl SelectionArgs {
 
 /// Warns of control planes that count as etcd members although the document does not give them that role.
 fn warn_implicit_etcd_members(platform: &Platform) {
-    let implicit =
+    let implicit_members =
         platform.hosts.iter().filter(|host| host.is_implicit_etcd_member).map(|host| host.name.as_str());
-    let implicit = implicit.collect::<Vec<_>>().join(", ");
-    if !implicit.is_empty() {
+    let implicit_members = implicit_members.collect::<Vec<_>>().join(", ");
+    if !implicit_members.is_empty() {
         let hint = "give them the role, or give etcd hosts that are no control planes";
         cli::warn_with_hint(
-            format!("{implicit} counted as members of etcd: kubeadm runs one on each control plane"),
+            format!("{implicit_members} counted as members of etcd: kubeadm runs one on each control plane"),
             hint,
         );
     }
@@ -201,7 +201,7 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
     match command {
         Command::Validate { file } => file.parse_document(platform::parse).map(|_| Answer::Yes),
         Command::Normalise { file } => {
-            print_value(&value::normalised(&file.parse_document(platform::parse)?)?, out)
+            print_value(&value::to_normalised_json(&file.parse_document(platform::parse)?)?, out)
         }
         Command::Get { path, file } => match value::lookup(&file.parse_document(platform::parse)?, path)? {
             Some(node) => print_value(&node, out),
@@ -215,16 +215,17 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
         }
         Command::Nodes(view) => emit_hosts(view.hosts()?, out),
         Command::Hosts(view) => {
-            let text = text::hosts(&view.file.parse_document(platform::parse)?, view.select.as_ref());
-            out.write(text.as_bytes())?;
-            Ok(Answer::from(!text.is_empty()))
+            let hosts_text =
+                text::render_hosts_file(&view.file.parse_document(platform::parse)?, view.select.as_ref());
+            out.write(hosts_text.as_bytes())?;
+            Ok(Answer::from(!hosts_text.is_empty()))
         }
-        Command::SshConfig(view) => print_rendered(&view.hosts()?, text::ssh_config, out),
+        Command::SshConfig(view) => print_rendered(&view.hosts()?, text::render_ssh_config, out),
         Command::Ansible { script: options, file } => run_inventory_script(options, file.as_ref(), out),
         Command::PrometheusSd { port, view } => {
-            print_rendered(&view.hosts()?, |h| discovery::prometheus(h, *port), out)
+            print_rendered(&view.hosts()?, |h| discovery::render_prometheus_targets(h, *port), out)
         }
-        Command::Zabbix(view) => print_rendered(&view.hosts()?, discovery::zabbix, out),
+        Command::Zabbix(view) => print_rendered(&view.hosts()?, discovery::render_zabbix_discovery, out),
         Command::Diff { before, after } => {
             if before == after && *before == Input::Stdin {
                 return Err(Error::invalid("reading arguments", "only one document can be standard input"));
@@ -241,10 +242,11 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
 
 /// Warns of labels in the selector that no host has.
 fn warn_unknown_labels(select: &Selector, platform: &Platform) {
-    let existing: BTreeSet<_> = platform.host_entries().flat_map(|host| host.labels.into_keys()).collect();
-    for label in select.labels().into_iter().filter(|label| !existing.contains(*label)) {
-        let existing = existing.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
-        cli::warn_with_hint(format!("no host has a label {label}"), format!("there are: {existing}"));
+    let known_labels: BTreeSet<_> =
+        platform.host_entries().flat_map(|host| host.labels.into_keys()).collect();
+    for label in select.labels().into_iter().filter(|label| !known_labels.contains(*label)) {
+        let known_labels = known_labels.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
+        cli::warn_with_hint(format!("no host has a label {label}"), format!("there are: {known_labels}"));
     }
 }
 
@@ -259,8 +261,8 @@ fn run_inventory_script(options: &ScriptArgs, file: Option<&Input>, out: &mut cl
         None => source::find_document()?.parse_document(platform::parse)?,
     };
     match &options.host {
-        None => print_value(&ansible::list(&platform), out),
-        Some(name) => match ansible::host(&platform, name) {
+        None => print_value(&ansible::build_inventory(&platform), out),
+        Some(name) => match ansible::find_host_variables(&platform, name) {
             Some(variables) => print_value(&variables, out),
             None => Err(Error::invalid("reading arguments", format!("no host named {name}"))),
         },

@@ -13,9 +13,9 @@ pub(crate) fn find_document() -> cli::Result<Input> {
     }
     let script_path = env::args_os().next().map(PathBuf::from).unwrap_or_default();
     // Look next to the symbolic link, not next to its target.
-    let sibling = script_path.parent().unwrap_or(Path::new("")).join("platform.yaml");
-    if script_path.components().count() > 1 && sibling.exists() {
-        return Ok(Input::File(sibling));
+    let sibling_path = script_path.parent().unwrap_or(Path::new("")).join("platform.yaml");
+    if script_path.components().count() > 1 && sibling_path.exists() {
+        return Ok(Input::File(sibling_path));
     }
     let in_working_dir = PathBuf::from("platform.yaml");
     if in_working_dir.exists() {

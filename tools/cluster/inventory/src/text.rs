@@ -12,29 +12,30 @@ pub(crate) fn addresses(host: &HostEntry) -> impl Iterator<Item = IpAddr> {
 }
 
 /// Renders one /etc/hosts line per address. The API name is included only if there is no selector.
-pub(crate) fn hosts(platform: &Platform, select: Option<&Selector>) -> String {
-    let selected = platform.host_entries().map(|entry| select.is_none_or(|select| select.matches(&entry)));
-    let hosts = platform.hosts.iter().zip(selected).filter(|(_, is_selected)| *is_selected);
+pub(crate) fn render_hosts_file(platform: &Platform, select: Option<&Selector>) -> String {
+    let selection_flags =
+        platform.host_entries().map(|entry| select.is_none_or(|select| select.matches(&entry)));
+    let hosts = platform.hosts.iter().zip(selection_flags).filter(|(_, is_selected)| *is_selected);
     let lines = hosts.flat_map(|(host, _)| platform.hosts_lines(host));
-    let api = platform.api_hosts_lines().filter(|_| select.is_none());
-    lines.chain(api).map(|line| format!("{line}\n")).collect()
+    let api_lines = platform.api_hosts_lines().filter(|_| select.is_none());
+    lines.chain(api_lines).map(|line| format!("{line}\n")).collect()
 }
 
 /// Renders an `ssh_config` entry for each host.
-pub(crate) fn ssh_config(hosts: &[HostEntry]) -> String {
-    let mut text = String::new();
+pub(crate) fn render_ssh_config(hosts: &[HostEntry]) -> String {
+    let mut config_text = String::new();
     for host in hosts {
-        let _ = writeln!(text, "Host {}", host.name);
+        let _ = writeln!(config_text, "Host {}", host.name);
         if let Some(address) = addresses(host).next() {
-            let _ = writeln!(text, "    HostName {address}");
+            let _ = writeln!(config_text, "    HostName {address}");
         }
-        let _ = writeln!(text, "    Port {}", host.ssh.port);
+        let _ = writeln!(config_text, "    Port {}", host.ssh.port);
         if let Some(user) = &host.ssh.user {
-            let _ = writeln!(text, "    User {user}");
+            let _ = writeln!(config_text, "    User {user}");
         }
         if let Some(key) = &host.ssh.key {
-            let _ = writeln!(text, "    IdentityFile {key}\n    IdentitiesOnly yes");
+            let _ = writeln!(config_text, "    IdentityFile {key}\n    IdentitiesOnly yes");
         }
     }
-    text
+    config_text
 }
