@@ -159,7 +159,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             let mut checker = preflight(&ctx, stage)?;
             match stage {
                 Stage::ControlPlane => {
-                    checker.findings.extend(ctx.compare(InspectionScope::Cluster)?.findings);
+                    checker.findings.extend(ctx.check_drift(InspectionScope::Cluster)?.findings);
                 }
                 Stage::Unfinished { operation: Operation::Init, .. } => {
                     let reason = "the control plane was not set up completely";
@@ -176,16 +176,16 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             let change = kubeadm::change_record(ctx.host(), Some(&ctx.render_config(None)?));
             let stage = ctx.stage()?;
             if stage == Stage::ControlPlane {
-                return report(&ctx.compare(InspectionScope::Cluster)?, out);
+                return report_findings(&ctx.check_drift(InspectionScope::Cluster)?, out);
             }
             let checker = preflight(&ctx, stage)?;
             if checker.has_conflicting_state() {
-                return report(&checker, out);
+                return report_findings(&checker, out);
             }
             checker.failures_and_warnings().for_each(cli::warn_finding);
             cli::verbose(format!(
                 "would run: {}",
-                ctx.kubeadm_call(stage, String::new(), REQUEST_TIMEOUT).command_line()
+                ctx.kubeadm_invocation(stage, String::new(), REQUEST_TIMEOUT).command_line()
             ));
             out.emit(&change)?;
             Ok(Answer::No)
@@ -196,9 +196,11 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             let stage = ctx.stage()?;
             if stage == Stage::ControlPlane {
                 if *force {
-                    ctx.desired()?.accept_unobservable(&ctx.site).context("recording the settings")?;
+                    ctx.desired_settings()?
+                        .accept_unobservable(&ctx.node_root)
+                        .context("recording the settings")?;
                 }
-                return report(&ctx.compare(InspectionScope::Cluster)?, out);
+                return report_findings(&ctx.check_drift(InspectionScope::Cluster)?, out);
             }
             let checker = preflight(&ctx, stage)?;
             if checker.has_failures() && !force {
@@ -213,10 +215,11 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 }
 
 /// Prints the findings that apply cannot fix, and warns of the minor ones.
-fn report(checker: &NodeChecker, out: &mut Out) -> cli::Result {
+fn report_findings(checker: &NodeChecker, out: &mut Out) -> cli::Result {
     checker.findings.iter().filter(|finding| finding.status == Status::Warn).for_each(cli::warn_finding);
-    let remaining: Vec<_> = checker.findings.iter().filter(|finding| finding.is_failing()).cloned().collect();
-    plan_apply::report_remaining(0, &remaining, out)
+    let remaining_failures: Vec<_> =
+        checker.findings.iter().filter(|finding| finding.is_failing()).cloned().collect();
+    plan_apply::report_remaining(0, &remaining_failures, out)
 }
 
 /// Runs the checks that precede any change to the machine.
@@ -237,10 +240,10 @@ fn preflight(ctx: &InitContext, stage: Stage) -> cli::Result<NodeChecker<'_>> {
     if status == Status::Fail {
         finding.fix = Some("`kubeadm reset` removes them, if they are not needed".into());
     }
-    let is_reset = ctx.site.is_reset().context("looking at /etc/kubernetes")?;
+    let is_reset = ctx.node_root.is_reset().context("looking at /etc/kubernetes")?;
     if matches!(stage, Stage::Unfinished { operation: Operation::Init, .. }) && !is_reset {
         // kubeadm would continue with the certificates and etcd data of the earlier document.
-        checker.findings.extend(ctx.compare(InspectionScope::Tree)?.critical_failures().cloned());
+        checker.findings.extend(ctx.check_drift(InspectionScope::Tree)?.critical_failures().cloned());
     }
     if !ctx.is_live {
         checker.add_finding(
@@ -251,8 +254,8 @@ fn preflight(ctx: &InitContext, stage: Stage) -> cli::Result<NodeChecker<'_>> {
         return Ok(checker);
     }
     checker.check_address();
-    checker.check_versions(&ctx.kubeadm);
-    checker.check_runtime(&ctx.init.cri_socket);
+    checker.check_versions(&ctx.kubeadm_program);
+    checker.check_runtime(&ctx.init_options.cri_socket);
     if is_reset {
         check_no_existing_cluster(&ctx.endpoint()?, &mut checker);
     }
@@ -287,36 +290,38 @@ fn apply(
         endpoint: ctx.endpoint()?,
         ca_cert_hash: String::new(),
         token: Some(Token::generate().context("creating a token")?),
-        token_expires: Some(SystemTime::now() + Duration::from_hours(ctx.init.token_ttl_hours.into())),
+        token_expires: Some(
+            SystemTime::now() + Duration::from_hours(ctx.init_options.token_ttl_hours.into()),
+        ),
         certificate_key: Some(CertificateKey::generate().context("creating a certificate key")?),
         certificate_key_expires: None,
     };
-    let document = ctx.render_config(Some(&credentials))?;
+    let kubeadm_config = ctx.render_config(Some(&credentials))?;
     let change = kubeadm::change_record(ctx.host(), Some(&ctx.render_config(None)?));
-    let mut call = ctx.kubeadm_call(stage, document, timeout);
-    call.secrets = credentials.secrets();
-    let desired = ctx.desired()?;
-    let _lock = ctx.site.start_run(Operation::Init).context("beginning")?;
+    let mut invocation = ctx.kubeadm_invocation(stage, kubeadm_config, timeout);
+    invocation.secrets = credentials.secrets();
+    let desired_settings = ctx.desired_settings()?;
+    let _lock = ctx.node_root.start_run(Operation::Init).context("beginning")?;
     let mut steps = StepReporter::new(out);
-    if let Err(failure) = call.run() {
-        ctx.site.fail_run(Operation::Init, stage, &failure).context("ending")?;
+    if let Err(failure) = invocation.run() {
+        ctx.node_root.fail_run(Operation::Init, stage, &failure).context("ending")?;
         steps.failed("kubeadm-init", failure.code())?;
-        return handle_failure(failure, &call);
+        return handle_failure(failure, &invocation);
     }
     steps.done("kubeadm-init")?;
     // kubeadm has uploaded the certificates by now, so this is the latest possible expiry.
     credentials.certificate_key_expires = Some(SystemTime::now() + UPLOADED_CERTS_TTL);
-    let ca = ctx.site.path("/etc/kubernetes/pki/ca.crt");
-    let ca = files::read(&ca, 1 << 20).context("reading the cluster's CA")?;
-    credentials.ca_cert_hash = kubeadm::ca_pin(&ca).context("reading the cluster's CA")?;
+    let ca_path = ctx.node_root.path("/etc/kubernetes/pki/ca.crt");
+    let ca_pem = files::read(&ca_path, 1 << 20).context("reading the cluster's CA")?;
+    credentials.ca_cert_hash = kubeadm::ca_pin(&ca_pem).context("reading the cluster's CA")?;
     let path =
-        credentials_path.unwrap_or_else(|| ctx.site.path("/var/lib/bareplane/kubeadm/credentials.json"));
+        credentials_path.unwrap_or_else(|| ctx.node_root.path("/var/lib/bareplane/kubeadm/credentials.json"));
     credentials.store(&path).context("keeping the credentials")?;
-    desired.store_baseline(&ctx.new_checker(), &ctx.site).context("recording the settings")?;
-    ctx.site.finish_run(Operation::Init).context("ending")?;
+    desired_settings.store_baseline(&ctx.new_checker(), &ctx.node_root).context("recording the settings")?;
+    ctx.node_root.finish_run(Operation::Init).context("ending")?;
     out.emit(&change)?;
     out.emit(&credentials.to_record(Some(&path), SystemTime::now()))?;
-    report(&ctx.compare(InspectionScope::Host)?, out)
+    report_findings(&ctx.check_drift(InspectionScope::Host)?, out)
 }
 
 /// Maps a failure of kubeadm's preflight checks to status 1, and any other failure to an error.

@@ -1,4 +1,5 @@
-//! Command-line options, and the context that is resolved from them.
+//! Command-line options of kubeadm-init, and the `InitContext` (platform, host, kubeadm settings) built from
+//! them.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -87,11 +88,11 @@ enum ConfigVersion {
 pub(crate) struct InitContext {
     pub(crate) platform: Platform,
     host_index: usize,
-    pub(crate) site: NodeRoot,
+    pub(crate) node_root: NodeRoot,
     /// Whether the target is the running machine, not an image tree.
     pub(crate) is_live: bool,
-    pub(crate) init: InitOptions,
-    pub(crate) kubeadm: PathBuf,
+    pub(crate) init_options: InitOptions,
+    pub(crate) kubeadm_program: PathBuf,
     extra_args: Vec<String>,
 }
 
@@ -99,14 +100,14 @@ impl InitArgs {
     pub(crate) fn resolve(&self) -> cli::Result<InitContext> {
         let platform = self.file.parse_document(platform::parse)?;
         let target = RootArgs { root: self.root.clone(), journal: None, host: self.host.clone() };
-        let name = target.find_host(&platform)?.name.clone();
-        let host_index = platform.hosts.iter().position(|host| host.name == name).unwrap_or_default();
+        let host_name = target.find_host(&platform)?.name.clone();
+        let host_index = platform.hosts.iter().position(|host| host.name == host_name).unwrap_or_default();
         let mut extra_args = self.words.clone();
         let root = self.root.canonicalize().context(format!("opening {}", self.root.display()))?;
         if !target.is_live() {
             extra_args.extend(["--rootfs".to_owned(), root.display().to_string()]);
         }
-        let init = InitOptions {
+        let init_options = InitOptions {
             api_version: match self.config_version {
                 ConfigVersion::V1beta3 => ApiVersion::V1Beta3,
                 ConfigVersion::V1beta4 => ApiVersion::V1Beta4,
@@ -144,10 +145,10 @@ impl InitArgs {
         };
         Ok(InitContext {
             host_index,
-            site: NodeRoot::new(root),
+            node_root: NodeRoot::new(root),
             is_live: target.is_live(),
-            init,
-            kubeadm: self.kubeadm.clone(),
+            init_options,
+            kubeadm_program: self.kubeadm.clone(),
             extra_args,
             platform,
         })
@@ -162,49 +163,52 @@ impl InitContext {
     /// Renders kubeadm's configuration. With `secrets`, the result must only be written to kubeadm's standard
     /// input.
     pub(crate) fn render_config(&self, secrets: Option<&Credentials>) -> cli::Result<String> {
-        let mut init = self.init.clone();
+        let mut init_options = self.init_options.clone();
         if let Some(secrets) = secrets {
-            init.token.clone_from(&secrets.token);
-            init.certificate_key.clone_from(&secrets.certificate_key);
-            init.redact_secrets = false;
+            init_options.token.clone_from(&secrets.token);
+            init_options.certificate_key.clone_from(&secrets.certificate_key);
+            init_options.redact_secrets = false;
         }
-        kubeadm::render_init_config(&self.platform, self.host(), &init)
+        kubeadm::render_init_config(&self.platform, self.host(), &init_options)
             .context(format!("rendering for {}", self.host().name))
     }
 
     pub(crate) fn stage(&self) -> cli::Result<Stage> {
-        self.site.stage_for(Operation::Init).context("looking at /etc/kubernetes")
+        self.node_root.stage_for(Operation::Init).context("looking at /etc/kubernetes")
     }
 
     pub(crate) fn new_checker(&self) -> NodeChecker<'_> {
         NodeChecker::new("kubeadm-init", &self.platform, self.host())
     }
 
-    pub(crate) fn desired(&self) -> cli::Result<DesiredSettings> {
-        DesiredSettings::for_init(&self.platform, self.host(), &self.init, &self.site)
+    pub(crate) fn desired_settings(&self) -> cli::Result<DesiredSettings> {
+        DesiredSettings::for_init(&self.platform, self.host(), &self.init_options, &self.node_root)
             .context("comparing the settings")
     }
 
-    /// Compares the node with the documents; `access` applies if it is this machine.
-    pub(crate) fn compare(&self, access: InspectionScope) -> cli::Result<NodeChecker<'_>> {
+    /// Compares the node's actual settings with the platform document and kubeadm options. `scope` applies
+    /// only to the running machine.
+    pub(crate) fn check_drift(&self, scope: InspectionScope) -> cli::Result<NodeChecker<'_>> {
         let mut checker = self.new_checker();
-        let access = if self.is_live { access } else { InspectionScope::Tree };
-        checker.check_drift(&self.site, &self.desired()?, access).context("comparing the settings")?;
+        let scope = if self.is_live { scope } else { InspectionScope::Tree };
+        checker
+            .check_drift(&self.node_root, &self.desired_settings()?, scope)
+            .context("comparing the settings")?;
         Ok(checker)
     }
 
     pub(crate) fn endpoint(&self) -> cli::Result<String> {
-        kubeadm::control_plane_endpoint(&self.platform, &self.init).context("reading the platform")
+        kubeadm::control_plane_endpoint(&self.platform, &self.init_options).context("reading the platform")
     }
 
     /// Builds the `kubeadm init` call. When resuming, ignores the preflight errors that the files of the
     /// unfinished run would cause.
-    pub(crate) fn kubeadm_call(&self, stage: Stage, config: String, timeout: Duration) -> Invocation {
+    pub(crate) fn kubeadm_invocation(&self, stage: Stage, config: String, timeout: Duration) -> Invocation {
         let mut args: Vec<_> = ["init", "--config", "/dev/stdin", "--upload-certs"].map(str::to_owned).into();
         if matches!(stage, Stage::Unfinished { operation: Operation::Init, .. }) {
             args.extend(Invocation::ignore_leftovers_flag(self.platform.network.api_port, &self.extra_args));
         }
         args.extend(self.extra_args.iter().cloned());
-        Invocation { program: self.kubeadm.clone(), args, config, secrets: Vec::new(), timeout }
+        Invocation { program: self.kubeadm_program.clone(), args, config, secrets: Vec::new(), timeout }
     }
 }
