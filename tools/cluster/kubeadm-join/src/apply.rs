@@ -29,7 +29,7 @@ pub(crate) fn preflight(ctx: &JoinContext, stage: Stage) -> cli::Result<NodeChec
 }
 
 /// Prints the findings that apply cannot fix, and warns of the minor ones.
-pub(crate) fn report(checker: &NodeChecker, out: &mut Out) -> cli::Result {
+pub(crate) fn report_findings(checker: &NodeChecker, out: &mut Out) -> cli::Result {
     checker.findings.iter().filter(|finding| finding.status == Status::Warn).for_each(cli::warn_finding);
     plan_apply::report_remaining(0, &checker.failures().cloned().collect::<Vec<_>>(), out)
 }
@@ -76,10 +76,10 @@ fn check_machine(ctx: &JoinContext, stage: Stage) -> cli::Result<NodeChecker<'_>
         finding.fix = Some("`kubeadm reset` removes them, if they are not needed".into());
     }
     if matches!(stage, Stage::Unfinished { operation: Operation::Join, .. })
-        && !ctx.site.is_reset().context("looking at /etc/kubernetes")?
+        && !ctx.node_root.is_reset().context("looking at /etc/kubernetes")?
     {
         // The unfinished join may have been one to another cluster.
-        checker.findings.extend(ctx.compare()?.critical_failures().cloned());
+        checker.findings.extend(ctx.check_drift()?.critical_failures().cloned());
     }
     let needs_credentials = !ctx.has_joined(stage);
     if let Some(credentials) = ctx.credentials().filter(|_| needs_credentials) {
@@ -98,8 +98,8 @@ fn check_machine(ctx: &JoinContext, stage: Stage) -> cli::Result<NodeChecker<'_>
         return Ok(checker);
     }
     checker.check_address();
-    checker.check_versions(&ctx.kubeadm);
-    checker.check_runtime(&ctx.socket);
+    checker.check_versions(&ctx.kubeadm_program);
+    checker.check_runtime(&ctx.cri_socket);
     Ok(checker)
 }
 
@@ -119,8 +119,9 @@ fn check_credential_expiry(credentials: &Credentials, is_control_plane: bool, ch
                 format!("{label} is valid for {}", crate::secrets::format_duration(remaining)),
             ),
             Err(overdue) => {
-                let ago = crate::secrets::format_duration(overdue.duration());
-                let finding = checker.add_finding(check, Status::Fail, format!("{label} expired {ago} ago"));
+                let overdue_text = crate::secrets::format_duration(overdue.duration());
+                let finding =
+                    checker.add_finding(check, Status::Fail, format!("{label} expired {overdue_text} ago"));
                 finding.fix = Some("`kubeadm-join renew` on a control plane".into());
                 finding
             }
@@ -172,18 +173,18 @@ fn check_cluster(credentials: &Credentials, checker: &mut NodeChecker) {
 
 pub(crate) fn apply(ctx: &JoinContext, timeout: Duration, force: bool, out: &mut Out) -> cli::Result {
     let stage = ctx.stage()?;
-    let desired = ctx.desired()?;
+    let desired_settings = ctx.desired_settings()?;
     if ctx.has_joined(stage) {
         if force {
-            desired.accept_unobservable(&ctx.site).context("recording the settings")?;
+            desired_settings.accept_unobservable(&ctx.node_root).context("recording the settings")?;
         }
-        return report(&ctx.compare()?, out);
+        return report_findings(&ctx.check_drift()?, out);
     }
     let change = kubeadm::change_record(ctx.host(), Some(&ctx.render_config(true)?));
     // Registration is a worker's last step, so a registered worker needs no further kubeadm run.
     let is_done = !ctx.is_control_plane
         && matches!(stage, Stage::Unfinished { operation: Operation::Join, is_registered: true });
-    if !is_done || ctx.compare()?.critical_failures().next().is_some() {
+    if !is_done || ctx.check_drift()?.critical_failures().next().is_some() {
         let checker = if force { preflight(ctx, stage)? } else { preflight_with_wait(ctx, stage)? };
         if checker.has_failures() && !force {
             checker.failures().try_for_each(|finding| out.emit(finding))?;
@@ -192,11 +193,11 @@ pub(crate) fn apply(ctx: &JoinContext, timeout: Duration, force: bool, out: &mut
         }
         checker.failures_and_warnings().for_each(cli::warn_finding);
     }
-    let call = ctx.kubeadm_call(stage, ctx.render_config(false)?, timeout);
-    let _lock = ctx.site.start_run(Operation::Join).context("beginning")?;
+    let invocation = ctx.kubeadm_invocation(stage, ctx.render_config(false)?, timeout);
+    let _lock = ctx.node_root.start_run(Operation::Join).context("beginning")?;
     let mut steps = StepReporter::new(out);
-    if !is_done && let Err(failure) = call.run() {
-        ctx.site.fail_run(Operation::Join, stage, &failure).context("ending")?;
+    if !is_done && let Err(failure) = invocation.run() {
+        ctx.node_root.fail_run(Operation::Join, stage, &failure).context("ending")?;
         steps.failed("kubeadm-join", failure.code())?;
         return match failure {
             // A failure of kubeadm's preflight checks gives status 1; any other failure is an error.
@@ -204,12 +205,12 @@ pub(crate) fn apply(ctx: &JoinContext, timeout: Duration, force: bool, out: &mut
                 reasons.iter().for_each(|reason| cli::warn(format!("kubeadm's checks: {reason}")));
                 Ok(Answer::No)
             }
-            failure => Err(failure).context(format!("running {}", call.command_line())),
+            failure => Err(failure).context(format!("running {}", invocation.command_line())),
         };
     }
     steps.done("kubeadm-join")?;
-    desired.store_baseline(&ctx.new_checker(), &ctx.site).context("recording the settings")?;
-    ctx.site.finish_run(Operation::Join).context("ending")?;
+    desired_settings.store_baseline(&ctx.new_checker(), &ctx.node_root).context("recording the settings")?;
+    ctx.node_root.finish_run(Operation::Join).context("ending")?;
     out.emit(&change)?;
-    report(&ctx.compare()?, out)
+    report_findings(&ctx.check_drift()?, out)
 }

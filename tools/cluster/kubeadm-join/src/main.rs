@@ -153,7 +153,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             let stage = ctx.stage()?;
             let mut checker = apply::preflight(&ctx, stage)?;
             if ctx.has_joined(stage) {
-                checker.findings.extend(ctx.compare()?.findings);
+                checker.findings.extend(ctx.check_drift()?.findings);
             } else if matches!(stage, Stage::Unfinished { operation: Operation::Join, .. }) {
                 let reason = "the node has not joined completely";
                 checker
@@ -167,16 +167,16 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             let config = ctx.credentials().map(|_| ctx.render_config(true)).transpose()?;
             let stage = ctx.stage()?;
             if ctx.has_joined(stage) {
-                return apply::report(&ctx.compare()?, out);
+                return apply::report_findings(&ctx.check_drift()?, out);
             }
             let checker = apply::preflight(&ctx, stage)?;
             if checker.has_conflicting_state() {
-                return apply::report(&checker, out);
+                return apply::report_findings(&checker, out);
             }
             checker.failures_and_warnings().for_each(cli::warn_finding);
             cli::verbose(format!(
                 "would run: {}",
-                ctx.kubeadm_call(stage, String::new(), apply::REQUEST_TIMEOUT).command_line()
+                ctx.kubeadm_invocation(stage, String::new(), apply::REQUEST_TIMEOUT).command_line()
             ));
             out.emit(&kubeadm::change_record(ctx.host(), config.as_deref()))?;
             Ok(Answer::No)
@@ -195,7 +195,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 
 impl options::JoinContext {
     fn stage(&self) -> cli::Result<Stage> {
-        self.site.stage_for(Operation::Join).context("looking at /etc/kubernetes")
+        self.node_root.stage_for(Operation::Join).context("looking at /etc/kubernetes")
     }
 
     /// Returns whether the host has joined in its intended role.

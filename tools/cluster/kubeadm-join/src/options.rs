@@ -1,4 +1,4 @@
-//! Command-line options for joining, and the context that is resolved from them.
+//! Command-line options of kubeadm-join, and the `JoinContext` (platform, host, credentials) built from them.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -79,17 +79,17 @@ impl From<ConfigVersion> for ApiVersion {
 pub(crate) struct JoinContext {
     pub(crate) platform: Platform,
     host_index: usize,
-    pub(crate) site: NodeRoot,
+    pub(crate) node_root: NodeRoot,
     /// Whether the target is the running machine, not an image tree.
     pub(crate) is_live: bool,
     credentials: Option<Credentials>,
     pub(crate) is_control_plane: bool,
-    pub(crate) socket: String,
-    pub(crate) kubeadm: PathBuf,
-    api: ApiVersion,
+    pub(crate) cri_socket: String,
+    pub(crate) kubeadm_program: PathBuf,
+    api_version: ApiVersion,
     patches: Option<String>,
     endpoint: Option<String>,
-    extra: Vec<ExtraConfig>,
+    extra_configs: Vec<ExtraConfig>,
     extra_args: Vec<String>,
 }
 
@@ -102,15 +102,15 @@ impl JoinArgs {
             Some(role) => role == JoinRole::ControlPlane,
             None => host.has_role(Role::ControlPlane),
         };
-        let name = host.name.clone();
+        let host_name = host.name.clone();
         let root = self.root.canonicalize().context(format!("opening {}", self.root.display()))?;
         let mut extra_args = self.words.clone();
         if !target.is_live() {
             extra_args.extend(["--rootfs".to_owned(), root.display().to_string()]);
         }
         Ok(JoinContext {
-            host_index: platform.hosts.iter().position(|host| host.name == name).unwrap_or_default(),
-            site: NodeRoot::new(root),
+            host_index: platform.hosts.iter().position(|host| host.name == host_name).unwrap_or_default(),
+            node_root: NodeRoot::new(root),
             is_live: target.is_live(),
             credentials: self
                 .credentials
@@ -118,12 +118,12 @@ impl JoinArgs {
                 .map(|path| Credentials::load(path).context("reading the credentials"))
                 .transpose()?,
             is_control_plane,
-            socket: self.cri_socket.clone(),
-            kubeadm: self.kubeadm.clone(),
-            api: self.config_version.into(),
+            cri_socket: self.cri_socket.clone(),
+            kubeadm_program: self.kubeadm.clone(),
+            api_version: self.config_version.into(),
             patches: self.patches.clone(),
             endpoint: self.endpoint.clone(),
-            extra: self
+            extra_configs: self
                 .extra
                 .iter()
                 .map(|file| file.parse_document(ExtraConfig::parse))
@@ -155,42 +155,51 @@ impl JoinContext {
         NodeChecker::new("kubeadm-join", &self.platform, self.host())
     }
 
-    pub(crate) fn desired(&self) -> cli::Result<DesiredSettings> {
-        let cluster = InitOptions {
-            api_version: self.api,
+    pub(crate) fn desired_settings(&self) -> cli::Result<DesiredSettings> {
+        let init_options = InitOptions {
+            api_version: self.api_version,
             endpoint: self.endpoint.clone(),
-            cri_socket: self.socket.clone(),
+            cri_socket: self.cri_socket.clone(),
             patches: self.patches.clone(),
-            extra_configs: self.extra.clone(),
+            extra_configs: self.extra_configs.clone(),
             ..InitOptions::default()
         };
-        DesiredSettings::for_join(&self.platform, self.host(), &cluster, self.credentials(), &self.site)
-            .context("comparing the settings")
+        DesiredSettings::for_join(
+            &self.platform,
+            self.host(),
+            &init_options,
+            self.credentials(),
+            &self.node_root,
+        )
+        .context("comparing the settings")
     }
 
-    /// Compares the node with the documents and the credentials.
-    pub(crate) fn compare(&self) -> cli::Result<NodeChecker<'_>> {
+    /// Compares the node's actual settings with the platform document, the kubeadm options and the join
+    /// credentials.
+    pub(crate) fn check_drift(&self) -> cli::Result<NodeChecker<'_>> {
         let mut checker = self.new_checker();
-        let access = if self.is_live { InspectionScope::Host } else { InspectionScope::Tree };
-        checker.check_drift(&self.site, &self.desired()?, access).context("comparing the settings")?;
+        let scope = if self.is_live { InspectionScope::Host } else { InspectionScope::Tree };
+        checker
+            .check_drift(&self.node_root, &self.desired_settings()?, scope)
+            .context("comparing the settings")?;
         Ok(checker)
     }
 
     pub(crate) fn render_config(&self, omit_secrets: bool) -> cli::Result<String> {
-        let join = JoinOptions {
-            api_version: self.api,
+        let join_options = JoinOptions {
+            api_version: self.api_version,
             credentials: self.require_credentials()?,
-            cri_socket: self.socket.clone(),
+            cri_socket: self.cri_socket.clone(),
             patches: self.patches.clone(),
             control_plane: self.is_control_plane,
             redact_secrets: omit_secrets,
         };
-        kubeadm::render_join_config(&self.platform, self.host(), &join)
+        kubeadm::render_join_config(&self.platform, self.host(), &join_options)
             .context(format!("rendering for {}", self.host().name))
     }
 
     /// Builds the `kubeadm join` call. When resuming, skips the work that the interrupted run completed.
-    pub(crate) fn kubeadm_call(&self, stage: Stage, config: String, timeout: Duration) -> Invocation {
+    pub(crate) fn kubeadm_invocation(&self, stage: Stage, config: String, timeout: Duration) -> Invocation {
         let mut args: Vec<_> = ["join", "--config", "/dev/stdin"].map(str::to_owned).into();
         if let Stage::Unfinished { operation: Operation::Join, is_registered } = stage {
             args.extend(Invocation::ignore_leftovers_flag(self.platform.network.api_port, &self.extra_args));
@@ -201,6 +210,6 @@ impl JoinContext {
         }
         args.extend(self.extra_args.iter().cloned());
         let secrets = self.credentials.as_ref().map(Credentials::secrets).unwrap_or_default();
-        Invocation { program: self.kubeadm.clone(), args, config, secrets, timeout }
+        Invocation { program: self.kubeadm_program.clone(), args, config, secrets, timeout }
     }
 }

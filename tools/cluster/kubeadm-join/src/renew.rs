@@ -54,36 +54,37 @@ impl RenewArgs {
         let target = RootArgs { root: self.root.clone(), journal: None, host: self.host.clone() };
         let host = target.find_host(&platform)?;
         let root = self.root.canonicalize().context(format!("opening {}", self.root.display()))?;
-        let site = NodeRoot::new(&root);
-        if site.stage().context("looking at /etc/kubernetes")? != Stage::ControlPlane {
+        let node_root = NodeRoot::new(&root);
+        if node_root.stage().context("looking at /etc/kubernetes")? != Stage::ControlPlane {
             let reason = format!("{} is not a running control plane", host.name);
             return Err(Error::invalid("looking at /etc/kubernetes", reason).hint("run it on one that does"));
         }
-        let ca = files::read(&site.path("/etc/kubernetes/pki/ca.crt"), 1 << 20)
+        let ca_pem = files::read(&node_root.path("/etc/kubernetes/pki/ca.crt"), 1 << 20)
             .context("reading the cluster's CA")?;
-        let key = if self.no_certificates {
+        let certificate_key = if self.no_certificates {
             None
         } else {
             Some(CertificateKey::generate().context("creating a key")?)
         };
-        let init = InitOptions {
+        let init_options = InitOptions {
             api_version: self.config_version.into(),
             endpoint: self.endpoint.clone(),
             token_ttl_hours: token_hours,
             token: Some(Token::generate().context("creating a token")?),
-            certificate_key: key,
+            certificate_key,
             redact_secrets: false,
             ..InitOptions::default()
         };
         let mut credentials = Credentials {
-            endpoint: kubeadm::control_plane_endpoint(&platform, &init).context("reading the platform")?,
-            ca_cert_hash: kubeadm::ca_pin(&ca).context("reading the cluster's CA")?,
-            token: init.token.clone(),
+            endpoint: kubeadm::control_plane_endpoint(&platform, &init_options)
+                .context("reading the platform")?,
+            ca_cert_hash: kubeadm::ca_pin(&ca_pem).context("reading the cluster's CA")?,
+            token: init_options.token.clone(),
             token_expires: None,
-            certificate_key: init.certificate_key.clone(),
+            certificate_key: init_options.certificate_key.clone(),
             certificate_key_expires: None,
         };
-        let config = kubeadm::render_init_config(&platform, host, &init)
+        let config = kubeadm::render_init_config(&platform, host, &init_options)
             .context(format!("rendering for {}", host.name))?;
         let mut steps = StepReporter::new(out);
         let mut run_step = |step: &str, args: &[&str]| {
@@ -92,23 +93,23 @@ impl RenewArgs {
                 args.extend(["--rootfs".to_owned(), root.display().to_string()]);
             }
             let secrets = credentials.secrets();
-            let call = Invocation {
+            let invocation = Invocation {
                 program: self.kubeadm.clone(),
                 args,
                 config: config.clone(),
                 secrets,
                 timeout: KUBEADM_TIMEOUT,
             };
-            match call.run() {
+            match invocation.run() {
                 Ok(_) => steps.done(step),
                 Err(failure) => {
                     steps.failed(step, failure.code())?;
-                    Err(failure).context(format!("running {}", call.command_line()))
+                    Err(failure).context(format!("running {}", invocation.command_line()))
                 }
             }
         };
         run_step("token", &["token", "create", "--config", "/dev/stdin"])?;
-        if init.certificate_key.is_some() {
+        if init_options.certificate_key.is_some() {
             run_step(
                 "certificates",
                 &["init", "phase", "upload-certs", "--upload-certs", "--config", "/dev/stdin"],

@@ -35,18 +35,18 @@ pub(crate) struct MintTokenArgs {
 impl MintTokenArgs {
     pub(crate) fn run(&self, out: &mut Out) -> cli::Result {
         let now = SystemTime::now();
-        let ca = files::read(&self.ca, MAX_INPUT_BYTES).context("reading the cluster's CA")?;
+        let ca_bytes = files::read(&self.ca, MAX_INPUT_BYTES).context("reading the cluster's CA")?;
         let token = Token::generate().context("creating a token")?;
-        let expires = (!self.ttl.is_zero()).then(|| now + *self.ttl);
+        let expires_at = (!self.ttl.is_zero()).then(|| now + *self.ttl);
         let credentials = Credentials {
             endpoint: self.endpoint.to_string(),
-            ca_cert_hash: kubeadm::ca_pin(&ca).context(format!("reading {}", self.ca.display()))?,
+            ca_cert_hash: kubeadm::ca_pin(&ca_bytes).context(format!("reading {}", self.ca.display()))?,
             token: Some(token.clone()),
-            token_expires: expires,
+            token_expires: expires_at,
             certificate_key: None,
             certificate_key_expires: None,
         };
-        let manifest = kubeadm::token_secret_manifest(&token, expires);
+        let manifest = kubeadm::token_secret_manifest(&token, expires_at);
         files::replace(&self.secret, manifest.as_bytes(), &Attributes::mode(0o600))
             .context("writing the Secret")?;
         store_credentials(&credentials, &self.out, now, out)
@@ -66,8 +66,9 @@ pub(crate) struct ParseArgs {
 
 impl ParseArgs {
     pub(crate) fn run(&self, out: &mut Out) -> cli::Result {
-        let text = typography::normalize_command_line(&self.printed.read_text(MAX_INPUT_BYTES)?);
-        let credentials = kubeadm::parse_join_command(&text).context(format!("reading {}", self.printed))?;
+        let join_command = typography::normalize_command_line(&self.printed.read_text(MAX_INPUT_BYTES)?);
+        let credentials =
+            kubeadm::parse_join_command(&join_command).context(format!("reading {}", self.printed))?;
         store_credentials(&credentials, &self.out, SystemTime::now(), out)
     }
 }
@@ -93,9 +94,9 @@ pub(crate) struct CaHashArgs {
 
 impl CaHashArgs {
     pub(crate) fn run(&self, out: &mut Out) -> cli::Result {
-        let text = self.file.read(MAX_INPUT_BYTES)?;
-        let pin = kubeadm::ca_pin(&text).context(format!("reading {}", self.file))?;
-        out.write(format!("{pin}\n").as_bytes())?;
+        let ca_bytes = self.file.read(MAX_INPUT_BYTES)?;
+        let ca_hash = kubeadm::ca_pin(&ca_bytes).context(format!("reading {}", self.file))?;
+        out.write(format!("{ca_hash}\n").as_bytes())?;
         Ok(Answer::Yes)
     }
 }
@@ -120,13 +121,13 @@ impl VerifyArgs {
         let Some(token) = &credentials.token else {
             return Err(Error::invalid("reading the credentials", "they contain no token"));
         };
-        let info = match &self.from {
+        let cluster_info_json = match &self.from {
             Some(input) => input.read_text(MAX_INPUT_BYTES)?,
             None => cluster_info::fetch(&credentials.endpoint, Instant::now() + *self.timeout)
                 .context(format!("asking {} for cluster-info", credentials.endpoint))?,
         };
-        let verdict = cluster_info::verify(&info, token, Some(&credentials.ca_cert_hash));
-        let (status, severity, reason, current) = match &verdict {
+        let verdict = cluster_info::verify(&cluster_info_json, token, Some(&credentials.ca_cert_hash));
+        let (status, severity, reason, verified_server) = match &verdict {
             Ok(verified) => (
                 Status::Pass,
                 Severity::Info,
@@ -141,7 +142,7 @@ impl VerifyArgs {
             check: "cluster-info".into(),
             status,
             severity,
-            current,
+            current: verified_server,
             want: Some(credentials.ca_cert_hash.clone()),
             why: reason,
             fix: verdict
@@ -211,8 +212,8 @@ mod tests {
 
     #[test]
     fn formats_durations_with_decreasing_precision() {
-        let formatted = |seconds| format_duration(Duration::from_secs(seconds));
-        assert_eq!(formatted(2 * 3600 + 60), "2 h 1 min");
-        assert_eq!([formatted(59), formatted(3599), formatted(172_800)], ["59 s", "59 min", "2 days"]);
+        let format_secs = |seconds| format_duration(Duration::from_secs(seconds));
+        assert_eq!(format_secs(2 * 3600 + 60), "2 h 1 min");
+        assert_eq!([format_secs(59), format_secs(3599), format_secs(172_800)], ["59 s", "59 min", "2 days"]);
     }
 }
