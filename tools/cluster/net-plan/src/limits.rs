@@ -17,15 +17,15 @@ const MIN_IPV6_MTU: u32 = 1280;
 pub(crate) fn findings(plan: &NetworkPlan) -> Vec<Finding> {
     let mut findings = Vec::new();
     for network in &plan.networks {
-        let current = network.cidr.to_string();
-        let limit = match network.kind {
+        let cidr_text = network.cidr.to_string();
+        let violation = match network.kind {
             NetworkKind::Services => limits::check_service_network(&network.cidr),
             NetworkKind::Pods => {
                 limits::check_pod_network(&network.cidr, node_mask(plan, network.cidr.family()))
             }
             NetworkKind::Nodes | NetworkKind::Bmcs => None,
         };
-        findings.extend(limit.map(|limit| limit_finding(plan, &network.path, current, limit)));
+        findings.extend(violation.map(|violation| limit_finding(plan, &network.path, cidr_text, violation)));
         if network.kind == NetworkKind::Pods {
             findings.extend(check_pool_capacity(plan, network));
             findings.extend(check_encapsulation(plan, network));
@@ -57,35 +57,40 @@ pub(crate) fn block_size(plan: &NetworkPlan, family: Family) -> Option<u8> {
 /// Checks that the pod network is large enough for the nodes and their pods.
 fn check_pool_capacity(plan: &NetworkPlan, network: &Network) -> Vec<Finding> {
     let (cidr, family) = (&network.cidr, network.cidr.family());
-    let current = cidr.to_string();
+    let cidr_text = cidr.to_string();
     let block_size = block_size(plan, family);
     if let Some(limit) = block_size.and_then(|block_size| limits::check_ip_pool(cidr, block_size)) {
-        return vec![limit_finding(plan, &network.path, current, limit)];
+        return vec![limit_finding(plan, &network.path, cidr_text, limit)];
     }
-    let (nodes, pods) = (plan.node_count(), u64::from(plan.platform.cluster.max_pods));
+    let (node_count, max_pods) = (plan.node_count(), u64::from(plan.platform.cluster.max_pods));
     let mut findings = Vec::new();
     // Each node gets its own pod CIDR, whichever CNI plugin is used.
-    let ranges = cidr.subnet_count(node_mask(plan, family));
-    let ranges = block_size.map_or(ranges, |block_size| ranges.min(cidr.subnet_count(block_size)));
-    if u128::from(nodes) > ranges {
-        let reason = format!("room for {ranges} nodes, but there are {nodes}");
+    let node_range_count = cidr.subnet_count(node_mask(plan, family));
+    let node_range_count =
+        block_size.map_or(node_range_count, |block_size| node_range_count.min(cidr.subnet_count(block_size)));
+    if u128::from(node_count) > node_range_count {
+        let reason = format!("room for {node_range_count} nodes, but there are {node_count}");
         let fix = Some("use a larger network, or smaller ranges for each node".to_owned());
-        findings.push(Finding { fix, ..plan.fail(&network.path, "pool-room", current.clone(), reason) });
-    } else if cidr.address_count() < u128::from(nodes) * u128::from(pods) {
-        let reason =
-            format!("{} addresses are not enough for {nodes} nodes with {pods} pods", cidr.address_count());
+        findings.push(Finding { fix, ..plan.fail(&network.path, "pool-room", cidr_text.clone(), reason) });
+    } else if cidr.address_count() < u128::from(node_count) * u128::from(max_pods) {
+        let reason = format!(
+            "{} addresses are not enough for {node_count} nodes with {max_pods} pods",
+            cidr.address_count()
+        );
         let fix = Some("use a larger network, or lower cluster.max_pods".to_owned());
-        findings.push(Finding { fix, ..plan.warn(&network.path, "pool-room", current.clone(), reason) });
+        findings.push(Finding { fix, ..plan.warn(&network.path, "pool-room", cidr_text.clone(), reason) });
     }
     let Some(block_size) = block_size else { return findings };
-    let block = Cidr::enclosing(cidr.address(), block_size).map_or(0, |block| block.address_count());
-    if block * u128::from(MAX_BLOCKS_PER_HOST) < u128::from(pods) {
-        let reason =
-            format!("{MAX_BLOCKS_PER_HOST} blocks of /{block_size} are not enough for {pods} pods on a node");
+    let addresses_per_block = Cidr::enclosing(cidr.address(), block_size)
+        .map_or(0, |addresses_per_block| addresses_per_block.address_count());
+    if addresses_per_block * u128::from(MAX_BLOCKS_PER_HOST) < u128::from(max_pods) {
+        let reason = format!(
+            "{MAX_BLOCKS_PER_HOST} blocks of /{block_size} are not enough for {max_pods} pods on a node"
+        );
         let fix =
             Some("lower cluster.cni.block_size before Calico is installed, or cluster.max_pods".to_owned());
         let reference = Some("Calico: IPAMConfig maxBlocksPerHost".to_owned());
-        findings.push(Finding { fix, reference, ..plan.warn(&network.path, "blocks", current, reason) });
+        findings.push(Finding { fix, reference, ..plan.warn(&network.path, "blocks", cidr_text, reason) });
     }
     findings
 }

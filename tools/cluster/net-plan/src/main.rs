@@ -116,7 +116,7 @@ struct InputArgs {
 }
 
 impl InputArgs {
-    fn read(&self) -> cli::Result<(NetworkPlan, Vec<Route>)> {
+    fn read_plan_and_routes(&self) -> cli::Result<(NetworkPlan, Vec<Route>)> {
         if self.routes == Some(Input::Stdin) && self.file == Input::Stdin {
             return Err(Error::invalid(
                 "reading arguments",
@@ -124,9 +124,9 @@ impl InputArgs {
             ));
         }
         let routes = match &self.routes {
-            Some(input) => {
-                input.parse_json(16 << 20, route::parse).map_err(|error| error.hint("ip -json route"))?
-            }
+            Some(input) => input
+                .parse_json(16 << 20, route::parse_routes)
+                .map_err(|error| error.hint("ip -json route"))?,
             None => Vec::new(),
         };
         Ok((read_plan(&self.file)?, routes))
@@ -140,7 +140,7 @@ fn main() -> ExitCode {
 fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
     match &args.command {
         Command::Check { allow, source } => {
-            let (plan, routes) = source.read()?;
+            let (plan, routes) = source.read_plan_and_routes()?;
             let mut findings = overlap::findings(&plan, allow.contains(&AllowedOverlap::PodsServices));
             findings.extend(route::findings(&plan, &routes));
             findings.extend(limits::findings(&plan));
@@ -151,13 +151,13 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
             Ok(Answer::Yes)
         }
         Command::Suggest { source } => {
-            let (plan, routes) = source.read()?;
-            let (suggestions, unresolved) = suggest::suggestions(&plan, &routes);
+            let (plan, routes) = source.read_plan_and_routes()?;
+            let (suggestions, unresolved_paths) = suggest::suggestions(&plan, &routes);
             suggestions.iter().try_for_each(|difference| out.emit(difference))?;
-            unresolved
+            unresolved_paths
                 .iter()
                 .for_each(|path| cli::warn(format!("no private network of that size is free for {path}")));
-            Ok(Answer::from(unresolved.is_empty()))
+            Ok(Answer::from(unresolved_paths.is_empty()))
         }
     }
 }

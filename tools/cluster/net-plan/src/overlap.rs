@@ -9,10 +9,12 @@ use crate::plan::{Network, NetworkKind, NetworkPlan};
 pub(crate) fn findings(plan: &NetworkPlan, allow_pods_services: bool) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (n, network) in plan.networks.iter().enumerate() {
-        for other in plan.networks[..n].iter().filter(|other| network.cidr.overlaps(&other.cidr)) {
-            let both_internal = network.is_cluster_internal() && other.is_cluster_internal();
-            if !(both_internal && allow_pods_services && network.kind != other.kind) {
-                findings.push(overlap_finding(plan, network, other));
+        for earlier_network in
+            plan.networks[..n].iter().filter(|earlier_network| network.cidr.overlaps(&earlier_network.cidr))
+        {
+            let both_internal = network.is_cluster_internal() && earlier_network.is_cluster_internal();
+            if !(both_internal && allow_pods_services && network.kind != earlier_network.kind) {
+                findings.push(overlap_finding(plan, network, earlier_network));
             }
         }
         match check_reserved(plan, network) {
@@ -32,28 +34,28 @@ pub(crate) fn findings(plan: &NetworkPlan, allow_pods_services: bool) -> Vec<Fin
     findings
 }
 
-fn overlap_finding(plan: &NetworkPlan, network: &Network, other: &Network) -> Finding {
-    let reason = format!("it overlaps {} {}", other.path, other.cidr);
-    let fix = (network.is_cluster_internal() || other.is_cluster_internal())
+fn overlap_finding(plan: &NetworkPlan, network: &Network, other_network: &Network) -> Finding {
+    let reason = format!("it overlaps {} {}", other_network.path, other_network.cidr);
+    let fix = (network.is_cluster_internal() || other_network.is_cluster_internal())
         .then(|| "`net-plan suggest` names a free network".to_owned());
-    let current = network.cidr.to_string();
-    if network.is_cluster_internal() || other.is_cluster_internal() {
-        return Finding { fix, ..plan.fail(&network.path, "overlap", current, reason) };
+    let cidr_text = network.cidr.to_string();
+    if network.is_cluster_internal() || other_network.is_cluster_internal() {
+        return Finding { fix, ..plan.fail(&network.path, "overlap", cidr_text, reason) };
     }
     // BMCs on the node network work, so this only warns: an attacker in a pod could reach them.
     let reference = (network.kind == NetworkKind::Bmcs)
         .then(|| "NSA, CISA: Harden Baseboard Management Controllers".to_owned());
-    Finding { reference, ..plan.warn(&network.path, "overlap", current, reason) }
+    Finding { reference, ..plan.warn(&network.path, "overlap", cidr_text, reason) }
 }
 
 fn check_reserved(plan: &NetworkPlan, network: &Network) -> Option<Finding> {
     let range = cidr::reserved_ranges().find(|range| range.cidr.overlaps(&network.cidr))?;
     let reason = format!("it overlaps {}, which is {}", range.cidr, range.purpose);
-    let current = network.cidr.to_string();
+    let cidr_text = network.cidr.to_string();
     let finding = if range.is_overlap_tolerable {
-        plan.warn(&network.path, "reserved", current, reason)
+        plan.warn(&network.path, "reserved", cidr_text, reason)
     } else {
-        plan.fail(&network.path, "reserved", current, reason)
+        plan.fail(&network.path, "reserved", cidr_text, reason)
     };
     Some(Finding { reference: Some(range.reference.into()), ..finding })
 }

@@ -6,7 +6,7 @@ use cidr::Cidr;
 use platform::{Platform, Problem};
 use records::{Finding, Severity, Status};
 
-/// The purpose of a network.
+/// The kind of endpoint that a network provides addresses for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NetworkKind {
     Nodes,
@@ -36,7 +36,7 @@ impl Network {
 pub(crate) struct NetworkPlan {
     pub(crate) platform: Platform,
     pub(crate) networks: Vec<Network>,
-    tree: yaml::Node,
+    yaml_tree: yaml::Node,
     file: String,
 }
 
@@ -49,7 +49,7 @@ impl NetworkPlan {
             .into_iter()
             .map(|(path, cidr)| Network { kind: kind_from_path(&path), path, cidr })
             .collect();
-        Ok(Self { platform, networks, tree, file: file.to_owned() })
+        Ok(Self { platform, networks, yaml_tree: tree, file: file.to_owned() })
     }
 
     /// Returns the virtual addresses, each with its document path.
@@ -72,7 +72,7 @@ impl NetworkPlan {
             status: Status::Fail,
             severity: Severity::Critical,
             file: Some(self.file.clone()),
-            line: Some(self.tree.locate(path).0),
+            line: Some(self.yaml_tree.locate(path).0),
             current: Some(current),
             why: reason,
             ..Finding::default()

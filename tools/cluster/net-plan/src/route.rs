@@ -21,7 +21,7 @@ pub(crate) struct Route {
 }
 
 /// Parses one or more concatenated JSON arrays of routes.
-pub(crate) fn parse(text: &[u8]) -> serde_json::Result<Vec<Route>> {
+pub(crate) fn parse_routes(text: &[u8]) -> serde_json::Result<Vec<Route>> {
     let arrays = serde_json::Deserializer::from_slice(text).into_iter::<Vec<Route>>();
     Ok(arrays.collect::<Result<Vec<_>, _>>()?.into_iter().flatten().collect())
 }
@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     fn destinations(json: &str) -> Vec<String> {
-        let routes = parse(json.as_bytes()).unwrap();
+        let routes = parse_routes(json.as_bytes()).unwrap();
         routes.iter().filter_map(Route::external_destination).map(|cidr| cidr.to_string()).collect()
     }
 
@@ -95,7 +95,7 @@ mod tests {
     #[test]
     fn rejects_input_that_is_not_a_route_list() {
         for text in ["{", "{}", "[1]", "[{\"dev\":\"eth0\"}]", "default via 10.0.0.1"] {
-            assert!(parse(text.as_bytes()).is_err(), "{text}");
+            assert!(parse_routes(text.as_bytes()).is_err(), "{text}");
         }
     }
 }

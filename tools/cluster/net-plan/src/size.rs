@@ -7,25 +7,29 @@ use crate::plan::{Network, NetworkKind, NetworkPlan};
 
 /// Returns a size record for each network of the document.
 pub(crate) fn sizes(plan: &NetworkPlan) -> Vec<NetworkSize> {
-    plan.networks.iter().map(|network| size(plan, network)).collect()
+    plan.networks.iter().map(|network| network_size(plan, network)).collect()
 }
 
-fn size(plan: &NetworkPlan, network: &Network) -> NetworkSize {
+fn network_size(plan: &NetworkPlan, network: &Network) -> NetworkSize {
     let cidr = &network.cidr;
     let is_pod_network = network.kind == NetworkKind::Pods;
-    let blocks =
+    let block_count =
         block_size(plan, cidr.family()).filter(|_| is_pod_network).map(|size| cidr.subnet_count(size));
-    let ranges = is_pod_network.then(|| cidr.subnet_count(node_mask(plan, cidr.family())));
+    let node_range_count = is_pod_network.then(|| cidr.subnet_count(node_mask(plan, cidr.family())));
     // Both the controller manager and Calico allocate ranges per node, so the smaller count is the limit.
-    let nodes = ranges.map(|ranges| blocks.map_or(ranges, |blocks| ranges.min(blocks)));
+    let max_nodes = node_range_count.map(|node_range_count| {
+        block_count.map_or(node_range_count, |block_count| node_range_count.min(block_count))
+    });
     NetworkSize {
         network: network.path.clone(),
         cidr: cidr.to_string(),
         addresses: record_count(cidr.address_count()),
         taken: used_addresses(plan, network),
-        blocks: blocks.and_then(record_count),
-        most_nodes: nodes.and_then(record_count),
-        pods_per_node: nodes.and_then(|nodes| cidr.address_count().checked_div(nodes)).and_then(record_count),
+        blocks: block_count.and_then(record_count),
+        most_nodes: max_nodes.and_then(record_count),
+        pods_per_node: max_nodes
+            .and_then(|max_nodes| cidr.address_count().checked_div(max_nodes))
+            .and_then(record_count),
         pod_mtu_bytes: is_pod_network.then(|| pod_mtu(plan)),
     }
 }

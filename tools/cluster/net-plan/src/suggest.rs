@@ -9,20 +9,20 @@ use crate::route::Route;
 /// Returns a replacement for each conflicting network, and the paths of those for which no free network
 /// exists.
 pub(crate) fn suggestions(plan: &NetworkPlan, routes: &[Route]) -> (Vec<Difference>, Vec<String>) {
-    let (internal, physical): (Vec<_>, Vec<_>) =
+    let (internal_networks, physical_networks): (Vec<_>, Vec<_>) =
         plan.networks.iter().partition(|network| network.is_cluster_internal());
-    let mut occupied: Vec<Cidr> = physical.iter().map(|network| network.cidr).collect();
-    occupied.extend(routes.iter().filter_map(Route::external_destination));
-    occupied.extend(cidr::reserved_ranges().map(|range| range.cidr));
-    let (mut replacements, mut unresolved) = (Vec::new(), Vec::new());
-    for network in internal {
-        let is_free = |cidr: &Cidr| occupied.iter().all(|other| !other.overlaps(cidr));
-        let chosen =
+    let mut occupied_cidrs: Vec<Cidr> = physical_networks.iter().map(|network| network.cidr).collect();
+    occupied_cidrs.extend(routes.iter().filter_map(Route::external_destination));
+    occupied_cidrs.extend(cidr::reserved_ranges().map(|range| range.cidr));
+    let (mut replacements, mut unresolved_paths) = (Vec::new(), Vec::new());
+    for network in internal_networks {
+        let is_free = |cidr: &Cidr| occupied_cidrs.iter().all(|other| !other.overlaps(cidr));
+        let chosen_cidr =
             if is_free(&network.cidr) { Some(network.cidr) } else { candidates(network).find(is_free) };
-        match chosen {
-            None => unresolved.push(network.path.clone()),
+        match chosen_cidr {
+            None => unresolved_paths.push(network.path.clone()),
             Some(cidr) => {
-                occupied.push(cidr);
+                occupied_cidrs.push(cidr);
                 if cidr != network.cidr {
                     let (before, after) = (Some(network.cidr.to_string()), Some(cidr.to_string()));
                     replacements.push(Difference { path: network.path.clone(), before, after });
@@ -30,14 +30,14 @@ pub(crate) fn suggestions(plan: &NetworkPlan, routes: &[Route]) -> (Vec<Differen
             }
         }
     }
-    (replacements, unresolved)
+    (replacements, unresolved_paths)
 }
 
 /// Returns private networks of the same size: the customary ones first, then the subnets of each private
 /// range in order.
 fn candidates(network: &Network) -> impl Iterator<Item = Cidr> {
     let prefix = network.cidr.prefix();
-    let preferred = match (network.cidr.family(), network.kind) {
+    let preferred_networks = match (network.cidr.family(), network.kind) {
         (Family::V4, NetworkKind::Pods) => ["10.244.0.0", "192.168.0.0", "172.20.0.0"],
         (Family::V4, _) => ["10.96.0.0", "10.112.0.0", "172.24.0.0"],
         (Family::V6, NetworkKind::Pods) => ["fd44::", "fd45::", "fd46::"],
@@ -47,10 +47,11 @@ fn candidates(network: &Network) -> impl Iterator<Item = Cidr> {
         Family::V4 => ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16"],
         Family::V6 => ["fd00::/16", "fd01::/16", "fd02::/16"],
     };
-    let preferred = preferred.into_iter().filter_map(|address| address.parse().ok());
-    let preferred =
-        preferred.filter_map(move |address| Cidr::enclosing(address, prefix)).filter(Cidr::is_private);
-    preferred.chain(
+    let preferred_networks = preferred_networks.into_iter().filter_map(|address| address.parse().ok());
+    let preferred_networks = preferred_networks
+        .filter_map(move |address| Cidr::enclosing(address, prefix))
+        .filter(Cidr::is_private);
+    preferred_networks.chain(
         ranges.into_iter().filter_map(|range| range.parse().ok()).flat_map(move |r| subnets(r, prefix)),
     )
 }
@@ -60,13 +61,13 @@ const MAX_CANDIDATES_PER_RANGE: u128 = 4096;
 
 /// Returns the first subnets of `range` with the given prefix length.
 fn subnets(range: Cidr, prefix: u8) -> impl Iterator<Item = Cidr> {
-    let first = match range.address() {
+    let first_address = match range.address() {
         std::net::IpAddr::V4(v4) => u128::from(u32::from(v4)),
         std::net::IpAddr::V6(v6) => u128::from(v6),
     };
     let bits = range.family().bits();
     (0..range.subnet_count(prefix).min(MAX_CANDIDATES_PER_RANGE)).filter_map(move |n| {
-        let address = first + (n << (bits - prefix));
+        let address = first_address + (n << (bits - prefix));
         let address = match range.family() {
             Family::V4 => std::net::IpAddr::V4(u32::try_from(address).ok()?.into()),
             Family::V6 => std::net::IpAddr::V6(address.into()),
