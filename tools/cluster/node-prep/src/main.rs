@@ -211,18 +211,21 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             upgrade::validate_args(prep)?;
             let mut inspection = prep.inspect(&prep.platform()?, None)?;
             downgrade_unfixable(&mut inspection.report, &prep.target);
-            let files = plan_apply::plan_report(&inspection.tree, &inspection.report, out)?;
-            Ok(combine_answers(files, upgrade::plan(prep, &inspection, out)?))
+            let files_answer = plan_apply::plan_report(&inspection.tree, &inspection.report, out)?;
+            Ok(combine_answers(files_answer, upgrade::plan(prep, &inspection, out)?))
         }
         Command::Apply { prep, keep } => {
             upgrade::validate_args(prep)?;
             let platform = prep.platform()?;
             let inspection = prep.inspect(&platform, Some(out))?;
             plan_apply::apply(&inspection.tree, &inspection.report.desired_entries, keep.keep, out)?;
-            let packages = upgrade::apply(prep, &inspection, out)?;
-            let mut after = prep.inspect(&platform, None)?.report;
-            downgrade_unfixable(&mut after, &prep.target);
-            Ok(combine_answers(packages, plan_apply::verify(&inspection.report, &after, out)?))
+            let packages_answer = upgrade::apply(prep, &inspection, out)?;
+            let mut report_after_apply = prep.inspect(&platform, None)?.report;
+            downgrade_unfixable(&mut report_after_apply, &prep.target);
+            Ok(combine_answers(
+                packages_answer,
+                plan_apply::verify(&inspection.report, &report_after_apply, out)?,
+            ))
         }
         Command::Undo(FileUndoArgs { root_args: target, id }) => {
             plan_apply::undo(&open_tree(target, &target.host_name()?)?, *id, out)
@@ -271,7 +274,7 @@ impl PrepArgs {
             disable_firewall: self.firewall == FirewallAction::Disable,
             selinux_permissive: self.selinux.is_some(),
         };
-        let desired = Requirements { platform, host, options };
+        let requirements = Requirements { platform, host, options };
         let tree = open_tree(&self.target, &host.name)?;
         if let Some(out) = recover {
             plan_apply::recover(&tree, out)?;
@@ -286,11 +289,11 @@ impl PrepArgs {
         for area in self.areas() {
             inspection
                 .report
-                .append(node::check(area, &machine, &desired).context("looking at the machine")?);
+                .append(node::check(area, &machine, &requirements).context("looking at the machine")?);
         }
         if self.includes_packages() {
             inspection.missing_packages =
-                node::missing_packages(&machine, &desired).context("looking at the machine")?;
+                node::missing_packages(&machine, &requirements).context("looking at the machine")?;
         }
         Ok(inspection)
     }
@@ -298,7 +301,7 @@ impl PrepArgs {
     /// Returns the selected areas in execution order. Modules precede sysctl, because they provide some of
     /// its parameters.
     fn areas(&self) -> Vec<Area> {
-        let ordered = [
+        let ordered_areas = [
             (AreaArg::Swap, Area::Swap),
             (AreaArg::Modules, Area::Modules),
             (AreaArg::Sysctl, Area::Sysctl),
@@ -311,7 +314,7 @@ impl PrepArgs {
         ];
         let is_selected =
             |arg| if self.only.is_empty() { arg != AreaArg::Packages } else { self.only.contains(&arg) };
-        ordered.into_iter().filter(|(arg, _)| is_selected(*arg)).map(|(_, area)| area).collect()
+        ordered_areas.into_iter().filter(|(arg, _)| is_selected(*arg)).map(|(_, area)| area).collect()
     }
 
     fn includes_packages(&self) -> bool {

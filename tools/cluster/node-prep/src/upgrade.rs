@@ -29,38 +29,41 @@ struct PendingPackage {
 /// The packages to install, and those that must keep their version.
 struct Transaction {
     manager: PackageManager,
-    pending: Vec<PendingPackage>,
-    held: Vec<PendingPackage>,
+    pending_packages: Vec<PendingPackage>,
+    held_packages: Vec<PendingPackage>,
 }
 
 pub(crate) fn plan(prep: &PrepArgs, inspection: &Inspection, out: &mut Out) -> cli::Result {
-    let Some(Transaction { pending, .. }) = plan_transaction(prep, inspection)? else {
+    let Some(Transaction { pending_packages, .. }) = plan_transaction(prep, inspection)? else {
         return Ok(Answer::Yes);
     };
-    pending.iter().try_for_each(|package| out.emit(&package.change(&inspection.host)))?;
-    Ok(Answer::from(pending.is_empty()))
+    pending_packages.iter().try_for_each(|package| out.emit(&package.change(&inspection.host)))?;
+    Ok(Answer::from(pending_packages.is_empty()))
 }
 
 pub(crate) fn apply(prep: &PrepArgs, inspection: &Inspection, out: &mut Out) -> cli::Result {
     if prep.upgrade != UpgradeScope::None || !inspection.missing_packages.is_empty() {
         refresh_package_lists(*prep.timeout);
     }
-    let Some(Transaction { manager, pending, held }) = plan_transaction(prep, inspection)? else {
+    let Some(Transaction { manager, pending_packages, held_packages }) = plan_transaction(prep, inspection)?
+    else {
         return Ok(Answer::Yes);
     };
-    if pending.is_empty() {
+    if pending_packages.is_empty() {
         return Ok(Answer::Yes);
     }
-    if let Some(package) =
-        manager.find_held_dependency(&pending, &held, &RunOptions::with_timeout(*prep.timeout))?
-    {
+    if let Some(package) = manager.find_held_dependency(
+        &pending_packages,
+        &held_packages,
+        &RunOptions::with_timeout(*prep.timeout),
+    )? {
         let rule = Rule::new(node::TOOL, "upgrade", Severity::High, HOLD_REASON).fix(UPGRADE_HINT);
         return out.emit_findings([rule
             .pass_if(&inspection.host, false)
             .with_current(format!("other upgrades require {package}"))]);
     }
-    manager.install(&pending, &held, *prep.timeout)?;
-    pending.iter().try_for_each(|package| out.emit(&package.change(&inspection.host)))?;
+    manager.install(&pending_packages, &held_packages, *prep.timeout)?;
+    pending_packages.iter().try_for_each(|package| out.emit(&package.change(&inspection.host)))?;
     cli::warn("undo does not downgrade packages");
     if std::path::Path::new("/run/reboot-required").exists() {
         cli::warn_with_hint("upgrades take effect after a reboot", "drain the node, then reboot it");
@@ -102,24 +105,24 @@ fn plan_transaction(prep: &PrepArgs, inspection: &Inspection) -> cli::Result<Opt
         return Ok(None);
     }
     let manager = PackageManager::detect()?;
-    let limits = RunOptions::with_timeout(*prep.timeout);
-    let mut pending = Vec::new();
+    let run_options = RunOptions::with_timeout(*prep.timeout);
+    let mut pending_packages = Vec::new();
     if !inspection.missing_packages.is_empty() {
-        pending.extend(manager.would_install(&inspection.missing_packages, &limits)?);
+        pending_packages.extend(manager.would_install(&inspection.missing_packages, &run_options)?);
     }
     if prep.upgrade != UpgradeScope::None {
-        let upgrades = manager.would_upgrade(prep.upgrade == UpgradeScope::Security, &limits)?;
-        pending.extend(upgrades);
+        let upgrades = manager.would_upgrade(prep.upgrade == UpgradeScope::Security, &run_options)?;
+        pending_packages.extend(upgrades);
     }
-    let (held, pending): (Vec<_>, Vec<_>) =
-        pending.into_iter().partition(|package| inspection.has_joined && package.is_kubernetes());
-    for package in &held {
+    let (held_packages, pending_packages): (Vec<_>, Vec<_>) =
+        pending_packages.into_iter().partition(|package| inspection.has_joined && package.is_kubernetes());
+    for package in &held_packages {
         cli::warn_with_hint(
             format!("{} {} is left out: {HOLD_REASON}", package.name, package.new_version),
             UPGRADE_HINT,
         );
     }
-    Ok(Some(Transaction { manager, pending, held }))
+    Ok(Some(Transaction { manager, pending_packages, held_packages }))
 }
 
 impl PendingPackage {
@@ -162,10 +165,10 @@ impl PackageManager {
         }
     }
 
-    fn would_install(self, packages: &[&str], limits: &RunOptions) -> cli::Result<Vec<PendingPackage>> {
+    fn would_install(self, packages: &[&str], run_options: &RunOptions) -> cli::Result<Vec<PendingPackage>> {
         match self {
             Self::Apt => Ok(parse_apt_simulation(
-                &stdout_text(&run_checked(&mut apt(&["-s", "install"], packages), limits)?),
+                &stdout_text(&run_checked(&mut apt(&["-s", "install"], packages), run_options)?),
                 false,
             )),
             // dnf has no simulation output to parse, so report just the names.
@@ -180,16 +183,20 @@ impl PackageManager {
         }
     }
 
-    fn would_upgrade(self, security_only: bool, limits: &RunOptions) -> cli::Result<Vec<PendingPackage>> {
+    fn would_upgrade(
+        self,
+        security_only: bool,
+        run_options: &RunOptions,
+    ) -> cli::Result<Vec<PendingPackage>> {
         match self {
             Self::Apt => Ok(parse_apt_simulation(
-                &stdout_text(&run_checked(&mut apt(&["-s", "dist-upgrade"], &[]), limits)?),
+                &stdout_text(&run_checked(&mut apt(&["-s", "dist-upgrade"], &[]), run_options)?),
                 security_only,
             )),
             Self::Dnf => {
                 let mut command = Command::new("dnf");
                 command.args(["-q", "check-update"]).args(security_only.then_some("--security"));
-                let output = run_command(&mut command, limits)?;
+                let output = run_command(&mut command, run_options)?;
                 match output.exit {
                     ProcessExit::Code(0) => Ok(Vec::new()),
                     ProcessExit::Code(DNF_UPDATES_AVAILABLE) => Ok(parse_dnf_updates(&stdout_text(&output))),
@@ -205,13 +212,15 @@ impl PackageManager {
         self,
         pending: &[PendingPackage],
         held: &[PendingPackage],
-        limits: &RunOptions,
+        run_options: &RunOptions,
     ) -> cli::Result<Option<String>> {
         if held.is_empty() || matches!(self, Self::Dnf) {
             return Ok(None);
         }
-        let packages =
-            parse_apt_simulation(&stdout_text(&run_checked(&mut apt_install("-s", pending), limits)?), false);
+        let packages = parse_apt_simulation(
+            &stdout_text(&run_checked(&mut apt_install("-s", pending), run_options)?),
+            false,
+        );
         Ok(packages.into_iter().find(PendingPackage::is_kubernetes).map(|package| package.name))
     }
 
@@ -241,9 +250,9 @@ impl PackageManager {
 }
 
 fn apt_install(mode: &str, pending: &[PendingPackage]) -> Command {
-    let pinned: Vec<_> =
+    let pinned_packages: Vec<_> =
         pending.iter().map(|package| format!("{}={}", package.name, package.new_version)).collect();
-    apt(&[mode, "install"], &pinned.iter().map(String::as_str).collect::<Vec<_>>())
+    apt(&[mode, "install"], &pinned_packages.iter().map(String::as_str).collect::<Vec<_>>())
 }
 
 /// Builds an apt-get command that never prompts, keeps existing configuration files, and waits for the dpkg
@@ -265,13 +274,13 @@ fn apt(args: &[&str], packages: &[&str]) -> Command {
     command
 }
 
-fn run_command(command: &mut Command, limits: &RunOptions) -> cli::Result<RunOutput> {
+fn run_command(command: &mut Command, run_options: &RunOptions) -> cli::Result<RunOutput> {
     let program = command.get_program().to_string_lossy().into_owned();
-    process::run(command, limits).context(format!("running {program}"))
+    process::run(command, run_options).context(format!("running {program}"))
 }
 
-fn run_checked(command: &mut Command, limits: &RunOptions) -> cli::Result<RunOutput> {
-    let output = run_command(command, limits)?;
+fn run_checked(command: &mut Command, run_options: &RunOptions) -> cli::Result<RunOutput> {
+    let output = run_command(command, run_options)?;
     if output.exit.success() { Ok(output) } else { Err(command_error(command, &output)) }
 }
 
@@ -302,10 +311,10 @@ fn parse_apt_simulation(text: &str, security_only: bool) -> Vec<PendingPackage> 
         lines.filter(|line| !security_only || line.contains("-security") || line.contains("-Security"));
     lines
         .filter_map(|line| {
-            let (name, rest) = line.split_once(' ')?;
-            let (head, tail) = rest.split_once('(')?;
-            let old_version = head.trim().strip_prefix('[').and_then(|old| old.strip_suffix(']'));
-            let new_version = tail.split(' ').next()?.to_owned();
+            let (name, versions) = line.split_once(' ')?;
+            let (old_version_text, new_version_text) = versions.split_once('(')?;
+            let old_version = old_version_text.trim().strip_prefix('[').and_then(|old| old.strip_suffix(']'));
+            let new_version = new_version_text.split(' ').next()?.to_owned();
             Some(PendingPackage {
                 name: name.to_owned(),
                 old_version: old_version.map(str::to_owned),
@@ -371,8 +380,8 @@ mod tests {
             };
             command_error(&apt(&["-s", "install"], &["socat"]), &output).hint_text().map(str::to_owned)
         };
-        let unknown = "E: Unable to locate package socat\n";
-        assert!(hint(unknown).is_some_and(|hint| hint.contains("apt-get update")));
+        let unknown_package_error = "E: Unable to locate package socat\n";
+        assert!(hint(unknown_package_error).is_some_and(|hint| hint.contains("apt-get update")));
         assert_eq!(hint("E: Could not get lock /var/lib/dpkg/lock\n"), None);
     }
 
@@ -385,16 +394,18 @@ mod tests {
 
     #[test]
     fn stops_parsing_dnf_updates_at_obsoletes() {
-        let text = "\nkernel.x86_64   5.14.0-503   baseos\nObsoleting Packages\nold.x86_64 1 x\n";
-        let names: Vec<_> = parse_dnf_updates(text).into_iter().map(|package| package.name).collect();
+        let dnf_output = "\nkernel.x86_64   5.14.0-503   baseos\nObsoleting Packages\nold.x86_64 1 x\n";
+        let names: Vec<_> = parse_dnf_updates(dnf_output).into_iter().map(|package| package.name).collect();
         assert_eq!(names, ["kernel.x86_64"]);
     }
 
     #[test]
     fn joins_wrapped_dnf_rows() {
-        let text = "\na-name-too-long-for-its-column.noarch\n                1:2.0-1    appstream\nb.noarch   3-1   baseos\n";
-        let actual: Vec<_> =
-            parse_dnf_updates(text).into_iter().map(|package| (package.name, package.new_version)).collect();
+        let dnf_output = "\na-name-too-long-for-its-column.noarch\n                1:2.0-1    appstream\nb.noarch   3-1   baseos\n";
+        let actual: Vec<_> = parse_dnf_updates(dnf_output)
+            .into_iter()
+            .map(|package| (package.name, package.new_version))
+            .collect();
         let expected = [("a-name-too-long-for-its-column.noarch", "1:2.0-1"), ("b.noarch", "3-1")];
         assert_eq!(actual, expected.map(|(name, version)| (name.to_owned(), version.to_owned())));
     }
