@@ -51,10 +51,10 @@ pub(crate) fn plan(
         has_changes = true;
         out.emit(&change_record(target, action))
     };
-    let name = &journal.node;
+    let node_name = &journal.node;
     if let Some(node) = journal_node(&state, &journal) {
         if !node.spec.unschedulable {
-            emit_change(format!("node/{name}"), Action::Update)?;
+            emit_change(format!("node/{node_name}"), Action::Update)?;
         }
         for pod in guard::evictable_pods(&state.pods) {
             emit_change(format!("pod/{}", pod.namespaced_name()), Action::Delete)?;
@@ -64,7 +64,7 @@ pub(crate) fn plan(
         emit_change(format!("etcd-member/{}", member.id), Action::Delete)?;
     }
     if journal_node(&state, &journal).is_some() {
-        emit_change(format!("node/{name}"), Action::Delete)?;
+        emit_change(format!("node/{node_name}"), Action::Delete)?;
     }
     if is_unfinished && !has_changes {
         cli::verbose("an interrupted run is not finished: apply prints the next steps");
@@ -91,7 +91,7 @@ pub(crate) fn apply(
         Ok(journal) => journal,
         Err(refusal) => return report_refusal(&refusal, "guard", &mut steps),
     };
-    let allowed = guard::check_removal(
+    let removal_check = guard::check_removal(
         &state,
         client.platform,
         client.host,
@@ -99,7 +99,7 @@ pub(crate) fn apply(
         journal.member.as_ref(),
         options.force,
     );
-    if let Err(refusal) = allowed {
+    if let Err(refusal) = removal_check {
         return report_refusal(&refusal, "guard", &mut steps);
     }
     if !is_resumed && journal.uid.is_none() && journal.member.is_none() {
@@ -108,14 +108,14 @@ pub(crate) fn apply(
     }
     steps.done("guard")?;
     store.save(&journal)?;
-    let stop = StopSignal::on_signals().unavailable("catching signals")?;
-    let mut runner = StepRunner { options, client, steps, stop, deadline };
+    let stop_signal = StopSignal::on_signals().unavailable("catching signals")?;
+    let mut runner = StepRunner { options, client, steps, stop_signal, deadline };
     for step in Step::ALL {
         if journal.has_ended(step) {
             continue;
         }
-        if runner.stop.is_requested() {
-            return Err(interrupted());
+        if runner.stop_signal.is_requested() {
+            return Err(interrupted_error());
         }
         store.start_step(&mut journal, step)?;
         let outcome = match step {
@@ -232,10 +232,10 @@ fn resume_or_create_journal(
     options: &ReplaceArgs,
     client: &ClusterClient,
     state: &ClusterState,
-    stored: Option<Journal>,
+    stored_journal: Option<Journal>,
 ) -> Result<Journal, Refusal> {
-    if let Some(mut journal) = stored.filter(|journal| journal.state == State::InProgress) {
-        client.check_same_cluster(&journal, &state.cluster)?;
+    if let Some(mut journal) = stored_journal.filter(|journal| journal.state == State::InProgress) {
+        client.check_same_cluster(&journal, &state.cluster_id)?;
         if let Some((etcd, member)) = state.etcd.as_ref().zip(journal.member.as_ref())
             && format!("{:x}", etcd.members.cluster_id) != member.cluster
         {
@@ -259,7 +259,7 @@ fn resume_or_create_journal(
             // Before the last step, a new node of the same name cannot be the result of this replacement.
             (None, Some(other_node)) if !journal.has_started(Step::Node) => {
                 let reason = format!("the journal is about another node named {}", other_node.metadata.name);
-                return Err(guard::other_target(reason));
+                return Err(guard::other_target_refusal(reason));
             }
             _ => {}
         }
@@ -276,7 +276,7 @@ fn resume_or_create_journal(
     };
     Ok(Journal {
         node: state.node.as_ref().map_or(&client.host.name, |node| &node.metadata.name).clone(),
-        cluster: Some(state.cluster.clone()),
+        cluster: Some(state.cluster_id.clone()),
         uid: state.node.as_ref().map(|node| node.metadata.uid.clone()),
         cordoned: state.node.as_ref().is_some_and(|node| !node.spec.unschedulable),
         member,
@@ -318,15 +318,16 @@ fn set_schedulable(
     deadline: Instant,
 ) -> cli::Result<()> {
     let patch = json!({"metadata": {"uid": journal.uid}, "spec": {"unschedulable": !is_schedulable}});
-    let patched: kubernetes::Result<Node> = client.api.patch(&Node::path(&journal.node), &patch, deadline);
-    patched.map(drop).context(format!("changing node {}", journal.node))
+    let patch_result: kubernetes::Result<Node> =
+        client.api.patch(&Node::path(&journal.node), &patch, deadline);
+    patch_result.map(drop).context(format!("changing node {}", journal.node))
 }
 
 fn change_record(target: String, action: Action) -> Change {
     Change { target, path: None, action, before_sha256: None, after_sha256: None, diff: None }
 }
 
-fn interrupted() -> Error {
+fn interrupted_error() -> Error {
     Error::unavailable("replacing", "interrupted").hint("run apply again to continue from here")
 }
 
@@ -338,7 +339,7 @@ struct StepRunner<'a> {
     options: &'a ReplaceArgs,
     client: &'a ClusterClient<'a>,
     steps: StepReporter<'a>,
-    stop: StopSignal,
+    stop_signal: StopSignal,
     deadline: Instant,
 }
 
@@ -380,11 +381,11 @@ impl StepRunner<'_> {
                 }
                 pods => pods.context(&context)?,
             };
-            let remaining: Vec<&Pod> = guard::evictable_pods(&pods).collect();
-            if remaining.is_empty() {
+            let remaining_pods: Vec<&Pod> = guard::evictable_pods(&pods).collect();
+            if remaining_pods.is_empty() {
                 return Ok(Ok(()));
             }
-            for pod in &remaining {
+            for pod in &remaining_pods {
                 match self.remove_pod(pod, force_delete) {
                     Ok(was_requested) => {
                         if was_requested && !reported_uids.contains(&pod.metadata.uid) {
@@ -403,9 +404,12 @@ impl StepRunner<'_> {
                 }
             }
             if Instant::now() + POLL_INTERVAL >= self.deadline {
-                let names: Vec<_> = remaining.iter().take(5).map(|pod| pod.namespaced_name()).collect();
-                let reason =
-                    format!("time limit reached with {} pods left: {}", remaining.len(), names.join(", "));
+                let names: Vec<_> = remaining_pods.iter().take(5).map(|pod| pod.namespaced_name()).collect();
+                let reason = format!(
+                    "time limit reached with {} pods left: {}",
+                    remaining_pods.len(),
+                    names.join(", ")
+                );
                 let reason =
                     if last_blocker.is_empty() { reason } else { format!("{reason} ({last_blocker})") };
                 return Err(Error::unavailable(context, reason));
@@ -415,12 +419,12 @@ impl StepRunner<'_> {
     }
 
     fn wait(&self) -> cli::Result<()> {
-        if self.stop.sleep(POLL_INTERVAL) { Err(interrupted()) } else { Ok(()) }
+        if self.stop_signal.sleep(POLL_INTERVAL) { Err(interrupted_error()) } else { Ok(()) }
     }
 
     /// Evicts or force-deletes a pod. Returns false if it is already terminating or gone.
     fn remove_pod(&self, pod: &Pod, force_delete: bool) -> kubernetes::Result<bool> {
-        let result = if force_delete {
+        let removal_result = if force_delete {
             // No kubelet responds that could stop the pod or confirm that it has stopped.
             self.client.api.delete(&pod.path(), &pod.metadata.uid, Some(0), self.request_deadline())
         } else if pod.metadata.deletion_timestamp.is_some() {
@@ -428,7 +432,7 @@ impl StepRunner<'_> {
         } else {
             self.client.api.evict(pod, self.options.grace, self.request_deadline())
         };
-        match result {
+        match removal_result {
             Ok(()) => Ok(true),
             // The pod is gone, or was replaced by one of the same name; the next poll shows which.
             Err(error) if error.is_not_found() || error.code() == "conflict" => Ok(false),
@@ -438,20 +442,20 @@ impl StepRunner<'_> {
 
     fn remove_member(&mut self, journal: &Journal) -> StepResult {
         let Some(member) = &journal.member else { return Ok(Ok(())) };
-        let id = member.numeric_id();
+        let member_id = member.numeric_id();
         let context = format!("removing etcd's member {}", member.id);
         let etcd = self.client.fetch_etcd_state(self.request_deadline())?;
-        if etcd.members.find_by_id(id).is_none() {
+        if etcd.members.find_by_id(member_id).is_none() {
             return Ok(Ok(()));
         }
         // Check the quorum again: members may have failed during the drain.
-        if let Err(refusal) = guard::check_quorum_without(&etcd, id) {
+        if let Err(refusal) = guard::check_quorum_without(&etcd, member_id) {
             return Ok(Err(refusal));
         }
-        let other_members = etcd.urls.iter().filter(|(other_id, _)| *other_id != id);
+        let other_members = etcd.urls.iter().filter(|(other_id, _)| *other_id != member_id);
         let mut failure = None;
         for (_, url) in other_members {
-            match self.client.etcd_client(url)?.member_remove(id, self.request_deadline()) {
+            match self.client.etcd_client(url)?.member_remove(member_id, self.request_deadline()) {
                 Ok(_) => {
                     self.emit_change(format!("etcd-member/{}", member.id), Action::Delete)?;
                     return Ok(Ok(()));
@@ -459,7 +463,8 @@ impl StepRunner<'_> {
                 Err(error) => failure = Some(error),
             }
             // The member may have been removed even though the request failed.
-            if self.client.fetch_etcd_state(self.request_deadline())?.members.find_by_id(id).is_none() {
+            if self.client.fetch_etcd_state(self.request_deadline())?.members.find_by_id(member_id).is_none()
+            {
                 self.emit_change(format!("etcd-member/{}", member.id), Action::Delete)?;
                 return Ok(Ok(()));
             }

@@ -42,8 +42,9 @@ pub(crate) struct ClusterClient<'a> {
 /// A snapshot of the cluster, as far as the removal depends on it.
 #[derive(Debug, Default)]
 pub(crate) struct ClusterState {
-    /// The cluster's identity, as a journal records it.
-    pub(crate) cluster: String,
+    /// The cluster's identity as the journal stores it: the uid of the kube-system namespace, or else the API
+    /// server's URL.
+    pub(crate) cluster_id: String,
     /// The host's node; `None` if it is not registered.
     pub(crate) node: Option<Node>,
     /// The pods on the node.
@@ -58,9 +59,9 @@ pub(crate) struct ClusterState {
 #[derive(Clone, Debug)]
 pub(crate) struct EtcdState {
     pub(crate) members: Members,
-    pub(crate) alive: Vec<u64>,
+    pub(crate) alive_ids: Vec<u64>,
     /// Number of members that respond but have no leader.
-    pub(crate) leaderless: usize,
+    pub(crate) leaderless_count: usize,
     /// The ID and client URL of each member that follows a leader.
     pub(crate) urls: Vec<(u64, String)>,
 }
@@ -74,10 +75,12 @@ impl<'a> ClusterClient<'a> {
         let cert_and_key = options.cert.as_deref().zip(options.key.as_deref());
         let tls = Tls::from_files(options.ca.as_deref(), cert_and_key).context("reading certificates")?;
         let scheme = if options.ca.is_some() { "https" } else { "http" };
-        let members = identify::etcd_hosts(platform);
-        let etcd_urls = match members.iter().any(|member| member.name == host.name) {
+        let etcd_hosts = identify::etcd_hosts(platform);
+        let etcd_urls = match etcd_hosts.iter().any(|member| member.name == host.name) {
             false => Vec::new(),
-            true if options.endpoints.is_empty() => members.into_iter().filter_map(etcd_client_url).collect(),
+            true if options.endpoints.is_empty() => {
+                etcd_hosts.into_iter().filter_map(etcd_client_url).collect()
+            }
             true => {
                 let has_scheme = |text: &String| text.contains("://");
                 let url = |text: &String| {
@@ -109,7 +112,7 @@ impl<'a> ClusterClient<'a> {
     pub(crate) fn check_same_cluster(&self, journal: &Journal, cluster: &str) -> Result<(), Refusal> {
         match journal.cluster.as_deref() {
             Some(recorded) if recorded != cluster && recorded != self.api.server() => {
-                Err(guard::other_target(format!(
+                Err(guard::other_target_refusal(format!(
                     "the journal is about the cluster {recorded}, this one is {cluster}"
                 )))
             }
@@ -127,21 +130,30 @@ impl<'a> ClusterClient<'a> {
         let context = || format!("asking {}", self.api.server());
         let nodes: Vec<Node> = self.api.list("/api/v1/nodes", "", deadline).context(context())?;
         let cluster = self.cluster_id(deadline)?;
-        let lookup = identify::check_same_platform(self.platform, &nodes)
+        let node_lookup = identify::check_same_platform(self.platform, &nodes)
             .and_then(|()| identify::find_node(self.platform, self.host, &self.requested_name, &nodes));
-        let node = match lookup {
+        let node = match node_lookup {
             Ok(node) => node.cloned(),
             Err(refusal) => return Ok(Err(refusal)),
         };
-        let name = node.as_ref().map(|node| node.metadata.name.as_str());
-        let is_target = |node: &Node| Some(node.metadata.name.as_str()) == name;
+        let node_name = node.as_ref().map(|node| node.metadata.name.as_str());
+        let is_target = |node: &Node| Some(node.metadata.name.as_str()) == node_name;
         let control_planes = nodes
             .iter()
             .filter(|node| !is_target(node) && node.is_control_plane() && node.is_ready())
             .count();
-        let pods =
-            name.map(|name| self.pods(name, deadline)).transpose().context(context())?.unwrap_or_default();
-        Ok(Ok(ClusterState { cluster, node, pods, other_ready_control_planes: control_planes, etcd }))
+        let pods = node_name
+            .map(|node_name| self.pods(node_name, deadline))
+            .transpose()
+            .context(context())?
+            .unwrap_or_default();
+        Ok(Ok(ClusterState {
+            cluster_id: cluster,
+            node,
+            pods,
+            other_ready_control_planes: control_planes,
+            etcd,
+        }))
     }
 
     pub(crate) fn pods(&self, node: &str, deadline: Instant) -> kubernetes::Result<Vec<Pod>> {
@@ -162,8 +174,8 @@ impl<'a> ClusterClient<'a> {
     pub(crate) fn fetch_etcd_state(&self, deadline: Instant) -> cli::Result<EtcdState> {
         let election_deadline = deadline.min(Instant::now() + MAX_ELECTION_WAIT);
         loop {
-            let etcd = self.survey(deadline)?;
-            if etcd.leaderless == 0 || Instant::now() + ELECTION_POLL_INTERVAL >= election_deadline {
+            let etcd = self.query_all_members(deadline)?;
+            if etcd.leaderless_count == 0 || Instant::now() + ELECTION_POLL_INTERVAL >= election_deadline {
                 return Ok(etcd);
             }
             thread::sleep(ELECTION_POLL_INTERVAL);
@@ -171,7 +183,7 @@ impl<'a> ClusterClient<'a> {
     }
 
     /// Queries the configured endpoints, then any further members that they list.
-    fn survey(&self, deadline: Instant) -> cli::Result<EtcdState> {
+    fn query_all_members(&self, deadline: Instant) -> cli::Result<EtcdState> {
         let deadline = deadline.min(Instant::now() + SURVEY_TIMEOUT);
         let first_deadline = Instant::now() + deadline.saturating_duration_since(Instant::now()) / 2;
         let mut responses = self.query_members(&self.etcd_urls, first_deadline)?;
@@ -183,39 +195,44 @@ impl<'a> ClusterClient<'a> {
         let has_responded = |id: u64| {
             responses.iter().any(|response| response.result.as_ref().is_ok_and(|(s, _)| s.member_id == id))
         };
-        let missing = members.list.iter().filter(|member| !has_responded(member.id));
-        let discovered: Vec<_> = missing
+        let silent_members = members.list.iter().filter(|member| !has_responded(member.id));
+        let discovered_urls: Vec<_> = silent_members
             .filter_map(|member| member.client_urls.first())
             .filter(|url| !self.etcd_urls.contains(url))
             .cloned()
             .collect();
-        responses.extend(self.query_members(&discovered, deadline)?);
+        responses.extend(self.query_members(&discovered_urls, deadline)?);
         let members = newest_member_list(&responses).unwrap_or(members);
         let leaderless = responses
             .iter()
             .filter(|response| response.result.as_ref().is_ok_and(|(status, _)| status.leader.is_none()))
             .count();
-        let with_leader = responses.iter().filter_map(|response| {
+        let members_with_leader = responses.iter().filter_map(|response| {
             let (status, _) = response.result.as_ref().ok()?;
             status.leader.map(|_| (status.member_id, response.url.clone()))
         });
-        let mut urls: Vec<_> = with_leader.collect();
+        let mut urls: Vec<_> = members_with_leader.collect();
         urls.sort();
         urls.dedup_by_key(|(id, _)| *id);
-        Ok(EtcdState { members, alive: urls.iter().map(|(id, _)| *id).collect(), leaderless, urls })
+        Ok(EtcdState {
+            members,
+            alive_ids: urls.iter().map(|(id, _)| *id).collect(),
+            leaderless_count: leaderless,
+            urls,
+        })
     }
 
     fn query_members(&self, urls: &[String], deadline: Instant) -> cli::Result<Vec<MemberResponse>> {
         let clients: Vec<_> = urls.iter().map(|url| self.etcd_client(url)).collect::<cli::Result<_>>()?;
         Ok(thread::scope(|scope| {
             let query = |client: etcd::Client| {
-                let result = client.status(deadline).and_then(|status| {
+                let query_result = client.status(deadline).and_then(|status| {
                     // A learner rejects the member-list request.
                     let members = if status.is_learner { None } else { Some(client.members(deadline)?) };
                     Ok((status, members))
                 });
                 let url = client.url().to_owned();
-                match result {
+                match query_result {
                     Ok((status, Some(members))) => {
                         Some(MemberResponse { url, result: Ok((status, members)) })
                     }

@@ -23,7 +23,7 @@ fn guard_refusal(reason: String) -> Refusal {
 }
 
 /// Builds the refusal for a cluster or node that does not match the journal or the platform document.
-pub(crate) fn other_target(reason: String) -> Refusal {
+pub(crate) fn other_target_refusal(reason: String) -> Refusal {
     let hint = Some("check --kubeconfig and --node; for another cluster or node, use another --journal");
     Refusal { code: "other-target", reason, hint }
 }
@@ -74,7 +74,7 @@ pub(crate) fn find_member<'a>(
     }
 }
 
-fn no_quorum(reason: String) -> Refusal {
+fn quorum_refusal(reason: String) -> Refusal {
     let hint = Some("bring a member back first; etcd-check shows what is wrong with each");
     Refusal { code: "quorum", reason, hint }
 }
@@ -82,25 +82,28 @@ fn no_quorum(reason: String) -> Refusal {
 /// Checks that a majority of etcd's voters is alive.
 pub(crate) fn check_majority(etcd: &EtcdState) -> Result<Quorum, Refusal> {
     let voters: Vec<u64> = etcd.members.voters().map(|member| member.id).collect();
-    let alive = voters.iter().filter(|id| etcd.alive.contains(id)).count();
-    let current = Quorum { voters: voters.len(), alive };
-    if current.is_met() {
-        return Ok(current);
+    let alive_count = voters.iter().filter(|id| etcd.alive_ids.contains(id)).count();
+    let current_quorum = Quorum { voters: voters.len(), alive: alive_count };
+    if current_quorum.is_met() {
+        return Ok(current_quorum);
     }
-    let voters = current.voters;
-    Err(no_quorum(format!("{alive} of {voters} voters of etcd follow a leader: nothing can be changed")))
+    let voters = current_quorum.voters;
+    Err(quorum_refusal(format!(
+        "{alive_count} of {voters} voters of etcd follow a leader: nothing can be changed"
+    )))
 }
 
 /// Checks that etcd keeps its quorum without member `id`.
 pub(crate) fn check_quorum_without(etcd: &EtcdState, id: u64) -> Result<Quorum, Refusal> {
-    let current = check_majority(etcd)?;
+    let current_quorum = check_majority(etcd)?;
     let is_voter = etcd.members.voters().any(|member| member.id == id);
-    let after = if is_voter { current.after_removal_of(etcd.alive.contains(&id)) } else { current };
-    if after.is_met() {
-        return Ok(after);
+    let quorum_after_removal =
+        if is_voter { current_quorum.after_removal_of(etcd.alive_ids.contains(&id)) } else { current_quorum };
+    if quorum_after_removal.is_met() {
+        return Ok(quorum_after_removal);
     }
-    let (alive, voters) = (after.alive, after.voters);
-    Err(no_quorum(format!("without it {alive} of {voters} voters of etcd would be alive")))
+    let (alive, voters) = (quorum_after_removal.alive, quorum_after_removal.voters);
+    Err(quorum_refusal(format!("without it {alive} of {voters} voters of etcd would be alive")))
 }
 
 /// Returns the host that a kubeconfig's server points to. A loopback server is this machine, by its short
@@ -108,8 +111,8 @@ pub(crate) fn check_quorum_without(etcd: &EtcdState, id: u64) -> Result<Quorum, 
 pub(crate) fn api_server_host(server: &str, hostname: &str) -> String {
     let is_loopback =
         server == "localhost" || server.parse::<IpAddr>().is_ok_and(|address| address.is_loopback());
-    let label = hostname.trim().split('.').next().unwrap_or_default();
-    if is_loopback { label.to_lowercase() } else { server.to_owned() }
+    let short_hostname = hostname.trim().split('.').next().unwrap_or_default();
+    if is_loopback { short_hostname.to_lowercase() } else { server.to_owned() }
 }
 
 /// Checks that the cluster can lose the node. Checks for a member or node that is already removed are
@@ -141,30 +144,31 @@ pub(crate) fn check_removal(
         return Ok(());
     }
     let format_pods = |pods: &[&Pod]| {
-        let shown: Vec<_> = pods.iter().take(5).map(|pod| pod.namespaced_name()).collect();
-        let more = if pods.len() > 5 { format!(" and {} more", pods.len() - 5) } else { String::new() };
-        format!("{}{more}", shown.join(", "))
+        let pod_names: Vec<_> = pods.iter().take(5).map(|pod| pod.namespaced_name()).collect();
+        let overflow_note =
+            if pods.len() > 5 { format!(" and {} more", pods.len() - 5) } else { String::new() };
+        format!("{}{overflow_note}", pod_names.join(", "))
     };
-    let evictable: Vec<_> = evictable_pods(&state.pods).collect();
-    if node.is_unreachable() && !evictable.is_empty() {
+    let pods_to_evict: Vec<_> = evictable_pods(&state.pods).collect();
+    if node.is_unreachable() && !pods_to_evict.is_empty() {
         return Err(Refusal {
             hint: Some("make sure its machine is off, then use --force"),
             ..guard_refusal(format!(
                 "{} does not answer: {} would never be confirmed as gone",
                 host.name,
-                format_pods(&evictable)
+                format_pods(&pods_to_evict)
             ))
         });
     }
-    let unmanaged: Vec<_> = evictable
+    let unmanaged_pods: Vec<_> = pods_to_evict
         .iter()
         .filter(|pod| pod.metadata.controller().is_none() && !pod.is_finished())
         .copied()
         .collect();
-    if !unmanaged.is_empty() {
+    if !unmanaged_pods.is_empty() {
         return Err(Refusal {
             hint: Some("--force deletes them anyway"),
-            ..guard_refusal(format!("nothing would recreate these pods: {}", format_pods(&unmanaged)))
+            ..guard_refusal(format!("nothing would recreate these pods: {}", format_pods(&unmanaged_pods)))
         });
     }
     Ok(())
@@ -189,7 +193,7 @@ mod tests {
     }
 
     /// Builds `count` members at the addresses of cp1, cp2 and so on, of which those in `alive` are up.
-    fn etcd(count: u64, alive: &[u64]) -> EtcdState {
+    fn etcd_state(count: u64, alive: &[u64]) -> EtcdState {
         let list = (1..=count).map(|id| Member {
             id,
             name: Some(format!("cp{id}")),
@@ -199,8 +203,8 @@ mod tests {
         });
         EtcdState {
             members: Members { cluster_id: 7, list: list.collect() },
-            alive: alive.to_vec(),
-            leaderless: 0,
+            alive_ids: alive.to_vec(),
+            leaderless_count: 0,
             urls: vec![],
         }
     }
@@ -217,8 +221,8 @@ mod tests {
             node: Some(node),
             pods: serde_json::from_value(pods).unwrap(),
             other_ready_control_planes: 2,
-            cluster: String::new(),
-            etcd: Some(etcd(3, &[1, 2, 3])),
+            cluster_id: String::new(),
+            etcd: Some(etcd_state(3, &[1, 2, 3])),
         }
     }
 
@@ -230,21 +234,35 @@ mod tests {
 
     #[test]
     fn finds_a_member_by_peer_url_and_never_by_name_alone() {
-        let cluster = etcd(3, &[1, 2, 3]);
+        let cluster = etcd_state(3, &[1, 2, 3]);
         assert_eq!(find_member(&cluster, &example_platform(), &host("cp2"), None).unwrap().unwrap().id, 2);
         assert_eq!(find_member(&cluster, &example_platform(), &host("w1"), None), Ok(None));
-        let mut moved = cluster.clone();
-        moved.members.list[1].peer_urls = vec!["https://10.77.0.29:2380".into()];
-        assert_eq!(find_member(&moved, &example_platform(), &host("cp2"), None).unwrap_err().code, "guard");
-        let by_url = find_member(&moved, &example_platform(), &host("cp2"), Some("https://10.77.0.29:2380"));
+        let mut moved_member_state = cluster.clone();
+        moved_member_state.members.list[1].peer_urls = vec!["https://10.77.0.29:2380".into()];
+        assert_eq!(
+            find_member(&moved_member_state, &example_platform(), &host("cp2"), None).unwrap_err().code,
+            "guard"
+        );
+        let by_url = find_member(
+            &moved_member_state,
+            &example_platform(),
+            &host("cp2"),
+            Some("https://10.77.0.29:2380"),
+        );
         assert_eq!(by_url.unwrap().unwrap().id, 2);
         assert!(
-            find_member(&moved, &example_platform(), &host("cp2"), Some("https://10.77.0.28:2380")).is_err()
+            find_member(
+                &moved_member_state,
+                &example_platform(),
+                &host("cp2"),
+                Some("https://10.77.0.28:2380")
+            )
+            .is_err()
         );
-        let mut ambiguous = cluster.clone();
-        ambiguous.members.list[2].peer_urls = vec!["https://10.77.0.22:3380".into()];
+        let mut ambiguous_state = cluster.clone();
+        ambiguous_state.members.list[2].peer_urls = vec!["https://10.77.0.22:3380".into()];
         assert!(
-            find_member(&ambiguous, &example_platform(), &host("cp2"), None)
+            find_member(&ambiguous_state, &example_platform(), &host("cp2"), None)
                 .unwrap_err()
                 .reason
                 .contains("several")
@@ -253,7 +271,7 @@ mod tests {
 
     #[test]
     fn finds_a_member_by_the_fully_qualified_host_name() {
-        let mut cluster = etcd(3, &[1, 2, 3]);
+        let mut cluster = etcd_state(3, &[1, 2, 3]);
         cluster.members.list[1].name = Some("cp2.dc.test".into());
         cluster.members.list[1].peer_urls = vec!["https://cp2.dc.test:2380".into()];
         assert_eq!(find_member(&cluster, &example_platform(), &host("cp2"), None).unwrap().unwrap().id, 2);
@@ -263,9 +281,15 @@ mod tests {
 
     #[test]
     fn finds_an_unstarted_member_without_a_name() {
-        let mut unstarted = etcd(3, &[1, 3]);
-        unstarted.members.list[1].name = None;
-        assert_eq!(find_member(&unstarted, &example_platform(), &host("cp2"), None).unwrap().unwrap().id, 2);
+        let mut unstarted_member_state = etcd_state(3, &[1, 3]);
+        unstarted_member_state.members.list[1].name = None;
+        assert_eq!(
+            find_member(&unstarted_member_state, &example_platform(), &host("cp2"), None)
+                .unwrap()
+                .unwrap()
+                .id,
+            2
+        );
     }
 
     #[test]
@@ -281,13 +305,13 @@ mod tests {
             (2, &[1], 2, false),
             (1, &[1], 1, false),
         ] {
-            let result = check_quorum_without(&etcd(count, alive), removed);
+            let result = check_quorum_without(&etcd_state(count, alive), removed);
             assert_eq!(result.is_ok(), is_allowed, "{count} {alive:?} {removed}: {result:?}");
             assert!(result.is_ok() || result.unwrap_err().code == "quorum");
         }
-        let mut learner = etcd(3, &[1, 2]);
-        learner.members.list[2].is_learner = true;
-        assert!(check_quorum_without(&learner, 3).is_ok());
+        let mut state_with_learner = etcd_state(3, &[1, 2]);
+        state_with_learner.members.list[2].is_learner = true;
+        assert!(check_quorum_without(&state_with_learner, 3).is_ok());
     }
 
     #[test]
@@ -295,17 +319,26 @@ mod tests {
         let check = |state: &ClusterState, api_host: &str| {
             check_removal(state, &example_platform(), &host("cp2"), api_host, Some(&journal_member(2)), false)
         };
-        let healthy = cluster_state("True", json!([pod("a", Some("ReplicaSet"))]));
-        assert_eq!(check(&healthy, "10.77.0.100"), Ok(()));
-        assert!(check(&healthy, "10.77.0.22").unwrap_err().reason.contains("the node to be removed"));
-        assert!(check(&healthy, "cp2").is_err() && check(&healthy, "CP2.dc.test").is_err());
+        let healthy_state = cluster_state("True", json!([pod("a", Some("ReplicaSet"))]));
+        assert_eq!(check(&healthy_state, "10.77.0.100"), Ok(()));
+        assert!(check(&healthy_state, "10.77.0.22").unwrap_err().reason.contains("the node to be removed"));
+        assert!(check(&healthy_state, "cp2").is_err() && check(&healthy_state, "CP2.dc.test").is_err());
         for loopback in ["127.0.0.1", "::1", "localhost"] {
-            assert!(check(&healthy, &api_server_host(loopback, "CP2.lan\n")).is_err(), "{loopback}");
-            assert_eq!(check(&healthy, &api_server_host(loopback, "cp1\n")), Ok(()));
+            assert!(check(&healthy_state, &api_server_host(loopback, "CP2.lan\n")).is_err(), "{loopback}");
+            assert_eq!(check(&healthy_state, &api_server_host(loopback, "cp1\n")), Ok(()));
         }
-        let last = ClusterState { other_ready_control_planes: 0, ..cluster_state("True", json!([])) };
-        assert!(check(&last, "10.77.0.100").unwrap_err().reason.contains("no control plane other than"));
-        assert!(check_removal(&last, &example_platform(), &host("w1"), "10.77.0.100", None, false).is_ok());
+        let last_control_plane =
+            ClusterState { other_ready_control_planes: 0, ..cluster_state("True", json!([])) };
+        assert!(
+            check(&last_control_plane, "10.77.0.100")
+                .unwrap_err()
+                .reason
+                .contains("no control plane other than")
+        );
+        assert!(
+            check_removal(&last_control_plane, &example_platform(), &host("w1"), "10.77.0.100", None, false)
+                .is_ok()
+        );
     }
 
     #[test]
@@ -313,12 +346,12 @@ mod tests {
         let check = |state: &ClusterState, force| {
             check_removal(state, &example_platform(), &host("cp2"), "vip", Some(&journal_member(2)), force)
         };
-        let unmanaged = cluster_state("True", json!([pod("a", None)]));
-        assert!(check(&unmanaged, false).unwrap_err().reason.contains("n/a"));
-        assert_eq!(check(&unmanaged, true), Ok(()));
-        let unresponsive = cluster_state("Unknown", json!([pod("a", Some("ReplicaSet"))]));
-        assert!(check(&unresponsive, false).unwrap_err().reason.contains("does not answer"));
-        assert_eq!(check(&unresponsive, true), Ok(()));
+        let unmanaged_pod_state = cluster_state("True", json!([pod("a", None)]));
+        assert!(check(&unmanaged_pod_state, false).unwrap_err().reason.contains("n/a"));
+        assert_eq!(check(&unmanaged_pod_state, true), Ok(()));
+        let unresponsive_state = cluster_state("Unknown", json!([pod("a", Some("ReplicaSet"))]));
+        assert!(check(&unresponsive_state, false).unwrap_err().reason.contains("does not answer"));
+        assert_eq!(check(&unresponsive_state, true), Ok(()));
         // DaemonSet pods are not evicted, so they need no --force.
         let daemon_set_only = cluster_state("Unknown", json!([pod("a", Some("DaemonSet"))]));
         assert_eq!(check(&daemon_set_only, false), Ok(()));
@@ -328,11 +361,11 @@ mod tests {
 
     #[test]
     fn force_does_not_override_the_quorum_check() {
-        let mut degraded = cluster_state("True", json!([]));
-        degraded.etcd = Some(etcd(3, &[1, 2]));
+        let mut degraded_state = cluster_state("True", json!([]));
+        degraded_state.etcd = Some(etcd_state(3, &[1, 2]));
         assert_eq!(
             check_removal(
-                &degraded,
+                &degraded_state,
                 &example_platform(),
                 &host("cp2"),
                 "vip",
@@ -346,7 +379,7 @@ mod tests {
         // The member is already removed, so the quorum is not checked.
         assert_eq!(
             check_removal(
-                &degraded,
+                &degraded_state,
                 &example_platform(),
                 &host("cp2"),
                 "vip",

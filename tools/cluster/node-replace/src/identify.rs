@@ -5,10 +5,10 @@ use std::net::IpAddr;
 use kubernetes::Node;
 use platform::{Host, Platform, Role};
 
-use crate::guard::{Refusal, other_target};
+use crate::guard::{Refusal, other_target_refusal};
 
 /// Normalizes a DNS name as Kubernetes registers it: lower case, without the trailing dot.
-pub(crate) fn normalize(name: &str) -> String {
+pub(crate) fn normalize_dns_name(name: &str) -> String {
     name.trim_end_matches('.').to_lowercase()
 }
 
@@ -16,7 +16,7 @@ pub(crate) fn normalize(name: &str) -> String {
 pub(crate) fn is_host(platform: &Platform, host: &Host, name: &str) -> bool {
     match name.trim_matches(['[', ']']).parse::<IpAddr>() {
         Ok(address) => host.addresses().any(|candidate| candidate == address),
-        Err(_) => platform.matches_node_name(host, &normalize(name)),
+        Err(_) => platform.matches_node_name(host, &normalize_dns_name(name)),
     }
 }
 
@@ -34,9 +34,9 @@ fn has_address(node: &Node, host: &Host) -> bool {
 pub(crate) fn check_same_platform(platform: &Platform, nodes: &[Node]) -> Result<(), Refusal> {
     let has_addresses = nodes.iter().any(|node| node.internal_ips().next().is_some());
     if has_addresses && !nodes.iter().any(|node| platform.hosts.iter().any(|host| has_address(node, host))) {
-        let name = &platform.cluster.name;
-        return Err(other_target(format!(
-            "no node has an address of {name}: the kubeconfig is another cluster's"
+        let cluster_name = &platform.cluster.name;
+        return Err(other_target_refusal(format!(
+            "no node has an address of {cluster_name}: the kubeconfig is another cluster's"
         )));
     }
     Ok(())
@@ -46,25 +46,27 @@ pub(crate) fn check_same_platform(platform: &Platform, nodes: &[Node]) -> Result
 pub(crate) fn find_node<'a>(
     platform: &Platform,
     host: &Host,
-    requested: &str,
+    requested_name: &str,
     nodes: &'a [Node],
 ) -> Result<Option<&'a Node>, Refusal> {
-    let requested = normalize(requested);
-    let name = |node: &Node| node.metadata.name.clone();
+    let requested_name = normalize_dns_name(requested_name);
+    let node_name = |node: &Node| node.metadata.name.clone();
     let is_candidate = |node: &&Node| {
-        let has_short_name = name(node).split('.').next() == Some(&host.name);
-        is_host(platform, host, &name(node)) || (has_short_name && has_address(node, host))
+        let has_short_name = node_name(node).split('.').next() == Some(&host.name);
+        is_host(platform, host, &node_name(node)) || (has_short_name && has_address(node, host))
     };
     let mut candidates: Vec<_> = nodes.iter().filter(is_candidate).collect();
-    let is_full_name = requested != host.name && requested.parse::<IpAddr>().is_err();
-    if let Some(exact) = candidates.iter().find(|node| is_full_name && name(node) == requested) {
-        return Ok(Some(exact));
+    let is_full_name = requested_name != host.name && requested_name.parse::<IpAddr>().is_err();
+    if let Some(exact_match) =
+        candidates.iter().find(|node| is_full_name && node_name(node) == requested_name)
+    {
+        return Ok(Some(exact_match));
     }
     // The same short name in another domain may be another machine.
     let is_certain = |node: &&Node| {
-        name(node) == host.name
+        node_name(node) == host.name
             || has_address(node, host)
-            || (platform.network.domain.is_some() && platform.matches_node_name(host, &name(node)))
+            || (platform.network.domain.is_some() && platform.matches_node_name(host, &node_name(node)))
     };
     if candidates.iter().any(is_certain) {
         candidates.retain(is_certain);
@@ -72,15 +74,15 @@ pub(crate) fn find_node<'a>(
     let refuse = |reason: String, hint| Err(Refusal { code: "guard", reason, hint: Some(hint) });
     match candidates.as_slice() {
         [] => match nodes.iter().find(|node| has_address(node, host)) {
-            Some(other) => refuse(
-                format!("no node is named {}, but {} has its address", host.name, name(other)),
+            Some(other_node) => refuse(
+                format!("no node is named {}, but {} has its address", host.name, node_name(other_node)),
                 "correct the host's name or address in the platform document",
             ),
             None => Ok(None),
         },
         [only] if is_certain(only) || only.internal_ips().next().is_none() => Ok(Some(only)),
         ambiguous => {
-            let names: Vec<_> = ambiguous.iter().map(|node| name(node)).collect();
+            let names: Vec<_> = ambiguous.iter().map(|node| node_name(node)).collect();
             let reason = format!("cannot tell which node is {}: {}", host.name, names.join(", "));
             refuse(reason, "give its full name with --node, or delete a stale node with kubectl")
         }
@@ -128,11 +130,11 @@ mod tests {
 
     #[test]
     fn does_not_match_the_same_short_name_in_another_domain() {
-        let both = [("w1.a.test", FOREIGN_ADDRESS), ("w1.b.test", W1_ADDRESS)];
-        assert_eq!(lookup(None, "w1", &both), "w1.b.test");
-        assert_eq!(lookup(None, "W1.A.test.", &both), "w1.a.test");
-        assert_eq!(lookup(None, "w1", &both[..1]), "refused");
-        assert_eq!(lookup(Some("b.test"), "w1", &both[..1]), "none");
+        let same_short_name_nodes = [("w1.a.test", FOREIGN_ADDRESS), ("w1.b.test", W1_ADDRESS)];
+        assert_eq!(lookup(None, "w1", &same_short_name_nodes), "w1.b.test");
+        assert_eq!(lookup(None, "W1.A.test.", &same_short_name_nodes), "w1.a.test");
+        assert_eq!(lookup(None, "w1", &same_short_name_nodes[..1]), "refused");
+        assert_eq!(lookup(Some("b.test"), "w1", &same_short_name_nodes[..1]), "none");
     }
 
     #[test]
@@ -152,10 +154,12 @@ mod tests {
 
     #[test]
     fn etcd_runs_on_control_planes_unless_it_has_dedicated_hosts() {
-        let stacked = PLATFORM.replace("[control-plane, etcd]", "[control-plane]");
-        let external =
-            stacked.replace("endpoints:\n", "  - {name: e1, roles: [etcd], ip: 10.77.0.41}\nendpoints:\n");
-        for (text, expected) in [(stacked, &["cp1", "cp2", "cp3"][..]), (external, &["e1"])] {
+        let stacked_etcd_yaml = PLATFORM.replace("[control-plane, etcd]", "[control-plane]");
+        let external_etcd_yaml = stacked_etcd_yaml
+            .replace("endpoints:\n", "  - {name: e1, roles: [etcd], ip: 10.77.0.41}\nendpoints:\n");
+        for (text, expected) in
+            [(stacked_etcd_yaml, &["cp1", "cp2", "cp3"][..]), (external_etcd_yaml, &["e1"])]
+        {
             let platform = platform::parse(&text).unwrap();
             let names: Vec<_> = etcd_hosts(&platform).iter().map(|host| host.name.as_str()).collect();
             assert_eq!(names, expected);

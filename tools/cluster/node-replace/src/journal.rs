@@ -13,7 +13,7 @@ const MAX_JOURNAL_BYTES: u64 = 1 << 20;
 /// The newest journal format version that this release reads.
 const FORMAT_VERSION: u64 = 1;
 
-/// The overall state of a replacement.
+/// Whether the removal of a node is in progress, finished or undone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum State {
@@ -135,9 +135,9 @@ impl JournalStore {
         if !path.exists() {
             return Ok(None);
         }
-        let text =
+        let journal_json =
             files::read_versioned(&path, MAX_JOURNAL_BYTES, FORMAT_VERSION).context("reading the journal")?;
-        let journal: Journal = serde_json::from_slice(&text).map_err(|error| {
+        let journal: Journal = serde_json::from_slice(&journal_json).map_err(|error| {
             Error::invalid(format!("reading {}", path.display()), error)
                 .hint("not written by node-replace; check it and move it away")
         })?;
@@ -146,9 +146,9 @@ impl JournalStore {
 
     /// Writes the journal atomically, so that it survives a power failure.
     pub(crate) fn save(&self, journal: &Journal) -> cli::Result<()> {
-        let text = serde_json::to_vec_pretty(journal).invalid("writing the journal")?;
+        let journal_json = serde_json::to_vec_pretty(journal).invalid("writing the journal")?;
         let path = self.path.join("journal.json");
-        files::replace(&path, &text, &Attributes::mode(0o600)).context("writing the journal")
+        files::replace(&path, &journal_json, &Attributes::mode(0o600)).context("writing the journal")
     }
 
     pub(crate) fn start_step(&self, journal: &mut Journal, step: Step) -> cli::Result<()> {
@@ -187,12 +187,12 @@ mod tests {
         store.finish_step(&mut journal, Step::Cordon).unwrap();
         store.start_step(&mut journal, Step::Drain).unwrap();
         drop(store);
-        let loaded = JournalStore::open(path.clone(), false).unwrap().load(false).unwrap().unwrap();
-        assert_eq!(loaded, journal);
+        let loaded_journal = JournalStore::open(path.clone(), false).unwrap().load(false).unwrap().unwrap();
+        assert_eq!(loaded_journal, journal);
         assert!(
-            loaded.has_ended(Step::Cordon)
-                && loaded.has_started(Step::Drain)
-                && !loaded.has_ended(Step::Drain)
+            loaded_journal.has_ended(Step::Cordon)
+                && loaded_journal.has_started(Step::Drain)
+                && !loaded_journal.has_ended(Step::Drain)
         );
         // `--again` discards only a finished journal.
         let store = JournalStore::open(path, true).unwrap();
@@ -211,8 +211,12 @@ mod tests {
         let store = JournalStore::open(dir.path().to_owned(), false).unwrap();
         let journal = dir.path().join("journal.json");
         std::fs::write(&journal, JOURNAL_0_1_0).unwrap();
-        let loaded = store.load(true).unwrap().unwrap();
-        assert!(loaded.cordoned && loaded.has_ended(Step::Cordon) && !loaded.has_ended(Step::Drain));
+        let loaded_journal = store.load(true).unwrap().unwrap();
+        assert!(
+            loaded_journal.cordoned
+                && loaded_journal.has_ended(Step::Cordon)
+                && !loaded_journal.has_ended(Step::Drain)
+        );
         std::fs::write(&journal, JOURNAL_0_1_0.replacen('{', r#"{"version":2,"#, 1)).unwrap();
         assert_eq!(store.load(true).unwrap_err().hint_text(), Some("use the newer release"));
     }

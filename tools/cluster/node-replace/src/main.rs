@@ -162,14 +162,14 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let is_undo = matches!(args.command, Command::Undo(_));
     let platform = options.file.parse_document(platform::parse)?;
     let host = options.host(&platform)?;
-    let store = options.open_journal(host, !matches!(args.command, Command::Plan(_)))?;
-    let journal = store.load(options.start_over && !is_undo)?;
+    let journal_store = options.open_journal(host, !matches!(args.command, Command::Plan(_)))?;
+    let journal = journal_store.load(options.start_over && !is_undo)?;
     if let Some(journal) = journal.as_ref().filter(|journal| is_undo || journal.state != State::Undone)
         && journal.node.split('.').next() != Some(&host.name)
         && !identify::is_host(&platform, host, &journal.node)
     {
         let refusal =
-            guard::other_target(format!("the journal is about {}, not {}", journal.node, host.name));
+            guard::other_target_refusal(format!("the journal is about {}, not {}", journal.node, host.name));
         return apply::report_refusal(
             &refusal,
             if is_undo { "undo" } else { "guard" },
@@ -184,13 +184,13 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             "undo",
             &mut cli::StepReporter::new(out),
         ),
-        (Command::Undo(_), Some(journal)) => apply::undo(options, &connect()?, &store, journal, out),
+        (Command::Undo(_), Some(journal)) => apply::undo(options, &connect()?, &journal_store, journal, out),
         (_, Some(journal)) if journal.state == State::Finished => match journal.cluster {
             Some(_) => apply::confirm_finished(options, &connect()?, &journal, out),
             None => Ok(Answer::Yes),
         },
         (Command::Plan(_), journal) => apply::plan(options, &connect()?, journal, out),
-        (Command::Apply(_), journal) => apply::apply(options, &connect()?, &store, journal, out),
+        (Command::Apply(_), journal) => apply::apply(options, &connect()?, &journal_store, journal, out),
     }
 }
 

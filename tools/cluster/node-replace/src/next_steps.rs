@@ -5,7 +5,7 @@ use records::NextStep;
 
 /// Returns the commands in execution order. `document` is the platform document's path as the user gave it.
 pub(crate) fn steps(host: &Host, document: &str) -> Vec<NextStep> {
-    let name = &host.name;
+    let host_name = &host.name;
     // The document is copied to the new machine under its base name.
     let copied_name = document.rsplit('/').next().unwrap_or(document);
     let is_control_plane = host.has_role(Role::ControlPlane);
@@ -31,17 +31,19 @@ pub(crate) fn steps(host: &Host, document: &str) -> Vec<NextStep> {
         ),
         step(
             "a control plane",
-            format!("inventory select name={name} {document} | ssh-fan copy credentials.json {document} ./"),
+            format!(
+                "inventory select name={host_name} {document} | ssh-fan copy credentials.json {document} ./"
+            ),
             "the new machine joins with them",
         ),
         step(
-            name,
-            format!("node-prep apply --host {name} {copied_name}"),
+            host_name,
+            format!("node-prep apply --host {host_name} {copied_name}"),
             "swap, kernel, firewall, name, clock",
         ),
         step(
-            name,
-            format!("kubeadm-join apply --host {name} --credentials credentials.json {copied_name}"),
+            host_name,
+            format!("kubeadm-join apply --host {host_name} --credentials credentials.json {copied_name}"),
             if is_control_plane {
                 "joins, as a control plane with a member of etcd"
             } else {
