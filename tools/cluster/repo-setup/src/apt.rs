@@ -19,7 +19,7 @@ pub(crate) struct SourceFiles {
 
 struct SourceFile {
     path: String,
-    original: String,
+    original_text: String,
     sources: SourcesFile,
 }
 
@@ -35,7 +35,7 @@ impl SourceFiles {
             if let (Some(format), Some(text)) = (Format::from_file_name(&path), machine.read_text(&path)?) {
                 files.push(SourceFile {
                     path,
-                    original: text.clone(),
+                    original_text: text.clone(),
                     sources: SourcesFile::new(format, text),
                 });
             }
@@ -47,13 +47,13 @@ impl SourceFiles {
     pub(crate) fn check_syntax(&self, report: &mut InspectionReport) {
         for file in &self.files {
             for line in file.sources.malformed_lines() {
-                let text = file.sources.as_str().lines().nth(line as usize - 1).unwrap_or_default();
+                let line_text = file.sources.as_str().lines().nth(line as usize - 1).unwrap_or_default();
                 let finding =
                     report.fail("sources-malformed", "apt cannot parse it, and then reads no sources at all");
                 finding
                     .file(&file.path)
                     .line(line)
-                    .current(text.trim())
+                    .current(line_text.trim())
                     .fix("fix the line, or comment it out");
             }
         }
@@ -71,26 +71,27 @@ impl SourceFiles {
         if desired.repository == Repository::Kubernetes {
             self.disable_legacy(report);
         }
-        let chosen = self.select_source(desired, report);
-        let signed_by = chosen.as_ref().and_then(|(_, source)| source.option("signed-by")).map(str::to_owned);
+        let chosen_source = self.select_source(desired, report);
+        let signed_by =
+            chosen_source.as_ref().and_then(|(_, source)| source.option("signed-by")).map(str::to_owned);
         // A key given on the command line must not replace the keys of other repositories.
         let signed_by =
             signed_by.filter(|path| desired.key.is_none() || !self.is_shared(path, machine, desired));
         let keyring = set_up_keyring(signed_by.as_deref(), machine, desired, &mut blockers, report)?;
-        match chosen {
+        match chosen_source {
             Some(located) => self.fix_source(&located, keyring.as_deref(), desired, report),
             None => self.add_source(keyring.as_deref().unwrap_or_default(), desired, report),
         }
         if desired.repository == Repository::Kubernetes {
-            pin::hold(machine, desired, report)?;
+            pin::hold_packages(machine, desired, report)?;
         }
         Ok(blockers)
     }
 
     /// Adds the edited files to the report's desired files.
     pub(crate) fn stage_edits(self, machine: &Machine, report: &mut InspectionReport) {
-        for file in self.files.into_iter().filter(|file| file.sources.as_str() != file.original) {
-            if has_replacement_chars(&file.original) {
+        for file in self.files.into_iter().filter(|file| file.sources.as_str() != file.original_text) {
+            if has_replacement_chars(&file.original_text) {
                 let finding = report.fail("encoding", "not UTF-8, so it is not edited").file(&file.path);
                 finding.fix("convert it with iconv");
                 continue;
@@ -101,8 +102,8 @@ impl SourceFiles {
 
     /// Returns the minor version of the enabled Kubernetes repository.
     pub(crate) fn configured_minor(&self) -> Option<u32> {
-        let enabled = self.find_sources(|source| source.enabled);
-        enabled.iter().flat_map(|(_, source)| &source.uris).find_map(|uri| minor_from_url(uri))
+        let enabled_sources = self.find_sources(|source| source.enabled);
+        enabled_sources.iter().flat_map(|(_, source)| &source.uris).find_map(|uri| minor_from_url(uri))
     }
 
     /// Returns whether apt verifies other repositories with this keyring, unless it already equals the given
@@ -110,7 +111,7 @@ impl SourceFiles {
     fn is_shared(&self, keyring: &str, machine: &Machine, desired: &DesiredRepository) -> bool {
         let is_other = |source: &Source| {
             let is_foreign =
-                |uri: &String| desired.repository.prefix(uri).is_none() && !is_legacy(uri, &source.suites);
+                |uri: &String| desired.repository.base_url(uri).is_none() && !is_legacy(uri, &source.suites);
             source.option("signed-by") == Some(keyring) && source.uris.iter().any(is_foreign)
         };
         let is_given =
@@ -119,8 +120,8 @@ impl SourceFiles {
     }
 
     fn find_sources(&self, predicate: impl Fn(&Source) -> bool) -> Vec<LocatedSource> {
-        let indexed = self.files.iter().enumerate();
-        indexed
+        let indexed_files = self.files.iter().enumerate();
+        indexed_files
             .flat_map(|(file_index, file)| {
                 file.sources.sources().into_iter().map(move |source| (file_index, source))
             })
@@ -154,17 +155,17 @@ impl SourceFiles {
     ) -> Option<LocatedSource> {
         let is_candidate = |source: &Source| {
             let is_binary = source.types.iter().any(|kind| kind == "deb");
-            is_binary && source.uris.iter().any(|uri| desired.repository.prefix(uri).is_some())
+            is_binary && source.uris.iter().any(|uri| desired.repository.base_url(uri).is_some())
         };
         let mut candidates = self.find_sources(is_candidate);
         let has_correct_uri =
             |source: &Source| source.uris.iter().any(|uri| is_same_url(uri, &desired.url(Some(uri))));
         candidates.sort_by_key(|(_, source)| (!source.enabled, !has_correct_uri(source)));
         let mut candidates = candidates.into_iter();
-        let chosen = candidates.next();
+        let chosen_source = candidates.next();
         for (file_index, source) in candidates.filter(|(_, source)| source.enabled) {
             let file = &mut self.files[file_index];
-            if !source.uris.iter().all(|uri| desired.repository.prefix(uri).is_some()) {
+            if !source.uris.iter().all(|uri| desired.repository.base_url(uri).is_some()) {
                 report_shared_stanza("repository-twice", &file.path, &source, report);
                 continue;
             }
@@ -172,7 +173,7 @@ impl SourceFiles {
             finding.file(&file.path).line(source.line).current(source.uris.join(" "));
             file.sources.disable(&source);
         }
-        chosen
+        chosen_source
     }
 
     /// Fixes the state, URI, suites and signature options of an existing source.
@@ -184,7 +185,7 @@ impl SourceFiles {
         report: &mut InspectionReport,
     ) {
         let SourceFile { path, sources, .. } = &mut self.files[*file_index];
-        let before = sources.clone();
+        let original_sources = sources.clone();
         let line = source.line;
         if source.uris.len() > 1 {
             return report_shared_stanza("repository-uri", path, source, report);
@@ -205,7 +206,7 @@ impl SourceFiles {
                 sources.set_uri(source, &expected_uri);
             }
         }
-        let current = [source.suites.join(" "), source.components.join(" ")];
+        let current_suite_fields = [source.suites.join(" "), source.components.join(" ")];
         let [suites, components] = suite_and_component(desired);
         let is_listed = |expected: &str, values: &[String]| {
             expected.is_empty() || values.iter().any(|value| value == expected)
@@ -213,7 +214,7 @@ impl SourceFiles {
         if !is_listed(&suites, &source.suites) || !is_listed(&components, &source.components) {
             let finding =
                 report.fail_fixable("repository-suite", "apt finds no packages for this release there");
-            finding.file(&*path).line(line).current(current.join(" ").trim());
+            finding.file(&*path).line(line).current(current_suite_fields.join(" ").trim());
             finding.want(format!("{suites} {components}").trim());
             sources.set_suites(source, &suites, &components);
         }
@@ -231,7 +232,7 @@ impl SourceFiles {
             finding.current = source.option("signed-by").map(str::to_owned);
             sources.set_option(source, "signed-by", Some(keyring));
         }
-        if *sources == before {
+        if *sources == original_sources {
             report
                 .pass("repository", "apt installs packages from it")
                 .file(&*path)
@@ -253,7 +254,7 @@ impl SourceFiles {
             file.sources.push(&stanza);
         } else {
             let sources = SourcesFile::new(Format::Deb822, stanza);
-            self.files.push(SourceFile { path, original: String::new(), sources });
+            self.files.push(SourceFile { path, original_text: String::new(), sources });
         }
     }
 }
@@ -268,7 +269,7 @@ fn report_shared_stanza(check: &str, path: &str, source: &Source, report: &mut I
 fn suite_and_component(desired: &DesiredRepository) -> [String; 2] {
     match desired.repository {
         Repository::Kubernetes => ["/".into(), String::new()],
-        Repository::Docker => [desired.system.codename().unwrap_or_default().into(), "stable".into()],
+        Repository::Docker => [desired.distribution.codename().unwrap_or_default().into(), "stable".into()],
     }
 }
 
@@ -289,10 +290,12 @@ fn set_up_keyring(
     let configured_path =
         signed_by.filter(|configured_path| configured_path.starts_with('/')).map(str::to_owned);
     if let Some(key_file) = desired.key {
-        let validated =
+        let valid_keyring =
             key::validate(&key_file.bytes, &key_file.path, desired.repository, &desired.key_policy, report);
-        blockers.has_bad_key |= validated.is_none();
-        let Some(keyring) = validated else { return Ok(configured_path.or(Some(default_paths[0].clone()))) };
+        blockers.has_bad_key |= valid_keyring.is_none();
+        let Some(keyring) = valid_keyring else {
+            return Ok(configured_path.or(Some(default_paths[0].clone())));
+        };
         let path = configured_path.unwrap_or_else(|| {
             default_paths
                 .iter()
@@ -303,11 +306,12 @@ fn set_up_keyring(
         install_key(&path, key::encode_for_path(&path, &keyring, &key_file.bytes), machine, report)?;
         return Ok(Some(path));
     }
-    if let Some(text) = signed_by.filter(|text| text.contains("-----BEGIN")) {
+    if let Some(embedded_key) = signed_by.filter(|embedded_key| embedded_key.contains("-----BEGIN")) {
         // In deb822, a line with a single dot represents an empty line.
-        let text: Vec<&str> = text.lines().map(|line| if line == "." { "" } else { line }).collect();
+        let key_lines: Vec<&str> =
+            embedded_key.lines().map(|line| if line == "." { "" } else { line }).collect();
         let is_valid = key::validate(
-            text.join("\n").as_bytes(),
+            key_lines.join("\n").as_bytes(),
             "Signed-By",
             desired.repository,
             &desired.key_policy,
@@ -325,17 +329,19 @@ fn set_up_keyring(
     let paths =
         configured_path.map_or_else(|| default_paths.to_vec(), |configured_path| vec![configured_path]);
     for path in &paths {
-        let Some(bytes) = machine.read_bytes(path)? else { continue };
-        let validated = key::validate(&bytes, path, desired.repository, &desired.key_policy, report);
-        blockers.has_bad_key |= validated.is_none();
-        if let Some(keyring) = validated {
-            install_key(path, key::encode_for_path(path, &keyring, &bytes), machine, report)?;
+        let Some(key_bytes) = machine.read_bytes(path)? else { continue };
+        let valid_keyring = key::validate(&key_bytes, path, desired.repository, &desired.key_policy, report);
+        blockers.has_bad_key |= valid_keyring.is_none();
+        if let Some(keyring) = valid_keyring {
+            install_key(path, key::encode_for_path(path, &keyring, &key_bytes), machine, report)?;
         }
         return Ok(Some(path.clone()));
     }
     blockers.add_missing_key(desired);
-    let fix =
-        format!("fetch {} and give it with --key", desired.repository.key_url(desired.system, desired.minor));
+    let fix = format!(
+        "fetch {} and give it with --key",
+        desired.repository.key_url(desired.distribution, desired.minor)
+    );
     report.fail("key-file", "apt cannot check its packages: the key is missing").file(&paths[0]).fix(fix);
     Ok(Some(paths[0].clone()))
 }
@@ -347,13 +353,15 @@ fn install_key(
     machine: &Machine,
     report: &mut InspectionReport,
 ) -> node::Result<()> {
-    let current = machine.read_bytes(path)?;
-    if current.as_ref() == Some(&content) {
+    let installed_bytes = machine.read_bytes(path)?;
+    if installed_bytes.as_ref() == Some(&content) {
         report.pass("key-file", "it is where apt looks for it").file(path);
         return Ok(());
     }
-    let current_key =
-        current.as_deref().and_then(|current| openpgp::parse(current).ok()).map(|keyring| keyring.bytes);
+    let current_key = installed_bytes
+        .as_deref()
+        .and_then(|installed_bytes| openpgp::parse(installed_bytes).ok())
+        .map(|keyring| keyring.bytes);
     if current_key.is_some() && current_key == openpgp::parse(&content).ok().map(|keyring| keyring.bytes) {
         let reason = "apt expects .asc for armoured keys and .gpg for binary ones, and ignores a mismatch";
         report.fail_fixable("key-form", reason).file(path).reference("hobby-kube/provisioning#86");

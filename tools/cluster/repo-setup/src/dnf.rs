@@ -22,7 +22,7 @@ pub(crate) struct RepoConfig {
 
 struct ConfigFile {
     path: String,
-    original: String,
+    original_text: String,
     repos: RepoFile,
 }
 
@@ -38,7 +38,7 @@ impl RepoConfig {
             .map(|name| format!("{REPOS_DIR}/{name}"))
         {
             if let Some(text) = machine.read_text(&path)? {
-                files.push(ConfigFile { path, original: text.clone(), repos: RepoFile::new(text) });
+                files.push(ConfigFile { path, original_text: text.clone(), repos: RepoFile::new(text) });
             }
         }
         Ok(Self { files })
@@ -53,13 +53,13 @@ impl RepoConfig {
         report: &mut InspectionReport,
     ) -> node::Result<Blockers> {
         let mut blockers = Blockers::default();
-        let reusable = if desired.repository == Repository::Kubernetes {
+        let reusable_repo = if desired.repository == Repository::Kubernetes {
             self.disable_legacy(desired, report)
         } else {
             None
         };
-        let chosen = self.select_repo(desired, report).or(reusable);
-        let gpgkey = chosen
+        let chosen_repo = self.select_repo(desired, report).or(reusable_repo);
+        let gpgkey = chosen_repo
             .as_ref()
             .filter(|(.., repo)| !is_legacy_repo(repo))
             .and_then(|(.., repo)| repo.get("gpgkey"));
@@ -67,7 +67,7 @@ impl RepoConfig {
         let gpgkey =
             gpgkey.filter(|url| desired.key.is_none() || !self.is_shared(url, desired)).map(str::to_owned);
         let gpgkey = self::set_up_key(gpgkey.as_deref(), machine, desired, &mut blockers, report)?;
-        match chosen {
+        match chosen_repo {
             Some(located) => self.fix_repo(&located, &gpgkey, desired, report),
             None => self.add_repo(&gpgkey, desired, report),
         }
@@ -76,8 +76,8 @@ impl RepoConfig {
 
     /// Adds the edited files to the report's desired files.
     pub(crate) fn stage_edits(self, machine: &Machine, report: &mut InspectionReport) {
-        for file in self.files.into_iter().filter(|file| file.repos.as_str() != file.original) {
-            if has_replacement_chars(&file.original) {
+        for file in self.files.into_iter().filter(|file| file.repos.as_str() != file.original_text) {
+            if has_replacement_chars(&file.original_text) {
                 let finding = report.fail("encoding", "not UTF-8, so it is not edited").file(&file.path);
                 finding.fix("convert it with iconv");
                 continue;
@@ -87,16 +87,16 @@ impl RepoConfig {
     }
 
     fn find_repos(&self, predicate: impl Fn(&Repo) -> bool) -> Vec<LocatedRepo> {
-        let mut matching = Vec::new();
+        let mut matching_repos = Vec::new();
         for (file_index, file) in self.files.iter().enumerate() {
             let repos = file.repos.repos().into_iter().enumerate();
-            matching.extend(
+            matching_repos.extend(
                 repos
                     .filter(|(_, repo)| predicate(repo))
                     .map(|(repo_index, repo)| (file_index, repo_index, repo)),
             );
         }
-        matching
+        matching_repos
     }
 
     /// Returns the minor version of the enabled Kubernetes repository.
@@ -108,7 +108,7 @@ impl RepoConfig {
     fn is_shared(&self, gpgkey: &str, desired: &DesiredRepository) -> bool {
         let is_other = |repo: &Repo| {
             repo.get("gpgkey").is_some_and(|urls| urls.split_whitespace().any(|url| url == gpgkey))
-                && repo.get("baseurl").is_none_or(|url| desired.repository.prefix(url).is_none())
+                && repo.get("baseurl").is_none_or(|url| desired.repository.base_url(url).is_none())
         };
         !self.find_repos(is_other).is_empty()
     }
@@ -121,7 +121,7 @@ impl RepoConfig {
         report: &mut InspectionReport,
     ) -> Option<LocatedRepo> {
         let is_current =
-            |repo: &Repo| repo.get("baseurl").is_some_and(|url| desired.repository.prefix(url).is_some());
+            |repo: &Repo| repo.get("baseurl").is_some_and(|url| desired.repository.base_url(url).is_some());
         let needs_section = self.find_repos(is_current).is_empty();
         let is_reused =
             |repo: &Repo| needs_section && repo.id == desired.repository.name() && is_legacy_repo(repo);
@@ -146,7 +146,7 @@ impl RepoConfig {
     ) -> Option<LocatedRepo> {
         // Docker's repository file also has sections for source and test packages.
         let is_candidate = |repo: &Repo| {
-            let base_url = repo.get("baseurl").filter(|url| desired.repository.prefix(url).is_some());
+            let base_url = repo.get("baseurl").filter(|url| desired.repository.base_url(url).is_some());
             base_url.is_some_and(|url| match desired.repository {
                 Repository::Kubernetes => true,
                 Repository::Docker => url.trim_end_matches('/').ends_with("$basearch/stable"),
@@ -157,7 +157,7 @@ impl RepoConfig {
             |repo: &Repo| repo.get("baseurl").is_some_and(|url| is_same_url(url, &desired.url(Some(url))));
         candidates.sort_by_key(|(.., repo)| (!repo.is_enabled(), !has_correct_url(repo)));
         let mut candidates = candidates.into_iter();
-        let chosen = candidates.next();
+        let chosen_repo = candidates.next();
         for (file_index, repo_index, repo) in candidates.filter(|(.., repo)| repo.is_enabled()) {
             let file = &mut self.files[file_index];
             let finding =
@@ -165,7 +165,7 @@ impl RepoConfig {
             finding.file(&file.path).line(repo.line).current(&repo.id);
             file.repos.set(repo_index, "enabled", "0");
         }
-        chosen
+        chosen_repo
     }
 
     fn fix_repo(
@@ -176,8 +176,8 @@ impl RepoConfig {
         report: &mut InspectionReport,
     ) {
         let ConfigFile { path, repos, .. } = &mut self.files[*file_index];
-        let before = repos.clone();
-        let mut set = |check: &str, reason: String, key: &str, value: &str| {
+        let original_repos = repos.clone();
+        let mut fix_option = |check: &str, reason: String, key: &str, value: &str| {
             let finding =
                 report.fail_fixable(check, reason).file(&*path).line(repo.line_of(key).unwrap_or(repo.line));
             finding.current = repo.get(key).map(str::to_owned);
@@ -185,16 +185,16 @@ impl RepoConfig {
             repos.set(*repo_index, key, value);
         };
         if !repo.is_enabled() {
-            set("repository", "it is disabled".into(), "enabled", "1");
+            fix_option("repository", "it is disabled".into(), "enabled", "1");
         }
         let current_url = repo.get("baseurl").unwrap_or_default();
         let url = desired.url(Some(current_url));
         if !is_same_url(current_url, &url) {
             let (check, reason) = desired.url_mismatch(current_url);
-            set(check, reason, "baseurl", &url);
+            fix_option(check, reason, "baseurl", &url);
         }
         if repo.get("gpgcheck") != Some("1") {
-            set(
+            fix_option(
                 "repository-trusted",
                 "an attacker in between could replace packages".into(),
                 "gpgcheck",
@@ -202,31 +202,32 @@ impl RepoConfig {
             );
         }
         if repo.get("gpgkey") != Some(gpgkey) {
-            set(
+            fix_option(
                 "repository-signed-by",
                 "dnf checks its packages with the key that is named here".into(),
                 "gpgkey",
                 gpgkey,
             );
         }
-        let key = if repo.get("exclude").is_none() && repo.get("excludepkgs").is_some() {
+        let exclude_option = if repo.get("exclude").is_none() && repo.get("excludepkgs").is_some() {
             "excludepkgs"
         } else {
             "exclude"
         };
-        let excluded = repo.get(key).unwrap_or_default();
-        let is_excluded = |name: &&str| excluded.split([' ', ',', '\n']).any(|entry| entry == *name);
+        let excluded_packages = repo.get(exclude_option).unwrap_or_default();
+        let is_excluded = |name: &&str| excluded_packages.split([' ', ',', '\n']).any(|entry| entry == *name);
         if desired.repository == Repository::Kubernetes && !HELD_PACKAGES.iter().all(is_excluded) {
             let reason = "an upgrade of all packages would also upgrade the kubelet, past what the control plane supports";
-            let present = excluded.split([' ', ',', '\n']).filter(|name| !name.is_empty());
-            let names: Vec<_> =
-                present.chain(EXCLUDED_PACKAGES.split(' ').filter(|name| !is_excluded(name))).collect();
-            set("hold", reason.into(), key, &names.join(" "));
+            let already_excluded = excluded_packages.split([' ', ',', '\n']).filter(|name| !name.is_empty());
+            let names: Vec<_> = already_excluded
+                .chain(EXCLUDED_PACKAGES.split(' ').filter(|name| !is_excluded(name)))
+                .collect();
+            fix_option("hold", reason.into(), exclude_option, &names.join(" "));
         } else if desired.repository == Repository::Kubernetes {
             let finding = report.pass("hold", "dnf skips them unless told otherwise").file(&*path);
-            finding.line(repo.line).current(excluded.replace('\n', " "));
+            finding.line(repo.line).current(excluded_packages.replace('\n', " "));
         }
-        if *repos == before {
+        if *repos == original_repos {
             report
                 .pass("repository", "dnf installs packages from it")
                 .file(&*path)
@@ -255,7 +256,11 @@ impl RepoConfig {
         match self.files.iter_mut().find(|file| file.path == path) {
             Some(file) => file.repos.push(&section),
             None => {
-                self.files.push(ConfigFile { path, original: String::new(), repos: RepoFile::new(section) });
+                self.files.push(ConfigFile {
+                    path,
+                    original_text: String::new(),
+                    repos: RepoFile::new(section),
+                });
             }
         }
     }
@@ -278,46 +283,48 @@ fn set_up_key(
         .and_then(|current| current.strip_prefix("file://"))
         .filter(|path| path.starts_with('/') && !path.contains('\n'));
     let path = configured_path.unwrap_or(&default_path);
-    let existing = machine.read_bytes(path)?;
-    let remote = current.filter(|current| current.contains("://") && !current.starts_with("file:"));
-    let (bytes, origin) = match (desired.key, &existing, remote) {
+    let installed_key = machine.read_bytes(path)?;
+    let remote_key_url = current.filter(|current| current.contains("://") && !current.starts_with("file:"));
+    let (key_bytes, origin) = match (desired.key, &installed_key, remote_key_url) {
         (Some(key_file), ..) => (&key_file.bytes, key_file.path.as_str()),
-        (None, Some(bytes), None) => (bytes, path),
-        (None, _, Some(remote)) => {
+        (None, Some(key_bytes), None) => (key_bytes, path),
+        (None, _, Some(remote_key_url)) => {
             let reason = "dnf fetches the key at first use, without any check";
-            let finding =
-                report.warn("key-file", reason).current(remote).want(format!("file://{default_path}"));
+            let finding = report
+                .warn("key-file", reason)
+                .current(remote_key_url)
+                .want(format!("file://{default_path}"));
             finding.fix("give it with --key");
             // Each minor version has its key URL inside its own repository.
-            let follows_repository =
-                desired.repository == Repository::Kubernetes && desired.repository.prefix(remote).is_some();
-            let key_url =
-                follows_repository.then(|| format!("{}repodata/repomd.xml.key", desired.url(Some(remote))));
-            return Ok(key_url.unwrap_or_else(|| remote.to_owned()));
+            let follows_repository = desired.repository == Repository::Kubernetes
+                && desired.repository.base_url(remote_key_url).is_some();
+            let key_url = follows_repository
+                .then(|| format!("{}repodata/repomd.xml.key", desired.url(Some(remote_key_url))));
+            return Ok(key_url.unwrap_or_else(|| remote_key_url.to_owned()));
         }
         (None, None, None) => {
             blockers.add_missing_key(desired);
             let fix = format!(
                 "fetch {} and give it with --key",
-                desired.repository.key_url(desired.system, desired.minor)
+                desired.repository.key_url(desired.distribution, desired.minor)
             );
             report.fail("key-file", "dnf cannot check its packages: the key is missing").file(path).fix(fix);
             return Ok(format!("file://{path}"));
         }
     };
-    let validated = key::validate(bytes, origin, desired.repository, &desired.key_policy, report);
-    blockers.has_bad_key |= validated.is_none();
-    if let Some(keyring) = validated {
+    let valid_keyring = key::validate(key_bytes, origin, desired.repository, &desired.key_policy, report);
+    blockers.has_bad_key |= valid_keyring.is_none();
+    if let Some(keyring) = valid_keyring {
         // rpm reads only armoured keys.
-        let content = key::encode_for_path("key.asc", &keyring, bytes);
-        if existing.as_ref() == Some(&content) {
+        let armoured_key = key::encode_for_path("key.asc", &keyring, key_bytes);
+        if installed_key.as_ref() == Some(&armoured_key) {
             report.pass("key-file", "it is where dnf looks for it").file(path);
         } else if desired.key.is_none() {
             report.fail_fixable("key-form", "rpm only reads armoured keys").file(path);
-            report.desired_entries.push(machine.with_content(path, content));
+            report.desired_entries.push(machine.with_content(path, armoured_key));
         } else {
             report.fail_fixable("key-file", "dnf checks its packages with it").file(path);
-            report.desired_entries.push(machine.with_content(path, content));
+            report.desired_entries.push(machine.with_content(path, armoured_key));
         }
     }
     Ok(format!("file://{path}"))

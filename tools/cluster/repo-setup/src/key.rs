@@ -14,19 +14,19 @@ const EXPIRY_WARNING_SECS: u64 = 30 * 24 * 60 * 60;
 #[derive(Clone, Debug)]
 pub(crate) struct KeyPolicy {
     /// The accepted fingerprints; empty to accept any key.
-    pub(crate) pins: Vec<String>,
+    pub(crate) pinned_fingerprints: Vec<String>,
     /// The current time, in Unix seconds.
     pub(crate) now: u64,
 }
 
 impl KeyPolicy {
-    pub(crate) fn new(pins: Vec<String>) -> Self {
+    pub(crate) fn new(pinned_fingerprints: Vec<String>) -> Self {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-        Self { pins, now }
+        Self { pinned_fingerprints, now }
     }
 
     fn is_pinned(&self, key: &Key) -> bool {
-        self.pins.iter().any(|pin| key.has_fingerprint(pin))
+        self.pinned_fingerprints.iter().any(|pin| key.has_fingerprint(pin))
     }
 }
 
@@ -49,13 +49,17 @@ pub(crate) fn validate(
         }
     };
     let all_keys = || keyring.keys.iter();
-    let pinned: Vec<&Key> = all_keys().filter(|key| policy.is_pinned(key)).collect();
-    if !policy.pins.is_empty() && pinned.is_empty() {
+    let pinned_keys: Vec<&Key> = all_keys().filter(|key| policy.is_pinned(key)).collect();
+    if !policy.pinned_fingerprints.is_empty() && pinned_keys.is_empty() {
         let finding = report.fail("key-fingerprint", "not the expected key");
-        finding.file(file).current(format_fingerprints(all_keys())).want(policy.pins.join(", "));
+        finding
+            .file(file)
+            .current(format_fingerprints(all_keys()))
+            .want(policy.pinned_fingerprints.join(", "));
         return None;
     }
-    if !pinned.is_empty() || all_keys().any(|key| key.has_fingerprint(repository.upstream_fingerprint())) {
+    if !pinned_keys.is_empty() || all_keys().any(|key| key.has_fingerprint(repository.upstream_fingerprint()))
+    {
         report
             .pass("key-fingerprint", "the expected key")
             .file(file)
@@ -67,28 +71,33 @@ pub(crate) fn validate(
             .current(format_fingerprints(all_keys()))
             .fix("compare it, then pin it with --fingerprint");
     }
-    let keys: Vec<&Key> = if pinned.is_empty() { all_keys().collect() } else { pinned };
+    let keys: Vec<&Key> = if pinned_keys.is_empty() { all_keys().collect() } else { pinned_keys };
     check_expiry(&keys, file, policy, report).then_some(keyring)
 }
 
 /// Returns whether any of the keys is neither expired nor revoked, and reports their expiry.
 fn check_expiry(keys: &[&Key], file: &str, policy: &KeyPolicy, report: &mut InspectionReport) -> bool {
-    const ISSUE: &str = "kubernetes/release#3818";
-    let valid: Vec<&&Key> =
+    const KEY_EXPIRY_REFERENCE: &str = "kubernetes/release#3818";
+    let valid_keys: Vec<&&Key> =
         keys.iter().filter(|key| !key.is_revoked && !key.is_expired(policy.now)).collect();
-    if let Some(signs_until) = valid.iter().map(|key| key.signing_expires_at().unwrap_or(u64::MAX)).max() {
-        let until = if signs_until == u64::MAX { "never".to_owned() } else { format_date(signs_until) };
+    if let Some(signs_until) = valid_keys.iter().map(|key| key.signing_expires_at().unwrap_or(u64::MAX)).max()
+    {
+        let expiry_date = if signs_until == u64::MAX { "never".to_owned() } else { format_date(signs_until) };
         if signs_until.saturating_sub(policy.now) < EXPIRY_WARNING_SECS {
             let reason = if signs_until <= policy.now {
                 // Only a warning: whether this subkey signs the repository cannot be seen from the key alone.
-                format!("its signing subkey expired on {until}: every update it signed fails")
+                format!("its signing subkey expired on {expiry_date}: every update it signed fails")
             } else {
-                format!("it expires on {until}")
+                format!("it expires on {expiry_date}")
             };
             let finding = report.warn("key-expired", reason);
-            finding.file(file).current(until).fix("fetch the renewed key").reference(ISSUE);
+            finding
+                .file(file)
+                .current(expiry_date)
+                .fix("fetch the renewed key")
+                .reference(KEY_EXPIRY_REFERENCE);
         } else {
-            report.pass("key-expired", "it is good").file(file).current(until);
+            report.pass("key-expired", "it is good").file(file).current(expiry_date);
         }
         return true;
     }
@@ -99,7 +108,7 @@ fn check_expiry(keys: &[&Key], file: &str, policy: &KeyPolicy, report: &mut Insp
         };
         let check = if key.is_revoked { "key-revoked" } else { "key-expired" };
         let finding = report.fail(check, reason).file(file).current(key.fingerprint.clone());
-        finding.fix("fetch the renewed key, and give it with --key").reference(ISSUE);
+        finding.fix("fetch the renewed key, and give it with --key").reference(KEY_EXPIRY_REFERENCE);
     }
     false
 }
@@ -145,12 +154,14 @@ mod tests {
     use super::*;
     use records::Status;
 
-    const KEY: &[u8] = include_bytes!("../../../../tests/fixtures/examples/kubernetes.asc");
+    const ARMOURED_KEY: &[u8] = include_bytes!("../../../../tests/fixtures/examples/kubernetes.asc");
     const FINGERPRINT: &str = "19CC CE94 6BF8 0AC4 B92E  6829 CC05 DB1D 756D 2BCE";
 
     fn run_validation(bytes: &[u8], pins: &[&str]) -> (bool, Vec<(String, Status)>) {
-        let policy =
-            KeyPolicy { pins: pins.iter().map(|pin| (*pin).to_owned()).collect(), now: 1_790_000_000 };
+        let policy = KeyPolicy {
+            pinned_fingerprints: pins.iter().map(|pin| (*pin).to_owned()).collect(),
+            now: 1_790_000_000,
+        };
         let mut report = InspectionReport::new("t", "h");
         let keyring = validate(bytes, "f", Repository::Kubernetes, &policy, &mut report);
         let results = report.findings.into_iter().map(|item| (item.finding.check, item.finding.status));
@@ -159,36 +170,42 @@ mod tests {
 
     #[test]
     fn accepts_a_pinned_key_and_rejects_others() {
-        assert_eq!(run_validation(KEY, &[FINGERPRINT]).1[0], ("key-fingerprint".into(), Status::Pass));
-        assert_eq!(run_validation(KEY, &["ABCD"]), (false, vec![("key-fingerprint".into(), Status::Fail)]));
-        assert_eq!(run_validation(KEY, &[]).1[0], ("key-fingerprint".into(), Status::Warn));
+        assert_eq!(
+            run_validation(ARMOURED_KEY, &[FINGERPRINT]).1[0],
+            ("key-fingerprint".into(), Status::Pass)
+        );
+        assert_eq!(
+            run_validation(ARMOURED_KEY, &["ABCD"]),
+            (false, vec![("key-fingerprint".into(), Status::Fail)])
+        );
+        assert_eq!(run_validation(ARMOURED_KEY, &[]).1[0], ("key-fingerprint".into(), Status::Warn));
         assert_eq!(run_validation(b"<html>", &[]), (false, vec![("key".into(), Status::Fail)]));
     }
 
     #[test]
     fn warns_before_expiry_and_rejects_expired_or_revoked_keys() {
-        let policy = |now| KeyPolicy { pins: Vec::new(), now };
+        let policy = |now| KeyPolicy { pinned_fingerprints: Vec::new(), now };
         let key = |expires, revoked| Key {
             expires_at: expires,
             is_revoked: revoked,
-            ..openpgp::parse(KEY).unwrap().keys.remove(0)
+            ..openpgp::parse(ARMOURED_KEY).unwrap().keys.remove(0)
         };
         let status = |key: &Key, now| {
             let mut report = InspectionReport::new("t", "h");
             let is_valid = check_expiry(&[key], "f", &policy(now), &mut report);
             (is_valid, report.findings[0].finding.status)
         };
-        let expiring = key(Some(100 + EXPIRY_WARNING_SECS), false);
-        assert_eq!(status(&expiring, 99), (true, Status::Pass));
-        assert_eq!(status(&expiring, 101), (true, Status::Warn));
-        assert_eq!(status(&expiring, 100 + EXPIRY_WARNING_SECS), (false, Status::Fail));
+        let expiring_key = key(Some(100 + EXPIRY_WARNING_SECS), false);
+        assert_eq!(status(&expiring_key, 99), (true, Status::Pass));
+        assert_eq!(status(&expiring_key, 101), (true, Status::Warn));
+        assert_eq!(status(&expiring_key, 100 + EXPIRY_WARNING_SECS), (false, Status::Fail));
         assert_eq!(status(&key(None, true), 0), (false, Status::Fail));
         assert_eq!(status(&key(None, false), 1 << 40), (true, Status::Pass));
     }
 
     #[test]
     fn warns_of_an_expired_signing_subkey() {
-        let mut key = openpgp::parse(KEY).unwrap().keys.remove(0);
+        let mut key = openpgp::parse(ARMOURED_KEY).unwrap().keys.remove(0);
         let fingerprint = key.fingerprint.clone();
         key.subkeys = vec![openpgp::Subkey {
             fingerprint,
@@ -198,7 +215,12 @@ mod tests {
             can_sign: true,
         }];
         let mut report = InspectionReport::new("t", "h");
-        assert!(check_expiry(&[&key], "f", &KeyPolicy { pins: Vec::new(), now: 200 }, &mut report));
+        assert!(check_expiry(
+            &[&key],
+            "f",
+            &KeyPolicy { pinned_fingerprints: Vec::new(), now: 200 },
+            &mut report
+        ));
         let finding = &report.findings[0].finding;
         assert_eq!(finding.status, Status::Warn);
         assert!(finding.why.contains("expired on 1970-01-01"), "{}", finding.why);
@@ -206,22 +228,23 @@ mod tests {
 
     #[test]
     fn converts_the_key_to_the_format_of_its_extension() {
-        let armoured = openpgp::parse(KEY).unwrap();
-        let binary = openpgp::parse(&armoured.bytes).unwrap();
+        let armoured_keyring = openpgp::parse(ARMOURED_KEY).unwrap();
+        let binary_keyring = openpgp::parse(&armoured_keyring.bytes).unwrap();
         assert!(
-            matches_extension("/k.asc", &armoured)
-                && !matches_extension("/k.gpg", &armoured)
-                && !matches_extension("/k.asc", &binary)
+            matches_extension("/k.asc", &armoured_keyring)
+                && !matches_extension("/k.gpg", &armoured_keyring)
+                && !matches_extension("/k.asc", &binary_keyring)
         );
-        assert_eq!(encode_for_path("/k.gpg", &armoured, KEY), armoured.bytes);
-        assert_eq!(encode_for_path("/k.asc", &armoured, KEY), KEY);
+        assert_eq!(encode_for_path("/k.gpg", &armoured_keyring, ARMOURED_KEY), armoured_keyring.bytes);
+        assert_eq!(encode_for_path("/k.asc", &armoured_keyring, ARMOURED_KEY), ARMOURED_KEY);
         assert_eq!(
-            openpgp::parse(&encode_for_path("/k.asc", &binary, &binary.bytes)).unwrap().keys,
-            armoured.keys
+            openpgp::parse(&encode_for_path("/k.asc", &binary_keyring, &binary_keyring.bytes)).unwrap().keys,
+            armoured_keyring.keys
         );
-        let doubled = [KEY, KEY].concat();
-        let joined = encode_for_path("/k.asc", &openpgp::parse(&doubled).unwrap(), &doubled);
-        let joined = openpgp::parse(&joined).unwrap();
-        assert_eq!((joined.block_count, joined.keys.len()), (1, 2));
+        let two_key_blocks = [ARMOURED_KEY, ARMOURED_KEY].concat();
+        let joined_keyring =
+            encode_for_path("/k.asc", &openpgp::parse(&two_key_blocks).unwrap(), &two_key_blocks);
+        let joined_keyring = openpgp::parse(&joined_keyring).unwrap();
+        assert_eq!((joined_keyring.block_count, joined_keyring.keys.len()), (1, 2));
     }
 }

@@ -272,8 +272,8 @@ impl SetupArgs {
     /// Returns whether the kubelet is installed without a package.
     fn has_unpackaged_kubelet(&self) -> node::Result<bool> {
         let machine = Machine::tree(&self.target.root);
-        let status = machine.read_text("/var/lib/dpkg/status")?.unwrap_or_default();
-        let is_packaged = conf::dpkg::parse_packages(&status).any(|package| package.name == "kubelet");
+        let dpkg_status = machine.read_text("/var/lib/dpkg/status")?.unwrap_or_default();
+        let is_packaged = conf::dpkg::parse_packages(&dpkg_status).any(|package| package.name == "kubelet");
         Ok(!is_packaged && machine.read_bytes(UNPACKAGED_KUBELET)?.is_some())
     }
 
@@ -301,25 +301,30 @@ impl SetupArgs {
         report: &mut InspectionReport,
         blockers: &mut Blockers,
     ) -> cli::Result<()> {
-        const CONTEXT: &str = "looking at the machine";
+        const ERROR_CONTEXT: &str = "looking at the machine";
         let machine = Machine::tree(&self.target.root);
-        let system = Distribution::detect(self.os.as_deref(), &machine, host)?;
-        let mut apt = apt::SourceFiles::load(&machine).context(CONTEXT)?;
-        let mut dnf = dnf::RepoConfig::load(&machine).context(CONTEXT)?;
+        let distribution = Distribution::detect(self.os.as_deref(), &machine, host)?;
+        let mut apt = apt::SourceFiles::load(&machine).context(ERROR_CONTEXT)?;
+        let mut dnf = dnf::RepoConfig::load(&machine).context(ERROR_CONTEXT)?;
         apt.check_syntax(report);
         for repository in &self.repos {
-            let desired = self.desired_repository(*repository, &system, platform, host, keys)?;
+            let desired_repo = self.desired_repository(*repository, &distribution, platform, host, keys)?;
             if *repository == Repository::Kubernetes && !self.force {
-                let (cluster, configured) =
+                let (cluster_version, configured_minor) =
                     (&platform.cluster.kubernetes, apt.configured_minor().or(dnf.configured_minor()));
-                blockers.has_version_mismatch |=
-                    joined::is_other_version(&self.target, &desired, cluster, configured, report)?;
+                blockers.has_version_mismatch |= joined::is_other_version(
+                    &self.target,
+                    &desired_repo,
+                    cluster_version,
+                    configured_minor,
+                    report,
+                )?;
             }
-            let result = match system.family {
-                Family::RedHat => dnf.set_up(&machine, &desired, report),
-                _ => apt.set_up(&machine, &desired, report),
+            let setup_result = match distribution.family {
+                Family::RedHat => dnf.set_up(&machine, &desired_repo, report),
+                _ => apt.set_up(&machine, &desired_repo, report),
             };
-            let Blockers { has_bad_key, missing_keys, .. } = result.context(CONTEXT)?;
+            let Blockers { has_bad_key, missing_keys, .. } = setup_result.context(ERROR_CONTEXT)?;
             blockers.has_bad_key |= has_bad_key;
             blockers.missing_keys.extend(missing_keys);
         }
@@ -333,7 +338,7 @@ impl SetupArgs {
     fn desired_repository<'a>(
         &'a self,
         repository: Repository,
-        system: &'a Distribution,
+        distribution: &'a Distribution,
         platform: &Platform,
         host: &Host,
         keys: &'a [Option<KeyFile>; 2],
@@ -341,35 +346,35 @@ impl SetupArgs {
         let (_, platform_minor) = platform.kubernetes_version(host);
         let minor = self.minor.unwrap_or(platform_minor);
         let full_version = host.kubernetes.as_ref().unwrap_or(&platform.cluster.kubernetes);
-        let version =
+        let version_pattern =
             if minor == platform_minor { format!("{full_version}-*") } else { format!("1.{minor}.*") };
         let (key, pins) = match repository {
             Repository::Kubernetes => (&keys[0], &self.fingerprint),
             Repository::Docker => (&keys[1], &self.docker_fingerprint),
         };
-        if repository == Repository::Docker && system.family == Family::Debian {
-            system.codename()?;
+        if repository == Repository::Docker && distribution.family == Family::Debian {
+            distribution.codename()?;
         }
-        let trust = KeyPolicy::new(pins.clone());
+        let key_policy = KeyPolicy::new(pins.clone());
         Ok(DesiredRepository {
             repository,
-            system,
+            distribution,
             minor,
-            version,
+            version_pattern,
             mirror: self.mirror.as_deref(),
             key: key.as_ref(),
-            key_policy: trust,
+            key_policy,
         })
     }
 }
 
 /// Reads the key file named on the command line, if any.
 fn read_key_file(path: Option<&Path>) -> cli::Result<Option<KeyFile>> {
-    let read = |path: &Path| -> cli::Result<KeyFile> {
+    let read_key = |path: &Path| -> cli::Result<KeyFile> {
         let bytes = files::read(path, openpgp::MAX_KEYRING_BYTES).context("reading the key")?;
         Ok(KeyFile { path: path.display().to_string(), bytes })
     };
-    path.map(read).transpose()
+    path.map(read_key).transpose()
 }
 
 impl Inspection {
@@ -385,12 +390,13 @@ impl Inspection {
     /// Prints the findings that forbid all changes: a bad key, or another version on a joined node.
     fn report_blockers(&self, out: &mut Out) -> cli::Result {
         let findings = self.report.findings.iter().map(|item| &item.finding);
-        let is_guard =
-            |check: &str| check == joined::CHECK || (self.blockers.has_bad_key && check.starts_with("key"));
-        let blocking: Vec<_> =
+        let is_guard = |check: &str| {
+            check == joined::VERSION_CHECK || (self.blockers.has_bad_key && check.starts_with("key"))
+        };
+        let blocking_findings: Vec<_> =
             findings.filter(|finding| finding.status == Status::Fail && is_guard(&finding.check)).collect();
-        blocking.iter().try_for_each(|finding| out.emit(*finding))?;
-        for finding in blocking {
+        blocking_findings.iter().try_for_each(|finding| out.emit(*finding))?;
+        for finding in blocking_findings {
             let file = finding.file.as_deref().unwrap_or(&finding.check);
             cli::warn(format!("refused: {file}: {}", finding.why));
         }

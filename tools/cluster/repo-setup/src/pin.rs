@@ -16,29 +16,39 @@ const SKEW_POLICY_URL: &str = "https://kubernetes.io/releases/version-skew-polic
 
 /// Plans a pin at the platform's version, unless dpkg already holds the packages, and reports pins that
 /// override it.
-pub(crate) fn hold(
+pub(crate) fn hold_packages(
     machine: &Machine,
     desired: &DesiredRepository,
     report: &mut InspectionReport,
 ) -> node::Result<()> {
-    let status = machine.read_text("/var/lib/dpkg/status")?.unwrap_or_default();
-    let held: Vec<_> = conf::dpkg::parse_packages(&status)
+    let dpkg_status = machine.read_text("/var/lib/dpkg/status")?.unwrap_or_default();
+    let held_packages: Vec<_> = conf::dpkg::parse_packages(&dpkg_status)
         .filter(|package| package.is_held)
         .map(|package| package.name)
         .collect();
-    let current = machine.read_text(PIN_FILE)?;
-    if current.is_none() && HELD_PACKAGES.iter().all(|name| held.iter().any(|held| held == name)) {
+    let current_preferences = machine.read_text(PIN_FILE)?;
+    if current_preferences.is_none()
+        && HELD_PACKAGES.iter().all(|name| held_packages.iter().any(|held| held == name))
+    {
         report.pass("hold", "dpkg holds them").file("/var/lib/dpkg/status").current(HELD_PACKAGES.join(" "));
         return Ok(());
     }
-    let content = with_pin(current.as_deref().unwrap_or_default(), &desired.version);
-    if current.as_deref() == Some(&content) {
-        report.pass("hold", "apt stays at the platform's version").file(PIN_FILE).current(&desired.version);
+    let desired_preferences =
+        with_pin(current_preferences.as_deref().unwrap_or_default(), &desired.version_pattern);
+    if current_preferences.as_deref() == Some(&desired_preferences) {
+        report
+            .pass("hold", "apt stays at the platform's version")
+            .file(PIN_FILE)
+            .current(&desired.version_pattern);
     } else {
         let reason =
             "an upgrade of all packages would also upgrade the kubelet, past what the control plane supports";
-        report.fail_fixable("hold", reason).file(PIN_FILE).want(&desired.version).reference(SKEW_POLICY_URL);
-        report.desired_entries.push(machine.with_content(PIN_FILE, content.clone()));
+        report
+            .fail_fixable("hold", reason)
+            .file(PIN_FILE)
+            .want(&desired.version_pattern)
+            .reference(SKEW_POLICY_URL);
+        report.desired_entries.push(machine.with_content(PIN_FILE, desired_preferences.clone()));
     }
     // apt ignores files with any other extension.
     let is_read = |name: &String| name.rsplit_once('.').is_none_or(|(_, extension)| extension == "pref");
@@ -51,14 +61,18 @@ pub(crate) fn hold(
         .filter(|path| path != PIN_FILE)
         .chain(["/etc/apt/preferences".to_owned(), PIN_FILE.to_owned()])
     {
-        let text =
-            if path == PIN_FILE { content.clone() } else { machine.read_text(&path)?.unwrap_or_default() };
-        for pin in
-            stanzas(&text).into_iter().filter_map(|range| conflicting_pin(&text[range], &desired.version))
+        let preferences_text = if path == PIN_FILE {
+            desired_preferences.clone()
+        } else {
+            machine.read_text(&path)?.unwrap_or_default()
+        };
+        for pin in stanzas(&preferences_text)
+            .into_iter()
+            .filter_map(|range| conflicting_pin(&preferences_text[range], &desired.version_pattern))
         {
             let finding =
                 report.fail("hold", "another pin takes precedence, so apt installs another version");
-            finding.file(&path).current(pin).want(&desired.version).fix("remove that pin");
+            finding.file(&path).current(pin).want(&desired.version_pattern).fix("remove that pin");
         }
     }
     Ok(())
@@ -75,13 +89,13 @@ fn with_pin(text: &str, version: &str) -> String {
         let packages = field(&text[range.clone()], "Package").unwrap_or_default();
         !packages.is_empty() && packages.split_whitespace().all(|name| HELD_PACKAGES.contains(&name))
     };
-    let mut edited = text.to_owned();
-    let managed: Vec<_> = stanzas(text).into_iter().filter(is_managed).collect();
-    for (index, range) in managed.iter().enumerate().rev() {
-        edited.replace_range(range.clone(), if index == 0 { &pin } else { "" });
+    let mut edited_text = text.to_owned();
+    let managed_stanzas: Vec<_> = stanzas(text).into_iter().filter(is_managed).collect();
+    for (index, range) in managed_stanzas.iter().enumerate().rev() {
+        edited_text.replace_range(range.clone(), if index == 0 { &pin } else { "" });
     }
-    match (managed.is_empty(), text.trim().is_empty()) {
-        (false, _) => edited,
+    match (managed_stanzas.is_empty(), text.trim().is_empty()) {
+        (false, _) => edited_text,
         (true, true) => pin,
         (true, false) => format!("{pin}\n{text}"),
     }
@@ -111,13 +125,13 @@ mod tests {
 
     #[test]
     fn replaces_the_pin_and_keeps_other_stanzas() {
-        let (old, new) = (with_pin("", "1.33.1-*"), with_pin("", "1.34.2-*"));
+        let (old_pin, new_pin) = (with_pin("", "1.33.1-*"), with_pin("", "1.34.2-*"));
         assert_eq!(
-            with_pin(&format!("{UNRELATED_PIN}\n{old}\n{UNRELATED_PIN}"), "1.34.2-*"),
-            format!("{UNRELATED_PIN}\n{new}\n{UNRELATED_PIN}")
+            with_pin(&format!("{UNRELATED_PIN}\n{old_pin}\n{UNRELATED_PIN}"), "1.34.2-*"),
+            format!("{UNRELATED_PIN}\n{new_pin}\n{UNRELATED_PIN}")
         );
-        assert_eq!(with_pin(UNRELATED_PIN, "1.34.2-*"), format!("{new}\n{UNRELATED_PIN}"));
-        assert_eq!(with_pin(&new, "1.34.2-*"), new);
+        assert_eq!(with_pin(UNRELATED_PIN, "1.34.2-*"), format!("{new_pin}\n{UNRELATED_PIN}"));
+        assert_eq!(with_pin(&new_pin, "1.34.2-*"), new_pin);
     }
 
     #[test]

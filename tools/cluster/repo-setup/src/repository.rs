@@ -41,7 +41,7 @@ impl Repository {
     }
 
     /// Returns the upstream base URL.
-    pub(crate) fn upstream(self) -> &'static str {
+    pub(crate) fn upstream_url(self) -> &'static str {
         match self {
             Self::Kubernetes => "https://pkgs.k8s.io",
             Self::Docker => "https://download.docker.com",
@@ -57,27 +57,27 @@ impl Repository {
     }
 
     /// Builds the repository URL for a distribution below `prefix`, which is upstream or a mirror.
-    pub(crate) fn url(self, prefix: &str, system: &Distribution, minor: u32) -> String {
-        match (self, system.family) {
+    pub(crate) fn url(self, prefix: &str, distribution: &Distribution, minor: u32) -> String {
+        match (self, distribution.family) {
             (Self::Kubernetes, Family::RedHat) => format!("{prefix}{STABLE_PATH}1.{minor}/rpm/"),
             (Self::Kubernetes, _) => format!("{prefix}{STABLE_PATH}1.{minor}/deb/"),
             (Self::Docker, Family::RedHat) => {
-                format!("{prefix}/linux/{}/$releasever/$basearch/stable", system.docker_directory())
+                format!("{prefix}/linux/{}/$releasever/$basearch/stable", distribution.docker_directory())
             }
-            (Self::Docker, _) => format!("{prefix}/linux/{}", system.docker_directory()),
+            (Self::Docker, _) => format!("{prefix}/linux/{}", distribution.docker_directory()),
         }
     }
 
     /// Returns the base URL (upstream or mirror) if `uri` points to this repository.
-    pub(crate) fn prefix(self, uri: &str) -> Option<&str> {
-        let (prefix, rest) = uri.split_once(match self {
+    pub(crate) fn base_url(self, uri: &str) -> Option<&str> {
+        let (prefix, repo_path) = uri.split_once(match self {
             Self::Kubernetes => STABLE_PATH,
             Self::Docker => "/linux/",
         })?;
         let is_match = match self {
             Self::Kubernetes => true,
             Self::Docker => {
-                let distribution = rest.split('/').next().unwrap_or_default();
+                let distribution = repo_path.split('/').next().unwrap_or_default();
                 prefix.contains("docker")
                     && ["debian", "ubuntu", "centos", "rhel", "fedora"].contains(&distribution)
             }
@@ -86,12 +86,14 @@ impl Repository {
     }
 
     /// Returns the upstream download URL of the signing key.
-    pub(crate) fn key_url(self, system: &Distribution, minor: u32) -> String {
-        let base = self.url(self.upstream(), system, minor);
-        match (self, system.family) {
-            (Self::Kubernetes, Family::RedHat) => format!("{base}repodata/repomd.xml.key"),
-            (Self::Kubernetes, _) => format!("{base}Release.key"),
-            (Self::Docker, _) => format!("{}/linux/{}/gpg", self.upstream(), system.docker_directory()),
+    pub(crate) fn key_url(self, distribution: &Distribution, minor: u32) -> String {
+        let repo_url = self.url(self.upstream_url(), distribution, minor);
+        match (self, distribution.family) {
+            (Self::Kubernetes, Family::RedHat) => format!("{repo_url}repodata/repomd.xml.key"),
+            (Self::Kubernetes, _) => format!("{repo_url}Release.key"),
+            (Self::Docker, _) => {
+                format!("{}/linux/{}/gpg", self.upstream_url(), distribution.docker_directory())
+            }
         }
     }
 }
@@ -129,16 +131,16 @@ mod tests {
     fn recognizes_upstream_and_mirror_urls() {
         let kubernetes = Repository::Kubernetes;
         assert_eq!(
-            kubernetes.prefix("https://pkgs.k8s.io/core:/stable:/v1.35/deb/"),
+            kubernetes.base_url("https://pkgs.k8s.io/core:/stable:/v1.35/deb/"),
             Some("https://pkgs.k8s.io")
         );
-        assert_eq!(kubernetes.prefix("http://m.lan/k8s/core:/stable:/v1.35/rpm"), Some("http://m.lan/k8s"));
-        assert_eq!(kubernetes.prefix("https://pkgs.k8s.io/addons:/cri-o:/stable:/v1.35/deb/"), None);
+        assert_eq!(kubernetes.base_url("http://m.lan/k8s/core:/stable:/v1.35/rpm"), Some("http://m.lan/k8s"));
+        assert_eq!(kubernetes.base_url("https://pkgs.k8s.io/addons:/cri-o:/stable:/v1.35/deb/"), None);
         assert_eq!(
-            Repository::Docker.prefix("https://download.docker.com/linux/debian"),
+            Repository::Docker.base_url("https://download.docker.com/linux/debian"),
             Some("https://download.docker.com")
         );
-        assert_eq!(Repository::Docker.prefix("https://dl.google.com/linux/chrome/deb/"), None);
+        assert_eq!(Repository::Docker.base_url("https://dl.google.com/linux/chrome/deb/"), None);
     }
 
     #[test]

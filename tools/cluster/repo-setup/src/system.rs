@@ -16,11 +16,11 @@ impl Distribution {
     /// Determines the distribution from `--os`, else from the tree's os-release, else from the platform
     /// document.
     pub(crate) fn detect(requested: Option<&str>, machine: &Machine, host: &Host) -> cli::Result<Self> {
-        let installed = machine.os_release().context("looking at the machine")?;
-        let os = match (requested, installed.family(), &host.os) {
+        let installed_os = machine.os_release().context("looking at the machine")?;
+        let os = match (requested, installed_os.family(), &host.os) {
             (Some(requested), ..) => parse_os_name(requested),
             (None, Family::Other, Some(planned)) => parse_os_name(planned),
-            _ => installed,
+            _ => installed_os,
         };
         let family = os.family();
         if family == Family::Other {
@@ -64,31 +64,31 @@ impl Distribution {
 /// Parses a name such as `debian-12` or `rocky-9`.
 fn parse_os_name(text: &str) -> OsRelease {
     let (id, version) = text.split_once('-').map_or((text, None), |(id, version)| (id, Some(version)));
-    let like = match id {
+    let id_like = match id {
         "rocky" | "almalinux" | "ol" => vec!["rhel".to_owned()],
         _ => Vec::new(),
     };
-    OsRelease { id: id.to_lowercase(), id_like: like, version: version.map(str::to_owned), codename: None }
+    OsRelease { id: id.to_lowercase(), id_like, version: version.map(str::to_owned), codename: None }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn system(text: &str) -> Distribution {
+    fn distribution(text: &str) -> Distribution {
         let os = parse_os_name(text);
         Distribution { family: os.family(), os }
     }
 
     #[test]
     fn parses_distribution_names() {
-        assert_eq!(system("debian-12").codename().unwrap(), "bookworm");
+        assert_eq!(distribution("debian-12").codename().unwrap(), "bookworm");
         assert_eq!(
-            (system("ubuntu-24.04").docker_directory(), system("rocky-9").docker_directory()),
+            (distribution("ubuntu-24.04").docker_directory(), distribution("rocky-9").docker_directory()),
             ("ubuntu", "centos")
         );
-        assert_eq!(system("rhel-9").family, Family::RedHat);
-        assert_eq!(system("arch").family, Family::Other);
-        assert!(system("debian-99").codename().is_err());
+        assert_eq!(distribution("rhel-9").family, Family::RedHat);
+        assert_eq!(distribution("arch").family, Family::Other);
+        assert!(distribution("debian-99").codename().is_err());
     }
 }
