@@ -9,7 +9,7 @@ use records::{Finding, Severity};
 use toml_edit::Item;
 
 use crate::release::{self, Release};
-use crate::toml_text::{ParseError, TomlText, dotted};
+use crate::toml_text::{ParseError, TomlText, dotted_key};
 
 pub(crate) const TOOL: &str = "runtime-config";
 pub(crate) const CONFIG_FILE: &str = "/etc/containerd/config.toml";
@@ -49,11 +49,11 @@ impl DesiredConfig {
 }
 
 /// The TOML paths of the checked settings in one config version.
-struct Layout {
+struct ConfigLayout {
     version: i64,
 }
 
-impl Layout {
+impl ConfigLayout {
     fn runtime_path(&self) -> [&'static str; 2] {
         ["plugins", [CRI_SHORT_NAME, GRPC_PLUGIN, RUNTIME_PLUGIN][self.naming_scheme()]]
     }
@@ -90,8 +90,8 @@ impl Layout {
         if self.version < 3 {
             return vec![vec!["plugins", RUNTIME_PLUGIN], vec!["plugins", IMAGES_PLUGIN]];
         }
-        let moved = ["sandbox_image", "containerd", "cni", "registry"];
-        moved.into_iter().map(|key| vec!["plugins", GRPC_PLUGIN, key]).collect()
+        let moved_keys = ["sandbox_image", "containerd", "cni", "registry"];
+        moved_keys.into_iter().map(|key| vec!["plugins", GRPC_PLUGIN, key]).collect()
     }
 }
 
@@ -99,7 +99,7 @@ impl Layout {
 pub(crate) struct Evaluation {
     pub(crate) report: InspectionReport,
     /// The whole fixed file; unchanged if there is nothing to fix.
-    pub(crate) text: TomlText,
+    pub(crate) config_text: TomlText,
     /// The reasons why the file cannot be edited.
     pub(crate) edit_errors: Vec<String>,
     /// The paths of the configuration file and its imports.
@@ -108,14 +108,17 @@ pub(crate) struct Evaluation {
 
 /// Evaluates a machine's configuration and its imports, and plans the edit.
 pub(crate) fn inspect(machine: &Machine, host: &Host, desired: &DesiredConfig) -> node::Result<Evaluation> {
-    let current = machine.read_text(CONFIG_FILE)?;
-    let mut evaluation = evaluate(current.as_deref(), host, desired);
+    let current_text = machine.read_text(CONFIG_FILE)?;
+    let mut evaluation = evaluate(current_text.as_deref(), host, desired);
     if host.has_role(Role::ControlPlane) || host.has_role(Role::Worker) {
         check_imports(machine, desired, &mut evaluation)?;
     }
-    let is_changed = evaluation.text.as_str() != current.as_deref().unwrap_or_default();
+    let is_changed = evaluation.config_text.as_str() != current_text.as_deref().unwrap_or_default();
     if is_changed && evaluation.edit_errors.is_empty() {
-        evaluation.report.desired_entries.push(machine.with_content(CONFIG_FILE, evaluation.text.as_str()));
+        evaluation
+            .report
+            .desired_entries
+            .push(machine.with_content(CONFIG_FILE, evaluation.config_text.as_str()));
     }
     Ok(evaluation)
 }
@@ -125,17 +128,22 @@ pub(crate) fn evaluate(current: Option<&str>, host: &Host, desired: &DesiredConf
     let mut report = InspectionReport::new(TOOL, &host.name);
     if !host.has_role(Role::ControlPlane) && !host.has_role(Role::Worker) {
         report.not_applicable("runtime", "no kubelet runs here");
-        return Evaluation { report, text: empty_document(), edit_errors: Vec::new(), files: Vec::new() };
+        return Evaluation {
+            report,
+            config_text: empty_document(),
+            edit_errors: Vec::new(),
+            files: Vec::new(),
+        };
     }
     let mut edit_errors = Vec::new();
     // Invalid UTF-8 was replaced on reading, so writing the text back would lose those bytes.
     let invalid_line =
         (1..).zip(current.unwrap_or_default().lines()).find(|(_, line)| line.contains('\u{fffd}'));
-    let parsed = match invalid_line {
+    let parse_result = match invalid_line {
         Some((line, _)) => Err(ParseError { line, reason: "not UTF-8".into() }),
         None => TomlText::parse(current.unwrap_or_default()),
     };
-    let text = match parsed {
+    let text = match parse_result {
         Ok(text) => text,
         Err(ParseError { line, reason }) => {
             edit_errors.push(format!("line {line}: {reason}"));
@@ -143,10 +151,10 @@ pub(crate) fn evaluate(current: Option<&str>, host: &Host, desired: &DesiredConf
                 .fail("toml", format!("containerd does not start with it: {reason}"))
                 .file(CONFIG_FILE)
                 .line(line);
-            return Evaluation { report, text: empty_document(), edit_errors, files: Vec::new() };
+            return Evaluation { report, config_text: empty_document(), edit_errors, files: Vec::new() };
         }
     };
-    let mut editor = Editor { text, report, edit_errors, desired };
+    let mut editor = ConfigEditor { config_text: text, report, edit_errors, desired };
     check_release(&mut editor);
     if let Some(layout) = check_version(current.is_some(), &mut editor) {
         check_cri_enabled(&mut editor);
@@ -158,14 +166,14 @@ pub(crate) fn evaluate(current: Option<&str>, host: &Host, desired: &DesiredConf
         check_cni_bin_dir(&layout, &mut editor);
         check_registry(&layout, &mut editor);
         check_ignored_sections(&layout, &mut editor);
-        if layout.version == 1 && editor.text.as_str() != current.unwrap_or_default() {
+        if layout.version == 1 && editor.config_text.as_str() != current.unwrap_or_default() {
             let reason =
                 "configuration version 1 is read but not edited: run `containerd config migrate` first";
             editor.edit_errors.push(reason.to_owned());
         }
     }
-    let Editor { text, report, edit_errors, .. } = editor;
-    Evaluation { report, text, edit_errors, files: vec![CONFIG_FILE.to_owned()] }
+    let ConfigEditor { config_text, report, edit_errors, .. } = editor;
+    Evaluation { report, config_text, edit_errors, files: vec![CONFIG_FILE.to_owned()] }
 }
 
 fn empty_document() -> TomlText {
@@ -173,14 +181,14 @@ fn empty_document() -> TomlText {
 }
 
 /// A configuration being edited, with the findings so far.
-struct Editor<'a> {
-    text: TomlText,
+struct ConfigEditor<'a> {
+    config_text: TomlText,
     report: InspectionReport,
     edit_errors: Vec<String>,
     desired: &'a DesiredConfig,
 }
 
-impl Editor<'_> {
+impl ConfigEditor<'_> {
     /// Sets the finding's file and, if `path` exists, its line and current value.
     fn locate<'f>(finding: &'f mut Finding, text: &TomlText, path: &[&str]) -> &'f mut Finding {
         let item = text.get(path);
@@ -190,16 +198,16 @@ impl Editor<'_> {
     }
 
     fn pass(&mut self, check: &str, reason: &str, path: &[&str]) -> &mut Finding {
-        Self::locate(self.report.pass(check, reason), &self.text, path)
+        Self::locate(self.report.pass(check, reason), &self.config_text, path)
     }
 
     /// Sets the value at `path`, and reports the change as a fixable failure.
     fn fix(&mut self, check: &str, reason: &str, path: &[&str], value: &str) -> &mut Finding {
-        let before = self.text.clone();
-        let result = self.text.set(path, value);
-        self.record_edit_error(result);
-        let finding = Self::locate(self.report.fail_fixable(check, reason), &before, path);
-        finding.want(format!("{} = {value}", dotted(path)))
+        let original_text = self.config_text.clone();
+        let edit_result = self.config_text.set(path, value);
+        self.record_edit_error(edit_result);
+        let finding = Self::locate(self.report.fail_fixable(check, reason), &original_text, path);
+        finding.want(format!("{} = {value}", dotted_key(path)))
     }
 
     /// Records an error for an edit that was dropped because it would give invalid TOML.
@@ -211,7 +219,7 @@ impl Editor<'_> {
 }
 
 /// Checks that Kubernetes supports the containerd release, and that it is the platform's.
-fn check_release(editor: &mut Editor) {
+fn check_release(editor: &mut ConfigEditor) {
     let DesiredConfig { release, kubernetes_minor, platform_release, .. } = *editor.desired;
     if release.major < 2 && kubernetes_minor >= 38 {
         let reason = format!("the kubelet of Kubernetes 1.{kubernetes_minor} needs containerd 2.0 or newer");
@@ -219,85 +227,102 @@ fn check_release(editor: &mut Editor) {
     } else if release.major < 2 && kubernetes_minor >= 36 {
         let reason = "support for containerd 1.x is due to end with Kubernetes 1.38";
         editor.report.warn("release", reason).current(release.to_string()).fix("install containerd 2.x");
-    } else if let Some(planned) = platform_release.filter(|planned| !planned.is_same_minor(release)) {
+    } else if let Some(planned_release) =
+        platform_release.filter(|planned_release| !planned_release.is_same_minor(release))
+    {
         let finding = editor.report.warn("release", "not the containerd version of the platform");
-        finding.current(release.to_string()).want(planned.to_string());
+        finding.current(release.to_string()).want(planned_release.to_string());
     } else {
         editor.report.pass("release", "supported by Kubernetes").current(release.to_string());
     }
 }
 
 /// Checks and fixes the `version` key. Returns the file's layout; `None` if the file cannot be edited.
-fn check_version(exists: bool, editor: &mut Editor) -> Option<Layout> {
-    const PATH: [&str; 1] = ["version"];
+fn check_version(exists: bool, editor: &mut ConfigEditor) -> Option<ConfigLayout> {
+    const VERSION_PATH: [&str; 1] = ["version"];
     let release = editor.desired.release;
-    let newest = release.newest_config_version();
-    let layout = |version| Some(Layout { version });
+    let newest_version = release.newest_config_version();
+    let layout = |version| Some(ConfigLayout { version });
     if !exists {
         let reason = "without a file, containerd uses its defaults, which do not fit Kubernetes";
-        editor.report.fail_fixable("version", reason).file(CONFIG_FILE).want(format!("version = {newest}"));
-        let result = editor.text.prepend_line(&format!("version = {newest}"));
-        editor.record_edit_error(result);
-        return layout(newest);
+        editor
+            .report
+            .fail_fixable("version", reason)
+            .file(CONFIG_FILE)
+            .want(format!("version = {newest_version}"));
+        let edit_result = editor.config_text.prepend_line(&format!("version = {newest_version}"));
+        editor.record_edit_error(edit_result);
+        return layout(newest_version);
     }
-    match editor.text.get(&PATH).map(Item::as_integer) {
-        Some(Some(version)) if (2..=newest).contains(&version) => {
-            if version < newest {
+    match editor.config_text.get(&VERSION_PATH).map(Item::as_integer) {
+        Some(Some(version)) if (2..=newest_version).contains(&version) => {
+            if version < newest_version {
                 let reason = format!("containerd {release} translates it at every start");
-                let finding = Editor::locate(editor.report.warn("version", reason), &editor.text, &PATH);
+                let finding = ConfigEditor::locate(
+                    editor.report.warn("version", reason),
+                    &editor.config_text,
+                    &VERSION_PATH,
+                );
                 finding.severity = Severity::Low;
-                finding.want(newest.to_string()).fix("`containerd config migrate`");
+                finding.want(newest_version.to_string()).fix("`containerd config migrate`");
             } else {
-                editor.pass("version", "containerd reads it as intended", &PATH);
+                editor.pass("version", "containerd reads it as intended", &VERSION_PATH);
             }
             layout(version)
         }
-        Some(Some(version)) if version > newest => {
-            let reason = if newest == 2 {
+        Some(Some(version)) if version > newest_version => {
+            let reason = if newest_version == 2 {
                 "this containerd does not know the version, and silently ignores its sections".to_owned()
             } else {
-                format!("containerd {release} does not start with it: it reads versions up to {newest}")
+                format!(
+                    "containerd {release} does not start with it: it reads versions up to {newest_version}"
+                )
             };
             editor
-                .fix("version", &reason, &PATH, &newest.to_string())
+                .fix("version", &reason, &VERSION_PATH, &newest_version.to_string())
                 .reference("containerd/containerd#7319");
-            layout(newest)
+            layout(newest_version)
         }
-        other => check_legacy_version(other.is_some(), newest, editor),
+        other => check_legacy_version(other.is_some(), newest_version, editor),
     }
 }
 
 /// Handles a file of version 1, or one that only lacks a valid `version` key.
-fn check_legacy_version(has_version_key: bool, newest: i64, editor: &mut Editor) -> Option<Layout> {
+fn check_legacy_version(
+    has_version_key: bool,
+    newest_version: i64,
+    editor: &mut ConfigEditor,
+) -> Option<ConfigLayout> {
     let is_short_name = |name: &&String| !name.contains('.');
-    let plugins = editor.text.keys(&["plugins"]);
-    let lists =
-        ["disabled_plugins", "required_plugins"].map(|list| editor.text.strings(&[list]).unwrap_or_default());
+    let plugins = editor.config_text.keys(&["plugins"]);
+    let plugin_lists = ["disabled_plugins", "required_plugins"]
+        .map(|list| editor.config_text.get_strings(&[list]).unwrap_or_default());
     let legacy_path =
         plugins.iter().find(is_short_name).map(|name| vec!["plugins", name.as_str()]).or_else(|| {
-            let has_short_name = lists.iter().flatten().any(|name| !name.contains('.') && *name != "cri");
+            let has_short_name =
+                plugin_lists.iter().flatten().any(|name| !name.contains('.') && *name != "cri");
             has_short_name.then(|| vec!["disabled_plugins"])
         });
     if let Some(path) = &legacy_path
         && editor.desired.release.reads_version_1()
     {
         let reason = "version 1, which containerd migrates at every start";
-        let finding = Editor::locate(editor.report.warn("version", reason), &editor.text, path);
+        let finding = ConfigEditor::locate(editor.report.warn("version", reason), &editor.config_text, path);
         finding.severity = Severity::Low;
-        finding.want(newest.to_string()).fix("`containerd config migrate`");
-        return Some(Layout { version: 1 });
+        finding.want(newest_version.to_string()).fix("`containerd config migrate`");
+        return Some(ConfigLayout { version: 1 });
     }
     if let Some(path) = legacy_path {
         let reason = "version 1: containerd 2.0 to 2.2 start with it, but ignore its sections";
-        let finding = Editor::locate(editor.report.fail("version", reason), &editor.text, &path);
+        let finding = ConfigEditor::locate(editor.report.fail("version", reason), &editor.config_text, &path);
         finding.fix("`containerd config migrate` of a 1.x, or move the file away and apply");
         let line = finding.line.unwrap_or(1);
         editor.edit_errors.push(format!("line {line}: {reason}"));
         return None;
     }
     let has_v3_sections = plugins.iter().any(|name| name == RUNTIME_PLUGIN || name == IMAGES_PLUGIN);
-    let version = if has_v3_sections || plugins.is_empty() { newest } else { 2 };
-    let reason = if newest == 2 {
+    let version = if has_v3_sections || plugins.is_empty() { newest_version } else { 2 };
+    let reason = if newest_version == 2 {
         "without it, containerd assumes version 1 and ignores sections with current names"
     } else {
         "without it, containerd assumes version 1 and does not start"
@@ -306,62 +331,66 @@ fn check_legacy_version(has_version_key: bool, newest: i64, editor: &mut Editor)
         editor.fix("version", reason, &["version"], &version.to_string());
     } else {
         editor.report.fail_fixable("version", reason).file(CONFIG_FILE).want(format!("version = {version}"));
-        let result = editor.text.prepend_line(&format!("version = {version}"));
-        editor.record_edit_error(result);
+        let edit_result = editor.config_text.prepend_line(&format!("version = {version}"));
+        editor.record_edit_error(edit_result);
     }
-    Some(Layout { version })
+    Some(ConfigLayout { version })
 }
 
 /// Checks that no CRI plugin is disabled, and enables those that are.
-fn check_cri_enabled(editor: &mut Editor) {
-    let listed = editor.text.strings(&DISABLED_PLUGINS_PATH).unwrap_or_default();
-    let disabled: Vec<String> =
-        listed.iter().filter(|name| CRI_PLUGINS.contains(name)).map(|name| (*name).to_owned()).collect();
-    if disabled.is_empty() {
+fn check_cri_enabled(editor: &mut ConfigEditor) {
+    let disabled_plugins = editor.config_text.get_strings(&DISABLED_PLUGINS_PATH).unwrap_or_default();
+    let disabled_cri_plugins: Vec<String> = disabled_plugins
+        .iter()
+        .filter(|name| CRI_PLUGINS.contains(name))
+        .map(|name| (*name).to_owned())
+        .collect();
+    if disabled_cri_plugins.is_empty() {
         editor.pass("cri-enabled", "the kubelet finds its runtime", &DISABLED_PLUGINS_PATH);
     } else {
         let reason = "the kubelet finds no runtime: Docker's package ships it disabled";
         let finding = editor.report.fail_fixable("cri-enabled", reason);
-        Editor::locate(finding, &editor.text, &DISABLED_PLUGINS_PATH)
-            .want(format!("without {}", disabled.join(", ")));
-        for name in disabled {
-            let removed = editor.text.remove(&DISABLED_PLUGINS_PATH, &name);
-            editor.record_edit_error(removed);
+        ConfigEditor::locate(finding, &editor.config_text, &DISABLED_PLUGINS_PATH)
+            .want(format!("without {}", disabled_cri_plugins.join(", ")));
+        for name in disabled_cri_plugins {
+            let edit_result = editor.config_text.remove(&DISABLED_PLUGINS_PATH, &name);
+            editor.record_edit_error(edit_result);
         }
     }
 }
 
 /// Checks that all plugins have their full names. A single short name keeps containerd from starting.
-fn check_plugin_names(editor: &mut Editor) {
-    let (text, report) = (&editor.text, &mut editor.report);
-    let tables = text.keys(&["plugins"]);
+fn check_plugin_names(editor: &mut ConfigEditor) {
+    let (text, report) = (&editor.config_text, &mut editor.report);
+    let plugin_tables = text.keys(&["plugins"]);
     let mut names: Vec<(Vec<&str>, &str)> =
-        tables.iter().map(|name| (vec!["plugins", name.as_str()], name.as_str())).collect();
+        plugin_tables.iter().map(|name| (vec!["plugins", name.as_str()], name.as_str())).collect();
     for list in ["disabled_plugins", "required_plugins"] {
-        names.extend(text.strings(&[list]).unwrap_or_default().into_iter().map(|name| (vec![list], name)));
+        names
+            .extend(text.get_strings(&[list]).unwrap_or_default().into_iter().map(|name| (vec![list], name)));
     }
     for (path, name) in names.iter().filter(|(_, name)| name.split('.').count() < 4) {
         let reason = format!("containerd does not start: {name} is not a full plugin name");
-        Editor::locate(report.fail("plugin-name", reason), text, path)
+        ConfigEditor::locate(report.fail("plugin-name", reason), text, path)
             .fix("write it as io.containerd.KIND.vN.NAME, or remove it");
     }
 }
 
 /// Checks that every runc-type runtime uses the systemd cgroup driver.
-fn check_cgroup_driver(layout: &Layout, editor: &mut Editor) {
-    let table = layout.under_runtime(&["containerd", "runtimes"]);
-    let mut names = editor.text.keys(&table);
-    if !names.iter().any(|name| name == "runc") {
-        names.push("runc".into());
+fn check_cgroup_driver(layout: &ConfigLayout, editor: &mut ConfigEditor) {
+    let runtimes_path = layout.under_runtime(&["containerd", "runtimes"]);
+    let mut runtime_names = editor.config_text.keys(&runtimes_path);
+    if !runtime_names.iter().any(|name| name == "runc") {
+        runtime_names.push("runc".into());
     }
-    for name in &names {
-        let runtime: Vec<&str> = table.iter().copied().chain([name.as_str()]).collect();
-        let type_path: Vec<&str> = runtime.iter().copied().chain(["runtime_type"]).collect();
-        match editor.text.string(&type_path) {
+    for name in &runtime_names {
+        let runtime_path: Vec<&str> = runtimes_path.iter().copied().chain([name.as_str()]).collect();
+        let type_path: Vec<&str> = runtime_path.iter().copied().chain(["runtime_type"]).collect();
+        match editor.config_text.get_string(&type_path) {
             Some(RUNC_V2 | "io.containerd.runc.v1") => {}
-            None if editor.text.get(&runtime).is_none() => {
-                let result = editor.text.set(&type_path, &format!("\"{RUNC_V2}\""));
-                editor.record_edit_error(result);
+            None if editor.config_text.get(&runtime_path).is_none() => {
+                let edit_result = editor.config_text.set(&type_path, &format!("\"{RUNC_V2}\""));
+                editor.record_edit_error(edit_result);
             }
             None | Some("") if name == "runc" => {
                 let reason = "a runtime needs its type: without it, containerd 1.x starts none";
@@ -371,25 +400,30 @@ fn check_cgroup_driver(layout: &Layout, editor: &mut Editor) {
             }
             _ => continue,
         }
-        let option: Vec<&str> = runtime.iter().copied().chain(["options", "SystemdCgroup"]).collect();
-        if editor.text.get(&option).and_then(Item::as_bool) == Some(true) {
-            editor.pass("systemd-cgroup", "containerd and the kubelet use the same cgroup driver", &option);
+        let systemd_cgroup_path: Vec<&str> =
+            runtime_path.iter().copied().chain(["options", "SystemdCgroup"]).collect();
+        if editor.config_text.get(&systemd_cgroup_path).and_then(Item::as_bool) == Some(true) {
+            editor.pass(
+                "systemd-cgroup",
+                "containerd and the kubelet use the same cgroup driver",
+                &systemd_cgroup_path,
+            );
         } else {
             let reason =
                 "the kubelet uses the systemd cgroup driver: a mismatch kills pods under memory pressure";
-            let finding = editor.fix("systemd-cgroup", reason, &option, "true");
+            let finding = editor.fix("systemd-cgroup", reason, &systemd_cgroup_path, "true");
             finding.reference("https://kubernetes.io/docs/setup/production-environment/container-runtimes/");
         }
     }
     let legacy_option = layout.under_runtime(&["systemd_cgroup"]);
-    if layout.version < 3 && editor.text.get(&legacy_option).and_then(Item::as_bool) == Some(true) {
+    if layout.version < 3 && editor.config_text.get(&legacy_option).and_then(Item::as_bool) == Some(true) {
         let reason = "an option of a removed runtime: the CRI plugin does not load with it";
         editor.fix("systemd-cgroup-old", reason, &legacy_option, "false");
     }
 }
 
 /// Checks that the pause image is the one that kubeadm pulls.
-fn check_sandbox_image(layout: &Layout, editor: &mut Editor) {
+fn check_sandbox_image(layout: &ConfigLayout, editor: &mut ConfigEditor) {
     let path = layout.sandbox_path();
     let Some(pause_image) = editor.desired.pause_image.clone() else {
         let reason =
@@ -397,7 +431,7 @@ fn check_sandbox_image(layout: &Layout, editor: &mut Editor) {
         editor.report.not_applicable("sandbox-image", reason).fix("set it: cluster.runtime.pause");
         return;
     };
-    if editor.text.string(path) == Some(&pause_image) {
+    if editor.config_text.get_string(path) == Some(&pause_image) {
         editor.pass("sandbox-image", "it is the one kubeadm pulls", path);
     } else {
         let reason = "kubeadm pulls another one: pods may wait for an image that is not mirrored, and the kubelet may delete it";
@@ -408,14 +442,19 @@ fn check_sandbox_image(layout: &Layout, editor: &mut Editor) {
 }
 
 /// Checks that containerd looks for CNI plugins in the directory where Calico installs them.
-fn check_cni_bin_dir(layout: &Layout, editor: &mut Editor) {
-    const REASON: &str = "Calico installs its programs to /opt/cni/bin: pods stay in ContainerCreating";
+fn check_cni_bin_dir(layout: &ConfigLayout, editor: &mut ConfigEditor) {
+    const WRONG_DIR_REASON: &str =
+        "Calico installs its programs to /opt/cni/bin: pods stay in ContainerCreating";
     let bin_dir_path = layout.under_runtime(&["cni", "bin_dir"]);
     let list_path = layout.under_runtime(&["cni", "bin_dirs"]);
     let supports_list = layout.version >= 3 && editor.desired.release >= Release::new(2, 1);
-    let directory =
-        editor.text.string(&bin_dir_path).filter(|directory| !directory.is_empty()).map(str::to_owned);
-    let directories = editor.text.strings(&list_path).filter(|_| supports_list).unwrap_or_default();
+    let directory = editor
+        .config_text
+        .get_string(&bin_dir_path)
+        .filter(|directory| !directory.is_empty())
+        .map(str::to_owned);
+    let directories =
+        editor.config_text.get_strings(&list_path).filter(|_| supports_list).unwrap_or_default();
     let is_cni_bin = |directory: &str| Path::new(directory) == Path::new(CNI_BIN_DIR);
     let lists_cni_bin = directories.iter().any(|directory| is_cni_bin(directory));
     let (has_list, ends_elsewhere) =
@@ -423,7 +462,7 @@ fn check_cni_bin_dir(layout: &Layout, editor: &mut Editor) {
     match directory {
         Some(_) if has_list && ends_elsewhere => {
             let reason = "bin_dir and bin_dirs exclude each other: the CRI plugin does not load";
-            Editor::locate(editor.report.fail("cni-bin", reason), &editor.text, &bin_dir_path)
+            ConfigEditor::locate(editor.report.fail("cni-bin", reason), &editor.config_text, &bin_dir_path)
                 .fix("remove bin_dir");
         }
         Some(directory) if is_cni_bin(&directory) => {
@@ -431,7 +470,7 @@ fn check_cni_bin_dir(layout: &Layout, editor: &mut Editor) {
         }
         Some(_) => {
             editor
-                .fix("cni-bin", REASON, &bin_dir_path, &format!("\"{CNI_BIN_DIR}\""))
+                .fix("cni-bin", WRONG_DIR_REASON, &bin_dir_path, &format!("\"{CNI_BIN_DIR}\""))
                 .reference("projectcalico/calico#9336");
         }
         None if lists_cni_bin || !has_list => {
@@ -442,33 +481,37 @@ fn check_cni_bin_dir(layout: &Layout, editor: &mut Editor) {
             );
         }
         None => {
-            let finding =
-                Editor::locate(editor.report.fail_fixable("cni-bin", REASON), &editor.text, &list_path);
+            let finding = ConfigEditor::locate(
+                editor.report.fail_fixable("cni-bin", WRONG_DIR_REASON),
+                &editor.config_text,
+                &list_path,
+            );
             finding.want(CNI_BIN_DIR).reference("projectcalico/calico#9336");
-            let pushed = editor.text.push(&list_path, CNI_BIN_DIR);
-            editor.record_edit_error(pushed);
+            let edit_result = editor.config_text.push(&list_path, CNI_BIN_DIR);
+            editor.record_edit_error(edit_result);
         }
     }
 }
 
 /// Checks that registries are not configured both by `config_path` and by the deprecated tables.
-fn check_registry(layout: &Layout, editor: &mut Editor) {
+fn check_registry(layout: &ConfigLayout, editor: &mut ConfigEditor) {
     let key_path = |key: &'static str| -> Vec<&'static str> {
         layout.registry_path().into_iter().chain([key]).collect()
     };
     let (path, mirrors, configs) = (key_path("config_path"), key_path("mirrors"), key_path("configs"));
-    let has_config_path = editor.text.string(&path).is_some_and(|value| !value.is_empty());
-    let deprecated = [&mirrors, &configs].into_iter().find(|table| !editor.text.keys(table).is_empty());
+    let has_config_path = editor.config_text.get_string(&path).is_some_and(|value| !value.is_empty());
+    let deprecated_table =
+        [&mirrors, &configs].into_iter().find(|table| !editor.config_text.keys(table).is_empty());
     // Credentials in `configs` may be combined with `config_path` (`ValidateImageConfig` in containerd).
-    let has_tls = editor.text.key_refs(&configs).into_iter().any(|host| {
+    let has_tls = editor.config_text.key_refs(&configs).into_iter().any(|host| {
         let tls: Vec<&str> = configs.iter().copied().chain([host, "tls"]).collect();
-        editor.text.get(&tls).is_some()
+        editor.config_text.get(&tls).is_some()
     });
-    let is_exclusive = deprecated == Some(&mirrors) || (has_tls && editor.desired.release.major < 2);
-    match (has_config_path, deprecated) {
+    let is_exclusive = deprecated_table == Some(&mirrors) || (has_tls && editor.desired.release.major < 2);
+    match (has_config_path, deprecated_table) {
         (true, Some(table)) if is_exclusive => {
             let reason = "mirrors and configs exclude config_path: the CRI plugin does not load";
-            Editor::locate(editor.report.fail("registry", reason), &editor.text, table)
+            ConfigEditor::locate(editor.report.fail("registry", reason), &editor.config_text, table)
                 .fix("move them to hosts.toml files below config_path, then remove them")
                 .reference("https://github.com/containerd/containerd/blob/main/docs/cri/registry.md");
         }
@@ -479,14 +522,14 @@ fn check_registry(layout: &Layout, editor: &mut Editor) {
                 && editor.desired.release.patch.is_some_and(|patch| patch < 2) =>
         {
             let reason = "mirrors and configs exclude the config_path that 2.2.0 and 2.2.1 have by default: the CRI plugin does not load";
-            Editor::locate(editor.report.fail("registry", reason), &editor.text, table)
+            ConfigEditor::locate(editor.report.fail("registry", reason), &editor.config_text, table)
                 .fix("install 2.2.2, or move them to hosts.toml files")
                 .reference("containerd/containerd#12612");
         }
         (false, Some(table)) => {
             let reason =
                 "mirrors and configs here are deprecated since 1.5, and need a restart at every change";
-            Editor::locate(editor.report.warn("registry", reason), &editor.text, table)
+            ConfigEditor::locate(editor.report.warn("registry", reason), &editor.config_text, table)
                 .fix("set config_path = \"/etc/containerd/certs.d\" and write hosts.toml files there");
         }
         _ => {
@@ -496,13 +539,13 @@ fn check_registry(layout: &Layout, editor: &mut Editor) {
 }
 
 /// Warns of sections that belong to another config version.
-fn check_ignored_sections(layout: &Layout, editor: &mut Editor) {
+fn check_ignored_sections(layout: &ConfigLayout, editor: &mut ConfigEditor) {
     for path in layout.ignored_sections() {
-        if editor.text.get(&path).is_some() {
+        if editor.config_text.get(&path).is_some() {
             let version = layout.version;
             let reason = format!("configuration version {version} has no such section: it is ignored");
-            Editor::locate(editor.report.warn("section-ignored", reason), &editor.text, &path)
-                .current(dotted(&path))
+            ConfigEditor::locate(editor.report.warn("section-ignored", reason), &editor.config_text, &path)
+                .current(dotted_key(&path))
                 .fix("move what is needed to the section of this version")
                 .reference("kubernetes/website#48976");
         }
@@ -515,22 +558,25 @@ fn check_imports(
     desired: &DesiredConfig,
     evaluation: &mut Evaluation,
 ) -> node::Result<()> {
-    let text = evaluation.text.clone();
-    let root_version = text.get(&["version"]).and_then(Item::as_integer).unwrap_or(1);
-    for pattern in text.strings(&["imports"]).unwrap_or_default() {
+    let root_config = evaluation.config_text.clone();
+    let root_version = root_config.get(&["version"]).and_then(Item::as_integer).unwrap_or(1);
+    for pattern in root_config.get_strings(&["imports"]).unwrap_or_default() {
         for (file, content) in expand_import(machine, pattern)? {
             evaluation.files.push(file.clone());
             let report = &mut evaluation.report;
             match content.as_deref().map(TomlText::parse) {
                 None => {
                     let reason = "containerd does not start: the imported file is missing";
-                    Editor::locate(report.fail("import", reason), &text, &["imports"]).want(file);
+                    ConfigEditor::locate(report.fail("import", reason), &root_config, &["imports"])
+                        .want(file);
                 }
                 Some(Err(ParseError { line, reason })) => {
                     let reason = format!("containerd does not start with it: {reason}");
                     report.fail("import", reason).file(file).line(line);
                 }
-                Some(Ok(imported)) => check_import(&file, &imported, root_version, desired, &text, report),
+                Some(Ok(imported)) => {
+                    check_import(&file, &imported, root_version, desired, &root_config, report);
+                }
             }
         }
     }
@@ -545,16 +591,18 @@ fn check_import(
     config: &TomlText,
     report: &mut InspectionReport,
 ) {
-    let declared = imported.get(&["version"]).and_then(Item::as_integer);
-    let version = declared.unwrap_or(root_version);
+    let declared_version = imported.get(&["version"]).and_then(Item::as_integer);
+    let version = declared_version.unwrap_or(root_version);
     if imported
-        .strings(&DISABLED_PLUGINS_PATH)
+        .get_strings(&DISABLED_PLUGINS_PATH)
         .unwrap_or_default()
         .iter()
         .any(|name| CRI_PLUGINS.contains(name))
     {
         let finding = report.fail("import", "it disables the CRI plugin: lists of all files are merged");
-        Editor::locate(finding, imported, &DISABLED_PLUGINS_PATH).file(file).fix("remove it from the list");
+        ConfigEditor::locate(finding, imported, &DISABLED_PLUGINS_PATH)
+            .file(file)
+            .fix("remove it from the list");
         return;
     }
     if version > root_version && desired.release.major >= 2 {
@@ -562,32 +610,34 @@ fn check_import(
             "its version is higher than config.toml's {root_version}: containerd refuses it, or loses settings"
         );
         let finding = report.fail("import", reason).reference("containerd/containerd#12891");
-        Editor::locate(finding, imported, &["version"]).file(file).want(root_version.to_string());
+        ConfigEditor::locate(finding, imported, &["version"]).file(file).want(root_version.to_string());
         return;
     }
-    let section = Layout { version }.runtime_path();
+    let section = ConfigLayout { version }.runtime_path();
     if desired.release.major < 2 && imported.get(&section).is_some() {
         let reason = "its section replaces the whole section of config.toml";
         let finding = report.fail("import", reason).reference("containerd/containerd#5837");
-        Editor::locate(finding, imported, &section).file(file).fix("move it into config.toml");
+        ConfigEditor::locate(finding, imported, &section).file(file).fix("move it into config.toml");
         return;
     }
     // From containerd 2.3 on, a file without a version is treated as the oldest version and migrated.
-    let is_migrated = declared.is_none() && desired.release >= Release::new(2, 3);
+    let is_migrated = declared_version.is_none() && desired.release >= Release::new(2, 3);
     let layouts = if is_migrated { vec![1, 2] } else { vec![version] };
-    for layout in layouts.into_iter().map(|version| Layout { version }) {
-        let pause = imported.string(layout.sandbox_path());
+    for layout in layouts.into_iter().map(|version| ConfigLayout { version }) {
+        let pause = imported.get_string(layout.sandbox_path());
         let is_other_image =
             |pause: &&str| desired.pause_image.as_deref().is_some_and(|expected| expected != *pause);
-        let image = pause.filter(is_other_image).map(|_| layout.sandbox_path().to_vec());
-        if let Some(path) = find_non_systemd_runtime(&layout, imported, config, root_version).or(image) {
+        let conflicting_image_path = pause.filter(is_other_image).map(|_| layout.sandbox_path().to_vec());
+        if let Some(path) =
+            find_non_systemd_runtime(&layout, imported, config, root_version).or(conflicting_image_path)
+        {
             let (reason, fix) = match path.last() {
                 Some(&"runtime_type") => {
                     ("its runtime manages cgroups itself", "add SystemdCgroup = true to its options")
                 }
                 _ => ("it is read after config.toml and overrides it", "remove the line"),
             };
-            Editor::locate(report.fail("import", reason), imported, &path).file(file).fix(fix);
+            ConfigEditor::locate(report.fail("import", reason), imported, &path).file(file).fix(fix);
             return;
         }
     }
@@ -597,26 +647,26 @@ fn check_import(
 /// Returns the path of an imported setting that turns off `SystemdCgroup`, or adds a runc-type runtime
 /// without it.
 fn find_non_systemd_runtime<'a>(
-    layout: &Layout,
+    layout: &ConfigLayout,
     imported: &'a TomlText,
     config: &TomlText,
     root_version: i64,
 ) -> Option<Vec<&'a str>> {
-    let table = layout.under_runtime(&["containerd", "runtimes"]);
-    for name in imported.key_refs(&table) {
-        let runtime_key = |layout: &Layout, keys: &[&'a str]| -> Vec<&'a str> {
-            let table: Vec<&'a str> = layout.under_runtime(&["containerd", "runtimes"]);
-            table.into_iter().chain([name]).chain(keys.iter().copied()).collect()
+    let runtimes_path = layout.under_runtime(&["containerd", "runtimes"]);
+    for name in imported.key_refs(&runtimes_path) {
+        let runtime_key = |layout: &ConfigLayout, keys: &[&'a str]| -> Vec<&'a str> {
+            let runtimes_path: Vec<&'a str> = layout.under_runtime(&["containerd", "runtimes"]);
+            runtimes_path.into_iter().chain([name]).chain(keys.iter().copied()).collect()
         };
-        let option = runtime_key(layout, &["options", "SystemdCgroup"]);
-        let root_layout = Layout { version: root_version };
+        let systemd_cgroup_path = runtime_key(layout, &["options", "SystemdCgroup"]);
+        let root_layout = ConfigLayout { version: root_version };
         let root_setting =
             config.get(&runtime_key(&root_layout, &["options", "SystemdCgroup"])).and_then(Item::as_bool);
         let adds_runc =
-            imported.string(&runtime_key(layout, &["runtime_type"])).is_some_and(|kind| kind == RUNC_V2);
-        match imported.get(&option).map(Item::as_bool) {
+            imported.get_string(&runtime_key(layout, &["runtime_type"])).is_some_and(|kind| kind == RUNC_V2);
+        match imported.get(&systemd_cgroup_path).map(Item::as_bool) {
             Some(Some(true)) => {}
-            Some(_) => return Some(option),
+            Some(_) => return Some(systemd_cgroup_path),
             None if adds_runc && root_setting != Some(true) => {
                 return Some(runtime_key(layout, &["runtime_type"]));
             }
@@ -628,13 +678,13 @@ fn find_non_systemd_runtime<'a>(
 
 /// Expands an import pattern, relative to the directory of config.toml, into paths and their content.
 fn expand_import(machine: &Machine, pattern: &str) -> node::Result<Vec<(String, Option<String>)>> {
-    let base = Path::new(CONFIG_FILE).parent().unwrap_or(Path::new("/"));
-    let path = base.join(pattern).to_string_lossy().into_owned();
-    let Some((before, suffix)) = path.split_once('*') else {
-        let text = machine.read_text(&path)?;
-        return Ok(vec![(path, text)]);
+    let config_dir = Path::new(CONFIG_FILE).parent().unwrap_or(Path::new("/"));
+    let path = config_dir.join(pattern).to_string_lossy().into_owned();
+    let Some((before_wildcard, suffix)) = path.split_once('*') else {
+        let import_text = machine.read_text(&path)?;
+        return Ok(vec![(path, import_text)]);
     };
-    let (directory, prefix) = before.rsplit_once('/').unwrap_or(("/", before));
+    let (directory, prefix) = before_wildcard.rsplit_once('/').unwrap_or(("/", before_wildcard));
     let is_match = |name: &str| {
         name.len() >= prefix.len() + suffix.len() && name.starts_with(prefix) && name.ends_with(suffix)
     };

@@ -175,26 +175,34 @@ fn apply(options: &ConfigArgs, restart: bool, keep: usize, out: &mut Out) -> cli
         return Err(Error::invalid("reading arguments", "--restart is for the running machine"));
     }
     let platform = options.platform()?;
-    let before = options.inspect(&platform, Some(out))?.require_editable()?;
-    let report = &before.evaluation.report;
-    if !before.is_confirmed {
+    let initial_inspection = options.inspect(&platform, Some(out))?.require_editable()?;
+    let report = &initial_inspection.evaluation.report;
+    if !initial_inspection.is_confirmed {
         return plan_apply::report_remaining(
             0,
             &report.unfixable_failures().cloned().collect::<Vec<_>>(),
             out,
         );
     }
-    plan_apply::apply(&before.tree, &report.desired_entries, keep, out)?;
-    let mut after = options.inspect(&platform, None)?;
+    plan_apply::apply(&initial_inspection.tree, &report.desired_entries, keep, out)?;
+    let mut final_inspection = options.inspect(&platform, None)?;
     // Any other failure could keep containerd from starting again.
-    let can_start = after.evaluation.report.unfixable_failures().all(|finding| finding.check == "release");
-    let needs_restart =
-        || !report.desired_entries.is_empty() || service::restart_reason(&after.evaluation.files).is_some();
-    if restart && after.has_service && can_start && needs_restart() && service::restart(out)? == Answer::No {
+    let can_start =
+        final_inspection.evaluation.report.unfixable_failures().all(|finding| finding.check == "release");
+    let needs_restart = || {
+        !report.desired_entries.is_empty()
+            || service::restart_reason(&final_inspection.evaluation.files).is_some()
+    };
+    if restart
+        && final_inspection.has_service
+        && can_start
+        && needs_restart()
+        && service::restart(out)? == Answer::No
+    {
         return Ok(Answer::No);
     }
-    after.inspect_service();
-    plan_apply::verify(report, &after.evaluation.report, out)
+    final_inspection.inspect_service();
+    plan_apply::verify(report, &final_inspection.evaluation.report, out)
 }
 
 /// The evaluation of a host's configuration, with the file tree to apply it to.
@@ -224,11 +232,12 @@ impl ConfigArgs {
             Some(release) => release,
             None => release::detect(&machine, self.target.is_live(), platform)?,
         };
-        let desired = DesiredConfig::new(platform, host, release);
-        let mut evaluation = checks::inspect(&machine, host, &desired).context("looking at the machine")?;
+        let desired_config = DesiredConfig::new(platform, host, release);
+        let mut evaluation =
+            checks::inspect(&machine, host, &desired_config).context("looking at the machine")?;
         let should_verify = self.verify && evaluation.edit_errors.is_empty();
         let is_confirmed =
-            !should_verify || verify::verify(&mut evaluation, self.target.is_live(), host, &desired)?;
+            !should_verify || verify::verify(&mut evaluation, self.target.is_live(), host, &desired_config)?;
         let has_service =
             self.target.is_live() && (host.has_role(Role::ControlPlane) || host.has_role(Role::Worker));
         Ok(Inspection { tree, evaluation, is_confirmed, has_service })

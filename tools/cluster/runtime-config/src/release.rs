@@ -55,8 +55,8 @@ impl FromStr for Release {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let bare = text.rsplit(':').next().unwrap_or(text).trim_start_matches('v');
-        let mut parts = bare.split(|c: char| !c.is_ascii_digit());
+        let bare_version = text.rsplit(':').next().unwrap_or(text).trim_start_matches('v');
+        let mut parts = bare_version.split(|c: char| !c.is_ascii_digit());
         match (parts.next().map(str::parse), parts.next().map(str::parse)) {
             (Some(Ok(major)), Some(Ok(minor))) => {
                 Ok(Self { major, minor, patch: parts.next().and_then(|patch| patch.parse().ok()) })
@@ -72,8 +72,8 @@ pub(crate) fn detect(machine: &Machine, is_live: bool, platform: &Platform) -> c
     if is_live && let Some(release) = from_binary()? {
         return Ok(release);
     }
-    let status = machine.read_text("/var/lib/dpkg/status").context("looking at the machine")?;
-    if let Some(release) = from_dpkg_status(&status.unwrap_or_default()) {
+    let dpkg_status = machine.read_text("/var/lib/dpkg/status").context("looking at the machine")?;
+    if let Some(release) = from_dpkg_status(&dpkg_status.unwrap_or_default()) {
         return Ok(release);
     }
     let platform_release =
@@ -86,8 +86,8 @@ pub(crate) fn detect(machine: &Machine, is_live: bool, platform: &Platform) -> c
 
 /// Runs `containerd --version`; `None` if the program cannot be run.
 pub(crate) fn from_binary() -> cli::Result<Option<Release>> {
-    let limits = RunOptions::with_timeout(Duration::from_secs(10));
-    let Ok(output) = process::run(Command::new("containerd").arg("--version"), &limits) else {
+    let run_options = RunOptions::with_timeout(Duration::from_secs(10));
+    let Ok(output) = process::run(Command::new("containerd").arg("--version"), &run_options) else {
         return Ok(None);
     };
     let stdout = String::from_utf8_lossy(&output.stdout);
@@ -144,9 +144,9 @@ mod tests {
 
     #[test]
     fn ignores_a_removed_package() {
-        let text = "Package: containerd\nStatus: deinstall ok config-files\nVersion: 1.6.20\n\n\
+        let dpkg_status = "Package: containerd\nStatus: deinstall ok config-files\nVersion: 1.6.20\n\n\
                     Package: containerd.io\nStatus: install ok installed\nVersion: 1.7.27-1\n";
-        assert_eq!(from_dpkg_status(text), Some(Release { patch: Some(27), ..Release::new(1, 7) }));
+        assert_eq!(from_dpkg_status(dpkg_status), Some(Release { patch: Some(27), ..Release::new(1, 7) }));
         assert_eq!(from_dpkg_status(""), None);
     }
 }

@@ -12,17 +12,18 @@ pub(crate) const OUTDATED_MESSAGE: &str = "containerd runs with the old configur
 /// Returns the reason why these files are not in effect, if any. A stopped containerd is fine: it reads them
 /// when it starts.
 pub(crate) fn restart_reason(files: &[String]) -> Option<&'static str> {
-    match property("SubState")?.trim() {
+    match read_unit_property("SubState")?.trim() {
         "dead" => return None,
         "failed" | "auto-restart" => return Some("containerd fails to start"),
         _ => {}
     }
     let changed_at = files.iter().filter_map(|file| std::fs::metadata(file).ok()?.modified().ok()).max()?;
-    started_before(changed_at, || property("ExecMainStartTimestampMonotonic")).then_some(OUTDATED_MESSAGE)
+    started_before(changed_at, || read_unit_property("ExecMainStartTimestampMonotonic"))
+        .then_some(OUTDATED_MESSAGE)
 }
 
 pub(crate) fn is_running() -> bool {
-    property("SubState").is_some_and(|state| state.trim() == "running")
+    read_unit_property("SubState").is_some_and(|state| state.trim() == "running")
 }
 
 fn started_before(changed_at: SystemTime, query_start_time: impl FnOnce() -> Option<String>) -> bool {
@@ -30,12 +31,13 @@ fn started_before(changed_at: SystemTime, query_start_time: impl FnOnce() -> Opt
     // Read both clocks together, after the query: on a busy machine the query can take longer than the time
     // between the change and the restart.
     let now = clock_gettime(ClockId::CLOCK_MONOTONIC).map(Duration::from).unwrap_or_default();
-    let age = SystemTime::now().duration_since(changed_at);
-    uptime(&start_time, now).is_some_and(|running_for| age.is_ok_and(|age| running_for > age))
+    let change_age = SystemTime::now().duration_since(changed_at);
+    uptime(&start_time, now)
+        .is_some_and(|running_for| change_age.is_ok_and(|change_age| running_for > change_age))
 }
 
 /// Reads a property of containerd's unit from systemd.
-fn property(name: &str) -> Option<String> {
+fn read_unit_property(name: &str) -> Option<String> {
     let mut command = Command::new("systemctl");
     command.args(["show", &format!("--property={name}"), "--value", "containerd"]);
     let output = process::run(&mut command, &RunOptions::with_timeout(Duration::from_secs(10))).ok()?;
@@ -44,8 +46,8 @@ fn property(name: &str) -> Option<String> {
 
 /// Returns a service's uptime from its monotonic start time in microseconds; `None` if it never started.
 fn uptime(started: &str, now: Duration) -> Option<Duration> {
-    let started = started.trim().parse::<u64>().ok().filter(|us| *us > 0)?;
-    now.checked_sub(Duration::from_micros(started))
+    let start_micros = started.trim().parse::<u64>().ok().filter(|us| *us > 0)?;
+    now.checked_sub(Duration::from_micros(start_micros))
 }
 
 pub(crate) fn restart(out: &mut Out) -> cli::Result {
@@ -80,13 +82,15 @@ mod tests {
     fn a_slow_query_does_not_make_the_service_look_outdated() {
         let monotonic_now = || clock_gettime(ClockId::CLOCK_MONOTONIC).map(Duration::from).unwrap();
         let format_micros = |time: Duration| Some(time.as_micros().to_string());
-        let (changed_at, base) = (SystemTime::now(), monotonic_now());
+        let (changed_at, monotonic_start) = (SystemTime::now(), monotonic_now());
         let slow_query = |time| {
             std::thread::sleep(Duration::from_millis(300));
             format_micros(time)
         };
-        assert!(!started_before(changed_at, || slow_query(base + Duration::from_millis(100))));
-        assert!(started_before(changed_at, || slow_query(base.saturating_sub(Duration::from_millis(100)))));
+        assert!(!started_before(changed_at, || slow_query(monotonic_start + Duration::from_millis(100))));
+        assert!(started_before(changed_at, || slow_query(
+            monotonic_start.saturating_sub(Duration::from_millis(100))
+        )));
         assert!(!started_before(changed_at, || None));
     }
 }

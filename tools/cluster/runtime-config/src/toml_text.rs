@@ -61,16 +61,16 @@ impl TomlText {
         if let Some(text) = item.as_str() {
             return Some(text.to_owned());
         }
-        let raw = &self.as_str()[item.as_value()?.span()?];
-        Some(raw.split_whitespace().collect::<Vec<_>>().join(" "))
+        let source_text = &self.as_str()[item.as_value()?.span()?];
+        Some(source_text.split_whitespace().collect::<Vec<_>>().join(" "))
     }
 
-    pub(crate) fn string(&self, path: &[&str]) -> Option<&str> {
+    pub(crate) fn get_string(&self, path: &[&str]) -> Option<&str> {
         self.get(path)?.as_str()
     }
 
     /// Returns the strings of the array at `path`; `None` if it is not an array.
-    pub(crate) fn strings(&self, path: &[&str]) -> Option<Vec<&str>> {
+    pub(crate) fn get_strings(&self, path: &[&str]) -> Option<Vec<&str>> {
         Some(self.get(path)?.as_array()?.iter().filter_map(Value::as_str).collect())
     }
 
@@ -97,26 +97,30 @@ impl TomlText {
                 self.splice(offset..offset, &format!("{indent}{key} = {value}{newline}"))
             }
             InsertionPoint::Inline { end, is_empty, key } => {
-                let text = if is_empty { format!(" {key} = {value} ") } else { format!(", {key} = {value}") };
+                let inserted_text =
+                    if is_empty { format!(" {key} = {value} ") } else { format!(", {key} = {value}") };
                 let trailing_space = if is_empty {
                     0
                 } else {
                     self.as_str()[..end].len() - self.as_str()[..end].trim_end().len()
                 };
-                self.splice(end - trailing_space..end - trailing_space, &text)
+                self.splice(end - trailing_space..end - trailing_space, &inserted_text)
             }
             InsertionPoint::Append => {
                 let (table, key) = path.split_at(path.len() - 1);
-                let text = self.as_str();
-                let separator = if text.is_empty() { "" } else { newline };
-                let separator = if text.is_empty() || text.ends_with('\n') {
+                let source_text = self.as_str();
+                let separator = if source_text.is_empty() { "" } else { newline };
+                let separator = if source_text.is_empty() || source_text.ends_with('\n') {
                     separator.to_owned()
                 } else {
                     separator.repeat(2)
                 };
-                let section =
-                    format!("{separator}[{}]{newline}{} = {value}{newline}", dotted(table), quoted(key[0]));
-                self.splice(text.len()..text.len(), &section)
+                let section = format!(
+                    "{separator}[{}]{newline}{} = {value}{newline}",
+                    dotted_key(table),
+                    quote_key(key[0])
+                );
+                self.splice(source_text.len()..source_text.len(), &section)
             }
         }
     }
@@ -130,11 +134,13 @@ impl TomlText {
 
     /// Appends a string to the array at `path`, creating the array if necessary.
     pub(crate) fn push(&mut self, path: &[&str], text: &str) -> Result<(), ParseError> {
-        let value = format!("\"{text}\"");
-        let last = self.array(path).and_then(|array| array.iter().last()?.span());
-        match last {
-            Some(last) => self.splice(last.end..last.end, &format!(", {value}")),
-            None => self.set(path, &format!("[{value}]")),
+        let quoted_value = format!("\"{text}\"");
+        let last_item_span = self.array(path).and_then(|array| array.iter().last()?.span());
+        match last_item_span {
+            Some(last_item_span) => {
+                self.splice(last_item_span.end..last_item_span.end, &format!(", {quoted_value}"))
+            }
+            None => self.set(path, &format!("[{quoted_value}]")),
         }
     }
 
@@ -162,14 +168,14 @@ impl TomlText {
         let deepest = depth.unwrap_or_default();
         let mut depth = deepest;
         loop {
-            let rest = dotted(&path[depth..]);
+            let relative_key = dotted_key(&path[depth..]);
             match self.get(&path[..depth]) {
                 Some(Item::Value(Value::InlineTable(table))) => match (table.span(), table.is_dotted()) {
                     (Some(span), false) => {
                         return InsertionPoint::Inline {
                             end: span.end - 1,
                             is_empty: table.is_empty(),
-                            key: rest,
+                            key: relative_key,
                         };
                     }
                     _ => depth -= 1,
@@ -178,7 +184,7 @@ impl TomlText {
                 Some(Item::Table(table)) if !table.is_dotted() => {
                     let has_header = depth == 0 || !table.is_implicit();
                     if has_header && (depth < deepest || depth + 1 == path.len()) {
-                        return self.end_of_table(table, &path[..depth], rest);
+                        return self.end_of_table(table, &path[..depth], relative_key);
                     }
                     return InsertionPoint::Append;
                 }
@@ -190,28 +196,29 @@ impl TomlText {
 
     /// Returns the position after a table's last key, or after its header if it has none.
     fn end_of_table(&self, table: &toml_edit::Table, path: &[&str], key: String) -> InsertionPoint {
-        let text = self.as_str();
-        let last = table.iter().filter_map(|(key, item)| {
+        let source_text = self.as_str();
+        let entry_spans = table.iter().filter_map(|(key, item)| {
             let end = value_end(item)?;
             let start = table.key(key).and_then(toml_edit::Key::span).map_or(end, |span| span.start);
             Some((end, start))
         });
-        let (end, start, extra_indent) = match (last.max(), table.span()) {
+        let (end, start, extra_indent) = match (entry_spans.max(), table.span()) {
             (Some((end, start)), _) => (end, start, ""),
             (None, Some(header)) if !path.is_empty() => (header.end, header.start, "  "),
             _ => return InsertionPoint::Table { offset: 0, indent: String::new(), key },
         };
-        let line_start = text[..start].rfind('\n').map_or(0, |newline| newline + 1);
-        let mut indent: String = text[line_start..start].chars().take_while(|c| c.is_whitespace()).collect();
+        let line_start = source_text[..start].rfind('\n').map_or(0, |newline| newline + 1);
+        let mut indent: String =
+            source_text[line_start..start].chars().take_while(|c| c.is_whitespace()).collect();
         if !indent.is_empty() {
             indent.push_str(extra_indent);
         }
-        match text[end..].find('\n') {
+        match source_text[end..].find('\n') {
             Some(newline) => InsertionPoint::Table { offset: end + newline + 1, indent, key },
             None => {
                 // The file's last line has no newline, so add one before the key.
                 InsertionPoint::Table {
-                    offset: text.len(),
+                    offset: source_text.len(),
                     indent: format!("{}{indent}", self.newline()),
                     key,
                 }
@@ -220,9 +227,9 @@ impl TomlText {
     }
 
     fn splice(&mut self, range: Range<usize>, replacement: &str) -> Result<(), ParseError> {
-        let mut text = self.as_str().to_owned();
-        text.replace_range(range, replacement);
-        *self = Self::parse(text)?;
+        let mut edited_text = self.as_str().to_owned();
+        edited_text.replace_range(range, replacement);
+        *self = Self::parse(edited_text)?;
         Ok(())
     }
 
@@ -252,16 +259,16 @@ fn value_end(item: &Item) -> Option<usize> {
 }
 
 fn line_number(text: &str, offset: usize) -> u32 {
-    let before = text.get(..offset).unwrap_or(text).matches('\n').count();
-    u32::try_from(before + 1).unwrap_or(u32::MAX)
+    let preceding_lines = text.get(..offset).unwrap_or(text).matches('\n').count();
+    u32::try_from(preceding_lines + 1).unwrap_or(u32::MAX)
 }
 
 /// Joins keys with dots, quoting those that need it.
-pub(crate) fn dotted(path: &[&str]) -> String {
-    path.iter().map(|key| quoted(key)).collect::<Vec<_>>().join(".")
+pub(crate) fn dotted_key(path: &[&str]) -> String {
+    path.iter().map(|key| quote_key(key)).collect::<Vec<_>>().join(".")
 }
 
-fn quoted(key: &str) -> String {
+fn quote_key(key: &str) -> String {
     let is_bare = |c: char| c.is_ascii_alphanumeric() || c == '_' || c == '-';
     if !key.is_empty() && key.chars().all(is_bare) { key.to_owned() } else { format!("\"{key}\"") }
 }
@@ -278,16 +285,16 @@ mod tests {
 
     #[test]
     fn replaces_a_value_in_place() {
-        let text = "# top\r\n[a.\"b.c\"]\r\n\tx = 'old' # why\r\ny = 1";
-        assert_eq!(set(text, "a/b.c/x", "\"new\""), text.replace("'old'", "\"new\""));
+        let toml_source = "# top\r\n[a.\"b.c\"]\r\n\tx = 'old' # why\r\ny = 1";
+        assert_eq!(set(toml_source, "a/b.c/x", "\"new\""), toml_source.replace("'old'", "\"new\""));
     }
 
     #[test]
     fn inserts_a_key_after_the_last_one_of_its_table() {
-        let text = "[a]\n  x = 1 # one\n\n  [a.b]\n    y = [\n 1,\n ]\n\n[c]\n";
-        assert_eq!(set(text, "a/z", "2"), text.replace("# one\n", "# one\n  z = 2\n"));
-        assert_eq!(set(text, "a/b/z", "2"), text.replace("]\n\n[c]", "]\n    z = 2\n\n[c]"));
-        assert_eq!(set(text, "c/z", "2"), format!("{text}z = 2\n"));
+        let toml_source = "[a]\n  x = 1 # one\n\n  [a.b]\n    y = [\n 1,\n ]\n\n[c]\n";
+        assert_eq!(set(toml_source, "a/z", "2"), toml_source.replace("# one\n", "# one\n  z = 2\n"));
+        assert_eq!(set(toml_source, "a/b/z", "2"), toml_source.replace("]\n\n[c]", "]\n    z = 2\n\n[c]"));
+        assert_eq!(set(toml_source, "c/z", "2"), format!("{toml_source}z = 2\n"));
         assert_eq!(set("[c]", "c/z", "2"), "[c]\nz = 2\n");
         assert_eq!(
             set("[a]\n  [a.b]\n    [a.b.c]\n", "a/b/z", "2"),
@@ -315,14 +322,14 @@ mod tests {
 
     #[test]
     fn removes_and_appends_array_items_in_place() {
-        let without = |text: &str, removed: &str| {
+        let remove_item = |text: &str, removed: &str| {
             let mut text = TomlText::parse(text).unwrap();
             text.remove(&["l"], removed).unwrap();
             text.as_str().to_owned()
         };
-        assert_eq!(without("l = [\"a\", \"cri\"] # x\n", "cri"), "l = [\"a\"] # x\n");
-        assert_eq!(without("l = [\n  'cri',\n  'b', # B\n]\n", "cri"), "l = [\n  'b', # B\n]\n");
-        assert_eq!(without("l = ['cri', 'cri']\n", "cri"), "l = []\n");
+        assert_eq!(remove_item("l = [\"a\", \"cri\"] # x\n", "cri"), "l = [\"a\"] # x\n");
+        assert_eq!(remove_item("l = [\n  'cri',\n  'b', # B\n]\n", "cri"), "l = [\n  'b', # B\n]\n");
+        assert_eq!(remove_item("l = ['cri', 'cri']\n", "cri"), "l = []\n");
         let mut text = TomlText::parse("l = ['a', # A\n]\nm = []\n").unwrap();
         text.push(&["l"], "b").unwrap();
         text.push(&["m"], "b").unwrap();

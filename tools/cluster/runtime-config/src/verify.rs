@@ -19,15 +19,18 @@ pub(crate) fn verify(
     host: &Host,
     desired: &DesiredConfig,
 ) -> cli::Result<bool> {
-    let installed = release::from_binary()?.ok_or_else(|| {
+    let installed_release = release::from_binary()?.ok_or_else(|| {
         Error::invalid("verifying", "no containerd here").hint("install it, or leave --verify out")
     })?;
-    if installed != desired.release {
-        let reason =
-            format!("containerd here is {installed}, but the configuration is for {}", desired.release);
+    if installed_release != desired.release {
+        let reason = format!(
+            "containerd here is {installed_release}, but the configuration is for {}",
+            desired.release
+        );
         return Err(Error::invalid("verifying", reason));
     }
-    if !is_live && evaluation.text.strings(&["imports"]).is_some_and(|imports| !imports.is_empty()) {
+    if !is_live && evaluation.config_text.get_strings(&["imports"]).is_some_and(|imports| !imports.is_empty())
+    {
         return Err(Error::invalid(
             "verifying",
             "in an image tree, imported files are not where containerd looks",
@@ -35,11 +38,11 @@ pub(crate) fn verify(
     }
     let temp_dir = tempfile::tempdir().unavailable("verifying")?;
     let file = temp_dir.path().join("config.toml");
-    std::fs::write(&file, evaluation.text.as_str()).unavailable("verifying")?;
+    std::fs::write(&file, evaluation.config_text.as_str()).unavailable("verifying")?;
     let mut command = Command::new("containerd");
     command.arg("-c").arg(&file).args(["config", "dump"]);
-    let limits = RunOptions::with_timeout(Duration::from_secs(20));
-    let output = process::run(&mut command, &limits).context("verifying")?;
+    let run_options = RunOptions::with_timeout(Duration::from_secs(20));
+    let output = process::run(&mut command, &run_options).context("verifying")?;
     let report = &mut evaluation.report;
     if !output.exit.success() {
         let message = String::from_utf8_lossy(&output.stderr);

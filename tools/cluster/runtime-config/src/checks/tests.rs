@@ -9,9 +9,9 @@ const PLATFORM: &str =
 fn evaluate_for(release: &str, text: Option<&str>) -> Evaluation {
     let platform = platform::parse(PLATFORM).unwrap();
     let host = platform.host("w1").unwrap();
-    let mut desired = DesiredConfig::new(&platform, host, release.parse().unwrap());
-    desired.kubernetes_minor = 35;
-    evaluate(text, host, &desired)
+    let mut desired_config = DesiredConfig::new(&platform, host, release.parse().unwrap());
+    desired_config.kubernetes_minor = 35;
+    evaluate(text, host, &desired_config)
 }
 
 /// Returns the names of the checks that do not pass, except for `release`.
@@ -24,13 +24,13 @@ fn failed_checks(release: &str, text: &str) -> Vec<String> {
 fn fixed_text(release: &str, text: &str) -> String {
     let evaluation = evaluate_for(release, Some(text));
     assert_eq!(evaluation.edit_errors, [""; 0], "{text}");
-    evaluation.text.as_str().to_owned()
+    evaluation.config_text.as_str().to_owned()
 }
 
 #[test]
 fn creates_a_file_in_the_newest_version_of_each_release() {
     assert_eq!(
-        evaluate_for("1.7", None).text.as_str(),
+        evaluate_for("1.7", None).config_text.as_str(),
         "version = 2\n\n[plugins.\"io.containerd.grpc.v1.cri\".containerd.runtimes.runc]\n\
          runtime_type = \"io.containerd.runc.v2\"\n\n\
          [plugins.\"io.containerd.grpc.v1.cri\".containerd.runtimes.runc.options]\nSystemdCgroup = true\n\n\
@@ -38,7 +38,7 @@ fn creates_a_file_in_the_newest_version_of_each_release() {
     );
     for (release, version) in [("2.0", 3), ("2.2", 3), ("2.3", 4)] {
         assert_eq!(
-            evaluate_for(release, None).text.as_str(),
+            evaluate_for(release, None).config_text.as_str(),
             format!(
                 "version = {version}\n\n[plugins.\"io.containerd.cri.v1.runtime\".containerd.runtimes.runc]\n\
                  runtime_type = \"io.containerd.runc.v2\"\n\n\
@@ -58,9 +58,12 @@ fn lowers_a_version_that_the_release_cannot_read() {
 
 #[test]
 fn keeps_the_layout_of_an_older_version() {
-    let text = fixed_text("2.3", "version = 2\n");
-    assert!(text.contains("grpc.v1.cri\".containerd.runtimes.runc.options]\nSystemdCgroup = true"), "{text}");
-    assert!(!text.contains("cri.v1.runtime"));
+    let fixed_config = fixed_text("2.3", "version = 2\n");
+    assert!(
+        fixed_config.contains("grpc.v1.cri\".containerd.runtimes.runc.options]\nSystemdCgroup = true"),
+        "{fixed_config}"
+    );
+    assert!(!fixed_config.contains("cri.v1.runtime"));
 }
 
 #[test]
@@ -69,8 +72,8 @@ fn prepends_a_missing_version_and_refuses_version_1() {
     assert!(fixed_text("1.7", full_names).starts_with("version = 2\n# ours\n"));
     assert!(fixed_text("2.3", full_names).starts_with("version = 2\n# ours\n"));
     assert!(fixed_text("2.3", "oom_score = 0\n").starts_with("version = 4\noom_score = 0\n"));
-    let docker = "disabled_plugins = [\"cri\"]\n";
-    assert!(fixed_text("1.7", docker).starts_with("version = 2\ndisabled_plugins = []\n"));
+    let docker_config = "disabled_plugins = [\"cri\"]\n";
+    assert!(fixed_text("1.7", docker_config).starts_with("version = 2\ndisabled_plugins = []\n"));
     for old in ["[plugins.cri]\nsandbox_image = \"x\"\n", "disabled_plugins = [\"cri\", \"aufs\"]\n"] {
         assert_eq!(evaluate_for("1.7", Some(old)).edit_errors.len(), 1, "{old}");
     }
@@ -95,28 +98,35 @@ fn reports_short_plugin_names() {
 #[test]
 fn sets_systemd_cgroup_only_on_runc_type_runtimes() {
     let table = "plugins.\"io.containerd.cri.v1.runtime\".containerd.runtimes";
-    let text = format!(
+    let config_text = format!(
         "version = 3\n[{table}.runc]\n[{table}.nvidia]\nruntime_type = \"io.containerd.runc.v2\"\n\
          options = {{ BinaryName = \"n\" }}\n[{table}.kata]\nruntime_type = \"io.containerd.kata.v2\"\n"
     );
-    let fixed = fixed_text("2.0", &text);
-    assert!(fixed.contains("options = { BinaryName = \"n\", SystemdCgroup = true }"), "{fixed}");
+    let fixed_config = fixed_text("2.0", &config_text);
     assert!(
-        fixed.contains(&format!("[{table}.runc]\nruntime_type = \"io.containerd.runc.v2\"\n")),
-        "{fixed}"
+        fixed_config.contains("options = { BinaryName = \"n\", SystemdCgroup = true }"),
+        "{fixed_config}"
     );
-    assert_eq!(fixed.matches("SystemdCgroup").count(), 2);
-    let legacy = text.replace("cri.v1.runtime", "grpc.v1.cri").replace("version = 3", "version = 2");
-    let legacy = self::fixed_text("1.7", &legacy.replace("io.containerd.runc.v2", "io.containerd.runc.v1"));
-    assert_eq!(legacy.matches("SystemdCgroup").count(), 2, "{legacy}");
+    assert!(
+        fixed_config.contains(&format!("[{table}.runc]\nruntime_type = \"io.containerd.runc.v2\"\n")),
+        "{fixed_config}"
+    );
+    assert_eq!(fixed_config.matches("SystemdCgroup").count(), 2);
+    let legacy_config =
+        config_text.replace("cri.v1.runtime", "grpc.v1.cri").replace("version = 3", "version = 2");
+    let legacy_config =
+        self::fixed_text("1.7", &legacy_config.replace("io.containerd.runc.v2", "io.containerd.runc.v1"));
+    assert_eq!(legacy_config.matches("SystemdCgroup").count(), 2, "{legacy_config}");
 }
 
 #[test]
 fn fixes_the_cni_directory_in_the_key_that_the_release_reads() {
-    let old = "version = 2\n[plugins.\"io.containerd.grpc.v1.cri\".cni]\n  bin_dir = \"/usr/lib/cni\"\n";
-    assert!(fixed_text("1.6", old).contains("  bin_dir = \"/opt/cni/bin\"\n"));
-    let new = "version = 3\n[plugins.'io.containerd.cri.v1.runtime'.cni]\nbin_dirs = ['/usr/lib/cni']\n";
-    assert!(fixed_text("2.1", new).contains("bin_dirs = ['/usr/lib/cni', \"/opt/cni/bin\"]"));
+    let v2_config =
+        "version = 2\n[plugins.\"io.containerd.grpc.v1.cri\".cni]\n  bin_dir = \"/usr/lib/cni\"\n";
+    assert!(fixed_text("1.6", v2_config).contains("  bin_dir = \"/opt/cni/bin\"\n"));
+    let v3_config =
+        "version = 3\n[plugins.'io.containerd.cri.v1.runtime'.cni]\nbin_dirs = ['/usr/lib/cni']\n";
+    assert!(fixed_text("2.1", v3_config).contains("bin_dirs = ['/usr/lib/cni', \"/opt/cni/bin\"]"));
     assert!(!failed_checks("1.6", "version = 2\n").contains(&"cni-bin".to_owned()), "the default is right");
 }
 
@@ -136,24 +146,25 @@ fn mirrors_fail_with_config_path_and_warn_without_it() {
 
 #[test]
 fn reports_sections_of_another_version() {
-    let docs = "version = 3\n[plugins.\"io.containerd.grpc.v1.cri\"]\nsandbox_image = \"x\"\n";
-    assert!(failed_checks("2.0", docs).contains(&"section-ignored".to_owned()));
+    let documented_config = "version = 3\n[plugins.\"io.containerd.grpc.v1.cri\"]\nsandbox_image = \"x\"\n";
+    assert!(failed_checks("2.0", documented_config).contains(&"section-ignored".to_owned()));
 }
 
 #[test]
 fn an_import_may_set_the_pause_image_if_the_expected_one_is_unknown() {
     let mut evaluation = evaluate_for("1.7", None);
-    let imported = "[plugins.\"io.containerd.cri.v1.images\".pinned_images]\nsandbox = \"x\"\n";
-    let imported = TomlText::parse(imported).unwrap();
+    let imported_config = "[plugins.\"io.containerd.cri.v1.images\".pinned_images]\nsandbox = \"x\"\n";
+    let imported_config = TomlText::parse(imported_config).unwrap();
     let platform = platform::parse(PLATFORM).unwrap();
-    let mut desired = DesiredConfig::new(&platform, platform.host("w1").unwrap(), "2.0".parse().unwrap());
+    let mut desired_config =
+        DesiredConfig::new(&platform, platform.host("w1").unwrap(), "2.0".parse().unwrap());
     let mut status = |pause: Option<&str>| {
-        desired.pause_image = pause.map(str::to_owned);
+        desired_config.pause_image = pause.map(str::to_owned);
         check_import(
             "extra.toml",
-            &imported,
+            &imported_config,
             3,
-            &desired,
+            &desired_config,
             &TomlText::parse("").unwrap(),
             &mut evaluation.report,
         );
@@ -168,11 +179,11 @@ fn containerd_1_is_a_warning_from_kubernetes_1_36_and_a_failure_from_1_38() {
     let platform = platform::parse(PLATFORM).unwrap();
     let host = platform.host("w1").unwrap();
     for (minor, status) in [(36, Status::Warn), (37, Status::Warn), (38, Status::Fail)] {
-        let desired = DesiredConfig {
+        let desired_config = DesiredConfig {
             kubernetes_minor: minor,
             ..DesiredConfig::new(&platform, host, "1.7".parse().unwrap())
         };
-        let finding = evaluate(None, host, &desired).report.findings.remove(0).finding;
+        let finding = evaluate(None, host, &desired_config).report.findings.remove(0).finding;
         assert_eq!((finding.check.as_str(), finding.status), ("release", status), "{minor}");
     }
 }
@@ -181,8 +192,9 @@ fn containerd_1_is_a_warning_from_kubernetes_1_36_and_a_failure_from_1_38() {
 fn allows_registry_credentials_with_config_path() {
     let fails = |release: &str, table: &str| {
         let registry = "plugins.\"io.containerd.grpc.v1.cri\".registry";
-        let text = format!("version = 2\n[{registry}]\nconfig_path = '/c'\n[{registry}.configs.r.{table}]\n");
-        failed_checks(release, &text).contains(&"registry".to_owned())
+        let config_text =
+            format!("version = 2\n[{registry}]\nconfig_path = '/c'\n[{registry}.configs.r.{table}]\n");
+        failed_checks(release, &config_text).contains(&"registry".to_owned())
     };
     assert!(!fails("1.7", "auth") && !fails("2.1", "auth"));
     assert!(fails("1.7", "tls"));
@@ -211,13 +223,13 @@ proptest! {
         if TomlText::parse(text.as_str()).is_ok() {
             let first = evaluate_for(release, Some(&text));
             prop_assert!(first.edit_errors.is_empty(), "{:?} of {text:?}", first.edit_errors);
-            let second = evaluate_for(release, Some(first.text.as_str()));
-            prop_assert_eq!(first.text.as_str(), second.text.as_str());
-            let unfixed: Vec<_> = second.report.findings.iter().filter(|item| item.is_fixable).collect();
-            prop_assert!(unfixed.is_empty(), "{unfixed:?}");
-            prop_assert_eq!(first.text.as_str().contains('\r'), text.contains('\r'));
+            let second = evaluate_for(release, Some(first.config_text.as_str()));
+            prop_assert_eq!(first.config_text.as_str(), second.config_text.as_str());
+            let fixable_findings: Vec<_> = second.report.findings.iter().filter(|item| item.is_fixable).collect();
+            prop_assert!(fixable_findings.is_empty(), "{fixable_findings:?}");
+            prop_assert_eq!(first.config_text.as_str().contains('\r'), text.contains('\r'));
             for comment in ["# ours", "# inner", "# debian", "# end"] {
-                prop_assert_eq!(first.text.as_str().contains(comment), text.contains(comment));
+                prop_assert_eq!(first.config_text.as_str().contains(comment), text.contains(comment));
             }
         }
     }
@@ -225,9 +237,9 @@ proptest! {
 
 #[test]
 fn version_1_fails_only_on_releases_that_ignore_its_sections() {
-    let text = "[plugins.cri]\nsandbox_image = \"registry.k8s.io/pause:3.10.1\"\n[plugins.cri.containerd.runtimes.runc]\nruntime_type = \"io.containerd.runc.v2\"\noptions = {SystemdCgroup = true}\n";
+    let config_text = "[plugins.cri]\nsandbox_image = \"registry.k8s.io/pause:3.10.1\"\n[plugins.cri.containerd.runtimes.runc]\nruntime_type = \"io.containerd.runc.v2\"\noptions = {SystemdCgroup = true}\n";
     let fails = |release: &str| {
-        let findings = evaluate_for(release, Some(text)).report.findings;
+        let findings = evaluate_for(release, Some(config_text)).report.findings;
         findings
             .into_iter()
             .any(|item| item.finding.check == "version" && item.finding.status == Status::Fail)
@@ -237,9 +249,9 @@ fn version_1_fails_only_on_releases_that_ignore_its_sections() {
 
 #[test]
 fn mirrors_fail_on_2_2_0_and_2_2_1() {
-    let text = "version = 2\n[plugins.\"io.containerd.grpc.v1.cri\".registry.mirrors.\"docker.io\"]\nendpoint = [\"https://m\"]\n";
+    let config_text = "version = 2\n[plugins.\"io.containerd.grpc.v1.cri\".registry.mirrors.\"docker.io\"]\nendpoint = [\"https://m\"]\n";
     let fails = |release: &str| {
-        let findings = evaluate_for(release, Some(text)).report.findings;
+        let findings = evaluate_for(release, Some(config_text)).report.findings;
         findings
             .into_iter()
             .any(|item| item.finding.check == "registry" && item.finding.status == Status::Fail)
