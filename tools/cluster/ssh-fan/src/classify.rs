@@ -94,17 +94,17 @@ mod tests {
 
     #[test]
     fn reports_the_cause_instead_of_follow_up_messages() {
-        let refused = "ssh: connect to host 10.77.0.21 port 22: Connection refused\n";
-        assert_eq!(parse_failure(refused), Some(SshError::Refused));
-        let changed =
+        let refused_log = "ssh: connect to host 10.77.0.21 port 22: Connection refused\n";
+        assert_eq!(parse_failure(refused_log), Some(SshError::Refused));
+        let changed_key_log =
             "@    WARNING: REMOTE HOST IDENTIFICATION HAS CHANGED!     @\nHost key verification failed.\n";
-        assert_eq!(parse_failure(changed), Some(SshError::HostKey));
-        let denied = "root@10.77.0.21: Permission denied (publickey).\n";
-        assert_eq!(parse_failure(denied), Some(SshError::Auth));
-        let reset = "kex_exchange_identification: read: Connection reset by peer\nConnection reset by 10.77.0.21 port 22\n";
-        assert_eq!(parse_failure(reset), Some(SshError::HungUp));
-        let unresponsive = "Timeout, server 10.77.0.21 not responding.\n";
-        assert_eq!(parse_failure(unresponsive), Some(SshError::Dropped));
+        assert_eq!(parse_failure(changed_key_log), Some(SshError::HostKey));
+        let denied_log = "root@10.77.0.21: Permission denied (publickey).\n";
+        assert_eq!(parse_failure(denied_log), Some(SshError::Auth));
+        let reset_log = "kex_exchange_identification: read: Connection reset by peer\nConnection reset by 10.77.0.21 port 22\n";
+        assert_eq!(parse_failure(reset_log), Some(SshError::HungUp));
+        let unresponsive_log = "Timeout, server 10.77.0.21 not responding.\n";
+        assert_eq!(parse_failure(unresponsive_log), Some(SshError::Dropped));
         assert_eq!(
             parse_failure("ssh: connect to host h port 22: Connection timed out\n"),
             Some(SshError::Unreachable)

@@ -21,7 +21,7 @@ pub(crate) struct RemoteCommand {
     args: Vec<String>,
     /// Whether `args` form a shell command line, which is neither quoted nor expanded.
     is_raw: bool,
-    input: Arc<Vec<u8>>,
+    stdin_bytes: Arc<Vec<u8>>,
     /// Whether records that the command prints are forwarded.
     forwards_records: bool,
 }
@@ -35,7 +35,7 @@ impl RemoteCommand {
         forwards_records: bool,
     ) -> cli::Result<Self> {
         let input = input.map_or_else(|| Ok(Vec::new()), |input| input.read(MAX_INPUT_BYTES))?;
-        Ok(Self { args: args.to_vec(), is_raw, input: Arc::new(input), forwards_records })
+        Ok(Self { args: args.to_vec(), is_raw, stdin_bytes: Arc::new(input), forwards_records })
     }
 
     /// Creates a command that pipes a script to the interpreter in its shebang line.
@@ -49,7 +49,7 @@ impl RemoteCommand {
             )
         })?;
         command_line.extend(arguments.iter().cloned());
-        Ok(Self { args: command_line, is_raw: false, input: Arc::new(script), forwards_records })
+        Ok(Self { args: command_line, is_raw: false, stdin_bytes: Arc::new(script), forwards_records })
     }
 
     /// Checks that every host has a value for each placeholder.
@@ -73,7 +73,10 @@ impl RemoteCommand {
 impl Operation for RemoteCommand {
     fn first_task(&mut self, host: &HostEntry) -> Task {
         // Cannot fail: `check_placeholders` has validated every host.
-        Task { command: self.command_line(host).unwrap_or_default(), input: Arc::clone(&self.input) }
+        Task {
+            command: self.command_line(host).unwrap_or_default(),
+            stdin_bytes: Arc::clone(&self.stdin_bytes),
+        }
     }
 
     fn next_task(&mut self, _host: &HostEntry, result: &mut SshResult) -> Option<Task> {
@@ -105,13 +108,13 @@ impl Operation for RemoteCommand {
 fn tag_with_host(line: &str, host: &str) -> Option<Value> {
     let Ok(Value::Object(fields)) = serde_json::from_str(line) else { return None };
     let kind = fields.get("record")?.clone();
-    let mut tagged = serde_json::Map::new();
-    tagged.insert("record".into(), kind);
-    tagged.insert("host".into(), host.into());
+    let mut tagged_record = serde_json::Map::new();
+    tagged_record.insert("record".into(), kind);
+    tagged_record.insert("host".into(), host.into());
     for (name, value) in fields {
-        tagged.entry(name).or_insert(value);
+        tagged_record.entry(name).or_insert(value);
     }
-    Some(Value::Object(tagged))
+    Some(Value::Object(tagged_record))
 }
 
 /// Returns the arguments that make the shebang's interpreter read a script from standard input; `None` if it
@@ -121,11 +124,11 @@ fn interpreter_args(first_line: &str) -> Option<Vec<String>> {
         return Some(vec!["sh".into(), "-s".into(), "--".into()]);
     };
     let mut args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-    let name = args
+    let interpreter = args
         .iter()
         .map(|arg| Path::new(arg).file_name().unwrap_or_default().to_string_lossy())
         .find(|arg| arg != "env" && !arg.starts_with('-'))?;
-    match name.trim_end_matches(|c: char| c.is_ascii_digit() || c == '.') {
+    match interpreter.trim_end_matches(|c: char| c.is_ascii_digit() || c == '.') {
         "sh" | "bash" | "dash" | "ksh" | "zsh" => args.extend(["-s".into(), "--".into()]),
         "python" | "perl" | "ruby" => args.push("-".into()),
         _ => return None,
@@ -148,8 +151,8 @@ mod tests {
 
     #[test]
     fn adds_the_host_as_second_field_of_a_record() {
-        let tagged = tag_with_host(r#"{"record":"change","target":"a"}"#, "cp1").unwrap();
-        assert_eq!(tagged.to_string(), r#"{"record":"change","host":"cp1","target":"a"}"#);
+        let tagged_record = tag_with_host(r#"{"record":"change","target":"a"}"#, "cp1").unwrap();
+        assert_eq!(tagged_record.to_string(), r#"{"record":"change","host":"cp1","target":"a"}"#);
         assert_eq!(super::tag_with_host("[1]", "cp1"), None);
         assert_eq!(super::tag_with_host("hello", "cp1"), None);
     }

@@ -50,12 +50,12 @@ struct SourceFile {
 /// A set of files to copy to each host.
 #[derive(Debug)]
 pub(crate) struct FileCopy {
-    items: Vec<SourceFile>,
-    paths: Arc<Vec<u8>>,
+    files: Vec<SourceFile>,
+    remote_path_list: Arc<Vec<u8>>,
     /// Payloads cached by the indices of their files, since most hosts need the same ones.
     payloads: HashMap<Vec<usize>, Arc<Vec<u8>>>,
     /// Names of the hosts that are in the upload step.
-    receiving: Vec<String>,
+    uploading_hosts: Vec<String>,
 }
 
 impl FileCopy {
@@ -72,10 +72,10 @@ impl FileCopy {
             } else {
                 target.to_owned()
             };
-            walk(source, path, &mut Vec::new(), &mut files)?;
+            collect_files(source, path, &mut Vec::new(), &mut files)?;
         }
         let mut total_bytes = 0;
-        let mut items = Vec::new();
+        let mut source_files = Vec::new();
         for (source, path) in files {
             let context = format!("reading {}", source.display());
             if path.contains('\n') {
@@ -84,10 +84,15 @@ impl FileCopy {
             let mode = fs::metadata(&source).context(&context)?.permissions().mode() & 0o7777;
             let content = files::read(&source, MAX_TOTAL_BYTES - total_bytes).context(&context)?;
             total_bytes += content.len() as u64;
-            items.push(SourceFile { sha256: files::sha256_hex(&content), path, mode, content });
+            source_files.push(SourceFile { sha256: files::sha256_hex(&content), path, mode, content });
         }
-        let paths = items.iter().map(|item| format!("{}\n", item.path)).collect::<String>();
-        Ok(Self { items, paths: Arc::new(paths.into()), payloads: HashMap::new(), receiving: Vec::new() })
+        let path_list = source_files.iter().map(|item| format!("{}\n", item.path)).collect::<String>();
+        Ok(Self {
+            files: source_files,
+            remote_path_list: Arc::new(path_list.into()),
+            payloads: HashMap::new(),
+            uploading_hosts: Vec::new(),
+        })
     }
 
     /// Returns the indices of the files that differ, given the output of [`COMPARE_SCRIPT`]; `None` if that
@@ -95,21 +100,21 @@ impl FileCopy {
     fn outdated_files(&self, output: &str) -> Option<Vec<usize>> {
         let lines: Vec<_> = output.lines().collect();
         // Skip any banner that the login shell prints first.
-        let banner_lines = lines.len().checked_sub(self.items.len());
+        let banner_lines = lines.len().checked_sub(self.files.len());
         let lines = lines[banner_lines.unwrap_or_default()..].iter().copied();
         let is_complete = banner_lines.is_some();
         let differs = |item: &SourceFile, line: &str| line != format!("{} {:o}", item.sha256, item.mode);
         is_complete.then(|| {
-            let pairs = self.items.iter().zip(lines).enumerate();
+            let pairs = self.files.iter().zip(lines).enumerate();
             pairs.filter(|(_, (item, line))| differs(item, line)).map(|(index, _)| index).collect()
         })
     }
 
     fn payload_for(&mut self, indices: Vec<usize>) -> Arc<Vec<u8>> {
-        let items = &self.items;
+        let files = &self.files;
         let payload = self.payloads.entry(indices).or_insert_with_key(|indices| {
             let mut payload = Vec::new();
-            for item in indices.iter().map(|index| &items[*index]) {
+            for item in indices.iter().map(|index| &files[*index]) {
                 let header =
                     format!("{} {} {:o} {}\n", item.content.len(), item.sha256, item.mode, item.path);
                 payload.extend(header.into_bytes());
@@ -123,37 +128,37 @@ impl FileCopy {
 
 impl Operation for FileCopy {
     fn first_task(&mut self, _host: &HostEntry) -> Task {
-        Task { command: COMPARE_SCRIPT.to_owned(), input: Arc::clone(&self.paths) }
+        Task { command: COMPARE_SCRIPT.to_owned(), stdin_bytes: Arc::clone(&self.remote_path_list) }
     }
 
     fn next_task(&mut self, host: &HostEntry, result: &mut SshResult) -> Option<Task> {
-        let upload_position = self.receiving.iter().position(|name| *name == host.name);
+        let upload_position = self.uploading_hosts.iter().position(|name| *name == host.name);
         if let Some(index) = upload_position {
-            self.receiving.swap_remove(index);
+            self.uploading_hosts.swap_remove(index);
             result.changed = result.error.is_none().then_some(true);
             return None;
         }
         if result.error.is_some() {
             return None;
         }
-        let Some(outdated) = self.outdated_files(result.stdout.as_deref().unwrap_or_default()) else {
+        let Some(outdated_indices) = self.outdated_files(result.stdout.as_deref().unwrap_or_default()) else {
             result.error = Some(SshError::HostFailed);
             result.reason = Some("it did not report which files it has".into());
             return None;
         };
         result.stdout = Some(String::new());
-        if outdated.is_empty() {
+        if outdated_indices.is_empty() {
             result.changed = Some(false);
             return None;
         }
-        self.receiving.push(host.name.clone());
-        Some(Task { command: RECEIVE_SCRIPT.to_owned(), input: self.payload_for(outdated) })
+        self.uploading_hosts.push(host.name.clone());
+        Some(Task { command: RECEIVE_SCRIPT.to_owned(), stdin_bytes: self.payload_for(outdated_indices) })
     }
 }
 
 /// Collects the files at or below `source`, each with its remote path. `ancestors` holds the device and inode
 /// of the parent directories, to detect symlink loops.
-fn walk(
+fn collect_files(
     source: &Path,
     path: String,
     ancestors: &mut Vec<(u64, u64)>,
@@ -178,7 +183,7 @@ fn walk(
     entries.sort();
     for entry in entries {
         let name = entry.file_name().unwrap_or_default().to_string_lossy().into_owned();
-        walk(&entry, format!("{path}/{name}"), ancestors, files)?;
+        collect_files(&entry, format!("{path}/{name}"), ancestors, files)?;
     }
     ancestors.pop();
     Ok(())
@@ -195,7 +200,7 @@ mod tests {
         let file = dir.path().join("a");
         fs::write(&file, "a").unwrap();
         let copy = FileCopy::read(&[file], "/a").unwrap();
-        let up_to_date = format!("{} {:o}\n", copy.items[0].sha256, copy.items[0].mode);
+        let up_to_date = format!("{} {:o}\n", copy.files[0].sha256, copy.files[0].mode);
         assert_eq!(copy.outdated_files(&up_to_date), Some(vec![]));
         assert_eq!(copy.outdated_files(&format!("Have a nice day\n\n{up_to_date}")), Some(vec![]));
         assert_eq!(copy.outdated_files(""), None);
@@ -204,20 +209,20 @@ mod tests {
     #[test]
     fn follows_symlinks_and_rejects_loops() {
         let dir = tempfile::tempdir().unwrap();
-        let (source, linked) = (dir.path().join("one"), dir.path().join("two"));
+        let (source, linked_dir) = (dir.path().join("one"), dir.path().join("two"));
         fs::create_dir(&source).unwrap();
-        fs::create_dir(&linked).unwrap();
-        fs::write(linked.join("file"), "a").unwrap();
-        symlink(&linked, source.join("link")).unwrap();
-        symlink(&linked, source.join("other")).unwrap();
+        fs::create_dir(&linked_dir).unwrap();
+        fs::write(linked_dir.join("file"), "a").unwrap();
+        symlink(&linked_dir, source.join("link")).unwrap();
+        symlink(&linked_dir, source.join("other")).unwrap();
         let paths: Vec<_> = FileCopy::read(std::slice::from_ref(&source), "/to")
             .unwrap()
-            .items
+            .files
             .into_iter()
             .map(|item| item.path)
             .collect();
         assert_eq!(paths, ["/to/link/file", "/to/other/file"]);
-        symlink(&source, linked.join("back")).unwrap();
+        symlink(&source, linked_dir.join("back")).unwrap();
         assert!(FileCopy::read(&[source], "/to").unwrap_err().to_string().contains("points back"));
     }
 }

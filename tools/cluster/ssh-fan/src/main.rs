@@ -102,7 +102,7 @@ use process::StopSignal;
 use crate::command::RemoteCommand;
 use crate::copy::FileCopy;
 use crate::options::{ConnectionArgs, ScheduleArgs};
-use crate::scheduler::{Operation, Scheduler, Summary};
+use crate::scheduler::{Operation, RunSummary, Scheduler};
 use crate::session::SessionConfig;
 
 #[derive(Parser)]
@@ -216,7 +216,7 @@ fn read_hosts(schedule: &ScheduleArgs) -> cli::Result<Vec<HostEntry>> {
         ));
     }
     if let Some(results) = &schedule.resume {
-        resume::skip_done(&mut hosts, results)?;
+        resume::skip_succeeded_hosts(&mut hosts, results)?;
     }
     Ok(hosts)
 }
@@ -228,33 +228,37 @@ fn run_on_hosts(
     needs_full_output: bool,
     out: &mut Out,
 ) -> cli::Result {
-    let stop = StopSignal::on_signals().unavailable("catching signals")?;
+    let stop_signal = StopSignal::on_signals().unavailable("catching signals")?;
     let connection = &common.connection;
     for directory in [&connection.control_path, &connection.output_dir].into_iter().flatten() {
         fs::create_dir_all(directory).context(format!("making {}", directory.display()))?;
     }
-    let logs = tempfile::tempdir().unavailable("making a directory for ssh's messages")?;
+    let log_dir = tempfile::tempdir().unavailable("making a directory for ssh's messages")?;
     let limit_output = connection.limit_output.unwrap_or(if needs_full_output {
         MAX_RECORD_OUTPUT_BYTES
     } else {
         MAX_OUTPUT_BYTES
     });
-    let sessions = SessionConfig { connection, log_dir: logs.path(), limit_output };
-    let summary = Scheduler::new(hosts, &common.schedule, sessions, operation, out).run(&stop)?;
-    conclude(summary)
+    let session_config =
+        SessionConfig { connection, log_dir: log_dir.path(), max_output_bytes: limit_output };
+    let summary =
+        Scheduler::new(hosts, &common.schedule, session_config, operation, out).run(&stop_signal)?;
+    report_summary(summary)
 }
 
-fn conclude(summary: Summary) -> cli::Result {
-    let Summary { hosts, failed, unreachable, skipped } = summary;
-    if failed == 0 {
+fn report_summary(summary: RunSummary) -> cli::Result {
+    let RunSummary { total_hosts, failed_count, unreachable_count, skipped_count } = summary;
+    if failed_count == 0 {
         return Ok(Answer::Yes);
     }
-    if unreachable == hosts {
+    if unreachable_count == total_hosts {
         return Err(Error::unavailable(
             "reaching the hosts",
-            format!("none of {hosts} hosts could be reached"),
+            format!("none of {total_hosts} hosts could be reached"),
         ));
     }
-    cli::warn(format!("{failed} of {hosts} hosts failed: {unreachable} unreachable, {skipped} skipped"));
+    cli::warn(format!(
+        "{failed_count} of {total_hosts} hosts failed: {unreachable_count} unreachable, {skipped_count} skipped"
+    ));
     Ok(Answer::No)
 }

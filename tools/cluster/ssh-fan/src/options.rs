@@ -93,13 +93,13 @@ impl FromStr for CountOrPercent {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let invalid = |_| format!("`{text}` is neither a number nor a percentage, such as 3 or 25%");
+        let invalid_error = |_| format!("`{text}` is neither a number nor a percentage, such as 3 or 25%");
         match text.strip_suffix('%') {
-            Some(percent) => match percent.parse().map_err(invalid)? {
+            Some(percent) => match percent.parse().map_err(invalid_error)? {
                 percent @ 0..=100 => Ok(Self::Percent(percent)),
                 _ => Err(format!("`{text}` is more than all")),
             },
-            None => text.parse().map(Self::Count).map_err(invalid),
+            None => text.parse().map(Self::Count).map_err(invalid_error),
         }
     }
 }
@@ -107,12 +107,12 @@ impl FromStr for CountOrPercent {
 impl ConnectionArgs {
     /// Returns the ssh arguments common to all hosts; see `ssh_config(5)` for the options.
     pub(crate) fn ssh_args(&self) -> Vec<OsString> {
-        let seconds = self.connect_timeout.as_secs().max(1);
+        let connect_timeout_secs = self.connect_timeout.as_secs().max(1);
         let host_key_checking = if self.accept_new { "accept-new" } else { "yes" };
         let mut options = vec![
             "BatchMode=yes".to_owned(),
             format!("StrictHostKeyChecking={host_key_checking}"),
-            format!("ConnectTimeout={seconds}"),
+            format!("ConnectTimeout={connect_timeout_secs}"),
             // Detect an unresponsive host within a minute.
             "ServerAliveInterval=15".to_owned(),
             "ServerAliveCountMax=3".to_owned(),

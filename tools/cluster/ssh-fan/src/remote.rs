@@ -17,33 +17,33 @@ pub(crate) fn shell_quote(arg: &str) -> String {
 /// # Errors
 /// Fails, naming the placeholder, if the host has no value for it.
 pub(crate) fn expand_placeholders(arg: &str, host: &HostEntry) -> Result<String, String> {
-    let mut text = String::new();
-    let mut rest = arg;
-    while let Some((before, tail)) = rest.split_once('{') {
-        text.push_str(before);
+    let mut expanded_arg = String::new();
+    let mut remaining_input = arg;
+    while let Some((before, tail)) = remaining_input.split_once('{') {
+        expanded_arg.push_str(before);
         if let Some(after) = tail.strip_prefix('{') {
             let length = template_length(after).unwrap_or_default();
-            text.push_str(if length > 0 { "{{" } else { "{" });
-            text.push_str(&after[..length]);
-            rest = &after[length..];
+            expanded_arg.push_str(if length > 0 { "{{" } else { "{" });
+            expanded_arg.push_str(&after[..length]);
+            remaining_input = &after[length..];
             continue;
         }
         let (name, after) = tail.split_once('}').unwrap_or_default();
         match lookup_placeholder(name, host) {
-            Lookup::Found(value) => {
-                text.push_str(&value);
-                rest = after;
+            PlaceholderLookup::Found(value) => {
+                expanded_arg.push_str(&value);
+                remaining_input = after;
             }
-            Lookup::Missing => return Err(format!("{} has no {name}", host.name)),
+            PlaceholderLookup::Missing => return Err(format!("{} has no {name}", host.name)),
             // Braces also occur in JSON, awk and shell, so keep those that are not a placeholder.
-            Lookup::NotAPlaceholder => {
-                text.push('{');
-                rest = tail;
+            PlaceholderLookup::NotAPlaceholder => {
+                expanded_arg.push('{');
+                remaining_input = tail;
             }
         }
     }
-    text.push_str(rest);
-    Ok(text)
+    expanded_arg.push_str(remaining_input);
+    Ok(expanded_arg)
 }
 
 /// Returns the length of the rest of a template, given the text after its `{{`; `None` if this is JSON with
@@ -53,15 +53,15 @@ fn template_length(text: &str) -> Option<usize> {
     (!text.trim_start().starts_with(['"', '}'])).then_some(end + 2)
 }
 
-/// The result of looking up a placeholder.
-enum Lookup {
+/// A placeholder's value for a host, or the reason why there is none.
+enum PlaceholderLookup {
     Found(String),
     Missing,
     NotAPlaceholder,
 }
 
-fn lookup_placeholder(name: &str, host: &HostEntry) -> Lookup {
-    let value = match name {
+fn lookup_placeholder(name: &str, host: &HostEntry) -> PlaceholderLookup {
+    let host_value = match name {
         "name" => Some(host.name.clone()),
         "cluster" => Some(host.cluster.clone()),
         "ip" => host.ip.map(|ip| ip.to_string()),
@@ -70,9 +70,9 @@ fn lookup_placeholder(name: &str, host: &HostEntry) -> Lookup {
         "roles" => Some(host.roles.join(",")),
         "os" => host.os.clone(),
         "kubernetes" => Some(host.kubernetes.clone()),
-        _ => return Lookup::NotAPlaceholder,
+        _ => return PlaceholderLookup::NotAPlaceholder,
     };
-    value.map_or(Lookup::Missing, Lookup::Found)
+    host_value.map_or(PlaceholderLookup::Missing, PlaceholderLookup::Found)
 }
 
 /// Wraps a command so that it runs under `sh`, whatever the remote login shell is.
@@ -110,9 +110,8 @@ mod tests {
         for arg in
             ["", "a b", "it's", "$(reboot)", "`x`", "a\nb", "\\", "'; rm -rf /; '", "*", "~", "-n", "é"]
         {
-            let (printed, _) =
-                run_shell(&wrap_command(&format!("printf %s {}", shell_quote(arg)), false, 60));
-            assert_eq!(printed, arg);
+            let (stdout, _) = run_shell(&wrap_command(&format!("printf %s {}", shell_quote(arg)), false, 60));
+            assert_eq!(stdout, arg);
         }
     }
 

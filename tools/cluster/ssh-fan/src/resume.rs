@@ -11,7 +11,7 @@ const RECORD_PREFIX: &str = r#"{"record":"#;
 
 /// Removes the hosts whose last result is a success. Clusters often use the same host names, so a
 /// result counts only for its own cluster.
-pub(crate) fn skip_done(hosts: &mut Vec<HostEntry>, results: &Input) -> cli::Result<()> {
+pub(crate) fn skip_succeeded_hosts(hosts: &mut Vec<HostEntry>, results: &Input) -> cli::Result<()> {
     let clusters: HashMap<&str, &str> = hosts.iter().map(|host| (&*host.name, &*host.cluster)).collect();
     let mut is_done = HashMap::new();
     // With --records, the file also holds records of other types.
@@ -33,8 +33,8 @@ fn read_results(results: &Input) -> cli::Result<Vec<Value>> {
         Err(error) if matches!(results, Input::File(_)) => error,
         result => return result,
     };
-    let bytes = results.read(MAX_FILE_BYTES)?;
-    let records = complete_records(&String::from_utf8_lossy(&bytes)).ok_or(error)?;
+    let results_bytes = results.read(MAX_FILE_BYTES)?;
+    let records = complete_records(&String::from_utf8_lossy(&results_bytes)).ok_or(error)?;
     cli::warn(format!("reading {results}: a record is cut off, so its host counts as not done"));
     Ok(records)
 }
@@ -44,8 +44,8 @@ fn read_results(results: &Input) -> cli::Result<Vec<Value>> {
 fn complete_records(text: &str) -> Option<Vec<Value>> {
     let mut records = Vec::new();
     for line in text.lines().filter(|line| !line.is_empty()) {
-        let mut starts = line.match_indices(RECORD_PREFIX).map(|(offset, _)| &line[offset..]);
-        records.extend(starts.find_map(|rest| serde_json::from_str::<Value>(rest).ok()));
+        let mut record_candidates = line.match_indices(RECORD_PREFIX).map(|(offset, _)| &line[offset..]);
+        records.extend(record_candidates.find_map(|rest| serde_json::from_str::<Value>(rest).ok()));
         line.starts_with('{').then_some(())?;
     }
     Some(records)

@@ -27,29 +27,29 @@ pub(crate) trait Operation {
 
 /// Host counts for the whole run.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Summary {
-    pub(crate) hosts: usize,
-    pub(crate) failed: usize,
-    pub(crate) unreachable: usize,
-    pub(crate) skipped: usize,
+pub(crate) struct RunSummary {
+    pub(crate) total_hosts: usize,
+    pub(crate) failed_count: usize,
+    pub(crate) unreachable_count: usize,
+    pub(crate) skipped_count: usize,
 }
 
 /// Runs an operation on all hosts and prints their results.
 pub(crate) struct Scheduler<'a, E> {
     hosts: &'a [HostEntry],
     schedule: &'a ScheduleArgs,
-    sessions: SessionConfig<'a>,
+    session_config: SessionConfig<'a>,
     operation: E,
     out: &'a mut Out,
-    running: ProcessSet<Attempt>,
+    running_sessions: ProcessSet<Attempt>,
     /// Pending retries: the due time, the attempt, and the last result.
     retries: Vec<(Instant, Attempt, SshResult)>,
     /// Results buffered for `--ordered` until those of all earlier hosts are printed.
-    buffered: Vec<Option<SshResult>>,
+    buffered_results: Vec<Option<SshResult>>,
     next_to_emit: usize,
     /// Hints already printed, so that each appears only once.
     printed_hints: Vec<&'static str>,
-    summary: Summary,
+    summary: RunSummary,
     /// Number of hosts that have a final result.
     finished_count: usize,
     deadline: Option<Instant>,
@@ -62,29 +62,29 @@ struct Attempt {
     task: Task,
     tries: u32,
     /// Time used by the host's earlier attempts and tasks.
-    spent: Duration,
+    time_spent: Duration,
 }
 
 impl<'a, E: Operation> Scheduler<'a, E> {
     pub(crate) fn new(
         hosts: &'a [HostEntry],
         schedule: &'a ScheduleArgs,
-        sessions: SessionConfig<'a>,
+        session_config: SessionConfig<'a>,
         operation: E,
         out: &'a mut Out,
     ) -> Self {
         let deadline = schedule.timeout.map(|timeout| Instant::now() + *timeout);
-        let summary = Summary { hosts: hosts.len(), ..Summary::default() };
+        let summary = RunSummary { total_hosts: hosts.len(), ..RunSummary::default() };
         let buffered = vec![None; hosts.len()];
         Self {
             hosts,
             schedule,
-            sessions,
+            session_config,
             operation,
             out,
-            running: ProcessSet::default(),
+            running_sessions: ProcessSet::default(),
             retries: Vec::new(),
-            buffered,
+            buffered_results: buffered,
             next_to_emit: 0,
             printed_hints: Vec::new(),
             summary,
@@ -95,31 +95,33 @@ impl<'a, E: Operation> Scheduler<'a, E> {
     }
 
     /// Runs the operation on all hosts, batch by batch.
-    pub(crate) fn run(mut self, stop: &StopSignal) -> cli::Result<Summary> {
+    pub(crate) fn run(mut self, stop: &StopSignal) -> cli::Result<RunSummary> {
         let batch_size =
             self.schedule.serial.map_or(self.hosts.len(), |amount| amount.resolve(self.hosts.len())).max(1);
         let max_failures = self.schedule.max_fail.map(|amount| amount.resolve(self.hosts.len()));
-        let mut waiting: VecDeque<usize> = (0..self.hosts.len()).collect();
-        while !waiting.is_empty() {
-            let mut batch: VecDeque<usize> = waiting.drain(..batch_size.min(waiting.len())).collect();
-            while !(batch.is_empty() && self.running.is_empty() && self.retries.is_empty()) {
-                let should_stop =
-                    self.is_cancelled(stop) || max_failures.is_some_and(|limit| self.summary.failed > limit);
+        let mut waiting_hosts: VecDeque<usize> = (0..self.hosts.len()).collect();
+        while !waiting_hosts.is_empty() {
+            let mut batch: VecDeque<usize> =
+                waiting_hosts.drain(..batch_size.min(waiting_hosts.len())).collect();
+            while !(batch.is_empty() && self.running_sessions.is_empty() && self.retries.is_empty()) {
+                let should_stop = self.is_cancelled(stop)
+                    || max_failures.is_some_and(|limit| self.summary.failed_count > limit);
                 if should_stop {
-                    waiting.extend(batch.drain(..));
+                    waiting_hosts.extend(batch.drain(..));
                 }
                 // A host that waits for a retry keeps its concurrency slot.
-                while self.running.len() + self.retries.len() < usize::from(self.schedule.parallel)
+                while self.running_sessions.len() + self.retries.len() < usize::from(self.schedule.parallel)
                     && let Some(host_index) = batch.pop_front()
                 {
                     let task = self.operation.first_task(&self.hosts[host_index]);
-                    self.start(Attempt { host_index, task, tries: 1, spent: Duration::ZERO })?;
+                    self.start(Attempt { host_index, task, tries: 1, time_spent: Duration::ZERO })?;
                 }
                 self.poll(stop)?;
             }
-            if self.is_cancelled(stop) || max_failures.is_some_and(|limit| self.summary.failed > limit) {
-                for host_index in waiting.drain(..) {
-                    self.finish(host_index, session::skipped(&self.hosts[host_index]))?;
+            if self.is_cancelled(stop) || max_failures.is_some_and(|limit| self.summary.failed_count > limit)
+            {
+                for host_index in waiting_hosts.drain(..) {
+                    self.finish(host_index, session::skipped_result(&self.hosts[host_index]))?;
                 }
             }
         }
@@ -134,25 +136,28 @@ impl<'a, E: Operation> Scheduler<'a, E> {
 
     fn start(&mut self, attempt: Attempt) -> cli::Result<()> {
         let host = &self.hosts[attempt.host_index];
-        let remaining = self.deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()));
-        let timeout =
-            self.schedule.host_timeout.saturating_sub(attempt.spent).min(remaining.unwrap_or(Duration::MAX));
+        let remaining_time = self.deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()));
+        let timeout = self
+            .schedule
+            .host_timeout
+            .saturating_sub(attempt.time_spent)
+            .min(remaining_time.unwrap_or(Duration::MAX));
         let job = self
-            .sessions
-            .job(attempt.host_index, host, &attempt.task, timeout)
+            .session_config
+            .process_spec(attempt.host_index, host, &attempt.task, timeout)
             .unavailable("opening a file for the output")?;
-        self.running.start(attempt, job).context("starting ssh")
+        self.running_sessions.start(attempt, job).context("starting ssh")
     }
 
     /// Waits until a session ends or a retry is due, and handles those.
     fn poll(&mut self, stop: &StopSignal) -> cli::Result<()> {
         let next_retry_at = self.retries.iter().map(|(due_at, ..)| *due_at).min();
         if let Some(next_retry_at) = next_retry_at
-            && self.running.is_empty()
+            && self.running_sessions.is_empty()
         {
             stop.sleep(next_retry_at.saturating_duration_since(Instant::now()));
         }
-        let ended = self.running.wait(stop, next_retry_at);
+        let ended_sessions = self.running_sessions.wait(stop, next_retry_at);
         let is_cancelled = self.is_cancelled(stop);
         for (due_at, attempt, mut result) in std::mem::take(&mut self.retries) {
             if is_cancelled {
@@ -164,12 +169,17 @@ impl<'a, E: Operation> Scheduler<'a, E> {
                 self.retries.push((due_at, attempt, result));
             }
         }
-        let ended = if stop.is_requested() || self.out.is_closed() {
-            ended.into_iter().chain(self.running.terminate_all(Duration::from_secs(2))).collect()
+        let ended_sessions = if stop.is_requested() || self.out.is_closed() {
+            ended_sessions
+                .into_iter()
+                .chain(self.running_sessions.terminate_all(Duration::from_secs(2)))
+                .collect()
         } else {
-            ended
+            ended_sessions
         };
-        ended.into_iter().try_for_each(|(attempt, outcome)| self.handle_outcome(attempt, outcome, stop))
+        ended_sessions
+            .into_iter()
+            .try_for_each(|(attempt, outcome)| self.handle_outcome(attempt, outcome, stop))
     }
 
     fn handle_outcome(
@@ -179,23 +189,23 @@ impl<'a, E: Operation> Scheduler<'a, E> {
         stop: &StopSignal,
     ) -> cli::Result<()> {
         let host = &self.hosts[attempt.host_index];
-        let spent = attempt.spent + outcome.elapsed;
-        let mut result = self.sessions.result(attempt.host_index, host, outcome);
+        let time_spent = attempt.time_spent + outcome.elapsed;
+        let mut result = self.session_config.build_result(attempt.host_index, host, outcome);
         let is_cancelled = self.is_cancelled(stop);
         result.tries = attempt.tries;
-        result.elapsed_ms = u64::try_from(spent.as_millis()).unwrap_or(u64::MAX);
+        result.elapsed_ms = u64::try_from(time_spent.as_millis()).unwrap_or(u64::MAX);
         if result.error.is_some_and(classify::is_retryable)
             && attempt.tries <= self.schedule.retry
             && !is_cancelled
         {
             let due_at = Instant::now() + retry_delay(attempt.tries, attempt.host_index);
-            self.retries.push((due_at, Attempt { tries: attempt.tries + 1, spent, ..attempt }, result));
+            self.retries.push((due_at, Attempt { tries: attempt.tries + 1, time_spent, ..attempt }, result));
             return Ok(());
         }
         if let Some(task) =
             next_unless_cancelled(self.operation.next_task(host, &mut result), is_cancelled, &mut result)
         {
-            return self.start(Attempt { task, spent, ..attempt });
+            return self.start(Attempt { task, time_spent, ..attempt });
         }
         self.commit_output_files(attempt.host_index, &mut result);
         self.finish(attempt.host_index, result)
@@ -203,12 +213,12 @@ impl<'a, E: Operation> Scheduler<'a, E> {
 
     /// Renames a host's temporary `--output-dir` files to their final names.
     fn commit_output_files(&self, host_index: usize, result: &mut SshResult) {
-        let Some(directory) = &self.sessions.connection.output_dir else { return };
+        let Some(directory) = &self.session_config.connection.output_dir else { return };
         let name = &self.hosts[host_index].name;
         for extension in ["out", "err"] {
             let temp_path = directory.join(format!(".{name}.{extension}.part"));
-            let renamed = std::fs::rename(&temp_path, directory.join(format!("{name}.{extension}")));
-            if let Err(error) = renamed.or_else(|error| match error.kind() {
+            let rename_result = std::fs::rename(&temp_path, directory.join(format!("{name}.{extension}")));
+            if let Err(error) = rename_result.or_else(|error| match error.kind() {
                 io::ErrorKind::NotFound => Ok(()),
                 _ => Err(error),
             }) {
@@ -220,9 +230,9 @@ impl<'a, E: Operation> Scheduler<'a, E> {
 
     fn finish(&mut self, host_index: usize, result: SshResult) -> cli::Result<()> {
         self.finished_count += 1;
-        self.summary.failed += usize::from(result.error.is_some());
-        self.summary.unreachable += usize::from(result.unreachable);
-        self.summary.skipped += usize::from(result.error == Some(SshError::Skipped));
+        self.summary.failed_count += usize::from(result.error.is_some());
+        self.summary.unreachable_count += usize::from(result.unreachable);
+        self.summary.skipped_count += usize::from(result.error == Some(SshError::Skipped));
         if let Some(hint) = result.error.and_then(classify::hint)
             && !self.printed_hints.contains(&hint)
         {
@@ -234,15 +244,16 @@ impl<'a, E: Operation> Scheduler<'a, E> {
         }
         self.progress.update(format!(
             "{} of {} hosts, {} failed",
-            self.finished_count, self.summary.hosts, self.summary.failed
+            self.finished_count, self.summary.total_hosts, self.summary.failed_count
         ));
         if !self.schedule.ordered {
             self.operation.emit_result(&result, self.out)?;
             return self.out.flush();
         }
-        self.buffered[host_index] = Some(result);
-        while let Some(ready) = self.buffered.get_mut(self.next_to_emit).and_then(Option::take) {
-            self.operation.emit_result(&ready, self.out)?;
+        self.buffered_results[host_index] = Some(result);
+        while let Some(next_result) = self.buffered_results.get_mut(self.next_to_emit).and_then(Option::take)
+        {
+            self.operation.emit_result(&next_result, self.out)?;
             self.next_to_emit += 1;
         }
         self.out.flush()
@@ -271,7 +282,7 @@ mod tests {
 
     #[test]
     fn marks_a_host_as_skipped_if_cancelled_between_tasks() {
-        let task = || Task { command: "true".into(), input: Arc::default() };
+        let task = || Task { command: "true".into(), stdin_bytes: Arc::default() };
         let host: HostEntry = serde_json::from_str(
             r#"{"record":"host","cluster":"lab","name":"w1","roles":[],"ip":null,"ip6":null,"interface":null,"priority":null,"bmc":null,"labels":{},"os":null,"kubernetes":"1.36.3","ssh":{"user":null,"port":22,"key":null}}"#,
         )
@@ -281,7 +292,7 @@ mod tests {
             (Some(task()), true, false, Some(SshError::Skipped)),
             (None, true, false, None),
         ] {
-            let mut result = SshResult { error: None, ..session::skipped(&host) };
+            let mut result = SshResult { error: None, ..session::skipped_result(&host) };
             assert_eq!(next_unless_cancelled(next, is_cancelled, &mut result).is_some(), continues);
             assert_eq!(result.error, error);
         }

@@ -23,7 +23,7 @@ pub(crate) struct SessionConfig<'a> {
     /// A private directory for ssh's own log files.
     pub(crate) log_dir: &'a Path,
     /// Maximum number of bytes captured from each output stream.
-    pub(crate) limit_output: usize,
+    pub(crate) max_output_bytes: usize,
 }
 
 /// A command to run on a host, with its input.
@@ -32,12 +32,12 @@ pub(crate) struct Task {
     /// The shell command line.
     pub(crate) command: String,
     /// The command's standard input.
-    pub(crate) input: Arc<Vec<u8>>,
+    pub(crate) stdin_bytes: Arc<Vec<u8>>,
 }
 
 impl SessionConfig<'_> {
     /// Builds the ssh process that runs `task` on a host for at most `timeout`.
-    pub(crate) fn job(
+    pub(crate) fn process_spec(
         &self,
         host_index: usize,
         host: &HostEntry,
@@ -62,11 +62,11 @@ impl SessionConfig<'_> {
             Some(directory) => {
                 File::create(directory.join(format!(".{}.{extension}.part", host.name))).map(OutputSink::File)
             }
-            None => Ok(OutputSink::Capture(self.limit_output)),
+            None => Ok(OutputSink::Capture(self.max_output_bytes)),
         };
         Ok(ProcessSpec {
             command,
-            input: Arc::clone(&task.input),
+            input: Arc::clone(&task.stdin_bytes),
             timeout,
             stdout: sink("out")?,
             stderr: sink("err")?,
@@ -74,7 +74,12 @@ impl SessionConfig<'_> {
     }
 
     /// Converts the outcome of an ssh process to a result record.
-    pub(crate) fn result(&self, host_index: usize, host: &HostEntry, outcome: ProcessOutcome) -> SshResult {
+    pub(crate) fn build_result(
+        &self,
+        host_index: usize,
+        host: &HostEntry,
+        outcome: ProcessOutcome,
+    ) -> SshResult {
         let log = fs::read_to_string(self.log_path(host_index)).unwrap_or_default();
         let rc = match outcome.exit {
             Some(ProcessExit::Code(code)) => Some(code),
@@ -155,7 +160,7 @@ fn summarize_log(log: &str, error: Option<SshError>) -> Option<String> {
 }
 
 /// Builds the result record of a host that was never tried.
-pub(crate) fn skipped(host: &HostEntry) -> SshResult {
+pub(crate) fn skipped_result(host: &HostEntry) -> SshResult {
     SshResult {
         host: host.name.clone(),
         error: Some(SshError::Skipped),
