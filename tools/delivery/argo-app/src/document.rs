@@ -17,7 +17,7 @@ pub(crate) const CASCADE_FINALIZER: &str = "resources-finalizer.argocd.argoproj.
 const WRITE_BACK_ANNOTATION: &str = "argocd-image-updater.argoproj.io/write-back-method";
 
 /// Parses the applications in a YAML file, and reports every invalid document.
-pub(crate) fn parse(text: &str) -> Result<Vec<Value>, Vec<Problem>> {
+pub(crate) fn parse_applications(text: &str) -> Result<Vec<Value>, Vec<Problem>> {
     let mut applications = Vec::new();
     let mut problems = Vec::new();
     for node in yaml::parse_all(text)? {
@@ -82,17 +82,17 @@ pub(crate) fn sources(document: &Value) -> impl Iterator<Item = &Value> {
 
 /// Returns the application's `NAMESPACE/NAME`.
 pub(crate) fn qualified_name(document: &Value) -> String {
-    let part = |key: &str| document["metadata"][key].as_str().unwrap_or_default();
-    format!("{}/{}", part("namespace"), part("name"))
+    let metadata_field = |key: &str| document["metadata"][key].as_str().unwrap_or_default();
+    format!("{}/{}", metadata_field("namespace"), metadata_field("name"))
 }
 
 /// Returns the tag or commit that a source is pinned to, if an image updater writes new tags to Git.
 pub(crate) fn pinned_write_back_revision(document: &Value) -> Option<&str> {
     let method = document["metadata"]["annotations"][WRITE_BACK_ANNOTATION].as_str()?;
     let mut git_sources = sources(document).filter(|source| source["chart"].is_null());
-    let pinned =
+    let pinned_revision =
         git_sources.find_map(|source| source["targetRevision"].as_str().filter(|source| is_pinned(source)));
-    pinned.filter(|_| method.starts_with("git"))
+    pinned_revision.filter(|_| method.starts_with("git"))
 }
 
 /// Returns the repository URL of a source that has both an `oci://` URL and a `chart` (argo-cd#10823).
@@ -111,9 +111,9 @@ fn is_pinned(revision: &str) -> bool {
 
 /// Formats a document as block-style YAML.
 pub(crate) fn to_yaml(document: &Value) -> String {
-    let mut text = String::new();
-    write_value(document, 0, &mut text);
-    text
+    let mut yaml_text = String::new();
+    write_value(document, 0, &mut yaml_text);
+    yaml_text
 }
 
 /// Appends the value that follows a key or a list dash, and ends the line.
@@ -153,9 +153,11 @@ mod tests {
 
     #[test]
     fn reports_invalid_documents_with_their_lines() {
-        let good = format!("apiVersion: {API_VERSION}\nkind: {KIND}\nmetadata: {{name: a}}\n");
-        assert_eq!(qualified_name(&parse(&good).unwrap()[0]), "argocd/a");
-        let problems = parse(&format!("{good}---\nkind: Service\n---\n{good}")).unwrap_err();
+        let valid_manifest = format!("apiVersion: {API_VERSION}\nkind: {KIND}\nmetadata: {{name: a}}\n");
+        assert_eq!(qualified_name(&parse_applications(&valid_manifest).unwrap()[0]), "argocd/a");
+        let problems =
+            parse_applications(&format!("{valid_manifest}---\nkind: Service\n---\n{valid_manifest}"))
+                .unwrap_err();
         assert_eq!(problems.iter().map(|problem| problem.line).collect::<Vec<_>>(), [5, 7]);
         assert_eq!(problems[1].message, "the file has argocd/a twice");
     }
@@ -163,7 +165,7 @@ mod tests {
     #[test]
     fn rejects_an_empty_or_incomplete_revision() {
         let parse_source = |source: &str| {
-            parse(&format!(
+            parse_applications(&format!(
                 "apiVersion: {API_VERSION}\nkind: {KIND}\nmetadata: {{name: a}}\nspec:\n  source:\n    {source}\n"
             ))
         };
@@ -203,8 +205,8 @@ mod tests {
     #[test]
     fn detects_an_oci_url_combined_with_a_chart_name() {
         let spec = |source: Value| json!({"spec": {"sources": [{"path": "a"}, source]}});
-        let conflicting = spec(json!({"repoURL": "oci://r.lan/charts", "chart": "db"}));
-        assert_eq!(oci_url_with_chart(&conflicting), Some("oci://r.lan/charts"));
+        let conflicting_spec = spec(json!({"repoURL": "oci://r.lan/charts", "chart": "db"}));
+        assert_eq!(oci_url_with_chart(&conflicting_spec), Some("oci://r.lan/charts"));
         assert_eq!(oci_url_with_chart(&spec(json!({"repoURL": "r.lan/charts", "chart": "db"}))), None);
         assert_eq!(oci_url_with_chart(&spec(json!({"repoURL": "oci://r.lan/charts/db", "path": "."}))), None);
     }
@@ -228,8 +230,8 @@ mod tests {
         #[test]
         fn yaml_output_round_trips(value in arbitrary_value()) {
             let value = json!({"a": value});
-            let written = to_yaml(&value);
-            prop_assert_eq!(yaml::parse(&written).expect(&written).value.to_json(), value, "{}", written);
+            let yaml_text = to_yaml(&value);
+            prop_assert_eq!(yaml::parse(&yaml_text).expect(&yaml_text).value.to_json(), value, "{}", yaml_text);
         }
     }
 }

@@ -128,26 +128,26 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         Command::PlanApply(command) => {
             // The files are parsed before the cluster is contacted; the API server then validates the
             // documents.
-            let (parsed, file) = (RefCell::new(Vec::new()), RefCell::new(None));
-            let open = |cluster: &ClusterArgs, run_context: &RunContext| {
+            let (parsed_documents, document_name) = (RefCell::new(Vec::new()), RefCell::new(None));
+            let open_store = |cluster: &ClusterArgs, run_context: &RunContext| {
                 let store = ApplicationStore::new(
                     cluster.client()?.stopped_by(&run_context.stop),
                     run_context.deadline,
-                    file.take(),
+                    document_name.take(),
                 );
-                store.validate(&parsed.take())?;
+                store.validate(&parsed_documents.take())?;
                 Ok(store)
             };
-            command.run(env!("CARGO_PKG_NAME"), out, open, |input| {
+            command.run(env!("CARGO_PKG_NAME"), out, open_store, |input| {
                 let documents = read_applications(input)?;
                 let to_desired = |document: &Value| DesiredObject {
                     name: document::qualified_name(document),
                     object: Some(document.clone()),
                 };
-                let desired = documents.iter().map(to_desired).collect();
-                parsed.replace(documents);
-                file.replace(file_name(input));
-                Ok(desired)
+                let desired_objects = documents.iter().map(to_desired).collect();
+                parsed_documents.replace(documents);
+                document_name.replace(file_name(input));
+                Ok(desired_objects)
             })
         }
     }
@@ -161,7 +161,7 @@ fn file_name(input: &Input) -> Option<String> {
 
 /// Reads the applications in a file. An empty file is an error.
 fn read_applications(input: &Input) -> cli::Result<Vec<Value>> {
-    let documents = input.parse_document(document::parse)?;
+    let documents = input.parse_document(document::parse_applications)?;
     if documents.is_empty() {
         return Err(Error::invalid(format!("reading {input}"), "no applications"));
     }

@@ -44,18 +44,19 @@ fn present_keys(object: &Value) -> MetadataKeys {
         let keys = object["metadata"][section].as_object().into_iter().flat_map(Map::keys);
         keys.map(move |key| (section, key.as_str()))
     };
-    let all = MAP_SECTIONS
+    let all_keys = MAP_SECTIONS
         .into_iter()
         .flat_map(section_keys)
         .chain(finalizers(object).into_iter().map(|name| (FINALIZERS, name)));
-    all.filter(|(_, key)| !BOOKKEEPING_ANNOTATIONS.contains(key) && !is_volatile(key))
+    all_keys
+        .filter(|(_, key)| !BOOKKEEPING_ANNOTATIONS.contains(key) && !is_volatile(key))
         .map(|(section, key)| (section.to_owned(), key.to_owned()))
         .collect()
 }
 
 fn recorded_keys(object: &Value) -> Option<MetadataKeys> {
-    let text = object["metadata"]["annotations"][MANAGED_ANNOTATION].as_str()?;
-    let sections: BTreeMap<String, Vec<String>> = serde_json::from_str(text).ok()?;
+    let annotation_json = object["metadata"]["annotations"][MANAGED_ANNOTATION].as_str()?;
+    let sections: BTreeMap<String, Vec<String>> = serde_json::from_str(annotation_json).ok()?;
     let pairs = sections
         .iter()
         .flat_map(|(section, keys)| keys.iter().map(move |key| (section.clone(), key.clone())));
@@ -109,7 +110,8 @@ pub(crate) fn own_field_sets(object: &Value) -> impl Iterator<Item = &Value> {
     entries.filter(|entry| entry["manager"] == FIELD_MANAGER).map(|entry| &entry["fieldsV1"])
 }
 
-/// Early releases wrote no annotation; the API server's `managedFields` show which keys they set.
+/// Adds the managed-keys annotation to an application that an early release wrote without it. The API
+/// server's `managedFields` show which keys that release set.
 pub(crate) fn adopt(object: &mut Value) {
     if recorded_keys(object).is_some() {
         return;
@@ -134,14 +136,14 @@ pub(crate) fn is_in_sync(live: &Value, desired: &Value) -> bool {
 
 /// Returns the document with the annotation that lists its keys.
 pub(crate) fn with_managed_keys(document: &Value) -> Value {
-    let mut marked = document.clone();
-    record_keys(&mut marked, &present_keys(document));
-    marked
+    let mut annotated_document = document.clone();
+    record_keys(&mut annotated_document, &present_keys(document));
+    annotated_document
 }
 
 /// Returns `live` with the managed keys of `desired`, and without the keys that only `live` manages.
 pub(crate) fn merge(live: &Value, desired: &Value) -> Value {
-    let mut merged = live.clone();
+    let mut merged_object = live.clone();
     let mut keys = claimed_keys(desired);
     keys.extend(recorded_keys(live).unwrap_or_default());
     keys.extend(BOOKKEEPING_ANNOTATIONS.map(|key| ("annotations".to_owned(), key.to_owned())));
@@ -150,9 +152,9 @@ pub(crate) fn merge(live: &Value, desired: &Value) -> Value {
         annotations.filter(|key| is_volatile(key)).map(|key| ("annotations".to_owned(), key.clone())),
     );
     for key in &keys {
-        set_value(&mut merged, key, get_value(desired, key));
+        set_value(&mut merged_object, key, get_value(desired, key));
     }
-    merged
+    merged_object
 }
 
 #[cfg(test)]
@@ -165,27 +167,30 @@ mod tests {
 
     #[test]
     fn merge_removes_dropped_keys_and_keeps_unmanaged_ones() {
-        let mut live = with_managed_keys(&object(&json!({"team": "a", "tier": "web"}), &["ours"]));
-        live["metadata"]["labels"]["cost"] = json!("7");
-        live["metadata"]["finalizers"] = json!(["ours", "theirs"]);
+        let mut live_object = with_managed_keys(&object(&json!({"team": "a", "tier": "web"}), &["ours"]));
+        live_object["metadata"]["labels"]["cost"] = json!("7");
+        live_object["metadata"]["finalizers"] = json!(["ours", "theirs"]);
         let document = object(&json!({"team": "a"}), &[]);
-        assert!(!is_in_sync(&live, &document));
-        let merged = merge(&live, &with_managed_keys(&document));
-        assert_eq!(merged["metadata"]["labels"], json!({"team": "a", "cost": "7"}));
-        assert_eq!(finalizers(&merged), ["theirs"]);
-        assert!(is_in_sync(&merged, &document));
+        assert!(!is_in_sync(&live_object, &document));
+        let merged_object = merge(&live_object, &with_managed_keys(&document));
+        assert_eq!(merged_object["metadata"]["labels"], json!({"team": "a", "cost": "7"}));
+        assert_eq!(finalizers(&merged_object), ["theirs"]);
+        assert!(is_in_sync(&merged_object, &document));
     }
 
     #[test]
     fn adopts_keys_of_an_early_release_by_field_manager() {
-        let mut live = object(&json!({"team": "a", "cost": "7"}), &["ours"]);
-        live["metadata"]["managedFields"] = json!([
+        let mut live_object = object(&json!({"team": "a", "cost": "7"}), &["ours"]);
+        live_object["metadata"]["managedFields"] = json!([
             {"manager": "bareplane", "fieldsV1": {"f:metadata": {"f:labels": {"f:team": {}}, "f:finalizers": {"v:\"ours\"": {}}}}},
             {"manager": "kubectl-label", "fieldsV1": {"f:metadata": {"f:labels": {"f:cost": {}}}}},
         ]);
-        adopt(&mut live);
-        assert!(is_in_sync(&live, &object(&json!({"team": "a"}), &["ours"])));
-        let merged = merge(&live, &with_managed_keys(&object(&json!({}), &[])));
-        assert_eq!((&merged["metadata"]["labels"], finalizers(&merged).len()), (&json!({"cost": "7"}), 0));
+        adopt(&mut live_object);
+        assert!(is_in_sync(&live_object, &object(&json!({"team": "a"}), &["ours"])));
+        let merged_object = merge(&live_object, &with_managed_keys(&object(&json!({}), &[])));
+        assert_eq!(
+            (&merged_object["metadata"]["labels"], finalizers(&merged_object).len()),
+            (&json!({"cost": "7"}), 0)
+        );
     }
 }

@@ -135,25 +135,25 @@ impl FromStr for Source {
 
 impl Source {
     fn to_json(&self) -> Value {
-        let mut fields = Map::new();
-        fields.insert("repoURL".to_owned(), self.repo.as_str().into());
-        fields.insert("targetRevision".to_owned(), self.revision.as_deref().unwrap_or("HEAD").into());
+        let mut source_fields = Map::new();
+        source_fields.insert("repoURL".to_owned(), self.repo.as_str().into());
+        source_fields.insert("targetRevision".to_owned(), self.revision.as_deref().unwrap_or("HEAD").into());
         for (key, value) in [("path", &self.path), ("chart", &self.chart), ("ref", &self.reference)] {
             if let Some(value) = value {
-                fields.insert(key.to_owned(), value.as_str().into());
+                source_fields.insert(key.to_owned(), value.as_str().into());
             }
         }
         if !self.values.is_empty() {
-            fields.insert("helm".to_owned(), json!({"valueFiles": self.values}));
+            source_fields.insert("helm".to_owned(), json!({"valueFiles": self.values}));
         }
-        fields.into()
+        source_fields.into()
     }
 }
 
 impl RenderArgs {
     pub(crate) fn to_manifest(&self) -> Result<Value> {
         self.validate()?;
-        let first = Source {
+        let primary_source = Source {
             repo: self.repo.clone(),
             path: self.path.clone(),
             chart: self.chart.clone(),
@@ -163,7 +163,7 @@ impl RenderArgs {
         };
         let mut metadata = json!({"name": self.name, "namespace": self.namespace});
         if let Some(name) = &self.owner {
-            metadata["labels"] = json!({owner::LABEL: name});
+            metadata["labels"] = json!({owner::OWNER_LABEL: name});
         }
         if !self.annotations.is_empty() {
             let annotations =
@@ -175,31 +175,32 @@ impl RenderArgs {
         }
         let mut spec = json!({"project": self.project});
         if self.sources.is_empty() {
-            spec["source"] = first.to_json();
+            spec["source"] = primary_source.to_json();
         } else {
-            let all = std::iter::once(&first).chain(&self.sources);
-            spec["sources"] = all.map(Source::to_json).collect();
+            let all_sources = std::iter::once(&primary_source).chain(&self.sources);
+            spec["sources"] = all_sources.map(Source::to_json).collect();
         }
         spec["destination"] = match &self.dest_name {
             Some(name) => json!({"name": name, "namespace": self.dest_namespace}),
             None => json!({"server": self.dest_server, "namespace": self.dest_namespace}),
         };
-        let mut policy = Map::new();
+        let mut sync_policy = Map::new();
         if let Some(options) = &self.auto_sync {
             let policy_keys = [(AutoSyncOption::Prune, "prune"), (AutoSyncOption::Selfheal, "selfHeal")];
-            let chosen = policy_keys.iter().filter(|(option, _)| options.contains(option));
-            let chosen = chosen.map(|(_, name)| ((*name).to_owned(), true.into())).collect::<Map<_, _>>();
-            policy.insert("automated".to_owned(), chosen.into());
+            let enabled_options = policy_keys.iter().filter(|(option, _)| options.contains(option));
+            let enabled_options =
+                enabled_options.map(|(_, name)| ((*name).to_owned(), true.into())).collect::<Map<_, _>>();
+            sync_policy.insert("automated".to_owned(), enabled_options.into());
         }
         if !self.sync_options.is_empty() {
-            policy.insert("syncOptions".to_owned(), json!(self.sync_options));
+            sync_policy.insert("syncOptions".to_owned(), json!(self.sync_options));
         }
-        if !policy.is_empty() {
-            spec["syncPolicy"] = policy.into();
+        if !sync_policy.is_empty() {
+            spec["syncPolicy"] = sync_policy.into();
         }
-        let rendered = json!({"apiVersion": API_VERSION, "kind": KIND, "metadata": metadata, "spec": spec});
-        document::find_unset_field(&rendered)
-            .map_or(Ok(rendered), |reason| Err(Error::invalid("reading arguments", reason)))
+        let manifest = json!({"apiVersion": API_VERSION, "kind": KIND, "metadata": metadata, "spec": spec});
+        document::find_unset_field(&manifest)
+            .map_or(Ok(manifest), |reason| Err(Error::invalid("reading arguments", reason)))
     }
 
     /// Rejects options that the API server would refuse, or that Argo CD could never resolve.
@@ -261,15 +262,15 @@ mod tests {
 
     #[test]
     fn renders_source_for_one_and_sources_for_several() {
-        let single = render("--path shop").unwrap();
-        assert_eq!(single["spec"]["source"]["path"], "shop");
-        let multiple =
+        let single_source = render("--path shop").unwrap();
+        assert_eq!(single_source["spec"]["source"]["path"], "shop");
+        let multi_source =
             render("--chart db --revision 1.2 --values $own/v.yaml --source repo=https://git.lan/v,ref=own")
                 .unwrap();
-        assert!(multiple["spec"].get("source").is_none());
-        assert_eq!(multiple["spec"]["sources"][0]["chart"], "db");
+        assert!(multi_source["spec"].get("source").is_none());
+        assert_eq!(multi_source["spec"]["sources"][0]["chart"], "db");
         assert_eq!(
-            multiple["spec"]["sources"][1],
+            multi_source["spec"]["sources"][1],
             json!({"repoURL": "https://git.lan/v", "targetRevision": "HEAD", "ref": "own"})
         );
     }
@@ -278,16 +279,16 @@ mod tests {
     #[test]
     fn cascade_adds_the_resources_finalizer() {
         assert!(render("--path a").unwrap()["metadata"].get("finalizers").is_none());
-        let cascades = render("--path a --cascade").unwrap();
-        assert_eq!(cascades["metadata"]["finalizers"], json!([CASCADE_FINALIZER]));
+        let cascading_manifest = render("--path a --cascade").unwrap();
+        assert_eq!(cascading_manifest["metadata"]["finalizers"], json!([CASCADE_FINALIZER]));
     }
 
     #[test]
     fn auto_sync_prunes_only_on_request() {
         assert!(render("--path a").unwrap()["spec"].get("syncPolicy").is_none());
         assert_eq!(render("--path a --auto-sync").unwrap()["spec"]["syncPolicy"]["automated"], json!({}));
-        let both = render("--path a --auto-sync prune,selfheal").unwrap();
-        assert_eq!(both["spec"]["syncPolicy"]["automated"], json!({"prune": true, "selfHeal": true}));
+        let manifest = render("--path a --auto-sync prune,selfheal").unwrap();
+        assert_eq!(manifest["spec"]["syncPolicy"]["automated"], json!({"prune": true, "selfHeal": true}));
     }
 
     #[test]

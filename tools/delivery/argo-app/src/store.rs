@@ -87,15 +87,15 @@ impl ApplicationStore {
     fn update(&self, name: &str, build_patch: impl Fn(&Value) -> Option<Value>) -> Result<Option<Value>> {
         let mut conflicts = 0;
         loop {
-            let Some(live) = self.get(name)? else { return Ok(None) };
-            let Some(mut patch) = build_patch(&live) else { return Ok(Some(live)) };
+            let Some(live_object) = self.get(name)? else { return Ok(None) };
+            let Some(mut patch) = build_patch(&live_object) else { return Ok(Some(live_object)) };
             // A concurrent change must not be overwritten.
-            patch["metadata"]["resourceVersion"] = live["metadata"]["resourceVersion"].clone();
+            patch["metadata"]["resourceVersion"] = live_object["metadata"]["resourceVersion"].clone();
             match self.client.patch::<Value>(&object_path(name), &patch, self.request_deadline()) {
                 Err(kubernetes::Error::Api { status: 409, .. }) if conflicts < MAX_CONFLICTS => {
                     conflicts += 1;
                 }
-                patched => return patched.map(|_| Some(live)).context(format!("writing {name}")),
+                patched => return patched.map(|_| Some(live_object)).context(format!("writing {name}")),
             }
         }
     }
@@ -131,14 +131,15 @@ impl ObjectServer for ApplicationStore {
 
     fn write(&mut self, name: &str, object: &Value) -> Result<()> {
         let build_patch = |live: &Value| {
-            let mut adopted = live.clone();
-            metadata::adopt(&mut adopted);
-            let merged = metadata::merge(&adopted, object);
+            let mut adopted_object = live.clone();
+            metadata::adopt(&mut adopted_object);
+            let merged_object = metadata::merge(&adopted_object, object);
             let mut patch = json!({"spec": merge_patch(&live["spec"], &object["spec"])});
             for section in ["labels", "annotations", "finalizers"] {
-                let (old, new) = (&live["metadata"][section], &merged["metadata"][section]);
-                if old != new {
-                    patch["metadata"][section] = merge_patch(old, new);
+                let (live_section, merged_section) =
+                    (&live["metadata"][section], &merged_object["metadata"][section]);
+                if live_section != merged_section {
+                    patch["metadata"][section] = merge_patch(live_section, merged_section);
                 }
             }
             Some(patch)
@@ -155,15 +156,15 @@ impl ObjectServer for ApplicationStore {
     /// Deletes an application, which only undo does. Its resources may predate it, so they are never deleted.
     fn remove(&mut self, name: &str) -> Result<()> {
         let without_cascade = |live: &Value| {
-            let (cascading, others): (Vec<_>, Vec<_>) =
+            let (cascade_finalizers, other_finalizers): (Vec<_>, Vec<_>) =
                 metadata::finalizers(live).into_iter().partition(|name| name.starts_with(CASCADE_FINALIZER));
-            (!cascading.is_empty()).then(|| json!({"metadata": {"finalizers": others}}))
+            (!cascade_finalizers.is_empty()).then(|| json!({"metadata": {"finalizers": other_finalizers}}))
         };
-        let Some(live) = self.update(name, without_cascade)? else { return Ok(()) };
-        if without_cascade(&live).is_some() {
+        let Some(live_object) = self.update(name, without_cascade)? else { return Ok(()) };
+        if without_cascade(&live_object).is_some() {
             cli::warn(format!("{name}: removing the application without its resources, which keep running"));
         }
-        let ObjectMeta { uid } = ObjectMeta::deserialize(&live["metadata"])
+        let ObjectMeta { uid } = ObjectMeta::deserialize(&live_object["metadata"])
             .unavailable(format!("reading the response to GET {}", object_path(name)))?;
         match self.client.delete(&object_path(name), &uid, None, self.request_deadline()) {
             Err(error) if error.is_not_found() => Ok(()),
@@ -183,26 +184,26 @@ impl ObjectServer for ApplicationStore {
         live: Option<&Value>,
         desired: &Value,
     ) -> std::result::Result<Value, RefusedChange> {
-        let mut marked = metadata::with_managed_keys(desired);
+        let mut annotated_document = metadata::with_managed_keys(desired);
         if let Some(file) = &self.file {
-            marked["metadata"]["annotations"][metadata::FILE_ANNOTATION] = file.as_str().into();
+            annotated_document["metadata"]["annotations"][metadata::FILE_ANNOTATION] = file.as_str().into();
         }
-        let Some(live) = live else { return Ok(marked) };
+        let Some(live) = live else { return Ok(annotated_document) };
         let refuse = |reason: String, fix: &str| {
             Err(RefusedChange { name: name.to_owned(), reason, fix: Some(fix.to_owned()) })
         };
         if is_terminating(live) {
             return refuse("it is being deleted".to_owned(), "apply again when it is gone");
         }
-        if let Some(owner) = owner::find_foreign(live, &marked) {
+        if let Some(owner) = owner::find_foreign_owner(live, &annotated_document) {
             return refuse(
                 format!("it belongs to {owner}"),
                 "change it there, or use another name; to take it over, see Owners in argo-app(1)",
             );
         }
-        let mut merged = metadata::merge(live, &marked);
-        merged["spec"] = desired["spec"].clone();
-        Ok(merged)
+        let mut merged_object = metadata::merge(live, &annotated_document);
+        merged_object["spec"] = desired["spec"].clone();
+        Ok(merged_object)
     }
 
     /// Reports applications that have the file's owner label but are no longer in the file.
@@ -210,24 +211,25 @@ impl ObjectServer for ApplicationStore {
         let reason = "it has the owner label of this file, which no longer names it";
         let rule = Rule::new(env!("CARGO_PKG_NAME"), "left-over", Severity::Medium, reason)
             .fix("delete the application, or remove its label");
-        let owned = desired.iter().filter_map(|entry| {
+        let owner_scopes = desired.iter().filter_map(|entry| {
             Some((
                 collection_path(&entry.name),
-                entry.object.as_ref()?["metadata"]["labels"][owner::LABEL].as_str()?,
+                entry.object.as_ref()?["metadata"]["labels"][owner::OWNER_LABEL].as_str()?,
             ))
         });
         let mut findings = Vec::new();
-        for (collection, owner) in owned.collect::<BTreeSet<_>>() {
-            let query = format!("labelSelector={}", percent_encode(&format!("{}={owner}", owner::LABEL), ""));
-            let listed: Vec<Value> = self
+        for (collection, owner) in owner_scopes.collect::<BTreeSet<_>>() {
+            let query =
+                format!("labelSelector={}", percent_encode(&format!("{}={owner}", owner::OWNER_LABEL), ""));
+            let owned_applications: Vec<Value> = self
                 .client
                 .list(&collection, &query, self.request_deadline())
                 .context(self.error_context())?;
-            let left_over = listed
+            let left_over_names = owned_applications
                 .iter()
                 .map(qualified_name)
                 .filter(|name| desired.iter().all(|entry| entry.name != *name));
-            findings.extend(left_over.map(|name| rule.pass_if(&name, false)));
+            findings.extend(left_over_names.map(|name| rule.pass_if(&name, false)));
         }
         Ok(findings)
     }
@@ -250,11 +252,11 @@ impl ObjectServer for ApplicationStore {
 
     /// An application that this command has never written, or that is newer than the journal, is a copy.
     fn is_original(&mut self, name: &str, _live: &Value, applied_at: SystemTime) -> Result<bool> {
-        let Some(live) = self.get(name)? else { return Ok(true) };
+        let Some(live_object) = self.get(name)? else { return Ok(true) };
         let created_at =
-            live["metadata"]["creationTimestamp"].as_str().and_then(values::time::parse_system_time);
-        let has_written =
-            live["metadata"]["managedFields"].is_null() || metadata::own_field_sets(&live).next().is_some();
+            live_object["metadata"]["creationTimestamp"].as_str().and_then(values::time::parse_system_time);
+        let has_written = live_object["metadata"]["managedFields"].is_null()
+            || metadata::own_field_sets(&live_object).next().is_some();
         Ok(has_written && created_at.is_none_or(|created_at| created_at <= applied_at + CLOCK_SKEW))
     }
 }
@@ -272,9 +274,9 @@ fn strip_server_fields(live: &Value) -> Value {
     }
     let keys =
         ["name", "namespace", "labels", "annotations", "finalizers", "ownerReferences", "deletionTimestamp"];
-    let fields =
+    let metadata_fields =
         keys.into_iter().filter_map(|key| Some((key.to_owned(), live["metadata"].get(key)?.clone())));
-    json!({"apiVersion": API_VERSION, "kind": KIND, "metadata": fields.collect::<Map<_, _>>(), "spec": live["spec"]})
+    json!({"apiVersion": API_VERSION, "kind": KIND, "metadata": metadata_fields.collect::<Map<_, _>>(), "spec": live["spec"]})
 }
 
 /// Returns a spec without its empty fields, which Argo CD omits when it writes one (argo-cd#15898).
@@ -290,9 +292,10 @@ fn without_empty_fields(value: &Value) -> Value {
     match value {
         Value::Object(fields) => {
             // These maps hold user data, so an empty value is significant.
-            let verbatim = ["valuesObject", "labels", "annotations", "commonLabels", "commonAnnotations"];
+            let verbatim_keys =
+                ["valuesObject", "labels", "annotations", "commonLabels", "commonAnnotations"];
             let normalize = |key: &str, value| {
-                if verbatim.contains(&key) { Value::clone(value) } else { without_empty_fields(value) }
+                if verbatim_keys.contains(&key) { Value::clone(value) } else { without_empty_fields(value) }
             };
             let fields = fields.iter().map(|(key, value)| (key.clone(), normalize(key, value)));
             fields.filter(|(key, value)| is_significant(key, value)).collect::<Map<_, _>>().into()
@@ -304,12 +307,17 @@ fn without_empty_fields(value: &Value) -> Value {
 
 /// Returns the JSON merge patch (RFC 7396) from `live` to `desired`; removed fields become null.
 fn merge_patch(live: &Value, desired: &Value) -> Value {
-    let (Value::Object(old), Value::Object(new)) = (live, desired) else { return desired.clone() };
-    let removed = old.keys().filter(|key| !new.contains_key(*key)).map(|key| (key.clone(), Value::Null));
-    let updated = new
+    let (Value::Object(live_fields), Value::Object(desired_fields)) = (live, desired) else {
+        return desired.clone();
+    };
+    let removed_fields = live_fields
+        .keys()
+        .filter(|key| !desired_fields.contains_key(*key))
+        .map(|key| (key.clone(), Value::Null));
+    let updated_fields = desired_fields
         .iter()
-        .map(|(key, value)| (key.clone(), merge_patch(old.get(key).unwrap_or(&Value::Null), value)));
-    removed.chain(updated).collect::<Map<_, _>>().into()
+        .map(|(key, value)| (key.clone(), merge_patch(live_fields.get(key).unwrap_or(&Value::Null), value)));
+    removed_fields.chain(updated_fields).collect::<Map<_, _>>().into()
 }
 
 #[cfg(test)]
@@ -318,17 +326,17 @@ mod tests {
 
     #[test]
     fn merge_patch_nulls_removed_fields() {
-        let live = json!({"source": {"path": "a", "helm": {"x": 1}}, "syncPolicy": {"automated": {}}});
-        let desired = json!({"source": {"path": "b"}, "project": "p"});
+        let live_spec = json!({"source": {"path": "a", "helm": {"x": 1}}, "syncPolicy": {"automated": {}}});
+        let desired_spec = json!({"source": {"path": "b"}, "project": "p"});
         let change = json!({"source": {"path": "b", "helm": null}, "project": "p", "syncPolicy": null});
-        assert_eq!(merge_patch(&live, &desired), change);
+        assert_eq!(merge_patch(&live_spec, &desired_spec), change);
     }
 
     #[test]
     fn empty_fields_are_not_a_difference() {
-        let written = json!({"source": {"helm": {"valueFiles": [], "skipCrds": false}}, "ignoreDifferences": [],
+        let written_spec = json!({"source": {"helm": {"valueFiles": [], "skipCrds": false}}, "ignoreDifferences": [],
             "syncPolicy": {"automated": {"prune": false}, "syncOptions": null}});
-        assert_eq!(without_empty_fields(&written), json!({"syncPolicy": {"automated": {}}}));
+        assert_eq!(without_empty_fields(&written_spec), json!({"syncPolicy": {"automated": {}}}));
         for significant in [
             json!({"automated": {"enabled": false}}),
             json!({"revisionHistoryLimit": 0}),
