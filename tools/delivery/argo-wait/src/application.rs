@@ -140,14 +140,14 @@ impl SyncStatus {
 impl OperationState {
     /// Returns the revisions that the operation synced or, if it has no result, the requested ones.
     pub(crate) fn revisions(&self) -> Vec<String> {
-        let synced = self
+        let synced_revisions = self
             .sync_result
             .as_ref()
             .map(|result| revision_list(&result.revision, result.revisions.as_ref()));
-        let requested = &self.request.sync;
-        synced
+        let sync_request = &self.request.sync;
+        synced_revisions
             .filter(|revisions| !revisions.is_empty())
-            .unwrap_or_else(|| revision_list(&requested.revision, requested.revisions.as_ref()))
+            .unwrap_or_else(|| revision_list(&sync_request.revision, sync_request.revisions.as_ref()))
     }
 
     pub(crate) fn has_failed(&self) -> bool {
@@ -158,8 +158,8 @@ impl OperationState {
 impl Application {
     /// Whether every source is a Git repository, so that all revisions are commits.
     pub(crate) fn has_only_git_sources(&self) -> bool {
-        let multiple = self.spec.sources.iter().flatten();
-        let mut sources = self.spec.source.iter().chain(multiple).peekable();
+        let listed_sources = self.spec.sources.iter().flatten();
+        let mut sources = self.spec.source.iter().chain(listed_sources).peekable();
         sources.peek().is_some()
             && sources.all(|source| source.chart.is_empty() && !source.repo_url.starts_with("oci://"))
     }
@@ -178,9 +178,9 @@ impl Application {
             if source.chart.is_empty() && !source.path.is_empty() {
                 paths.push(resolve_path("", &source.path));
             }
-            let values = source.helm.iter().filter_map(|helm| helm.value_files.as_ref()).flatten();
+            let value_files = source.helm.iter().filter_map(|helm| helm.value_files.as_ref()).flatten();
             paths.extend(
-                values.filter(|path| !path.contains("://")).map(|path| resolve_path(&source.path, path)),
+                value_files.filter(|path| !path.contains("://")).map(|path| resolve_path(&source.path, path)),
             );
         }
         if paths.iter().any(String::is_empty) {
@@ -192,9 +192,10 @@ impl Application {
     /// Whether a sync is requested, is running, or finished after the last reconciliation. In these cases the
     /// rest of the status is stale.
     pub(crate) fn is_syncing(&self) -> bool {
-        let Some(last) = &self.status.operation_state else { return self.operation.is_some() };
-        let time = |text: &Option<String>| text.as_deref().and_then(time::parse_system_time);
-        let (finished_at, reconciled_at) = (time(&last.finished_at), time(&self.status.reconciled_at));
+        let Some(last_operation) = &self.status.operation_state else { return self.operation.is_some() };
+        let parse_time = |text: &Option<String>| text.as_deref().and_then(time::parse_system_time);
+        let (finished_at, reconciled_at) =
+            (parse_time(&last_operation.finished_at), parse_time(&self.status.reconciled_at));
         self.operation.is_some() || finished_at.is_none() || reconciled_at < finished_at
     }
 
@@ -218,23 +219,29 @@ impl Application {
 
     /// Returns the degraded resources, and those that failed in the last sync.
     fn bad_resources(&self) -> Vec<BadResource> {
-        let degraded = self.status.resources.iter().flatten().filter_map(|resource| {
+        let degraded_resources = self.status.resources.iter().flatten().filter_map(|resource| {
             let health = resource.health.as_ref().filter(|health| health.status == "Degraded")?;
             Some(resource.to_bad_resource(&health.message))
         });
-        let last = self.status.operation_state.as_ref().filter(|last| last.phase != "Succeeded");
-        let synced =
-            last.and_then(|last| last.sync_result.as_ref()?.resources.as_ref()).into_iter().flatten();
-        let failed = synced.filter(|resource| {
+        let last_operation =
+            self.status.operation_state.as_ref().filter(|last_operation| last_operation.phase != "Succeeded");
+        let synced_resources = last_operation
+            .and_then(|last_operation| last_operation.sync_result.as_ref()?.resources.as_ref())
+            .into_iter()
+            .flatten();
+        let failed_resources = synced_resources.filter(|resource| {
             resource.status == "SyncFailed" || ["Failed", "Error"].contains(&resource.hook_phase.as_str())
         });
-        let mut bad: Vec<BadResource> = degraded.collect();
-        for failure in failed.map(|resource| resource.to_bad_resource(&resource.message)) {
-            if bad.iter().all(|listed| (&listed.kind, &listed.name) != (&failure.kind, &failure.name)) {
-                bad.push(failure);
+        let mut bad_resources: Vec<BadResource> = degraded_resources.collect();
+        for failure in failed_resources.map(|resource| resource.to_bad_resource(&resource.message)) {
+            if bad_resources
+                .iter()
+                .all(|listed| (&listed.kind, &listed.name) != (&failure.kind, &failure.name))
+            {
+                bad_resources.push(failure);
             }
         }
-        bad
+        bad_resources
     }
 }
 
@@ -252,12 +259,12 @@ impl Resource {
 /// Resolves a path relative to the repository root: `/a` and `$values/a` start at the root, others in `dir`.
 fn resolve_path(dir: &str, path: &str) -> String {
     let from_root = if path.starts_with('$') { path.find('/').map(|at| &path[at..]) } else { Some(path) };
-    let joined = match from_root {
+    let joined_path = match from_root {
         Some(path) if path.starts_with('/') => path.to_owned(),
         path => format!("{dir}/{}", path.unwrap_or_default()),
     };
     let mut parts = Vec::new();
-    for part in joined.split('/') {
+    for part in joined_path.split('/') {
         match part {
             "" | "." => {}
             ".." => {
@@ -272,14 +279,14 @@ fn resolve_path(dir: &str, path: &str) -> String {
 /// Converts a status to the spelling of records: `OutOfSync` becomes `out-of-sync`. Returns `None` if it is
 /// empty.
 pub(crate) fn kebab_case(name: &str) -> Option<String> {
-    let mut converted = String::new();
+    let mut kebab_name = String::new();
     for (index, letter) in name.char_indices() {
         if letter.is_ascii_uppercase() && index > 0 {
-            converted.push('-');
+            kebab_name.push('-');
         }
-        converted.push(letter.to_ascii_lowercase());
+        kebab_name.push(letter.to_ascii_lowercase());
     }
-    (!converted.is_empty()).then_some(converted)
+    (!kebab_name.is_empty()).then_some(kebab_name)
 }
 
 #[cfg(test)]
@@ -287,7 +294,7 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    fn files(application: &Value) -> ManifestPaths {
+    fn manifest_paths(application: &Value) -> ManifestPaths {
         serde_json::from_value::<Application>(application.clone()).unwrap().manifest_paths()
     }
 
@@ -297,14 +304,14 @@ mod tests {
             json!({"valueFiles": ["prod.yaml", "../common/v.yaml", "/all.yaml", "https://a.lan/v.yaml"]});
         let mut app = json!({"spec": {"source": {"path": "./api/chart", "helm": helm}}});
         let paths = ["api/chart", "api/chart/prod.yaml", "api/common/v.yaml", "all.yaml"];
-        assert_eq!(files(&app).paths, paths);
+        assert_eq!(manifest_paths(&app).paths, paths);
         app["metadata"] = json!({"annotations": {"argocd.argoproj.io/manifest-generate-paths": ".;/base"}});
-        let annotated = files(&app);
+        let annotated_paths = manifest_paths(&app);
         assert_eq!(
-            (annotated.paths, annotated.is_annotated),
+            (annotated_paths.paths, annotated_paths.is_annotated),
             (vec!["api/chart".to_owned(), "base".to_owned()], true)
         );
-        assert_eq!(files(&json!({"spec": {"source": {"path": "."}}})), ManifestPaths::default());
+        assert_eq!(manifest_paths(&json!({"spec": {"source": {"path": "."}}})), ManifestPaths::default());
     }
 
     #[test]
@@ -313,6 +320,6 @@ mod tests {
             {"chart": "redis", "helm": {"valueFiles": ["$values/redis/prod.yaml"]}},
             {"repoURL": "https://git.lan/values.git", "ref": "values"},
         ]);
-        assert_eq!(files(&json!({"spec": {"sources": sources}})).paths, ["redis/prod.yaml"]);
+        assert_eq!(manifest_paths(&json!({"spec": {"sources": sources}})).paths, ["redis/prod.yaml"]);
     }
 }

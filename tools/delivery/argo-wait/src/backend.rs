@@ -118,13 +118,13 @@ impl Backend {
         last_seen: &Application,
         deadline: Instant,
     ) -> Option<AppStream> {
-        let version = &last_seen.metadata.resource_version;
+        let resource_version = &last_seen.metadata.resource_version;
         let encoded_name = percent_encode(&name.name, "");
         match self {
             Self::Server(client) => {
                 let parts = [
                     format!("name={encoded_name}"),
-                    format!("resourceVersion={version}"),
+                    format!("resourceVersion={resource_version}"),
                     name.namespace_param(),
                 ];
                 let query = query_string(&parts.each_ref().map(String::as_str));
@@ -136,8 +136,12 @@ impl Backend {
             }
             Self::Cluster(client, _) => {
                 let selector = format!("fieldSelector=metadata.name%3D{encoded_name}");
-                let events =
-                    client.watch(&name.collection_path(), &selector, version, request_deadline(deadline));
+                let events = client.watch(
+                    &name.collection_path(),
+                    &selector,
+                    resource_version,
+                    request_deadline(deadline),
+                );
                 Some(AppStream::Cluster(Box::new(events.ok()?)))
             }
         }

@@ -13,7 +13,7 @@ use crate::application::ManifestPaths;
 /// The timeout of a Git command, which reads the local disk or fetches a few commits.
 const GIT_TIMEOUT: Duration = Duration::from_mins(1);
 
-/// The relation of a commit to the requested one.
+/// How a commit that Argo CD reports relates to the commit that the user is waiting for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CommitRelation {
     /// The application's files are the same in both commits.
@@ -34,13 +34,13 @@ pub(crate) struct GitClone {
 impl GitClone {
     /// Opens the clone in `dir`, and fails unless it has or can fetch all of `commits`.
     pub(crate) fn open(dir: PathBuf, commits: &[String]) -> Result<Self> {
-        let clone = Self { dir, relations: HashMap::new() };
-        match commits.iter().find(|commit| !clone.ensure_commit(commit)) {
+        let git_clone = Self { dir, relations: HashMap::new() };
+        match commits.iter().find(|commit| !git_clone.ensure_commit(commit)) {
             Some(commit) => {
                 let reason = format!("no commit {commit} in the repository");
-                Err(Error::invalid(format!("looking into {}", clone.dir.display()), reason))
+                Err(Error::invalid(format!("looking into {}", git_clone.dir.display()), reason))
             }
-            None => Ok(clone),
+            None => Ok(git_clone),
         }
     }
 
@@ -52,12 +52,12 @@ impl GitClone {
         actual: &str,
         files: &ManifestPaths,
     ) -> CommitRelation {
-        let key = (requested.to_owned(), actual.to_owned());
-        if let Some(relation) = self.relations.get(&key) {
+        let commit_pair = (requested.to_owned(), actual.to_owned());
+        if let Some(relation) = self.relations.get(&commit_pair) {
             return *relation;
         }
         let relation = self.compare(requested, actual, files);
-        self.relations.insert(key, relation);
+        self.relations.insert(commit_pair, relation);
         relation
     }
 
@@ -74,8 +74,8 @@ impl GitClone {
             return CommitRelation::Other;
         }
         let paths = files.paths.iter().map(String::as_str);
-        let compare = ["--glob-pathspecs", "diff-tree", "-r", "--quiet", requested, actual, "--"];
-        match self.git(&compare.into_iter().chain(paths).collect::<Vec<_>>()) {
+        let diff_args = ["--glob-pathspecs", "diff-tree", "-r", "--quiet", requested, actual, "--"];
+        match self.git(&diff_args.into_iter().chain(paths).collect::<Vec<_>>()) {
             Some(0) => CommitRelation::Equivalent,
             Some(1) if is_later => CommitRelation::Replaced,
             _ => CommitRelation::Other,
@@ -84,8 +84,8 @@ impl GitClone {
 
     /// Whether the clone has a commit; a missing one is fetched first.
     fn ensure_commit(&self, commit: &str) -> bool {
-        let object = format!("{commit}^{{commit}}");
-        let exists = || self.git_succeeds(&["cat-file", "-e", &object]);
+        let commit_ref = format!("{commit}^{{commit}}");
+        let exists = || self.git_succeeds(&["cat-file", "-e", &commit_ref]);
         // Not every server allows fetching a commit by its hash.
         exists()
             || [commit, "HEAD"].iter().any(|refspec| {
@@ -146,11 +146,11 @@ mod tests {
             return;
         }
         let (dir, hashes) = repository(&[&["api/a", "web/a"], &["api/a"], &["web/a"], &["api/b"]]);
-        let mut clone = GitClone::open(dir.path().to_owned(), &hashes).unwrap();
+        let mut git_clone = GitClone::open(dir.path().to_owned(), &hashes).unwrap();
         let mut relation = |requested: usize, actual: usize, is_annotated| {
             let files = ManifestPaths { paths: vec!["api".to_owned()], is_annotated };
-            clone.relations.clear();
-            clone.relation(&hashes[requested][..9], &hashes[actual], &files)
+            git_clone.relations.clear();
+            git_clone.relation(&hashes[requested][..9], &hashes[actual], &files)
         };
         assert_eq!(
             [relation(1, 2, false), relation(1, 3, false), relation(1, 0, false)],
@@ -162,7 +162,7 @@ mod tests {
             [CommitRelation::Other, CommitRelation::Equivalent, CommitRelation::Other]
         );
         assert_eq!(
-            clone.relation(&hashes[1], &"f".repeat(40), &ManifestPaths::default()),
+            git_clone.relation(&hashes[1], &"f".repeat(40), &ManifestPaths::default()),
             CommitRelation::Other
         );
         assert!(GitClone::open(dir.path().to_owned(), &["f".repeat(40)]).is_err());

@@ -128,10 +128,16 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     }
     let commits: Vec<_> =
         args.conditions.revisions.iter().filter(|revision| is_commit(revision)).cloned().collect();
-    let clone = args.clone.clone().map(|dir| GitClone::open(dir, &commits)).transpose()?;
+    let git_clone = args.clone.clone().map(|dir| GitClone::open(dir, &commits)).transpose()?;
     if args.refresh {
         backend.refresh(&args.app)?;
     }
-    Waiter::new(&args.app, args.conditions.clone().or_all(), clone, *args.fail_on_degraded, run_context)
-        .run(&backend, out)
+    Waiter::new(
+        &args.app,
+        args.conditions.clone().all_if_none_set(),
+        git_clone,
+        *args.fail_on_degraded,
+        run_context,
+    )
+    .run(&backend, out)
 }

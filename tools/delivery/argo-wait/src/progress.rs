@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::application::{Application, kebab_case};
 
-/// The conditions to wait for.
+/// The revisions, sync state and health that the application must reach.
 #[derive(Clone, Debug, Default, clap::Args)]
 #[expect(clippy::struct_excessive_bools, reason = "each is an option")]
 pub(crate) struct Conditions {
@@ -28,7 +28,7 @@ pub(crate) struct Conditions {
     pub(crate) equivalent_commits: BTreeSet<(String, String)>,
 }
 
-/// The progress of an application towards the conditions.
+/// The result of comparing an application's status with the conditions to wait for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Progress {
     /// All conditions hold.
@@ -46,7 +46,7 @@ const MIN_HASH_LENGTH: usize = 7;
 
 impl Conditions {
     /// Enables all conditions if the user named none.
-    pub(crate) fn or_all(self) -> Self {
+    pub(crate) fn all_if_none_set(self) -> Self {
         if self.sync || self.health || self.operation {
             return self;
         }
@@ -88,16 +88,21 @@ pub(crate) fn evaluate(app: &Application, conditions: &Conditions) -> Progress {
     let revisions = status.sync.revisions();
     let is_synced = status.sync.status == "Synced";
     // The last sync may have been for another revision.
-    let last = status.operation_state.as_ref().filter(|last| conditions.matches_revisions(&last.revisions()));
-    if let Some(last) = last
+    let last_operation = status
+        .operation_state
+        .as_ref()
+        .filter(|last_operation| conditions.matches_revisions(&last_operation.revisions()));
+    if let Some(last_operation) = last_operation
         && conditions.operation
         && app.operation.is_none()
-        && last.has_failed()
+        && last_operation.has_failed()
     {
-        return Progress::Failed(last.message.clone());
+        return Progress::Failed(last_operation.message.clone());
     }
     let has_arrived = conditions.matches_revisions(&revisions);
-    if conditions.health && status.health.status == "Degraded" && (last.is_some() || has_arrived && is_synced)
+    if conditions.health
+        && status.health.status == "Degraded"
+        && (last_operation.is_some() || has_arrived && is_synced)
     {
         return Progress::Degraded(status.health.message.clone());
     }
@@ -108,8 +113,10 @@ pub(crate) fn evaluate(app: &Application, conditions: &Conditions) -> Progress {
     } else if !has_arrived {
         Progress::Pending(format!("it is {} with {revision_text}", describe(&status.sync.status)))
     } else if conditions.operation && app.is_syncing() {
-        let last = status.operation_state.as_ref().filter(|last| !last.message.is_empty());
-        let detail = last.map(|last| format!(": {}", last.message)).unwrap_or_default();
+        let last_operation =
+            status.operation_state.as_ref().filter(|last_operation| !last_operation.message.is_empty());
+        let detail =
+            last_operation.map(|last_operation| format!(": {}", last_operation.message)).unwrap_or_default();
         Progress::Pending(format!("its sync is not finished{detail}"))
     } else if (conditions.sync || !conditions.revisions.is_empty()) && !is_synced {
         Progress::Pending(format!("it is {} with {revision_text}", describe(&status.sync.status)))
@@ -125,12 +132,12 @@ mod tests {
     use super::*;
     use serde_json::{Value, json};
 
-    const OLD: &str = "4f2c1d0a9b8c7d6e5f4a3b2c1d0e9f8a7b6c5d4e";
-    const NEW: &str = "9e8d7c6b5a4f3e2d1c0b9a8f7e6d5c4b3a2f1e0d";
+    const OLD_COMMIT: &str = "4f2c1d0a9b8c7d6e5f4a3b2c1d0e9f8a7b6c5d4e";
+    const NEW_COMMIT: &str = "9e8d7c6b5a4f3e2d1c0b9a8f7e6d5c4b3a2f1e0d";
 
     fn conditions(revision: &str) -> Conditions {
         let revisions = if revision.is_empty() { Vec::new() } else { vec![revision.to_owned()] };
-        Conditions { revisions, ..Conditions::default() }.or_all()
+        Conditions { revisions, ..Conditions::default() }.all_if_none_set()
     }
 
     /// Builds an application that runs `revision`, with `change` merged into it.
@@ -156,32 +163,35 @@ mod tests {
     }
 
     fn progress(revision: &str, change: &Value) -> Progress {
-        evaluate(&app(revision, change), &conditions(NEW))
+        evaluate(&app(revision, change), &conditions(NEW_COMMIT))
     }
 
     #[test]
     fn a_synced_application_at_the_revision_meets_the_conditions() {
-        assert_eq!(progress(NEW, &json!({})), Progress::Reached);
-        assert_eq!(evaluate(&app(NEW, &json!({})), &conditions(&NEW[..7].to_uppercase())), Progress::Reached);
-        assert_eq!(evaluate(&app(OLD, &json!({})), &conditions("")), Progress::Reached);
+        assert_eq!(progress(NEW_COMMIT, &json!({})), Progress::Reached);
+        assert_eq!(
+            evaluate(&app(NEW_COMMIT, &json!({})), &conditions(&NEW_COMMIT[..7].to_uppercase())),
+            Progress::Reached
+        );
+        assert_eq!(evaluate(&app(OLD_COMMIT, &json!({})), &conditions("")), Progress::Reached);
     }
 
     /// argo-cd#542: the finished sync may be that of the previous revision.
     #[test]
     fn ignores_the_sync_of_an_older_revision() {
-        assert!(matches!(progress(OLD, &json!({})), Progress::Pending(_)));
-        let out_of_sync = json!({"status": {"sync": {"status": "OutOfSync", "revision": NEW}}});
+        assert!(matches!(progress(OLD_COMMIT, &json!({})), Progress::Pending(_)));
+        let out_of_sync = json!({"status": {"sync": {"status": "OutOfSync", "revision": NEW_COMMIT}}});
         assert!(
-            matches!(progress(OLD, &out_of_sync), Progress::Pending(reason) if reason.contains("out-of-sync"))
+            matches!(progress(OLD_COMMIT, &out_of_sync), Progress::Pending(reason) if reason.contains("out-of-sync"))
         );
-        let failed = json!({"status": {"operationState": {"phase": "Failed"}}});
-        assert!(matches!(progress(OLD, &failed), Progress::Pending(_)));
+        let failed_status = json!({"status": {"operationState": {"phase": "Failed"}}});
+        assert!(matches!(progress(OLD_COMMIT, &failed_status), Progress::Pending(_)));
     }
 
     #[test]
     fn a_commit_that_changes_no_object_needs_no_sync_of_its_own() {
-        let readme = json!({"status": {"sync": {"revision": NEW}}});
-        assert_eq!(progress(OLD, &readme), Progress::Reached);
+        let readme_only_commit = json!({"status": {"sync": {"revision": NEW_COMMIT}}});
+        assert_eq!(progress(OLD_COMMIT, &readme_only_commit), Progress::Reached);
     }
 
     #[test]
@@ -192,7 +202,7 @@ mod tests {
             json!({"status": {"operationState": {"finishedAt": "2026-01-31T12:00:11Z"}}}),
         ] {
             assert!(
-                matches!(progress(NEW, &change), Progress::Pending(reason) if reason.contains("sync")),
+                matches!(progress(NEW_COMMIT, &change), Progress::Pending(reason) if reason.contains("sync")),
                 "{change}"
             );
         }
@@ -200,80 +210,94 @@ mod tests {
 
     #[test]
     fn waits_for_the_refresh_if_no_revision_is_given() {
-        let refreshing =
-            app(OLD, &json!({"metadata": {"annotations": {"argocd.argoproj.io/refresh": "normal"}}}));
-        assert!(matches!(evaluate(&refreshing, &conditions("")), Progress::Pending(_)));
-        assert_eq!(evaluate(&refreshing, &conditions(OLD)), Progress::Reached);
+        let refreshing_app =
+            app(OLD_COMMIT, &json!({"metadata": {"annotations": {"argocd.argoproj.io/refresh": "normal"}}}));
+        assert!(matches!(evaluate(&refreshing_app, &conditions("")), Progress::Pending(_)));
+        assert_eq!(evaluate(&refreshing_app, &conditions(OLD_COMMIT)), Progress::Reached);
     }
 
     #[test]
     fn reports_a_failed_sync_unless_another_is_requested() {
         let mut change =
             json!({"status": {"operationState": {"phase": "Failed", "message": "no such hook"}}});
-        assert_eq!(progress(NEW, &change), Progress::Failed("no such hook".to_owned()));
+        assert_eq!(progress(NEW_COMMIT, &change), Progress::Failed("no such hook".to_owned()));
         change["operation"] = json!({"sync": {}});
-        assert!(matches!(progress(NEW, &change), Progress::Pending(_)));
+        assert!(matches!(progress(NEW_COMMIT, &change), Progress::Pending(_)));
         // The operation failed before it had a sync result.
-        let early = json!({"status": {"operationState": {"phase": "Error", "syncResult": null, "operation": {"sync": {"revision": NEW}}}}});
-        assert!(matches!(progress(OLD, &early), Progress::Failed(_)));
+        let early_failure = json!({"status": {"operationState": {"phase": "Error", "syncResult": null, "operation": {"sync": {"revision": NEW_COMMIT}}}}});
+        assert!(matches!(progress(OLD_COMMIT, &early_failure), Progress::Failed(_)));
     }
 
     #[test]
     fn ignores_degraded_health_of_the_previous_revision() {
-        let degraded = json!({"status": {"health": {"status": "Degraded"}}});
-        assert!(matches!(progress(OLD, &degraded), Progress::Pending(_)));
-        assert!(matches!(progress(NEW, &degraded), Progress::Degraded(_)));
+        let degraded_status = json!({"status": {"health": {"status": "Degraded"}}});
+        assert!(matches!(progress(OLD_COMMIT, &degraded_status), Progress::Pending(_)));
+        assert!(matches!(progress(NEW_COMMIT, &degraded_status), Progress::Degraded(_)));
     }
 
     /// argo-cd#6013
     #[test]
     fn ignores_health_unless_it_is_a_condition() {
-        let degraded = app(NEW, &json!({"status": {"health": {"status": "Degraded"}}}));
-        assert_eq!(evaluate(&degraded, &Conditions { health: false, ..conditions(NEW) }), Progress::Reached);
+        let degraded_app = app(NEW_COMMIT, &json!({"status": {"health": {"status": "Degraded"}}}));
+        assert_eq!(
+            evaluate(&degraded_app, &Conditions { health: false, ..conditions(NEW_COMMIT) }),
+            Progress::Reached
+        );
     }
 
     /// argo-cd#5501
     #[test]
     fn accepts_a_paused_rollout_only_with_suspended() {
-        let paused = app(NEW, &json!({"status": {"health": {"status": "Suspended"}}}));
+        let paused_app = app(NEW_COMMIT, &json!({"status": {"health": {"status": "Suspended"}}}));
         assert!(
-            matches!(evaluate(&paused, &conditions(NEW)), Progress::Pending(reason) if reason.contains("suspended"))
+            matches!(evaluate(&paused_app, &conditions(NEW_COMMIT)), Progress::Pending(reason) if reason.contains("suspended"))
         );
-        assert_eq!(evaluate(&paused, &Conditions { suspended: true, ..conditions(NEW) }), Progress::Reached);
+        assert_eq!(
+            evaluate(&paused_app, &Conditions { suspended: true, ..conditions(NEW_COMMIT) }),
+            Progress::Reached
+        );
     }
 
     /// argo-cd#1886
     #[test]
     fn reports_the_message_of_a_running_sync() {
-        let running = json!({"status": {"operationState": {"phase": "Running", "finishedAt": null, "message": "waiting for healthy state of Job/migrate"}}});
+        let running_sync = json!({"status": {"operationState": {"phase": "Running", "finishedAt": null, "message": "waiting for healthy state of Job/migrate"}}});
         assert!(
-            matches!(progress(NEW, &running), Progress::Pending(reason) if reason.ends_with("Job/migrate"))
+            matches!(progress(NEW_COMMIT, &running_sync), Progress::Pending(reason) if reason.ends_with("Job/migrate"))
         );
     }
 
     #[test]
     fn accepts_an_equivalent_commit() {
-        let equivalent_commits = [(NEW.to_owned(), OLD.to_owned())].into();
+        let equivalent_commits = [(NEW_COMMIT.to_owned(), OLD_COMMIT.to_owned())].into();
         assert_eq!(
-            evaluate(&app(OLD, &json!({})), &Conditions { equivalent_commits, ..conditions(NEW) }),
+            evaluate(
+                &app(OLD_COMMIT, &json!({})),
+                &Conditions { equivalent_commits, ..conditions(NEW_COMMIT) }
+            ),
             Progress::Reached
         );
     }
 
     #[test]
     fn each_revision_must_match_one_of_several_sources() {
-        let several = |first: &str| json!({"status": {"sync": {"revision": "", "revisions": [first, "1.4.2"]}, "operationState": {"syncResult": {"revisions": [first, "1.4.2"]}}}});
-        assert_eq!(progress("", &several(NEW)), Progress::Reached);
-        assert!(matches!(progress("", &several(OLD)), Progress::Pending(_)));
-        let both = Conditions { revisions: vec![NEW.into(), "1.4.2".into()], ..conditions("") };
-        assert_eq!(evaluate(&app("", &several(NEW)), &both), Progress::Reached);
+        let multi_source_status = |first: &str| json!({"status": {"sync": {"revision": "", "revisions": [first, "1.4.2"]}, "operationState": {"syncResult": {"revisions": [first, "1.4.2"]}}}});
+        assert_eq!(progress("", &multi_source_status(NEW_COMMIT)), Progress::Reached);
+        assert!(matches!(progress("", &multi_source_status(OLD_COMMIT)), Progress::Pending(_)));
+        let two_revisions =
+            Conditions { revisions: vec![NEW_COMMIT.into(), "1.4.2".into()], ..conditions("") };
+        assert_eq!(evaluate(&app("", &multi_source_status(NEW_COMMIT)), &two_revisions), Progress::Reached);
     }
 
     #[test]
     fn branches_tags_and_short_hashes_are_not_commits() {
-        for (name, expected) in
-            [("main", false), ("v1.2.3", false), ("4f2c1d", false), (&OLD[..7], true), (OLD, true)]
-        {
+        for (name, expected) in [
+            ("main", false),
+            ("v1.2.3", false),
+            ("4f2c1d", false),
+            (&OLD_COMMIT[..7], true),
+            (OLD_COMMIT, true),
+        ] {
             assert_eq!(conditions(name).first_non_commit().is_none(), expected, "{name}");
         }
         assert!(!is_same_revision("1.4.2", "1.4"), "a version does not match by prefix");

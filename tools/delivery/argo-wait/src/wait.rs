@@ -21,7 +21,7 @@ pub(crate) struct Waiter<'a> {
     target: String,
     conditions: Conditions,
     /// The clone that finds commits equivalent to the requested ones.
-    clone: Option<GitClone>,
+    git_clone: Option<GitClone>,
     /// The time for which the application may be degraded.
     degraded_timeout: Duration,
     run_context: RunContext,
@@ -36,7 +36,7 @@ impl<'a> Waiter<'a> {
     pub(crate) fn new(
         name: &'a AppName,
         conditions: Conditions,
-        clone: Option<GitClone>,
+        git_clone: Option<GitClone>,
         degraded_timeout: Duration,
         run_context: RunContext,
     ) -> Self {
@@ -46,7 +46,7 @@ impl<'a> Waiter<'a> {
             name,
             target,
             conditions,
-            clone,
+            git_clone,
             degraded_timeout,
             run_context,
             degraded_since: None,
@@ -109,10 +109,10 @@ impl<'a> Waiter<'a> {
 
     /// Evaluates one state and prints its record; returns the verdict once there is one.
     fn handle_update(&mut self, app: &Application, out: &mut Out) -> Result<Option<Answer>> {
-        let replaced = self.compare_commits(app);
+        let replaced_commit = self.compare_commits(app);
         let progress = evaluate(app, &self.conditions);
         let mut record = app.to_record(&self.target);
-        let (verdict, reason) = match (progress, replaced) {
+        let (verdict, reason) = match (progress, replaced_commit) {
             (Progress::Pending(_), Some((requested, replacement))) => {
                 record.error = Some("replaced".to_owned());
                 (
@@ -126,8 +126,8 @@ impl<'a> Waiter<'a> {
                 (Some(Answer::No), format!("its sync failed: {reason}"))
             }
             (Progress::Degraded(reason), _) => {
-                let since = *self.degraded_since.get_or_insert_with(Instant::now);
-                let has_expired = since.elapsed() >= self.degraded_timeout;
+                let degraded_since = *self.degraded_since.get_or_insert_with(Instant::now);
+                let has_expired = degraded_since.elapsed() >= self.degraded_timeout;
                 record.error = has_expired.then(|| "degraded".to_owned());
                 (has_expired.then_some(Answer::No), format!("it is degraded: {reason}"))
             }
@@ -152,26 +152,26 @@ impl<'a> Waiter<'a> {
     /// Records which of the application's commits are equivalent to requested ones. If a requested commit was
     /// replaced, returns it with its replacement.
     fn compare_commits(&mut self, app: &Application) -> Option<(String, String)> {
-        let clone = self.clone.as_mut()?;
-        let (files, current) = (app.manifest_paths(), app.status.sync.revisions());
+        let git_clone = self.git_clone.as_mut()?;
+        let (files, current_revisions) = (app.manifest_paths(), app.status.sync.revisions());
         let last_synced = app.status.operation_state.iter().flat_map(OperationState::revisions);
-        let mut replaced = None;
-        for actual in current.iter().cloned().chain(last_synced) {
+        let mut replaced_commit = None;
+        for actual in current_revisions.iter().cloned().chain(last_synced) {
             for requested in
                 self.conditions.revisions.iter().filter(|requested| !is_same_revision(&actual, requested))
             {
-                match clone.relation(requested, &actual, &files) {
+                match git_clone.relation(requested, &actual, &files) {
                     CommitRelation::Equivalent => {
                         self.conditions.equivalent_commits.insert((requested.clone(), actual.clone()));
                     }
-                    CommitRelation::Replaced if current.contains(&actual) => {
-                        replaced = Some((requested.clone(), actual.clone()));
+                    CommitRelation::Replaced if current_revisions.contains(&actual) => {
+                        replaced_commit = Some((requested.clone(), actual.clone()));
                     }
                     CommitRelation::Replaced | CommitRelation::Other => {}
                 }
             }
         }
-        replaced
+        replaced_commit
     }
 
     fn emit_if_changed(&mut self, record: App, out: &mut Out) -> Result<()> {
