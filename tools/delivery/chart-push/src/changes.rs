@@ -5,7 +5,7 @@ use records::{Action, Change};
 
 use crate::git::Git;
 
-/// A longer diff is left out.
+/// Size limit for the diff in a `change` record; a longer diff is left out.
 const MAX_DIFF_BYTES: usize = 1 << 20;
 
 impl Git<'_> {
@@ -18,8 +18,8 @@ impl Git<'_> {
     ) -> Result<Change, FailureReason> {
         // The blob does not exist if the file was created or deleted.
         let digest = |commit: &str| {
-            let content = self.run_local(&["cat-file", "blob", &format!("{commit}:{path}")]).ok()?;
-            Some(files::sha256_hex(&content))
+            let blob = self.run_local(&["cat-file", "blob", &format!("{commit}:{path}")]).ok()?;
+            Some(files::sha256_hex(&blob))
         };
         let (before_sha256, after_sha256) = (digest(before), digest(after));
         let diff = self.run_local(&[

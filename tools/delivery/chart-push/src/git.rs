@@ -34,7 +34,7 @@ const REPOSITORY_VARIABLES: [&str; 8] = [
 /// A credential helper that reads the user and token from variables that are set only for Git.
 const CREDENTIAL_HELPER: &str = "credential.helper=!tell() { test \"$1\" = get && printf 'username=%s\\npassword=%s\\n' \"$CHART_PUSH_USER\" \"$CHART_PUSH_TOKEN\"; }; tell";
 
-/// The commits to fetch.
+/// The depth of history to fetch from a branch.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum History {
     /// The newest commit, and all that lead to it from an earlier fetch.
@@ -68,14 +68,14 @@ impl Git<'_> {
 
     /// Lists the branches of the repository that match a pattern.
     pub(crate) fn branches(&self, pattern: &str) -> Result<Vec<String>, FailureReason> {
-        let listed = self.run_remote(&[
+        let ls_remote_output = self.run_remote(&[
             "ls-remote",
             "--heads",
             "--",
             &self.remote_url,
             &format!("refs/heads/{pattern}"),
         ])?;
-        let names = listed.lines().filter_map(|line| line.split_once("\trefs/heads/"));
+        let names = ls_remote_output.lines().filter_map(|line| line.split_once("\trefs/heads/"));
         Ok(names.map(|(_, name)| name.to_owned()).collect())
     }
 
@@ -166,9 +166,9 @@ impl Git<'_> {
 
     /// Pushes `HEAD` to a branch of the remote.
     pub(crate) fn push(&self, branch: &str) -> Result<PushResult, FailureReason> {
-        let target = format!("HEAD:refs/heads/{branch}");
+        let refspec = format!("HEAD:refs/heads/{branch}");
         let output =
-            self.run(self.remote_command(&["push", "--porcelain", "--", &self.remote_url, &target])?, b"")?;
+            self.run(self.remote_command(&["push", "--porcelain", "--", &self.remote_url, &refspec])?, b"")?;
         let (success, stdout, stderr) = (
             output.exit == Some(ProcessExit::Code(0)),
             output_text(output.stdout),
@@ -251,26 +251,26 @@ impl Git<'_> {
 
     /// Runs a command until it exits, a signal arrives or the deadline passes.
     pub(crate) fn run(&self, command: Command, input: &[u8]) -> Result<ProcessOutcome, FailureReason> {
-        let name = command.get_program().to_string_lossy().into_owned();
-        let mut running = ProcessSet::default();
-        let job = ProcessSpec {
+        let program_name = command.get_program().to_string_lossy().into_owned();
+        let mut processes = ProcessSet::default();
+        let process_spec = ProcessSpec {
             command,
             input: Arc::new(input.to_vec()),
             timeout: self.run_context.deadline.saturating_duration_since(Instant::now()),
             stdout: OutputSink::Capture(MAX_OUTPUT_BYTES),
             stderr: OutputSink::Capture(MAX_OUTPUT_BYTES),
         };
-        running.start((), job).map_err(|error| {
+        processes.start((), process_spec).map_err(|error| {
             FailureReason::new("missing", error.kind(), cli::normalize_message(&error.to_string()))
         })?;
-        match running.wait(&self.run_context.stop, None).pop() {
+        match processes.wait(&self.run_context.stop, None).pop() {
             Some(((), output)) if output.exit != Some(ProcessExit::TimedOut) => Ok(output),
             Some(_) => Err(FailureReason::unavailable(
                 "timeout",
-                format!("{name} did not end within the time limit"),
+                format!("{program_name} did not end within the time limit"),
             )),
             None => {
-                running.terminate_all(SHUTDOWN_GRACE);
+                processes.terminate_all(SHUTDOWN_GRACE);
                 Err(FailureReason::unavailable("interrupted", self.run_context.stop.reason()))
             }
         }

@@ -49,10 +49,13 @@ pub(crate) fn parse_push(success: bool, stdout: &str, stderr: &str) -> Result<Pu
     if RACE_REASONS.iter().any(|race| reason.starts_with(race)) {
         return Ok(PushResult::LostRace(reason.to_owned()));
     }
-    let remote = stderr.lines().filter_map(|line| line.strip_prefix("remote:")).map(str::trim);
-    let remote: Vec<_> = remote.filter(|line| !line.is_empty()).collect();
-    let reason =
-        if remote.is_empty() { reason.to_owned() } else { format!("{reason}: {}", remote.join(" ")) };
+    let remote_messages = stderr.lines().filter_map(|line| line.strip_prefix("remote:")).map(str::trim);
+    let remote_messages: Vec<_> = remote_messages.filter(|line| !line.is_empty()).collect();
+    let reason = if remote_messages.is_empty() {
+        reason.to_owned()
+    } else {
+        format!("{reason}: {}", remote_messages.join(" "))
+    };
     if SERVER_ERRORS.iter().any(|pattern| reason.contains(pattern)) {
         return Err(FailureReason::unavailable("unreachable", reason));
     }

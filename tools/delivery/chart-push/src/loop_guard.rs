@@ -11,10 +11,11 @@ const FILES_TRAILER: &str = "Chart-Push";
 const RUN_TRAILER: &str = "Chart-Push-Run";
 /// If a pipeline's trigger is unknown, a commit older than this does not count as its cause.
 const MAX_TRIGGER_AGE: Duration = Duration::from_hours(3);
-/// A longer series of commits, each made by a pipeline on the one before, is a loop.
+/// Limit on consecutive commits that were each made by a pipeline running on the previous one. A longer
+/// series counts as a loop.
 pub(crate) const MAX_REPEATS: u32 = 10;
 
-/// The cause of a pipeline.
+/// The event that started a CI pipeline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Trigger {
     Push,
@@ -34,12 +35,12 @@ pub(crate) struct Pipeline {
 /// Identifies an edit in the trailers of its commit.
 #[derive(Debug)]
 pub(crate) struct Fingerprint {
-    files: String,
-    command: String,
+    files_hash: String,
+    command_hash: String,
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Verdict {
+pub(crate) enum LoopVerdict {
     /// Push; this is the nth commit in a series that may be a loop.
     Push { repeats: u32 },
     /// The pipeline would repeat the change that started it.
@@ -52,18 +53,21 @@ impl Fingerprint {
     pub(crate) fn new(files: &[String], command: &[std::ffi::OsString]) -> Self {
         let hash = |bytes: &[u8]| files::sha256_hex(bytes)[..12].to_owned();
         let args: Vec<_> = command.iter().map(|arg| arg.as_encoded_bytes()).collect();
-        Self { files: hash(files.join("\n").as_bytes()), command: hash(&args.join(&0)) }
+        Self { files_hash: hash(files.join("\n").as_bytes()), command_hash: hash(&args.join(&0)) }
     }
 
     pub(crate) fn trailers(&self, repeats: u32) -> [String; 2] {
-        [format!("{FILES_TRAILER}: {}", self.files), format!("{RUN_TRAILER}: {} {repeats}", self.command)]
+        [
+            format!("{FILES_TRAILER}: {}", self.files_hash),
+            format!("{RUN_TRAILER}: {} {repeats}", self.command_hash),
+        ]
     }
 }
 
 /// The option of `git log` whose output [`Pipeline::verdict`] reads.
 pub(crate) fn log_format() -> String {
-    let trailer = |key| format!("%(trailers:key={key},valueonly,separator=%x20)");
-    format!("--format=%ct {} {}", trailer(FILES_TRAILER), trailer(RUN_TRAILER))
+    let trailer_placeholder = |key| format!("%(trailers:key={key},valueonly,separator=%x20)");
+    format!("--format=%ct {} {}", trailer_placeholder(FILES_TRAILER), trailer_placeholder(RUN_TRAILER))
 }
 
 impl Pipeline {
@@ -96,27 +100,36 @@ impl Pipeline {
     }
 
     /// Decides on an edit; `log` describes the pipeline's commit, in [`log_format`].
-    pub(crate) fn verdict(&self, log: &str, edit: &Fingerprint, skip_ci: bool, now: SystemTime) -> Verdict {
-        let mut fields = log.split_whitespace();
-        let seconds = fields.next().and_then(|seconds| seconds.parse().ok()).unwrap_or_default();
-        let age =
-            now.duration_since(UNIX_EPOCH).unwrap_or_default().saturating_sub(Duration::from_secs(seconds));
-        let has_same_files = fields.next() == Some(&edit.files);
+    pub(crate) fn verdict(
+        &self,
+        log: &str,
+        edit: &Fingerprint,
+        skip_ci: bool,
+        now: SystemTime,
+    ) -> LoopVerdict {
+        let mut log_fields = log.split_whitespace();
+        let commit_unix_secs =
+            log_fields.next().and_then(|commit_unix_secs| commit_unix_secs.parse().ok()).unwrap_or_default();
+        let age = now
+            .duration_since(UNIX_EPOCH)
+            .unwrap_or_default()
+            .saturating_sub(Duration::from_secs(commit_unix_secs));
+        let has_same_files = log_fields.next() == Some(&edit.files_hash);
         // Early releases did not record the command.
-        let has_same_command = fields.next().is_none_or(|command| command == edit.command);
-        let repeats: u32 = fields.next().and_then(|repeats| repeats.parse().ok()).unwrap_or_default();
+        let has_same_command = log_fields.next().is_none_or(|command| command == edit.command_hash);
+        let repeats: u32 = log_fields.next().and_then(|repeats| repeats.parse().ok()).unwrap_or_default();
         match self.trigger {
-            Trigger::Push if has_same_files => Verdict::Repeat,
+            Trigger::Push if has_same_files => LoopVerdict::Repeat,
             Trigger::Unknown if has_same_files && age <= MAX_TRIGGER_AGE => {
                 if has_same_command && !skip_ci {
-                    Verdict::Repeat
+                    LoopVerdict::Repeat
                 } else if repeats >= MAX_REPEATS {
-                    Verdict::Runaway
+                    LoopVerdict::Runaway
                 } else {
-                    Verdict::Push { repeats: repeats + 1 }
+                    LoopVerdict::Push { repeats: repeats + 1 }
                 }
             }
-            _ => Verdict::Push { repeats: 0 },
+            _ => LoopVerdict::Push { repeats: 0 },
         }
     }
 }
@@ -125,51 +138,58 @@ impl Pipeline {
 mod tests {
     use super::*;
 
-    fn verdict(variables: &str, log: &str, skip_ci: bool) -> Verdict {
+    fn verdict(variables: &str, log: &str, skip_ci: bool) -> LoopVerdict {
         let variable = |name: &str| {
             let mut pairs = variables.split(' ').filter_map(|pair| pair.split_once('='));
             pairs.find(|(key, _)| *key == name).map(|(_, value)| value.to_owned())
         };
-        let edit = Fingerprint { files: "files".into(), command: "command".into() };
+        let edit = Fingerprint { files_hash: "files".into(), command_hash: "command".into() };
         let pipeline = Pipeline::detect(variable, ["main", "chart-push-main"]).unwrap();
         pipeline.verdict(log, &edit, skip_ci, UNIX_EPOCH + Duration::from_secs(100_000))
     }
 
-    const PUSH: Verdict = Verdict::Push { repeats: 0 };
-    const RECENT: &str = "99900 files command 0";
+    const FIRST_PUSH: LoopVerdict = LoopVerdict::Push { repeats: 0 };
+    const RECENT_COMMIT_LOG: &str = "99900 files command 0";
 
     #[test]
     fn only_a_push_of_the_commit_is_a_loop_on_gitlab() {
-        let gitlab = |variables: &str| verdict(&format!("CI_COMMIT_SHA=a1 {variables}"), RECENT, false);
-        assert_eq!(gitlab("CI_PIPELINE_SOURCE=push CI_COMMIT_BRANCH=main CI_COMMIT_TAG="), Verdict::Repeat);
-        assert_eq!(gitlab("CI_PIPELINE_SOURCE=merge_request_event"), Verdict::Repeat);
+        let gitlab_verdict =
+            |variables: &str| verdict(&format!("CI_COMMIT_SHA=a1 {variables}"), RECENT_COMMIT_LOG, false);
+        assert_eq!(
+            gitlab_verdict("CI_PIPELINE_SOURCE=push CI_COMMIT_BRANCH=main CI_COMMIT_TAG="),
+            LoopVerdict::Repeat
+        );
+        assert_eq!(gitlab_verdict("CI_PIPELINE_SOURCE=merge_request_event"), LoopVerdict::Repeat);
         for source in ["schedule", "web", "api", "trigger", "pipeline", "chat"] {
-            assert_eq!(gitlab(&format!("CI_PIPELINE_SOURCE={source}")), PUSH, "{source}");
+            assert_eq!(gitlab_verdict(&format!("CI_PIPELINE_SOURCE={source}")), FIRST_PUSH, "{source}");
         }
-        assert_eq!(gitlab("CI_PIPELINE_SOURCE=push CI_COMMIT_TAG=v2"), PUSH);
-        assert_eq!(gitlab("CI_PIPELINE_SOURCE=push CI_COMMIT_BRANCH=release"), PUSH);
+        assert_eq!(gitlab_verdict("CI_PIPELINE_SOURCE=push CI_COMMIT_TAG=v2"), FIRST_PUSH);
+        assert_eq!(gitlab_verdict("CI_PIPELINE_SOURCE=push CI_COMMIT_BRANCH=release"), FIRST_PUSH);
     }
 
     #[test]
     fn a_commit_of_a_person_or_of_other_files_is_no_loop() {
         for log in ["99900", "99900 other command 0"] {
-            assert_eq!(verdict("CI_COMMIT_SHA=a1 CI_PIPELINE_SOURCE=push", log, false), PUSH);
+            assert_eq!(verdict("CI_COMMIT_SHA=a1 CI_PIPELINE_SOURCE=push", log, false), FIRST_PUSH);
         }
     }
 
     #[test]
     fn jenkins_repeats_only_a_recent_commit_that_it_has_not_built() {
-        assert_eq!(verdict("GIT_COMMIT=a1 GIT_PREVIOUS_COMMIT=a0", RECENT, false), Verdict::Repeat);
-        assert_eq!(verdict("GIT_COMMIT=a1", "99900 files", false), Verdict::Repeat);
-        assert_eq!(verdict("GIT_COMMIT=a1 GIT_PREVIOUS_COMMIT=a1", RECENT, false), PUSH);
-        assert_eq!(verdict("GIT_COMMIT=a1 BUILD_CAUSE=TIMERTRIGGER", RECENT, false), PUSH);
-        assert_eq!(verdict("GIT_COMMIT=a1", "13600 files command 0", false), PUSH);
+        assert_eq!(
+            verdict("GIT_COMMIT=a1 GIT_PREVIOUS_COMMIT=a0", RECENT_COMMIT_LOG, false),
+            LoopVerdict::Repeat
+        );
+        assert_eq!(verdict("GIT_COMMIT=a1", "99900 files", false), LoopVerdict::Repeat);
+        assert_eq!(verdict("GIT_COMMIT=a1 GIT_PREVIOUS_COMMIT=a1", RECENT_COMMIT_LOG, false), FIRST_PUSH);
+        assert_eq!(verdict("GIT_COMMIT=a1 BUILD_CAUSE=TIMERTRIGGER", RECENT_COMMIT_LOG, false), FIRST_PUSH);
+        assert_eq!(verdict("GIT_COMMIT=a1", "13600 files command 0", false), FIRST_PUSH);
     }
 
     #[test]
     fn other_edits_are_pushed_until_the_series_is_too_long() {
-        assert_eq!(verdict("GIT_COMMIT=a1", "99900 files other 3", false), Verdict::Push { repeats: 4 });
-        assert_eq!(verdict("GIT_COMMIT=a1", RECENT, true), Verdict::Push { repeats: 1 });
-        assert_eq!(verdict("GIT_COMMIT=a1", "99900 files other 10", true), Verdict::Runaway);
+        assert_eq!(verdict("GIT_COMMIT=a1", "99900 files other 3", false), LoopVerdict::Push { repeats: 4 });
+        assert_eq!(verdict("GIT_COMMIT=a1", RECENT_COMMIT_LOG, true), LoopVerdict::Push { repeats: 1 });
+        assert_eq!(verdict("GIT_COMMIT=a1", "99900 files other 10", true), LoopVerdict::Runaway);
     }
 }

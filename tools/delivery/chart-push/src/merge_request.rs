@@ -65,8 +65,8 @@ impl<'a> MergeRequestClient<'a> {
         source: &str,
         target: Option<&str>,
     ) -> Result<Vec<MergeRequest>, FailureReason> {
-        let listed = self.query("all", source, target);
-        listed.map_err(|error| {
+        let query_result = self.query("all", source, target);
+        query_result.map_err(|error| {
             FailureReason::new(error.code(), error.kind(), format!("asking {}: {error}", self.url))
         })
     }
@@ -77,9 +77,10 @@ impl<'a> MergeRequestClient<'a> {
         source: &str,
         target: Option<&str>,
     ) -> Result<Vec<MergeRequest>, http_client::Error> {
-        let target =
+        let target_param =
             target.map(|name| format!("&target_branch={}", percent_encode(name, ""))).unwrap_or_default();
-        let url = format!("{}?state={state}&source_branch={}{target}", self.url, percent_encode(source, ""));
+        let url =
+            format!("{}?state={state}&source_branch={}{target_param}", self.url, percent_encode(source, ""));
         let response = self.client.send(&Request::get(&url), self.run_context.deadline)?;
         let mut requests: Vec<MergeRequest> = response.error_for_status()?.json(MAX_RESPONSE_BYTES)?;
         // A fork may have a branch of the same name.
@@ -104,7 +105,7 @@ impl<'a> MergeRequestClient<'a> {
         let create_request = Request::post_json(&self.url, body.to_string());
         let mut backoff = Backoff::new(&self.run_context.stop);
         loop {
-            let result =
+            let create_result =
                 match self.query("opened", source, Some(target)) {
                     Ok(open_requests) => match open_requests.into_iter().next() {
                         Some(existing) => return Ok((existing.web_url, false)),
@@ -114,7 +115,7 @@ impl<'a> MergeRequestClient<'a> {
                     },
                     Err(error) => Err(error),
                 };
-            match result {
+            match create_result {
                 Ok(opened) => return Ok((opened.web_url, true)),
                 // Another writer has just opened the request; the next query finds it.
                 Err(http_client::Error::Status { status: 409, text, .. }) => {

@@ -36,25 +36,27 @@ impl FromStr for Template {
 impl Template {
     /// Renders the message for the changed files, and the values that the command reported setting.
     pub(crate) fn render(&self, files: &[String], values: &[ChartValue], skip_ci: bool) -> String {
-        let names = files.join(", ");
+        let file_names = files.join(", ");
         let assignments: Vec<_> =
             values.iter().map(|value| format!("{} {}", value.field, value.after)).collect();
-        let changes = if assignments.is_empty() { names.clone() } else { assignments.join(", ") };
+        let changes = if assignments.is_empty() { file_names.clone() } else { assignments.join(", ") };
         // A single pass, so that placeholders in substituted text are not expanded.
-        let mut text = String::new();
-        let mut rest = self.0.as_str();
-        while let Some((index, placeholder)) =
-            PLACEHOLDERS.iter().filter_map(|placeholder| Some((rest.find(placeholder)?, *placeholder))).min()
+        let mut message = String::new();
+        let mut remaining_template = self.0.as_str();
+        while let Some((index, placeholder)) = PLACEHOLDERS
+            .iter()
+            .filter_map(|placeholder| Some((remaining_template.find(placeholder)?, *placeholder)))
+            .min()
         {
-            text += &rest[..index];
-            text += if placeholder == PLACEHOLDERS[0] { &names } else { &changes };
-            rest = &rest[index + placeholder.len()..];
+            message += &remaining_template[..index];
+            message += if placeholder == PLACEHOLDERS[0] { &file_names } else { &changes };
+            remaining_template = &remaining_template[index + placeholder.len()..];
         }
-        text += rest;
+        message += remaining_template;
         if skip_ci {
-            text += "\n\n[skip ci]";
+            message += "\n\n[skip ci]";
         }
-        text
+        message
     }
 }
 

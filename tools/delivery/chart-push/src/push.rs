@@ -11,7 +11,7 @@ use process::ProcessExit;
 use crate::Args;
 use crate::git::{Git, History};
 use crate::git_output::PushResult;
-use crate::loop_guard::{self, Fingerprint, MAX_REPEATS, Pipeline, Verdict};
+use crate::loop_guard::{self, Fingerprint, LoopVerdict, MAX_REPEATS, Pipeline};
 use crate::merge_request::{MergeRequest, MergeRequestClient};
 use crate::message;
 use crate::server::Repository;
@@ -37,7 +37,7 @@ enum PushOutcome {
 
 /// The staged result of the command.
 struct Edit {
-    base: String,
+    base_revision: String,
     files: Vec<String>,
     stdout: Vec<u8>,
 }
@@ -59,7 +59,7 @@ impl From<FailureReason> for AttemptError {
 #[derive(Clone, Debug)]
 struct Commit {
     id: String,
-    base: String,
+    base_revision: String,
     files: Vec<String>,
     message: String,
 }
@@ -71,7 +71,7 @@ struct Pusher<'a> {
     /// The branch that the arguments name for the edit.
     branch_name: String,
     /// The starting point of the last attempt.
-    start: Option<StartPoint>,
+    start_point: Option<StartPoint>,
     /// The commit that was pushed last: the server may have it even though its response was lost.
     last_pushed: Option<Commit>,
     /// The standard error of the command's last run.
@@ -98,9 +98,9 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
         }
         Some(Some(name)) => name.clone(),
     };
-    let clone = TempClone::new()?;
+    let temp_clone = TempClone::new()?;
     let git = Git {
-        dir: clone.path(),
+        dir: temp_clone.path(),
         remote_url: repository.remote_url(),
         server: &args.server,
         run_context: &run_context,
@@ -110,7 +110,7 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
         git,
         merge_requests,
         branch_name,
-        start: None,
+        start_point: None,
         last_pushed: None,
         command_stderr: Vec::new(),
     };
@@ -122,9 +122,9 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
 impl Pusher<'_> {
     /// Retries until there is a final outcome or retrying cannot help. Also returns the number of attempts.
     fn run_with_retries(&mut self) -> (Result<PushOutcome, FailureReason>, u32) {
-        let names = [&self.args.branch, &self.branch_name];
-        let checked = names.into_iter().try_for_each(|name| self.git.check_branch_name(name));
-        if let Err(reason) = checked.and_then(|()| self.git.init()) {
+        let branch_names = [&self.args.branch, &self.branch_name];
+        let name_check = branch_names.into_iter().try_for_each(|name| self.git.check_branch_name(name));
+        if let Err(reason) = name_check.and_then(|()| self.git.init()) {
             return (Err(reason), 0);
         }
         let RunContext { stop, deadline } = self.git.run_context;
@@ -158,13 +158,13 @@ impl Pusher<'_> {
 
     /// Fetches the branch, applies the edit to its current state, and pushes the commit.
     fn attempt(&mut self) -> Result<PushOutcome, AttemptError> {
-        let start = self.fetch()?;
-        self.start = Some(start.clone());
-        let tip = start.pending.as_ref().unwrap_or(&start.target);
+        let start_point = self.fetch()?;
+        self.start_point = Some(start_point.clone());
+        let tip = start_point.unmerged_tip.as_ref().unwrap_or(&start_point.target_tip);
         if let Some(commit) = self.last_pushed.take().filter(|commit| self.git.contains(tip, &commit.id)) {
             return Ok(PushOutcome::Pushed(commit));
         }
-        let Edit { base, files, stdout } = match self.edit_from(&start)? {
+        let Edit { base_revision, files, stdout } = match self.edit_from(&start_point)? {
             Ok(edit) => edit,
             Err(outcome) => return Ok(outcome),
         };
@@ -172,16 +172,16 @@ impl Pusher<'_> {
             return Ok(PushOutcome::Unchanged);
         }
         let fingerprint = Fingerprint::new(&files, &self.args.command);
-        let repeats = match self.loop_verdict(&start, &fingerprint)? {
-            Verdict::Push { repeats } => repeats,
-            Verdict::Repeat => {
+        let repeats = match self.loop_verdict(&start_point, &fingerprint)? {
+            LoopVerdict::Push { repeats } => repeats,
+            LoopVerdict::Repeat => {
                 cli::warn(format!(
                     "this pipeline was started by a commit of chart-push and would repeat the same change: {}",
                     files.join(", ")
                 ));
                 return Ok(PushOutcome::Unchanged);
             }
-            Verdict::Runaway => {
+            LoopVerdict::Runaway => {
                 let reason = format!(
                     "{MAX_REPEATS} pipelines in a row ran on a commit of chart-push and pushed again"
                 );
@@ -191,13 +191,13 @@ impl Pusher<'_> {
         };
         let message =
             self.args.message.render(&files, &message::parse_chart_values(&stdout), self.args.skip_ci);
-        let id = self.git.commit(&message, &fingerprint.trailers(repeats), self.args.sign)?;
-        let commit = Commit { id, base, files, message };
+        let commit_id = self.git.commit(&message, &fingerprint.trailers(repeats), self.args.sign)?;
+        let commit = Commit { id: commit_id, base_revision, files, message };
         if self.args.plan {
             return Ok(PushOutcome::Planned(commit));
         }
         self.last_pushed = Some(commit.clone());
-        match self.git.push(&start.branch)? {
+        match self.git.push(&start_point.branch)? {
             PushResult::Accepted => Ok(PushOutcome::Pushed(commit)),
             PushResult::LostRace(reason) => Err(AttemptError::LostRace(reason)),
             PushResult::Rejected(reason) => {
@@ -208,28 +208,33 @@ impl Pusher<'_> {
 
     fn fetch(&self) -> Result<StartPoint, FailureReason> {
         if let Some(requests) = &self.merge_requests {
-            return source_branch::choose(&self.git, requests, &self.branch_name, &self.args.branch);
+            return source_branch::choose_start_point(
+                &self.git,
+                requests,
+                &self.branch_name,
+                &self.args.branch,
+            );
         }
-        let target = self.git.fetch(&self.args.branch, History::Tip)?;
-        Ok(StartPoint { branch: self.branch_name.clone(), target, pending: None })
+        let target_tip = self.git.fetch(&self.args.branch, History::Tip)?;
+        Ok(StartPoint { branch: self.branch_name.clone(), target_tip, unmerged_tip: None })
     }
 
     /// The branch that the edit goes to.
     fn branch(&self) -> &str {
-        self.start.as_ref().map_or(&self.branch_name, |start| &start.branch)
+        self.start_point.as_ref().map_or(&self.branch_name, |start| &start.branch)
     }
 
     /// Edits the target's current files, merged with the pending changes of the source branch.
     fn edit_from(&mut self, start: &StartPoint) -> Result<Result<Edit, PushOutcome>, FailureReason> {
-        let Some(pending) = &start.pending else {
-            self.git.checkout(&start.target)?;
+        let Some(source_tip) = &start.unmerged_tip else {
+            self.git.checkout(&start.target_tip)?;
             return self.edit();
         };
         let message = format!("--message=Merge branch '{}' into {}", self.args.branch, start.branch);
         let sign = self.args.sign;
         let merge = |git: &Git, options: &[&str]| {
-            git.checkout(pending)?;
-            git.merge(&start.target, options, sign)
+            git.checkout(source_tip)?;
+            git.merge(&start.target_tip, options, sign)
         };
         let conflicts = merge(&self.git, &[&message])?;
         if conflicts.is_empty() {
@@ -255,9 +260,9 @@ impl Pusher<'_> {
 
     /// Runs the command in the clone, and stages its changes.
     fn edit(&mut self) -> Result<Result<Edit, PushOutcome>, FailureReason> {
-        let base = self.git.head()?;
+        let base_revision = self.git.head()?;
         Ok(match self.run_command()? {
-            Ok(stdout) => Ok(Edit { files: self.git.stage(&base)?, base, stdout }),
+            Ok(stdout) => Ok(Edit { files: self.git.stage(&base_revision)?, base_revision, stdout }),
             Err(status) => Err(PushOutcome::CommandFailed(status)),
         })
     }
@@ -284,15 +289,16 @@ impl Pusher<'_> {
         Ok(Err(u8::try_from(status).unwrap_or(1)))
     }
 
-    fn loop_verdict(&self, start: &StartPoint, edit: &Fingerprint) -> Result<Verdict, FailureReason> {
+    fn loop_verdict(&self, start: &StartPoint, edit: &Fingerprint) -> Result<LoopVerdict, FailureReason> {
         let pipeline = Pipeline::detect(|name| std::env::var(name).ok(), [&self.args.branch, &start.branch]);
-        let is_tip = |commit: &String| *commit == start.target || start.pending.as_ref() == Some(commit);
+        let is_tip =
+            |commit: &String| *commit == start.target_tip || start.unmerged_tip.as_ref() == Some(commit);
         let Some(pipeline) = pipeline.filter(|pipeline| is_tip(&pipeline.commit)) else {
-            return Ok(Verdict::Push { repeats: 0 });
+            return Ok(LoopVerdict::Push { repeats: 0 });
         };
-        let format = loop_guard::log_format();
+        let log_format = loop_guard::log_format();
         let log =
-            self.git.run_local_text(&["log", "-1", "--no-show-signature", &format, &pipeline.commit])?;
+            self.git.run_local_text(&["log", "-1", "--no-show-signature", &log_format, &pipeline.commit])?;
         Ok(pipeline.verdict(&log, edit, self.args.skip_ci, SystemTime::now()))
     }
 
@@ -366,30 +372,30 @@ impl Pusher<'_> {
 
     /// Opens the merge request if an earlier run was killed after its push.
     fn open_missing_merge_request(&self, record: ChartPush, out: &mut Out) -> cli::Result {
-        let (Some(requests), Some(StartPoint { branch, target, pending: Some(tip) })) =
-            (&self.merge_requests, &self.start)
+        let (Some(requests), Some(StartPoint { branch, target_tip, unmerged_tip: Some(tip) })) =
+            (&self.merge_requests, &self.start_point)
         else {
             return Ok(Answer::Yes);
         };
         let to_error = |reason: FailureReason| {
             Error::unavailable(format!("checking the merge request of {branch}"), reason)
         };
-        if self.git.run_local(&["diff", "--quiet", "HEAD", target]).is_ok() {
+        if self.git.run_local(&["diff", "--quiet", "HEAD", target_tip]).is_ok() {
             return Ok(Answer::Yes);
         }
         if self.args.plan {
-            let existing = requests.list(branch, Some(&self.args.branch)).map_err(to_error)?;
-            let is_open = existing.iter().any(MergeRequest::is_open);
+            let existing_requests = requests.list(branch, Some(&self.args.branch)).map_err(to_error)?;
+            let is_open = existing_requests.iter().any(MergeRequest::is_open);
             if !is_open {
                 cli::warn(format!("{branch} has the edit; its merge request would be opened"));
             }
             return Ok(Answer::from(is_open));
         }
-        let subject = ["log", "-1", "--no-show-signature", "--no-merges", "--format=%s", tip];
+        let subject_args = ["log", "-1", "--no-show-signature", "--no-merges", "--format=%s", tip];
         let (url, is_new) = requests.ensure_open(
             branch,
             &self.args.branch,
-            &self.git.run_local_text(&subject).map_err(to_error)?,
+            &self.git.run_local_text(&subject_args).map_err(to_error)?,
         )?;
         if is_new {
             out.emit(&ChartPush { commit: Some(tip.clone()), merge_request: Some(url), ..record })?;
@@ -399,7 +405,7 @@ impl Pusher<'_> {
 
     fn emit_changes(&self, commit: &Commit, out: &mut Out) -> cli::Result<()> {
         for file in &commit.files {
-            let change = self.git.file_change(&self.args.repo, [&commit.base, &commit.id], file);
+            let change = self.git.file_change(&self.args.repo, [&commit.base_revision, &commit.id], file);
             let to_error = |reason| Error::unavailable(format!("comparing {file}"), reason);
             out.emit(&change.map_err(to_error)?)?;
         }

@@ -49,8 +49,8 @@ impl Repository {
     /// Returns the address to pass to Git. A directory is made absolute, since Git runs in the clone.
     pub(crate) fn remote_url(&self) -> String {
         let is_dir = !self.0.contains("://") && std::path::Path::new(&self.0).is_dir();
-        let absolute = if is_dir { std::fs::canonicalize(&self.0).ok() } else { None };
-        absolute.map_or_else(|| self.0.clone(), |dir| format!("file://{}", dir.display()))
+        let absolute_dir = if is_dir { std::fs::canonicalize(&self.0).ok() } else { None };
+        absolute_dir.map_or_else(|| self.0.clone(), |dir| format!("file://{}", dir.display()))
     }
 
     /// Returns the URL of GitLab's API and the project's path; `None` for a directory.

@@ -9,7 +9,7 @@ use fault::FailureReason;
 use crate::git::{Git, History};
 use crate::merge_request::{MergeRequest, MergeRequestClient};
 
-const SEPARATOR: &str = "--";
+const NUMBER_SEPARATOR: &str = "--";
 
 /// The commits that an edit starts from.
 #[derive(Clone, Debug)]
@@ -17,43 +17,46 @@ pub(crate) struct StartPoint {
     /// The branch to push to.
     pub(crate) branch: String,
     /// The tip of the target branch.
-    pub(crate) target: String,
+    pub(crate) target_tip: String,
     /// The tip of the source branch, if it holds changes that still wait to be merged.
-    pub(crate) pending: Option<String>,
+    pub(crate) unmerged_tip: Option<String>,
 }
 
 /// Fetches the target, and the newest source branch of this name.
-pub(crate) fn choose(
+pub(crate) fn choose_start_point(
     git: &Git,
     requests: &MergeRequestClient,
     name: &str,
     target: &str,
 ) -> Result<StartPoint, FailureReason> {
-    let existing = git.branches(&format!("{name}*"))?;
-    let Some(number) = existing.iter().filter_map(|branch| branch_number(name, branch)).max() else {
+    let existing_branches = git.branches(&format!("{name}*"))?;
+    let Some(number) = existing_branches.iter().filter_map(|branch| branch_number(name, branch)).max() else {
         return Ok(StartPoint {
             branch: name.to_owned(),
-            target: git.fetch(target, History::Tip)?,
-            pending: None,
+            target_tip: git.fetch(target, History::Tip)?,
+            unmerged_tip: None,
         });
     };
     let branch = numbered_name(name, number);
     let target_tip = git.fetch(target, History::Full)?;
-    let tip = match git.fetch(&branch, History::Full) {
+    let source_tip = match git.fetch(&branch, History::Full) {
         // The branch was merged and deleted after it was listed.
         Err(reason) if reason.code == "not_found" => target_tip.clone(),
         fetched => fetched?,
     };
-    if git.contains(&target_tip, &tip) {
-        return Ok(StartPoint { branch, target: target_tip, pending: None });
+    if git.contains(&target_tip, &source_tip) {
+        return Ok(StartPoint { branch, target_tip, unmerged_tip: None });
     }
     // A request may be of an earlier branch of the same name, or completely merged.
     let has_unmerged_commits = |request: &MergeRequest| {
-        request.sha.as_ref().is_none_or(|sha| git.contains(&tip, sha) && !git.contains(&target_tip, sha))
+        request
+            .sha
+            .as_ref()
+            .is_none_or(|sha| git.contains(&source_tip, sha) && !git.contains(&target_tip, sha))
     };
     let mut branch_requests = requests.list(&branch, Some(target))?;
     if branch_requests.iter().any(MergeRequest::is_open) {
-        return Ok(StartPoint { branch, target: target_tip, pending: Some(tip) });
+        return Ok(StartPoint { branch, target_tip, unmerged_tip: Some(source_tip) });
     }
     if name != default_name(target) {
         branch_requests = requests.list(&branch, None)?;
@@ -63,12 +66,12 @@ pub(crate) fn choose(
             cli::verbose(format!("{branch} belongs to {}, and is left as it is", request.web_url));
             StartPoint {
                 branch: numbered_name(name, number.saturating_add(1)),
-                target: target_tip,
-                pending: None,
+                target_tip,
+                unmerged_tip: None,
             }
         }
         // A run was killed between its push and its request, or a person has prepared the branch.
-        None => StartPoint { branch, target: target_tip, pending: Some(tip) },
+        None => StartPoint { branch, target_tip, unmerged_tip: Some(source_tip) },
     })
 }
 
@@ -77,13 +80,13 @@ pub(crate) fn default_name(target: &str) -> String {
 }
 
 fn numbered_name(name: &str, number: u32) -> String {
-    if number == 1 { name.to_owned() } else { format!("{name}{SEPARATOR}{number}") }
+    if number == 1 { name.to_owned() } else { format!("{name}{NUMBER_SEPARATOR}{number}") }
 }
 
 /// The inverse of [`numbered_name`].
 fn branch_number(name: &str, branch: &str) -> Option<u32> {
     let suffix = branch.strip_prefix(name)?;
-    let number = if suffix.is_empty() { 1 } else { suffix.strip_prefix(SEPARATOR)?.parse().ok()? };
+    let number = if suffix.is_empty() { 1 } else { suffix.strip_prefix(NUMBER_SEPARATOR)?.parse().ok()? };
     (number > 0 && numbered_name(name, number) == branch).then_some(number)
 }
 

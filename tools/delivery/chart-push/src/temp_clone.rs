@@ -9,7 +9,7 @@ use cli::Context;
 use files::Lock;
 use tempfile::TempDir;
 
-const PREFIX: &str = "chart-push-";
+const DIR_PREFIX: &str = "chart-push-";
 
 /// The minimum age of a directory to clean up: a newer one may not have its lock yet.
 const MIN_STALE_AGE: Duration = Duration::from_mins(1);
@@ -26,13 +26,13 @@ impl TempClone {
         let context = "creating a folder for the clone";
         let parent = std::env::temp_dir();
         remove_stale_clones(&parent);
-        let dir = tempfile::Builder::new().prefix(PREFIX).tempdir_in(parent).context(context)?;
+        let dir = tempfile::Builder::new().prefix(DIR_PREFIX).tempdir_in(parent).context(context)?;
         let lock = Lock::acquire(&dir.path().join("lock")).context(context)?;
         // A `git push` that outlives this process still needs the directory.
         lock.share_with_children().context(context)?;
-        let clone = Self { dir, _lock: lock };
-        fs::create_dir(clone.path()).context(context)?;
-        Ok(clone)
+        let temp_clone = Self { dir, _lock: lock };
+        fs::create_dir(temp_clone.path()).context(context)?;
+        Ok(temp_clone)
     }
 
     pub(crate) fn path(&self) -> PathBuf {
@@ -49,7 +49,7 @@ fn remove_stale_clones(parent: &Path) {
         let is_old =
             metadata.modified().is_ok_and(|time| time.elapsed().is_ok_and(|age| age > MIN_STALE_AGE));
         let is_own_clone =
-            name.to_string_lossy().starts_with(PREFIX) && metadata.is_dir() && metadata.uid() == uid;
+            name.to_string_lossy().starts_with(DIR_PREFIX) && metadata.is_dir() && metadata.uid() == uid;
         if is_own_clone && is_old && Lock::acquire(&path.join("lock")).is_ok() {
             let _ = fs::remove_dir_all(&path);
         }
@@ -70,17 +70,20 @@ mod tests {
             fs::create_dir(&path).unwrap();
             path
         };
-        let (stale, locked, new, unrelated) = (
+        let (stale_dir, locked_dir, recent_dir, unrelated_dir) = (
             create_dir("chart-push-a"),
             create_dir("chart-push-b"),
             create_dir("chart-push-c"),
             create_dir("other"),
         );
-        let _held = Lock::acquire(&locked.join("lock")).unwrap();
-        for old in [&stale, &locked, &unrelated] {
+        let _held = Lock::acquire(&locked_dir.join("lock")).unwrap();
+        for old in [&stale_dir, &locked_dir, &unrelated_dir] {
             File::open(old).unwrap().set_modified(SystemTime::now() - 2 * MIN_STALE_AGE).unwrap();
         }
         remove_stale_clones(parent.path());
-        assert_eq!([&stale, &locked, &new, &unrelated].map(|path| path.exists()), [false, true, true, true]);
+        assert_eq!(
+            [&stale_dir, &locked_dir, &recent_dir, &unrelated_dir].map(|path| path.exists()),
+            [false, true, true, true]
+        );
     }
 }
