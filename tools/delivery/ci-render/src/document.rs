@@ -16,11 +16,11 @@ pub(crate) struct Pipeline {
     pub(crate) stages: Vec<Stage>,
 }
 
-/// A stage of the pipeline.
+/// A named group of commands, rendered as one Jenkins stage or one GitLab job.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Stage {
     pub(crate) name: String,
-    pub(crate) run: Vec<String>,
+    pub(crate) commands: Vec<String>,
     pub(crate) image: Option<String>,
     pub(crate) environment: Vec<(String, String)>,
     pub(crate) secrets: Vec<Secret>,
@@ -61,9 +61,9 @@ impl Secret {
 
 /// Parses a document, and reports all of its problems at once.
 pub(crate) fn parse(text: &str) -> Result<Pipeline, Vec<Problem>> {
-    let tree = yaml::parse(text)?;
+    let yaml_tree = yaml::parse(text)?;
     let problems = Problems::default();
-    let pipeline = parse_pipeline(&Field::root(&tree, &problems));
+    let pipeline = parse_pipeline(&Field::root(&yaml_tree, &problems));
     match pipeline {
         Some(pipeline) if problems.is_empty() => Ok(pipeline),
         _ => Err(problems.into_sorted()),
@@ -75,11 +75,11 @@ fn parse_pipeline(root: &Field) -> Option<Pipeline> {
     let agent = keys.optional("agent", parse_name);
     let timeout = keys.optional_or("timeout", Duration::from_hours(1), parse_duration);
     let environment = keys.optional_or("environment", Vec::new(), parse_environment);
-    let names = std::cell::RefCell::new(BTreeSet::new());
+    let stage_names = std::cell::RefCell::new(BTreeSet::new());
     let stages = keys.required("stages", |list| {
         let stages = list.list(|field| {
             let stage = parse_stage(field)?;
-            if !names.borrow_mut().insert(stage.name.clone()) {
+            if !stage_names.borrow_mut().insert(stage.name.clone()) {
                 field.report(format!("two stages are named {}", stage.name));
             }
             Some(stage)
@@ -96,7 +96,7 @@ fn parse_pipeline(root: &Field) -> Option<Pipeline> {
 fn parse_stage(field: &Field) -> Option<Stage> {
     let mut keys = field.mapping()?;
     let name = keys.required("name", parse_stage_name);
-    let run = keys.required("run", parse_commands);
+    let commands = keys.required("run", parse_commands);
     let image = keys.optional("image", |field| {
         field.parse::<oci::Reference>()?;
         field.text()
@@ -117,7 +117,7 @@ fn parse_stage(field: &Field) -> Option<Stage> {
     keys.finish();
     Some(Stage {
         name: name?,
-        run: run?,
+        commands: commands?,
         image,
         environment,
         secrets,
@@ -147,11 +147,11 @@ fn parse_stage_name(field: &Field) -> Option<String> {
 /// Parses a string or a list of strings; none may be empty.
 fn parse_strings(field: &Field) -> Option<Vec<String>> {
     let parse_item = |field: &Field| {
-        let text = field.text()?;
-        if text.trim().is_empty() {
+        let item_text = field.text()?;
+        if item_text.trim().is_empty() {
             field.report("it is empty");
         }
-        Some(text)
+        Some(item_text)
     };
     match field.value() {
         Value::List(_) => field.list(parse_item),
@@ -173,12 +173,12 @@ fn parse_commands(field: &Field) -> Option<Vec<String>> {
 
 fn parse_environment(field: &Field) -> Option<Vec<(String, String)>> {
     let entries = field.entries()?.into_iter().filter_map(|(name, field)| {
-        let value = field.text()?;
+        let variable_value = field.text()?;
         check_variable_name(name, &field);
-        if value.contains('$') {
+        if variable_value.contains('$') {
             field.report_with_hint("Jenkins and GitLab treat $ differently here", "set it in `run`");
         }
-        Some((name.to_owned(), value))
+        Some((name.to_owned(), variable_value))
     });
     Some(entries.collect())
 }
@@ -216,20 +216,20 @@ fn parse_secrets(field: &Field) -> Option<Vec<Secret>> {
 
 /// Parses a non-empty name without whitespace.
 fn parse_name(field: &Field) -> Option<String> {
-    let text = field.text()?;
-    if text.is_empty() || text.contains(char::is_whitespace) {
+    let name = field.text()?;
+    if name.is_empty() || name.contains(char::is_whitespace) {
         field.report("expected a name without blanks");
         return None;
     }
-    Some(text)
+    Some(name)
 }
 
 fn parse_duration(field: &Field) -> Option<Duration> {
-    let time = values::parse_duration(&field.text()?).filter(|time| time.as_secs() > 0);
-    if time.is_none() {
+    let duration = values::parse_duration(&field.text()?).filter(|duration| duration.as_secs() > 0);
+    if duration.is_none() {
         field.report("not a duration such as 90s or 20m");
     }
-    time
+    duration
 }
 
 fn parse_paths(field: &Field) -> Option<Vec<String>> {
@@ -267,20 +267,20 @@ mod tests {
 
     #[test]
     fn run_accepts_a_string_or_a_list() {
-        let single = parse("stages: [{name: a, run: make}]").unwrap();
-        assert_eq!(parse("stages: [{name: a, run: [make]}]").unwrap(), single);
+        let from_string = parse("stages: [{name: a, run: make}]").unwrap();
+        assert_eq!(parse("stages: [{name: a, run: [make]}]").unwrap(), from_string);
     }
 
     #[test]
     fn rejects_a_stage_that_never_runs_at_its_line() {
-        for (rest, expected) in [
+        for (stage_option, expected) in [
             ("branches: []", "never run"),
             ("branches: refs/heads/main", "never run"),
             ("tags: 'v 1'", "never run"),
             ("tries: 0", "from 1 to 3"),
             ("timeout: 0s", "not a duration"),
         ] {
-            let messages = errors(&format!("stages:\n  - name: a\n    run: make\n    {rest}\n"));
+            let messages = errors(&format!("stages:\n  - name: a\n    run: make\n    {stage_option}\n"));
             assert!(
                 messages.len() == 1 && messages[0].starts_with("line 4 ") && messages[0].contains(expected),
                 "{messages:?}"

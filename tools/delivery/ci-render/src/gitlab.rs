@@ -27,7 +27,7 @@ const RESERVED_KEYWORDS: [&str; 14] = [
 
 /// The start of every file. Branch pushes and new tags start a pipeline; a merge request shows the pipeline
 /// of its branch, and starts no second one.
-const HEADER: &str = "\
+const FILE_HEADER: &str = "\
 # Rendered by ci-render: change its document, not this file.
 workflow:
   rules:
@@ -36,16 +36,16 @@ workflow:
 ";
 
 pub(crate) fn render(pipeline: &Pipeline) -> String {
-    let mut text = HEADER.to_owned();
-    let names: Vec<_> = pipeline.stages.iter().map(|stage| name_scalar(&stage.name)).collect();
-    text += &format!("stages: [{}]\n", names.join(", "));
-    text += &format!("default:\n  timeout: {}\n", format_duration(pipeline.timeout));
+    let mut gitlab_yaml = FILE_HEADER.to_owned();
+    let stage_names: Vec<_> = pipeline.stages.iter().map(|stage| name_scalar(&stage.name)).collect();
+    gitlab_yaml += &format!("stages: [{}]\n", stage_names.join(", "));
+    gitlab_yaml += &format!("default:\n  timeout: {}\n", format_duration(pipeline.timeout));
     if let Some(label) = &pipeline.agent {
-        text += &format!("  tags: [{}]\n", yaml_string(label));
+        gitlab_yaml += &format!("  tags: [{}]\n", yaml_string(label));
     }
-    text += &render_variables("", &pipeline.environment);
-    pipeline.stages.iter().for_each(|stage| text += &render_stage(stage));
-    text
+    gitlab_yaml += &render_variables("", &pipeline.environment);
+    pipeline.stages.iter().for_each(|stage| gitlab_yaml += &render_stage(stage));
+    gitlab_yaml
 }
 
 fn render_stage(stage: &Stage) -> String {
@@ -54,31 +54,35 @@ fn render_stage(stage: &Stage) -> String {
     } else {
         name_scalar(&stage.name)
     };
-    let mut text = format!("\n{job}:\n  stage: {}\n", name_scalar(&stage.name));
+    let mut job_yaml = format!("\n{job}:\n  stage: {}\n", name_scalar(&stage.name));
     if let Some(image) = &stage.image {
-        text += &format!("  image:\n    name: {}\n    entrypoint: [\"\"]\n", yaml_string(image));
+        job_yaml += &format!("  image:\n    name: {}\n    entrypoint: [\"\"]\n", yaml_string(image));
     }
     if let Some(limit) = stage.timeout {
-        text += &format!("  timeout: {}\n", format_duration(limit));
+        job_yaml += &format!("  timeout: {}\n", format_duration(limit));
     }
     if stage.tries > 1 {
-        text += &format!("  retry: {}\n", stage.tries - 1);
+        job_yaml += &format!("  retry: {}\n", stage.tries - 1);
     }
     let ref_patterns = [("BRANCH", &stage.branches), ("TAG", &stage.tags)];
     let rules: Vec<_> = ref_patterns
         .iter()
         .flat_map(|(kind, patterns)| patterns.iter().map(|pattern| render_rule(kind, pattern)))
         .collect();
-    text += &render_list("  ", "rules", &rules);
-    text += &render_variables("  ", &stage.environment);
+    job_yaml += &render_list("  ", "rules", &rules);
+    job_yaml += &render_variables("  ", &stage.environment);
     // The shell's error names the missing variable, and never prints a secret's value.
     let require_variable =
         |name: &String| format!("test \"${{{name}:?is no variable of this project, or a protected one}}\"");
     let secrets: Vec<_> = stage.secrets.iter().flat_map(Secret::variables).collect();
-    text += &render_list("  ", "before_script", &secrets.iter().map(require_variable).collect::<Vec<_>>());
-    text +=
-        &render_list("  ", "script", &stage.run.iter().map(|run| command_scalar(run)).collect::<Vec<_>>());
-    text + &render_artifacts(stage)
+    job_yaml +=
+        &render_list("  ", "before_script", &secrets.iter().map(require_variable).collect::<Vec<_>>());
+    job_yaml += &render_list(
+        "  ",
+        "script",
+        &stage.commands.iter().map(|run| command_scalar(run)).collect::<Vec<_>>(),
+    );
+    job_yaml + &render_artifacts(stage)
 }
 
 fn render_rule(kind: &str, pattern: &str) -> String {
@@ -98,16 +102,16 @@ fn render_artifacts(stage: &Stage) -> String {
     if stage.artifacts.is_empty() && stage.junit.is_empty() {
         return String::new();
     }
-    let mut text = "  artifacts:\n".to_owned();
+    let mut artifacts_yaml = "  artifacts:\n".to_owned();
     if !stage.junit.is_empty() {
-        text += "    when: always\n";
+        artifacts_yaml += "    when: always\n";
     }
-    text += &render_list("    ", "paths", &paths(&stage.artifacts));
+    artifacts_yaml += &render_list("    ", "paths", &paths(&stage.artifacts));
     if !stage.junit.is_empty() {
-        text += "    reports:\n";
-        text += &render_list("      ", "junit", &paths(&stage.junit));
+        artifacts_yaml += "    reports:\n";
+        artifacts_yaml += &render_list("      ", "junit", &paths(&stage.junit));
     }
-    text
+    artifacts_yaml
 }
 
 fn render_variables(indent: &str, variables: &[(String, String)]) -> String {
@@ -139,8 +143,8 @@ fn command_scalar(text: &str) -> String {
             && !line.ends_with(':');
         return if is_plain { line.to_owned() } else { yaml_string(line) };
     }
-    let indented = |line: &&str| if line.is_empty() { "\n".to_owned() } else { format!("\n      {line}") };
-    format!("|-{}", lines.iter().map(indented).collect::<String>())
+    let indent_line = |line: &&str| if line.is_empty() { "\n".to_owned() } else { format!("\n      {line}") };
+    format!("|-{}", lines.iter().map(indent_line).collect::<String>())
 }
 
 /// Quotes a name if Ruby's YAML parser would read it as a boolean or null.

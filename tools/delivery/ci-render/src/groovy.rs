@@ -36,9 +36,9 @@ mod tests {
     proptest! {
         #[test]
         fn content_cannot_close_the_quotes(inner in "[\\\\'$a\n]*") {
-            let quoted = quote_script(&inner);
-            let inside = quoted.trim_matches('\'').replace("\\\\", "").replace("\\'", "");
-            prop_assert!(!inside.contains('\''), "{quoted}");
+            let quoted_script = quote_script(&inner);
+            let unescaped_content = quoted_script.trim_matches('\'').replace("\\\\", "").replace("\\'", "");
+            prop_assert!(!unescaped_content.contains('\''), "{quoted_script}");
         }
     }
 }

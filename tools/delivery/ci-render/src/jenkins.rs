@@ -12,13 +12,13 @@ const PIPEFAIL_PRELUDE: &str =
 /// Writes nested, indented blocks.
 #[derive(Default)]
 struct BlockWriter {
-    text: String,
+    output: String,
     depth: usize,
 }
 
 impl BlockWriter {
     fn line(&mut self, line: &str) {
-        self.text += &format!("{:1$}{line}\n", "", self.depth * 4);
+        self.output += &format!("{:1$}{line}\n", "", self.depth * 4);
     }
 
     fn block(&mut self, head: &str, inner: impl FnOnce(&mut Self)) {
@@ -52,7 +52,7 @@ pub(crate) fn render(pipeline: &Pipeline) -> String {
             pipeline.stages.iter().for_each(|stage| write_stage(writer, stage));
         });
     });
-    writer.text
+    writer.output
 }
 
 fn write_stage(writer: &mut BlockWriter, stage: &Stage) {
@@ -81,13 +81,14 @@ fn write_stage(writer: &mut BlockWriter, stage: &Stage) {
         }
         write_environment(writer, &stage.environment);
         writer.block("steps", |writer| {
-            let run = format!("sh {}", groovy::quote_script(&stage_script(stage)));
+            let sh_step = format!("sh {}", groovy::quote_script(&stage_script(stage)));
             if stage.secrets.is_empty() {
-                writer.line(&run);
+                writer.line(&sh_step);
             } else {
                 let secrets: Vec<_> = stage.secrets.iter().map(credential_binding).collect();
-                writer
-                    .block(&format!("withCredentials([{}])", secrets.join(", ")), |writer| writer.line(&run));
+                writer.block(&format!("withCredentials([{}])", secrets.join(", ")), |writer| {
+                    writer.line(&sh_step);
+                });
             }
         });
         write_post(writer, stage);
@@ -97,10 +98,10 @@ fn write_stage(writer: &mut BlockWriter, stage: &Stage) {
 /// Returns the stage's shell script. GitLab's shell fails if any command in a pipe fails; Jenkins' needs
 /// `pipefail` for that. Debian's `sh` lacks the option, so the script then switches to bash.
 fn stage_script(stage: &Stage) -> String {
-    let commands = stage.run.join("\n");
+    let commands = stage.commands.join("\n");
     let has_pipe = commands.replace("||", "").contains('|');
-    let head = if has_pipe { PIPEFAIL_PRELUDE } else { "" };
-    format!("{head}{commands}")
+    let prelude = if has_pipe { PIPEFAIL_PRELUDE } else { "" };
+    format!("{prelude}{commands}")
 }
 
 /// Writes the `when` block, which Jenkins evaluates before it pulls the image.

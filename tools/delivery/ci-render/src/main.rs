@@ -110,25 +110,29 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let pipeline = args.document.parse_document(document::parse)?;
-    let text = match args.target {
+    let rendered_text = match args.target {
         Target::Jenkins => jenkins::render(&pipeline),
         Target::Gitlab => gitlab::render(&pipeline),
     };
     if let Some(path) = &args.check {
         // Ignore line endings and a byte order mark, which an editor may have changed.
-        let existing = Input::File(path.clone()).read_text(MAX_FILE_BYTES)?.replace("\r\n", "\n");
-        if existing == text {
+        let existing_text = Input::File(path.clone()).read_text(MAX_FILE_BYTES)?.replace("\r\n", "\n");
+        if existing_text == rendered_text {
             return Ok(Answer::Yes);
         }
-        out.emit(&file_transaction::text_change(&path.display().to_string(), &existing, &text))?;
+        out.emit(&file_transaction::text_change(
+            &path.display().to_string(),
+            &existing_text,
+            &rendered_text,
+        ))?;
         return Ok(Answer::No);
     }
     match &args.out {
         Some(path) => {
             let context = format!("writing {}", path.display());
-            files::replace(path, text.as_bytes(), &Attributes::mode(0o644)).context(context)?;
+            files::replace(path, rendered_text.as_bytes(), &Attributes::mode(0o644)).context(context)?;
         }
-        None => out.write(text.as_bytes())?,
+        None => out.write(rendered_text.as_bytes())?,
     }
     Ok(Answer::Yes)
 }

@@ -20,16 +20,18 @@ pub(crate) fn check(pattern: &str) -> Result<(), &'static str> {
 /// Translates a pattern into a regular expression for GitLab (RE2) and Jenkins (Java).
 pub(crate) fn to_regex(pattern: &str) -> String {
     let mut regex = String::from("^");
-    let mut rest = pattern;
-    while let Some(first) = rest.chars().next() {
-        let (consumed, replacement) = match first {
-            '*' if rest.starts_with("**") => (2, ".*".to_owned()),
+    let mut remaining_pattern = pattern;
+    while let Some(next_char) = remaining_pattern.chars().next() {
+        let (consumed_bytes, replacement) = match next_char {
+            '*' if remaining_pattern.starts_with("**") => (2, ".*".to_owned()),
             '*' => (1, "[^\\/]*".to_owned()),
-            _ if first.is_alphanumeric() || "-_".contains(first) => (first.len_utf8(), first.to_string()),
-            _ => (first.len_utf8(), format!("\\{first}")),
+            _ if next_char.is_alphanumeric() || "-_".contains(next_char) => {
+                (next_char.len_utf8(), next_char.to_string())
+            }
+            _ => (next_char.len_utf8(), format!("\\{next_char}")),
         };
         regex += &replacement;
-        rest = &rest[consumed..];
+        remaining_pattern = &remaining_pattern[consumed_bytes..];
     }
     regex + "$"
 }
