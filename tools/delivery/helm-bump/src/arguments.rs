@@ -5,7 +5,7 @@ use oci::Reference;
 use crate::path::Path;
 use crate::unset;
 
-const INCOMPLETE: &str = "it is incomplete: is a variable unset?";
+const INCOMPLETE_MESSAGE: &str = "it is incomplete: is a variable unset?";
 
 /// Parses the `PLACE=TEXT` of `--set` and `--set-literal`.
 pub(crate) fn parse_assignment(text: &str) -> Result<(Path, String), String> {
@@ -19,14 +19,14 @@ pub(crate) fn parse_assignment(text: &str) -> Result<(Path, String), String> {
 
 /// Accepts a version unless it looks like the result of an unset variable.
 pub(crate) fn parse_version(text: &str) -> Result<String, &'static str> {
-    if version::is_incomplete(text) { Err(INCOMPLETE) } else { Ok(text.to_owned()) }
+    if version::is_incomplete(text) { Err(INCOMPLETE_MESSAGE) } else { Ok(text.to_owned()) }
 }
 
 /// Parses an image reference, which must have a tag or a digest.
 pub(crate) fn parse_image(text: &str) -> Result<Reference, String> {
     match Reference::split(text) {
         (_, None, None) => Err(format!("`{text}` has neither a tag nor a digest")),
-        _ if unset::is_incomplete_image(text) => Err(INCOMPLETE.to_owned()),
+        _ if unset::is_incomplete_image(text) => Err(INCOMPLETE_MESSAGE.to_owned()),
         _ => text.parse().map_err(|error: oci::Error| error.to_string()),
     }
 }
@@ -35,7 +35,7 @@ pub(crate) fn parse_image(text: &str) -> Result<Reference, String> {
 pub(crate) fn parse_policy(text: &str) -> Result<(String, Reference), String> {
     let (name, image) = text.split_once('=').ok_or("use NAMESPACE:NAME=IMAGE")?;
     if name.split(':').any(str::is_empty) {
-        return Err(INCOMPLETE.to_owned());
+        return Err(INCOMPLETE_MESSAGE.to_owned());
     }
     Ok((name.to_owned(), parse_image(image)?))
 }

@@ -33,20 +33,20 @@ pub(crate) fn edit(
     app_version: Option<&str>,
     bump: Option<Bump>,
 ) -> cli::Result<()> {
-    let key = |key: &str| Path(vec![Step::Key(key.to_owned())]);
+    let key_path = |key_path: &str| Path(vec![Step::Key(key_path.to_owned())]);
     if let Some(version) = app_version {
         match root.get("appVersion") {
-            Some(node) => editor.set_string(&key("appVersion"), node, version)?,
-            None => editor.create(&key("appVersion"), version)?,
+            Some(node) => editor.set_string(&key_path("appVersion"), node, version)?,
+            None => editor.create(&key_path("appVersion"), version)?,
         }
     }
     if let (Some(bump), Some(node)) = (bump, root.get("version")) {
-        let old = node.text().unwrap_or_default();
-        let Some(version) = bump_version(old, bump) else {
-            let reason = format!("line {}: `{old}` is not a version such as 1.2.3", node.line);
+        let old_version = node.text().unwrap_or_default();
+        let Some(version) = bump_version(old_version, bump) else {
+            let reason = format!("line {}: `{old_version}` is not a version such as 1.2.3", node.line);
             return Err(Error::invalid("raising the chart's version", reason));
         };
-        editor.set_string(&key("version"), node, &version)?;
+        editor.set_string(&key_path("version"), node, &version)?;
     }
     Ok(())
 }

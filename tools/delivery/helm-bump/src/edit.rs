@@ -5,7 +5,7 @@ use delivery_records::ChartValue;
 use oci::Reference;
 use yaml_edit::{Edits, Node, Stream, Style, Value};
 
-use crate::image::{self, Layout, LocatedNode, MarkerField};
+use crate::image::{self, LocatedNode, MarkerField, ReferenceLayout};
 use crate::path::{LookupError, Path, Step, escape_key};
 use crate::{readers, unset};
 
@@ -13,7 +13,7 @@ use crate::{readers, unset};
 #[derive(Clone, Debug)]
 pub(crate) struct Assignment {
     pub(crate) path: Path,
-    pub(crate) text: String,
+    pub(crate) new_value: String,
     /// Whether the text is accepted even if it looks incomplete.
     pub(crate) is_literal: bool,
 }
@@ -21,22 +21,22 @@ pub(crate) struct Assignment {
 impl Assignment {
     /// Refuses a text that is the likely result of an unset variable. `old` is the value that it replaces.
     pub(crate) fn check(&self, old: Option<&str>) -> cli::Result<()> {
-        let Self { path, text, is_literal } = self;
-        let reason = match text.trim() {
+        let Self { path, new_value, is_literal } = self;
+        let reason = match new_value.trim() {
             _ if *is_literal => return Ok(()),
             "" => "the value is empty".to_owned(),
-            _ if unset::lacks_part(path, old, text) => format!("`{text}` is incomplete"),
+            _ if unset::lacks_part(path, old, new_value) => format!("`{new_value}` is incomplete"),
             _ => return Ok(()),
         };
         Err(Error::invalid(format!("reading --set {path}"), format!("{reason}: is a variable unset?"))
-            .hint(format!("if you mean it, use --set-literal {path}={text}")))
+            .hint(format!("if you mean it, use --set-literal {path}={new_value}")))
     }
 }
 
 /// The requested edits of values files.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ValueEdits {
-    pub(crate) sets: Vec<Assignment>,
+    pub(crate) assignments: Vec<Assignment>,
     pub(crate) images: Vec<Reference>,
     /// Flux image policies, each with the image to set.
     pub(crate) policies: Vec<(String, Reference)>,
@@ -49,7 +49,7 @@ pub(crate) struct ValueEdits {
 /// One flag for each requested edit, set once it has matched in some file.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct MatchedEdits {
-    pub(crate) sets: Vec<bool>,
+    pub(crate) assignments: Vec<bool>,
     pub(crate) images: Vec<bool>,
     pub(crate) policies: Vec<bool>,
 }
@@ -58,7 +58,7 @@ impl MatchedEdits {
     /// Starts with every edit unmatched.
     pub(crate) fn new(edits: &ValueEdits) -> Self {
         Self {
-            sets: vec![false; edits.sets.len()],
+            assignments: vec![false; edits.assignments.len()],
             images: vec![false; edits.images.len()],
             policies: vec![false; edits.policies.len()],
         }
@@ -70,14 +70,20 @@ pub(crate) struct Editor<'s, 't> {
     file: &'s str,
     stream: &'s Stream<'t>,
     edits: Edits<'s, 't>,
-    values: Vec<ChartValue>,
+    changed_values: Vec<ChartValue>,
     /// The offsets of the values that this run empties.
-    cleared: Vec<usize>,
+    cleared_offsets: Vec<usize>,
 }
 
 impl<'s, 't> Editor<'s, 't> {
     pub(crate) fn new(file: &'s str, stream: &'s Stream<'t>) -> Self {
-        Self { file, stream, edits: Edits::new(stream), values: Vec::new(), cleared: Vec::new() }
+        Self {
+            file,
+            stream,
+            edits: Edits::new(stream),
+            changed_values: Vec::new(),
+            cleared_offsets: Vec::new(),
+        }
     }
 
     fn error_context(&self) -> String {
@@ -104,7 +110,7 @@ impl<'s, 't> Editor<'s, 't> {
 
     fn record_change(&mut self, path: &Path, node: &Node, text: &str, edits_before: usize) {
         if self.edits.len() > edits_before {
-            self.values.push(ChartValue {
+            self.changed_values.push(ChartValue {
                 file: self.file.to_owned(),
                 line: node.line,
                 field: path.to_string(),
@@ -116,8 +122,8 @@ impl<'s, 't> Editor<'s, 't> {
 
     /// Applies the edits that match in this file, and marks them in `matched`.
     pub(crate) fn apply(&mut self, edits: &ValueEdits, matched: &mut MatchedEdits) -> cli::Result<()> {
-        for (index, assignment) in edits.sets.iter().enumerate() {
-            matched.sets[index] |= self.apply_assignment(assignment)?;
+        for (index, assignment) in edits.assignments.iter().enumerate() {
+            matched.assignments[index] |= self.apply_assignment(assignment)?;
         }
         for (index, image) in edits.images.iter().enumerate() {
             matched.images[index] |= self.set_image(image, edits.all_occurrences)?;
@@ -129,9 +135,10 @@ impl<'s, 't> Editor<'s, 't> {
     }
 
     fn apply_assignment(&mut self, assignment: &Assignment) -> cli::Result<bool> {
-        let Assignment { path, text, .. } = assignment;
+        let Assignment { path, new_value, .. } = assignment;
         // Helm reads numbers as floats, and renders 20260131 as 2.0260131e+07.
-        let is_long_version = unset::is_version_key(path) && text.len() > 6 && text.parse::<u64>().is_ok();
+        let is_long_version =
+            unset::is_version_key(path) && new_value.len() > 6 && new_value.parse::<u64>().is_ok();
         let mut is_matched = false;
         for document in &self.stream.documents {
             let node = match find_helm_parameter(&document.root, path) {
@@ -141,18 +148,18 @@ impl<'s, 't> Editor<'s, 't> {
             match node {
                 Ok(node) => {
                     assignment.check(node.text())?;
-                    if text.is_empty() {
-                        self.cleared.push(node.range.start);
+                    if new_value.is_empty() {
+                        self.cleared_offsets.push(node.range.start);
                     }
-                    let is_text = || serde_json::from_str::<serde_json::Value>(text).is_err();
+                    let is_text = || serde_json::from_str::<serde_json::Value>(new_value).is_err();
                     if is_long_version || self.is_json_literal(node) && is_text() {
-                        self.set_string(path, node, text)?;
+                        self.set_string(path, node, new_value)?;
                     } else {
                         let edits_before = self.edits.len();
                         self.edits
-                            .set_preserving_type(node, text)
+                            .set_preserving_type(node, new_value)
                             .context(format!("editing {}: {path}", self.file))?;
-                        self.record_change(path, node, text, edits_before);
+                        self.record_change(path, node, new_value, edits_before);
                     }
                     is_matched = true;
                 }
@@ -172,8 +179,8 @@ impl<'s, 't> Editor<'s, 't> {
         let Some(document) = self.stream.documents.first().filter(|document| !document.root.is_null()) else {
             return self.create_in_empty_file(path, text);
         };
-        if let Some(last) = helm_parameters(&document.root).flat_map(Node::items).last() {
-            return self.create_parameter(last, path, text);
+        if let Some(last_parameter) = helm_parameters(&document.root).flat_map(Node::items).last() {
+            return self.create_parameter(last_parameter, path, text);
         }
         if let Some(kind) = readers::rejects_top_level_key(&document.root, path) {
             return reject(&format!("the kind {kind} has no such key: give the full path, from spec on"));
@@ -186,11 +193,11 @@ impl<'s, 't> Editor<'s, 't> {
             self.insert_flow_entry(parent, &keys, path, text);
             return Ok(());
         }
-        let Some((first, _)) = parent.entries().first() else {
+        let Some((first_key, _)) = parent.entries().first() else {
             return reject("no mapping to add the key to");
         };
-        let line = self.stream.line_range(first.line);
-        let indent = &self.stream.text[line.start..first.range.start.max(line.start)];
+        let line = self.stream.line_range(first_key.line);
+        let indent = &self.stream.text[line.start..first_key.range.start.max(line.start)];
         if !indent.chars().all(|letter| letter == ' ' || letter == '-') {
             return reject("the mapping starts in the middle of a line: add the key by hand");
         }
@@ -207,11 +214,18 @@ impl<'s, 't> Editor<'s, 't> {
                 format!("{path}: list items cannot be created"),
             ));
         };
-        let old = self.stream.text;
-        let end = if old.is_empty() || old.ends_with('\n') { "" } else { self.stream.line_ending() };
+        let existing_text = self.stream.text;
+        let missing_newline = if existing_text.is_empty() || existing_text.ends_with('\n') {
+            ""
+        } else {
+            self.stream.line_ending()
+        };
         let lines = nested_key_lines(0, &keys, text);
-        let new = lines.join(self.stream.line_ending());
-        self.edits.replace(old.len()..old.len(), format!("{end}{new}{}", self.stream.line_ending()));
+        let added_text = lines.join(self.stream.line_ending());
+        self.edits.replace(
+            existing_text.len()..existing_text.len(),
+            format!("{missing_newline}{added_text}{}", self.stream.line_ending()),
+        );
         let line = self.stream.line_count() + u32::try_from(lines.len()).unwrap_or(u32::MAX);
         self.record_creation(line, path, text);
         Ok(())
@@ -220,19 +234,23 @@ impl<'s, 't> Editor<'s, 't> {
     /// Adds a key to a flow mapping (in braces) or to an empty value.
     fn insert_flow_entry(&mut self, parent: &Node, keys: &[&str], path: &Path, text: &str) {
         let is_json = self.stream.text.trim_start().starts_with('{');
-        let mut pair = String::new();
+        let mut entry_text = String::new();
         for key in keys.iter().rev() {
-            let value = if pair.is_empty() { yaml_edit::double_quote(text) } else { format!("{{{pair}}}") };
+            let value = if entry_text.is_empty() {
+                yaml_edit::double_quote(text)
+            } else {
+                format!("{{{entry_text}}}")
+            };
             let key = if is_json { yaml_edit::double_quote(key) } else { format_key(key) };
-            pair = format!("{key}: {value}");
+            entry_text = format!("{key}: {value}");
         }
         if let Some((key, value)) = parent.entries().last() {
             let end = key.range.end.max(value.range.end);
-            self.edits.replace(end..end, format!(", {pair}"));
+            self.edits.replace(end..end, format!(", {entry_text}"));
             self.record_creation(self.stream.line_at(end), path, text);
         } else {
             let separator = if parent.range.is_empty() { " " } else { "" };
-            self.edits.replace(parent.range.clone(), format!("{separator}{{{pair}}}"));
+            self.edits.replace(parent.range.clone(), format!("{separator}{{{entry_text}}}"));
             self.record_creation(parent.line, path, text);
         }
     }
@@ -264,7 +282,7 @@ impl<'s, 't> Editor<'s, 't> {
 
     /// Records a newly created value.
     fn record_creation(&mut self, line: u32, path: &Path, text: &str) {
-        self.values.push(ChartValue {
+        self.changed_values.push(ChartValue {
             file: self.file.to_owned(),
             line,
             field: path.to_string(),
@@ -286,10 +304,10 @@ impl<'s, 't> Editor<'s, 't> {
         }
         for occurrence in &occurrences {
             match &occurrence.layout {
-                Layout::Combined(node) => {
+                ReferenceLayout::Combined(node) => {
                     self.set_string(&occurrence.path, node, &with_new_version(node, image))?;
                 }
-                Layout::Split { tag, digest } => {
+                ReferenceLayout::Split { tag, digest } => {
                     self.set_tag_and_digest(tag.as_ref(), digest.as_ref(), image)?;
                 }
             }
@@ -304,7 +322,8 @@ impl<'s, 't> Editor<'s, 't> {
         image: &Reference,
     ) -> cli::Result<()> {
         let is_pinned = digest.is_some_and(|(_, node)| {
-            node.text().is_some_and(|text| !text.is_empty()) && !self.cleared.contains(&node.range.start)
+            node.text().is_some_and(|text| !text.is_empty())
+                && !self.cleared_offsets.contains(&node.range.start)
         });
         match (digest, image.digest.as_ref().map(ToString::to_string)) {
             (Some((path, node)), Some(digest)) => self.set_string(path, node, &digest)?,
@@ -334,7 +353,7 @@ impl<'s, 't> Editor<'s, 't> {
         let mut is_matched = false;
         for document in &self.stream.documents {
             for (path, node, part) in image::find_marked(self.stream, &document.root, policy) {
-                let text = match part {
+                let new_value = match part {
                     MarkerField::Reference => image.to_string(),
                     MarkerField::Name => image_name(image),
                     MarkerField::Tag => image.tag.clone().ok_or_else(|| {
@@ -345,7 +364,7 @@ impl<'s, 't> Editor<'s, 't> {
                     })?,
                     MarkerField::Digest => image.digest.as_ref().map(ToString::to_string).unwrap_or_default(),
                 };
-                self.set_string(&path, node, &text)?;
+                self.set_string(&path, node, &new_value)?;
                 is_matched = true;
             }
         }
@@ -356,26 +375,26 @@ impl<'s, 't> Editor<'s, 't> {
     pub(crate) fn finish(self) -> cli::Result<(String, Vec<ChartValue>)> {
         // An unchanged file need not be parsed again.
         if self.edits.is_empty() {
-            return Ok((self.stream.text.to_owned(), self.values));
+            return Ok((self.stream.text.to_owned(), self.changed_values));
         }
         let context = self.error_context();
-        Ok((self.edits.apply().context(context)?, self.values))
+        Ok((self.edits.apply().context(context)?, self.changed_values))
     }
 }
 
 /// Returns an image's full name, without tag and digest.
 pub(crate) fn image_name(image: &Reference) -> String {
-    let bare = Reference { tag: None, digest: None, ..image.clone() };
-    bare.to_string()
+    let untagged_image = Reference { tag: None, digest: None, ..image.clone() };
+    untagged_image.to_string()
 }
 
 /// Returns the image reference in `node` with the tag and digest of `image`; the name keeps its spelling.
 fn with_new_version(node: &Node, image: &Reference) -> String {
-    let text = node.text().unwrap_or_default();
-    let (bare, ..) = Reference::split(text);
+    let old_reference = node.text().unwrap_or_default();
+    let (untagged_name, ..) = Reference::split(old_reference);
     let tag = image.tag.as_ref().map(|tag| format!(":{tag}")).unwrap_or_default();
     let digest = image.digest.as_ref().map(|digest| format!("@{digest}")).unwrap_or_default();
-    format!("{bare}{tag}{digest}")
+    format!("{untagged_name}{tag}{digest}")
 }
 
 /// Returns the lists of parameters that Argo CD passes to Helm, in `.argocd-source-*.yaml` or an Application.
@@ -412,9 +431,9 @@ fn nested_key_lines(indent: usize, keys: &[&str], text: &str) -> Vec<String> {
 
 /// Formats a key for YAML, in quotes if necessary.
 fn format_key(key: &str) -> String {
-    let plain = key.chars().all(|letter| letter.is_ascii_alphanumeric() || "_-./".contains(letter))
+    let is_plain = key.chars().all(|letter| letter.is_ascii_alphanumeric() || "_-./".contains(letter))
         && key.starts_with(|letter: char| letter.is_ascii_alphabetic());
-    if plain { key.to_owned() } else { yaml_edit::double_quote(key) }
+    if is_plain { key.to_owned() } else { yaml_edit::double_quote(key) }
 }
 
 /// Describes the content of a node in which a key was not found, for the error message.

@@ -33,9 +33,9 @@ pub(crate) fn split_bom(text: &str) -> (&str, &str) {
 /// A file's text before and after editing, with a record of each changed value.
 pub(crate) struct EditedFile {
     pub(crate) name: String,
-    pub(crate) before: String,
-    pub(crate) after: String,
-    pub(crate) values: Vec<ChartValue>,
+    pub(crate) original_text: String,
+    pub(crate) edited_text: String,
+    pub(crate) changed_values: Vec<ChartValue>,
     pub(crate) is_chart: bool,
 }
 
@@ -43,23 +43,29 @@ impl EditedFile {
     /// Applies the editor's changes to the file, and keeps its byte order mark.
     pub(crate) fn new(source: &SourceFile, editor: Editor, is_chart: bool) -> cli::Result<Self> {
         let (body, values) = editor.finish()?;
-        let after = format!("{}{body}", split_bom(&source.text).0);
-        Ok(Self { name: source.name.clone(), before: source.text.clone(), after, values, is_chart })
+        let edited_text = format!("{}{body}", split_bom(&source.text).0);
+        Ok(Self {
+            name: source.name.clone(),
+            original_text: source.text.clone(),
+            edited_text,
+            changed_values: values,
+            is_chart,
+        })
     }
 
     pub(crate) fn is_changed(&self) -> bool {
-        self.before != self.after
+        self.original_text != self.edited_text
     }
 
     /// Returns the edited text without its byte order mark.
     pub(crate) fn body(&self) -> &str {
-        split_bom(&self.after).1
+        split_bom(&self.edited_text).1
     }
 
     /// Emits a record for each changed value, and one for the file.
     pub(crate) fn report(&self, out: &mut Out) -> cli::Result<()> {
-        self.values.iter().try_for_each(|value| out.emit(value))?;
-        out.emit(&file_transaction::text_change(&self.name, &self.before, &self.after))
+        self.changed_values.iter().try_for_each(|value| out.emit(value))?;
+        out.emit(&file_transaction::text_change(&self.name, &self.original_text, &self.edited_text))
     }
 
     fn write(&self) -> cli::Result<()> {
@@ -67,18 +73,23 @@ impl EditedFile {
         // Replace the target of a symbolic link, not the link.
         let path = std::fs::canonicalize(&self.name).context(&context)?;
         let attributes = files::Attributes::from_path(&path).context(&context)?;
-        files::replace(&path, self.after.as_bytes(), &attributes).context(context)
+        files::replace(&path, self.edited_text.as_bytes(), &attributes).context(context)
     }
 }
 
 /// Writes the changed files, charts last. With `is_bump`, each due version bump is recorded first, so that the
 /// next run can complete an interrupted one.
 pub(crate) fn write_all(edited: &[EditedFile], is_bump: bool) -> cli::Result<()> {
-    let (charts, values): (Vec<_>, Vec<_>) = edited.iter().partition(|file| file.is_chart);
+    let (charts, values_files): (Vec<_>, Vec<_>) = edited.iter().partition(|file| file.is_chart);
     if is_bump {
-        let mut bumped = charts.iter().filter(|chart| chart.is_changed());
-        bumped.try_for_each(|chart| pending::record(&chart.name, &chart.before))?;
+        let mut bumped_charts = charts.iter().filter(|chart| chart.is_changed());
+        bumped_charts
+            .try_for_each(|chart| pending::record_pending_bump(&chart.name, &chart.original_text))?;
     }
-    values.iter().chain(&charts).filter(|file| file.is_changed()).try_for_each(|file| file.write())?;
-    if is_bump { charts.iter().try_for_each(|chart| pending::clear(&chart.name)) } else { Ok(()) }
+    values_files.iter().chain(&charts).filter(|file| file.is_changed()).try_for_each(|file| file.write())?;
+    if is_bump {
+        charts.iter().try_for_each(|chart| pending::clear_pending_bump(&chart.name))
+    } else {
+        Ok(())
+    }
 }

@@ -27,14 +27,14 @@ use crate::path::{Path, Step};
 #[derive(Debug)]
 pub(crate) struct Occurrence<'n> {
     pub(crate) path: Path,
-    pub(crate) layout: Layout<'n>,
+    pub(crate) layout: ReferenceLayout<'n>,
 }
 
 /// A node with its path.
 pub(crate) type LocatedNode<'n> = (Path, &'n Node);
 
 #[derive(Debug)]
-pub(crate) enum Layout<'n> {
+pub(crate) enum ReferenceLayout<'n> {
     /// A single string with the whole reference.
     Combined(&'n Node),
     /// Separate keys for the tag and the digest, either of which may be missing.
@@ -45,9 +45,8 @@ impl Occurrence<'_> {
     /// Returns the path of the value that holds the tag or digest.
     pub(crate) fn version_path(&self) -> &Path {
         match &self.layout {
-            Layout::Split { tag: Some((path, _)), .. } | Layout::Split { digest: Some((path, _)), .. } => {
-                path
-            }
+            ReferenceLayout::Split { tag: Some((path, _)), .. }
+            | ReferenceLayout::Split { digest: Some((path, _)), .. } => path,
             _ => &self.path,
         }
     }
@@ -67,14 +66,15 @@ const TAG_KEYS: [&str; 2] = ["tag", "imageTag"];
 
 /// Finds every occurrence of the image's repository, whether or not the registry has its own key.
 pub(crate) fn find_occurrences<'n>(root: &'n Node, image: &Reference) -> Vec<Occurrence<'n>> {
-    let mut found = Vec::new();
+    let mut occurrences = Vec::new();
     // Many charts set one registry for all their images.
-    let global =
+    let global_registry =
         root.get_path(&["global", "imageRegistry"]).and_then(Node::text).filter(|text| !text.is_empty());
     let matches_image =
         |name: &str| name.parse::<Reference>().is_ok_and(|reference| is_same_repository(&reference, image));
     let matches_split_name = |registry: Option<&str>, repository: &str| {
-        let mut full_names = registry.into_iter().chain(global).map(|host| format!("{host}/{repository}"));
+        let mut full_names =
+            registry.into_iter().chain(global_registry).map(|host| format!("{host}/{repository}"));
         full_names.any(|name| matches_image(&name)) || (registry.is_none() && matches_image(repository))
     };
     let anchors = Anchors::collect(root);
@@ -82,29 +82,33 @@ pub(crate) fn find_occurrences<'n>(root: &'n Node, image: &Reference) -> Vec<Occ
         if node.entries().is_empty() {
             return;
         }
-        let text = |key: &str| anchors.get(node, key).and_then(Node::text).filter(|text| !text.is_empty());
+        let non_empty_text = |key: &str| {
+            anchors.get(node, key).and_then(Node::text).filter(|non_empty_text| !non_empty_text.is_empty())
+        };
         let locate = |key: &str| Some((path.join(Step::Key(key.to_owned())), node.get(key)?));
-        let has = |key: &str| node.get(key).is_some();
-        let is_kustomize = has("newTag") || is_kustomize_image(path) && has("digest");
-        let tag = TAG_KEYS.into_iter().find(|tag| has(tag));
+        let has_key = |key: &str| node.get(key).is_some();
+        let is_kustomize = has_key("newTag") || is_kustomize_image(path) && has_key("digest");
+        let tag = TAG_KEYS.into_iter().find(|tag| has_key(tag));
         let has_split_match = if is_kustomize {
-            text("newName").or(text("name")).is_some_and(matches_image)
+            non_empty_text("newName").or(non_empty_text("name")).is_some_and(matches_image)
         } else {
             // A name that includes its version does not use a sibling tag.
-            let names = ["repository", "name", "image"].into_iter().filter_map(text);
+            let names = ["repository", "name", "image"].into_iter().filter_map(non_empty_text);
             let mut names = names.filter(|name| matches!(Reference::split(name), (_, None, None)));
-            (tag.is_some() || has("digest")) && names.any(|name| matches_split_name(text("registry"), name))
+            (tag.is_some() || has_key("digest"))
+                && names.any(|name| matches_split_name(non_empty_text("registry"), name))
         };
         if has_split_match {
             let tag = if is_kustomize { "newTag" } else { tag.unwrap_or("tag") };
-            let layout = Layout::Split { tag: locate(tag), digest: locate("digest") };
-            found.push(Occurrence { path: path.clone(), layout });
+            let layout = ReferenceLayout::Split { tag: locate(tag), digest: locate("digest") };
+            occurrences.push(Occurrence { path: path.clone(), layout });
         }
         let mut add_combined = |(path, node): LocatedNode<'n>| {
             // A Kustomize image may start with the name that it replaces: `api=registry.lan/shop/api:1.4`.
-            let name = node.text().map(|text| text.rsplit('=').next().unwrap_or_default());
+            let name =
+                node.text().map(|non_empty_text| non_empty_text.rsplit('=').next().unwrap_or_default());
             if name.is_some_and(matches_image) {
-                found.push(Occurrence { path, layout: Layout::Combined(node) });
+                occurrences.push(Occurrence { path, layout: ReferenceLayout::Combined(node) });
             }
         };
         locate("image").filter(|_| !has_split_match).into_iter().for_each(&mut add_combined);
@@ -113,28 +117,28 @@ pub(crate) fn find_occurrences<'n>(root: &'n Node, image: &Reference) -> Vec<Occ
             items.for_each(|(index, item)| add_combined((path.join(Step::Index(index)), item)));
         }
         if let Some((path, list)) = locate("parameters") {
-            found.extend(find_in_parameters(list, &path, &matches_split_name));
+            occurrences.extend(find_in_parameters(list, &path, &matches_split_name));
         }
     });
-    found
+    occurrences
 }
 
 /// Returns the path of the first mapping that names the image's repository, for when no key holds its tag.
 pub(crate) fn find_untagged(root: &Node, image: &Reference) -> Option<Path> {
-    let mut found = None;
+    let mut untagged_path = None;
     walk(root, &mut Path(Vec::new()), &mut |path, node| {
-        let text = |key: &str| node.get(key).and_then(Node::text);
-        let name = text("repository").map(|name| match text("registry") {
+        let field_text = |key: &str| node.get(key).and_then(Node::text);
+        let name = field_text("repository").map(|name| match field_text("registry") {
             Some(registry) if !registry.is_empty() => format!("{registry}/{name}"),
             _ => name.to_owned(),
         });
         if name.is_some_and(|name| {
             name.parse::<Reference>().is_ok_and(|reference| is_same_repository(&reference, image))
         }) {
-            found.get_or_insert_with(|| path.clone());
+            untagged_path.get_or_insert_with(|| path.clone());
         }
     });
-    found
+    untagged_path
 }
 
 /// The nodes that have a YAML anchor, by anchor ID.
@@ -160,14 +164,14 @@ impl<'n> Anchors<'n> {
 
     /// Like `get`, but follows only anchors with an ID below `bound`, which prevents cycles.
     fn get_bounded(&self, node: &'n Node, key: &str, bound: usize) -> Option<&'n Node> {
-        let merged = || {
+        let find_in_merge_keys = || {
             let source = node.get("<<")?;
             [source].into_iter().chain(source.items()).find_map(|source| match source.value {
                 Value::Alias(id) if id < bound => self.get_bounded(self.0.get(&id)?, key, id),
                 _ => None,
             })
         };
-        node.get(key).or_else(merged)
+        node.get(key).or_else(find_in_merge_keys)
     }
 }
 
@@ -190,9 +194,9 @@ fn find_in_parameters<'n>(
         let (path, _) = find_parameter(name, "")?;
         let tag = find_parameter(prefix, "tag");
         let layout = if tag.is_some() {
-            Layout::Split { tag, digest: find_parameter(prefix, "digest") }
+            ReferenceLayout::Split { tag, digest: find_parameter(prefix, "digest") }
         } else {
-            Layout::Combined(value)
+            ReferenceLayout::Combined(value)
         };
         matches_image(registry, value.text()?).then_some(Occurrence { path, layout })
     };
@@ -214,16 +218,16 @@ pub(crate) fn find_marked<'n>(
     root: &'n Node,
     policy: &str,
 ) -> Vec<(Path, &'n Node, MarkerField)> {
-    let mut found = Vec::new();
+    let mut marked_values = Vec::new();
     walk(root, &mut Path(Vec::new()), &mut |path, node| {
         if node.text().is_none() {
             return;
         }
         let line_end = stream.line_range(node.line).end;
         let rest_of_line = stream.text.get(node.range.end..line_end).unwrap_or_default();
-        found.extend(parse_marker(rest_of_line, policy).map(|part| (path.clone(), node, part)));
+        marked_values.extend(parse_marker(rest_of_line, policy).map(|part| (path.clone(), node, part)));
     });
-    found
+    marked_values
 }
 
 /// Parses a Flux marker for `policy`: `# {"$imagepolicy": "NAMESPACE:NAME[:tag|:name|:digest]"}`.
@@ -300,26 +304,30 @@ mod tests {
 
     #[test]
     fn a_name_may_come_from_a_merge_key() {
-        let text =
+        let values_yaml =
             "a: &a {repository: r.lan/x, tag: 1}\nb: {<<: *a, tag: 1}\nc: {<<: [*a], tag: 1}\nd: {<<: *a}\n";
-        assert_eq!(find_paths(text, "r.lan/x:2"), ["a", "b", "c"]);
+        assert_eq!(find_paths(values_yaml, "r.lan/x:2"), ["a", "b", "c"]);
         assert!(find_paths("a: &a {<<: *a, tag: 1}", "r.lan/x:2").is_empty());
     }
 
     #[test]
     fn an_image_among_parameters_is_found_by_its_name() {
-        let text = "helm: {parameters: [{name: a.name, value: r.lan/x}, {name: a.tag, value: 1}, {name: b, value: 'r.lan/y:1'}]}";
-        assert_eq!(find_paths(text, "r.lan/x:2"), ["helm.parameters[name=a.name].value"]);
-        assert_eq!(find_paths(text, "r.lan/y:2"), ["helm.parameters[name=b].value"]);
-        assert!(find_paths(text, "r.lan/z:2").is_empty());
+        let helm_yaml = "helm: {parameters: [{name: a.name, value: r.lan/x}, {name: a.tag, value: 1}, {name: b, value: 'r.lan/y:1'}]}";
+        assert_eq!(find_paths(helm_yaml, "r.lan/x:2"), ["helm.parameters[name=a.name].value"]);
+        assert_eq!(find_paths(helm_yaml, "r.lan/y:2"), ["helm.parameters[name=b].value"]);
+        assert!(find_paths(helm_yaml, "r.lan/z:2").is_empty());
     }
 
     #[test]
     fn a_marker_belongs_to_its_own_policy() {
-        let text = "a: x:1 # {\"$imagepolicy\": \"f:api\"}\nb: \"1\" # {\"$imagepolicy\": \"f:api:tag\"}\nc: 1 # {\"$imagepolicy\": \"f:api2:tag\"}\n";
-        let stream = Stream::parse(text).unwrap();
-        let found = find_marked(&stream, &stream.documents[0].root, "f:api");
-        let found: Vec<_> = found.iter().map(|(path, _, part)| (path.to_string(), *part)).collect();
-        assert_eq!(found, [("a".to_owned(), MarkerField::Reference), ("b".to_owned(), MarkerField::Tag)]);
+        let marked_yaml = "a: x:1 # {\"$imagepolicy\": \"f:api\"}\nb: \"1\" # {\"$imagepolicy\": \"f:api:tag\"}\nc: 1 # {\"$imagepolicy\": \"f:api2:tag\"}\n";
+        let stream = Stream::parse(marked_yaml).unwrap();
+        let marked_values = find_marked(&stream, &stream.documents[0].root, "f:api");
+        let marked_values: Vec<_> =
+            marked_values.iter().map(|(path, _, part)| (path.to_string(), *part)).collect();
+        assert_eq!(
+            marked_values,
+            [("a".to_owned(), MarkerField::Reference), ("b".to_owned(), MarkerField::Tag)]
+        );
     }
 }

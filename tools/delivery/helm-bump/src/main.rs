@@ -118,7 +118,7 @@ enum Command {
     },
 }
 
-/// The requested edits.
+/// Command-line options that name the values, images and chart versions to change.
 #[derive(clap::Args)]
 struct EditArgs {
     /// Set the value at PLACE; may be repeated
@@ -149,15 +149,15 @@ struct EditArgs {
 
 impl EditArgs {
     fn value_edits(&self) -> ValueEdits {
-        let sets =
+        let assignments =
             self.sets.iter().map(|set| (set, false)).chain(self.literals.iter().map(|set| (set, true)));
-        let sets = sets.map(|((path, text), is_literal)| Assignment {
+        let assignments = assignments.map(|((path, text), is_literal)| Assignment {
             path: path.clone(),
-            text: text.clone(),
+            new_value: text.clone(),
             is_literal,
         });
         ValueEdits {
-            sets: sets.collect(),
+            assignments: assignments.collect(),
             images: self.images.clone(),
             policies: self.policies.clone(),
             all_occurrences: self.all,
@@ -173,8 +173,9 @@ fn main() -> ExitCode {
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let (Command::Edit { edits, .. } | Command::Plan { edits, .. } | Command::Apply { edits, .. }) =
         &args.command;
-    let values = edits.sets.len() + edits.literals.len() + edits.images.len() + edits.policies.len();
-    if values == 0 && edits.app_version.is_none() && edits.bump.is_none() {
+    let value_edit_count =
+        edits.sets.len() + edits.literals.len() + edits.images.len() + edits.policies.len();
+    if value_edit_count == 0 && edits.app_version.is_none() && edits.bump.is_none() {
         return Err(cli::Error::invalid("reading arguments", "no edit given")
             .hint("use --set, --image, --policy, --app-version or --bump"));
     }
@@ -186,20 +187,20 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             .collect::<cli::Result<_>>()?,
     };
     let chart_edits = ChartEdits { app_version: edits.app_version.as_deref(), bump: edits.bump };
-    let mut edited = plan::edit_files(&files, &edits.value_edits(), chart_edits)?;
+    let mut edited_files = plan::edit_files(&files, &edits.value_edits(), chart_edits)?;
     match &args.command {
         Command::Edit { .. } => {
-            edited.iter().try_for_each(|file| out.write(file.after.as_bytes()))?;
+            edited_files.iter().try_for_each(|file| out.write(file.edited_text.as_bytes()))?;
             Ok(Answer::Yes)
         }
         Command::Plan { .. } => {
-            edited.retain(EditedFile::is_changed);
-            edited.iter().try_for_each(|file| file.report(out))?;
-            Ok(Answer::from(edited.is_empty()))
+            edited_files.retain(EditedFile::is_changed);
+            edited_files.iter().try_for_each(|file| file.report(out))?;
+            Ok(Answer::from(edited_files.is_empty()))
         }
         Command::Apply { .. } => {
-            file::write_all(&edited, edits.bump.is_some())?;
-            edited.iter().filter(|file| file.is_changed()).try_for_each(|file| file.report(out))?;
+            file::write_all(&edited_files, edits.bump.is_some())?;
+            edited_files.iter().filter(|file| file.is_changed()).try_for_each(|file| file.report(out))?;
             Ok(Answer::Yes)
         }
     }

@@ -32,7 +32,7 @@ impl FromStr for Path {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let invalid = || {
+        let invalid_error = || {
             format!("`{text}` is not a path such as image.tag, hosts[0].name or containers[name=api].image")
         };
         let (mut steps, mut key, mut chars) = (Vec::new(), String::new(), text.chars());
@@ -40,32 +40,32 @@ impl FromStr for Path {
         let mut expects_key = true;
         while let Some(c) = chars.next() {
             match c {
-                '\\' => key.push(chars.next().ok_or_else(invalid)?),
+                '\\' => key.push(chars.next().ok_or_else(invalid_error)?),
                 '.' | '[' => {
                     if !key.is_empty() {
                         steps.push(Step::Key(std::mem::take(&mut key)));
                     } else if expects_key && (c == '.' || !steps.is_empty()) {
-                        return Err(invalid());
+                        return Err(invalid_error());
                     }
                     expects_key = c == '.';
                     if c == '[' {
-                        let inside: String = chars.by_ref().take_while(|c| *c != ']').collect();
-                        steps.push(match (inside.parse(), inside.split_once('=')) {
+                        let bracket_text: String = chars.by_ref().take_while(|c| *c != ']').collect();
+                        steps.push(match (bracket_text.parse(), bracket_text.split_once('=')) {
                             (Ok(index), _) => Step::Index(index),
                             (_, Some((key, value))) if !key.is_empty() => {
                                 Step::Selector(key.into(), value.into())
                             }
-                            _ => return Err(invalid()),
+                            _ => return Err(invalid_error()),
                         });
                     }
                 }
-                _ if !expects_key => return Err(invalid()),
+                _ if !expects_key => return Err(invalid_error()),
                 _ => key.push(c),
             }
         }
         match (key.is_empty(), expects_key) {
             (false, _) => steps.push(Step::Key(key)),
-            (true, true) => return Err(invalid()),
+            (true, true) => return Err(invalid_error()),
             (true, false) => {}
         }
         Ok(Self(steps))
@@ -100,24 +100,24 @@ impl Path {
     pub(crate) fn find<'n>(&self, root: &'n Node) -> Result<&'n Node, LookupError<'n>> {
         let mut node = root;
         for (position, step) in self.0.iter().enumerate() {
-            let next = match step {
+            let child = match step {
                 Step::Key(key) => {
                     let mut entries = node.entries().iter().filter(|(name, _)| name.text() == Some(key));
-                    let first = entries.next();
+                    let first_entry = entries.next();
                     if let Some((duplicate, _)) = entries.next() {
                         return Err(LookupError::Uneditable(format!(
                             "line {}: {key} occurs twice",
                             duplicate.line
                         )));
                     }
-                    first.map(|(_, value)| value)
+                    first_entry.map(|(_, value)| value)
                 }
                 Step::Index(index) => node.items().get(*index),
                 Step::Selector(key, value) => {
                     node.items().iter().find(|index| index.get(key).and_then(Node::text) == Some(value))
                 }
             };
-            node = next.ok_or(LookupError::Missing(position, node))?;
+            node = child.ok_or(LookupError::Missing(position, node))?;
             if matches!(node.value, Value::Alias(_)) {
                 let reason = format!("line {}: it is an alias (*…): edit its anchor instead", node.line);
                 return Err(LookupError::Uneditable(reason));

@@ -13,7 +13,7 @@ fn marker_path(chart: &str) -> PathBuf {
 }
 
 /// Records that the chart with this content needs a new version.
-pub(crate) fn record(chart: &str, content: &str) -> cli::Result<()> {
+pub(crate) fn record_pending_bump(chart: &str, content: &str) -> cli::Result<()> {
     let path = marker_path(chart);
     let hash = files::sha256_hex(content.as_bytes());
     files::replace(&path, hash.as_bytes(), &files::Attributes::mode(0o644))
@@ -21,12 +21,12 @@ pub(crate) fn record(chart: &str, content: &str) -> cli::Result<()> {
 }
 
 /// Whether a killed run has left this chart without its new version.
-pub(crate) fn is_recorded(chart: &str, content: &str) -> bool {
+pub(crate) fn has_pending_bump(chart: &str, content: &str) -> bool {
     std::fs::read_to_string(marker_path(chart))
         .is_ok_and(|hash| hash == files::sha256_hex(content.as_bytes()))
 }
 
-pub(crate) fn clear(chart: &str) -> cli::Result<()> {
+pub(crate) fn clear_pending_bump(chart: &str) -> cli::Result<()> {
     let path = marker_path(chart);
     if path.exists() { files::remove(&path).context(format!("removing {}", path.display())) } else { Ok(()) }
 }

@@ -23,29 +23,29 @@ pub(crate) fn edit_files(
     value_edits: &ValueEdits,
     chart_edits: ChartEdits,
 ) -> cli::Result<Vec<EditedFile>> {
-    value_edits.sets.iter().try_for_each(|assignment| assignment.check(None))?;
-    let mut matched = MatchedEdits::new(value_edits);
-    let (mut edited, mut charts) = (Vec::new(), Vec::new());
+    value_edits.assignments.iter().try_for_each(|assignment| assignment.check(None))?;
+    let mut matched_edits = MatchedEdits::new(value_edits);
+    let (mut edited_files, mut charts) = (Vec::new(), Vec::new());
     for file in files {
-        let stream = parse(file)?;
+        let stream = parse_yaml(file)?;
         if stream.documents.first().is_some_and(|document| chart::is_chart(&document.root)) {
             charts.push(file);
             continue;
         }
         let mut editor = Editor::new(&file.name, &stream);
-        editor.apply(value_edits, &mut matched)?;
-        edited.push(EditedFile::new(file, editor, false)?);
+        editor.apply(value_edits, &mut matched_edits)?;
+        edited_files.push(EditedFile::new(file, editor, false)?);
     }
-    resolve_unmatched(files, value_edits, &matched, &mut edited)?;
-    edit_charts(&charts, chart_edits, &mut edited)?;
-    for file in edited.iter().filter(|file| file.is_changed()) {
-        readers::check(&file.name, split_bom(&file.before).1, file.body())?;
+    resolve_unmatched(files, value_edits, &matched_edits, &mut edited_files)?;
+    edit_charts(&charts, chart_edits, &mut edited_files)?;
+    for file in edited_files.iter().filter(|file| file.is_changed()) {
+        readers::check(&file.name, split_bom(&file.original_text).1, file.body())?;
     }
-    edited.sort_by_key(|file| !file.is_chart);
-    Ok(edited)
+    edited_files.sort_by_key(|file| !file.is_chart);
+    Ok(edited_files)
 }
 
-fn parse(file: &SourceFile) -> cli::Result<Stream<'_>> {
+fn parse_yaml(file: &SourceFile) -> cli::Result<Stream<'_>> {
     Stream::parse(split_bom(&file.text).1).context(format!("reading {}", file.name))
 }
 
@@ -57,13 +57,13 @@ fn edit_charts(charts: &[&SourceFile], edits: ChartEdits, edited: &mut Vec<Edite
     }
     let has_changed_values = edited.iter().any(EditedFile::is_changed);
     for file in charts {
-        let stream = parse(file)?;
+        let stream = parse_yaml(file)?;
         let Some(document) = stream.documents.first() else { continue };
         let old_app_version = document.root.get("appVersion").and_then(yaml_edit::Node::text);
         let has_new_app_version = edits.app_version.is_some_and(|version| old_app_version != Some(version));
         let mut editor = Editor::new(&file.name, &stream);
         let bump = edits.bump.filter(|_| {
-            has_changed_values || has_new_app_version || pending::is_recorded(&file.name, &file.text)
+            has_changed_values || has_new_app_version || pending::has_pending_bump(&file.name, &file.text)
         });
         chart::edit(&mut editor, &document.root, edits.app_version, bump)?;
         edited.push(EditedFile::new(file, editor, true)?);
@@ -98,8 +98,9 @@ fn resolve_unmatched(
         let reason = format!("no comment marks a value for the policy {}", edits.policies[index].0);
         return Err(Error::invalid(context, reason));
     }
-    let missing = matched.sets.iter().zip(&edits.sets).filter(|(is_matched, _)| !**is_matched);
-    for (_, Assignment { path, text, .. }) in missing {
+    let unmatched_assignments =
+        matched.assignments.iter().zip(&edits.assignments).filter(|(is_matched, _)| !**is_matched);
+    for (_, Assignment { path, new_value, .. }) in unmatched_assignments {
         let Some(file) = edited.first_mut() else {
             return Err(Error::invalid(context, format!("no file has values for {path}")));
         };
@@ -113,10 +114,10 @@ fn resolve_unmatched(
             return Err(Error::invalid(context, reason).hint("add a missing key with --create"));
         }
         let mut editor = Editor::new(&file.name, &stream);
-        editor.create(path, text)?;
-        let (after, values) = editor.finish()?;
-        file.after = format!("{}{after}", split_bom(&file.before).0);
-        file.values.extend(values);
+        editor.create(path, new_value)?;
+        let (edited_body, values) = editor.finish()?;
+        file.edited_text = format!("{}{edited_body}", split_bom(&file.original_text).0);
+        file.changed_values.extend(values);
     }
     Ok(())
 }

@@ -5,7 +5,8 @@ use yaml_edit::{Node, Stream};
 
 use crate::path::{Path, Step};
 
-/// Checks a changed file.
+/// Fails if the edit changes a file that SOPS has encrypted, or makes a pod label differ from its workload's
+/// selector.
 pub(crate) fn check(name: &str, before: &str, after: &str) -> cli::Result<()> {
     let context = format!("editing {name}");
     if yaml_edit::is_sops_encrypted(before) {
@@ -30,7 +31,7 @@ fn unmatched_selectors(text: &str) -> Vec<String> {
         return Vec::new();
     }
     let Ok(stream) = Stream::parse(text) else { return Vec::new() };
-    let mut unmatched = Vec::new();
+    let mut unmatched_labels = Vec::new();
     for root in stream.documents.iter().map(|document| &document.root) {
         let selector = root.get_path(&["spec", "selector", "matchLabels"]);
         let (Some(selector), Some(labels)) =
@@ -41,11 +42,11 @@ fn unmatched_selectors(text: &str) -> Vec<String> {
         for (key, value) in selector.entries() {
             let label = key.text().and_then(|key| labels.get(key)?.text());
             if label.zip(value.text()).is_some_and(|(label, value)| label != value) {
-                unmatched.extend(key.text().map(str::to_owned));
+                unmatched_labels.extend(key.text().map(str::to_owned));
             }
         }
     }
-    unmatched
+    unmatched_labels
 }
 
 /// Returns the kind of a document that keeps Helm values below `spec`, if `path` would add a key beside it.
