@@ -47,11 +47,11 @@ impl Authenticator {
 
     pub(crate) fn is_signed(&self, headers: &HeaderMap, body: &[u8]) -> bool {
         let header = |name| headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default();
-        let signed = SignatureHeaders {
+        let signature_headers = SignatureHeaders {
             id: header("webhook-id"),
             timestamp: header("webhook-timestamp"),
             signatures: header("webhook-signature"),
         };
-        self.keys.iter().any(|key| key.verify_signature(&signed, body, unix_time()))
+        self.keys.iter().any(|key| key.verify_signature(&signature_headers, body, unix_time()))
     }
 }

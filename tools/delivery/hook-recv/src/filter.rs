@@ -80,41 +80,46 @@ mod tests {
         classify(options, json!({"object_kind": "push", "ref": reference, "after": "a1"}))
     }
 
-    const SKIPPED: BuildAction = BuildAction::Ignore("ref");
+    const SKIPPED_REF: BuildAction = BuildAction::Ignore("ref");
 
     #[test]
     fn only_allowed_projects_and_branches_are_built() {
-        let release = |options| push(options, "refs/heads/release/1.4");
-        assert_eq!(release(""), BuildAction::Build);
+        let push_release = |options| push(options, "refs/heads/release/1.4");
+        assert_eq!(push_release(""), BuildAction::Build);
         assert_eq!(
-            release("--allow-project blog/* --allow-project shop/* --allow-ref main --allow-ref release/*"),
+            push_release(
+                "--allow-project blog/* --allow-project shop/* --allow-ref main --allow-ref release/*"
+            ),
             BuildAction::Build
         );
-        assert_eq!(release("--allow-project blog/* --allow-ref release/*"), BuildAction::Ignore("project"));
-        assert_eq!(release("--allow-project shop/* --allow-ref main"), SKIPPED);
+        assert_eq!(
+            push_release("--allow-project blog/* --allow-ref release/*"),
+            BuildAction::Ignore("project")
+        );
+        assert_eq!(push_release("--allow-project shop/* --allow-ref main"), SKIPPED_REF);
     }
 
     #[test]
     fn merge_requests_and_pushes_have_separate_filters() {
         let attributes =
             json!({"iid": 3, "action": "open", "target_branch": "main", "last_commit": {"id": "a1"}});
-        let opened = |options| {
+        let open_merge_request = |options| {
             classify(options, json!({"object_kind": "merge_request", "object_attributes": attributes}))
         };
         for options in ["--allow-ref main", "--allow-ref *", "--allow-merge-request develop"] {
-            assert_eq!(opened(options), SKIPPED, "{options}");
+            assert_eq!(open_merge_request(options), SKIPPED_REF, "{options}");
         }
         for options in ["", "--allow-ref main --allow-merge-request main"] {
-            assert_eq!(opened(options), BuildAction::Build, "{options}");
+            assert_eq!(open_merge_request(options), BuildAction::Build, "{options}");
         }
-        assert_eq!(push("--allow-merge-request main", "refs/heads/main"), SKIPPED);
+        assert_eq!(push("--allow-merge-request main", "refs/heads/main"), SKIPPED_REF);
     }
 
     #[test]
     fn a_branch_pattern_does_not_match_a_tag_of_the_same_name() {
-        assert_eq!(push("--allow-ref main", "refs/tags/main"), SKIPPED);
-        assert_eq!(push("--allow-ref refs/heads/release/*", "refs/tags/release/1"), SKIPPED);
-        assert_eq!(push("--allow-ref refs/tags/v*", "refs/heads/refs/tags/v1"), SKIPPED);
+        assert_eq!(push("--allow-ref main", "refs/tags/main"), SKIPPED_REF);
+        assert_eq!(push("--allow-ref refs/heads/release/*", "refs/tags/release/1"), SKIPPED_REF);
+        assert_eq!(push("--allow-ref refs/tags/v*", "refs/heads/refs/tags/v1"), SKIPPED_REF);
         assert_eq!(push("--allow-ref v*", "refs/tags/v1.4"), BuildAction::Build);
         assert_eq!(push("--allow-ref refs/tags/stable", "refs/tags/stable"), BuildAction::Build);
     }

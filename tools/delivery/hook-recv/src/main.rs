@@ -207,21 +207,21 @@ fn listen(args: &Args) -> cli::Result {
     listener.set_nonblocking(true).context(&context)?;
     let runtime = Builder::new_current_thread().enable_all().build().context(&context)?;
 
-    let counts = Arc::new(Counters::default());
+    let counters = Arc::new(Counters::default());
     let (wakeup_sender, wakeups) = channel();
     let scheduler = Scheduler::new(args, wakeup_sender.clone())?;
     let (writer, writer_thread) = SpoolWriter::spawn(spool, wakeup_sender);
     let max_body_bytes = usize::try_from(args.max_body.bytes).unwrap_or(usize::MAX);
     let receiver =
-        Receiver::new(authenticator, args.filter.clone(), writer, max_body_bytes, Arc::clone(&counts));
+        Receiver::new(authenticator, args.filter.clone(), writer, max_body_bytes, Arc::clone(&counters));
     let connections = usize::try_from(args.connections).unwrap_or(usize::MAX);
     let listener_thread = {
         let stop = Arc::clone(&stop);
         thread::spawn(move || runtime.block_on(receiver.run(listener, tls, connections, &stop)))
     };
-    let result = scheduler.run(&wakeups, &counts, &stop);
+    let scheduler_result = scheduler.run(&wakeups, &counters, &stop);
     let thread_error = || Error::unavailable("receiving", "a thread ended unexpectedly");
     listener_thread.join().map_err(|_| thread_error())??;
     writer_thread.join().map_err(|_| thread_error())?;
-    result.map(|()| Answer::Yes)
+    scheduler_result.map(|()| Answer::Yes)
 }

@@ -71,7 +71,7 @@ pub(crate) struct Receiver {
     pub(crate) filter: Filter,
     pub(crate) writer: SpoolWriter,
     pub(crate) max_body_bytes: usize,
-    pub(crate) counts: Arc<Counters>,
+    pub(crate) counters: Arc<Counters>,
     pub(crate) rejection_log: RejectionLog,
     pub(crate) body_budget: Arc<Semaphore>,
 }
@@ -92,15 +92,15 @@ impl Receiver {
         filter: Filter,
         writer: SpoolWriter,
         max_body_bytes: usize,
-        counts: Arc<Counters>,
+        counters: Arc<Counters>,
     ) -> Self {
-        let budget_kib = BODY_BUDGET_KIB.max(kib(max_body_bytes) as usize);
+        let budget_kib = BODY_BUDGET_KIB.max(bytes_to_kib(max_body_bytes) as usize);
         Self {
             authenticator,
             filter,
             writer,
             max_body_bytes,
-            counts,
+            counters,
             rejection_log: RejectionLog::default(),
             body_budget: Arc::new(Semaphore::new(budget_kib)),
         }
@@ -118,12 +118,12 @@ impl Receiver {
         let (receiver, connection_permits) = (Arc::new(self), Arc::new(Semaphore::new(max_connections)));
         let graceful = GracefulShutdown::new();
         loop {
-            let next = async {
+            let next_connection = async {
                 // At the connection limit, new clients wait in the listen backlog.
                 let permit = Arc::clone(&connection_permits).acquire_owned().await;
                 (permit, listener.accept().await)
             };
-            let Some((permit, accepted)) = until_stopped(stop, next).await else { break };
+            let Some((permit, accepted)) = until_stopped(stop, next_connection).await else { break };
             match accepted {
                 Ok((stream, peer)) => {
                     let (receiver, tls, watcher) = (Arc::clone(&receiver), tls.clone(), graceful.watcher());
@@ -161,7 +161,7 @@ impl Receiver {
         };
         let mut http = http1::Builder::new();
         http.timer(TokioTimer::new()).header_read_timeout(READ_TIMEOUT).max_buf_size(MAX_HEADER_BYTES);
-        let served = match tls {
+        let serve_result = match tls {
             None => watcher.watch(http.serve_connection(TokioIo::new(stream), service)).await,
             Some(tls) => match timeout(READ_TIMEOUT, tls.accept(stream)).await {
                 Ok(Ok(stream)) => watcher.watch(http.serve_connection(TokioIo::new(stream), service)).await,
@@ -169,7 +169,7 @@ impl Receiver {
                 Err(_) => return self.record_rejection(peer.ip(), "it connected without TLS"),
             },
         };
-        if let Err(error) = served
+        if let Err(error) = serve_result
             // Load balancers connect and disconnect as a health check.
             && !error.is_closed()
             && !error.is_incomplete_message()
@@ -182,9 +182,9 @@ impl Receiver {
         let is_post = request.method() == Method::POST;
         match self.accept_delivery(request).await {
             Ok(receipt) => {
-                let count =
-                    if receipt.is_duplicate { &self.counts.duplicates } else { &self.counts.accepted };
-                count.fetch_add(1, Ordering::Relaxed);
+                let counter =
+                    if receipt.is_duplicate { &self.counters.duplicates } else { &self.counters.accepted };
+                counter.fetch_add(1, Ordering::Relaxed);
                 let body = json!({"id": receipt.id, "state": state_name(receipt.state), "again": receipt.is_duplicate});
                 json_response(StatusCode::ACCEPTED, &body)
             }
@@ -218,21 +218,21 @@ impl Receiver {
             )
         };
         // A body without a declared length reserves the maximum size.
-        let length = body
+        let body_length = body
             .size_hint()
             .exact()
-            .and_then(|length| usize::try_from(length).ok())
+            .and_then(|body_length| usize::try_from(body_length).ok())
             .unwrap_or(self.max_body_bytes);
-        if length > self.max_body_bytes {
+        if body_length > self.max_body_bytes {
             return Err(too_large());
         }
         let timed_out = |_| rejection(StatusCode::REQUEST_TIMEOUT, "the body did not come in time");
-        let read = async {
-            let permit = Arc::clone(&self.body_budget).acquire_many_owned(kib(length)).await;
+        let read_body = async {
+            let permit = Arc::clone(&self.body_budget).acquire_many_owned(bytes_to_kib(body_length)).await;
             (permit, Limited::new(body, self.max_body_bytes).collect().await)
         };
-        let (_permit, read) = timeout(READ_TIMEOUT, read).await.map_err(timed_out)?;
-        let body = read.map(http_body_util::Collected::to_bytes).map_err(|error| {
+        let (_permit, body_result) = timeout(READ_TIMEOUT, read_body).await.map_err(timed_out)?;
+        let body = body_result.map(http_body_util::Collected::to_bytes).map_err(|error| {
             if error.is::<LengthLimitError>() {
                 too_large()
             } else {
@@ -248,20 +248,20 @@ impl Receiver {
             .await
             .map_err(|reason| rejection(StatusCode::BAD_REQUEST, format!("not an event: {reason}")))?;
         let delivery = Delivery {
-            key: deduplication_key(&head.headers, &body),
+            deduplication_key: deduplication_key(&head.headers, &body),
             hook: self.filter.apply(hook),
             payload: body.into(),
         };
-        let (reply, stored) = oneshot::channel();
+        let (reply, receipt_receiver) = oneshot::channel();
         self.writer.submit(WriteRequest { delivery, reply });
-        match stored.await {
+        match receipt_receiver.await {
             Ok(Some(receipt)) => Ok(receipt),
             _ => Err(rejection(StatusCode::SERVICE_UNAVAILABLE, "it cannot be stored now")),
         }
     }
 
     fn record_rejection(&self, peer: IpAddr, reason: &str) {
-        self.counts.rejected.fetch_add(1, Ordering::Relaxed);
+        self.counters.rejected.fetch_add(1, Ordering::Relaxed);
         self.rejection_log.warn(peer, reason);
     }
 }
@@ -277,7 +277,7 @@ async fn until_stopped<T>(stop: &StopSignal, future: impl Future<Output = T>) ->
     None
 }
 
-fn kib(bytes: usize) -> u32 {
+fn bytes_to_kib(bytes: usize) -> u32 {
     u32::try_from(bytes.div_ceil(1 << 10)).unwrap_or(u32::MAX)
 }
 
@@ -297,11 +297,11 @@ fn deduplication_key(headers: &HeaderMap, body: &[u8]) -> String {
     if let Some(key) = header("idempotency-key").or(header("webhook-id")) {
         return format!("key {key}");
     }
-    let body = files::sha256_hex(body);
+    let body_sha256 = files::sha256_hex(body);
     match header("x-gitlab-event-uuid") {
         // Events that trigger one another share a UUID, so the body's hash is added.
-        Some(event) => format!("event {event} {body}"),
-        None => format!("{BODY_KEY_PREFIX}{body}"),
+        Some(event) => format!("event {event} {body_sha256}"),
+        None => format!("{BODY_KEY_PREFIX}{body_sha256}"),
     }
 }
 
@@ -320,17 +320,17 @@ pub(crate) struct RejectionLog(Mutex<(Option<Instant>, u64)>);
 impl RejectionLog {
     fn warn(&self, peer: IpAddr, reason: &str) {
         let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let (last_logged_at, suppressed) = &mut *state;
+        let (last_logged_at, suppressed_count) = &mut *state;
         if last_logged_at.is_some_and(|last_logged_at| last_logged_at.elapsed() < Duration::from_secs(1)) {
-            *suppressed += 1;
+            *suppressed_count += 1;
             return;
         }
-        let suffix = if *suppressed == 0 {
+        let suffix = if *suppressed_count == 0 {
             String::new()
         } else {
-            format!("; {suppressed} more were refused since the last message")
+            format!("; {suppressed_count} more were refused since the last message")
         };
-        (*last_logged_at, *suppressed) = (Some(Instant::now()), 0);
+        (*last_logged_at, *suppressed_count) = (Some(Instant::now()), 0);
         cli::warn(format!("{peer}: {reason}{suffix}"));
     }
 }

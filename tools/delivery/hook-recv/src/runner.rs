@@ -30,7 +30,7 @@ pub(crate) fn run(args: &CommandArgs, spool: &std::path::Path, id: u64) -> cli::
         return Ok(Answer::No);
     };
     event.payload = Some(serde_json::from_slice(&payload).invalid(&context)?);
-    let result = match run_job(build_job(args, &event)?, &stop) {
+    let command_result = match run_job(build_job(args, &event)?, &stop) {
         Ok(end) => classify_exit(end, event.tries, args.tries),
         Err(error) => {
             cli::warn(format!("{context}: {}", cli::normalize_message(&error.to_string())));
@@ -42,8 +42,8 @@ pub(crate) fn run(args: &CommandArgs, spool: &std::path::Path, id: u64) -> cli::
             }
         }
     };
-    log_result(&event, &result);
-    spool.finish(id, &result).unavailable(context).map(|()| Answer::Yes)
+    log_result(&event, &command_result);
+    spool.finish(id, &command_result).unavailable(context).map(|()| Answer::Yes)
 }
 
 /// Marks the events that are recorded as running in an abandoned slot as interrupted, and warns about each.
@@ -72,8 +72,8 @@ fn acquire_slot(spool: &std::path::Path, parallel: u32) -> cli::Result<Option<(u
 
 fn build_job(args: &CommandArgs, event: &HookEvent) -> cli::Result<ProcessSpec> {
     let context = "starting the command";
-    let mut input = serde_json::to_vec(event).invalid(context)?;
-    input.push(b'\n');
+    let mut event_json = serde_json::to_vec(event).invalid(context)?;
+    event_json.push(b'\n');
     // The command's output goes to standard error, since standard output is for records.
     let stderr_sink = || -> io::Result<OutputSink> {
         Ok(OutputSink::File(File::from(io::stderr().as_fd().try_clone_to_owned()?)))
@@ -82,7 +82,7 @@ fn build_job(args: &CommandArgs, event: &HookEvent) -> cli::Result<ProcessSpec> 
     command.args(&args.command[1..]);
     Ok(ProcessSpec {
         command,
-        input: Arc::new(input),
+        input: Arc::new(event_json),
         timeout: *args.timeout,
         stdout: stderr_sink().context(context)?,
         stderr: stderr_sink().context(context)?,
@@ -93,31 +93,31 @@ fn build_job(args: &CommandArgs, event: &HookEvent) -> cli::Result<ProcessSpec> 
 fn run_job(job: ProcessSpec, stop: &StopSignal) -> Result<Option<ProcessExit>, process::Error> {
     let mut jobs = ProcessSet::default();
     jobs.start((), job)?;
-    let mut finished = jobs.wait(stop, None);
-    if finished.is_empty() {
-        finished = jobs.terminate_all(SHUTDOWN_GRACE);
+    let mut finished_jobs = jobs.wait(stop, None);
+    if finished_jobs.is_empty() {
+        finished_jobs = jobs.terminate_all(SHUTDOWN_GRACE);
     }
-    Ok(finished.pop().and_then(|((), outcome)| outcome.exit))
+    Ok(finished_jobs.pop().and_then(|((), outcome)| outcome.exit))
 }
 
 /// Maps the way a command ended to the event's new state.
 fn classify_exit(end: Option<ProcessExit>, tries: u32, max_tries: u32) -> CommandResult {
-    let result = |state, reason, exit_status| CommandResult {
+    let new_result = |state, reason, exit_status| CommandResult {
         state,
         reason,
         exit_status,
         retry_delay: Duration::ZERO,
     };
     match end {
-        None => result(HookState::CutOff, Some("interrupted"), None),
-        Some(ProcessExit::Code(0)) => result(HookState::Done, None, Some(0)),
+        None => new_result(HookState::CutOff, Some("interrupted"), None),
+        Some(ProcessExit::Code(0)) => new_result(HookState::Done, None, Some(0)),
         Some(ProcessExit::Code(3)) if tries < max_tries => CommandResult {
             retry_delay: process::backoff_delay(RETRY_BACKOFF.0, RETRY_BACKOFF.1, tries),
-            ..result(HookState::Pending, Some("unavailable"), Some(3))
+            ..new_result(HookState::Pending, Some("unavailable"), Some(3))
         },
-        Some(ProcessExit::Code(status)) => result(HookState::Failed, None, Some(status)),
-        Some(ProcessExit::Signal(_)) => result(HookState::Failed, Some("signal"), None),
-        Some(ProcessExit::TimedOut) => result(HookState::Failed, Some("timeout"), None),
+        Some(ProcessExit::Code(status)) => new_result(HookState::Failed, None, Some(status)),
+        Some(ProcessExit::Signal(_)) => new_result(HookState::Failed, Some("signal"), None),
+        Some(ProcessExit::TimedOut) => new_result(HookState::Failed, Some("timeout"), None),
     }
 }
 

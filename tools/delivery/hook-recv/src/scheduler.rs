@@ -43,7 +43,7 @@ pub(crate) struct Scheduler<'a> {
     args: &'a Args,
     spool: Spool,
     program: PathBuf,
-    started: HashSet<u64>,
+    started_event_ids: HashSet<u64>,
     wakeup_sender: Sender<Wakeup>,
     status_checked_at: Option<Instant>,
     pruned_at: Option<Instant>,
@@ -58,7 +58,7 @@ impl<'a> Scheduler<'a> {
             args,
             spool: Spool::open(&args.spool)?,
             program,
-            started: HashSet::new(),
+            started_event_ids: HashSet::new(),
             wakeup_sender,
             status_checked_at: None,
             pruned_at: None,
@@ -71,11 +71,11 @@ impl<'a> Scheduler<'a> {
     pub(crate) fn run(
         mut self,
         wakeups: &Receiver<Wakeup>,
-        counts: &Counters,
+        counters: &Counters,
         stop: &StopSignal,
     ) -> cli::Result<()> {
         while !stop.is_requested() {
-            if let Err(error) = self.tick(counts) {
+            if let Err(error) = self.tick(counters) {
                 // The receiver keeps accepting deliveries despite the error.
                 cli::warn(error.to_string());
                 stop.sleep(RETRY_DELAY);
@@ -84,17 +84,17 @@ impl<'a> Scheduler<'a> {
         }
         // Running commands outlive this process, unless it is PID 1 of a container.
         let deadline = Instant::now() + SHUTDOWN_GRACE;
-        while std::process::id() == 1 && !self.started.is_empty() && Instant::now() < deadline {
+        while std::process::id() == 1 && !self.started_event_ids.is_empty() && Instant::now() < deadline {
             self.wait(wakeups);
         }
-        self.write_metrics(counts)
+        self.write_metrics(counters)
     }
 
-    fn tick(&mut self, counts: &Counters) -> cli::Result<()> {
+    fn tick(&mut self, counters: &Counters) -> cli::Result<()> {
         let is_due = |last: Option<Instant>, interval| last.is_none_or(|last| last.elapsed() >= interval);
         if is_due(self.status_checked_at, STATUS_INTERVAL) {
             self.detect_interrupted()?;
-            self.write_metrics(counts)?;
+            self.write_metrics(counters)?;
             self.status_checked_at = Some(Instant::now());
         }
         if is_due(
@@ -111,37 +111,41 @@ impl<'a> Scheduler<'a> {
         self.start_ready_events()
     }
 
-    fn write_metrics(&self, counts: &Counters) -> cli::Result<()> {
-        counts.write(&self.args.metrics, self.spool.pending_count().unavailable("counting waiting events")?)
+    fn write_metrics(&self, counters: &Counters) -> cli::Result<()> {
+        counters.write(&self.args.metrics, self.spool.pending_count().unavailable("counting waiting events")?)
     }
 
     /// Waits for a wakeup or the poll interval, and handles all queued wakeups.
     fn wait(&mut self, wakeups: &Receiver<Wakeup>) {
-        let mut next = wakeups.recv_timeout(POLL_INTERVAL).ok();
-        while let Some(wakeup) = next {
+        let mut next_wakeup = wakeups.recv_timeout(POLL_INTERVAL).ok();
+        while let Some(wakeup) = next_wakeup {
             match wakeup {
                 Wakeup::Stored { wal_pages } => self.wal_pages = wal_pages,
                 Wakeup::Exited(id) => {
-                    self.started.remove(&id);
+                    self.started_event_ids.remove(&id);
                 }
             }
-            next = wakeups.try_recv().ok();
+            next_wakeup = wakeups.try_recv().ok();
         }
     }
 
     fn start_ready_events(&mut self) -> cli::Result<()> {
         let parallel = usize::try_from(self.args.command.parallel).unwrap_or(usize::MAX);
-        if self.started.len() >= parallel {
+        if self.started_event_ids.len() >= parallel {
             return Ok(());
         }
         // Commands of an earlier run may still be running, and new processes may not have claimed their
         // events yet.
-        let inherited = self.running()?.iter().filter(|(id, _)| !self.started.contains(id)).count();
-        let free_slots = parallel.saturating_sub(self.started.len() + inherited);
-        let ready = self.spool.ready_events(parallel).unavailable("looking for waiting events")?;
-        let ready: Vec<_> =
-            ready.into_iter().filter(|id| !self.started.contains(id)).take(free_slots).collect();
-        ready.into_iter().try_for_each(|id| self.spawn_runner(id))
+        let inherited_count =
+            self.running_events()?.iter().filter(|(id, _)| !self.started_event_ids.contains(id)).count();
+        let free_slots = parallel.saturating_sub(self.started_event_ids.len() + inherited_count);
+        let ready_ids = self.spool.ready_events(parallel).unavailable("looking for waiting events")?;
+        let ready_ids: Vec<_> = ready_ids
+            .into_iter()
+            .filter(|id| !self.started_event_ids.contains(id))
+            .take(free_slots)
+            .collect();
+        ready_ids.into_iter().try_for_each(|id| self.spawn_runner(id))
     }
 
     fn spawn_runner(&mut self, id: u64) -> cli::Result<()> {
@@ -159,7 +163,7 @@ impl<'a> Scheduler<'a> {
         std::os::unix::process::CommandExt::process_group(&mut process, 0);
         let mut child =
             process.stdin(Stdio::null()).stdout(Stdio::null()).spawn().context("starting a command")?;
-        self.started.insert(id);
+        self.started_event_ids.insert(id);
         let wakeup_sender = self.wakeup_sender.clone();
         thread::spawn(move || {
             if !child.wait().is_ok_and(|status| status.success()) {
@@ -173,7 +177,7 @@ impl<'a> Scheduler<'a> {
 
     /// Finds events that are recorded as running, but whose process is gone.
     fn detect_interrupted(&mut self) -> cli::Result<()> {
-        for (_, slot) in self.running()? {
+        for (_, slot) in self.running_events()? {
             // A runner that takes the slot in the meantime makes the same check.
             if files::Lock::acquire(&sidecar_path(&self.args.spool, &format!("slot{slot}"))).is_ok() {
                 runner::report_interrupted(&mut self.spool, slot)?;
@@ -182,7 +186,7 @@ impl<'a> Scheduler<'a> {
         Ok(())
     }
 
-    fn running(&self) -> cli::Result<Vec<(u64, u32)>> {
-        self.spool.running().unavailable("looking for running commands")
+    fn running_events(&self) -> cli::Result<Vec<(u64, u32)>> {
+        self.spool.running_events().unavailable("looking for running commands")
     }
 }

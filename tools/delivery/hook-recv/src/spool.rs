@@ -54,7 +54,7 @@ const EVENT_COLUMNS: &str =
 #[derive(Debug)]
 pub(crate) struct Delivery {
     /// The key that identifies duplicates.
-    pub(crate) key: String,
+    pub(crate) deduplication_key: String,
     pub(crate) hook: Webhook,
     pub(crate) payload: Vec<u8>,
 }
@@ -98,7 +98,7 @@ pub(crate) fn unix_time() -> Duration {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
 }
 
-fn millis(time: Duration) -> i64 {
+fn to_millis(time: Duration) -> i64 {
     i64::try_from(time.as_millis()).unwrap_or(i64::MAX)
 }
 
@@ -177,7 +177,7 @@ impl Spool {
 
     /// Stores deliveries in one transaction, and recognizes duplicates.
     pub(crate) fn store(&mut self, deliveries: &[Delivery]) -> rusqlite::Result<Vec<Receipt>> {
-        let now = millis(unix_time());
+        let now = to_millis(unix_time());
         self.write(|transaction| {
             deliveries.iter().map(|delivery| store_delivery(transaction, delivery, now)).collect()
         })
@@ -191,19 +191,19 @@ impl Spool {
                 order by due_ms limit ?",
         )?;
         let limit = i64::try_from(limit).unwrap_or(i64::MAX);
-        query.query_map(params![millis(unix_time()), limit], |row| row.get(0))?.collect()
+        query.query_map(params![to_millis(unix_time()), limit], |row| row.get(0))?.collect()
     }
 
     /// Marks an event as running in this slot; returns `None` if it can no longer be started.
     pub(crate) fn claim(&mut self, id: u64, slot: u32) -> rusqlite::Result<Option<ClaimedEvent>> {
         self.write(|transaction| {
-            let updated = transaction.execute(
+            let updated_rows = transaction.execute(
                 "update events as one set state = 'running', why = null, exit_status = null, tries = tries + 1, slot = ?2
                     where id = ?1 and state = 'pending' and not exists
                     (select 1 from events where state = 'running' and project is one.project and ref is one.ref)",
                 params![id, slot],
             )?;
-            if updated == 0 {
+            if updated_rows == 0 {
                 return Ok(None);
             }
             let query = format!("select {EVENT_COLUMNS}, payload from events where id = ?");
@@ -216,19 +216,19 @@ impl Spool {
     pub(crate) fn finish(&mut self, id: u64, result: &CommandResult) -> rusqlite::Result<()> {
         self.write(|transaction| {
             // If a newer event of the same ref arrived during the run, it replaces the retry.
-            let later = "select 1 from events as other where other.state = 'pending' and other.id <> ?1
+            let newer_event_query = "select 1 from events as other where other.state = 'pending' and other.id <> ?1
                 and other.project is events.project and other.ref is events.ref";
             let query = format!(
-                "update events set state = case when ?2 = 'pending' and exists ({later}) then 'joined' else ?2 end,
+                "update events set state = case when ?2 = 'pending' and exists ({newer_event_query}) then 'joined' else ?2 end,
                     why = ?3, exit_status = ?4, due_ms = ?5 where id = ?1 and state = 'running'"
             );
-            let due = millis(unix_time() + result.retry_delay);
-            transaction.execute(&query, params![id, SqlState(result.state), result.reason, result.exit_status, due]).map(drop)
+            let due_ms = to_millis(unix_time() + result.retry_delay);
+            transaction.execute(&query, params![id, SqlState(result.state), result.reason, result.exit_status, due_ms]).map(drop)
         })
     }
 
     /// Returns the ID and slot of each event that is recorded as running.
-    pub(crate) fn running(&self) -> rusqlite::Result<Vec<(u64, u32)>> {
+    pub(crate) fn running_events(&self) -> rusqlite::Result<Vec<(u64, u32)>> {
         let mut query =
             self.database.prepare_cached("select id, slot from events where state = 'running'")?;
         query.query_map([], |row| Ok((row.get(0)?, row.get(1)?)))?.collect()
@@ -261,12 +261,12 @@ impl Spool {
     /// Makes an event pending again, unless it is running. Returns the updated event, or `None` if there is
     /// none.
     pub(crate) fn replay(&mut self, id: u64) -> rusqlite::Result<Option<HookEvent>> {
-        let due = millis(unix_time());
+        let due_ms = to_millis(unix_time());
         self.write(|transaction| {
             // An event that waits for a retry becomes due immediately.
             transaction.execute(
                 "update events set state = 'pending', why = null, tries = 0, due_ms = ?2 where id = ?1 and state <> 'running'",
-                params![id, due],
+                params![id, due_ms],
             )?;
             transaction.query_row(&format!("select {EVENT_COLUMNS} from events where id = ?"), [id], event_from_row).optional()
         })
@@ -274,7 +274,7 @@ impl Spool {
 
     /// Deletes the events that finished more than `age` ago.
     pub(crate) fn prune(&mut self, age: Duration) -> rusqlite::Result<usize> {
-        let cutoff = millis(unix_time().saturating_sub(age));
+        let cutoff = to_millis(unix_time().saturating_sub(age));
         self.write(|transaction| {
             transaction.execute(
                 "delete from events where due_ms < ? and state not in ('pending', 'running')",
@@ -312,13 +312,14 @@ pub(crate) fn sidecar_path(path: &Path, suffix: &str) -> PathBuf {
 }
 
 fn store_delivery(transaction: &Transaction, delivery: &Delivery, now: i64) -> rusqlite::Result<Receipt> {
-    let Delivery { key, hook, payload } = delivery;
+    let Delivery { deduplication_key, hook, payload } = delivery;
     let mut select_by_key = transaction.prepare_cached("select id, state from events where key = ?")?;
-    let found =
-        select_by_key.query_row([key], |row| Ok((row.get(0)?, row.get::<_, SqlState>(1)?.0))).optional()?;
-    if let Some((id, state)) = found {
+    let existing_event = select_by_key
+        .query_row([deduplication_key], |row| Ok((row.get(0)?, row.get::<_, SqlState>(1)?.0)))
+        .optional()?;
+    if let Some((id, state)) = existing_event {
         // The same push after a rollback has the same body.
-        if !(key.starts_with(BODY_KEY_PREFIX)
+        if !(deduplication_key.starts_with(BODY_KEY_PREFIX)
             && RefHistory::load(transaction, hook)?.is_continued_by(hook, id))
         {
             return Ok(Receipt { id, state, is_duplicate: true });
@@ -346,7 +347,7 @@ fn store_delivery(transaction: &Transaction, delivery: &Delivery, now: i64) -> r
                 values (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, ?9, ?12)",
         )?
         .execute(params![
-            key,
+            deduplication_key,
             hook.event,
             hook.project,
             hook.git_ref,
@@ -455,8 +456,8 @@ impl ToSql for SqlState {
 
 impl FromSql for SqlState {
     fn column_result(value: ValueRef<'_>) -> FromSqlResult<Self> {
-        let text = value.as_str()?;
-        let state = STATE_NAMES.iter().find(|(_, name)| *name == text).map(|(state, _)| Self(*state));
+        let stored_name = value.as_str()?;
+        let state = STATE_NAMES.iter().find(|(_, name)| *name == stored_name).map(|(state, _)| Self(*state));
         state.ok_or(rusqlite::types::FromSqlError::InvalidType)
     }
 }
@@ -482,7 +483,7 @@ mod tests {
             user: None,
             action,
         };
-        Delivery { key: key.to_owned(), hook, payload: b"{}".to_vec() }
+        Delivery { deduplication_key: key.to_owned(), hook, payload: b"{}".to_vec() }
     }
 
     fn spool() -> (tempfile::TempDir, Spool) {
@@ -502,7 +503,7 @@ mod tests {
         states
     }
 
-    const DONE: CommandResult = CommandResult {
+    const DONE_RESULT: CommandResult = CommandResult {
         state: HookState::Done,
         reason: None,
         exit_status: Some(0),
@@ -518,7 +519,7 @@ mod tests {
         assert_eq!((receipts[0].id, receipts[0].is_duplicate), (receipts[1].id, false));
         assert!(receipts[1].is_duplicate);
         spool.claim(receipts[0].id, 1).unwrap().unwrap();
-        spool.finish(receipts[0].id, &DONE).unwrap();
+        spool.finish(receipts[0].id, &DONE_RESULT).unwrap();
         assert_eq!(
             spool.store(&[push("a", "0", "1", BuildAction::Build)]).unwrap()[0].state,
             HookState::Done
@@ -545,7 +546,7 @@ mod tests {
     fn is_built(spool: &mut Spool, key: &str, before: &str, sha: &str) -> bool {
         let id = spool.store(&[push(key, before, sha, BuildAction::Build)]).unwrap()[0].id;
         let is_started = spool.claim(id, 1).unwrap().is_some();
-        spool.finish(id, &DONE).unwrap();
+        spool.finish(id, &DONE_RESULT).unwrap();
         is_started
     }
 
@@ -595,7 +596,9 @@ mod tests {
         spool.store(&[push("b", "1", "2", BuildAction::Build)]).unwrap();
         assert!(spool.ready_events(9).unwrap().is_empty() && spool.claim(2, 2).unwrap().is_none());
         // The event is due for a retry, but a newer one replaces it.
-        spool.finish(1, &CommandResult { state: HookState::Pending, exit_status: Some(3), ..DONE }).unwrap();
+        spool
+            .finish(1, &CommandResult { state: HookState::Pending, exit_status: Some(3), ..DONE_RESULT })
+            .unwrap();
         assert_eq!(states(&spool), ["joined", "pending"]);
         assert_eq!(spool.ready_events(9).unwrap(), [2]);
     }
@@ -605,7 +608,7 @@ mod tests {
         let (_dir, mut spool) = spool();
         spool.store(&[push("a", "0", "1", BuildAction::Build)]).unwrap();
         spool.claim(1, 3).unwrap().unwrap();
-        assert_eq!(spool.running().unwrap(), [(1, 3)]);
+        assert_eq!(spool.running_events().unwrap(), [(1, 3)]);
         assert!(spool.mark_interrupted(2).unwrap().is_empty());
         assert_eq!(spool.mark_interrupted(3).unwrap(), [1]);
         assert_eq!(states(&spool), ["cut_off"]);
@@ -639,8 +642,9 @@ mod tests {
         spool.database.pragma_update(None, "user_version", 99).unwrap();
         let error = Spool::open(&dir.path().join("s")).unwrap_err();
         assert!(error.status() == 2 && error.to_string().contains("newer release (version 99"), "{error}");
-        let other = dir.path().join("other");
-        std::fs::write(&other, "a text that is long enough to be no empty database, and is none").unwrap();
-        assert_eq!(Spool::open(&other).unwrap_err().status(), 2);
+        let text_file = dir.path().join("other");
+        std::fs::write(&text_file, "a text that is long enough to be no empty database, and is none")
+            .unwrap();
+        assert_eq!(Spool::open(&text_file).unwrap_err().status(), 2);
     }
 }

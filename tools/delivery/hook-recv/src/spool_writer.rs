@@ -37,14 +37,14 @@ impl SpoolWriter {
 }
 
 fn run(mut spool: Spool, requests: &Receiver<WriteRequest>, wakeup_sender: &Sender<Wakeup>) {
-    while let Ok(first) = requests.recv() {
-        let mut bytes = first.delivery.payload.len();
-        let (mut deliveries, mut replies) = (vec![first.delivery], vec![first.reply]);
-        while deliveries.len() < MAX_BATCH_DELIVERIES && bytes < MAX_BATCH_BYTES {
-            let Ok(next) = requests.try_recv() else { break };
-            bytes += next.delivery.payload.len();
-            deliveries.push(next.delivery);
-            replies.push(next.reply);
+    while let Ok(first_request) = requests.recv() {
+        let mut batch_bytes = first_request.delivery.payload.len();
+        let (mut deliveries, mut replies) = (vec![first_request.delivery], vec![first_request.reply]);
+        while deliveries.len() < MAX_BATCH_DELIVERIES && batch_bytes < MAX_BATCH_BYTES {
+            let Ok(next_request) = requests.try_recv() else { break };
+            batch_bytes += next_request.delivery.payload.len();
+            deliveries.push(next_request.delivery);
+            replies.push(next_request.reply);
         }
         let receipts = spool.store(&deliveries);
         if let Err(error) = &receipts {
