@@ -17,7 +17,7 @@ use serde_json::Value;
 const RETRY_BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(15));
 
 /// A client for one job on a Jenkins server.
-pub(crate) struct Jenkins<'a> {
+pub(crate) struct JenkinsClient<'a> {
     pub(crate) client: ApiClient,
     pub(crate) stop: &'a StopSignal,
     /// The time for which requests to an unavailable server are retried.
@@ -185,7 +185,7 @@ impl Job {
     }
 }
 
-impl Jenkins<'_> {
+impl JenkinsClient<'_> {
     /// Retries a request while the server is unavailable, up to the retry timeout.
     pub(crate) fn with_retries<T>(&self, mut request: impl FnMut() -> Result<T>) -> Result<T> {
         let (started_at, mut tries) = (Instant::now(), 0);
@@ -212,10 +212,10 @@ impl Jenkins<'_> {
     /// Fetches JSON; returns `None` if it is not found. Old servers repeat fields, so the response is parsed
     /// into a `Value` first, where the last one wins.
     fn find<T: DeserializeOwned>(&self, path: &str) -> Result<Option<T>> {
-        let found: Option<Value> = self.with_retries(|| self.client.find(path))?;
+        let response_json: Option<Value> = self.with_retries(|| self.client.find(path))?;
         let deserialize =
             |value| serde_json::from_value(value).invalid(format!("asking {}", self.client.url_of(path)));
-        found.map(deserialize).transpose()
+        response_json.map(deserialize).transpose()
     }
 
     fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T> {
@@ -226,8 +226,8 @@ impl Jenkins<'_> {
     /// Fetches the job's definition.
     pub(crate) fn job(&self) -> Result<Job> {
         let path = format!("{}/api/json?tree=buildable,property[parameterDefinitions[name]]", self.job_path);
-        let found = self.find(&path)?;
-        found.ok_or_else(|| {
+        let job = self.find(&path)?;
+        job.ok_or_else(|| {
             Error::invalid(
                 format!("asking {}", self.client.url_of(&self.job_path)),
                 "no such job, or no permission to see it",
@@ -296,8 +296,8 @@ impl Jenkins<'_> {
 
     /// Fetches the newest builds; Jenkins returns up to 100.
     fn builds(&self) -> Result<Vec<Build>> {
-        let fields = "number,url,queueId,building,result,duration,actions[parameters[name,value]]";
-        let path = format!("{}/api/json?tree=builds[{fields}]", self.job_path);
+        let tree_fields = "number,url,queueId,building,result,duration,actions[parameters[name,value]]";
+        let path = format!("{}/api/json?tree=builds[{tree_fields}]", self.job_path);
         self.get(&path).map(|BuildList { builds }| builds)
     }
 
@@ -327,9 +327,9 @@ impl Jenkins<'_> {
             return Ok(Some(ExistingBuild { build_ref: BuildRef::Queued(item.id), actions: item.actions }));
         }
         let mut builds = self.builds()?.into_iter();
-        let existing = builds
+        let existing_build = builds
             .find(|build| has_parameter(&build.actions, parameter) && build.result().is_none_or(&is_good));
-        Ok(existing.map(|build| ExistingBuild {
+        Ok(existing_build.map(|build| ExistingBuild {
             build_ref: BuildRef::Started(build.number),
             actions: build.actions,
         }))
@@ -419,9 +419,11 @@ mod tests {
                 "actions": [null, {}, {"parameters": [{"name": "RUN", "value": "7"}, {"name": "N", "value": 5}]}]}"#,
         )
         .unwrap();
-        let has =
+        let has_value =
             |name: &str, value: &str| has_parameter(&build.actions, &(name.to_owned(), value.to_owned()));
-        assert!(has("RUN", "7") && has("N", "5") && !has("RUN", "5") && !has("WHO", "7"));
+        assert!(
+            has_value("RUN", "7") && has_value("N", "5") && !has_value("RUN", "5") && !has_value("WHO", "7")
+        );
         assert_eq!(build.result(), Some(BuildResult::Success));
     }
 
@@ -440,12 +442,12 @@ mod tests {
     #[test]
     fn a_build_with_the_key_may_differ_in_other_parameters() {
         let actions = r#"[{"parameters": [{"name": "SHA", "value": "a1"}, {"name": "DRY", "value": true}, {"name": "PASSWORD"}]}]"#;
-        let existing = ExistingBuild {
+        let existing_build = ExistingBuild {
             build_ref: BuildRef::Started(1),
             actions: serde_json::from_str(actions).unwrap(),
         };
         let differs = |name: &str, value: &str| {
-            existing.differing_parameter(&[(name.to_owned(), value.to_owned())]).is_some()
+            existing_build.differing_parameter(&[(name.to_owned(), value.to_owned())]).is_some()
         };
         assert!(differs("SHA", "b2") && differs("DRY", "false"));
         assert!(!differs("SHA", "a1") && !differs("DRY", "True") && !differs("PASSWORD", "x"));

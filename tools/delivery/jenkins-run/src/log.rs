@@ -54,16 +54,16 @@ impl LogFollower {
             return Ok(Ok(LogStatus::Missing));
         }
         let response = response.error_for_status()?;
-        let number = |name| response.header(name).and_then(|size| size.trim().parse::<u64>().ok());
-        let size = number("x-text-size")
+        let numeric_header = |name| response.header(name).and_then(|size| size.trim().parse::<u64>().ok());
+        let log_size = numeric_header("x-text-size")
             .ok_or_else(|| http_client::Error::InvalidBody("a log without its size".to_owned()))?;
         let has_more = response.header("x-more-data").is_some_and(|more| more.eq_ignore_ascii_case("true"));
-        if size < self.offset {
+        if log_size < self.offset {
             // For an offset beyond the end, the server sends the whole log again.
             if !self.has_warned_truncated {
                 cli::warn(format!(
                     "the server's log became shorter: it lost {} bytes that are printed here",
-                    self.offset - size
+                    self.offset - log_size
                 ));
                 self.has_warned_truncated = true;
             }
@@ -74,25 +74,25 @@ impl LogFollower {
             Ok(Err(error)) => return Ok(Err(error)),
             Err(error) => return Err(to_http_error(error)),
         }
-        (self.offset, self.partial_bytes) = (size, 0);
+        (self.offset, self.partial_bytes) = (log_size, 0);
         Ok(Ok(if has_more { LogStatus::More } else { LogStatus::Complete }))
     }
 
     /// Copies the body, skipping bytes already printed. The outer error is a read error, the inner one a
     /// write error.
     fn copy(&mut self, mut body: impl Read, out: &mut dyn Write) -> io::Result<io::Result<()>> {
-        let (mut buffer, mut to_skip) = (vec![0; 64 << 10], self.partial_bytes);
+        let (mut buffer, mut bytes_to_skip) = (vec![0; 64 << 10], self.partial_bytes);
         loop {
-            let read = body.read(&mut buffer)?;
-            if read == 0 {
+            let bytes_read = body.read(&mut buffer)?;
+            if bytes_read == 0 {
                 return Ok(out.flush());
             }
-            let skipped = usize::try_from(to_skip).unwrap_or(usize::MAX).min(read);
-            to_skip -= skipped as u64;
-            if let Err(error) = self.print(&buffer[skipped..read], out) {
+            let skipped_bytes = usize::try_from(bytes_to_skip).unwrap_or(usize::MAX).min(bytes_read);
+            bytes_to_skip -= skipped_bytes as u64;
+            if let Err(error) = self.print(&buffer[skipped_bytes..bytes_read], out) {
                 return Ok(Err(error));
             }
-            self.partial_bytes += (read - skipped) as u64;
+            self.partial_bytes += (bytes_read - skipped_bytes) as u64;
         }
     }
 
@@ -149,10 +149,10 @@ mod tests {
 
     #[test]
     fn converts_crlf_at_any_chunk_boundary() {
-        let text = b"a\r\nb\rc\r\r\n\r\n";
-        for cut in 0..=text.len() {
+        let log_bytes = b"a\r\nb\rc\r\r\n\r\n";
+        for cut in 0..=log_bytes.len() {
             let (mut log, mut out) = (LogFollower::default(), Vec::new());
-            for chunk in [&text[..cut], &text[cut..]] {
+            for chunk in [&log_bytes[..cut], &log_bytes[cut..]] {
                 log.print(chunk, &mut out).unwrap();
             }
             assert_eq!(out, b"a\nb\rc\r\n\n", "{cut}");

@@ -35,7 +35,7 @@
 //! or login refused; 3 the server is unavailable, `--timeout` is over, or a signal arrived: the build
 //! continues, unless `--cancel-on-signal` stopped it.
 
-// `run` triggers or finds the build, waits for it to leave the queue, and follows it. `Jenkins` wraps the
+// `run` triggers or finds the build, waits for it to leave the queue, and follows it. `JenkinsClient` wraps the
 // REST API of one job with retries, and `LogFollower` copies the console log without duplicates.
 mod jenkins;
 mod log;
@@ -90,8 +90,8 @@ struct Args {
 impl Args {
     /// The parameters of `--param` and `--empty-param`.
     fn all_parameters(&self) -> Vec<(String, String)> {
-        let empty = self.empty_parameters.iter().map(|name| (name.clone(), String::new()));
-        self.parameters.iter().cloned().chain(empty).collect()
+        let empty_pairs = self.empty_parameters.iter().map(|name| (name.clone(), String::new()));
+        self.parameters.iter().cloned().chain(empty_pairs).collect()
     }
 }
 

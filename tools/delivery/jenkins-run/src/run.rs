@@ -11,7 +11,7 @@ use fault::FaultKind;
 use process::{InterruptibleWriter, StopSignal};
 
 use crate::Args;
-use crate::jenkins::{self, BuildRef, Jenkins, Job, TriggerResponse};
+use crate::jenkins::{self, BuildRef, JenkinsClient, Job, TriggerResponse};
 use crate::log::{LogFollower, LogStatus};
 
 /// The time allowed for cancelling the build after a signal.
@@ -42,18 +42,18 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> Result {
         out.emit(&build)?;
         return Ok(Answer::Yes);
     };
-    let mut followed = follow(&jenkins, args, build_ref, &mut build, &mut *log);
-    if followed.is_err() && run_context.stop.signal().is_some() && args.cancel_on_signal {
-        followed = cancel(args, build_ref, &mut build);
+    let mut follow_result = follow(&jenkins, args, build_ref, &mut build, &mut *log);
+    if follow_result.is_err() && run_context.stop.signal().is_some() && args.cancel_on_signal {
+        follow_result = cancel(args, build_ref, &mut build);
     }
     out.emit(&build)?;
-    followed
+    follow_result
         .map(|()| Answer::from(build.result.is_some_and(|result| is_success(result, args.allow_unstable))))
 }
 
-fn connect<'a>(args: &Args, run_context: &'a RunContext) -> Result<Jenkins<'a>> {
+fn connect<'a>(args: &Args, run_context: &'a RunContext) -> Result<JenkinsClient<'a>> {
     let client = args.server.client(run_context)?;
-    Ok(Jenkins {
+    Ok(JenkinsClient {
         client,
         stop: &run_context.stop,
         retry_timeout: *args.retry_timeout,
@@ -64,15 +64,15 @@ fn connect<'a>(args: &Args, run_context: &'a RunContext) -> Result<Jenkins<'a>> 
 /// Returns the name and value of the parameter that `--idempotency-param` names.
 fn idempotency_parameter(args: &Args) -> Result<Option<&(String, String)>> {
     let Some(name) = &args.idempotency_param else { return Ok(None) };
-    let found = args.parameters.iter().find(|(candidate, _)| candidate == name);
+    let parameter = args.parameters.iter().find(|(candidate, _)| candidate == name);
     // With such a value, every later run would mistake the first build for its own.
     if let Some((_, value)) =
-        found.filter(|(_, value)| value == "null" || !value.contains(char::is_alphanumeric))
+        parameter.filter(|(_, value)| value == "null" || !value.contains(char::is_alphanumeric))
     {
         let reason = format!("--idempotency-param {name}: `{value}` identifies no run: is a variable unset?");
         return Err(Error::invalid("reading arguments", reason));
     }
-    found.map(Some).ok_or_else(|| {
+    parameter.map(Some).ok_or_else(|| {
         Error::invalid("reading arguments", format!("--idempotency-param {name}: no --param sets it"))
             .hint(format!("add --param {name}=TEXT, with a text that stays the same when this runs again"))
     })
@@ -83,19 +83,21 @@ fn validate_job(args: &Args, job: &Job) -> Result<()> {
     if job.buildable == Some(false) {
         return Err(Error::invalid(context, "the job is disabled, or a folder"));
     }
-    let defined = job.parameters();
-    let requested = args.all_parameters();
-    let unknown = requested.iter().filter(|(name, _)| !defined.contains(name.as_str()));
-    let unknown: Vec<_> = unknown.map(|(name, _)| format!("the job has no parameter {name}")).collect();
-    if unknown.is_empty() {
+    let defined_parameters = job.parameters();
+    let requested_parameters = args.all_parameters();
+    let unknown_parameters =
+        requested_parameters.iter().filter(|(name, _)| !defined_parameters.contains(name.as_str()));
+    let unknown_parameters: Vec<_> =
+        unknown_parameters.map(|(name, _)| format!("the job has no parameter {name}")).collect();
+    if unknown_parameters.is_empty() {
         return Ok(());
     }
-    let hint = if defined.is_empty() {
+    let hint = if defined_parameters.is_empty() {
         "it has none; a pipeline's own parameters exist after its first run".to_owned()
     } else {
-        format!("it has {}", defined.into_iter().collect::<Vec<_>>().join(", "))
+        format!("it has {}", defined_parameters.into_iter().collect::<Vec<_>>().join(", "))
     };
-    Err(Error::invalid_all(context, unknown).hint(hint))
+    Err(Error::invalid_all(context, unknown_parameters).hint(hint))
 }
 
 fn is_success(result: BuildResult, allow_unstable: bool) -> bool {
@@ -105,7 +107,7 @@ fn is_success(result: BuildResult, allow_unstable: bool) -> bool {
 /// Triggers a build, or finds the one that `--idempotency-param` identifies. Returns its reference, which is
 /// `None` if the server does not report it, and whether the build existed before.
 fn start_or_attach(
-    jenkins: &Jenkins,
+    jenkins: &JenkinsClient,
     args: &Args,
     idempotency_key: Option<&(String, String)>,
     is_parameterized: bool,
@@ -116,18 +118,20 @@ fn start_or_attach(
         (Instant::now(), Vec::new(), false, false);
     loop {
         if let Some(idempotency_key) = idempotency_key
-            && let Some(existing) =
+            && let Some(existing_build) =
                 jenkins.find_existing(idempotency_key, |result| is_success(result, args.allow_unstable))?
         {
-            if let Some(other) = existing.differing_parameter(&parameters).filter(|_| !has_triggered) {
+            if let Some(differing_name) =
+                existing_build.differing_parameter(&parameters).filter(|_| !has_triggered)
+            {
                 let reason = format!(
-                    "a build with {}={} exists, but has another {other}",
+                    "a build with {}={} exists, but has another {differing_name}",
                     idempotency_key.0, idempotency_key.1
                 );
                 return Err(Error::invalid(context, reason)
                     .hint(format!("give each run its own {}", idempotency_key.0)));
             }
-            return Ok((Some(existing.build_ref), !has_triggered));
+            return Ok((Some(existing_build.build_ref), !has_triggered));
         }
         if !is_accepted {
             let response = jenkins.trigger(&parameters, is_parameterized, &crumb);
@@ -168,7 +172,7 @@ fn start_or_attach(
 }
 
 /// Sleeps for the poll interval; fails on a signal or at the deadline.
-fn wait_for_next_poll(jenkins: &Jenkins, args: &Args) -> Result<()> {
+fn wait_for_next_poll(jenkins: &JenkinsClient, args: &Args) -> Result<()> {
     if jenkins.stop.sleep(*args.every) {
         return Err(Error::unavailable(format!("following {}", args.job), jenkins.stop.reason()));
     }
@@ -177,7 +181,7 @@ fn wait_for_next_poll(jenkins: &Jenkins, args: &Args) -> Result<()> {
 
 /// Follows a build to its end. `build` is updated along the way, so it is usable after an error too.
 fn follow(
-    jenkins: &Jenkins,
+    jenkins: &JenkinsClient,
     args: &Args,
     build_ref: BuildRef,
     build: &mut Build,
@@ -201,7 +205,7 @@ fn follow(
 }
 
 /// Waits until the build starts, and returns its number; `None` if it was cancelled.
-fn wait_for_start(jenkins: &Jenkins, args: &Args, build_ref: BuildRef) -> Result<Option<u64>> {
+fn wait_for_start(jenkins: &JenkinsClient, args: &Args, build_ref: BuildRef) -> Result<Option<u64>> {
     let id = match build_ref {
         BuildRef::Started(number) => return Ok(Some(number)),
         BuildRef::Queued(id) => id,
@@ -240,14 +244,14 @@ fn wait_for_start(jenkins: &Jenkins, args: &Args, build_ref: BuildRef) -> Result
 
 /// Finds the build that came from a queue item: by its queue ID, or else by the parameter of
 /// `--idempotency-param`.
-fn find_started_build(jenkins: &Jenkins, args: &Args, id: u64) -> Result<Option<u64>> {
+fn find_started_build(jenkins: &JenkinsClient, args: &Args, id: u64) -> Result<Option<u64>> {
     if let Some(number) = jenkins.build_for_queue_item(id)? {
         return Ok(Some(number));
     }
     let Some(parameter) = idempotency_parameter(args)? else { return Ok(None) };
-    let existing = jenkins.find_existing(parameter, |_| true)?;
-    Ok(existing.and_then(|existing| {
-        if let BuildRef::Started(number) = existing.build_ref { Some(number) } else { None }
+    let existing_build = jenkins.find_existing(parameter, |_| true)?;
+    Ok(existing_build.and_then(|existing_build| {
+        if let BuildRef::Started(number) = existing_build.build_ref { Some(number) } else { None }
     }))
 }
 
@@ -256,16 +260,16 @@ fn find_started_build(jenkins: &Jenkins, args: &Args, id: u64) -> Result<Option<
 const MAX_IDLE_POLLS: u32 = 5;
 
 /// Prints the log to its end.
-fn stream_log(jenkins: &Jenkins, args: &Args, number: u64, out: &mut dyn Write) -> Result<()> {
+fn stream_log(jenkins: &JenkinsClient, args: &Args, number: u64, out: &mut dyn Write) -> Result<()> {
     let (mut log, build_path) = (LogFollower::default(), format!("{}/{number}", jenkins.job_path));
     let (mut has_ended, mut idle_polls) = (false, 0);
     loop {
-        let before = log.offset();
+        let previous_offset = log.offset();
         let status = jenkins.with_retries(|| {
             jenkins.client.stream(&log.next_path(&build_path), |response| log.consume(response, out))
         })?;
         let is_complete = status.context("writing the log")? == LogStatus::Complete;
-        idle_polls = if log.offset() == before { idle_polls + 1 } else { 0 };
+        idle_polls = if log.offset() == previous_offset { idle_polls + 1 } else { 0 };
         if is_complete || has_ended && idle_polls >= MAX_IDLE_POLLS {
             return Ok(());
         }
