@@ -9,7 +9,7 @@ use junit::Report;
 /// Tests that failed before, by class and name.
 pub(crate) type KnownFailures = BTreeSet<(String, String)>;
 
-/// The limits that a passing build stays within.
+/// Thresholds on failed, skipped and flaky tests, and on the number of tests, beyond which the build fails.
 pub(crate) struct Limits {
     pub(crate) max_failures: u64,
     pub(crate) min_tests: u64,
@@ -184,17 +184,30 @@ mod tests {
 
     #[test]
     fn ignores_only_failures_in_the_baseline() {
-        let both = "<testcase name='a'><failure/></testcase><testcase name='b'><error/></testcase>";
-        assert_eq!(evaluate(both, &[("s", "a"), ("s", "b")], &LIMITS).pass, Some(true));
-        assert_eq!(evaluate(both, &[("s", "a"), ("t", "b")], &LIMITS).why, ["1 failed, --max-failures is 0"]);
+        let two_failures = "<testcase name='a'><failure/></testcase><testcase name='b'><error/></testcase>";
+        assert_eq!(evaluate(two_failures, &[("s", "a"), ("s", "b")], &LIMITS).pass, Some(true));
+        assert_eq!(
+            evaluate(two_failures, &[("s", "a"), ("t", "b")], &LIMITS).why,
+            ["1 failed, --max-failures is 0"]
+        );
     }
 
     #[test]
     fn enforces_limits_on_skipped_and_flaky_tests() {
-        let half = "<testcase name='a'><flakyFailure/></testcase><testcase name='b'><skipped/></testcase>";
-        assert_eq!(evaluate(half, &[], &Limits { max_skipped_pct: Some(50), ..LIMITS }).pass, Some(true));
-        assert_eq!(evaluate(half, &[], &Limits { max_skipped_pct: Some(49), ..LIMITS }).pass, Some(false));
-        assert_eq!(evaluate(half, &[], &Limits { fail_on_flaky: true, ..LIMITS }).pass, Some(false));
+        let flaky_and_skipped =
+            "<testcase name='a'><flakyFailure/></testcase><testcase name='b'><skipped/></testcase>";
+        assert_eq!(
+            evaluate(flaky_and_skipped, &[], &Limits { max_skipped_pct: Some(50), ..LIMITS }).pass,
+            Some(true)
+        );
+        assert_eq!(
+            evaluate(flaky_and_skipped, &[], &Limits { max_skipped_pct: Some(49), ..LIMITS }).pass,
+            Some(false)
+        );
+        assert_eq!(
+            evaluate(flaky_and_skipped, &[], &Limits { fail_on_flaky: true, ..LIMITS }).pass,
+            Some(false)
+        );
     }
 
     #[test]

@@ -99,13 +99,15 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 }
 
 fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
-    let since = args.newer_than.as_deref().map(modified_at).transpose()?;
+    let oldest_allowed = args.newer_than.as_deref().map(modified_at).transpose()?;
     let known_failures = args.baseline.as_ref().map(read_baseline).transpose()?.unwrap_or_default();
     let mut tally = Tally::default();
     let is_foreign = |error: &junit::Error| matches!(error, junit::Error::UnexpectedRoot(_));
-    let unread = args.reports.read(&["xml"], junit::parse, is_foreign, |parsed| {
+    let unread_reports = args.reports.read(&["xml"], junit::parse, is_foreign, |parsed| {
         let report_time = parsed.file.as_deref().and_then(|file| modified_at(file).ok());
-        let is_stale = since.zip(report_time).is_some_and(|(since, report_time)| report_time < since);
+        let is_stale = oldest_allowed
+            .zip(report_time)
+            .is_some_and(|(oldest_allowed, report_time)| report_time < oldest_allowed);
         tally.add(&parsed.name, parsed.report, is_stale, &known_failures);
     })?;
     let limits = Limits {
@@ -114,15 +116,15 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
         max_skipped_pct: args.max_skipped_pct,
         fail_on_flaky: args.flaky == Flaky::Fail,
     };
-    let (counts, failures) = tally.evaluate(&limits, &unread);
+    let (counts, failures) = tally.evaluate(&limits, &unread_reports);
     // Counters that are too low hide nothing: Surefire's cover only the last attempt.
-    let excessive = counts.mismatches.iter().filter(|mismatch| mismatch.said > mismatch.counted);
-    excessive.for_each(|mismatch| cli::warn(counts::describe_mismatch(mismatch)));
+    let excessive_counters = counts.mismatches.iter().filter(|mismatch| mismatch.said > mismatch.counted);
+    excessive_counters.for_each(|mismatch| cli::warn(counts::describe_mismatch(mismatch)));
     failures.iter().try_for_each(|(failure, _)| out.emit(failure))?;
     out.emit(&counts)?;
     cases.extend(gate_options::failed_verdict("junit-gate", &counts.why));
     cases.extend(failures.into_iter().map(|(_, case)| case));
-    unread.answer(counts.pass)
+    unread_reports.answer(counts.pass)
 }
 
 /// Returns the modification time of a file.
