@@ -4,15 +4,15 @@ use delivery_records::{LintFinding, LintLevel};
 use records::Status;
 use serde_json::{Value, json};
 
-use crate::findings::by_tool;
+use crate::findings::group_by_tool;
 
 /// The key of lint-gate's fingerprint in SARIF's `partialFingerprints`.
 pub(crate) const FINGERPRINT_KEY: &str = "bareplane/v1";
 
 /// Builds a GitLab Code Quality report: <https://docs.gitlab.com/ci/testing/code_quality/>. GitLab itself
 /// compares it with the target branch, so it includes every finding that is not suppressed.
-pub(crate) fn codequality(findings: &[LintFinding]) -> Value {
-    let unsuppressed = findings.iter().filter(|entry| entry.finding.status != Status::NotApplicable);
+pub(crate) fn to_codequality(findings: &[LintFinding]) -> Value {
+    let unsuppressed_findings = findings.iter().filter(|entry| entry.finding.status != Status::NotApplicable);
     let issue = |entry: &LintFinding| {
         let finding = &entry.finding;
         let severity = match entry.level {
@@ -28,12 +28,12 @@ pub(crate) fn codequality(findings: &[LintFinding]) -> Value {
             "location": {"path": finding.file.as_deref().unwrap_or("."), "lines": {"begin": finding.line.unwrap_or(1)}},
         })
     };
-    unsuppressed.map(issue).collect()
+    unsuppressed_findings.map(issue).collect()
 }
 
 /// Builds a SARIF 2.1.0 log with one run for each linter.
-pub(crate) fn sarif(findings: &[LintFinding]) -> Value {
-    let runs = by_tool(findings).into_iter().map(|(tool, findings)| {
+pub(crate) fn to_sarif(findings: &[LintFinding]) -> Value {
+    let runs = group_by_tool(findings).into_iter().map(|(tool, findings)| {
         let results: Vec<_> = findings.into_iter().map(sarif_result).collect();
         json!({"tool": {"driver": {"name": tool}}, "results": results})
     });
@@ -88,10 +88,13 @@ mod tests {
             ..records::Finding::default()
         };
         let entry = LintFinding { finding, level: LintLevel::Error, fingerprint: "f".into(), known: None };
-        let parsed = lint::parse(&sarif(&[entry]).to_string()).unwrap().findings.remove(0);
-        assert_eq!((parsed.tool.as_str(), parsed.rule.as_str(), parsed.message.as_str()), ("t", "r", "m"));
+        let parsed_finding = lint::parse(&to_sarif(&[entry]).to_string()).unwrap().findings.remove(0);
         assert_eq!(
-            (parsed.location.path.as_str(), parsed.line, parsed.level),
+            (parsed_finding.tool.as_str(), parsed_finding.rule.as_str(), parsed_finding.message.as_str()),
+            ("t", "r", "m")
+        );
+        assert_eq!(
+            (parsed_finding.location.path.as_str(), parsed_finding.line, parsed_finding.level),
             ("a b/ü.c", Some(3), LintLevel::Error)
         );
     }

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::source::Sources;
 
-/// Fingerprints of an earlier run.
+/// Fingerprints of the lint findings of an earlier run, which `--new-only` ignores.
 #[derive(Debug, Default)]
 pub(crate) struct Baseline(std::collections::BTreeSet<String>);
 
@@ -46,7 +46,7 @@ impl Baseline {
 }
 
 /// The findings of the reports read so far.
-pub(crate) struct Collector {
+pub(crate) struct FindingCollector {
     pub(crate) counts: LintCounts,
     sources: Sources,
     baseline: Option<Baseline>,
@@ -57,7 +57,7 @@ pub(crate) struct Collector {
     missing_lines: Vec<String>,
 }
 
-impl Collector {
+impl FindingCollector {
     pub(crate) fn new(sources: Sources, baseline: Option<Baseline>) -> Self {
         let (counts, findings, occurrences) = (LintCounts::default(), Vec::new(), HashMap::new());
         Self { counts, sources, baseline, findings, occurrences, missing_lines: Vec::new() }
@@ -68,47 +68,55 @@ impl Collector {
         self.counts
             .why
             .extend(report.analysis_errors.iter().map(|missed| format!("{name} is incomplete: {missed}")));
-        for reported in report.findings {
-            let finding = self.normalize(reported);
+        for diagnostic in report.findings {
+            let finding = self.normalize(diagnostic);
             self.findings.push(finding);
         }
     }
 
-    fn normalize(&mut self, reported: Diagnostic) -> LintFinding {
-        let path = self.sources.resolve_path(&reported.location);
-        let text = reported.line.and_then(|line| self.sources.line(&path, line));
-        if let (Some(line), None) = (reported.line, &text) {
+    fn normalize(&mut self, diagnostic: Diagnostic) -> LintFinding {
+        let path = self.sources.resolve_path(&diagnostic.location);
+        let source_line = diagnostic.line.and_then(|line| self.sources.line(&path, line));
+        if let (Some(line), None) = (diagnostic.line, &source_line) {
             self.missing_lines.push(format!("{path} line {line}"));
         }
         // Without the source line, use the message, minus its digits, which may be line numbers.
-        let identity =
-            text.clone().unwrap_or_else(|| reported.message.replace(|c: char| c.is_ascii_digit(), ""));
-        let hash = files::sha256_hex(format!("{}\0{path}\0{identity}", reported.rule).as_bytes());
-        let nth = self.occurrences.entry(hash.clone()).or_default();
-        *nth += 1;
-        let fingerprint =
-            if *nth == 1 { hash } else { files::sha256_hex(format!("{hash}\0{nth}").as_bytes()) };
+        let identity = source_line
+            .clone()
+            .unwrap_or_else(|| diagnostic.message.replace(|c: char| c.is_ascii_digit(), ""));
+        let hash = files::sha256_hex(format!("{}\0{path}\0{identity}", diagnostic.rule).as_bytes());
+        let occurrence = self.occurrences.entry(hash.clone()).or_default();
+        *occurrence += 1;
+        let fingerprint = if *occurrence == 1 {
+            hash
+        } else {
+            files::sha256_hex(format!("{hash}\0{occurrence}").as_bytes())
+        };
         let is_known = self.baseline.as_ref().map(|baseline| baseline.0.contains(&fingerprint));
         let finding = Finding {
             tool: "lint-gate".to_owned(),
-            target: reported.tool,
-            check: reported.rule,
-            status: if reported.suppression_reason.is_some() { Status::NotApplicable } else { Status::Warn },
-            severity: match reported.level {
+            target: diagnostic.tool,
+            check: diagnostic.rule,
+            status: if diagnostic.suppression_reason.is_some() {
+                Status::NotApplicable
+            } else {
+                Status::Warn
+            },
+            severity: match diagnostic.level {
                 LintLevel::Error => Severity::High,
                 LintLevel::Warning => Severity::Medium,
                 LintLevel::Note => Severity::Low,
             },
             file: Some(path).filter(|path| !path.is_empty()),
-            line: reported.line,
-            current: text,
+            line: diagnostic.line,
+            current: source_line,
             want: None,
-            why: reported.message,
+            why: diagnostic.message,
             fix: None,
-            reference: reported.help_url,
+            reference: diagnostic.help_url,
         };
-        let is_known = if is_known == Some(true) { is_known } else { reported.is_in_baseline.or(is_known) };
-        LintFinding { finding, level: reported.level, fingerprint, known: is_known }
+        let is_known = if is_known == Some(true) { is_known } else { diagnostic.is_in_baseline.or(is_known) };
+        LintFinding { finding, level: diagnostic.level, fingerprint, known: is_known }
     }
 
     /// Returns the locations of findings whose source line was not found.
@@ -141,24 +149,25 @@ impl Collector {
                 LintLevel::Warning => "warning",
                 LintLevel::Error => "error",
             };
-            let new = if self.baseline.is_some() { "new " } else { "" };
-            counts
-                .why
-                .push(format!("{} {new}findings of {level_name} or worse, --max is {max}", counts.counted));
+            let new_prefix = if self.baseline.is_some() { "new " } else { "" };
+            counts.why.push(format!(
+                "{} {new_prefix}findings of {level_name} or worse, --max is {max}",
+                counts.counted
+            ));
         }
         counts
             .why
             .extend(unread.unmatched_patterns.iter().map(|pattern| format!("{pattern} matches no report")));
         counts.pass = unread.verdict(&counts.why);
         counts.unread.clone_from(&unread.files);
-        let key = |entry: &LintFinding| (entry.finding.file.clone(), entry.finding.line);
-        self.findings.sort_by_cached_key(key);
+        let sort_key = |entry: &LintFinding| (entry.finding.file.clone(), entry.finding.line);
+        self.findings.sort_by_cached_key(sort_key);
         (self.counts, self.findings)
     }
 }
 
 /// Groups findings by linter, for formats that list each linter separately.
-pub(crate) fn by_tool(findings: &[LintFinding]) -> BTreeMap<&str, Vec<&LintFinding>> {
+pub(crate) fn group_by_tool(findings: &[LintFinding]) -> BTreeMap<&str, Vec<&LintFinding>> {
     let mut tools: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for finding in findings {
         tools.entry(finding.finding.target.as_str()).or_default().push(finding);
@@ -184,7 +193,7 @@ mod tests {
             .collect();
         let baseline = before
             .map(|findings| Baseline(findings.iter().map(|finding| finding.fingerprint.clone()).collect()));
-        let mut collector = Collector::new(Sources::new(dir.path()), baseline);
+        let mut collector = FindingCollector::new(Sources::new(dir.path()), baseline);
         let report = format!("<checkstyle><file name='/w/a.c'>{errors}</file></checkstyle>");
         collector.add("r.xml", lint::parse(&report).unwrap());
         collector.evaluate(LintLevel::Warning, max, &UnreadReports::default())
@@ -192,13 +201,17 @@ mod tests {
 
     #[test]
     fn a_moved_line_is_known_but_a_second_occurrence_is_new() {
-        let (_, before) = evaluate(&[(1, "error")], "goto a;\n", None, 0);
-        let (moved, _) = evaluate(&[(3, "error")], "\n\n  goto  a;\n", Some(&before), 0);
-        assert_eq!((moved.pass, moved.known), (Some(true), 1));
-        let (more, _) = evaluate(&[(1, "error"), (2, "error")], "goto a;\ngoto a;\n", Some(&before), 0);
-        assert_eq!((more.pass, more.known, more.counted), (Some(false), 1, 1));
-        let (changed, _) = evaluate(&[(1, "error")], "goto b;\n", Some(&before), 0);
-        assert_eq!(changed.why, ["1 new findings of warning or worse, --max is 0"]);
+        let (_, baseline_findings) = evaluate(&[(1, "error")], "goto a;\n", None, 0);
+        let (moved_counts, _) = evaluate(&[(3, "error")], "\n\n  goto  a;\n", Some(&baseline_findings), 0);
+        assert_eq!((moved_counts.pass, moved_counts.known), (Some(true), 1));
+        let (repeated_counts, _) =
+            evaluate(&[(1, "error"), (2, "error")], "goto a;\ngoto a;\n", Some(&baseline_findings), 0);
+        assert_eq!(
+            (repeated_counts.pass, repeated_counts.known, repeated_counts.counted),
+            (Some(false), 1, 1)
+        );
+        let (changed_counts, _) = evaluate(&[(1, "error")], "goto b;\n", Some(&baseline_findings), 0);
+        assert_eq!(changed_counts.why, ["1 new findings of warning or worse, --max is 0"]);
     }
 
     #[test]

@@ -49,7 +49,7 @@
 //!
 //! 0 passed; 1 failed: the last record says why; 2 passed so far, but a report could not be read.
 
-// Each report is parsed by the `lint` crate and added to a `Collector`, which fingerprints the findings with
+// Each report is parsed by the `lint` crate and added to a `FindingCollector`, which fingerprints the findings with
 // their source lines (`Sources`) and compares them with the `Baseline`. `export` converts the result to SARIF
 // or GitLab Code Quality.
 mod export;
@@ -64,7 +64,7 @@ use cli::{Input, Out};
 use delivery_records::LintLevel;
 use gate_options::{JunitArgs, ReportArgs, TestCase};
 
-use findings::{Baseline, Collector};
+use findings::{Baseline, FindingCollector};
 use source::Sources;
 
 #[derive(Parser)]
@@ -115,15 +115,15 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 
 fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
     let baseline = args.new_only.as_ref().map(Baseline::read).transpose()?;
-    let mut collector = Collector::new(Sources::new(&args.source), baseline);
+    let mut collector = FindingCollector::new(Sources::new(&args.source), baseline);
     let is_foreign = |error: &lint::Error| matches!(error, lint::Error::UnknownFormat(_));
-    let unread = args.reports.read(&["xml", "sarif", "json"], lint::parse, is_foreign, |parsed| {
+    let unread_reports = args.reports.read(&["xml", "sarif", "json"], lint::parse, is_foreign, |parsed| {
         collector.add(&parsed.name, parsed.report);
     })?;
-    if let [first, ..] = collector.missing_lines() {
+    if let [first_location, ..] = collector.missing_lines() {
         let count = collector.missing_lines().len();
         let message = format!(
-            "looking up lines: {count} files are not below {}, such as {first}",
+            "looking up lines: {count} files are not below {}, such as {first_location}",
             args.source.display()
         );
         cli::warn_with_hint(message, "give the folder of the sources with --source");
@@ -133,22 +133,22 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
         Level::Warning => LintLevel::Warning,
         Level::Error => LintLevel::Error,
     };
-    let (counts, findings) = collector.evaluate(min_level, args.max, &unread);
+    let (counts, findings) = collector.evaluate(min_level, args.max, &unread_reports);
     match args.to {
         None => {
             findings.iter().try_for_each(|finding| out.emit(finding))?;
             out.emit(&counts)?;
         }
         Some(format) => {
-            let text = match format {
-                OutputFormat::Sarif => export::sarif(&findings),
-                OutputFormat::Codequality => export::codequality(&findings),
+            let report_json = match format {
+                OutputFormat::Sarif => export::to_sarif(&findings),
+                OutputFormat::Codequality => export::to_codequality(&findings),
             };
-            out.write(format!("{text:#}\n").as_bytes())?;
+            out.write(format!("{report_json:#}\n").as_bytes())?;
             counts.why.iter().for_each(cli::info);
         }
     }
     cases.extend(gate_options::failed_verdict("lint-gate", &counts.why));
     cases.extend(findings.iter().map(|finding| TestCase::from(&finding.finding)));
-    unread.answer(counts.pass)
+    unread_reports.answer(counts.pass)
 }

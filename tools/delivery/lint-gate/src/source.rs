@@ -28,8 +28,8 @@ impl Sources {
             .map(|root| format!("{}/{}", root.trim_end_matches(['/', '\\']), location.path));
         let candidates: Vec<_> =
             roots.chain([location.path.clone()]).map(|path| path.replace('\\', "/")).collect();
-        let existing = candidates.iter().find_map(|path| self.longest_existing_suffix(path));
-        existing.unwrap_or_else(|| {
+        let existing_path = candidates.iter().find_map(|path| self.longest_existing_suffix(path));
+        existing_path.unwrap_or_else(|| {
             candidates.last().map(|path| path.trim_start_matches("./").to_owned()).unwrap_or_default()
         })
     }
@@ -48,8 +48,8 @@ impl Sources {
     pub(crate) fn line(&mut self, path: &str, line: u32) -> Option<String> {
         let root = &self.root;
         let lines = self.lines.entry(path.to_owned()).or_insert_with(|| {
-            let content = files::read(&root.join(path), MAX_SOURCE_BYTES).ok()?;
-            Some(String::from_utf8_lossy(&content).lines().map(normalize_whitespace).collect())
+            let source_bytes = files::read(&root.join(path), MAX_SOURCE_BYTES).ok()?;
+            Some(String::from_utf8_lossy(&source_bytes).lines().map(normalize_whitespace).collect())
         });
         lines.as_ref()?.get(usize::try_from(line).ok()?.checked_sub(1)?).cloned()
     }
