@@ -11,8 +11,8 @@ use registry::{Error, Registries};
 /// the pushed digest does not match.
 pub(crate) struct ImageDigests {
     image: Reference,
-    pushed: Digest,
-    access: RegistryConfig,
+    pushed_digest: Digest,
+    registry_config: RegistryConfig,
     registries: Option<Registries>,
     platforms: Option<Vec<PlatformDigests>>,
 }
@@ -25,14 +25,14 @@ struct PlatformDigests {
 }
 
 impl ImageDigests {
-    pub(crate) fn new(image: &Reference, pushed: &Digest, access: RegistryConfig) -> Self {
+    pub(crate) fn new(image: &Reference, pushed: &Digest, registry_config: RegistryConfig) -> Self {
         let (image, pushed) = (image.clone(), pushed.clone());
-        Self { image, pushed, access, registries: None, platforms: None }
+        Self { image, pushed_digest: pushed, registry_config, registries: None, platforms: None }
     }
 
     /// Whether a container runs the image, or one of its platforms.
     pub(crate) fn matches(&mut self, running: &ImageId) -> cli::Result<bool> {
-        if running.digest == self.pushed {
+        if running.digest == self.pushed_digest {
             return Ok(true);
         }
         let pushed_platforms = self.platforms()?;
@@ -44,14 +44,14 @@ impl ImageDigests {
         }
         // containerd identifies images by their config. If two images share one, it may report the name and
         // digest of either (tests/fixtures/image-ids.json: twin).
-        let Some(reported) = &running.image else { return Ok(false) };
-        let running_platforms = match self.fetch_platforms(reported) {
+        let Some(reported_image) = &running.image else { return Ok(false) };
+        let running_platforms = match self.fetch_platforms(reported_image) {
             // The other image may be inaccessible, or deleted.
             Err(error) if error.kind() == FaultKind::Invalid => {
-                cli::warn(format!("comparing with {reported}: {error}"));
+                cli::warn(format!("comparing with {reported_image}: {error}"));
                 return Ok(false);
             }
-            running_platforms => running_platforms.map_err(|error| registry_error(reported, error))?,
+            running_platforms => running_platforms.map_err(|error| registry_error(reported_image, error))?,
         };
         Ok(running_platforms
             .iter()
@@ -60,7 +60,7 @@ impl ImageDigests {
 
     /// Whether `digests` contains the pushed digest, or the manifest digests of all its platforms.
     pub(crate) fn is_covered_by(&mut self, digests: &BTreeSet<Digest>) -> cli::Result<bool> {
-        if digests.contains(&self.pushed) || digests.is_empty() {
+        if digests.contains(&self.pushed_digest) || digests.is_empty() {
             return Ok(!digests.is_empty());
         }
         let platforms = self.platforms()?;
@@ -68,8 +68,8 @@ impl ImageDigests {
     }
 
     fn platforms(&mut self) -> cli::Result<Vec<PlatformDigests>> {
-        if let Some(cached) = &self.platforms {
-            return Ok(cached.clone());
+        if let Some(cached_platforms) = &self.platforms {
+            return Ok(cached_platforms.clone());
         }
         let image = self.image.clone();
         let platforms = self.fetch_platforms(&image).map_err(|error| registry_error(&image, error))?;
@@ -80,7 +80,7 @@ impl ImageDigests {
     fn fetch_platforms(&mut self, image: &Reference) -> Result<Vec<PlatformDigests>, Error> {
         let registries = match &self.registries {
             Some(registries) => registries.clone(),
-            None => self.registries.insert(Registries::new(self.access.clone())?).clone(),
+            None => self.registries.insert(Registries::new(self.registry_config.clone())?).clone(),
         };
         let source = registries.source(&oci::ImageLocation::Registry(image.clone()))?;
         let manifests = if source.root.is_index() {
@@ -135,9 +135,9 @@ mod tests {
             (format!("docker-pullable://registry.lan/shop/api@{hash}"), true),
             (format!("docker://{hash}"), false),
         ] {
-            let running = ImageId::parse(&id).unwrap();
+            let image_id = ImageId::parse(&id).unwrap();
             assert_eq!(
-                (running.digest.to_string(), running.image.is_some()),
+                (image_id.digest.to_string(), image_id.image.is_some()),
                 (hash.clone(), has_name),
                 "{id}"
             );
@@ -148,19 +148,19 @@ mod tests {
     /// Uses image IDs recorded from a real kubelet (tests/slow-oracles/image-id).
     #[test]
     fn parses_kubelet_ids_of_an_index_a_manifest_a_config_and_a_twin() {
-        let recorded = include_str!("../../../../tests/fixtures/image-ids.json");
-        let recorded: serde_json::Value = serde_json::from_str(recorded).unwrap();
+        let recorded_ids = include_str!("../../../../tests/fixtures/image-ids.json");
+        let recorded_ids: serde_json::Value = serde_json::from_str(recorded_ids).unwrap();
         for (pod, image, digest) in [
             ("several", "several", "itself"),
             ("single", "single", "manifest"),
             ("imported", "imported", "config"),
             ("twin", "several", "itself"),
         ] {
-            let running = ImageId::parse(recorded["told"][pod]["imageID"].as_str().unwrap()).unwrap();
-            assert_eq!(running.digest.as_str(), recorded["images"][image][digest], "{pod}");
-            assert_eq!(running.image.is_some(), pod != "imported");
+            let image_id = ImageId::parse(recorded_ids["told"][pod]["imageID"].as_str().unwrap()).unwrap();
+            assert_eq!(image_id.digest.as_str(), recorded_ids["images"][image][digest], "{pod}");
+            assert_eq!(image_id.image.is_some(), pod != "imported");
         }
-        let config = |image: &str| recorded["images"][image]["config"].clone();
+        let config = |image: &str| recorded_ids["images"][image]["config"].clone();
         assert_eq!(config("twin"), config("several"), "only the config identifies the twin");
     }
 }

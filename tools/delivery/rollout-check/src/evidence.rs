@@ -24,10 +24,10 @@ enum Record {
 /// The digests that were pushed, passed or failed a scan, or were signed.
 #[derive(Debug, Default)]
 pub(crate) struct Evidence {
-    pushed: BTreeSet<Digest>,
-    passed: BTreeSet<Digest>,
-    failed: BTreeSet<Digest>,
-    signed: BTreeSet<Digest>,
+    pushed_digests: BTreeSet<Digest>,
+    passed_scans: BTreeSet<Digest>,
+    failed_scans: BTreeSet<Digest>,
+    signed_digests: BTreeSet<Digest>,
 }
 
 impl Evidence {
@@ -35,11 +35,11 @@ impl Evidence {
     pub(crate) fn read(files: &[Input]) -> cli::Result<Option<Self>> {
         let mut evidence = Self::default();
         for file in files {
-            let mut recognized = 0;
+            let mut recognized_count = 0;
             for record in file.records::<Record>()? {
-                recognized += u32::from(evidence.add(record?));
+                recognized_count += u32::from(evidence.add(record?));
             }
-            if recognized == 0 {
+            if recognized_count == 0 {
                 let reason = "it has no record of img-push, scan-gate or img-sign";
                 return Err(Error::invalid(format!("reading {file}"), reason));
             }
@@ -49,17 +49,18 @@ impl Evidence {
 
     /// Adds a record; returns false if it comes from another command.
     fn add(&mut self, record: Record) -> bool {
-        let digest = |text: Option<&str>| text.and_then(|text| text.parse::<Digest>().ok());
+        let parse_digest = |text: Option<&str>| text.and_then(|text| text.parse::<Digest>().ok());
         match record {
             Record::Push(push) if push.error.is_none() => {
-                self.pushed.extend(digest(push.digest.as_deref()));
+                self.pushed_digests.extend(parse_digest(push.digest.as_deref()));
             }
             Record::Verdict(verdict) => {
-                let digests = if verdict.pass == Some(true) { &mut self.passed } else { &mut self.failed };
-                digests.extend(digest(verdict.digest.as_deref()));
+                let digests =
+                    if verdict.pass == Some(true) { &mut self.passed_scans } else { &mut self.failed_scans };
+                digests.extend(parse_digest(verdict.digest.as_deref()));
             }
             Record::Signature(signature) if signature.valid => {
-                self.signed.extend(digest(Some(&signature.digest)));
+                self.signed_digests.extend(parse_digest(Some(&signature.digest)));
             }
             Record::Push(_) | Record::Signature(_) => {}
             Record::Other => return false,
@@ -70,11 +71,11 @@ impl Evidence {
     /// Sets `pushed`, `scanned` and `signed` in the record, and its `error` to the first check that fails.
     pub(crate) fn verify(&self, digests: &mut ImageDigests, rollout: &mut Rollout) -> cli::Result<()> {
         // One failed scan outweighs any passed one.
-        let passed = self.passed.difference(&self.failed).cloned().collect();
+        let passed_digests = self.passed_scans.difference(&self.failed_scans).cloned().collect();
         let checks = [
-            (&mut rollout.pushed, digests.is_covered_by(&self.pushed)?, "not_pushed"),
-            (&mut rollout.scanned, digests.is_covered_by(&passed)?, "not_scanned"),
-            (&mut rollout.signed, digests.is_covered_by(&self.signed)?, "not_signed"),
+            (&mut rollout.pushed, digests.is_covered_by(&self.pushed_digests)?, "not_pushed"),
+            (&mut rollout.scanned, digests.is_covered_by(&passed_digests)?, "not_scanned"),
+            (&mut rollout.signed, digests.is_covered_by(&self.signed_digests)?, "not_signed"),
         ];
         for (field, is_confirmed, error) in checks {
             *field = Some(is_confirmed);
@@ -93,7 +94,7 @@ pub(crate) fn describe_missing(rollout: &Rollout) -> String {
         (rollout.scanned, "no scan-gate verdict passes it"),
         (rollout.signed, "no record says that it is signed"),
     ];
-    let missing =
+    let missing_evidence =
         checks.iter().filter(|(is_confirmed, _)| *is_confirmed == Some(false)).map(|(_, message)| *message);
-    missing.collect::<Vec<_>>().join("; ")
+    missing_evidence.collect::<Vec<_>>().join("; ")
 }

@@ -142,7 +142,7 @@ const REQUEST_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(10);
 struct CheckResult {
     images: Vec<RunningImage>,
     /// Containers that run other images.
-    unjudged: Vec<String>,
+    unchecked_containers: Vec<String>,
     error: Option<&'static str>,
     reason: String,
 }
@@ -153,9 +153,9 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let digest = args.digest()?;
-    let access = args.registries.access()?;
-    let deadline = access.deadline;
-    let mut digests = ImageDigests::new(&args.image, digest, access);
+    let registry_config = args.registries.access()?;
+    let deadline = registry_config.deadline;
+    let mut digests = ImageDigests::new(&args.image, digest, registry_config);
     let evidence = Evidence::read(&args.records)?;
     let mut rollout = Rollout {
         target: format!("{}/{}", args.namespace, args.workload.kind_and_name().1),
@@ -174,11 +174,11 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     if rollout.error.is_none() {
         let stop = Arc::new(StopSignal::on_signals().context("catching signals")?);
         let client = args.cluster.client()?.stopped_by(&stop);
-        let CheckResult { images, unjudged, error, reason } =
+        let CheckResult { images, unchecked_containers, error, reason } =
             args.check_rollout(&client, deadline, &stop, &mut digests)?;
         images.iter().try_for_each(|image| out.emit(image))?;
         rollout.running = Some(error.is_none());
-        rollout.unjudged = Some(unjudged);
+        rollout.unjudged = Some(unchecked_containers);
         rollout.error = error.map(str::to_owned);
         if error == Some("timeout") {
             out.emit(&rollout)?;
@@ -253,8 +253,9 @@ impl Args {
             let should_keep_waiting =
                 matches!(error, Some("other_image" | "not_found")) && Instant::now() < wait_deadline;
             if !should_keep_waiting || stop.sleep(POLL_INTERVAL) {
-                let unjudged = snapshot.unchecked_containers(&self.image, self.container.as_deref());
-                return Ok(CheckResult { images, unjudged, error, reason });
+                let unchecked_containers =
+                    snapshot.unchecked_containers(&self.image, self.container.as_deref());
+                return Ok(CheckResult { images, unchecked_containers, error, reason });
             }
         }
     }

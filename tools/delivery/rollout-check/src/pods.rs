@@ -24,7 +24,7 @@ pub(crate) struct Snapshot {
     old_pods: Vec<Pod>,
 }
 
-/// The progress of a rollout.
+/// Whether the new pods of a workload are all ready, cannot become ready, or are still starting.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Progress {
     /// All pods are new, and ready.
@@ -42,8 +42,8 @@ impl Snapshot {
         namespace: &str,
         deadline: Instant,
     ) -> kubernetes::Result<Self> {
-        let found = Workload::find(client, kind, namespace, name, deadline)?;
-        Ok(found.map_or_else(Self::default, |(workload, [pods, old_pods])| Self {
+        let workload_and_pods = Workload::find(client, kind, namespace, name, deadline)?;
+        Ok(workload_and_pods.map_or_else(Self::default, |(workload, [pods, old_pods])| Self {
             workload: Some(workload),
             pods,
             old_pods,
@@ -78,15 +78,15 @@ impl Snapshot {
             let containers = &pod.status.container_statuses;
             !containers.is_empty() && containers.iter().all(|container| container.ready)
         };
-        let ready = self.pods.iter().filter(is_ready).count();
-        if workload.is_complete && ready >= workload.desired_pods as usize {
+        let ready_count = self.pods.iter().filter(is_ready).count();
+        if workload.is_complete && ready_count >= workload.desired_pods as usize {
             return Progress::Done;
         }
         let details = workload.hold_reason.clone().into_iter().chain(self.waiting_reason());
         let details: String = details.map(|details| format!("; {details}")).collect();
         let Workload { desired_pods, old_pods, .. } = workload;
         Progress::Pending(format!(
-            "{ready} of {desired_pods} new pods are ready, {old_pods} old ones are left{details}"
+            "{ready_count} of {desired_pods} new pods are ready, {old_pods} old ones are left{details}"
         ))
     }
 
@@ -99,10 +99,10 @@ impl Snapshot {
             };
             let condition =
                 pod.status.conditions.iter().find(is_unscheduled).map(|condition| &condition.message);
-            let mut waiting = container_statuses(pod)
+            let mut waiting_messages = container_statuses(pod)
                 .filter_map(|entry| entry.state.waiting.as_ref())
                 .map(|entry| &entry.message);
-            let message = condition.or_else(|| waiting.find(|message| !message.is_empty()))?;
+            let message = condition.or_else(|| waiting_messages.find(|message| !message.is_empty()))?;
             Some(format!("{}: {message}", pod.namespaced_name()))
         });
         pod_reason.or_else(|| self.workload.as_ref()?.replica_failure.clone())
@@ -119,14 +119,14 @@ impl Snapshot {
         let mut images = Vec::new();
         for pod in &self.pods {
             for status in container_statuses(pod).filter(|status| containers.contains(&status.name)) {
-                let running = ImageId::parse(&status.image_id);
+                let image_id = ImageId::parse(&status.image_id);
                 images.push(RunningImage {
                     target: pod.namespaced_name(),
                     container: status.name.clone(),
                     ready: status.ready,
-                    pass: running.as_ref().map_or(Ok(false), |running| digests.matches(running))?,
+                    pass: image_id.as_ref().map_or(Ok(false), |image_id| digests.matches(image_id))?,
                     why: status.state.waiting.as_ref().map(|waiting| waiting.reason.clone()),
-                    digest: running.map(|id| id.digest.to_string()),
+                    digest: image_id.map(|id| id.digest.to_string()),
                 });
             }
         }
@@ -139,11 +139,11 @@ impl Snapshot {
         image: &Reference,
         container_name: Option<&str>,
     ) -> Vec<String> {
-        let checked = self.checked_containers(image, container_name);
+        let checked_names = self.checked_containers(image, container_name);
         self.all_containers()
             .into_iter()
             .map(|container| container.name)
-            .filter(|name| !checked.contains(name))
+            .filter(|name| !checked_names.contains(name))
             .collect()
     }
 
@@ -187,9 +187,10 @@ fn container_statuses(pod: &Pod) -> impl Iterator<Item = &ContainerStatus> {
 /// Describes the first container that is waiting for one of the `STUCK_REASONS`.
 fn find_stuck(pods: &[Pod]) -> Option<String> {
     pods.iter().find_map(|pod| {
-        let mut waiting =
+        let mut waiting_containers =
             container_statuses(pod).filter_map(|status| Some((&status.name, status.state.waiting.as_ref()?)));
-        let (name, state) = waiting.find(|(_, state)| STUCK_REASONS.contains(&state.reason.as_str()))?;
+        let (name, state) =
+            waiting_containers.find(|(_, state)| STUCK_REASONS.contains(&state.reason.as_str()))?;
         Some(format!("{name} of {}: {}: {}", pod.namespaced_name(), state.reason, state.message))
     })
 }
@@ -215,9 +216,9 @@ mod tests {
 
     #[test]
     fn a_rollout_is_done_only_at_the_current_generation() {
-        let ready = json!({"name": "c", "ready": true});
-        assert_eq!(build_snapshot(2, &json!([]), &ready).progress(), Progress::Done);
-        assert!(matches!(build_snapshot(1, &json!([]), &ready).progress(), Progress::Pending(_)));
+        let ready_status = json!({"name": "c", "ready": true});
+        assert_eq!(build_snapshot(2, &json!([]), &ready_status).progress(), Progress::Done);
+        assert!(matches!(build_snapshot(1, &json!([]), &ready_status).progress(), Progress::Pending(_)));
         assert!(matches!(Snapshot::default().progress(), Progress::Failed("not_found", _)));
     }
 
@@ -226,8 +227,9 @@ mod tests {
         for (reason, is_stuck) in
             [("ImagePullBackOff", true), ("CrashLoopBackOff", true), ("ContainerCreating", false)]
         {
-            let waiting = json!({"name": "c", "ready": false, "state": {"waiting": {"reason": reason}}});
-            let progress = build_snapshot(2, &json!([]), &waiting).progress();
+            let waiting_status =
+                json!({"name": "c", "ready": false, "state": {"waiting": {"reason": reason}}});
+            let progress = build_snapshot(2, &json!([]), &waiting_status).progress();
             assert_eq!(matches!(progress, Progress::Failed("stuck", _)), is_stuck, "{progress:?}");
         }
         let deadline_exceeded = json!([{"type": "Progressing", "status": "False", "reason": "ProgressDeadlineExceeded", "message": "late"}]);
@@ -253,8 +255,8 @@ mod tests {
     /// helm#2426: other tools report only "timed out waiting for the condition".
     #[test]
     fn reports_why_a_rollout_is_pending() {
-        let waiting = json!({"name": "c", "ready": false, "state": {"waiting": {"reason": "CreateContainerConfigError", "message": "secret \"db\" not found"}}});
-        let mut snapshot = build_snapshot(2, &json!([]), &waiting);
+        let waiting_status = json!({"name": "c", "ready": false, "state": {"waiting": {"reason": "CreateContainerConfigError", "message": "secret \"db\" not found"}}});
+        let mut snapshot = build_snapshot(2, &json!([]), &waiting_status);
         let message = |snapshot: &Snapshot| {
             if let Progress::Pending(reason) = snapshot.progress() { reason } else { String::new() }
         };
@@ -263,8 +265,8 @@ mod tests {
             "{}",
             message(&snapshot)
         );
-        let pending = json!({"conditions": [{"type": "PodScheduled", "status": "False", "message": "0/6 nodes are available"}]});
-        snapshot.pods[0].status = serde_json::from_value(pending).unwrap();
+        let unscheduled_status = json!({"conditions": [{"type": "PodScheduled", "status": "False", "message": "0/6 nodes are available"}]});
+        snapshot.pods[0].status = serde_json::from_value(unscheduled_status).unwrap();
         assert!(
             message(&snapshot).starts_with("0 of 1")
                 && message(&snapshot).ends_with("0/6 nodes are available")
@@ -278,9 +280,9 @@ mod tests {
     fn selects_containers_by_repository_or_name() {
         let snapshot = build_snapshot(2, &json!([]), &json!({}));
         let image: Reference = format!("registry.lan/shop/api@sha256:{}", "a".repeat(64)).parse().unwrap();
-        let other: Reference = "registry.lan/shop/web".parse().unwrap();
+        let other_image: Reference = "registry.lan/shop/web".parse().unwrap();
         assert_eq!(snapshot.checked_containers(&image, None), ["c"]);
-        assert!(snapshot.checked_containers(&other, None).is_empty());
-        assert_eq!(snapshot.checked_containers(&other, Some("c")), ["c"]);
+        assert!(snapshot.checked_containers(&other_image, None).is_empty());
+        assert_eq!(snapshot.checked_containers(&other_image, Some("c")), ["c"]);
     }
 }

@@ -50,7 +50,7 @@ impl WorkloadKind {
 /// The fields that are read from a workload of any kind.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
-struct Object {
+struct WorkloadObject {
     metadata: ObjectMeta,
     spec: Spec,
     status: Status,
@@ -134,15 +134,16 @@ pub(crate) struct Workload {
 }
 
 impl Workload {
-    fn new(kind: WorkloadKind, object: &Object) -> Self {
-        let Object { metadata, spec, status } = object;
-        let observed = status.observed_generation.as_u64();
-        let observed = observed.or_else(|| status.observed_generation.as_str()?.parse().ok());
-        let (desired_pods, current, updated, available) = if kind == WorkloadKind::DaemonSet {
-            let current = status.current_number_scheduled;
+    fn new(kind: WorkloadKind, object: &WorkloadObject) -> Self {
+        let WorkloadObject { metadata, spec, status } = object;
+        let observed_generation = status.observed_generation.as_u64();
+        let observed_generation =
+            observed_generation.or_else(|| status.observed_generation.as_str()?.parse().ok());
+        let (desired_pods, current_pods, updated_pods, available_pods) = if kind == WorkloadKind::DaemonSet {
+            let current_pods = status.current_number_scheduled;
             (
                 status.desired_number_scheduled,
-                current,
+                current_pods,
                 status.updated_number_scheduled,
                 status.number_available,
             )
@@ -156,15 +157,15 @@ impl Workload {
             conditions().find(|condition| condition.kind == "ReplicaFailure" && condition.status == "True");
         let is_rollout = kind == WorkloadKind::Rollout;
         Self {
-            is_observed: observed.unwrap_or_default() >= metadata.generation,
+            is_observed: observed_generation.unwrap_or_default() >= metadata.generation,
             desired_pods,
             // An Argo Rollout may keep its old pods for a while, without traffic.
             is_complete: if is_rollout {
                 status.phase == "Healthy"
             } else {
-                [current, updated, available] == [desired_pods; 3]
+                [current_pods, updated_pods, available_pods] == [desired_pods; 3]
             },
-            old_pods: current.saturating_sub(updated),
+            old_pods: current_pods.saturating_sub(updated_pods),
             hold_reason: hold_reason(kind, spec, status),
             failure_reason: match status.phase.as_str() {
                 "Degraded" => Some(status.message.clone()),
@@ -185,7 +186,7 @@ impl Workload {
         name: &str,
         deadline: Instant,
     ) -> kubernetes::Result<Option<(Self, [Vec<Pod>; 2])>> {
-        let object: Object = match client.get(&kind.path(namespace, name), deadline) {
+        let object: WorkloadObject = match client.get(&kind.path(namespace, name), deadline) {
             Err(error) if error.is_not_found() => return Ok(None),
             result => result?,
         };
@@ -202,12 +203,13 @@ impl Workload {
             WorkloadKind::Deployment => {
                 let revision = object.metadata.annotations.get(REVISION_ANNOTATION);
                 let path = format!("/apis/apps/v1/namespaces/{encoded_namespace}/replicasets");
-                let sets: Vec<ReplicaSet> = client.list(&path, &query, deadline)?;
+                let replica_sets: Vec<ReplicaSet> = client.list(&path, &query, deadline)?;
                 let is_newest = |set: &ReplicaSet| {
                     revision.is_some() && set.metadata.annotations.get(REVISION_ANNOTATION) == revision
                 };
-                let newest = sets.into_iter().find(|set| is_owned(&set.metadata) && is_newest(set));
-                newest_set = newest.map(|set| set.metadata.name);
+                let newest_replica_set =
+                    replica_sets.into_iter().find(|set| is_owned(&set.metadata) && is_newest(set));
+                newest_set = newest_replica_set.map(|set| set.metadata.name);
             }
             WorkloadKind::StatefulSet => {
                 revision_label = Some((REVISION_HASH_LABEL, object.status.update_revision.clone()));
@@ -215,9 +217,9 @@ impl Workload {
             WorkloadKind::DaemonSet => {
                 let path = format!("/apis/apps/v1/namespaces/{encoded_namespace}/controllerrevisions");
                 let revisions: Vec<ControllerRevision> = client.list(&path, &query, deadline)?;
-                let owned = revisions.into_iter().filter(|entry| is_owned(&entry.metadata));
-                let newest = owned.max_by_key(|entry| entry.revision);
-                revision_label = newest.and_then(|entry| {
+                let owned_revisions = revisions.into_iter().filter(|entry| is_owned(&entry.metadata));
+                let newest_revision = owned_revisions.max_by_key(|entry| entry.revision);
+                revision_label = newest_revision.and_then(|entry| {
                     Some((REVISION_HASH_LABEL, entry.metadata.labels.get(REVISION_HASH_LABEL)?.clone()))
                 });
             }
@@ -236,9 +238,9 @@ impl Workload {
         let belongs_to_workload = |pod: &Pod| {
             !matches!(kind, WorkloadKind::StatefulSet | WorkloadKind::DaemonSet) || is_owned(&pod.metadata)
         };
-        let (new, old) =
+        let (new_pods, old_pods) =
             pods.into_iter().filter(|pod| is_active(pod) && belongs_to_workload(pod)).partition(is_new);
-        Ok(Some((Self::new(kind, &object), [new, old])))
+        Ok(Some((Self::new(kind, &object), [new_pods, old_pods])))
     }
 
     /// Returns the other kinds that have an object of this name.
