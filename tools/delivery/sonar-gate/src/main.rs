@@ -112,10 +112,10 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 
 /// Adds a hint to errors that are specific to `SonarQube`.
 fn add_hint(error: Error) -> Error {
-    let text = error.to_string();
-    if text.contains("answered 403") {
+    let message = error.to_string();
+    if message.contains("answered 403") {
         error.hint("the token's user needs the permission Browse or Execute Analysis on this project")
-    } else if text.contains("No activity found") {
+    } else if message.contains("No activity found") {
         error.hint("was report-task.txt left by an earlier run, or by a scan for another server?")
     } else {
         error
@@ -181,8 +181,8 @@ fn wait_for_task(client: &ApiClient, id: &str, run_context: &RunContext) -> cli:
         }
         polls += 1;
         let pause = process::backoff_delay(POLL_BACKOFF.0, POLL_BACKOFF.1, polls);
-        let remaining = run_context.deadline.saturating_duration_since(Instant::now());
-        if run_context.stop.sleep(pause.min(remaining)) || pause >= remaining {
+        let remaining_time = run_context.deadline.saturating_duration_since(Instant::now());
+        if run_context.stop.sleep(pause.min(remaining_time)) || pause >= remaining_time {
             let reason = if run_context.stop.is_requested() {
                 run_context.stop.reason().to_owned()
             } else {

@@ -14,19 +14,19 @@ pub(crate) struct ReportTask {
 impl ReportTask {
     /// Parses lines of `NAME=VALUE`; the last value of a name wins.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
-        let value = |name: &str| {
+        let property = |name: &str| {
             let lines = text.lines().filter_map(|line| line.split_once('='));
-            let found =
+            let last_value =
                 lines.filter(|(key, _)| key.trim() == name).map(|(_, value)| value.trim()).next_back();
-            found.filter(|value| !value.is_empty()).map(str::to_owned)
+            last_value.filter(|value| !value.is_empty()).map(str::to_owned)
         };
-        let from_url = || value("ceTaskUrl")?.split_once("id=").map(|(_, id)| id.to_owned());
+        let task_id_from_url = || property("ceTaskUrl")?.split_once("id=").map(|(_, id)| id.to_owned());
         Ok(Self {
-            task_id: value("ceTaskId")
-                .or_else(from_url)
+            task_id: property("ceTaskId")
+                .or_else(task_id_from_url)
                 .ok_or("it names no task (ceTaskId): is it a scanner's report-task.txt?")?,
-            project: value("projectKey"),
-            dashboard_url: value("dashboardUrl"),
+            project: property("projectKey"),
+            dashboard_url: property("dashboardUrl"),
         })
     }
 }
@@ -104,9 +104,9 @@ mod tests {
 
     #[test]
     fn parses_report_task_files() {
-        let text = "projectKey=shop\nserverUrl=http://sonar.lan\ndashboardUrl=http://sonar.lan/dashboard?id=shop\n\
+        let report_task_text = "projectKey=shop\nserverUrl=http://sonar.lan\ndashboardUrl=http://sonar.lan/dashboard?id=shop\n\
                     ceTaskId=AX1\r\nceTaskUrl=http://sonar.lan/api/ce/task?id=AX1\n";
-        let report_task = ReportTask::parse(text).unwrap();
+        let report_task = ReportTask::parse(report_task_text).unwrap();
         assert_eq!((report_task.task_id.as_str(), report_task.project.as_deref()), ("AX1", Some("shop")));
         assert_eq!(report_task.dashboard_url.as_deref(), Some("http://sonar.lan/dashboard?id=shop"));
         assert_eq!(ReportTask::parse("ceTaskUrl=http://s/api/ce/task?id=AX2").unwrap().task_id, "AX2");
@@ -115,8 +115,8 @@ mod tests {
 
     #[test]
     fn a_condition_may_lack_its_threshold() {
-        let text = r#"{"projectStatus": {"status": "ERROR", "conditions": [{"status": "ERROR", "metricKey": "new_coverage"}]}}"#;
-        let status: ProjectStatusResponse = serde_json::from_str(text).unwrap();
+        let response_json = r#"{"projectStatus": {"status": "ERROR", "conditions": [{"status": "ERROR", "metricKey": "new_coverage"}]}}"#;
+        let status: ProjectStatusResponse = serde_json::from_str(response_json).unwrap();
         let gate = status.project_status.into_record(None, None, String::new());
         assert_eq!((gate.status.as_str(), gate.conditions[0].threshold.as_ref()), ("error", None));
     }
