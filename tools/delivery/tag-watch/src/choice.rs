@@ -65,8 +65,8 @@ impl SelectError {
     }
 }
 
-/// The tag selection for one image.
-pub(crate) struct Selector<'a> {
+/// Selects the tag for one image, and writes the outcome to its record and saved state.
+pub(crate) struct TagSelector<'a> {
     pub(crate) options: &'a SelectOptions<'a>,
     pub(crate) image: &'a Reference,
     pub(crate) choice: &'a mut TagChoice,
@@ -76,17 +76,17 @@ pub(crate) struct Selector<'a> {
     pub(crate) previous_info: BTreeMap<String, ImageInfo>,
 }
 
-impl Selector<'_> {
+impl TagSelector<'_> {
     /// Selects the tag that should run, and stores it in the state.
     pub(crate) fn run(mut self) -> Result<(), SelectError> {
-        let result = self.select();
-        if result.is_ok() {
+        let select_result = self.select();
+        if select_result.is_ok() {
             self.state.selected.clone_from(&self.choice.selected);
             self.state.digest.clone_from(&self.choice.digest);
         } else {
             self.state.inspected.append(&mut self.previous_info);
         }
-        result
+        select_result
     }
 
     fn select(&mut self) -> Result<(), SelectError> {
@@ -102,7 +102,7 @@ impl Selector<'_> {
         let tag = self.image.tag.clone().unwrap_or_else(|| "latest".to_owned());
         self.choice.candidates = 1;
         let Some(digest) = self.usable_digest(repository, &tag)? else {
-            return Err(self.no_match());
+            return Err(self.no_match_error());
         };
         self.choice.changed = self.choice.current.as_ref() != Some(&digest);
         self.choice.selected = Some(tag);
@@ -115,77 +115,89 @@ impl Selector<'_> {
             let (code, hint) = ("not_found", "some registries answer this without permission: try --login");
             return Err(SelectError::NoTag { code, reason: "there is no such repository".into(), hint });
         };
-        let current = self.choice.current.clone();
-        let variant =
-            current.as_deref().and_then(|current| self.options.rules.variant_suffix(current, &tags));
+        let current_tag = self.choice.current.clone();
+        let variant = current_tag
+            .as_deref()
+            .and_then(|current_tag| self.options.rules.variant_suffix(current_tag, &tags));
         let mut candidates = self.candidates(tags);
-        let running = if self.options.rules.strategy == Strategy::Newest {
+        let running_rank = if self.options.rules.strategy == Strategy::Newest {
             candidates = self.with_creation_times(repository, candidates)?;
-            current
+            current_tag
                 .as_deref()
                 .map(|tag| self.creation_time(repository, tag))
                 .transpose()?
                 .and_then(Result::ok)
         } else {
-            current.as_deref().and_then(|tag| self.options.rules.rank_current(tag))
+            current_tag.as_deref().and_then(|tag| self.options.rules.rank_current(tag))
         };
         // The best candidate is usually accepted, so a heap avoids sorting the others.
         let mut candidates = BinaryHeap::from(candidates);
-        for inspected in 0.. {
-            let Some(best) = candidates.pop() else { break };
-            let is_older = running.as_ref().is_some_and(|running| *running > best.rank);
+        for inspected_count in 0.. {
+            let Some(best_candidate) = candidates.pop() else { break };
+            let is_older =
+                running_rank.as_ref().is_some_and(|running_rank| *running_rank > best_candidate.rank);
             if is_older && !self.options.allow_downgrade {
-                let (running, best) = (current.unwrap_or_default(), best.tag);
-                let reason = format!("{running} is running, and the best match is older: {best}");
+                let (running_tag, best_tag) = (current_tag.unwrap_or_default(), best_candidate.tag);
+                let reason = format!("{running_tag} is running, and the best match is older: {best_tag}");
                 return Err(SelectError::NoTag {
                     code: "older",
                     reason,
                     hint: "accept it with --allow-downgrade",
                 });
             }
-            if self.options.platform.is_some() && inspected == self.options.max_inspect {
-                return Err(self.too_many_error(&format!("none of the best {inspected} is for the platform")));
+            if self.options.platform.is_some() && inspected_count == self.options.max_inspect {
+                return Err(
+                    self.too_many_error(&format!("none of the best {inspected_count} is for the platform"))
+                );
             }
-            let Some(digest) = self.usable_digest(repository, &best.tag)? else { continue };
-            if let Some(later) = misordered_prerelease(&best.rank, candidates.as_slice()) {
-                let message =
-                    format!("{}: SemVer considers {} newer than {later}", self.choice.image, best.tag);
+            let Some(digest) = self.usable_digest(repository, &best_candidate.tag)? else { continue };
+            if let Some(later_tag) = misordered_prerelease(&best_candidate.rank, candidates.as_slice()) {
+                let message = format!(
+                    "{}: SemVer considers {} newer than {later_tag}",
+                    self.choice.image, best_candidate.tag
+                );
                 cli::warn_with_hint(message, "numbers only count between dots: rc.10");
             }
-            if let (Rank::CreatedAt(_), Some(next)) = (&best.rank, candidates.peek())
-                && next.rank == best.rank
+            if let (Rank::CreatedAt(_), Some(next)) = (&best_candidate.rank, candidates.peek())
+                && next.rank == best_candidate.rank
                 && repository.digest(&next.tag)?.is_some_and(|other| other.as_str() != digest)
             {
-                let tied_tags = format!("{} and {}", best.tag, next.tag);
+                let tied_tags = format!("{} and {}", best_candidate.tag, next.tag);
                 let message = format!("{}: {tied_tags} have the same creation time", self.choice.image);
                 cli::warn_with_hint(
                     message,
                     "reproducible builds have fixed times: use --strategy semver or numeric",
                 );
             }
-            self.choice.changed = current.as_ref() != Some(&best.tag);
-            let is_incomparable =
-                |current: &&String| running.is_none() && current.contains(|c: char| c.is_ascii_digit());
-            let by_version = matches!(self.options.rules.strategy, Strategy::Semver | Strategy::Numeric);
-            if let Some(current) =
-                current.as_ref().filter(|_| by_version && self.choice.changed).filter(is_incomparable)
+            self.choice.changed = current_tag.as_ref() != Some(&best_candidate.tag);
+            let is_incomparable = |current_tag: &&String| {
+                running_rank.is_none() && current_tag.contains(|c: char| c.is_ascii_digit())
+            };
+            let compares_versions =
+                matches!(self.options.rules.strategy, Strategy::Semver | Strategy::Numeric);
+            if let Some(current_tag) = current_tag
+                .as_ref()
+                .filter(|_| compares_versions && self.choice.changed)
+                .filter(is_incomparable)
             {
-                let message =
-                    format!("{}: {current} cannot be compared: {} may be older", self.choice.image, best.tag);
+                let message = format!(
+                    "{}: {current_tag} cannot be compared: {} may be older",
+                    self.choice.image, best_candidate.tag
+                );
                 cli::warn_with_hint(message, "select the part to compare with --extract");
             }
-            if let Some(variant) = variant.filter(|variant| !best.tag.ends_with(variant)) {
+            if let Some(variant) = variant.filter(|variant| !best_candidate.tag.ends_with(variant)) {
                 let message = format!(
                     "{}: {} is not one of the images that end in {variant}",
-                    self.choice.image, best.tag
+                    self.choice.image, best_candidate.tag
                 );
                 cli::warn_with_hint(message, format!("to keep that ending, use --extract '^(.+){variant}$'"));
             }
-            self.choice.selected = Some(best.tag);
+            self.choice.selected = Some(best_candidate.tag);
             self.choice.digest = Some(digest);
             return Ok(());
         }
-        Err(self.no_match())
+        Err(self.no_match_error())
     }
 
     /// Returns the digest of a tag, if its image exists and supports the required platform.
@@ -202,11 +214,14 @@ impl Selector<'_> {
         Ok(Some(digest))
     }
 
-    fn no_match(&self) -> SelectError {
-        let skipped = self.choice.skipped.iter().map(|(code, count)| format!("{count} {code}"));
-        let skipped = skipped.collect::<Vec<_>>().join(", ");
-        let reason =
-            if skipped.is_empty() { "it has no tags".into() } else { format!("no tag matches: {skipped}") };
+    fn no_match_error(&self) -> SelectError {
+        let skip_summary = self.choice.skipped.iter().map(|(code, count)| format!("{count} {code}"));
+        let skip_summary = skip_summary.collect::<Vec<_>>().join(", ");
+        let reason = if skip_summary.is_empty() {
+            "it has no tags".into()
+        } else {
+            format!("no tag matches: {skip_summary}")
+        };
         let has_skipped = |code: &str| self.choice.skipped.contains_key(code);
         let hint = if has_skipped("prerelease") {
             "include pre-releases such as 1.5.0-rc.1 with --prereleases"
@@ -250,14 +265,14 @@ impl Selector<'_> {
         if candidates.len() > self.options.max_inspect {
             return Err(self.too_many_error(&format!("{} tags match", candidates.len())));
         }
-        let mut dated = Vec::new();
+        let mut dated_candidates = Vec::new();
         for candidate in candidates {
             match self.creation_time(repository, &candidate.tag)? {
-                Ok(rank) => dated.push(Candidate { rank, ..candidate }),
+                Ok(rank) => dated_candidates.push(Candidate { rank, ..candidate }),
                 Err(code) => self.skip(code),
             }
         }
-        Ok(dated)
+        Ok(dated_candidates)
     }
 
     fn too_many_error(&self, reason: &str) -> SelectError {
@@ -288,16 +303,17 @@ impl Selector<'_> {
     /// Returns an image's metadata. A digest's content never changes, so the result is cached.
     fn image_info(&mut self, repository: &Repository, digest: &str) -> Result<ImageInfo, SelectError> {
         let platform = self.options.platform;
-        let key = platform.map_or(digest.to_owned(), |platform| format!("{digest} {platform}"));
-        let cached = self.state.inspected.get(&key).or_else(|| self.previous_info.get(&key)).cloned();
-        let info = cached.map_or_else(|| inspect(repository, digest, platform), Ok)?;
-        self.state.inspected.insert(key, info.clone());
+        let cache_key = platform.map_or(digest.to_owned(), |platform| format!("{digest} {platform}"));
+        let cached_info =
+            self.state.inspected.get(&cache_key).or_else(|| self.previous_info.get(&cache_key)).cloned();
+        let info = cached_info.map_or_else(|| fetch_image_info(repository, digest, platform), Ok)?;
+        self.state.inspected.insert(cache_key, info.clone());
         Ok(info)
     }
 }
 
 /// Fetches an image's metadata. For a multi-platform image, uses the requested platform or else the first.
-fn inspect(
+fn fetch_image_info(
     repository: &Repository,
     digest: &str,
     platform: Option<&Platform>,

@@ -49,7 +49,7 @@
 //! several images failed (see the records), or with `--check`, another tag should run; 2 invalid argument, or
 //! access denied; 3 the registry is unavailable, or asks to wait longer than `--timeout`.
 
-// For each image, a `Selector` lists the registry's tags, ranks them by the `Rules`, and fills in a
+// For each image, a `TagSelector` lists the registry's tags, ranks them by the `Rules`, and fills in a
 // `TagChoice` record. `WatchState` stores the selected tags and the inspected image metadata between runs.
 mod choice;
 mod rules;
@@ -68,7 +68,7 @@ use regex::Regex;
 use registry::login::RegistryConfig;
 use version::Constraint;
 
-use crate::choice::{SelectError, SelectOptions, Selector};
+use crate::choice::{SelectError, SelectOptions, TagSelector};
 use crate::rules::{Rules, Strategy, parse_glob};
 use crate::state::{ImageState, STATE_VERSION, WatchState};
 
@@ -120,7 +120,7 @@ struct Args {
 }
 
 /// The error for an incomplete tag, which cannot be compared, so that any other tag would count as newer.
-const INCOMPLETE: &str = "the tag is incomplete: is a variable unset?";
+const INCOMPLETE_TAG_MESSAGE: &str = "the tag is incomplete: is a variable unset?";
 
 /// An image from the command line, and whether the user gave a tag.
 #[derive(Clone, Debug)]
@@ -136,7 +136,7 @@ impl FromStr for ImageArg {
         let reference = text.parse().map_err(|error: oci::Error| error.to_string())?;
         let (_, tag, _) = Reference::split(text);
         if tag.is_some_and(version::is_incomplete) {
-            return Err(INCOMPLETE.to_owned());
+            return Err(INCOMPLETE_TAG_MESSAGE.to_owned());
         }
         Ok(Self { reference, has_tag: tag.is_some() })
     }
@@ -144,7 +144,7 @@ impl FromStr for ImageArg {
 
 impl ImageArg {
     /// Returns the running tag or digest: from the image argument, else `--current`, else the saved state.
-    fn current(&self, args: &Args, saved: &ImageState) -> Option<String> {
+    fn running_version(&self, args: &Args, saved: &ImageState) -> Option<String> {
         let from_option = args.current.clone();
         if args.strategy == Strategy::Digest {
             let digest = self.reference.digest.as_ref().map(ToString::to_string);
@@ -160,13 +160,13 @@ impl ImageArg {
 
     /// Returns the record before the registry is queried, in which the running version stays selected.
     fn initial_choice(&self, args: &Args, saved: &ImageState) -> TagChoice {
-        let current = self.current(args, saved);
+        let running_version = self.running_version(args, saved);
         let is_digest = args.strategy == Strategy::Digest;
         TagChoice {
             image: self.name(),
-            selected: if is_digest { self.reference.tag.clone() } else { current.clone() },
-            digest: current.clone().filter(|_| is_digest),
-            current,
+            selected: if is_digest { self.reference.tag.clone() } else { running_version.clone() },
+            digest: running_version.clone().filter(|_| is_digest),
+            current: running_version,
             candidates: 0,
             skipped: BTreeMap::new(),
             changed: false,
@@ -182,8 +182,8 @@ fn main() -> ExitCode {
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     args.validate()?;
     let rules = args.rules();
-    let access = RegistryConfig { rate_limit: args.rate, ..args.registries.access()? };
-    let registries = registry::Registries::new(access).context("reading arguments")?;
+    let registry_config = RegistryConfig { rate_limit: args.rate, ..args.registries.access()? };
+    let registries = registry::Registries::new(registry_config).context("reading arguments")?;
     let options = SelectOptions {
         registries: &registries,
         rules: &rules,
@@ -192,29 +192,30 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         max_inspect: args.max_inspect,
     };
     let mut state: WatchState = args.state.load(STATE_VERSION)?.unwrap_or_default();
-    let (mut verdict, mut failed, mut unavailable_registries) = (Answer::Yes, Vec::new(), BTreeSet::new());
+    let (mut verdict, mut errors, mut unavailable_registries) = (Answer::Yes, Vec::new(), BTreeSet::new());
     for image in &args.images {
         let (name, registry) = (image.name(), &image.reference.registry);
         let is_digest = args.strategy == Strategy::Digest;
-        let saved = state.entry(&name, is_digest.then(|| image.reference.tag.as_deref().unwrap_or("latest")));
-        let mut choice = image.initial_choice(args, saved);
-        let result = if unavailable_registries.contains(registry) {
+        let saved_state =
+            state.entry(&name, is_digest.then(|| image.reference.tag.as_deref().unwrap_or("latest")));
+        let mut choice = image.initial_choice(args, saved_state);
+        let select_result = if unavailable_registries.contains(registry) {
             Err(SelectError::Skipped)
         } else {
-            let previous_info = std::mem::take(&mut saved.inspected);
-            Selector {
+            let previous_info = std::mem::take(&mut saved_state.inspected);
+            TagSelector {
                 options: &options,
                 image: &image.reference,
                 choice: &mut choice,
-                state: saved,
+                state: saved_state,
                 previous_info,
             }
             .run()
         };
-        choice.error = result.as_ref().err().map(|error| error.code().to_owned());
+        choice.error = select_result.as_ref().err().map(|error| error.code().to_owned());
         out.emit(&choice)?;
         out.flush()?;
-        let Err(failure) = result else {
+        let Err(failure) = select_result else {
             verdict = if args.check && choice.changed { Answer::No } else { verdict };
             continue;
         };
@@ -227,19 +228,19 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             if error.kind() == FaultKind::Unavailable {
                 unavailable_registries.insert(registry.clone());
             }
-            failed.push(error);
+            errors.push(error);
         }
     }
     args.state.commit(out, STATE_VERSION, &state)?;
-    if failed.len() == args.images.len() {
+    if errors.len() == args.images.len() {
         // Prefer a retryable error, since a retry may help for at least one image.
-        let first = failed.iter().position(|error| error.kind() == FaultKind::Unavailable).unwrap_or(0);
-        let error = failed.remove(first);
-        failed.iter().for_each(warn);
+        let error_index = errors.iter().position(|error| error.kind() == FaultKind::Unavailable).unwrap_or(0);
+        let error = errors.remove(error_index);
+        errors.iter().for_each(warn);
         return Err(error);
     }
-    failed.iter().for_each(warn);
-    Ok(if failed.is_empty() { verdict } else { Answer::No })
+    errors.iter().for_each(warn);
+    Ok(if errors.is_empty() { verdict } else { Answer::No })
 }
 
 /// Prints the error of one image as a warning, so that the others are still checked.
@@ -265,20 +266,21 @@ impl Args {
 
     /// Rejects options that would have no effect, or that lack a required input.
     fn validate(&self) -> cli::Result<()> {
-        let invalid = |reason: String| Err(Error::invalid("reading arguments", reason));
+        let invalid_error = |reason: String| Err(Error::invalid("reading arguments", reason));
         let has_rules = self.constraint.is_some()
             || self.extract.is_some()
             || !(self.allow.is_empty() && self.ignore.is_empty());
         if self.strategy == Strategy::Digest && has_rules {
-            return invalid(
+            return invalid_error(
                 "--strategy digest watches one tag: options that choose among tags do not apply".into(),
             );
         }
-        let lacks_current = |image: &&ImageArg| image.current(self, &ImageState::default()).is_none();
+        let lacks_current = |image: &&ImageArg| image.running_version(self, &ImageState::default()).is_none();
         match self.images.iter().find(lacks_current) {
-            Some(image) if self.check && self.state.path().is_none() => {
-                invalid(format!("--check needs the running version: use --current, or {}:TAG", image.name()))
-            }
+            Some(image) if self.check && self.state.path().is_none() => invalid_error(format!(
+                "--check needs the running version: use --current, or {}:TAG",
+                image.name()
+            )),
             _ => Ok(()),
         }
     }
@@ -289,7 +291,7 @@ fn parse_current(text: &str) -> Result<String, String> {
     let is_digest = text.parse::<Digest>().is_ok();
     let is_tag = !text.contains(['/', '@']) && format!("x:{text}").parse::<Reference>().is_ok();
     if is_tag && version::is_incomplete(text) {
-        return Err(INCOMPLETE.to_owned());
+        return Err(INCOMPLETE_TAG_MESSAGE.to_owned());
     }
     if is_digest || is_tag { Ok(text.to_owned()) } else { Err("neither a tag nor a digest".to_owned()) }
 }

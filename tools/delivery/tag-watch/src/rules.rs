@@ -64,15 +64,15 @@ impl Rules {
         if !self.allow.is_empty() && !self.allow.iter().any(is_match) {
             return Err("not_allowed");
         }
-        let text = self.extract_part(tag).ok_or("not_extracted")?;
+        let comparable_part = self.extract_part(tag).ok_or("not_extracted")?;
         if let Some(constraint) = &self.constraint {
-            let version = parse_version(&text).ok_or("no_version")?;
+            let version = parse_version(&comparable_part).ok_or("no_version")?;
             if !constraint.allows(&version, self.prereleases) {
                 let is_prerelease = constraint.allows(&version, true);
                 return Err(if is_prerelease { "prerelease" } else { "constraint" });
             }
         }
-        self.parse_rank(&text)
+        self.parse_rank(&comparable_part)
     }
 
     /// Returns the rank of the running tag, even if the rules exclude it; `None` if it cannot be compared.
@@ -162,9 +162,9 @@ pub(crate) fn parse_glob(text: &str) -> Result<Regex, String> {
             '*' => pattern.push_str(".*"),
             '?' => pattern.push('.'),
             '[' => {
-                let inside: String = chars.by_ref().take_while(|c| *c != ']').collect();
+                let bracket_text: String = chars.by_ref().take_while(|c| *c != ']').collect();
                 let (negation, set) =
-                    inside.strip_prefix(['!', '^']).map_or(("", &*inside), |set| ("^", set));
+                    bracket_text.strip_prefix(['!', '^']).map_or(("", &*bracket_text), |set| ("^", set));
                 pattern.push_str(&format!("[{negation}{}]", regex::escape(set).replace("\\-", "-")));
             }
             _ => pattern.push_str(&regex::escape(&c.to_string())),
@@ -175,7 +175,7 @@ pub(crate) fn parse_glob(text: &str) -> Result<Regex, String> {
 
 /// Finds a pre-release that looks newer than the chosen one but ranks lower: semver compares letter by
 /// letter, so `rc9` comes after `rc10`.
-pub(crate) fn misordered_prerelease<'c>(chosen: &Rank, others: &'c [Candidate]) -> Option<&'c str> {
+pub(crate) fn misordered_prerelease<'c>(chosen: &Rank, other_candidates: &'c [Candidate]) -> Option<&'c str> {
     let Rank::Version(chosen) = chosen else { return None };
     let (name, number) = split_prerelease(&chosen.prerelease)?;
     let is_later = |other: &&Candidate| match &other.rank {
@@ -183,7 +183,7 @@ pub(crate) fn misordered_prerelease<'c>(chosen: &Rank, others: &'c [Candidate]) 
             .is_some_and(|(other_name, other_number)| other_name == name && other_number > number),
         _ => false,
     };
-    others.iter().find(is_later).map(|other| &*other.tag)
+    other_candidates.iter().find(is_later).map(|other| &*other.tag)
 }
 
 /// Splits `rc10` into name and number. Returns `None` for `rc.10`, which semver already orders by number.
@@ -203,25 +203,25 @@ mod tests {
         Rules { strategy, constraint, prereleases: false, allow, ignore, extract: None }
     }
 
-    fn best<'t>(rules: &Rules, tags: &[&'t str]) -> &'t str {
-        let ranked = tags.iter().filter_map(|tag| Some((rules.rank(tag).ok()?, *tag)));
-        ranked.max().map_or("", |(_, tag)| tag)
+    fn best_tag<'t>(rules: &Rules, tags: &[&'t str]) -> &'t str {
+        let ranked_tags = tags.iter().filter_map(|tag| Some((rules.rank(tag).ok()?, *tag)));
+        ranked_tags.max().map_or("", |(_, tag)| tag)
     }
 
     #[test]
     fn a_date_a_build_and_a_commit_are_no_versions() {
         let tags = ["1.9.0", "1.10.0", "20260131", "1234567", "latest", "1.11.0-rc.1", "12e4567"];
-        assert_eq!(best(&rules(Strategy::Semver), &tags), "1.10.0");
+        assert_eq!(best_tag(&rules(Strategy::Semver), &tags), "1.10.0");
         let codes = tags.map(|tag| rules(Strategy::Semver).rank(tag).err().unwrap_or_default());
         assert_eq!(codes, ["", "", "no_version", "no_version", "no_version", "prerelease", "no_version"]);
     }
 
     #[test]
     fn numeric_strategy_compares_numbers_by_value() {
-        assert_eq!(best(&rules(Strategy::Numeric), &["1.0.9", "1.0.63", "x"]), "1.0.63");
+        assert_eq!(best_tag(&rules(Strategy::Numeric), &["1.0.9", "1.0.63", "x"]), "1.0.63");
         let extract = Some(Regex::new(r"^main-[0-9a-f]+-(\d+)$").unwrap());
         let rules = Rules { extract, ..rules(Strategy::Numeric) };
-        assert_eq!(best(&rules, &["main-ffff-9", "main-0000-10", "fix-1-99", "11"]), "main-0000-10");
+        assert_eq!(best_tag(&rules, &["main-ffff-9", "main-0000-10", "fix-1-99", "11"]), "main-0000-10");
         assert_eq!(rules.rank("11"), Err("not_extracted"));
     }
 
@@ -229,13 +229,13 @@ mod tests {
     fn extracts_a_version_from_inside_a_tag() {
         let extract = Some(Regex::new(r"^rel_(\d+)_(\d+)").unwrap());
         let rules = Rules { extract, ..rules(Strategy::Semver) };
-        assert_eq!(best(&rules, &["rel_1_9", "rel_1_10", "rel_x"]), "rel_1_10");
+        assert_eq!(best_tag(&rules, &["rel_1_9", "rel_1_10", "rel_x"]), "rel_1_10");
     }
 
     #[test]
     fn never_selects_a_signature_tag() {
         let signature = format!("sha256-{}.sig", "f".repeat(64));
-        assert_eq!(best(&rules(Strategy::Lexical), &["main-1", "main-2", &signature]), "main-2");
+        assert_eq!(best_tag(&rules(Strategy::Lexical), &["main-1", "main-2", &signature]), "main-2");
         assert_eq!(rules(Strategy::Lexical).rank("sha256-of-x"), Ok(Rank::Text("sha256-of-x".into())));
     }
 
@@ -272,10 +272,10 @@ mod tests {
     #[test]
     fn detects_release_candidates_that_semver_misorders() {
         let rank = |text: &str| Rank::Version(text.parse().unwrap());
-        let other =
+        let candidate =
             |tag: &str| Candidate { rank: rank(tag), is_running: false, precision: 3, tag: tag.into() };
-        let others = ["1.0.0-rc10", "1.0.0-beta11", "1.1.0-rc12"].map(other);
-        assert_eq!(misordered_prerelease(&rank("1.0.0-rc9"), &others), Some("1.0.0-rc10"));
-        assert_eq!(misordered_prerelease(&rank("1.0.0-rc.9"), &others), None);
+        let other_candidates = ["1.0.0-rc10", "1.0.0-beta11", "1.1.0-rc12"].map(candidate);
+        assert_eq!(misordered_prerelease(&rank("1.0.0-rc9"), &other_candidates), Some("1.0.0-rc10"));
+        assert_eq!(misordered_prerelease(&rank("1.0.0-rc.9"), &other_candidates), None);
     }
 }

@@ -18,14 +18,17 @@ impl WatchState {
     /// Returns the entry of an image. `--strategy digest` passes the tag that it watches: the entry of the
     /// bare name belongs to the first such tag, and each further tag has its own.
     pub(crate) fn entry(&mut self, name: &str, watched: Option<&str>) -> &mut ImageState {
-        let first = self.images.get(name).and_then(|state| state.selected.as_deref());
-        let key = match watched.map(|tag| (tag, format!("{name}:{tag}"))) {
-            Some((tag, key)) if self.images.contains_key(&key) || first.is_some_and(|first| first != tag) => {
-                key
+        let first_watched_tag = self.images.get(name).and_then(|state| state.selected.as_deref());
+        let entry_key = match watched.map(|tag| (tag, format!("{name}:{tag}"))) {
+            Some((tag, entry_key))
+                if self.images.contains_key(&entry_key)
+                    || first_watched_tag.is_some_and(|first_watched_tag| first_watched_tag != tag) =>
+            {
+                entry_key
             }
             _ => name.to_owned(),
         };
-        self.images.entry(key).or_default()
+        self.images.entry(entry_key).or_default()
     }
 }
 
