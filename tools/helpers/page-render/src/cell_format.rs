@@ -7,11 +7,11 @@ const STATUS_FIELDS: [&str; 5] = ["status", "state", "severity", "ok", "result"]
 
 /// Returns the CSS class that colours a cell, or `""` for none.
 pub(crate) fn colour_class(column: &Column, cell: &Cell) -> &'static str {
-    let Cell::Text(word) = cell else { return "" };
+    let Cell::Text(status_text) = cell else { return "" };
     if !STATUS_FIELDS.contains(&column.name.as_str()) {
         return "";
     }
-    match word.as_str() {
+    match status_text.as_str() {
         "pass" | "ok" | "yes" | "success" | "caught_up" | "up" | "healthy" | "valid" => "pass",
         "warn" | "warning" | "behind" | "up_for_retry" | "expiring" | "unknown" | "running" | "queued" => {
             "warn"
@@ -24,10 +24,10 @@ pub(crate) fn colour_class(column: &Column, cell: &Cell) -> &'static str {
 
 /// Formats a time to the second, with or without its date.
 pub(crate) fn format_time(time_us: i64, with_day: bool) -> String {
-    let mut text = String::new();
-    values::time::write_rfc3339(time_us - time_us.rem_euclid(1_000_000), &mut text);
-    let text = text.trim_end_matches('Z').replace('T', " ");
-    if with_day { text } else { text[11..].to_owned() }
+    let mut timestamp = String::new();
+    values::time::write_rfc3339(time_us - time_us.rem_euclid(1_000_000), &mut timestamp);
+    let timestamp = timestamp.trim_end_matches('Z').replace('T', " ");
+    if with_day { timestamp } else { timestamp[11..].to_owned() }
 }
 
 #[cfg(test)]
@@ -45,9 +45,9 @@ mod tests {
     #[test]
     fn colours_only_status_fields() {
         let column = |name: &str| Column { name: name.into(), kind: plot::ColumnKind::Text };
-        let word = Cell::Text("failed".into());
+        let failed_cell = Cell::Text("failed".into());
         assert_eq!(
-            (colour_class(&column("state"), &word), colour_class(&column("task"), &word)),
+            (colour_class(&column("state"), &failed_cell), colour_class(&column("task"), &failed_cell)),
             ("fail", "")
         );
     }

@@ -69,7 +69,7 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let context = format!("reading {}", args.records);
-    let parts = part::read(&args.records.read_rows(MAX_INPUT_BYTES)?)
+    let parts = part::read_parts(&args.records.read_rows(MAX_INPUT_BYTES)?)
         .map_err(|error| cli::Error::invalid(&context, error))?;
     let page = page::render(&args.title, &parts).map_err(|error| cli::Error::invalid("drawing", error))?;
     match &args.out {

@@ -18,18 +18,18 @@ const STYLE: &str = include_str!("../templates/page.css");
 pub(crate) fn render(title: &str, parts: &[Part]) -> Result<String, String> {
     let mut body = String::new();
     for part in parts {
-        let head = &part.head;
-        let title = if head.title.is_empty() { "Rows" } else { &head.title };
+        let heading = &part.heading;
+        let title = if heading.title.is_empty() { "Rows" } else { &heading.title };
         let _ = write!(
             body,
             "<section{}>\n<h2>{}</h2>\n",
-            class_attribute(head.status.map_or("", status_class)),
+            class_attribute(heading.status.map_or("", status_class)),
             escape_xml(title)
         );
-        if let Some(text) = &head.text {
+        if let Some(text) = &heading.text {
             let _ = writeln!(body, "<p>{}</p>", escape_xml(text));
         }
-        match head.draw {
+        match heading.draw {
             Some(drawing) if !part.rows.is_empty() => {
                 body += &render_chart(part, drawing).map_err(|error| format!("{title}: {error}"))?;
                 let _ = write!(
@@ -39,7 +39,7 @@ pub(crate) fn render(title: &str, parts: &[Part]) -> Result<String, String> {
                     render_table(part)
                 );
             }
-            _ if part.rows.is_empty() && (head.draw.is_some() || head.text.is_none()) => {
+            _ if part.rows.is_empty() && (heading.draw.is_some() || heading.text.is_none()) => {
                 body += "<p>Nothing.</p>\n";
             }
             _ => body += &render_table(part),
@@ -69,7 +69,7 @@ fn row_count_label(rows: usize) -> String {
 fn render_chart(part: &Part, drawing: ChartKind) -> plot::Result<String> {
     let columns = part.columns.iter().map(|column| plot::Column::new(&column.name, column.kind)).collect();
     let mut rows = ChartData::new("", columns);
-    let value = |(cell, column): (&Cell, &Column)| match cell {
+    let chart_value = |(cell, column): (&Cell, &Column)| match cell {
         Cell::Empty => Value::Null,
         Cell::Time(time_us) if column.kind == ColumnKind::Time => Value::Time(*time_us),
         Cell::Time(time_us) => Value::Text(cell_format::format_time(*time_us, true)),
@@ -79,7 +79,7 @@ fn render_chart(part: &Part, drawing: ChartKind) -> plot::Result<String> {
         Cell::Number(text) | Cell::Text(text) => Value::Text(text.clone()),
     };
     for row in &part.rows {
-        rows.push(row.iter().zip(&part.columns).map(value).collect());
+        rows.push(row.iter().zip(&part.columns).map(chart_value).collect());
     }
     rows.to_svg(match drawing {
         ChartKind::Line => ChartType::Line,
@@ -90,19 +90,21 @@ fn render_chart(part: &Part, drawing: ChartKind) -> plot::Result<String> {
 }
 
 fn render_table(part: &Part) -> String {
-    let Some(first) = part.rows.first() else { return String::new() };
+    let Some(first_row) = part.rows.first() else { return String::new() };
     let days: Vec<_> = (0..part.columns.len()).map(|col| common_day(part, col)).collect();
     let is_multiline = |col: &usize| {
         part.rows.iter().any(|row| matches!(&row[*col], Cell::Text(text) if text.trim_end().contains('\n')))
     };
     // Multi-line texts, such as a diff, are shown below their row.
-    let (multiline, columns): (Vec<_>, Vec<_>) = (0..part.columns.len()).partition(is_multiline);
+    let (multiline_columns, columns): (Vec<_>, Vec<_>) = (0..part.columns.len()).partition(is_multiline);
     let is_constant =
-        |col: &usize| part.rows.len() > 2 && part.rows.iter().all(|row| row[*col] == first[*col]);
-    let (constant, columns): (Vec<_>, Vec<_>) = columns.into_iter().partition(is_constant);
-    let (constant, columns) = if columns.is_empty() { (columns, constant) } else { (constant, columns) };
+        |col: &usize| part.rows.len() > 2 && part.rows.iter().all(|row| row[*col] == first_row[*col]);
+    let (constant_columns, columns): (Vec<_>, Vec<_>) = columns.into_iter().partition(is_constant);
+    let (constant_columns, columns) =
+        if columns.is_empty() { (columns, constant_columns) } else { (constant_columns, columns) };
     // Hide checksums when a diff is shown.
-    let is_checksum = |col: &usize| !multiline.is_empty() && part.columns[*col].name.ends_with("_sha256");
+    let is_checksum =
+        |col: &usize| !multiline_columns.is_empty() && part.columns[*col].name.ends_with("_sha256");
     let columns: Vec<_> = columns.into_iter().filter(|col| !is_checksum(col)).collect();
     let format_cell = |row: &[Cell], col: usize| match &row[col] {
         Cell::Empty => String::new(),
@@ -111,11 +113,15 @@ fn render_table(part: &Part) -> String {
         Cell::Text(text) => text.lines().map(escape_xml).collect::<Vec<_>>().join("\n"),
     };
     let mut table = String::new();
-    if !constant.is_empty() {
-        let describe =
-            |col: &usize| format!("{} {}", escape_xml(&part.columns[*col].name), format_cell(first, *col));
-        let _ =
-            writeln!(table, "<p>All: {}</p>", constant.iter().map(describe).collect::<Vec<_>>().join(", "));
+    if !constant_columns.is_empty() {
+        let describe = |col: &usize| {
+            format!("{} {}", escape_xml(&part.columns[*col].name), format_cell(first_row, *col))
+        };
+        let _ = writeln!(
+            table,
+            "<p>All: {}</p>",
+            constant_columns.iter().map(describe).collect::<Vec<_>>().join(", ")
+        );
     }
     table += "<div><table>\n<tr>";
     for &col in &columns {
@@ -136,7 +142,7 @@ fn render_table(part: &Part) -> String {
             let class = class_attribute(if colour.is_empty() { alignment_class(column) } else { colour });
             let _ = write!(table, "<td{class}>{}", format_cell(row, col));
         }
-        for &col in multiline.iter().filter(|&&col| row[col] != Cell::Empty) {
+        for &col in multiline_columns.iter().filter(|&&col| row[col] != Cell::Empty) {
             let _ =
                 write!(table, "\n<tr><td colspan=\"{}\"><pre>{}</pre>", columns.len(), format_cell(row, col));
         }
@@ -159,10 +165,10 @@ fn common_day(part: &Part, col: usize) -> Option<String> {
         _ => None,
     });
     let mut days = days.peekable();
-    let first = *days.peek()?;
-    let is_single_day = part.columns[col].kind == ColumnKind::Time && days.all(|day| day == first);
+    let first_day = *days.peek()?;
+    let is_single_day = part.columns[col].kind == ColumnKind::Time && days.all(|day| day == first_day);
     is_single_day
-        .then(|| cell_format::format_time(first * values::time::MICROS_PER_DAY, true)[..10].to_owned())
+        .then(|| cell_format::format_time(first_day * values::time::MICROS_PER_DAY, true)[..10].to_owned())
 }
 
 #[cfg(test)]
@@ -173,7 +179,7 @@ mod tests {
     fn escapes_all_text() {
         let markup = "</td><script>alert(1)</script>";
         let line = serde_json::json!({"record": markup, markup: markup}).to_string();
-        let page = render(markup, &crate::part::read(line.as_bytes()).unwrap()).unwrap();
+        let page = render(markup, &crate::part::read_parts(line.as_bytes()).unwrap()).unwrap();
         assert!(!page.contains("<script") && page.matches("&lt;script&gt;").count() == 5, "{page}");
     }
 
@@ -181,7 +187,7 @@ mod tests {
     fn shows_a_diff_below_its_row() {
         let line =
             serde_json::json!({"record": "change", "path": "/a", "after_sha256": "0", "diff": "-b\n+<c>\n"});
-        let page = render("P", &crate::part::read(line.to_string().as_bytes()).unwrap()).unwrap();
+        let page = render("P", &crate::part::read_parts(line.to_string().as_bytes()).unwrap()).unwrap();
         assert!(
             page.contains("<tr><td>/a\n<tr><td colspan=\"1\"><pre>-b\n+&lt;c&gt;</pre>\n</table>"),
             "{page}"
@@ -191,7 +197,8 @@ mod tests {
     #[test]
     fn chart_errors_name_the_part_and_an_empty_part_has_a_placeholder() {
         let head = "{\"record\":\"page-part\",\"title\":\"T\",\"draw\":\"line\"}\n";
-        let page = |rows: &str| render("P", &crate::part::read(format!("{head}{rows}").as_bytes()).unwrap());
+        let page =
+            |rows: &str| render("P", &crate::part::read_parts(format!("{head}{rows}").as_bytes()).unwrap());
         assert!(page("").unwrap().contains("Nothing."));
         assert!(page("{\"a\":\"x\"}").unwrap_err().starts_with("T: "));
     }

@@ -7,7 +7,7 @@ use values::time;
 /// A section of the page: a heading and a table.
 #[derive(Debug, Default)]
 pub(crate) struct Part {
-    pub(crate) head: PagePart,
+    pub(crate) heading: PagePart,
     pub(crate) columns: Vec<Column>,
     /// One cell per column. Until `finish` pads them, rows added before a column are shorter.
     pub(crate) rows: Vec<Vec<Cell>>,
@@ -45,31 +45,35 @@ const SHOWN_FINDING_FIELDS: &str =
 
 /// Splits records into parts. Each `page-part` record starts one; before the first, each change of record
 /// type does.
-pub(crate) fn read(lines: &[u8]) -> Result<Vec<Part>, String> {
+pub(crate) fn read_parts(lines: &[u8]) -> Result<Vec<Part>, String> {
     let mut parts: Vec<Part> = Vec::new();
     let mut has_explicit_parts = false;
     for (number, line) in (1..).zip(lines.split(|byte| *byte == b'\n')) {
         if line.trim_ascii().is_empty() {
             continue;
         }
-        let (record, fields) = parse_record(line).map_err(|error| format!("line {number}: {error}"))?;
+        let (record, record_fields) =
+            parse_record(line).map_err(|error| format!("line {number}: {error}"))?;
         if record == "page-part" {
-            if let Some((name, _)) = fields.iter().find(|(name, _)| !PART_FIELDS.contains(&name.as_str())) {
+            if let Some((name, _)) =
+                record_fields.iter().find(|(name, _)| !PART_FIELDS.contains(&name.as_str()))
+            {
                 return Err(format!(
                     "line {number}: a part has no field `{name}`; there are: {}",
                     PART_FIELDS.join(", ")
                 ));
             }
             let head = serde_json::from_slice(line).map_err(|error| format!("line {number}: {error}"))?;
-            parts.push(Part { head, ..Part::default() });
+            parts.push(Part { heading: head, ..Part::default() });
             has_explicit_parts = true;
             continue;
         }
-        if !has_explicit_parts && parts.last().is_none_or(|part| part.head.title != record) {
-            parts.push(Part { head: PagePart { title: record, ..PagePart::default() }, ..Part::default() });
+        if !has_explicit_parts && parts.last().is_none_or(|part| part.heading.title != record) {
+            parts
+                .push(Part { heading: PagePart { title: record, ..PagePart::default() }, ..Part::default() });
         }
         if let Some(part) = parts.last_mut() {
-            part.add_row(fields);
+            part.add_row(record_fields);
             if part.rows.len().saturating_mul(part.columns.len()) > MAX_CELLS {
                 return Err(format!("line {number}: the fields of these rows differ too much for a table"));
             }
@@ -77,7 +81,7 @@ pub(crate) fn read(lines: &[u8]) -> Result<Vec<Part>, String> {
     }
     parts.iter_mut().for_each(Part::finish);
     if !has_explicit_parts {
-        for part in parts.iter_mut().filter(|part| part.head.title == "finding") {
+        for part in parts.iter_mut().filter(|part| part.heading.title == "finding") {
             part.sort_findings();
             part.drop_detail_columns();
         }
@@ -87,12 +91,12 @@ pub(crate) fn read(lines: &[u8]) -> Result<Vec<Part>, String> {
 
 /// Parses a line into its record type and its other fields.
 fn parse_record(line: &[u8]) -> Result<(String, Vec<(String, Cell)>), ndjson::ScanError> {
-    let (mut record, mut fields) = (String::new(), Vec::new());
+    let (mut record, mut record_fields) = (String::new(), Vec::new());
     ndjson::for_each_field(line, |name, value| match (&*name.decode(), value.text()) {
         ("record", Some(kind)) => record = kind.into_owned(),
-        (name, _) => fields.push((name.to_owned(), parse_cell(&value))),
+        (name, _) => record_fields.push((name.to_owned(), parse_cell(&value))),
     })?;
-    Ok((record, fields))
+    Ok((record, record_fields))
 }
 
 fn parse_cell(value: &Value) -> Cell {
@@ -148,15 +152,15 @@ impl Part {
         if !self.columns.iter().any(|column| column.name == "package") {
             return;
         }
-        let mut hidden = Vec::new();
+        let mut hidden_columns = Vec::new();
         for col in (0..self.columns.len()).rev() {
             if !SHOWN_FINDING_FIELDS.split(' ').any(|name| name == self.columns[col].name) {
-                hidden.insert(0, self.columns.remove(col).name);
+                hidden_columns.insert(0, self.columns.remove(col).name);
                 self.rows.iter_mut().for_each(|row| drop(row.remove(col)));
             }
         }
-        if !hidden.is_empty() {
-            self.head.text = Some(format!("Not shown: {}.", hidden.join(", ")));
+        if !hidden_columns.is_empty() {
+            self.heading.text = Some(format!("Not shown: {}.", hidden_columns.join(", ")));
         }
         let Some(col) = self.columns.iter().position(|column| column.name == "package") else { return };
         for row in &mut self.rows {
@@ -203,8 +207,8 @@ mod tests {
     #[test]
     fn groups_by_record_type_with_columns_in_input_order() {
         let lines = b"{\"record\":\"a\",\"x\":1}\n{\"record\":\"a\",\"y\":[1],\"x\":2.50,\"z\":null}\n\n{\"record\":\"b\",\"at\":\"2026-01-01T00:00:00Z\"}\n";
-        let parts = read(lines).unwrap();
-        assert_eq!(parts.iter().map(|part| &*part.head.title).collect::<Vec<_>>(), ["a", "b"]);
+        let parts = read_parts(lines).unwrap();
+        assert_eq!(parts.iter().map(|part| &*part.heading.title).collect::<Vec<_>>(), ["a", "b"]);
         assert_eq!((names(&parts[0]), names(&parts[1])), (vec!["x", "y"], vec!["at"]));
         assert_eq!(parts[0].rows[0], [Cell::Number("1".into()), Cell::Empty]);
         assert_eq!(parts[0].rows[1], [Cell::Number("2.50".into()), Cell::Text("[1]".into())]);
@@ -217,22 +221,22 @@ mod tests {
     #[test]
     fn scan_findings_show_the_package_name_and_list_hidden_columns() {
         let line = br#"{"record":"finding","aliases":["a"],"why":"w","package":{"name":"zlib","type":"deb"},"cvss":"c"}"#;
-        let part = read(line).unwrap().remove(0);
+        let part = read_parts(line).unwrap().remove(0);
         assert_eq!(names(&part), ["why", "package"]);
         assert_eq!(part.rows, [[Cell::Text("w".into()), Cell::Text("zlib".into())]]);
-        assert_eq!(part.head.text.as_deref(), Some("Not shown: aliases, cvss."));
+        assert_eq!(part.heading.text.as_deref(), Some("Not shown: aliases, cvss."));
     }
 
     #[test]
     fn explicit_part_holds_all_rows_until_the_next_one() {
         let lines = b"{\"record\":\"page-part\",\"title\":\"One\"}\n{\"x\":1}\n{\"record\":\"b\",\"x\":\"n\"}\n{\"record\":\"page-part\",\"title\":\"None\"}\n";
-        let parts = read(lines).unwrap();
+        let parts = read_parts(lines).unwrap();
         assert_eq!(
-            parts.iter().map(|part| (&*part.head.title, part.rows.len())).collect::<Vec<_>>(),
+            parts.iter().map(|part| (&*part.heading.title, part.rows.len())).collect::<Vec<_>>(),
             [("One", 2), ("None", 0)]
         );
         assert_eq!(parts[0].columns[0].kind, plot::ColumnKind::Text);
-        assert!(read(b"{\"x\":1}\n{\"x\":").unwrap_err().starts_with("line 2: column "));
-        assert!(read(b"{\"record\":\"page-part\",\"titel\":\"x\"}").unwrap_err().contains("titel"));
+        assert!(read_parts(b"{\"x\":1}\n{\"x\":").unwrap_err().starts_with("line 2: column "));
+        assert!(read_parts(b"{\"record\":\"page-part\",\"titel\":\"x\"}").unwrap_err().contains("titel"));
     }
 }
