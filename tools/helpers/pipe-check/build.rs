@@ -40,16 +40,16 @@ fn subdirectories(parent: &Path) -> Result<Vec<PathBuf>, Box<dyn Error>> {
 
 /// Returns the names in `KEY = ["a", "b"]`, joined by commas.
 fn manifest_list(manifest: &str, key: &str) -> String {
-    let after = manifest.split_once(&format!("\n{key} = [")).map_or("", |(_, after)| after);
-    let names = after.split(']').next().unwrap_or_default().split('"').skip(1).step_by(2);
+    let list_text = manifest.split_once(&format!("\n{key} = [")).map_or("", |(_, list_text)| list_text);
+    let names = list_text.split(']').next().unwrap_or_default().split('"').skip(1).step_by(2);
     names.collect::<Vec<_>>().join(",")
 }
 
 /// Appends a `verb` line for each subcommand of a man page, and an `option` line for each option: its
 /// subcommands, its names, and whether it takes a value.
 fn write_options(page: &str, tool: &str, commands: &mut String) -> std::fmt::Result {
-    let plain = page.replace("\\-", "-");
-    let section = plain.split_once("\n.SH OPTIONS\n").map_or("", |(_, section)| section);
+    let unescaped_page = page.replace("\\-", "-");
+    let section = unescaped_page.split_once("\n.SH OPTIONS\n").map_or("", |(_, section)| section);
     let section = section.split("\n.SH ").next().unwrap_or_default();
     let mut subcommands = String::new();
     let mut lines = section.lines();

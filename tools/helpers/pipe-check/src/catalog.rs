@@ -7,8 +7,8 @@ pub(crate) struct Catalog(HashMap<&'static str, Tool>);
 
 #[derive(Default)]
 pub(crate) struct Tool {
-    pub(crate) reads: Vec<&'static str>,
-    pub(crate) writes: Vec<&'static str>,
+    pub(crate) input_records: Vec<&'static str>,
+    pub(crate) output_records: Vec<&'static str>,
     subcommands: Vec<&'static str>,
     options: Vec<OptionSpec>,
 }
@@ -25,17 +25,17 @@ impl Catalog {
         let mut tools = HashMap::new();
         let mut name = "";
         for line in include_str!(concat!(env!("OUT_DIR"), "/commands")).lines() {
-            let fields: Vec<_> = line.split('\t').collect();
-            let tool: &mut Tool = match fields[..] {
+            let line_fields: Vec<_> = line.split('\t').collect();
+            let tool: &mut Tool = match line_fields[..] {
                 ["command", command, ..] => {
                     name = command;
                     tools.entry(command).or_default()
                 }
                 _ => tools.entry(name).or_default(),
             };
-            match fields[..] {
+            match line_fields[..] {
                 ["command", _, reads, writes] => {
-                    (tool.reads, tool.writes) = (split_names(reads), split_names(writes));
+                    (tool.input_records, tool.output_records) = (split_names(reads), split_names(writes));
                 }
                 ["verb", subcommand] => tool.subcommands.push(subcommand),
                 ["option", subcommands, options, value_marker] => {

@@ -8,19 +8,20 @@ use shell_script::{Pipefail, Pipeline, Stage, UNKNOWN};
 use crate::catalog::{Catalog, Tool};
 
 const TOOL: &str = "pipe-check";
-const RECORDS: Rule =
+const RECORDS_RULE: Rule =
     Rule::new(TOOL, "records", Severity::High, "the next command does not read what this one writes");
-const OPTION: Rule =
+const OPTION_RULE: Rule =
     Rule::new(TOOL, "option", Severity::High, "there is no such option: the command will refuse to run");
-const PIPEFAIL: Rule = Rule::new(
+const PIPEFAIL_RULE: Rule = Rule::new(
     TOOL,
     "pipefail",
     Severity::Medium,
     "the pipeline has the status of its last command: a failure before it is lost",
 )
 .fix("set -o pipefail");
-const SYNTAX: Rule = Rule::new(TOOL, "syntax", Severity::High, "from this line on nothing could be judged");
-const NOT_JUDGED: Rule =
+const SYNTAX_RULE: Rule =
+    Rule::new(TOOL, "syntax", Severity::High, "from this line on nothing could be judged");
+const EXTERNAL_COMMAND_RULE: Rule =
     Rule::new(TOOL, "not-judged", Severity::Info, "what this command reads and writes is not known");
 
 /// Commands that print input lines unchanged.
@@ -29,7 +30,7 @@ const PASS_THROUGH_COMMANDS: [&str; 7] = ["cat", "grep", "head", "sort", "tail",
 const WRAPPER_COMMANDS: [&str; 10] =
     ["builtin", "command", "env", "exec", "nice", "nohup", "setsid", "sudo", "time", "timeout"];
 
-/// The data in a pipe.
+/// The record types that flow through a pipe between two commands, if they are known.
 #[derive(Clone, Debug, PartialEq)]
 enum PipeContent {
     /// The content cannot be determined.
@@ -38,7 +39,7 @@ enum PipeContent {
     Records(String, Vec<&'static str>),
 }
 
-struct Checker<'a> {
+struct ScriptChecker<'a> {
     catalog: &'a Catalog,
     target: &'a str,
     lines: Vec<&'a str>,
@@ -52,24 +53,24 @@ pub(crate) fn script(catalog: &Catalog, target: &str, text: &str) -> Vec<Finding
     let script = shell_script::parse(text);
     let lines = text.lines().collect();
     let mut checker =
-        Checker { catalog, target, lines, findings: Vec::new(), reported_external: BTreeSet::new() };
+        ScriptChecker { catalog, target, lines, findings: Vec::new(), reported_external: BTreeSet::new() };
     for pipeline in &script.pipelines {
         checker.check_pipeline(pipeline, PipeContent::Unknown);
     }
     if let Some((line, reason)) = &script.syntax_error {
-        checker.add(SYNTAX, Status::Unknown, *line).current(reason.clone());
+        checker.add_finding(SYNTAX_RULE, Status::Unknown, *line).current(reason.clone());
     }
     checker.findings.sort_by_key(|finding| finding.line);
     checker.findings
 }
 
-impl Checker<'_> {
-    fn add(&mut self, rule: Rule, status: Status, line: u32) -> &mut Finding {
+impl ScriptChecker<'_> {
+    fn add_finding(&mut self, rule: Rule, status: Status, line: u32) -> &mut Finding {
         let mut finding = rule.finding(self.target, status);
         finding.line(line);
         self.findings.push(finding);
-        let last = self.findings.len() - 1;
-        &mut self.findings[last]
+        let last_index = self.findings.len() - 1;
+        &mut self.findings[last_index]
     }
 
     /// Checks a pipeline and the pipelines nested in it, and returns its output.
@@ -79,13 +80,13 @@ impl Checker<'_> {
             self.catalog.tool(strip_wrappers(&stage.words).first().map_or("", String::as_str)).is_some()
         };
         let is_known: Vec<bool> = pipeline.stages.iter().map(is_known_stage).collect();
-        let before_last = is_known.len().saturating_sub(1);
+        let last_stage_index = is_known.len().saturating_sub(1);
         if pipeline.pipefail == Pipefail::Off
             && !pipeline.is_status_ignored
-            && is_known[..before_last].contains(&true)
+            && is_known[..last_stage_index].contains(&true)
             && !self.reads_pipestatus(pipeline)
         {
-            self.add(PIPEFAIL, Status::Warn, pipeline.line);
+            self.add_finding(PIPEFAIL_RULE, Status::Warn, pipeline.line);
         }
         for (i, stage) in pipeline.stages.iter().enumerate() {
             if stage.is_stdin_redirected {
@@ -103,21 +104,25 @@ impl Checker<'_> {
     /// Returns whether the pipeline's lines or the next one use `PIPESTATUS`, which has the status of every
     /// command.
     fn reads_pipestatus(&self, pipeline: &Pipeline) -> bool {
-        let last = pipeline.stages.last().map_or(pipeline.line, |stage| stage.line) as usize;
-        let mut nearby_lines = self.lines.iter().take(last + 1).skip(pipeline.line as usize - 1);
+        let last_line = pipeline.stages.last().map_or(pipeline.line, |stage| stage.line) as usize;
+        let mut nearby_lines = self.lines.iter().take(last_line + 1).skip(pipeline.line as usize - 1);
         nearby_lines.any(|line| line.contains("PIPESTATUS"))
     }
 
     fn check_stage(&mut self, stage: &Stage, input: PipeContent, has_known_neighbor: bool) -> PipeContent {
         let mut outputs: Vec<PipeContent> = Vec::new();
-        for inner in &stage.nested {
-            outputs.push(self.check_pipeline(inner, PipeContent::Unknown));
+        for nested_pipeline in &stage.nested {
+            outputs.push(self.check_pipeline(nested_pipeline, PipeContent::Unknown));
         }
         let argv = strip_wrappers(&stage.words);
         let Some((name, args)) = argv.split_first() else {
             // The output of a group is known only if all its pipelines write the same.
-            let first = outputs.first().cloned().unwrap_or(PipeContent::Unknown);
-            return if outputs.iter().all(|output| *output == first) { first } else { PipeContent::Unknown };
+            let first_output = outputs.first().cloned().unwrap_or(PipeContent::Unknown);
+            return if outputs.iter().all(|output| *output == first_output) {
+                first_output
+            } else {
+                PipeContent::Unknown
+            };
         };
         match self.catalog.tool(name) {
             Some(tool) => self.check_known_command(name, tool, args, stage.line, input),
@@ -131,7 +136,8 @@ impl Checker<'_> {
                     && !name.contains(UNKNOWN)
                     && self.reported_external.insert(name.clone())
                 {
-                    self.add(NOT_JUDGED, Status::NotApplicable, stage.line).current(name.clone());
+                    self.add_finding(EXTERNAL_COMMAND_RULE, Status::NotApplicable, stage.line)
+                        .current(name.clone());
                 }
                 PipeContent::Unknown
             }
@@ -146,10 +152,10 @@ impl Checker<'_> {
         line: u32,
         input: PipeContent,
     ) -> PipeContent {
-        let (mut prints_text, mut into, mut trailing_args) = (false, None, None);
+        let (mut prints_text, mut into_pipeline, mut trailing_args) = (false, None, None);
         let subcommand = tool.subcommand(args);
-        let mut rest = args.iter().enumerate();
-        while let Some((i, arg)) = rest.next() {
+        let mut remaining_args = args.iter().enumerate();
+        while let Some((i, arg)) = remaining_args.next() {
             if arg == "--" {
                 trailing_args = args.get(i + 1..);
                 break;
@@ -157,62 +163,73 @@ impl Checker<'_> {
             if !arg.starts_with('-') || arg.len() == 1 || !tool.has_options() {
                 continue;
             }
-            let (option, value) =
-                arg.split_once('=').map_or((arg.as_str(), None), |(option, value)| (option, Some(value)));
+            let (option, option_value) = arg
+                .split_once('=')
+                .map_or((arg.as_str(), None), |(option, option_value)| (option, Some(option_value)));
             if option.contains(UNKNOWN) {
                 continue;
             }
             // `-qv` is `-q -v`, and `-oFILE` is `-o FILE`.
-            let short = arg.chars().take(2).collect::<String>();
+            let short_option = arg.chars().take(2).collect::<String>();
             let (option, is_short) =
-                if option.starts_with("--") { (option, false) } else { (short.as_str(), true) };
+                if option.starts_with("--") { (option, false) } else { (short_option.as_str(), true) };
             let Some(takes_value) = tool.takes_value(subcommand, option) else {
                 let command =
                     subcommand.map_or_else(|| name.to_owned(), |subcommand| format!("{name} {subcommand}"));
-                let finding = self.add(OPTION, Status::Fail, line);
+                let finding = self.add_finding(OPTION_RULE, Status::Fail, line);
                 finding.current(option).fix(format!("`{command} --help` lists its options"));
                 continue;
             };
             prints_text |= matches!(option, "--schema" | "--generate" | "--help" | "-h" | "--version" | "-V");
-            let has_separate_value = takes_value && value.is_none() && (!is_short || arg.len() == 2);
-            let value = if has_separate_value { rest.next().map(|(_, arg)| arg.as_str()) } else { value };
-            prints_text |= option == "--format" && value != Some("json");
+            let has_separate_value = takes_value && option_value.is_none() && (!is_short || arg.len() == 2);
+            let option_value = if has_separate_value {
+                remaining_args.next().map(|(_, arg)| arg.as_str())
+            } else {
+                option_value
+            };
+            prints_text |= option == "--format" && option_value != Some("json");
             if option == "--into" {
-                into = value;
+                into_pipeline = option_value;
             }
         }
         // The command that `retry` runs inherits its input and output.
-        if let Some(inner) = trailing_args.filter(|_| name.ends_with("retry")) {
-            let stage = Stage { line, words: inner.to_vec(), ..Stage::default() };
+        if let Some(retried_argv) = trailing_args.filter(|_| name.ends_with("retry")) {
+            let stage = Stage { line, words: retried_argv.to_vec(), ..Stage::default() };
             return self.check_stage(&stage, input, false);
         }
         if let PipeContent::Records(writer, writes) = &input
-            && !writes.iter().any(|record| *record == "any" || tool.reads.contains(record))
-            && !tool.reads.iter().any(|record| matches!(*record, "any" | "text"))
+            && !writes.iter().any(|record| *record == "any" || tool.input_records.contains(record))
+            && !tool.input_records.iter().any(|record| matches!(*record, "any" | "text"))
         {
-            let reads = if tool.reads.is_empty() { "nothing".to_owned() } else { tool.reads.join(", ") };
-            let written = format!("{writer} writes {}", writes.join(", "));
-            self.add(RECORDS, Status::Fail, line).current(written).want(reads);
+            let accepted_records = if tool.input_records.is_empty() {
+                "nothing".to_owned()
+            } else {
+                tool.input_records.join(", ")
+            };
+            let writer_description = format!("{writer} writes {}", writes.join(", "));
+            self.add_finding(RECORDS_RULE, Status::Fail, line)
+                .current(writer_description)
+                .want(accepted_records);
         }
-        let written = if prints_text { vec!["text"] } else { tool.writes.clone() };
-        let output = if written.is_empty() {
+        let output_records = if prints_text { vec!["text"] } else { tool.output_records.clone() };
+        let output = if output_records.is_empty() {
             PipeContent::Unknown
         } else {
-            PipeContent::Records(name.to_owned(), written)
+            PipeContent::Records(name.to_owned(), output_records)
         };
-        match into {
+        match into_pipeline {
             // `--into` checks the status of every command itself, as `pipefail` would.
             Some(text) => {
                 let script = shell_script::parse(&format!("set -o pipefail; {text}"));
-                let first_new = self.findings.len();
+                let first_new_index = self.findings.len();
                 if let Some((_, reason)) = script.syntax_error {
-                    self.add(SYNTAX, Status::Unknown, line).current(format!("--into: {reason}"));
+                    self.add_finding(SYNTAX_RULE, Status::Unknown, line).current(format!("--into: {reason}"));
                 }
                 let mut content = output;
                 for pipeline in script.pipelines.iter().skip(1) {
                     content = self.check_pipeline(pipeline, content);
                 }
-                for finding in &mut self.findings[first_new..] {
+                for finding in &mut self.findings[first_new_index..] {
                     finding.line(line);
                 }
                 content
@@ -224,13 +241,13 @@ impl Checker<'_> {
 
 /// Strips leading wrapper commands, such as `exec` or `sudo`, and their options.
 fn strip_wrappers(mut argv: &[String]) -> &[String] {
-    while let Some((name, rest)) = argv.split_first()
+    while let Some((name, wrapper_args)) = argv.split_first()
         && WRAPPER_COMMANDS.contains(&name.as_str())
     {
         let is_wrapper_arg = |arg: &String| {
             arg.starts_with('-') || arg.contains('=') || arg.starts_with(|first: char| first.is_ascii_digit())
         };
-        argv = &rest[rest.iter().take_while(|arg| is_wrapper_arg(arg)).count()..];
+        argv = &wrapper_args[wrapper_args.iter().take_while(|arg| is_wrapper_arg(arg)).count()..];
     }
     argv
 }
@@ -248,13 +265,13 @@ mod tests {
 
     #[test]
     fn compatible_pipeline_has_no_findings() {
-        let text = "set -euo pipefail\nlb-render --node lb1 platform.yaml | lb-apply plan\n";
-        assert_eq!(findings_for(text), NO_FINDINGS);
+        let script_text = "set -euo pipefail\nlb-render --node lb1 platform.yaml | lb-apply plan\n";
+        assert_eq!(findings_for(script_text), NO_FINDINGS);
     }
 
     #[test]
     fn finds_incompatible_records_in_any_shell_construct() {
-        for text in [
+        for script_text in [
             "inventory nodes p.yaml | lb-apply plan",
             "inventory nodes p.yaml |\n  lb-apply plan",
             "x=$(inventory nodes p.yaml | lb-apply plan)",
@@ -264,16 +281,16 @@ mod tests {
             "case $1 in a) inventory nodes p.yaml | retry -- lb-apply plan ;; esac",
             "cat <<END\n`inventory nodes p.yaml | lb-apply plan`\nEND",
         ] {
-            let findings = findings_for(&format!("set -o pipefail\n{text}\n"));
-            assert!(findings.len() == 1 && findings[0].ends_with("records"), "{text}: {findings:?}");
+            let findings = findings_for(&format!("set -o pipefail\n{script_text}\n"));
+            assert!(findings.len() == 1 && findings[0].ends_with("records"), "{script_text}: {findings:?}");
         }
     }
 
     #[test]
     fn checks_the_pipeline_of_into() {
-        let text =
+        let script_text =
             "db-extract --url sqlite:a --table t --into 'lake-sink --url file:x --topic t | lb-apply plan'";
-        assert_eq!(findings_for(text), ["1:records"]);
+        assert_eq!(findings_for(script_text), ["1:records"]);
     }
 
     #[test]

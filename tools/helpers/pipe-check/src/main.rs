@@ -69,8 +69,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let catalog = Catalog::new();
     let mut findings = Vec::new();
     for file in &args.files {
-        let text = file.read_text(MAX_SCRIPT_BYTES)?;
-        let mut file_findings = check::script(&catalog, &file.to_string(), &text);
+        let script_text = file.read_text(MAX_SCRIPT_BYTES)?;
+        let mut file_findings = check::script(&catalog, &file.to_string(), &script_text);
         if let Input::File(path) = file {
             for finding in &mut file_findings {
                 finding.file(path.display().to_string());
