@@ -12,15 +12,15 @@ use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::Pid;
 use process::StopSignal;
 
-/// The inputs of one attempt.
+/// One run of the retried command: its arguments, standard input and deadline.
 pub(crate) struct Attempt<'a> {
     pub(crate) command: &'a [String],
-    pub(crate) input: Option<&'a File>,
-    pub(crate) stream: bool,
+    pub(crate) stdin_file: Option<&'a File>,
+    pub(crate) should_stream: bool,
     pub(crate) deadline: Instant,
 }
 
-/// The result of an attempt.
+/// The way in which an attempt ended: the command exited, timed out or could not be started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {
     Exited(ExitStatus),
@@ -38,18 +38,18 @@ const KILL_TIMEOUT: Duration = Duration::from_secs(2);
 impl Attempt<'_> {
     /// Runs the command. Returns its outcome and, unless it was streamed, its captured output.
     pub(crate) fn run(&self, stop: &StopSignal) -> Result<(Outcome, Option<File>)> {
-        let output = if self.stream {
+        let stdout_file = if self.should_stream {
             None
         } else {
             Some(tempfile::tempfile().unavailable("making a temporary file")?)
         };
         let mut command = Command::new(&self.command[0]);
         // A separate process group lets timeouts and signals reach the command's children too.
-        command.args(&self.command[1..]).process_group(0).stdin(match self.input {
+        command.args(&self.command[1..]).process_group(0).stdin(match self.stdin_file {
             Some(file) => Stdio::from(file.try_clone().unavailable("rereading standard input")?),
             None => Stdio::null(),
         });
-        if let Some(file) = &output {
+        if let Some(file) = &stdout_file {
             command.stdout(file.try_clone().unavailable("keeping output")?);
         }
         let outcome = match command.spawn() {
@@ -69,15 +69,15 @@ impl Attempt<'_> {
                 outcome
             }
         };
-        Ok((outcome, output))
+        Ok((outcome, stdout_file))
     }
 
     fn wait(&self, mut child: Child, stop: &StopSignal) -> Result<Outcome> {
-        let group = Pid::from_raw(i32::try_from(child.id()).unwrap_or(i32::MAX));
+        let process_group = Pid::from_raw(i32::try_from(child.id()).unwrap_or(i32::MAX));
         let mut deadline = self.deadline;
         let mut timed_out = false;
         let mut signal_forwarded = false;
-        let mut killed = false;
+        let mut is_killed = false;
         loop {
             if let Some(status) = child.try_wait().unavailable("waiting for the command")? {
                 return Ok(if timed_out { Outcome::TimedOut } else { Outcome::Exited(status) });
@@ -86,20 +86,20 @@ impl Attempt<'_> {
             if let (false, Some(signal)) = (signal_forwarded, stop.signal()) {
                 signal_forwarded = true;
                 deadline = now + TERM_GRACE_PERIOD;
-                signal_group(group, Signal::try_from(signal).unwrap_or(Signal::SIGTERM));
-            } else if now >= deadline && killed {
+                signal_group(process_group, Signal::try_from(signal).unwrap_or(Signal::SIGTERM));
+            } else if now >= deadline && is_killed {
                 // Do not retry: another attempt would hang too while this one still runs.
                 let reason = "it is still running after it was killed";
                 return Err(Error::unavailable(format!("running {}", self.command[0]), reason));
             } else if now >= deadline && (signal_forwarded || timed_out) {
-                killed = true;
+                is_killed = true;
                 deadline = now + KILL_TIMEOUT;
-                let _ = killpg(group, Signal::SIGKILL);
+                let _ = killpg(process_group, Signal::SIGKILL);
                 let _ = child.kill();
             } else if now >= deadline {
                 timed_out = true;
                 deadline = now + TERM_GRACE_PERIOD;
-                signal_group(group, Signal::SIGTERM);
+                signal_group(process_group, Signal::SIGTERM);
             }
             if signal_forwarded {
                 std::thread::sleep(POLL_INTERVAL);

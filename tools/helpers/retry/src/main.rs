@@ -78,9 +78,9 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
     let stop = StopSignal::on_signals().unavailable("catching signals")?;
     let deadline = Instant::now() + *args.timeout;
     let program = &args.command[0];
-    let mut input = if args.stdin { Some(spool(&io::stdin(), deadline)?) } else { None };
+    let mut stdin_file = if args.stdin { Some(spool(&io::stdin(), deadline)?) } else { None };
     for attempt_number in 1.. {
-        if let Some(file) = &mut input {
+        if let Some(file) = &mut stdin_file {
             file.seek(SeekFrom::Start(0)).unavailable("rereading standard input")?;
         }
         let attempt_deadline = args
@@ -88,8 +88,8 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
             .map_or(deadline, |attempt_deadline| deadline.min(Instant::now() + *attempt_deadline));
         let (outcome, output) = Attempt {
             command: &args.command,
-            input: input.as_ref(),
-            stream: args.stream,
+            stdin_file: stdin_file.as_ref(),
+            should_stream: args.stream,
             deadline: attempt_deadline,
         }
         .run(&stop)?;
@@ -122,9 +122,9 @@ fn spool(input: &impl AsFd, deadline: Instant) -> cli::Result<File> {
     let stop = StopSignal::on_signals()
         .and_then(|stop| stop.with_deadline(Some(deadline)))
         .unavailable("catching signals")?;
-    let input = File::from(input.as_fd().try_clone_to_owned().unavailable(context)?);
+    let stdin_file = File::from(input.as_fd().try_clone_to_owned().unavailable(context)?);
     let mut file = tempfile::tempfile().unavailable("making a temporary file")?;
-    io::copy(&mut InterruptibleReader::new(input, &Arc::new(stop)), &mut file).unavailable(context)?;
+    io::copy(&mut InterruptibleReader::new(stdin_file, &Arc::new(stop)), &mut file).unavailable(context)?;
     Ok(file)
 }
 
