@@ -32,7 +32,7 @@ impl BaseImage {
     }
 
     /// Returns a revision of `manifest` with the base image annotations set.
-    pub(crate) fn annotate(&self, old: &Descriptor, manifest: &[u8]) -> Result<Revision> {
+    pub(crate) fn annotate(&self, old_descriptor: &Descriptor, manifest: &[u8]) -> Result<Revision> {
         let mut document = parse_json(manifest)?;
         let annotations = &mut document["annotations"];
         annotations[BASE_NAME_ANNOTATION] = self.name.to_string().into();
@@ -41,7 +41,7 @@ impl BaseImage {
             (None, Some(map)) => drop(map.shift_remove(BASE_DIGEST_ANNOTATION)),
             (None, None) => {}
         }
-        Revision::new(old, &document)
+        Revision::new(old_descriptor, &document)
     }
 }
 
@@ -63,14 +63,14 @@ pub(crate) fn find_base_name(
                     let (name, default) = word.split_once('=').unwrap_or((word, ""));
                     let build_arg =
                         build_args.iter().find(|pair| pair.name == name).map(|pair| pair.value.clone());
-                    let value = build_arg
+                    let arg_value = build_arg
                         .unwrap_or_else(|| expand_variables(default.trim_matches(['"', '\'']), &variables));
-                    variables.insert(name.to_owned(), value);
+                    variables.insert(name.to_owned(), arg_value);
                 }
             }
             "FROM" => {
-                let from = expand_variables(tokens.next().unwrap_or_default(), &variables);
-                stages.push((tokens.nth(1).unwrap_or_default().to_lowercase(), from));
+                let base_name = expand_variables(tokens.next().unwrap_or_default(), &variables);
+                stages.push((tokens.nth(1).unwrap_or_default().to_lowercase(), base_name));
             }
             _ => {}
         }
@@ -80,22 +80,22 @@ pub(crate) fn find_base_name(
         Some(name) => find_stage(name).or_else(|| name.parse().ok())?,
         None => stages.len().checked_sub(1)?,
     };
-    let mut from = &stages.get(index)?.1;
-    while let Some(parent) = stages[..index].iter().rposition(|stage| stage.0 == from.to_lowercase()) {
-        (index, from) = (parent, &stages[parent].1);
+    let mut base_name = &stages.get(index)?.1;
+    while let Some(parent) = stages[..index].iter().rposition(|stage| stage.0 == base_name.to_lowercase()) {
+        (index, base_name) = (parent, &stages[parent].1);
     }
-    (from != "scratch" && !from.contains('$')).then(|| from.clone())
+    (base_name != "scratch" && !base_name.contains('$')).then(|| base_name.clone())
 }
 
 /// Expands `$NAME`, `${NAME}` and `${NAME:-default}`. An unset variable leaves a `$` in the result.
 fn expand_variables(text: &str, variables: &BTreeMap<String, String>) -> String {
-    let mut expanded = String::new();
-    let mut rest = text;
-    while let Some(dollar) = rest.find('$') {
-        expanded.push_str(&rest[..dollar]);
-        let variable = &rest[dollar + 1..];
-        let braced = variable.strip_prefix('{').and_then(|inner| inner.split_once('}'));
-        let (name, default, after) = if let Some((inner, after)) = braced {
+    let mut expanded_text = String::new();
+    let mut unscanned_text = text;
+    while let Some(dollar) = unscanned_text.find('$') {
+        expanded_text.push_str(&unscanned_text[..dollar]);
+        let variable = &unscanned_text[dollar + 1..];
+        let braced_variable = variable.strip_prefix('{').and_then(|inner| inner.split_once('}'));
+        let (name, default, after) = if let Some((inner, after)) = braced_variable {
             let (name, default) = inner.split_once(":-").unwrap_or((inner, ""));
             (name, default, after)
         } else {
@@ -104,15 +104,16 @@ fn expand_variables(text: &str, variables: &BTreeMap<String, String>) -> String 
             (name, "", after)
         };
         let value = variables.get(name).filter(|value| !value.is_empty()).map_or(default, String::as_str);
-        expanded.push_str(if value.is_empty() { "$" } else { value });
-        rest = after;
+        expanded_text.push_str(if value.is_empty() { "$" } else { value });
+        unscanned_text = after;
     }
-    expanded + rest
+    expanded_text + unscanned_text
 }
 
 /// Splits a build file into instructions: joins continuation lines, and drops comments and heredoc bodies.
 fn parse_instructions(build_file: &str) -> Vec<String> {
-    let (mut instructions, mut current, mut heredoc_delimiter) = (Vec::new(), String::new(), None::<String>);
+    let (mut instructions, mut instruction, mut heredoc_delimiter) =
+        (Vec::new(), String::new(), None::<String>);
     for line in build_file.lines() {
         if let Some(delimiter) = &heredoc_delimiter {
             if line.trim() == delimiter {
@@ -124,18 +125,18 @@ fn parse_instructions(build_file: &str) -> Vec<String> {
         if line.is_empty() || line.starts_with('#') {
             continue;
         }
-        if let Some(continued) = line.strip_suffix('\\') {
-            current.push_str(continued);
-            current.push(' ');
+        if let Some(continued_line) = line.strip_suffix('\\') {
+            instruction.push_str(continued_line);
+            instruction.push(' ');
             continue;
         }
-        current.push_str(line);
-        heredoc_delimiter = current.split_whitespace().find_map(|word| {
+        instruction.push_str(line);
+        heredoc_delimiter = instruction.split_whitespace().find_map(|word| {
             let delimiter = word.trim_start_matches(|c: char| c.is_ascii_digit()).strip_prefix("<<")?;
             let delimiter = delimiter.trim_start_matches('-').trim_matches(['"', '\'']);
             (!delimiter.is_empty() && !delimiter.starts_with('<')).then(|| delimiter.to_owned())
         });
-        instructions.push(std::mem::take(&mut current));
+        instructions.push(std::mem::take(&mut instruction));
     }
     instructions
 }
@@ -180,22 +181,28 @@ mod tests {
             Digest::sha256(b"half")
         );
         let parse = |text: &str| Manifest::parse(text.as_bytes()).unwrap();
-        let old = Descriptor::from_content("x", b"");
+        let old_descriptor = Descriptor::from_content("x", b"");
         let annotations = |base: &BaseImage, text: &str| {
-            let revision = base.annotate(&old, text.as_bytes()).unwrap();
+            let revision = base.annotate(&old_descriptor, text.as_bytes()).unwrap();
             parse(str::from_utf8(&revision.bytes).unwrap()).annotations
         };
         let base =
             BaseImage::from_manifest(&parse(&manifest(&buildah_annotations)), Some("debian:12".into()))
                 .unwrap();
-        let written = annotations(&base, &manifest(&buildah_annotations));
-        assert_eq!((written.len(), written[BASE_NAME_ANNOTATION].as_str()), (2, "r.lan/base:1"));
+        let new_annotations = annotations(&base, &manifest(&buildah_annotations));
+        assert_eq!(
+            (new_annotations.len(), new_annotations[BASE_NAME_ANNOTATION].as_str()),
+            (2, "r.lan/base:1")
+        );
         let digest = Digest::sha256(b"base");
         let base =
             BaseImage::from_manifest(&parse(&manifest("")), Some(format!("debian:12@{digest}"))).unwrap();
-        let written = annotations(&base, &manifest(""));
+        let new_annotations = annotations(&base, &manifest(""));
         assert_eq!(
-            (written[BASE_NAME_ANNOTATION].as_str(), written[BASE_DIGEST_ANNOTATION].as_str()),
+            (
+                new_annotations[BASE_NAME_ANNOTATION].as_str(),
+                new_annotations[BASE_DIGEST_ANNOTATION].as_str()
+            ),
             ("docker.io/library/debian:12", digest.as_str())
         );
     }

@@ -106,7 +106,7 @@ impl<'a> Builder<'a> {
         };
         let mut command = Command::new(&program);
         command.args(argv);
-        let job = ProcessSpec {
+        let process_spec = ProcessSpec {
             command,
             input: Arc::default(),
             // Effectively unlimited: `self.deadline` applies instead, and stops the builder gracefully.
@@ -115,9 +115,10 @@ impl<'a> Builder<'a> {
             stderr: stderr_sink().context("opening the log")?,
         };
         let mut children = ProcessSet::default();
-        let started = children.start((), job);
-        let is_missing = started.as_ref().is_err_and(|error| error.source.kind() == io::ErrorKind::NotFound);
-        started.unavailable("building").map_err(|error| {
+        let start_result = children.start((), process_spec);
+        let is_missing =
+            start_result.as_ref().is_err_and(|error| error.source.kind() == io::ErrorKind::NotFound);
+        start_result.unavailable("building").map_err(|error| {
             if is_missing { error.hint(format!("install {name}, or choose another --driver")) } else { error }
         })?;
         let Some(((), outcome)) = children.wait(&self.stop, Some(self.deadline)).into_iter().next() else {
@@ -139,7 +140,7 @@ impl<'a> Builder<'a> {
     }
 
     /// Returns the base image, or `None` if there is none or it cannot be determined.
-    pub(crate) fn base_image(&self, built: &ImageSource) -> cli::Result<Option<BaseImage>> {
+    pub(crate) fn base_image(&self, built_image: &ImageSource) -> cli::Result<Option<BaseImage>> {
         let build_file =
             files::read(&self.recipe.build_file, MAX_BUILD_FILE_BYTES).context("reading the recipe")?;
         let args = self.recipe.args;
@@ -148,8 +149,8 @@ impl<'a> Builder<'a> {
             args.target.as_deref(),
             &args.build_arg,
         );
-        let manifest = built
-            .read_document(&built.root)
+        let manifest = built_image
+            .read_document(&built_image.root)
             .and_then(|bytes| Manifest::parse(&bytes))
             .context(READ_CONTEXT)?;
         let base = BaseImage::from_manifest(&manifest, base_name);
@@ -168,11 +169,11 @@ impl<'a> Builder<'a> {
             }
             Driver::Buildkit => return None,
         };
-        let result = process::run(
+        let query_result = process::run(
             Command::new(program).args(query_args).arg(name.to_string()),
             &RunOptions::with_timeout(GRACE_PERIOD),
         );
-        let stdout = result.ok().filter(|output| output.exit.success())?.stdout;
+        let stdout = query_result.ok().filter(|output| output.exit.success())?.stdout;
         let stdout = String::from_utf8_lossy(&stdout);
         stdout.lines().find_map(|line| line.trim().rsplit('@').next()?.parse().ok())
     }
@@ -184,9 +185,9 @@ impl<'a> Builder<'a> {
             Driver::Docker => ("docker", &["version"]),
             Driver::Buildkit => ("buildctl", &["debug", "workers"]),
         };
-        let result =
+        let query_result =
             process::run(Command::new(program).args(query_args), &RunOptions::with_timeout(GRACE_PERIOD));
-        result.is_ok_and(|output| output.exit.success())
+        query_result.is_ok_and(|output| output.exit.success())
     }
 }
 

@@ -144,15 +144,15 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         cli::warn_with_hint(format!("{output}: {reason}"), format!("add {output} to .dockerignore"));
     }
     let mut builder = Builder::new(&recipe, stop, started_at + *args.timeout)?;
-    let first = builder.build()?;
+    let first_build = builder.build()?;
     let mut reproducible = None;
     if args.verify_reproducible {
-        let differences = output::differences(&first, &builder.build()?)?;
+        let differences = output::differences(&first_build, &builder.build()?)?;
         differences.iter().for_each(cli::warn);
         reproducible = Some(differences.is_empty());
     }
-    let base = builder.base_image(&first)?;
-    let image = output::write_image(&first, base.as_ref(), &args.output, started_at, reproducible)?;
+    let base = builder.base_image(&first_build)?;
+    let image = output::write_image(&first_build, base.as_ref(), &args.output, started_at, reproducible)?;
     out.emit(&image)?;
     Ok(Answer::from(reproducible != Some(false)))
 }

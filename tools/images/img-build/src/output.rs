@@ -34,8 +34,8 @@ pub(crate) fn differences(first: &ImageSource, second: &ImageSource) -> cli::Res
     if first.root.digest == second.root.digest {
         return Ok(Vec::new());
     }
-    let open = |source| Image::open(source, None).context("comparing the two builds");
-    let (first, second) = (open(first)?, open(second)?);
+    let open_image = |source| Image::open(source, None).context("comparing the two builds");
+    let (first, second) = (open_image(first)?, open_image(second)?);
     let mut messages: Vec<_> = first
         .layers
         .iter()
@@ -67,21 +67,21 @@ pub(crate) fn write_image(
     reproducible: Option<bool>,
 ) -> cli::Result<BuiltImage> {
     let context = format!("writing {output}");
-    let (mut root, mut bytes) =
+    let (mut root, mut manifest_bytes) =
         (source.root.clone(), source.read_document(&source.root).context(READ_CONTEXT)?);
     if let Some(base) = base {
-        let annotated = base.annotate(&root, &bytes).context(READ_CONTEXT)?;
-        (root.digest, root.size, bytes) =
-            (annotated.new_descriptor.digest, annotated.new_descriptor.size, annotated.bytes);
+        let revision = base.annotate(&root, &manifest_bytes).context(READ_CONTEXT)?;
+        (root.digest, root.size, manifest_bytes) =
+            (revision.new_descriptor.digest, revision.new_descriptor.size, revision.bytes);
     }
-    let manifest = Manifest::parse(&bytes).context(READ_CONTEXT)?;
+    let manifest = Manifest::parse(&manifest_bytes).context(READ_CONTEXT)?;
     let write_to = |sink: &dyn ImageSink, name: &Option<String>| -> oci::Result<()> {
         for blob in std::iter::once(&manifest.config).chain(&manifest.layers) {
             if !sink.has_blob(blob)? {
                 sink.put(blob, &mut source.store.open_blob(blob, 0)?)?;
             }
         }
-        sink.put_manifest(&root, &bytes)?;
+        sink.put_manifest(&root, &manifest_bytes)?;
         sink.publish(&root, name.as_deref())
     };
     let name = match output {
@@ -90,11 +90,11 @@ pub(crate) fn write_image(
             name
         }
         ImageLocation::Archive { file, name } => {
-            let written = ArchiveWriter::create(file).and_then(|archive| {
+            let write_result = ArchiveWriter::create(file).and_then(|archive| {
                 write_to(&archive, name)?;
                 archive.finish()
             });
-            written.context(&context)?;
+            write_result.context(&context)?;
             name
         }
         _ => return Err(Error::invalid(context, "not oci:FOLDER:NAME or oci-archive:FILE:NAME")),
@@ -131,9 +131,9 @@ mod tests {
             ImageLocation::Path(dir.path().into()).open_source().unwrap()
         };
         let image = descriptor("image", "linux/amd64");
-        let found =
+        let selected_image =
             single_image(source(vec![image.clone(), descriptor("provenance", "unknown/unknown")])).unwrap();
-        assert_eq!(found.root, image);
+        assert_eq!(selected_image.root, image);
         assert!(single_image(source(vec![image, descriptor("another", "linux/arm64")])).is_err());
     }
 }

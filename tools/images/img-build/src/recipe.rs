@@ -188,12 +188,13 @@ impl<'a> Recipe<'a> {
 
     pub(crate) fn buildkit_command(&self, archive: &Path) -> Vec<OsString> {
         let Args { context, label, build_arg, secret, target, more, .. } = self.args;
-        let local = |name: &str, dir: &Path| command_line!["--local", format!("{name}={}", dir.display())];
+        let local_option =
+            |name: &str, dir: &Path| command_line!["--local", format!("{name}={}", dir.display())];
         let option = |text: String| command_line!["--opt", text];
         let mut argv =
             command_line!["buildctl", "build", "--progress", "plain", "--frontend", "dockerfile.v0"];
-        argv.extend(local("context", context));
-        argv.extend(local("dockerfile", self.build_file.parent().unwrap_or(Path::new("/"))));
+        argv.extend(local_option("context", context));
+        argv.extend(local_option("dockerfile", self.build_file.parent().unwrap_or(Path::new("/"))));
         let name = self.build_file.file_name().unwrap_or_default().to_string_lossy();
         argv.extend(option(format!("filename={name}")));
         argv.extend(label.iter().flat_map(|pair| option(format!("label:{pair}"))));
@@ -207,8 +208,11 @@ impl<'a> Recipe<'a> {
             argv.push("--no-cache".into());
         }
         // Rewrite file timestamps too, not only those in the manifest and config.
-        let rewrite = if self.epoch.is_some() { ",rewrite-timestamp=true" } else { "" };
-        argv.extend(command_line!["--output", format!("type=oci,dest={}{rewrite}", archive.display())]);
+        let rewrite_option = if self.epoch.is_some() { ",rewrite-timestamp=true" } else { "" };
+        argv.extend(command_line![
+            "--output",
+            format!("type=oci,dest={}{rewrite_option}", archive.display())
+        ]);
         argv.extend(more.iter().map(OsString::from));
         argv
     }
