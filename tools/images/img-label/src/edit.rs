@@ -20,7 +20,7 @@ const MAX_INDEX_DEPTH: usize = 4;
 pub(crate) struct LabelChanges<'a> {
     pub(crate) labels: &'a [KeyValue],
     pub(crate) annotations: &'a [KeyValue],
-    pub(crate) remove: &'a [String],
+    pub(crate) keys_to_remove: &'a [String],
 }
 
 /// The result of an edit, not yet written.
@@ -37,7 +37,7 @@ pub(crate) struct EditedImage {
     /// Whether a changed index has attestations, which refer to the old digests.
     has_attestations: bool,
     /// Digests already visited. An index may list the same manifest several times.
-    visited: HashSet<Digest>,
+    visited_digests: HashSet<Digest>,
 }
 
 impl EditedImage {
@@ -53,7 +53,7 @@ impl EditedImage {
 
 /// Reads the labels of each selected platform of an image.
 pub(crate) fn read_labels(source: &ImageSource, image_args: &ImageArgs) -> Result<Vec<(String, Labels)>> {
-    let no_changes = LabelChanges { labels: &[], annotations: &[], remove: &[] };
+    let no_changes = LabelChanges { labels: &[], annotations: &[], keys_to_remove: &[] };
     Ok(edit(source, image_args, &no_changes)?.labels)
 }
 
@@ -63,39 +63,39 @@ pub(crate) fn edit(
     image_args: &ImageArgs,
     changes: &LabelChanges<'_>,
 ) -> Result<EditedImage> {
-    let mut edited = EditedImage::default();
-    let has_image = visit(source, &source.root, image_args, changes, 0, &mut edited)?;
+    let mut edited_image = EditedImage::default();
+    let has_image = edit_manifest_or_index(source, &source.root, image_args, changes, 0, &mut edited_image)?;
     if has_image {
-        return Ok(edited);
+        return Ok(edited_image);
     }
     Err(Error::Unreadable(match &image_args.platform {
-        Some(platform) if !edited.skipped_platforms.is_empty() => {
-            format!("no image for {platform}, only for {}", edited.skipped_platforms.join(", "))
+        Some(platform) if !edited_image.skipped_platforms.is_empty() => {
+            format!("no image for {platform}, only for {}", edited_image.skipped_platforms.join(", "))
         }
         _ => format!("{}: an index without an image", source.root.digest),
     }))
 }
 
 /// Edits an image, or all images of an index. Returns whether any image matched the platform.
-fn visit(
+fn edit_manifest_or_index(
     source: &ImageSource,
     root: &Descriptor,
     image_args: &ImageArgs,
     changes: &LabelChanges<'_>,
     depth: usize,
-    edited: &mut EditedImage,
+    edited_image: &mut EditedImage,
 ) -> Result<bool> {
     if !root.is_index() {
-        return edit_image(source, root, image_args, changes, edited);
+        return edit_image(source, root, image_args, changes, edited_image);
     }
     if depth == MAX_INDEX_DEPTH {
         return Err(Error::Unreadable(format!("{}: indexes nested too deeply", root.digest)));
     }
-    let bytes = source.read_document(root)?;
-    let mut index = parse_json(&bytes)?;
+    let index_bytes = source.read_document(root)?;
+    let mut index = parse_json(&index_bytes)?;
     let (mut has_image, mut is_changed, mut has_attestations) = (false, false, false);
     let entries = index.get_mut("manifests").and_then(Value::as_array_mut).into_iter().flatten();
-    for (entry, child) in entries.zip(Index::parse(&bytes)?.manifests) {
+    for (entry, child) in entries.zip(Index::parse(&index_bytes)?.manifests) {
         // BuildKit lists attestations in the index with the platform `unknown`.
         let is_attestation = child.platform.as_ref().is_some_and(|platform| platform.os == "unknown");
         has_attestations |= is_attestation;
@@ -104,11 +104,12 @@ fn visit(
             && (child.is_index() || child.is_manifest())
             && !source.store.is_known_missing(&child)
         {
-            if edited.visited.insert(child.digest.clone()) {
-                has_image |= visit(source, &child, image_args, changes, depth + 1, edited)?;
+            if edited_image.visited_digests.insert(child.digest.clone()) {
+                has_image |=
+                    edit_manifest_or_index(source, &child, image_args, changes, depth + 1, edited_image)?;
             }
             if let Some(revision) =
-                edited.revisions.iter().find(|revision| revision.old_digest == child.digest)
+                edited_image.revisions.iter().find(|revision| revision.old_digest == child.digest)
             {
                 revision.apply(entry);
                 is_changed = true;
@@ -116,10 +117,10 @@ fn visit(
         }
     }
     if is_changed {
-        edited.has_attestations |= has_attestations;
+        edited_image.has_attestations |= has_attestations;
         let revision = Revision::new(root, &index)?;
-        edited.changes.push(change_record(image_args, &revision, None));
-        edited.revisions.push(revision);
+        edited_image.changes.push(change_record(image_args, &revision, None));
+        edited_image.revisions.push(revision);
     }
     Ok(has_image)
 }
@@ -129,24 +130,25 @@ fn edit_image(
     root: &Descriptor,
     image_args: &ImageArgs,
     changes: &LabelChanges<'_>,
-    edited: &mut EditedImage,
+    edited_image: &mut EditedImage,
 ) -> Result<bool> {
     let single_source = ImageSource { root: root.clone(), ..source.clone() };
     let image = Image::open(&single_source, None)?;
     let platform = image.config.as_ref().map(|config| config.platform.clone()).unwrap_or_default();
     if image_args.platform.as_ref().is_some_and(|wanted| !platform.satisfies(wanted)) {
-        edited.skipped_platforms.push(platform.to_string());
+        edited_image.skipped_platforms.push(platform.to_string());
         return Ok(false);
     }
-    let bytes = source.read_document(root)?;
-    let old_config = Manifest::parse(&bytes)?.config;
-    let (mut manifest, mut config) = (parse_json(&bytes)?, parse_json(&source.read_document(&old_config)?)?);
-    let before = extract_labels(&manifest, &config);
+    let manifest_bytes = source.read_document(root)?;
+    let old_config = Manifest::parse(&manifest_bytes)?.config;
+    let (mut manifest, mut config) =
+        (parse_json(&manifest_bytes)?, parse_json(&source.read_document(&old_config)?)?);
+    let old_labels = extract_labels(&manifest, &config);
 
-    update_map(&mut config, &["config", "Labels"], changes.labels, changes.remove)?;
+    update_map(&mut config, &["config", "Labels"], changes.labels, changes.keys_to_remove)?;
     let mut revisions = Vec::new();
     let new_config = Revision::new(&old_config, &config)?;
-    if extract_labels(&manifest, &config) != before {
+    if extract_labels(&manifest, &config) != old_labels {
         new_config.apply(&mut manifest["config"]);
         revisions.push(new_config);
     }
@@ -155,15 +157,15 @@ fn edit_image(
             "Docker's manifests have no annotations; convert the image with `skopeo copy --format oci`";
         return Err(Error::Unsupported(format!("{}: {reason}", root.digest)));
     }
-    update_map(&mut manifest, &["annotations"], changes.annotations, changes.remove)?;
-    let after = extract_labels(&manifest, &config);
+    update_map(&mut manifest, &["annotations"], changes.annotations, changes.keys_to_remove)?;
+    let new_labels = extract_labels(&manifest, &config);
 
     let target = if source.root.is_index() {
         format!("{} {platform}", image_args.place)
     } else {
         image_args.place.to_string()
     };
-    if after != before {
+    if new_labels != old_labels {
         let manifest = Revision::new(root, &manifest)?;
         let mut record = image.to_record(&target, &source.names);
         if let Some(record) = &mut record {
@@ -173,14 +175,19 @@ fn edit_image(
             record.size_bytes = (record.size_bytes - old_config.size - root.size)
                 .saturating_add(config.size + manifest.new_descriptor.size);
         }
-        edited.images.extend(record);
+        edited_image.images.extend(record);
         // A Docker archive identifies an image by the digest of its config.
-        let reported = if source.is_synthesized { revisions.first().unwrap_or(&manifest) } else { &manifest };
-        edited.changes.push(change_record(image_args, reported, Some((&before, &after))));
+        let reported_revision =
+            if source.is_synthesized { revisions.first().unwrap_or(&manifest) } else { &manifest };
+        edited_image.changes.push(change_record(
+            image_args,
+            reported_revision,
+            Some((&old_labels, &new_labels)),
+        ));
         revisions.push(manifest);
-        edited.revisions.extend(revisions);
+        edited_image.revisions.extend(revisions);
     }
-    edited.labels.push((target, after));
+    edited_image.labels.push((target, new_labels));
     Ok(true)
 }
 
@@ -193,42 +200,48 @@ fn update_map(document: &mut Value, path: &[&str], set: &[KeyValue], remove: &[S
         if is_missing && set.is_empty() {
             return Ok(());
         }
-        let fields = node
+        let parent_object = node
             .as_object_mut()
             .ok_or_else(|| Error::Unreadable(format!("`{name}`: its parent is not a map")))?;
         if is_missing {
-            fields.insert((*name).to_owned(), Value::Object(Map::new()));
+            parent_object.insert((*name).to_owned(), Value::Object(Map::new()));
         }
-        node = &mut fields[*name];
+        node = &mut parent_object[*name];
     }
     let not_a_map = || Error::Unreadable(format!("`{}` is not a map", path.join(".")));
-    let map = node.as_object_mut().ok_or_else(not_a_map)?;
-    let was_sorted = map.keys().is_sorted();
-    remove.iter().for_each(|key| drop(map.shift_remove(key)));
-    map.extend(set.iter().map(|KeyValue(key, value)| (key.clone(), Value::from(value.as_str()))));
+    let target_map = node.as_object_mut().ok_or_else(not_a_map)?;
+    let was_sorted = target_map.keys().is_sorted();
+    remove.iter().for_each(|key| drop(target_map.shift_remove(key)));
+    target_map.extend(set.iter().map(|KeyValue(key, value)| (key.clone(), Value::from(value.as_str()))));
     if was_sorted {
-        map.sort_keys();
+        target_map.sort_keys();
     }
     Ok(())
 }
 
 fn extract_labels(manifest: &Value, config: &Value) -> Labels {
-    let map = |value: &Value| -> BTreeMap<String, String> {
-        let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-        value.as_object().into_iter().flatten().map(|(key, value)| (key.clone(), text(value))).collect()
+    let to_string_map = |value: &Value| -> BTreeMap<String, String> {
+        let to_text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+        value.as_object().into_iter().flatten().map(|(key, value)| (key.clone(), to_text(value))).collect()
     };
-    Labels { labels: map(&config["config"]["Labels"]), annotations: map(&manifest["annotations"]) }
+    Labels {
+        labels: to_string_map(&config["config"]["Labels"]),
+        annotations: to_string_map(&manifest["annotations"]),
+    }
 }
 
 fn change_record(image_args: &ImageArgs, revision: &Revision, labels: Option<(&Labels, &Labels)>) -> Change {
-    let lines = |labels: &Labels| -> String {
+    let format_labels = |labels: &Labels| -> String {
         let format_map = |kind, map: &BTreeMap<String, String>| {
             map.iter().map(|(key, value)| format!("{kind} {key}={value}\n")).collect::<String>()
         };
         format_map("label", &labels.labels) + &format_map("annotation", &labels.annotations)
     };
     let diff = |(before, after): (&Labels, &Labels)| {
-        TextDiff::from_lines(lines(before), lines(after)).unified_diff().context_radius(0).to_string()
+        TextDiff::from_lines(format_labels(before), format_labels(after))
+            .unified_diff()
+            .context_radius(0)
+            .to_string()
     };
     Change {
         target: image_args.place.to_string(),
@@ -285,34 +298,40 @@ mod tests {
             roots.push(memory.put(media_type::INDEX, &index));
         }
         let store: Arc<dyn BlobStore> = Arc::new(memory);
-        let edited = |root: &Descriptor| {
+        let edit_root = |root: &Descriptor| {
             let (store, root) = (Arc::clone(&store), root.clone());
             let source = ImageSource { store, root, names: Vec::new(), is_synthesized: false };
             let image_args = ImageArgs { place: "app".parse().unwrap(), platform: None };
             let labels = key_values(&[("a", "1")]);
-            edit(&source, &image_args, &LabelChanges { labels: &labels, annotations: &[], remove: &[] })
+            edit(
+                &source,
+                &image_args,
+                &LabelChanges { labels: &labels, annotations: &[], keys_to_remove: &[] },
+            )
         };
-        let result = edited(&roots[MAX_INDEX_DEPTH]).unwrap();
-        assert_eq!((result.labels.len(), result.images.len()), (1, 1));
+        let edited_image = edit_root(&roots[MAX_INDEX_DEPTH]).unwrap();
+        assert_eq!((edited_image.labels.len(), edited_image.images.len()), (1, 1));
         // Both entries of each new index refer to the new child.
-        for pair in result.revisions.windows(2) {
-            let text = String::from_utf8_lossy(&pair[1].bytes).into_owned();
+        for pair in edited_image.revisions.windows(2) {
+            let index_json = String::from_utf8_lossy(&pair[1].bytes).into_owned();
             assert!(
-                text.contains(pair[0].new_descriptor.digest.as_str())
-                    && !text.contains(pair[0].old_digest.as_str())
+                index_json.contains(pair[0].new_descriptor.digest.as_str())
+                    && !index_json.contains(pair[0].old_digest.as_str())
             );
         }
-        assert!(edited(&roots[MAX_INDEX_DEPTH + 1]).is_err());
+        assert!(edit_root(&roots[MAX_INDEX_DEPTH + 1]).is_err());
     }
 
     #[test]
     fn reverting_a_label_restores_the_old_document() {
-        let old = json!({"config": {"Labels": {"a": "1", "b": "2", "c": "3"}}});
-        let mut new = old.clone();
-        update_map(&mut new, &["config", "Labels"], &key_values(&[("d", "4")]), &["b".into()]).unwrap();
-        assert_eq!(new.to_string(), r#"{"config":{"Labels":{"a":"1","c":"3","d":"4"}}}"#);
-        update_map(&mut new, &["config", "Labels"], &key_values(&[("b", "2")]), &["d".into()]).unwrap();
-        assert_eq!(new.to_string(), old.to_string());
+        let old_config = json!({"config": {"Labels": {"a": "1", "b": "2", "c": "3"}}});
+        let mut new_config = old_config.clone();
+        update_map(&mut new_config, &["config", "Labels"], &key_values(&[("d", "4")]), &["b".into()])
+            .unwrap();
+        assert_eq!(new_config.to_string(), r#"{"config":{"Labels":{"a":"1","c":"3","d":"4"}}}"#);
+        update_map(&mut new_config, &["config", "Labels"], &key_values(&[("b", "2")]), &["d".into()])
+            .unwrap();
+        assert_eq!(new_config.to_string(), old_config.to_string());
     }
 
     #[test]

@@ -151,8 +151,9 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     match &args.command {
         Command::Check { image, require } => {
             let source = image.source()?;
-            let default_keys: Vec<_> =
-                validate::DEFAULT_REQUIRED_KEYS.map(|name| format!("{}{name}", validate::PREFIX)).into();
+            let default_keys: Vec<_> = validate::DEFAULT_REQUIRED_KEYS
+                .map(|name| format!("{}{name}", validate::OCI_KEY_PREFIX))
+                .into();
             let require = if require.is_empty() { &default_keys } else { require };
             let mut all_passed = true;
             for (target, labels) in edit::read_labels(&source, image).context("reading the image")? {
@@ -162,17 +163,17 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             Ok(Answer::from(all_passed))
         }
         Command::Plan(edit_args) => {
-            let edited = edit_args.plan_edit()?;
-            edited.emit_records(out)?;
-            Ok(Answer::from(edited.revisions.is_empty() && edit_args.check_required(&edited)))
+            let edited_image = edit_args.plan_edit()?;
+            edited_image.emit_records(out)?;
+            Ok(Answer::from(edited_image.revisions.is_empty() && edit_args.check_required(&edited_image)))
         }
         Command::Apply(edit_args) => {
-            let edited = edit_args.plan_edit()?;
-            if !edit_args.check_required(&edited) {
+            let edited_image = edit_args.plan_edit()?;
+            if !edit_args.check_required(&edited_image) {
                 return Ok(Answer::No);
             }
-            edit_args.image.place.revise(&edited.revisions).context("writing the image")?;
-            edited.emit_records(out)?;
+            edit_args.image.place.revise(&edited_image.revisions).context("writing the image")?;
+            edited_image.emit_records(out)?;
             Ok(Answer::Yes)
         }
     }
@@ -216,7 +217,8 @@ impl EditArgs {
                 Error::invalid("reading arguments", "Docker's archives have no annotations").hint(hint)
             );
         }
-        let changes = LabelChanges { labels: &self.set, annotations: &self.annotation, remove: &self.remove };
+        let changes =
+            LabelChanges { labels: &self.set, annotations: &self.annotation, keys_to_remove: &self.remove };
         edit::edit(&source, &self.image, &changes).context("reading the image")
     }
 
@@ -225,8 +227,9 @@ impl EditArgs {
         let findings_for =
             |(target, labels): &(String, Labels)| validate::findings(target, labels, &self.require);
         let findings = edited.labels.iter().flat_map(findings_for);
-        let required: Vec<_> = findings.filter(|finding| finding.check == validate::REQUIRED_CHECK).collect();
-        required
+        let required_findings: Vec<_> =
+            findings.filter(|finding| finding.check == validate::REQUIRED_CHECK).collect();
+        required_findings
             .iter()
             .filter(|finding| finding.is_failing())
             .inspect(|finding| cli::warn_finding(finding))

@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use oci::{Digest, Reference};
 use records::{Finding, Severity, Status};
 
-pub(crate) const PREFIX: &str = "org.opencontainers.image.";
-/// Keys after [`PREFIX`] that must be present if `--require` is not given.
+pub(crate) const OCI_KEY_PREFIX: &str = "org.opencontainers.image.";
+/// Keys after [`OCI_KEY_PREFIX`] that must be present if `--require` is not given.
 pub(crate) const DEFAULT_REQUIRED_KEYS: [&str; 6] =
     ["source", "revision", "version", "created", "licenses", "title"];
 pub(crate) const REQUIRED_CHECK: &str = "label-required";
@@ -27,10 +27,10 @@ impl Labels {
     }
 }
 
-/// A key after [`PREFIX`], a description of the expected value, and the function that validates it.
+/// A key after [`OCI_KEY_PREFIX`], a description of the expected value, and the function that validates it.
 type Rule = (&'static str, &'static str, fn(&str) -> bool);
 
-const RULES: [Rule; 14] = [
+const VALUE_RULES: [Rule; 14] = [
     ("created", "time such as 2026-11-30T12:00:00Z (RFC 3339)", is_rfc3339),
     ("authors", "text", is_text),
     ("url", "URL", is_url),
@@ -65,23 +65,25 @@ pub(crate) fn value_problem(key: &str, value: &str) -> Option<String> {
     if has_unexpanded_variable(value) {
         return Some(format!("{key}={value}: a variable that was not replaced"));
     }
-    let (_, expected, is_valid) = RULES.iter().find(|(name, ..)| key.strip_prefix(PREFIX) == Some(name))?;
-    (!is_valid(value)).then(|| format!("{key}={value}: expected {expected}"))
+    let (_, expected_format, is_valid) =
+        VALUE_RULES.iter().find(|(name, ..)| key.strip_prefix(OCI_KEY_PREFIX) == Some(name))?;
+    (!is_valid(value)).then(|| format!("{key}={value}: expected {expected_format}"))
 }
 
-/// Checks the required keys, and all keys of the image that start with [`PREFIX`].
+/// Checks the required keys, and all keys of the image that start with [`OCI_KEY_PREFIX`].
 pub(crate) fn findings(target: &str, labels: &Labels, require: &[String]) -> Vec<Finding> {
-    let present = labels.labels.keys().chain(labels.annotations.keys());
-    let mut keys: Vec<_> = require.iter().chain(present.filter(|key| key.starts_with(PREFIX))).collect();
-    let mut seen = std::collections::HashSet::new();
-    keys.retain(|key| seen.insert(*key));
+    let present_keys = labels.labels.keys().chain(labels.annotations.keys());
+    let mut keys: Vec<_> =
+        require.iter().chain(present_keys.filter(|key| key.starts_with(OCI_KEY_PREFIX))).collect();
+    let mut seen_keys = std::collections::HashSet::new();
+    keys.retain(|key| seen_keys.insert(*key));
     keys.into_iter().map(|key| check_key(target, labels, key, require.contains(key))).collect()
 }
 
 fn check_key(target: &str, labels: &Labels, key: &str, is_required: bool) -> Finding {
-    let name = key.strip_prefix(PREFIX);
-    let rule = RULES.iter().find(|(rule_key, ..)| name == Some(*rule_key));
-    let expected = rule.map_or("text", |(_, expected, _)| *expected);
+    let name = key.strip_prefix(OCI_KEY_PREFIX);
+    let rule = VALUE_RULES.iter().find(|(rule_key, ..)| name == Some(*rule_key));
+    let expected_format = rule.map_or("text", |(_, expected_format, _)| *expected_format);
     let mut finding = Finding {
         tool: env!("CARGO_PKG_NAME").to_owned(),
         target: target.to_owned(),
@@ -96,29 +98,31 @@ fn check_key(target: &str, labels: &Labels, key: &str, is_required: bool) -> Fin
         fix: None,
         reference: name.map(|_| "OCI image specification, annotations.md".to_owned()),
     };
-    let value = labels.value(key).filter(|value| !value.is_empty());
-    if value.is_none() && !is_required {
+    let label_value = labels.value(key).filter(|label_value| !label_value.is_empty());
+    if label_value.is_none() && !is_required {
         // buildah writes an empty base name and digest for an image without a base.
         return with_result(finding, "label-value", Status::Warn, &format!("{key} is set, but empty"));
     }
-    let Some(value) = value else {
-        let legacy = LABEL_SCHEMA_KEYS.iter().find(|(oci_key, _)| name == Some(oci_key));
-        let legacy =
-            legacy.and_then(|(_, legacy_key)| labels.value(&format!("org.label-schema.{legacy_key}")));
-        let value = legacy.unwrap_or("VALUE");
-        finding.fix(format!("`img-label apply` with --set {key}={value}")).want(format!("{key}: {expected}"));
+    let Some(label_value) = label_value else {
+        let legacy_label = LABEL_SCHEMA_KEYS.iter().find(|(oci_key, _)| name == Some(oci_key));
+        let legacy_label =
+            legacy_label.and_then(|(_, legacy_key)| labels.value(&format!("org.label-schema.{legacy_key}")));
+        let suggested_value = legacy_label.unwrap_or("VALUE");
+        finding
+            .fix(format!("`img-label apply` with --set {key}={suggested_value}"))
+            .want(format!("{key}: {expected_format}"));
         return with_result(finding, REQUIRED_CHECK, Status::Fail, &format!("{key} is missing"));
     };
-    finding.current(format!("{key}={value}"));
-    let annotation = labels.annotations.get(key).filter(|annotation| *annotation != value);
-    if let Some(problem) = value_problem(key, value) {
-        finding.want(format!("{key}: {expected}"));
+    finding.current(format!("{key}={label_value}"));
+    let annotation = labels.annotations.get(key).filter(|annotation| *annotation != label_value);
+    if let Some(problem) = value_problem(key, label_value) {
+        finding.want(format!("{key}: {expected_format}"));
         let reason = problem.rsplit_once(": ").map_or(problem.as_str(), |(_, reason)| reason).to_owned();
         return with_result(finding, "label-value", Status::Fail, &reason);
     }
     if name.is_some() && rule.is_none() {
         if let Some(suggestion) = name.and_then(closest_key) {
-            finding.want(format!("{PREFIX}{suggestion}={value}"));
+            finding.want(format!("{OCI_KEY_PREFIX}{suggestion}={label_value}"));
         }
         let reason = "the specification has no such key, and reserves the prefix";
         return with_result(finding, "label-key", Status::Warn, reason);
@@ -138,8 +142,9 @@ fn with_result(finding: Finding, check: &str, status: Status, reason: &str) -> F
 /// Returns the known key that is most similar to a misspelt one, such as `licenses` for `license`.
 fn closest_key(name: &str) -> Option<&'static str> {
     let similarity = |key: &str| similar::TextDiff::from_chars(name, key).ratio();
-    let best = RULES.iter().map(|(key, ..)| *key).max_by(|a, b| similarity(a).total_cmp(&similarity(b)))?;
-    (similarity(best) > 0.7).then_some(best)
+    let closest =
+        VALUE_RULES.iter().map(|(key, ..)| *key).max_by(|a, b| similarity(a).total_cmp(&similarity(b)))?;
+    (similarity(closest) > 0.7).then_some(closest)
 }
 
 /// Detects an unexpanded variable: `$GIT_COMMIT` or `%VERSION%` as the entire value, `${VERSION}` or `{{ .Tag
@@ -159,26 +164,26 @@ fn is_text(value: &str) -> bool {
 }
 
 fn is_url(value: &str) -> bool {
-    let Some((scheme, rest)) = value.split_once("://") else { return false };
+    let Some((scheme, after_scheme)) = value.split_once("://") else { return false };
     let is_scheme_byte = |byte: u8| byte.is_ascii_alphanumeric() || b"+.-".contains(&byte);
     scheme.starts_with(|first: char| first.is_ascii_alphabetic())
         && scheme.bytes().all(is_scheme_byte)
-        && !rest.is_empty()
-        && !rest.starts_with('/')
+        && !after_scheme.is_empty()
+        && !after_scheme.starts_with('/')
         && !value.contains(|c: char| c.is_whitespace() || c.is_control())
 }
 
 /// Validates a timestamp by RFC 3339, section 5.6, with the upper-case `T` that Go requires.
 fn is_rfc3339(value: &str) -> bool {
-    let Some((date_time, rest)) = value.split_at_checked(19) else { return false };
-    let rest = match rest.strip_prefix('.') {
+    let Some((date_time, time_suffix)) = value.split_at_checked(19) else { return false };
+    let time_suffix = match time_suffix.strip_prefix('.') {
         Some(fraction) => match fraction.trim_start_matches(|digit: char| digit.is_ascii_digit()) {
             after_digits if after_digits.len() < fraction.len() => after_digits,
             _ => return false,
         },
-        None => rest,
+        None => time_suffix,
     };
-    let is_zone_valid = match rest.as_bytes() {
+    let is_zone_valid = match time_suffix.as_bytes() {
         b"Z" => true,
         [b'+' | b'-', hour @ .., b':', m1, m2] if hour.len() == 2 => {
             let is_two_digits = |tens: u8, ones: u8, max: u8| {
@@ -195,14 +200,14 @@ fn is_rfc3339(value: &str) -> bool {
 
 /// Validates the syntax of an SPDX expression (specification 2.3, annex D). License IDs are not looked up.
 fn is_license(value: &str) -> bool {
-    let spaced = value.replace('(', " ( ").replace(')', " ) ");
+    let spaced_expression = value.replace('(', " ( ").replace(')', " ) ");
     let (mut depth, mut is_complete) = (0_u32, false);
     let is_license_id = |token: &str| {
         let token = token.strip_suffix('+').unwrap_or(token);
         token.starts_with(|first: char| first.is_ascii_alphanumeric())
             && token.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-.:".contains(&byte))
     };
-    for token in spaced.split_whitespace() {
+    for token in spaced_expression.split_whitespace() {
         let is_operator = ["AND", "OR", "WITH"].contains(&token);
         match token {
             "(" if !is_complete => depth += 1,
