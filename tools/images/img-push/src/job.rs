@@ -32,8 +32,8 @@ impl CopyJob<'_> {
     pub(crate) fn run(&self, out: &mut Out) -> cli::Result<Result<bool, Error>> {
         let started_at = Instant::now();
         let transferred_bytes = Arc::new(AtomicU64::new(0));
-        let result = with_progress(&transferred_bytes, || self.copy(&transferred_bytes));
-        let report = result.as_ref().copied().unwrap_or_default();
+        let copy_result = with_progress(&transferred_bytes, || self.copy(&transferred_bytes));
+        let report = copy_result.as_ref().copied().unwrap_or_default();
         out.emit(&Push {
             source: self.args.source.to_string(),
             target: display_name(self.destination),
@@ -43,10 +43,10 @@ impl CopyJob<'_> {
             skipped: report.skipped,
             transferred_bytes: transferred_bytes.load(Ordering::Relaxed),
             duration_ms: u64::try_from(started_at.elapsed().as_millis()).unwrap_or(u64::MAX),
-            error: result.as_ref().err().map(|error| error.code().to_owned()),
+            error: copy_result.as_ref().err().map(|error| error.code().to_owned()),
         })?;
         out.flush()?;
-        Ok(match result {
+        Ok(match copy_result {
             Ok(_) => Ok(true),
             Err(error @ registry::Error::DigestMismatch { .. }) => {
                 cli::warn(registry_error("copying to", self.destination, error).to_string());
@@ -95,9 +95,10 @@ impl CopyJob<'_> {
         let repository =
             self.registries.repository(&reference, Permission::Push)?.with_mount_sources(mount_candidates);
         if let (true, Some(tag)) = (self.args.if_absent, &reference.tag)
-            && let Some(existing) = repository.digest(tag)?.filter(|existing| existing != root)
+            && let Some(existing_digest) =
+                repository.digest(tag)?.filter(|existing_digest| existing_digest != root)
         {
-            return Err(mismatch(root.clone(), existing));
+            return Err(mismatch(root.clone(), existing_digest));
         }
         copy(CopyTarget::Registry(&repository), reference.tag.as_deref())
     }
@@ -113,9 +114,9 @@ fn with_progress<T: Send>(transferred_bytes: &AtomicU64, work: impl FnOnce() -> 
                 progress.update(format!("{} MB sent", transferred_bytes.load(Ordering::Relaxed) / 1_000_000));
             }
         });
-        let result = work();
+        let work_result = work();
         drop(done_tx);
-        result
+        work_result
     })
 }
 

@@ -78,35 +78,41 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let source = registries
         .source(&args.source)
         .map_err(|error| job::registry_error("reading", &args.source, error))?;
-    let (source, missing) = source.drop_missing_platforms().context(format!("reading {}", args.source))?;
-    if !missing.is_empty() {
-        cli::warn(format!("{}: it also lists {}, but does not contain it", args.source, missing.join(", ")));
+    let (source, missing_platforms) =
+        source.drop_missing_platforms().context(format!("reading {}", args.source))?;
+    if !missing_platforms.is_empty() {
+        cli::warn(format!(
+            "{}: it also lists {}, but does not contain it",
+            args.source,
+            missing_platforms.join(", ")
+        ));
     }
     let mut errors = Vec::new();
-    let mut answer = Answer::Yes;
+    let mut exit_status = Answer::Yes;
     for destination in &args.destinations {
         let job = CopyJob { args, registries: &registries, source: &source, destination };
         match job.run(out)? {
             Ok(true) => {}
-            Ok(false) => answer = Answer::No,
+            Ok(false) => exit_status = Answer::No,
             Err(error) => errors.push(error),
         }
     }
     // If only some destinations failed, the status is 1 and the records identify them.
     if errors.len() == args.destinations.len() {
         // Prefer a transient error, because a retry may then help for at least one destination.
-        let first = errors.iter().position(|error| error.kind() == FaultKind::Unavailable).unwrap_or(0);
-        let error = errors.remove(first);
+        let error_index = errors.iter().position(|error| error.kind() == FaultKind::Unavailable).unwrap_or(0);
+        let error = errors.remove(error_index);
         errors.iter().for_each(|error| cli::warn(error.to_string()));
         return Err(error);
     }
     for error in errors {
-        answer = Answer::No;
+        exit_status = Answer::No;
         cli::warn(error.to_string());
     }
-    if let (Some(path), Answer::Yes) = (&args.digest_file, answer) {
-        let text = format!("{}\n", source.root.digest);
-        files::replace(path, text.as_bytes(), &Attributes::mode(0o644)).context("writing --digest-file")?;
+    if let (Some(path), Answer::Yes) = (&args.digest_file, exit_status) {
+        let digest_line = format!("{}\n", source.root.digest);
+        files::replace(path, digest_line.as_bytes(), &Attributes::mode(0o644))
+            .context("writing --digest-file")?;
     }
-    Ok(answer)
+    Ok(exit_status)
 }
