@@ -46,10 +46,11 @@ impl Exceptions {
         let vex_reason = statements
             .max_by_key(|vex_reason| vex_reason.timestamp_micros())
             .and_then(Statement::waiver_reason);
-        let waived = vex_reason.or_else(|| self.waivers.find(vuln).map(|waiver| waiver.reason.clone()));
-        if waived.is_some() {
+        let waiver_reason =
+            vex_reason.or_else(|| self.waivers.find(vuln).map(|waiver| waiver.reason.clone()));
+        if waiver_reason.is_some() {
             vuln.finding.status = Status::NotApplicable;
-            vuln.waived = waived;
+            vuln.waived = waiver_reason;
         }
     }
 }
@@ -75,12 +76,12 @@ mod tests {
         let scan = include_str!("../../../../tests/fixtures/examples/scan.ndjson");
         let vuln: Vulnerability = serde_json::from_str(scan.lines().next().unwrap()).unwrap();
         let document = |status: &str, day: &str| {
-            let text = format!(
+            let vex_json = format!(
                 r#"{{"@context":"https://openvex.dev/ns/v0.2.0","timestamp":"{day}T00:00:00Z","statements":[
                     {{"vulnerability":"{}","products":["{}"],"status":"{status}"}}]}}"#,
                 vuln.finding.check, vuln.package.purl
             );
-            Vex::parse(text.as_bytes()).unwrap()
+            Vex::parse(vex_json.as_bytes()).unwrap()
         };
         let waived_by = |documents| {
             let mut vuln = vuln.clone();

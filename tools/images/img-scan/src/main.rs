@@ -151,18 +151,23 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let exceptions = Exceptions::read(&args.vex, args.ignore.as_ref(), now)?;
     let database = advisories::Database::open(&args.db).context(format!("opening {}", args.db.display()))?;
     let mut bom = load_packages(args)?;
-    let base = args.base.as_ref().map(|base| base_layers(args, base)).transpose()?;
-    let scanner =
-        scan::Scanner { database: &database, base_layers: base.as_ref(), now, max_age: *args.max_db_age };
+    let base_diff_ids =
+        args.base.as_ref().map(|base_diff_ids| base_layers(args, base_diff_ids)).transpose()?;
+    let scanner = scan::Scanner {
+        database: &database,
+        base_layers: base_diff_ids.as_ref(),
+        now,
+        max_age: *args.max_db_age,
+    };
     bom.list.unread.extend(scanner.packages_without_source(&bom).context("reading the database")?);
     let mut findings = scanner.findings(&bom).context("reading the database")?;
-    let subject = vex::ScannedImage::new(&bom);
+    let scanned_image = vex::ScannedImage::new(&bom);
     for vuln in &mut findings {
-        exceptions.apply(&subject, vuln);
+        exceptions.apply(&scanned_image, vuln);
     }
     let coverage = scanner.coverage(&bom, findings.len() as u64, args.allow_gaps);
-    let result = ScanResult { bom: &bom, findings: &findings, coverage: &coverage, now };
-    match args.format.report(&result) {
+    let scan_result = ScanResult { bom: &bom, findings: &findings, coverage: &coverage, now };
+    match args.format.report(&scan_result) {
         Some(report) => out.write(report.as_bytes())?,
         None if args.format == OutputFormat::Text => {
             findings.iter().try_for_each(|vuln| out.emit(&Row::from(vuln)))?;
@@ -178,8 +183,9 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 
 /// Reads the packages from `--sbom`, or else from the image.
 fn load_packages(args: &Args) -> cli::Result<Bom> {
-    if let Some(list) = &args.sbom {
-        return sbom::read(list.read_text(MAX_SBOM_BYTES)?.as_bytes()).context(format!("reading {list}"));
+    if let Some(sbom_input) = &args.sbom {
+        return sbom::read(sbom_input.read_text(MAX_SBOM_BYTES)?.as_bytes())
+            .context(format!("reading {sbom_input}"));
     }
     let location = args.image.as_ref().ok_or_else(|| Error::invalid("reading arguments", "no image"))?;
     let context = format!("reading {location}");
@@ -215,14 +221,17 @@ fn exit_status(coverage: &Coverage, bom: &Bom) -> cli::Result {
     match coverage.error.as_deref() {
         None => Ok(Answer::Yes),
         Some("unreadable") => {
-            let unread = coverage.unread.iter().map(|unread| format!("{}: {}", unread.location, unread.why));
-            Err(Error::invalid_all(context, unread)
+            let unread_messages = coverage
+                .unread
+                .iter()
+                .map(|unread_messages| format!("{}: {}", unread_messages.location, unread_messages.why));
+            Err(Error::invalid_all(context, unread_messages)
                 .hint("repair or remove the named files, or continue with --allow-gaps"))
         }
         Some(error) => {
-            let sets = coverage.sets.iter().filter(|set| set.data != DataState::Ok);
-            let sets: Vec<_> = sets.map(|set| describe_gap(set, bom)).collect();
-            if sets.is_empty() {
+            let unchecked_sets = coverage.sets.iter().filter(|set| set.data != DataState::Ok);
+            let unchecked_sets: Vec<_> = unchecked_sets.map(|set| describe_gap(set, bom)).collect();
+            if unchecked_sets.is_empty() {
                 return Err(Error::unavailable(context, format!("{error}: no package in it"))
                     .hint("some programs do not record their packages; continue with --allow-gaps"));
             }
@@ -232,7 +241,7 @@ fn exit_status(coverage: &Coverage, bom: &Bom) -> cli::Result {
                 }
                 _ => "add the missing feed with vulndb-build, or continue with --allow-gaps",
             };
-            Err(Error::unavailable(context, format!("{error}: {}", sets.join(", "))).hint(hint))
+            Err(Error::unavailable(context, format!("{error}: {}", unchecked_sets.join(", "))).hint(hint))
         }
     }
 }

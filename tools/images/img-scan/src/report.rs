@@ -13,7 +13,7 @@ use records::Severity;
 use sbom::Bom;
 use serde::Serialize;
 
-/// The output format.
+/// The format in which a scan's findings are printed, chosen with `--format`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum OutputFormat {
     /// One JSON object per line
@@ -31,7 +31,7 @@ pub(crate) enum OutputFormat {
     Clair,
 }
 
-/// The result of a completed scan.
+/// The packages, findings and coverage of a completed scan: the input of every report format.
 #[derive(Clone, Copy)]
 pub(crate) struct ScanResult<'a> {
     pub(crate) bom: &'a Bom,

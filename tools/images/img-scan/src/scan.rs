@@ -31,13 +31,14 @@ impl Scanner<'_> {
         }
         let mut findings = Vec::new();
         for packages in by_purl.values() {
-            let hits = self.database.find_vulnerabilities(packages[0])?;
-            let owner = if hits.is_empty() { None } else { owning_package(&distro_packages, packages) };
-            let harmless =
+            let vuln_matches = self.database.find_vulnerabilities(packages[0])?;
+            let owner =
+                if vuln_matches.is_empty() { None } else { owning_package(&distro_packages, packages) };
+            let not_affected_reasons =
                 owner.map(|owner| self.database.find_not_affected(owner)).transpose()?.unwrap_or_default();
-            for hit in hits {
+            for hit in vuln_matches {
                 let mut vuln = self.finding(&bom.list.target, packages, hit);
-                if let Some((owner, reason)) = owner.zip(harmless.get(&vuln.finding.check)) {
+                if let Some((owner, reason)) = owner.zip(not_affected_reasons.get(&vuln.finding.check)) {
                     let reason = match reason {
                         NotAffectedReason::Fixed => "fixed in",
                         NotAffectedReason::NeverAffected => "never affected",
@@ -61,8 +62,8 @@ impl Scanner<'_> {
     fn finding(&self, target: &str, packages: &[&Package], hit: VulnerabilityMatch) -> Vulnerability {
         let package = packages[0];
         let name = &package.name;
-        let want = hit.fixed;
-        let update = want.as_ref().map(|fixed| format!("update {name} to {fixed}"));
+        let fixed_version = hit.fixed;
+        let update_advice = fixed_version.as_ref().map(|fixed| format!("update {name} to {fixed}"));
         Vulnerability {
             finding: Finding {
                 tool: "img-scan".to_owned(),
@@ -73,8 +74,8 @@ impl Scanner<'_> {
                 file: Some(package.location.clone()).filter(|file| !file.is_empty()),
                 line: None,
                 current: Some(package.version.clone()),
-                fix: update.or_else(|| hit.is_malware.then(|| format!("remove {name}"))),
-                want,
+                fix: update_advice.or_else(|| hit.is_malware.then(|| format!("remove {name}"))),
+                want: fixed_version,
                 why: hit.summary.unwrap_or_else(|| "no feed describes it".to_owned()),
                 reference: hit.reference,
             },
@@ -103,7 +104,7 @@ impl Scanner<'_> {
         &self,
         bom: &Bom,
     ) -> Result<Vec<UnreadableFile>, advisories::Error> {
-        let mut unread = Vec::new();
+        let mut unmatchable_packages = Vec::new();
         for package in bom.packages.iter().filter(|package| package.source_name.is_none()) {
             let distro = package.distro.as_deref().unwrap_or_default();
             // Other RPM feeds are keyed by binary package.
@@ -111,33 +112,43 @@ impl Scanner<'_> {
                 ["sle", "sl-", "opensuse", "mageia"].iter().any(|name| distro.starts_with(name));
             let is_keyed_by_source = matches!(package.kind, PackageType::Deb | PackageType::Apk)
                 || package.kind == PackageType::Rpm && is_keyed_by_source;
-            let (data, _) = self.database.data_state(package.kind, Some(distro), self.now, self.max_age);
-            if is_keyed_by_source && data != DataState::None && !self.database.has_entries_for(package)? {
+            let (data_state, _) =
+                self.database.data_state(package.kind, Some(distro), self.now, self.max_age);
+            if is_keyed_by_source
+                && data_state != DataState::None
+                && !self.database.has_entries_for(package)?
+            {
                 let location = format!("{} {}", package.name, package.version);
-                unread.push(UnreadableFile {
+                unmatchable_packages.push(UnreadableFile {
                     location,
                     why: "the list does not name its source package".to_owned(),
                 });
             }
         }
-        Ok(unread)
+        Ok(unmatchable_packages)
     }
 
     /// Summarizes which packages could be checked against current data.
     pub(crate) fn coverage(&self, bom: &Bom, findings: u64, allow_gaps: bool) -> Coverage {
-        let mut counts: BTreeMap<(PackageType, Option<&str>), u64> = BTreeMap::new();
+        let mut package_counts: BTreeMap<(PackageType, Option<&str>), u64> = BTreeMap::new();
         for package in &bom.packages {
             let distro = package.distro.as_deref().filter(|_| package.kind.is_distro());
-            *counts.entry((package.kind, distro)).or_default() += 1;
+            *package_counts.entry((package.kind, distro)).or_default() += 1;
         }
-        let sets: Vec<_> = counts
+        let sets: Vec<_> = package_counts
             .into_iter()
             .map(|((kind, distro), packages)| {
-                let (data, from) = self.database.data_state(kind, distro, self.now, self.max_age);
-                CoveredSet { kind, distro: distro.map(str::to_owned), packages, data, data_from: from }
+                let (data_state, data_date) = self.database.data_state(kind, distro, self.now, self.max_age);
+                CoveredSet {
+                    kind,
+                    distro: distro.map(str::to_owned),
+                    packages,
+                    data: data_state,
+                    data_from: data_date,
+                }
             })
             .collect();
-        let has_state = |data: DataState| sets.iter().any(|set| set.data == data);
+        let has_state = |data_state: DataState| sets.iter().any(|set| set.data == data_state);
         let error = if allow_gaps {
             None
         } else if !bom.list.unread.is_empty() {
@@ -196,7 +207,7 @@ mod tests {
     use super::*;
     use advisories::feed::{EntryContent, parse_osv_json};
 
-    const ENTRIES: [&str; 3] = [
+    const OSV_ENTRIES: [&str; 3] = [
         r#"{"id":"DEBIAN-CVE-2023-43804","upstream":["CVE-2023-43804"],"affected":[{"package":{"ecosystem":"Debian:12","name":"python-urllib3"},
             "ranges":[{"type":"ECOSYSTEM","events":[{"introduced":"0"},{"fixed":"1.26.12-1+deb12u1"}]}]}]}"#,
         r#"{"id":"PYSEC-2023-192","aliases":["CVE-2023-43804"],"affected":[{"package":{"ecosystem":"PyPI","name":"urllib3"},
@@ -216,7 +227,7 @@ mod tests {
             records: 0,
         };
         builder.start_feed(feed, false);
-        for entry in ENTRIES {
+        for entry in OSV_ENTRIES {
             let EntryContent::Advisory(advisory) = parse_osv_json(entry.as_bytes()).unwrap().content else {
                 panic!("the entry was skipped")
             };
@@ -248,11 +259,11 @@ mod tests {
 
     #[test]
     fn vulnerability_fixed_by_the_owning_distro_package_is_not_applicable() {
-        let fixed = scan_urllib3("1.26.12-1+deb12u1", Some("python3-urllib3"));
+        let patched_findings = scan_urllib3("1.26.12-1+deb12u1", Some("python3-urllib3"));
         let reason = "fixed in python3-urllib3 1.26.12-1+deb12u1, which it is part of";
         let fails = |check: &str| (check.to_owned(), Status::Fail, None);
         assert_eq!(
-            fixed,
+            patched_findings,
             [
                 ("CVE-2023-43804".to_owned(), Status::NotApplicable, Some(reason.to_owned())),
                 // Debian has no entry for this CVE.
@@ -261,7 +272,11 @@ mod tests {
         );
         let both_fail = [fails("CVE-2023-43804"), fails("CVE-2023-45803")];
         assert_eq!(scan_urllib3("1.26.12-1+deb12u1", None), both_fail, "Debian does not own the second copy");
-        let old = scan_urllib3("1.26.12-1", Some("python3-urllib3"));
-        assert!(old.len() == 3 && old.iter().all(|(_, status, _)| *status == Status::Fail), "{old:?}");
+        let unpatched_findings = scan_urllib3("1.26.12-1", Some("python3-urllib3"));
+        assert!(
+            unpatched_findings.len() == 3
+                && unpatched_findings.iter().all(|(_, status, _)| *status == Status::Fail),
+            "{unpatched_findings:?}"
+        );
     }
 }

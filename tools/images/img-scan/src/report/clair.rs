@@ -17,8 +17,8 @@ pub(super) fn report(scan: &ScanResult) -> Value {
     });
     let (mut packages, mut environments, mut ids_by_purl) = (Map::new(), Map::new(), BTreeMap::new());
     for package in &scan.bom.packages {
-        let number = *ids_by_purl.entry(package.purl.as_str()).or_insert_with(|| packages.len() + 1);
-        let id = number.to_string();
+        let package_number = *ids_by_purl.entry(package.purl.as_str()).or_insert_with(|| packages.len() + 1);
+        let id = package_number.to_string();
         let source = package
             .source_name
             .as_ref()
@@ -31,16 +31,19 @@ pub(super) fn report(scan: &ScanResult) -> Value {
             "introduced_in": package.layer.as_ref().map(|layer| &layer.diff_id),
             "distribution_id": if package.kind.is_distro() && distro.is_some() { "1" } else { "" },
         });
-        if let Some(list) = environments.entry(&id).or_insert_with(|| json!([])).as_array_mut() {
-            list.push(environment);
+        if let Some(package_environments) =
+            environments.entry(&id).or_insert_with(|| json!([])).as_array_mut()
+        {
+            package_environments.push(environment);
         }
     }
     let (mut vulnerabilities, mut package_vulnerabilities) = (Map::new(), Map::new());
-    let applicable = scan.findings.iter().filter(|vuln| vuln.finding.status != Status::NotApplicable);
-    for (number, vuln) in (1_usize..).zip(applicable) {
+    let applicable_findings =
+        scan.findings.iter().filter(|vuln| vuln.finding.status != Status::NotApplicable);
+    for (package_number, vuln) in (1_usize..).zip(applicable_findings) {
         let finding = &vuln.finding;
         let severity = severity_label(finding.severity);
-        let id = number.to_string();
+        let id = package_number.to_string();
         let package =
             ids_by_purl.get(vuln.package.purl.as_str()).map(ToString::to_string).unwrap_or_default();
         vulnerabilities.insert(

@@ -16,8 +16,10 @@ pub(super) fn report(scan: &ScanResult) -> Value {
     });
     // `yyyy-mm-ddThh:mm:ss`, without a zone.
     let time: String = cli::rfc3339(scan.now).to_string().chars().take(19).collect();
-    let applicable =
-        scan.findings.iter().filter(|applicable| applicable.finding.status != Status::NotApplicable);
+    let applicable_findings = scan
+        .findings
+        .iter()
+        .filter(|applicable_findings| applicable_findings.finding.status != Status::NotApplicable);
     json!({
         "version": "15.0.4",
         "scan": {
@@ -28,7 +30,7 @@ pub(super) fn report(scan: &ScanResult) -> Value {
             "start_time": time,
             "end_time": time,
         },
-        "vulnerabilities": applicable.map(|vuln| vulnerability(scan, vuln)).collect::<Vec<_>>(),
+        "vulnerabilities": applicable_findings.map(|vuln| vulnerability(scan, vuln)).collect::<Vec<_>>(),
     })
 }
 
@@ -61,9 +63,9 @@ fn identifier(name: &str) -> Value {
 
 /// Returns the image name with a tag or digest, as the schema requires.
 fn image_name(target: &str, digest: Option<&str>) -> String {
-    let last = target.rsplit('/').next().unwrap_or(target);
+    let last_segment = target.rsplit('/').next().unwrap_or(target);
     match digest {
-        _ if last.contains(':') => target.to_owned(),
+        _ if last_segment.contains(':') => target.to_owned(),
         Some(digest) => format!("{target}@{digest}"),
         None => format!("{target}:latest"),
     }

@@ -18,23 +18,23 @@ pub(super) fn report(scan: &ScanResult) -> String {
 }
 
 fn suite(scan: &ScanResult, set: &CoveredSet) -> String {
-    let mut vulnerable: BTreeMap<&str, Vec<&Vulnerability>> = BTreeMap::new();
+    let mut vulns_by_purl: BTreeMap<&str, Vec<&Vulnerability>> = BTreeMap::new();
     for vuln in scan.findings {
         let distro = vuln.package.distro.as_ref().filter(|_| set.kind.is_distro());
         let is_in_set = vuln.package.kind == set.kind && distro == set.distro.as_ref();
         if is_in_set && vuln.finding.status != Status::NotApplicable {
-            vulnerable.entry(&vuln.package.purl).or_default().push(vuln);
+            vulns_by_purl.entry(&vuln.package.purl).or_default().push(vuln);
         }
     }
     let suite = escape(&describe_set(set));
     // `set.packages` counts a package once per location.
-    let location_count: usize = vulnerable.values().map(|vulns| vulns[0].locations.len()).sum();
+    let location_count: usize = vulns_by_purl.values().map(|vulns| vulns[0].locations.len()).sum();
     let other_count = set.packages.saturating_sub(location_count as u64);
     let lacks_data = set.data != DataState::Ok;
     let mut tests = String::new();
-    for (purl, vulns) in &vulnerable {
+    for (purl, vulns) in &vulns_by_purl {
         let ids: Vec<_> = vulns.iter().map(|vuln| vuln.finding.check.as_str()).collect();
-        let text: String = vulns
+        let failure_text: String = vulns
             .iter()
             .map(|vuln| {
                 let fix = vuln.finding.fix.as_deref().unwrap_or("no fixed version yet");
@@ -45,7 +45,7 @@ fn suite(scan: &ScanResult, set: &CoveredSet) -> String {
             "    <testcase classname=\"{suite}\" name=\"{}\"><failure message=\"{}\">{}</failure></testcase>\n",
             escape(purl),
             escape(&ids.join(", ")),
-            escape(&text)
+            escape(&failure_text)
         );
     }
     if other_count > 0 {
@@ -56,8 +56,8 @@ fn suite(scan: &ScanResult, set: &CoveredSet) -> String {
     }
     format!(
         "  <testsuite name=\"{suite}\" tests=\"{}\" failures=\"{}\" errors=\"{}\">\n{tests}  </testsuite>\n",
-        vulnerable.len() + usize::from(other_count > 0),
-        vulnerable.len(),
+        vulns_by_purl.len() + usize::from(other_count > 0),
+        vulns_by_purl.len(),
         u8::from(lacks_data && other_count > 0)
     )
 }
@@ -89,7 +89,7 @@ mod tests {
         let scan = include_str!("../../../../../tests/fixtures/examples/scan.ndjson");
         let mut vuln: Vulnerability = serde_json::from_str(scan.lines().next().unwrap()).unwrap();
         vuln.locations.push("var/lib/dpkg/status.d/libssl3".to_owned());
-        let set = |distro: Option<&str>, packages| CoveredSet {
+        let package_set = |distro: Option<&str>, packages| CoveredSet {
             kind: PackageType::Deb,
             distro: distro.map(str::to_owned),
             packages,
@@ -99,7 +99,7 @@ mod tests {
         let coverage = Coverage {
             target: "app".to_owned(),
             digest: None,
-            sets: vec![set(None, 1), set(Some("debian-12"), 2)],
+            sets: vec![package_set(None, 1), package_set(Some("debian-12"), 2)],
             unread: Vec::new(),
             findings: 1,
             error: None,

@@ -16,16 +16,18 @@ pub(super) fn report(scan: &ScanResult) -> Value {
     let mut results = Vec::new();
     for vuln in scan.findings {
         let index = *rule_indexes.entry(&vuln.finding.check).or_insert_with(|| {
-            rules.push(rule(vuln));
+            rules.push(sarif_rule(vuln));
             rules.len() - 1
         });
-        results.push(result(vuln, index, &scan.bom.list.target));
+        results.push(sarif_result(vuln, index, &scan.bom.list.target));
     }
     let without_data = scan.coverage.sets.iter().filter(|set| set.data != DataState::Ok);
     let without_data = without_data.map(|set| format!("no current data for {}", describe_set(set)));
-    let unread = scan.coverage.unread.iter().map(|file| format!("{}: {}", file.location, file.why));
-    let notifications: Vec<_> =
-        without_data.chain(unread).map(|text| json!({"level": "error", "message": {"text": text}})).collect();
+    let unread_messages = scan.coverage.unread.iter().map(|file| format!("{}: {}", file.location, file.why));
+    let notifications: Vec<_> = without_data
+        .chain(unread_messages)
+        .map(|text| json!({"level": "error", "message": {"text": text}}))
+        .collect();
     json!({
         "$schema": "https://docs.oasis-open.org/sarif/sarif/v2.1.0/errata01/os/schemas/sarif-schema-2.1.0.json",
         "version": "2.1.0",
@@ -41,7 +43,7 @@ pub(super) fn report(scan: &ScanResult) -> Value {
     })
 }
 
-fn rule(vuln: &Vulnerability) -> Value {
+fn sarif_rule(vuln: &Vulnerability) -> Value {
     let finding = &vuln.finding;
     let description = non_empty_or(&finding.why, &finding.check);
     let mut rule = json!({
@@ -50,8 +52,8 @@ fn rule(vuln: &Vulnerability) -> Value {
         "fullDescription": {"text": description},
         // GitHub code scanning requires `help` in every rule and shows it with the alert.
         "help": {"text": description},
-        "defaultConfiguration": {"level": level(finding.severity)},
-        "properties": {"tags": ["security", "vulnerability"], "security-severity": score(finding.severity)},
+        "defaultConfiguration": {"level": sarif_level(finding.severity)},
+        "properties": {"tags": ["security", "vulnerability"], "security-severity": security_severity(finding.severity)},
     });
     if let Some(url) = &finding.reference {
         rule["helpUri"] = json!(url);
@@ -61,7 +63,7 @@ fn rule(vuln: &Vulnerability) -> Value {
 }
 
 /// Builds a SARIF result. Code scanning requires a location, so a package without one gets the image's name.
-fn result(vuln: &Vulnerability, rule_index: usize, target: &str) -> Value {
+fn sarif_result(vuln: &Vulnerability, rule_index: usize, target: &str) -> Value {
     let finding = &vuln.finding;
     let fix = finding.fix.as_deref().unwrap_or("no fixed version yet");
     let locations: Vec<_> = vuln
@@ -74,26 +76,26 @@ fn result(vuln: &Vulnerability, rule_index: usize, target: &str) -> Value {
             json!({"physicalLocation": location, "message": {"text": file}})
         })
         .collect();
-    let mut result = json!({
+    let mut result_object = json!({
         "ruleId": finding.check,
         "ruleIndex": rule_index,
-        "level": level(finding.severity),
+        "level": sarif_level(finding.severity),
         "message": {"text": format!("{}: {fix}", title(vuln))},
         "locations": locations,
         "partialFingerprints": {"package/v1": format!("{} {}", finding.check, vuln.package.purl)},
     });
     if finding.status == Status::NotApplicable {
         let justification = vuln.waived.as_deref().unwrap_or_default();
-        result["suppressions"] = json!([{"kind": "external", "justification": justification}]);
+        result_object["suppressions"] = json!([{"kind": "external", "justification": justification}]);
     }
-    result
+    result_object
 }
 
 fn non_empty_or<'a>(text: &'a str, fallback: &'a str) -> &'a str {
     if text.is_empty() { fallback } else { text }
 }
 
-fn level(severity: Severity) -> &'static str {
+fn sarif_level(severity: Severity) -> &'static str {
     match severity {
         Severity::Critical | Severity::High => "error",
         Severity::Medium | Severity::Unknown => "warning",
@@ -102,7 +104,7 @@ fn level(severity: Severity) -> &'static str {
 }
 
 /// Returns the lowest score of a severity, which code scanning maps back to that severity.
-fn score(severity: Severity) -> &'static str {
+fn security_severity(severity: Severity) -> &'static str {
     match severity {
         Severity::Critical => "9.0",
         Severity::High => "7.0",
@@ -124,9 +126,9 @@ mod tests {
         let mut vuln: Vulnerability = serde_json::from_str(scan.lines().next().unwrap()).unwrap();
         vuln.finding.why = "A broken file ends the reader".to_owned();
         vuln.finding.reference = Some("https://example.com/1".to_owned());
-        assert_eq!(rule(&vuln)["help"]["text"], "A broken file ends the reader\nhttps://example.com/1");
+        assert_eq!(sarif_rule(&vuln)["help"]["text"], "A broken file ends the reader\nhttps://example.com/1");
         vuln.finding.reference = None;
-        assert_eq!(rule(&vuln)["help"]["text"], "A broken file ends the reader");
+        assert_eq!(sarif_rule(&vuln)["help"]["text"], "A broken file ends the reader");
     }
 
     #[test]
@@ -135,8 +137,8 @@ mod tests {
         let mut vuln: Vulnerability = serde_json::from_str(scan.lines().next().unwrap()).unwrap();
         vuln.locations = vec![String::new()];
         let location_uri = |target| {
-            let uri =
-                &result(&vuln, 0, target)["locations"][0]["physicalLocation"]["artifactLocation"]["uri"];
+            let uri = &sarif_result(&vuln, 0, target)["locations"][0]["physicalLocation"]["artifactLocation"]
+                ["uri"];
             uri.as_str().unwrap().to_owned()
         };
         assert_eq!(location_uri("till:2"), "till%3A2");
