@@ -100,16 +100,16 @@ fn pre_auth_encoding(payload_type: &str, payload: &[u8]) -> Vec<u8> {
 mod tests {
     use super::*;
 
-    const KEY: &str = include_str!("../tests/keys/openssl.key");
+    const PRIVATE_KEY: &str = include_str!("../tests/keys/openssl.key");
     const OTHER_PUBLIC_KEY: &str = include_str!("../tests/keys/cosign.pub");
 
     #[test]
     fn bundle_verifies_only_for_its_image_and_key() {
-        let key = PrivateKey::parse(KEY, "").unwrap();
-        let (image, other) = (Digest::sha256(b"a"), Digest::sha256(b"b"));
+        let key = PrivateKey::parse(PRIVATE_KEY, "").unwrap();
+        let (image, other_image) = (Digest::sha256(b"a"), Digest::sha256(b"b"));
         let bundle = sign(&key, &image).unwrap();
         assert!(verifies(&bundle, &key.public(), &image));
-        assert!(!verifies(&bundle, &key.public(), &other));
+        assert!(!verifies(&bundle, &key.public(), &other_image));
         assert!(!verifies(&bundle, &PublicKey::parse(OTHER_PUBLIC_KEY).unwrap(), &image));
         // An attestation by the same key is not a signature of the image.
         let statement = json!({"subject": [{"digest": {"sha256": image.hex()}}], "predicateType": "https://slsa.dev/provenance/v1"});

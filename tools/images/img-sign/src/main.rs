@@ -124,17 +124,18 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
                 Some(source) => cli::read_secret(source)?,
                 None => std::env::var("COSIGN_PASSWORD").unwrap_or_default(),
             };
-            let key_id = PrivateKey::parse(&pem, &password).invalid(context)?;
+            let private_key = PrivateKey::parse(&pem, &password).invalid(context)?;
             let signatures = Signatures::new(target.repository(Permission::Push)?, &target.image, digest);
-            let status = signatures.add(&key_id).map_err(|error| target.registry_error("signing", error))?;
-            (key_id.public().id(), status)
+            let status =
+                signatures.add(&private_key).map_err(|error| target.registry_error("signing", error))?;
+            (private_key.public().id(), status)
         }
         Command::Verify { .. } => {
-            let key_id = PublicKey::parse(&pem).invalid(context)?;
+            let public_key = PublicKey::parse(&pem).invalid(context)?;
             let signatures = Signatures::new(target.repository(Permission::Pull)?, &target.image, digest);
             let status =
-                signatures.verify(&key_id).map_err(|error| target.registry_error("verifying", error))?;
-            (key_id.id(), status)
+                signatures.verify(&public_key).map_err(|error| target.registry_error("verifying", error))?;
+            (public_key.id(), status)
         }
     };
     let (signature_digest, error) = match status {
@@ -142,16 +143,16 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         SignatureStatus::OtherKeysOnly(manifest) => (Some(manifest.to_string()), Some("invalid".to_owned())),
         SignatureStatus::Unsigned => (None, Some("unsigned".to_owned())),
     };
-    let valid = error.is_none();
+    let is_valid = error.is_none();
     out.emit(&Signature {
         target: target.image.with_digest(digest.clone()).to_string(),
         digest: digest.to_string(),
         signature_digest,
         key_id,
-        valid,
+        valid: is_valid,
         error,
     })?;
-    Ok(Answer::from(valid))
+    Ok(Answer::from(is_valid))
 }
 
 impl TargetArgs {

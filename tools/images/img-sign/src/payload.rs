@@ -74,8 +74,8 @@ mod tests {
         let claim = claim("r.lan/a", &Digest::sha256(b"a")).unwrap();
         assert!(is_for_image(&claim, &Digest::sha256(b"a")));
         assert!(!is_for_image(&claim, &Digest::sha256(b"b")));
-        let other = String::from_utf8(claim).unwrap().replace("cosign container", "atomic container");
-        assert!(!is_for_image(other.as_bytes(), &Digest::sha256(b"a")));
+        let foreign_claim = String::from_utf8(claim).unwrap().replace("cosign container", "atomic container");
+        assert!(!is_for_image(foreign_claim.as_bytes(), &Digest::sha256(b"a")));
         assert!(!is_for_image(b"{}", &Digest::sha256(b"a")));
     }
 }

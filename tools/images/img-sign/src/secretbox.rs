@@ -46,9 +46,9 @@ struct Cipher {
 ///
 /// # Errors
 /// Fails if the input is not a cosign key, is damaged or uses unsupported encryption.
-pub(crate) fn decrypt(sealed: &[u8], password: &str) -> Result<Option<Vec<u8>>, String> {
+pub(crate) fn decrypt(encrypted_key: &[u8], password: &str) -> Result<Option<Vec<u8>>, String> {
     let EncryptedKey { kdf, cipher, ciphertext } =
-        serde_json::from_slice(sealed).map_err(|_| "not a cosign key".to_owned())?;
+        serde_json::from_slice(encrypted_key).map_err(|_| "not a cosign key".to_owned())?;
     let cost = ALLOWED_LOG2_COSTS.into_iter().find(|cost| 1 << cost == kdf.params.n);
     let (Some(cost), 8, 1, "scrypt", "nacl/secretbox") =
         (cost, kdf.params.r, kdf.params.p, &*kdf.name, &*cipher.name)
@@ -60,9 +60,9 @@ pub(crate) fn decrypt(sealed: &[u8], password: &str) -> Result<Option<Vec<u8>>, 
     let nonce = <[u8; 24]>::try_from(nonce).map_err(|_| "it is broken".to_owned())?;
     let params =
         Params::new(u8::try_from(cost).unwrap_or_default(), 8, 1).map_err(|error| error.to_string())?;
-    let mut key = [0; 32];
-    scrypt(password.as_bytes(), &salt, &params, &mut key).map_err(|error| error.to_string())?;
-    Ok(unbox(&key, &nonce, &ciphertext))
+    let mut derived_key = [0; 32];
+    scrypt(password.as_bytes(), &salt, &params, &mut derived_key).map_err(|error| error.to_string())?;
+    Ok(unbox(&derived_key, &nonce, &ciphertext))
 }
 
 /// Implements `crypto_secretbox_open`. The first 32 bytes of the key stream are the Poly1305 key; the rest
@@ -91,7 +91,7 @@ mod tests {
         let decode = |text: &str| HEX.decode(text.as_bytes()).unwrap();
         let key = decode("1b27556473e985d462cd51197a9a46c76009549eac6474f206c4ee0844f68389");
         let nonce = decode("69696ee955b62b73cd62bda875fc73d68219e0036b7a0b37");
-        let sealed = decode(concat!(
+        let secretbox = decode(concat!(
             "f3ffc7703f9400e52a7dfb4b3d3305d98e993b9f48681273c29650ba32fc76ce48332ea7164d96a4476fb8c531a1186a",
             "c0dfc17c98dce87b4da7f011ec48c97271d2c20f9b928fe2270d6fb863d51738b48eeee314a7cc8ab932164548e526ae",
             "90224368517acfeabd6bb3732bc0e9da99832b61ca01b6de56244a9e88d5f9b37973f622a43d14a6599b1f654cb45a74e355a5"
@@ -102,25 +102,25 @@ mod tests {
             "f0a089bc76897040e082f937763848645e0705"
         ));
         let (key, nonce) = (key.try_into().unwrap(), nonce.try_into().unwrap());
-        assert_eq!(unbox(&key, &nonce, &sealed).unwrap(), plaintext);
-        for i in 0..sealed.len() {
-            let mut corrupted = sealed.clone();
-            corrupted[i] ^= 1;
-            assert_eq!(unbox(&key, &nonce, &corrupted), None);
+        assert_eq!(unbox(&key, &nonce, &secretbox).unwrap(), plaintext);
+        for i in 0..secretbox.len() {
+            let mut corrupted_box = secretbox.clone();
+            corrupted_box[i] ^= 1;
+            assert_eq!(unbox(&key, &nonce, &corrupted_box), None);
         }
-        assert_eq!(unbox(&key, &nonce, &sealed[..15]), None);
+        assert_eq!(unbox(&key, &nonce, &secretbox[..15]), None);
     }
 
     #[test]
     fn rejects_an_unknown_scrypt_cost_before_deriving_the_key() {
-        let sealed = |n: u64| {
+        let encrypted_key = |n: u64| {
             format!(
                 r#"{{"kdf":{{"name":"scrypt","params":{{"N":{n},"r":8,"p":1}},"salt":""}},"cipher":{{"name":"nacl/secretbox","nonce":""}},"ciphertext":""}}"#
             )
         };
-        assert!(decrypt(sealed(1 << 40).as_bytes(), "").unwrap_err().contains("not supported"));
-        assert!(decrypt(sealed(0).as_bytes(), "").unwrap_err().contains("not supported"));
-        assert_eq!(decrypt(sealed(1 << 15).as_bytes(), "").unwrap_err(), "it is broken");
+        assert!(decrypt(encrypted_key(1 << 40).as_bytes(), "").unwrap_err().contains("not supported"));
+        assert!(decrypt(encrypted_key(0).as_bytes(), "").unwrap_err().contains("not supported"));
+        assert_eq!(decrypt(encrypted_key(1 << 15).as_bytes(), "").unwrap_err(), "it is broken");
         assert!(decrypt(b"{}", "").is_err());
     }
 }

@@ -127,9 +127,9 @@ impl<'a> Signatures<'a> {
         layer.annotations.insert(SIGNATURE_ANNOTATION.to_owned(), BASE64.encode(&signature));
         self.repository.push_bytes(&layer, &claim)?;
         for _ in 0..MAX_WRITE_ATTEMPTS {
-            let previous = self.read_manifest(&signature_tag(self.digest))?;
+            let previous_manifest = self.read_manifest(&signature_tag(self.digest))?;
             let mut layers = Vec::new();
-            if let Some((descriptor, manifest)) = &previous {
+            if let Some((descriptor, manifest)) = &previous_manifest {
                 if self.is_signed(manifest, &key.public())? {
                     if manifest.subject.is_some() {
                         self.list_as_referrer(descriptor)?;
@@ -143,7 +143,7 @@ impl<'a> Signatures<'a> {
             self.write_signature_manifest(
                 &image,
                 layers,
-                previous.map(|(descriptor, _)| descriptor.digest).as_ref(),
+                previous_manifest.map(|(descriptor, _)| descriptor.digest).as_ref(),
             )?;
         }
         Err(oci::Error::Unreadable(format!(
@@ -158,10 +158,10 @@ impl<'a> Signatures<'a> {
         if self.repository.referrers(self.digest)?.iter().any(|listed| listed.digest == manifest.digest) {
             return Ok(());
         }
-        let Some((descriptor, bytes)) = self.repository.manifest(manifest.digest.as_str())? else {
+        let Some((descriptor, manifest_bytes)) = self.repository.manifest(manifest.digest.as_str())? else {
             return Ok(());
         };
-        self.repository.push_manifest(&descriptor, &bytes, descriptor.digest.as_str(), None)
+        self.repository.push_manifest(&descriptor, &manifest_bytes, descriptor.digest.as_str(), None)
     }
 
     fn write_bundle(&self, image: &Descriptor, key: &PrivateKey) -> Result<()> {
@@ -171,7 +171,7 @@ impl<'a> Signatures<'a> {
         self.repository.push_bytes(&layer, &bundle)?;
         let config = Descriptor::from_content(media_type::EMPTY, b"{}");
         self.repository.push_bytes(&config, b"{}")?;
-        let content = ("dev.sigstore.bundle.content".to_owned(), "dsse-envelope".to_owned());
+        let content_annotation = ("dev.sigstore.bundle.content".to_owned(), "dsse-envelope".to_owned());
         let manifest = to_json(&Manifest {
             schema_version: 2,
             media_type: Some(media_type::MANIFEST.to_owned()),
@@ -180,7 +180,7 @@ impl<'a> Signatures<'a> {
             layers: vec![layer],
             subject: Some(image.clone()),
             annotations: BTreeMap::from([
-                content,
+                content_annotation,
                 (PREDICATE_ANNOTATION.to_owned(), SIGN_PREDICATE_TYPE.to_owned()),
             ]),
         })?;
@@ -192,7 +192,7 @@ impl<'a> Signatures<'a> {
         &self,
         image: &Descriptor,
         layers: Vec<Descriptor>,
-        previous: Option<&Digest>,
+        previous_digest: Option<&Digest>,
     ) -> Result<()> {
         let digests: Vec<_> = layers.iter().map(|layer| layer.digest.as_str()).collect();
         // The config of a non-runnable image whose layers are the signed payloads.
@@ -212,7 +212,12 @@ impl<'a> Signatures<'a> {
             annotations: BTreeMap::new(),
         })?;
         let manifest_descriptor = Descriptor::from_content(media_type::MANIFEST, &manifest);
-        self.repository.push_manifest(&manifest_descriptor, &manifest, &signature_tag(self.digest), previous)
+        self.repository.push_manifest(
+            &manifest_descriptor,
+            &manifest,
+            &signature_tag(self.digest),
+            previous_digest,
+        )
     }
 
     fn read_manifest(&self, tag_or_digest: &str) -> Result<Option<(Descriptor, Manifest)>> {
