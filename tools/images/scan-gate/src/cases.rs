@@ -7,22 +7,23 @@ use image_records::{EvaluatedFinding, Verdict};
 /// grace period.
 pub(crate) fn from_verdict(verdict: &Verdict) -> impl Iterator<Item = TestCase> {
     let target = verdict.target.as_deref().unwrap_or("an image");
-    let skipped = verdict.in_grace.iter().chain(&verdict.waived);
-    let failed = verdict.violations.iter().map(|entry| case(target, entry, Outcome::Failed));
-    failed.chain(skipped.map(|entry| case(target, entry, Outcome::Skipped)))
+    let skipped_findings = verdict.in_grace.iter().chain(&verdict.waived);
+    let failed_cases = verdict.violations.iter().map(|entry| build_test_case(target, entry, Outcome::Failed));
+    failed_cases.chain(skipped_findings.map(|entry| build_test_case(target, entry, Outcome::Skipped)))
 }
 
-fn case(target: &str, entry: &EvaluatedFinding, outcome: fn(Cause) -> Outcome) -> TestCase {
+fn build_test_case(target: &str, entry: &EvaluatedFinding, outcome: fn(Cause) -> Outcome) -> TestCase {
     // Omit the version, so that the test's name is stable across builds.
     let package = entry.purl.split(['@', '?']).next().unwrap_or_default();
-    let until = entry.until.as_ref().map(|until| format!(", until {until}")).unwrap_or_default();
+    let until_suffix =
+        entry.until.as_ref().map(|until_suffix| format!(", until {until_suffix}")).unwrap_or_default();
     let fix = match &entry.want {
         Some(version) => format!("fixed in {version}"),
         None => "no fixed version known".to_owned(),
     };
     let cause = Cause::new(
         entry.severity.as_str(),
-        format!("{}{until}", entry.why),
+        format!("{}{until_suffix}", entry.why),
         format!("{}\n{fix}\n", entry.purl),
     );
     TestCase::new("scan-gate", format!("{}: {package} in {target}", entry.check), outcome(cause))

@@ -28,21 +28,23 @@ pub(crate) fn verdict(
         waived: Vec::new(),
         tolerated: 0,
     };
-    let mut counted: BTreeMap<(bool, Severity), Vec<EvaluatedFinding>> = BTreeMap::new();
+    let mut counted_findings: BTreeMap<(bool, Severity), Vec<EvaluatedFinding>> = BTreeMap::new();
     for vuln in findings.iter().filter(|vuln| vuln.finding.status != Status::Pass) {
         let in_base = vuln.in_base == Some(true);
-        let rules = if in_base { &policy.base } else { &policy.app };
+        let rules = if in_base { &policy.base_rules } else { &policy.app_rules };
         match classify(policy, rules, vuln, now) {
             Disposition::Waived(entry) => verdict.waived.push(entry),
             Disposition::Tolerated => verdict.tolerated += 1,
             Disposition::InGrace(entry) => verdict.in_grace.push(entry),
             Disposition::Denied(entry) => verdict.violations.push(entry),
-            Disposition::Counted(entry) => counted.entry((in_base, entry.severity)).or_default().push(entry),
+            Disposition::Counted(entry) => {
+                counted_findings.entry((in_base, entry.severity)).or_default().push(entry);
+            }
         }
     }
-    for ((in_base, severity), mut entries) in counted {
-        let rules = if in_base { &policy.base } else { &policy.app };
-        match rules.max.iter().find(|(limited, _)| *limited == severity) {
+    for ((in_base, severity), mut entries) in counted_findings {
+        let rules = if in_base { &policy.base_rules } else { &policy.app_rules };
+        match rules.max_findings.iter().find(|(limited, _)| *limited == severity) {
             Some((_, max)) if entries.len() as u64 > *max => {
                 let scope = if in_base { " in the base" } else { "" };
                 let rule = format!("{} of this severity{scope}, {max} allowed", entries.len());
@@ -70,11 +72,11 @@ pub(crate) fn verdict(
 /// Counts the findings that escape the policy's limits only because their severity is unknown.
 pub(crate) fn count_unrated(policy: &Policy, findings: &[Vulnerability], now: SystemTime) -> usize {
     let is_unrated = |vuln: &&Vulnerability| {
-        let rules = if vuln.in_base == Some(true) { &policy.base } else { &policy.app };
+        let rules = if vuln.in_base == Some(true) { &policy.base_rules } else { &policy.app_rules };
         vuln.finding.status != Status::Pass
             && vuln.finding.severity == Severity::Unknown
-            && !rules.max.is_empty()
-            && rules.max.iter().all(|(limited, _)| *limited != Severity::Unknown)
+            && !rules.max_findings.is_empty()
+            && rules.max_findings.iter().all(|(limited, _)| *limited != Severity::Unknown)
             && matches!(classify(policy, rules, vuln, now), Disposition::Counted(_))
     };
     findings.iter().filter(is_unrated).count()
@@ -139,16 +141,17 @@ fn classify(policy: &Policy, rules: &Rules, vuln: &Vulnerability, now: SystemTim
     if rules.only_fixed && finding.want.is_none() {
         return Disposition::Tolerated;
     }
-    let grace = rules.grace.iter().find(|(severity, _)| *severity == finding.severity);
+    let grace = rules.grace_periods.iter().find(|(severity, _)| *severity == finding.severity);
     // The grace period starts with the fix, or else with publication. Without a date there is none.
-    let since = vuln.fixed_since.as_ref().or(vuln.published.as_ref());
-    let since = since.and_then(|time| time.parse::<cli::Timestamp>().ok()).map(SystemTime::from);
+    let grace_start = vuln.fixed_since.as_ref().or(vuln.published.as_ref());
+    let grace_start = grace_start.and_then(|time| time.parse::<cli::Timestamp>().ok()).map(SystemTime::from);
     // Clamp to 9999-12-31T23:59:59Z, the last time that RFC 3339 can express.
     let max_time = SystemTime::UNIX_EPOCH + Duration::from_secs(253_402_300_799);
-    let until = since.zip(grace).map(|(since, (_, grace))| (since + *grace).min(max_time));
-    if let Some(until) = until.filter(|until| *until > now) {
+    let grace_end =
+        grace_start.zip(grace).map(|(grace_start, (_, grace))| (grace_start + *grace).min(max_time));
+    if let Some(grace_end) = grace_end.filter(|grace_end| *grace_end > now) {
         entry.why = "it is new".into();
-        entry.until = Some(cli::rfc3339(until).to_string());
+        entry.until = Some(cli::rfc3339(grace_end).to_string());
         return Disposition::InGrace(entry);
     }
     Disposition::Counted(entry)
@@ -207,11 +210,11 @@ mod tests {
                 "waivers: [{{id: ghsa-cve-1, package: openssl, reason: not called, expires: \"{day}\"}}]\n"
             )
         };
-        let active = verdict_for(&waiver("2026-06-15"), &vulns);
-        assert_eq!((active.pass, active.waived[0].why.as_str()), (Some(true), "not called"));
-        let expired = verdict_for(&waiver("2026-06-14"), &vulns);
-        assert_eq!(expired.pass, Some(false));
-        assert!(expired.violations[0].why.ends_with("its waiver expired on 2026-06-15T00:00:00Z"));
+        let active_verdict = verdict_for(&waiver("2026-06-15"), &vulns);
+        assert_eq!((active_verdict.pass, active_verdict.waived[0].why.as_str()), (Some(true), "not called"));
+        let expired_verdict = verdict_for(&waiver("2026-06-14"), &vulns);
+        assert_eq!(expired_verdict.pass, Some(false));
+        assert!(expired_verdict.violations[0].why.ends_with("its waiver expired on 2026-06-15T00:00:00Z"));
     }
 
     #[test]
@@ -250,18 +253,19 @@ mod tests {
 
     #[test]
     fn only_a_waiver_excuses_malware() {
-        let mut marked = finding("GHSA-1", Severity::Critical);
-        (marked.malware, marked.finding.want, marked.published) = (true, None, Some(NOW.into()));
+        let mut malware_finding = finding("GHSA-1", Severity::Critical);
+        (malware_finding.malware, malware_finding.finding.want, malware_finding.published) =
+            (true, None, Some(NOW.into()));
         let from_old_scan = finding("MAL-2026-1", Severity::Unknown);
         for rules in ["only_fixed: true\n", "grace: {critical: 3d, unknown: 3d}\n", "max: {high: 0}\n"] {
-            for vuln in [&marked, &from_old_scan] {
+            for vuln in [&malware_finding, &from_old_scan] {
                 let verdict = verdict_for(rules, std::slice::from_ref(vuln));
                 assert_eq!(verdict.pass, Some(false), "{rules}");
                 assert_eq!(verdict.violations[0].severity, Severity::Critical);
             }
         }
         let waiver = "waivers: [{id: GHSA-1, reason: our own package, expires: \"2026-07-01\"}]\n";
-        assert_eq!(verdict_for(waiver, &[marked]).pass, Some(true));
+        assert_eq!(verdict_for(waiver, &[malware_finding]).pass, Some(true));
     }
 
     #[test]
@@ -277,8 +281,8 @@ mod tests {
     fn truncated_scan_never_passes() {
         let policy = policy::parse("version: 1\n").unwrap();
         let now = SystemTime::now();
-        let truncated = verdict(&policy, &[], None, now);
-        assert_eq!((truncated.pass, truncated.error.as_deref()), (None, Some("truncated")));
+        let truncated_verdict = verdict(&policy, &[], None, now);
+        assert_eq!((truncated_verdict.pass, truncated_verdict.error.as_deref()), (None, Some("truncated")));
         let with_violation = verdict(&policy, &[finding("CVE-1", Severity::Critical)], None, now);
         assert_eq!(with_violation.pass, Some(false));
         let mut coverage = Coverage {

@@ -163,11 +163,11 @@ fn exit_status(verdicts: &[Verdict]) -> cli::Result {
     if verdicts.iter().any(|verdict| verdict.pass == Some(false)) {
         return Ok(Answer::No);
     }
-    let Some(undecided) = verdicts.iter().find(|verdict| verdict.pass.is_none()) else {
+    let Some(undecided_verdict) = verdicts.iter().find(|verdict| verdict.pass.is_none()) else {
         return Ok(Answer::Yes);
     };
-    let target = undecided.target.as_deref().unwrap_or("a scan");
-    let reason = undecided.error.as_deref().unwrap_or("unknown");
+    let target = undecided_verdict.target.as_deref().unwrap_or("a scan");
+    let reason = undecided_verdict.error.as_deref().unwrap_or("unknown");
     let hint = match reason {
         "truncated" => "the scan stopped early: its own status is ${PIPESTATUS[0]} in bash",
         "no_data" => "give img-scan a database with data for these packages, or --allow-gaps",

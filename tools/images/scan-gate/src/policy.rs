@@ -10,22 +10,22 @@ use yaml::{Field, Problem, Problems, Value};
 #[derive(Debug, PartialEq)]
 pub(crate) struct Policy {
     /// Rules for the application's packages, and for all packages if the scan does not mark the base image.
-    pub(crate) app: Rules,
+    pub(crate) app_rules: Rules,
     /// Rules for the packages of the base image.
-    pub(crate) base: Rules,
+    pub(crate) base_rules: Rules,
     /// Whether an image with unchecked packages passes. `None` leaves the verdict undecided.
     pub(crate) allow_incomplete: Option<bool>,
     /// Accepted findings, each with a reason and an expiry date.
     pub(crate) waivers: Waivers,
 }
 
-/// The rules for one part of an image.
+/// The limits and exemptions for the findings in either the base image or the application's packages.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Rules {
     /// Maximum number of findings per severity. A severity without an entry is unlimited.
-    pub(crate) max: Vec<(Severity, u64)>,
+    pub(crate) max_findings: Vec<(Severity, u64)>,
     /// Grace period per severity, during which a finding does not count.
-    pub(crate) grace: Vec<(Severity, Duration)>,
+    pub(crate) grace_periods: Vec<(Severity, Duration)>,
     /// Whether only findings with a fixed version count.
     pub(crate) only_fixed: bool,
     /// Whether known exploited vulnerabilities are treated like any other finding.
@@ -45,25 +45,25 @@ const SEVERITIES: [(&str, Severity); 6] = [
 pub(crate) fn parse(text: &str) -> Result<Policy, Vec<Problem>> {
     let tree = yaml::parse(text)?;
     let problems = Problems::default();
-    let policy = decode(&Field::root(&tree, &problems));
+    let policy = decode_policy(&Field::root(&tree, &problems));
     match policy {
         Some(policy) if problems.is_empty() => Ok(policy),
         _ => Err(problems.into_sorted()),
     }
 }
 
-fn decode(root: &Field) -> Option<Policy> {
+fn decode_policy(root: &Field) -> Option<Policy> {
     // By default no high or critical finding passes, nor an unrated one, which could be either.
-    let strict = [Severity::Unknown, Severity::High, Severity::Critical];
-    let default = Rules {
-        max: strict.map(|severity| (severity, 0)).to_vec(),
-        grace: Vec::new(),
+    let denied_severities = [Severity::Unknown, Severity::High, Severity::Critical];
+    let default_rules = Rules {
+        max_findings: denied_severities.map(|severity| (severity, 0)).to_vec(),
+        grace_periods: Vec::new(),
         only_fixed: false,
         allow_exploited: false,
     };
     let mut keys = root.mapping()?;
     keys.required("version", |field| field.integer(1..=1_u8));
-    let app = decode_rules(&mut keys, &default);
+    let app = decode_rules(&mut keys, &default_rules);
     let base = keys.optional("base", |field| {
         let mut keys = field.mapping()?;
         let base = decode_rules(&mut keys, &app);
@@ -76,14 +76,22 @@ fn decode(root: &Field) -> Option<Policy> {
     let waivers =
         keys.optional_or("waivers", Vec::new(), |field| field.list(Waiver::read)).into_iter().collect();
     keys.finish();
-    Some(Policy { base: base.unwrap_or_else(|| app.clone()), app, allow_incomplete, waivers })
+    Some(Policy {
+        base_rules: base.unwrap_or_else(|| app.clone()),
+        app_rules: app,
+        allow_incomplete,
+        waivers,
+    })
 }
 
 fn decode_rules(keys: &mut yaml::MappingReader, default: &Rules) -> Rules {
     Rules {
-        max: keys
-            .optional_or("max", default.max.clone(), |f| by_severity(f, |f| f.integer(0..=1_000_000_u64))),
-        grace: keys.optional_or("grace", default.grace.clone(), |field| by_severity(field, decode_duration)),
+        max_findings: keys.optional_or("max", default.max_findings.clone(), |f| {
+            parse_severity_map(f, |f| f.integer(0..=1_000_000_u64))
+        }),
+        grace_periods: keys.optional_or("grace", default.grace_periods.clone(), |field| {
+            parse_severity_map(field, decode_duration)
+        }),
         only_fixed: keys.optional_or("only_fixed", default.only_fixed, Field::boolean),
         allow_exploited: keys.optional_or("exploited", default.allow_exploited, |f| {
             f.one_of(&[("deny", false), ("as_others", true)])
@@ -99,7 +107,7 @@ fn decode_duration(field: &Field) -> Option<Duration> {
     Some(*field.parse::<cli::Duration>()?)
 }
 
-fn by_severity<T>(field: &Field, read: impl Fn(&Field) -> Option<T>) -> Option<Vec<(Severity, T)>> {
+fn parse_severity_map<T>(field: &Field, read: impl Fn(&Field) -> Option<T>) -> Option<Vec<(Severity, T)>> {
     let severity_names = SEVERITIES.map(|(name, _)| name).join(", ");
     let mut entries = Vec::new();
     for (key, value) in field.entries()? {
@@ -118,17 +126,20 @@ mod tests {
     #[test]
     fn default_policy_denies_high_critical_and_unknown() {
         let policy = parse("version: 1\n").unwrap();
-        assert_eq!(policy.app.max, [(Severity::Unknown, 0), (Severity::High, 0), (Severity::Critical, 0)]);
-        assert_eq!(policy.app, policy.base);
-        assert!(!policy.app.allow_exploited && !policy.app.only_fixed);
+        assert_eq!(
+            policy.app_rules.max_findings,
+            [(Severity::Unknown, 0), (Severity::High, 0), (Severity::Critical, 0)]
+        );
+        assert_eq!(policy.app_rules, policy.base_rules);
+        assert!(!policy.app_rules.allow_exploited && !policy.app_rules.only_fixed);
     }
 
     #[test]
     fn base_rules_default_to_the_application_rules() {
         let policy =
             parse("version: 1\nonly_fixed: true\nmax: {high: 3}\nbase: {max: {critical: 1}}\n").unwrap();
-        assert_eq!(policy.base.max, [(Severity::Critical, 1)]);
-        assert!(policy.base.only_fixed);
+        assert_eq!(policy.base_rules.max_findings, [(Severity::Critical, 1)]);
+        assert!(policy.base_rules.only_fixed);
     }
 
     #[test]
@@ -140,7 +151,7 @@ mod tests {
             problems[0]
         );
         let policy = parse("version: 1\ngrace: {high: 30d}\n").unwrap();
-        assert_eq!(policy.app.grace, [(Severity::High, Duration::from_hours(30 * 24))]);
+        assert_eq!(policy.app_rules.grace_periods, [(Severity::High, Duration::from_hours(30 * 24))]);
     }
 
     #[test]
