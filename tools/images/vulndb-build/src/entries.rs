@@ -40,7 +40,7 @@ pub(crate) struct Entry {
     /// Name of the zip member. Empty outside a zip archive.
     pub(crate) member: String,
     pub(crate) line: u64,
-    pub(crate) parsed: std::result::Result<FeedEntry, InvalidEntry>,
+    pub(crate) parse_result: std::result::Result<FeedEntry, InvalidEntry>,
 }
 
 impl Entry {
@@ -48,16 +48,17 @@ impl Entry {
         member: String,
         line: u64,
         bytes: &[u8],
-        parsed: std::result::Result<FeedEntry, FeedError>,
+        parse_result: std::result::Result<FeedEntry, FeedError>,
     ) -> Self {
-        let checked = parsed.and_then(|mut item| {
+        let normalized_entry = parse_result.and_then(|mut item| {
             if let EntryContent::Advisory(advisory) = &mut item.content {
                 advisory.normalize()?;
             }
             Ok(item)
         });
-        let parsed = checked.map_err(|error| InvalidEntry { reason: error.0, bytes: bytes.to_vec() });
-        Self { member, line, parsed }
+        let parse_result =
+            normalized_entry.map_err(|error| InvalidEntry { reason: error.0, bytes: bytes.to_vec() });
+        Self { member, line, parse_result }
     }
 }
 
@@ -69,33 +70,33 @@ pub(crate) struct InvalidEntry {
 
 /// Parses the files in parallel and returns the results in the order of `members`.
 pub(crate) fn read_all(format: FeedFormat, members: &[FeedFile]) -> Result<Vec<ParsedFile>> {
-    let next = AtomicUsize::new(0);
-    let work = || {
-        let mut results = Vec::new();
+    let next_index = AtomicUsize::new(0);
+    let parse_files = || {
+        let mut parsed_files = Vec::new();
         while let Some((index, member)) = {
-            let index = next.fetch_add(1, Ordering::Relaxed);
+            let index = next_index.fetch_add(1, Ordering::Relaxed);
             members.get(index).map(|member| (index, member))
         } {
-            let result = read_file(format, &member.path);
-            let failed = result.is_err();
-            results.push((index, result));
-            if failed {
-                next.store(members.len(), Ordering::Relaxed);
+            let parse_result = read_file(format, &member.path);
+            let has_failed = parse_result.is_err();
+            parsed_files.push((index, parse_result));
+            if has_failed {
+                next_index.store(members.len(), Ordering::Relaxed);
             }
         }
-        results
+        parsed_files
     };
     let worker_count = thread::available_parallelism().map_or(1, usize::from).min(members.len().max(1));
-    let mut results = thread::scope(|scope| {
-        let workers: Vec<_> = (0..worker_count).map(|_| scope.spawn(work)).collect();
+    let mut parsed_files = thread::scope(|scope| {
+        let workers: Vec<_> = (0..worker_count).map(|_| scope.spawn(parse_files)).collect();
         workers
             .into_iter()
             // Propagate a worker's panic, or its files would be silently missing.
             .flat_map(|worker| worker.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
             .collect::<Vec<_>>()
     });
-    results.sort_by_key(|(index, _)| *index);
-    results.into_iter().map(|(_, result)| result).collect()
+    parsed_files.sort_by_key(|(index, _)| *index);
+    parsed_files.into_iter().map(|(_, parse_result)| parse_result).collect()
 }
 
 fn read_file(format: FeedFormat, path: &Path) -> Result<ParsedFile> {
@@ -114,52 +115,57 @@ fn read_file(format: FeedFormat, path: &Path) -> Result<ParsedFile> {
         format != FeedFormat::Rustsec && !(format == FeedFormat::Osv && is_single_entry(&extension));
     let (bytes, sha256) =
         read_decoded(path, if has_many_entries { MAX_FILE_BYTES } else { MAX_ENTRY_BYTES })?;
-    let mut add = |line, bytes: &[u8], parsed| entries.push(Entry::new(String::new(), line, bytes, parsed));
+    let mut add_entry =
+        |line, bytes: &[u8], parsed| entries.push(Entry::new(String::new(), line, bytes, parsed));
     match format {
         // Some feeds put all entries into one JSON array.
         FeedFormat::Osv if extension == "json" && bytes.starts_with(b"[") => {
             match serde_json::from_slice(&bytes) {
                 Ok(Value::Array(array)) => array.iter().for_each(|entry| {
                     let entry = entry.to_string();
-                    add(1, entry.as_bytes(), feed::parse_osv_json(entry.as_bytes()));
+                    add_entry(1, entry.as_bytes(), feed::parse_osv_json(entry.as_bytes()));
                 }),
                 Ok(_) => {}
-                Err(error) => add(1, &bytes[..bytes.len().min(1 << 16)], Err(error.into())),
+                Err(error) => add_entry(1, &bytes[..bytes.len().min(1 << 16)], Err(error.into())),
             }
         }
-        FeedFormat::Osv if is_single_entry(&extension) => add(1, &bytes, parse_osv(&extension, &bytes)),
+        FeedFormat::Osv if is_single_entry(&extension) => add_entry(1, &bytes, parse_osv(&extension, &bytes)),
         FeedFormat::Osv => {
             for (number, line) in bytes.split(|byte| *byte == b'\n').enumerate() {
                 if !line.trim_ascii().is_empty() {
-                    add(number as u64 + 1, line, feed::parse_osv_json(line));
+                    add_entry(number as u64 + 1, line, feed::parse_osv_json(line));
                 }
             }
         }
-        FeedFormat::Rustsec => add(1, &bytes, decode_utf8(&bytes).and_then(feed::parse_rustsec)),
+        FeedFormat::Rustsec => add_entry(1, &bytes, decode_utf8(&bytes).and_then(feed::parse_rustsec)),
         FeedFormat::Announcements => match decode_utf8(&bytes) {
-            Ok(list) => feed::parse_dsa_list(list, |line, head, parsed| add(line, head.as_bytes(), parsed)),
-            Err(error) => add(1, &bytes, Err(error)),
+            Ok(list) => {
+                feed::parse_dsa_list(list, |line, head, parsed| add_entry(line, head.as_bytes(), parsed));
+            }
+            Err(error) => add_entry(1, &bytes, Err(error)),
         },
         FeedFormat::Secdb | FeedFormat::Tracker => {
-            let mut items = Vec::new();
-            let result = match format {
-                FeedFormat::Tracker => feed::parse_debian_tracker(&bytes, |item| items.push(item)),
-                _ if extension == "json" => feed::parse_secdb_json(&bytes).map(|parsed| items = parsed),
-                _ => decode_utf8(&bytes).and_then(feed::parse_secdb_yaml).map(|parsed| items = parsed),
+            let mut feed_entries = Vec::new();
+            let parse_result = match format {
+                FeedFormat::Tracker => feed::parse_debian_tracker(&bytes, |item| feed_entries.push(item)),
+                _ if extension == "json" => {
+                    feed::parse_secdb_json(&bytes).map(|parsed| feed_entries = parsed)
+                }
+                _ => decode_utf8(&bytes).and_then(feed::parse_secdb_yaml).map(|parsed| feed_entries = parsed),
             };
             // Reject a truncated list entirely: the missing part may hold the most important entries.
-            match result {
+            match parse_result {
                 Ok(()) => {
-                    for item in items {
+                    for feed_entry in feed_entries {
                         // The entry's line is unknown, so identify it by its ID.
-                        let name = match &item.content {
+                        let name = match &feed_entry.content {
                             EntryContent::Advisory(advisory) => advisory.id.clone(),
                             EntryContent::Skipped(_) => String::new(),
                         };
-                        add(1, name.as_bytes(), Ok(item));
+                        add_entry(1, name.as_bytes(), Ok(feed_entry));
                     }
                 }
-                Err(error) => add(1, &bytes[..bytes.len().min(1 << 16)], Err(error)),
+                Err(error) => add_entry(1, &bytes[..bytes.len().min(1 << 16)], Err(error)),
             }
         }
     }
@@ -177,21 +183,21 @@ pub(crate) fn read_decoded(path: &Path, limit: u64) -> Result<(Vec<u8>, String)>
     if is_plain {
         return Ok((bytes, sha256));
     }
-    let mut text = Vec::new();
-    InputReader::text(bytes.as_slice()).take(limit + 1).read_to_end(&mut text).context(context())?;
-    if text.len() as u64 > limit {
+    let mut decoded_bytes = Vec::new();
+    InputReader::text(bytes.as_slice()).take(limit + 1).read_to_end(&mut decoded_bytes).context(context())?;
+    if decoded_bytes.len() as u64 > limit {
         return Err(Error::invalid(context(), format!("larger than {limit} bytes when unpacked")));
     }
-    if text.get(257..262) == Some(b"ustar") {
+    if decoded_bytes.get(257..262) == Some(b"ustar") {
         return Err(Error::invalid(context(), "this is a tar archive").hint("unpack it, and pass the folder"));
     }
-    Ok((text, sha256))
+    Ok((decoded_bytes, sha256))
 }
 
 /// Removes a compression suffix from a file name.
 pub(crate) fn strip_compression_suffix(name: &str) -> &str {
-    let stripped = [".gz", ".zst", ".xz", ".bz2"].iter().find_map(|suffix| name.strip_suffix(suffix));
-    stripped.unwrap_or(name)
+    let stripped_name = [".gz", ".zst", ".xz", ".bz2"].iter().find_map(|suffix| name.strip_suffix(suffix));
+    stripped_name.unwrap_or(name)
 }
 
 /// Returns a file's extension in lower case, ignoring a compression suffix.
@@ -227,22 +233,22 @@ fn decode_utf8(bytes: &[u8]) -> std::result::Result<&str, FeedError> {
 /// Parses each member of a zip archive as one entry of at most [`MAX_ENTRY_BYTES`].
 fn unzip(path: &Path, entries: &mut Vec<Entry>) -> io::Result<()> {
     let mut archive = zip::ZipArchive::new(BufReader::new(File::open(path)?))?;
-    for number in 0..archive.len() {
-        let file = archive.by_index(number)?;
+    for member_index in 0..archive.len() {
+        let file = archive.by_index(member_index)?;
         let member = file.name()?.into_owned();
         let extension = file_extension(&member);
         if !is_single_entry(&extension) {
             continue;
         }
         let mut bytes = Vec::new();
-        let parsed = match file.take(MAX_ENTRY_BYTES + 1).read_to_end(&mut bytes) {
+        let parse_result = match file.take(MAX_ENTRY_BYTES + 1).read_to_end(&mut bytes) {
             Ok(length) if length as u64 > MAX_ENTRY_BYTES => {
                 Err(format!("it is larger than {MAX_ENTRY_BYTES} bytes").into())
             }
             Ok(_) => parse_osv(&extension, &bytes),
             Err(error) => Err(error.to_string().into()),
         };
-        entries.push(Entry::new(member, 1, &bytes, parsed));
+        entries.push(Entry::new(member, 1, &bytes, parse_result));
     }
     Ok(())
 }
@@ -266,7 +272,7 @@ mod tests {
         ] {
             let path = dir.path().join(name);
             std::fs::write(&path, bytes).unwrap();
-            assert!(read_file(FeedFormat::Osv, &path).unwrap().entries[0].parsed.is_ok(), "{name}");
+            assert!(read_file(FeedFormat::Osv, &path).unwrap().entries[0].parse_result.is_ok(), "{name}");
         }
         for (name, start, expected) in
             [("e.json.xz", b"\xfd7zXZ\0".to_vec(), "xz"), ("f", tar_header(), "tar archive")]
@@ -293,7 +299,7 @@ mod tests {
         let tracker = r#"{"openssl":{"CVE-2023-2650":{"releases":{"bookworm":{"status":"resolved","fixed_version":"one:1"}}}}}"#;
         std::fs::write(&path, tracker).unwrap();
         let file = read_file(FeedFormat::Tracker, &path).unwrap();
-        let invalid = file.entries[0].parsed.as_ref().err().unwrap();
-        assert_eq!(invalid.bytes, b"CVE-2023-2650");
+        let invalid_entry = file.entries[0].parse_result.as_ref().err().unwrap();
+        assert_eq!(invalid_entry.bytes, b"CVE-2023-2650");
     }
 }

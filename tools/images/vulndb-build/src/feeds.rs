@@ -59,7 +59,7 @@ pub(crate) fn from_args(args: &Args) -> Result<Vec<Feed>> {
 /// Numbers of entries by outcome.
 #[derive(Debug, Default)]
 pub(crate) struct Counts {
-    added: u64,
+    added_count: u64,
     left_out: BTreeMap<SkipReason, u64>,
     pub(crate) rejected: u64,
     pub(crate) withdrawn_by_feed: BTreeMap<String, u64>,
@@ -79,9 +79,12 @@ impl Counts {
 impl fmt::Display for Counts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let left_out = self.left_out.values().sum::<u64>();
-        let Self { added, rejected, .. } = self;
-        let total = added + left_out + rejected;
-        write!(f, "{total} entries = {added} in the database + {left_out} left out + {rejected} rejected")
+        let Self { added_count, rejected, .. } = self;
+        let total = added_count + left_out + rejected;
+        write!(
+            f,
+            "{total} entries = {added_count} in the database + {left_out} left out + {rejected} rejected"
+        )
     }
 }
 
@@ -115,24 +118,25 @@ impl Collector {
         }
         // Rejecting every entry individually would produce a database without this feed, so fail instead.
         let entries = || files.iter().flat_map(|file| &file.entries);
-        if self.rejects.is_some() && entries().all(|entry| entry.parsed.is_err()) {
+        if self.rejects.is_some() && entries().all(|entry| entry.parse_result.is_err()) {
             let context = format!("reading {}", feed.paths[0].display());
-            let reason =
-                entries().find_map(|entry| entry.parsed.as_ref().err()).map_or("", |invalid| &invalid.reason);
+            let reason = entries()
+                .find_map(|entry| entry.parse_result.as_ref().err())
+                .map_or("", |invalid| &invalid.reason);
             return Err(Error::invalid(context, format!("no valid entry in it: {reason}")));
         }
-        let sums =
+        let file_checksums =
             members.iter().zip(&files).map(|(member, file)| (member.name.as_str(), file.sha256.as_str()));
-        let sha256 = checksum(sums);
-        let items =
-            files.iter().flat_map(|file| &file.entries).filter_map(|entry| entry.parsed.as_ref().ok());
-        let withdrawn =
-            items.clone().filter(|item| item.content == EntryContent::Skipped(SkipReason::Withdrawn));
-        self.counts.withdrawn_by_feed.insert(feed.name.clone(), withdrawn.count() as u64);
+        let sha256 = checksum(file_checksums);
+        let valid_entries =
+            files.iter().flat_map(|file| &file.entries).filter_map(|entry| entry.parse_result.as_ref().ok());
+        let withdrawn_entries =
+            valid_entries.clone().filter(|item| item.content == EntryContent::Skipped(SkipReason::Withdrawn));
+        self.counts.withdrawn_by_feed.insert(feed.name.clone(), withdrawn_entries.count() as u64);
         let now =
             advisories::normalize_timestamp(&cli::rfc3339(SystemTime::now()).to_string()).unwrap_or_default();
-        let modified = items.filter_map(|item| advisories::normalize_timestamp(&item.modified));
-        let date = self.as_of.clone().or_else(|| newest(modified, &now));
+        let modified_times = valid_entries.filter_map(|item| advisories::normalize_timestamp(&item.modified));
+        let date = self.as_of.clone().or_else(|| newest_time(modified_times, &now));
         let feed_info = VulnerabilityFeed { name: feed.name.clone(), date, sha256, records: 0 };
         self.builder.start_feed(feed_info, feed.format == FeedFormat::Tracker);
         for (member, file) in members.iter().zip(files) {
@@ -150,7 +154,7 @@ impl Collector {
         if !entry.member.is_empty() {
             location = format!("{location}!/{}", entry.member);
         }
-        match entry.parsed {
+        match entry.parse_result {
             Ok(item) => match item.content {
                 EntryContent::Skipped(reason) => *self.counts.left_out.entry(reason).or_default() += 1,
                 EntryContent::Advisory(_) if !is_crate => {
@@ -158,7 +162,7 @@ impl Collector {
                 }
                 EntryContent::Advisory(advisory) => {
                     self.builder.add(*advisory).invalid(format_args!("reading {location}"))?;
-                    self.counts.added += 1;
+                    self.counts.added_count += 1;
                 }
             },
             Err(invalid) => self.reject(&location, entry.line, &invalid.bytes, &invalid.reason)?,
@@ -180,8 +184,8 @@ impl Collector {
     }
 
     pub(crate) fn add_kev(&mut self, path: &Path) -> Result<()> {
-        let (text, sha256) = read_list(path)?;
-        let catalog = feed::parse_kev(&text).invalid(format!("reading {}", path.display()))?;
+        let (kev_text, sha256) = read_list(path)?;
+        let catalog = feed::parse_kev(&kev_text).invalid(format!("reading {}", path.display()))?;
         if catalog.cves.is_empty() {
             return Err(empty_list_error(path));
         }
@@ -191,9 +195,9 @@ impl Collector {
     }
 
     pub(crate) fn add_epss(&mut self, path: &Path) -> Result<()> {
-        let (text, sha256) = read_list(path)?;
+        let (epss_text, sha256) = read_list(path)?;
         let mut is_empty = true;
-        let date = feed::parse_epss(&text, |score| {
+        let date = feed::parse_epss(&epss_text, |score| {
             is_empty = false;
             self.builder.set_epss(score.cve, score.ppm);
         });
@@ -222,15 +226,15 @@ fn empty_list_error(path: &Path) -> Error {
 
 /// Returns the newest time that is not in the future, since a future date would keep the feed from ever
 /// becoming stale. If all times are in the future, the local clock is wrong, and the newest is returned.
-fn newest(times: impl Iterator<Item = String>, now: &str) -> Option<String> {
+fn newest_time(times: impl Iterator<Item = String>, now: &str) -> Option<String> {
     times.map(|time| (time.as_str() <= now, time)).max().map(|(_, time)| time)
 }
 
 /// Returns the decompressed text of a list and the checksum of its file.
 fn read_list(path: &Path) -> Result<(String, String)> {
     let context = || format!("reading {}", path.display());
-    let (text, sha256) = read_decoded(path, MAX_LIST_BYTES)?;
-    Ok((String::from_utf8(text).invalid(context())?, sha256))
+    let (list_bytes, sha256) = read_decoded(path, MAX_LIST_BYTES)?;
+    Ok((String::from_utf8(list_bytes).invalid(context())?, sha256))
 }
 
 #[cfg(test)]
@@ -239,9 +243,11 @@ mod tests {
 
     #[test]
     fn future_entry_does_not_set_the_feed_date() {
-        let newest = |times: &[&str]| newest(times.iter().map(ToString::to_string), "2026-12-17T10:00:00Z");
-        let (old, new, future) = ("2026-05-01T00:00:00Z", "2026-06-01T00:00:00Z", "2062-06-01T00:00:00Z");
-        assert_eq!(newest(&[old, future, new]).as_deref(), Some(new));
+        let newest =
+            |times: &[&str]| newest_time(times.iter().map(ToString::to_string), "2026-12-17T10:00:00Z");
+        let (older_time, newer_time, future) =
+            ("2026-05-01T00:00:00Z", "2026-06-01T00:00:00Z", "2062-06-01T00:00:00Z");
+        assert_eq!(newest(&[older_time, future, newer_time]).as_deref(), Some(newer_time));
         assert_eq!(newest(&[future]).as_deref(), Some(future));
         assert_eq!(newest(&[]), None);
     }

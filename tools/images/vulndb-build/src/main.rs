@@ -134,27 +134,27 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
     if let Some(path) = &args.epss {
         collector.add_epss(path)?;
     }
-    let (built, counts) = collector.finish()?;
+    let (database, counts) = collector.finish()?;
     cli::info(counts.to_string());
     if let Some(max) = args.max_reject.filter(|max| counts.rejected > *max) {
         cli::warn(format!("more than {max} entries were rejected: {} is unchanged", args.output.display()));
         return Ok(Answer::No);
     }
-    let shrunken = shrink::shrunken_feeds(&args.output, &built.feeds, &counts.withdrawn_by_feed);
-    if !shrunken.is_empty() && !args.allow_shrink {
-        let warning = format!("{}: {} is unchanged", shrunken.join("; "), args.output.display());
+    let shrunken_feeds = shrink::shrunken_feeds(&args.output, &database.feeds, &counts.withdrawn_by_feed);
+    if !shrunken_feeds.is_empty() && !args.allow_shrink {
+        let warning = format!("{}: {} is unchanged", shrunken_feeds.join("; "), args.output.display());
         cli::warn_with_hint(warning, "download it again; if the entries are really gone, use --allow-shrink");
         return Ok(Answer::No);
     }
     let context = format!("writing {}", args.output.display());
-    files::replace(&args.output, &built.bytes, &Attributes::mode(0o644)).context(context)?;
+    files::replace(&args.output, &database.bytes, &Attributes::mode(0o644)).context(context)?;
     out.emit(&VulnerabilityDatabase {
         path: args.output.display().to_string(),
-        sha256: files::sha256_hex(&built.bytes),
-        size_bytes: built.bytes.len() as u64,
-        records: built.records,
-        by_ecosystem: built.by_ecosystem,
-        feeds: built.feeds,
+        sha256: files::sha256_hex(&database.bytes),
+        size_bytes: database.bytes.len() as u64,
+        records: database.records,
+        by_ecosystem: database.by_ecosystem,
+        feeds: database.feeds,
         left_out: counts.left_out(),
         rejected: counts.rejected,
     })?;

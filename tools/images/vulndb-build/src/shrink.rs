@@ -16,13 +16,14 @@ pub(crate) fn shrunken_feeds(
     feeds: &[VulnerabilityFeed],
     withdrawn: &BTreeMap<String, u64>,
 ) -> Vec<String> {
-    let Ok(previous) = Database::open(database) else { return Vec::new() };
+    let Ok(previous_database) = Database::open(database) else { return Vec::new() };
     let describe = |old: &VulnerabilityFeed| {
-        let new = feeds.iter().find(|new| new.name == old.name)?;
-        let lost = old.records.saturating_sub(new.records + withdrawn.get(&new.name).unwrap_or(&0));
-        (lost >= MIN_LOST_ENTRIES && lost > old.records / 10).then(|| {
-            format!("the feed {} has shrunk from {} to {} entries", old.name, old.records, new.records)
+        let new_feed = feeds.iter().find(|new_feed| new_feed.name == old.name)?;
+        let lost_count =
+            old.records.saturating_sub(new_feed.records + withdrawn.get(&new_feed.name).unwrap_or(&0));
+        (lost_count >= MIN_LOST_ENTRIES && lost_count > old.records / 10).then(|| {
+            format!("the feed {} has shrunk from {} to {} entries", old.name, old.records, new_feed.records)
         })
     };
-    previous.feeds().iter().filter_map(describe).collect()
+    previous_database.feeds().iter().filter_map(describe).collect()
 }
