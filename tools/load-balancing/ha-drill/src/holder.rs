@@ -119,14 +119,14 @@ pub(crate) fn duplicate_time(nodes: &[Vec<Observation>]) -> Duration {
     }
     // At equal times, ends sort before starts, so adjacent intervals do not overlap.
     edges.sort_unstable();
-    let (mut holder_count, mut since, mut total) = (0, Duration::ZERO, Duration::ZERO);
+    let (mut holder_count, mut previous_edge_at, mut total_overlap) = (0, Duration::ZERO, Duration::ZERO);
     for (at, delta) in edges {
         if holder_count > 1 {
-            total += at.saturating_sub(since);
+            total_overlap += at.saturating_sub(previous_edge_at);
         }
-        (holder_count, since) = (holder_count + delta, at);
+        (holder_count, previous_edge_at) = (holder_count + delta, at);
     }
-    total
+    total_overlap
 }
 
 /// Returns the holder's index in `nodes` if there is exactly one holder.
@@ -145,16 +145,16 @@ pub(crate) fn count_moves(before: Option<usize>, nodes: &[Vec<Observation>], aft
         .collect();
     timeline.sort_unstable();
     let mut node_states = vec![None; nodes.len()];
-    let (mut last_holder, mut count) = (before, 0);
+    let (mut last_holder, mut move_count) = (before, 0);
     for (_, node, has_vip) in timeline {
         node_states[node] = has_vip;
         let mut holders = node_states.iter().enumerate().filter(|(_, has_vip)| **has_vip == Some(true));
         if let (Some((sole_holder, _)), None) = (holders.next(), holders.next()) {
-            count += u32::from(last_holder.is_some_and(|last_holder| last_holder != sole_holder));
+            move_count += u32::from(last_holder.is_some_and(|last_holder| last_holder != sole_holder));
             last_holder = Some(sole_holder);
         }
     }
-    count + u32::from(last_holder.zip(after).is_some_and(|(last_holder, after)| last_holder != after))
+    move_count + u32::from(last_holder.zip(after).is_some_and(|(last_holder, after)| last_holder != after))
 }
 
 #[cfg(test)]

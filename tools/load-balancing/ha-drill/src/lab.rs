@@ -62,12 +62,12 @@ impl Lab {
         let name_errors = self.nodes.keys().filter(|name| !is_valid_name(name));
         let name_errors = name_errors
             .map(|name| format!("node `{name}`: a name has letters, digits, `.`, `_` and `-` only"));
-        let command_errors = self.scenarios.iter().flat_map(|(scenario, command_errors)| {
-            let Commands { prepare, inject, heal } = command_errors;
+        let command_errors = self.scenarios.iter().flat_map(|(scenario, commands)| {
+            let Commands { prepare, inject, heal } = commands;
             let lacks_inject = inject.is_none() && *scenario != Scenario::None;
             let has_empty_command = [prepare, inject, heal].into_iter().flatten().any(Vec::is_empty);
-            let missing = lacks_inject.then(|| format!("{}: no `inject`", scenario.name()));
-            missing
+            let missing_inject_error = lacks_inject.then(|| format!("{}: no `inject`", scenario.name()));
+            missing_inject_error
                 .into_iter()
                 .chain(has_empty_command.then(|| format!("{}: a command has no words", scenario.name())))
         });

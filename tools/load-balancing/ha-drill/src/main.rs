@@ -151,11 +151,11 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let (Command::Plan(options) | Command::Run(options)) = &args.command;
-    let predicted = options.read_prediction()?;
+    let predicted_outage = options.read_prediction()?;
     let drill = options.build_drill()?;
     match args.command {
-        Command::Plan(_) => plan(&drill, predicted, out),
-        Command::Run(_) => run_drills(&drill, options, predicted, out),
+        Command::Plan(_) => plan(&drill, predicted_outage, out),
+        Command::Run(_) => run_drills(&drill, options, predicted_outage, out),
     }
 }
 
@@ -277,9 +277,9 @@ impl RequestLog {
         for sample in samples {
             let record = DrillRequest {
                 run,
-                begun_ms: measure::ms(sample.started_at),
-                late_ms: measure::ms(sample.start_delay),
-                elapsed_ms: measure::ms(sample.finished_at.saturating_sub(sample.started_at)),
+                begun_ms: measure::duration_ms(sample.started_at),
+                late_ms: measure::duration_ms(sample.start_delay),
+                elapsed_ms: measure::duration_ms(sample.finished_at.saturating_sub(sample.started_at)),
                 status: sample.status,
                 error: sample.error.map(str::to_owned),
             };

@@ -12,7 +12,7 @@ use crate::argv::Argv;
 use crate::health::{Cancellation, HealthCheck};
 use crate::holder::Node;
 use crate::lab::{Lab, NodePrefix, has_node_placeholder, ip_address};
-use crate::measure::{matches_prediction, ms, spread};
+use crate::measure::{duration_ms, matches_prediction, summarize_spread};
 use crate::run::Drill;
 use crate::scenario::{Commands, Scenario};
 
@@ -122,7 +122,7 @@ pub(crate) struct Options {
 impl Options {
     /// Validates the options and builds the drill.
     pub(crate) fn build_drill(&self) -> Result<Drill> {
-        let pace = self.pace()?;
+        let load_config = self.load_config()?;
         let target = self.target()?;
         let vip = target.addresses()[0].ip();
         let lab = self.lab()?;
@@ -143,7 +143,7 @@ impl Options {
         let health = HealthCheck {
             target,
             expected_statuses: self.expect.clone(),
-            request_timeout: pace.timeout,
+            request_timeout: load_config.timeout,
             vip,
             nodes,
             ready_command: lab.ready.clone(),
@@ -160,7 +160,7 @@ impl Options {
             health,
             cancellation,
             settle_timeout: *self.settle_timeout,
-            pace,
+            load_config,
             inject_after: *self.at,
             duration: *self.duration,
             holder_poll_interval: (*self.sample).max(Duration::from_millis(10)),
@@ -199,10 +199,14 @@ impl Options {
     /// Returns whether `run` met every objective, or `None` if none is set.
     fn meets_objectives(&self, run: &DrillRun) -> Option<bool> {
         let has_recovered = run.recover_ms.is_some() || run.failed == run.failed_before;
-        let outage = self.max_outage.map(|max| has_recovered && run.outage_ms <= ms(*max));
-        let duplicate = self.max_duplicate.map(|max| run.duplicate_ms.is_some_and(|time| time <= ms(*max)));
-        let failed = self.max_failed.map(|max| run.failed <= max);
-        [outage, duplicate, failed].into_iter().flatten().reduce(|all_met, is_met| all_met && is_met)
+        let outage_met = self.max_outage.map(|max| has_recovered && run.outage_ms <= duration_ms(*max));
+        let duplicate_met =
+            self.max_duplicate.map(|max| run.duplicate_ms.is_some_and(|time| time <= duration_ms(*max)));
+        let failures_met = self.max_failed.map(|max| run.failed <= max);
+        [outage_met, duplicate_met, failures_met]
+            .into_iter()
+            .flatten()
+            .reduce(|all_met, is_met| all_met && is_met)
     }
 
     /// Summarizes all runs. `error` takes precedence over a missed objective.
@@ -213,7 +217,7 @@ impl Options {
         completed_runs: &[DrillRun],
         error: Option<&str>,
     ) -> DrillSummary {
-        let outage = spread(completed_runs.iter().map(|run| run.outage_ms));
+        let outage = summarize_spread(completed_runs.iter().map(|run| run.outage_ms));
         let objective_met = completed_runs
             .iter()
             .filter_map(|run| self.meets_objectives(run))
@@ -223,7 +227,7 @@ impl Options {
             runs: u32::try_from(completed_runs.len()).unwrap_or(u32::MAX),
             outage_ms: outage,
             #[expect(clippy::cast_precision_loss, reason = "clients of a run are fewer than 2^52")]
-            failed: spread(completed_runs.iter().map(|run| run.failed as f64)),
+            failed: summarize_spread(completed_runs.iter().map(|run| run.failed as f64)),
             duplicate_ms_max: completed_runs.iter().filter_map(|run| run.duplicate_ms).max_by(f64::total_cmp),
             predicted_ms: predicted,
             prediction_met: outage
@@ -234,7 +238,7 @@ impl Options {
         }
     }
 
-    fn pace(&self) -> Result<LoadConfig> {
+    fn load_config(&self) -> Result<LoadConfig> {
         let pace =
             LoadConfig { rate: self.rate, timeout: *self.deadline, expected_statuses: self.expect.clone() };
         if *self.at >= *self.duration {

@@ -13,7 +13,7 @@ use crate::guard::RepairGuard;
 use crate::health::{Cancellation, HealthCheck, run_command};
 use crate::holder::{HolderWatcher, count_moves, duplicate_time, sole_holder_index};
 use crate::lab::{Lab, has_node_placeholder};
-use crate::measure::{analyze, ms, ms_since};
+use crate::measure::{analyze, duration_ms, ms_since};
 use crate::scenario::Commands;
 
 /// Interval between requests on each long-lived connection.
@@ -37,7 +37,7 @@ pub(crate) struct Drill {
     pub(crate) health: HealthCheck,
     pub(crate) cancellation: Cancellation,
     pub(crate) settle_timeout: Duration,
-    pub(crate) pace: LoadConfig,
+    pub(crate) load_config: LoadConfig,
     /// Time from the first request until the fault is injected.
     pub(crate) inject_after: Duration,
     pub(crate) duration: Duration,
@@ -86,7 +86,7 @@ struct Measurement {
     samples: Vec<Sample>,
     fault_at: Duration,
     inject_duration: Duration,
-    moves: u32,
+    vip_moves: u32,
     duplicate_time: Duration,
     long_lived: Option<LongLivedConnections>,
     holders_before: Option<Vec<String>>,
@@ -158,7 +158,7 @@ impl Drill {
         .map_err(|error| RunError::NotSettled(format!("opening long-lived connections: {error}")))?;
         let stress = CpuStress::start(self.stress_threads);
         let watcher = HolderWatcher::start(&self.health.nodes, self.health.vip, self.holder_poll_interval);
-        let load = LoadGenerator::start(&target, &self.pace)
+        let load = LoadGenerator::start(&target, &self.load_config)
             .map_err(|error| RunError::NotSettled(format!("starting clients: {error}")))?;
         let started_at = load.started_at();
         let mut is_cancelled = self.cancellation.sleep_until(started_at + self.inject_after);
@@ -181,13 +181,13 @@ impl Drill {
             return Err(RunError::Interrupted);
         }
         let holders_after = self.health.holders();
-        let [before, after] = [&holders_before, &holders_after]
+        let [holder_before, holder_after] = [&holders_before, &holders_after]
             .map(|holders| sole_holder_index(&self.health.nodes, holders.as_deref()));
         Ok(Measurement {
             samples,
             fault_at: fault_at.saturating_duration_since(started_at),
             inject_duration,
-            moves: count_moves(before, &observations, after),
+            vip_moves: count_moves(holder_before, &observations, holder_after),
             duplicate_time: duplicate_time(&observations),
             long_lived,
             holders_before,
@@ -245,21 +245,21 @@ impl Drill {
             scenario: self.scenario.clone(),
             run,
             node,
-            outage_ms: ms(stats.outage),
-            baseline_gap_ms: ms(stats.baseline),
+            outage_ms: duration_ms(stats.outage),
+            baseline_gap_ms: duration_ms(stats.baseline),
             first_fail_ms: stats.first_failure_at.map(|at| ms_since(at, measurement.fault_at)),
             recover_ms: stats.recovered_at.map(|at| ms_since(at, measurement.fault_at)),
             requests: measurement.samples.len() as u64,
-            failed: stats.failed,
+            failed: stats.failed_requests,
             failed_before: stats.failed_before_fault,
-            errors: stats.errors,
+            errors: stats.error_counts,
             holders_before: measurement.holders_before,
             holders_after: measurement.holders_after,
-            moves: has_nodes.then_some(measurement.moves),
-            duplicate_ms: has_nodes.then(|| ms(measurement.duplicate_time)),
+            moves: has_nodes.then_some(measurement.vip_moves),
+            duplicate_ms: has_nodes.then(|| duration_ms(measurement.duplicate_time)),
             long_lived: measurement.long_lived,
-            client_late_ms_max: ms(stats.max_client_delay),
-            inject_ms: ms(measurement.inject_duration),
+            client_late_ms_max: duration_ms(stats.max_client_delay),
+            inject_ms: duration_ms(measurement.inject_duration),
             healed: is_healed,
         };
         (record, measurement.samples)
@@ -267,7 +267,7 @@ impl Drill {
 }
 
 fn summarize_connections(connections: &[ConnectionOutcome], fault_at: Instant) -> LongLivedConnections {
-    let count = |predicate: fn(&ConnectionOutcome) -> bool| {
+    let count_connections = |predicate: fn(&ConnectionOutcome) -> bool| {
         u32::try_from(connections.iter().filter(|state| predicate(state)).count()).unwrap_or(u32::MAX)
     };
     let detection_delays = connections.iter().filter_map(|state| match state {
@@ -275,10 +275,10 @@ fn summarize_connections(connections: &[ConnectionOutcome], fault_at: Instant) -
         ConnectionOutcome::Alive | ConnectionOutcome::Hung => None,
     });
     LongLivedConnections {
-        alive: count(|state| *state == ConnectionOutcome::Alive),
-        reset: count(|state| matches!(state, ConnectionOutcome::Closed(_))),
-        hung: count(|state| *state == ConnectionOutcome::Hung),
-        notice_ms_max: detection_delays.max().map(ms),
+        alive: count_connections(|state| *state == ConnectionOutcome::Alive),
+        reset: count_connections(|state| matches!(state, ConnectionOutcome::Closed(_))),
+        hung: count_connections(|state| *state == ConnectionOutcome::Hung),
+        notice_ms_max: detection_delays.max().map(duration_ms),
     }
 }
 

@@ -103,8 +103,8 @@ mod tests {
     #[test]
     fn lab_file_and_command_line_use_the_same_scenario_names() {
         for scenario in Scenario::value_variants() {
-            let parsed = serde_json::from_value(scenario.name().into());
-            assert_eq!(parsed.ok(), Some(*scenario));
+            let parsed_scenario = serde_json::from_value(scenario.name().into());
+            assert_eq!(parsed_scenario.ok(), Some(*scenario));
         }
     }
 

@@ -15,12 +15,12 @@ use crate::holder::Node;
 fn start_server(dir: &Path) -> Target {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}/livez", listener.local_addr().unwrap());
-    let broken = dir.join("broken");
+    let broken_marker = dir.join("broken");
     thread::spawn(move || {
         for stream in listener.incoming() {
             let mut stream = stream.unwrap();
             let _ = stream.read(&mut [0; 4096]);
-            if !broken.exists() {
+            if !broken_marker.exists() {
                 let _ = stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n");
             }
         }
@@ -56,7 +56,11 @@ fn drill(dir: &TempDir, inject: &str, heal: &str) -> Drill {
             deadline: Instant::now() + Duration::from_mins(1),
         },
         settle_timeout: Duration::from_secs(5),
-        pace: LoadConfig { rate: 50, timeout: Duration::from_millis(200), expected_statuses: vec![200] },
+        load_config: LoadConfig {
+            rate: 50,
+            timeout: Duration::from_millis(200),
+            expected_statuses: vec![200],
+        },
         inject_after: Duration::from_millis(300),
         duration: Duration::from_millis(1500),
         holder_poll_interval: Duration::from_millis(50),
