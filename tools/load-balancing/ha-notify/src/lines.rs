@@ -120,11 +120,11 @@ impl LineReader {
             let mut fds = vec![PollFd::new(self.source.file().as_fd(), PollFlags::POLLIN)];
             let mut timeout = PollTimeout::NONE;
             if let Some(deadline) = deadline {
-                let remaining = deadline.saturating_duration_since(Instant::now());
-                if remaining.is_zero() {
+                let remaining_time = deadline.saturating_duration_since(Instant::now());
+                if remaining_time.is_zero() {
                     return Ok(false);
                 }
-                timeout = PollTimeout::try_from(remaining.as_millis() + 1).unwrap_or(PollTimeout::MAX);
+                timeout = PollTimeout::try_from(remaining_time.as_millis() + 1).unwrap_or(PollTimeout::MAX);
             } else {
                 fds.push(PollFd::new(stop.as_fd(), PollFlags::POLLIN));
             }
@@ -184,8 +184,8 @@ mod tests {
         let mut lines = LineReader::new(Source::Stdin(OwnedFd::from(reader).into()));
         let (stop, deadline) = (StopSignal::on_signals().unwrap(), Instant::now() + Duration::from_secs(2));
         for number in 0..1000 {
-            let next = lines.next_line(&stop, Some(deadline)).unwrap();
-            assert_eq!(next, ReadOutcome::Line(b"a line".to_vec()), "{number}");
+            let outcome = lines.next_line(&stop, Some(deadline)).unwrap();
+            assert_eq!(outcome, ReadOutcome::Line(b"a line".to_vec()), "{number}");
         }
     }
 

@@ -122,7 +122,7 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let mut processor = processor::EventProcessor::new(args)?;
-    let result = match args.event.iter().map(String::as_str).collect::<Vec<_>>()[..] {
+    let process_result = match args.event.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         [kind, name, state, priority] => {
             let context = "reading keepalived's arguments";
             let event = Event::from_arguments([kind, name, state, priority]).invalid(context)?;
@@ -131,7 +131,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         _ => processor.process_stream(args, out),
     };
     processor.report_counts(&args.metrics)?;
-    result?;
+    process_result?;
     processor.output_error.take().map_or(Ok(()), Err)?;
     Ok(Answer::from(!args.strict || processor.failed_hooks == 0))
 }

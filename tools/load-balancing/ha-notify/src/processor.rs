@@ -29,7 +29,7 @@ pub(crate) struct EventProcessor {
     reject_file: Option<File>,
     hooks: Vec<Hook>,
     hook_timeout: Duration,
-    flap: FlapThreshold,
+    flap_threshold: FlapThreshold,
     /// Deadline for all hooks; set after a signal.
     hooks_deadline: Option<Instant>,
     /// State of the last instance event. Initially the saved state of an instance that had not stopped.
@@ -37,9 +37,9 @@ pub(crate) struct EventProcessor {
     /// The first failure to print an event or to save the state.
     pub(crate) output_error: Option<Error>,
     pub(crate) lines_read: u64,
-    events: u64,
-    rejected: u64,
-    flaps: u64,
+    event_count: u64,
+    rejected_lines: u64,
+    flap_count: u64,
     hooks_run: u64,
     pub(crate) failed_hooks: u64,
 }
@@ -56,24 +56,24 @@ impl EventProcessor {
         let mut saved_instances = states.entries.iter().filter(|entry| entry.scope == VrrpScope::Instance);
         let last_state =
             saved_instances.find(|entry| !state::is_terminal(entry.state)).map(|entry| entry.state);
-        let reject = args.reject.as_ref().map(|path| {
-            let opened = OpenOptions::new().create(true).append(true).open(path);
-            opened.context(format!("writing {}", path.display()))
+        let reject_file = args.reject.as_ref().map(|path| {
+            let open_result = OpenOptions::new().create(true).append(true).open(path);
+            open_result.context(format!("writing {}", path.display()))
         });
         Ok(Self {
             states,
             state_file,
-            reject_file: reject.transpose()?,
+            reject_file: reject_file.transpose()?,
             hooks: args.hooks.clone(),
             hook_timeout: *args.hook_timeout,
-            flap: args.flap,
+            flap_threshold: args.flap,
             hooks_deadline: None,
             last_state,
             output_error: None,
             lines_read: 0,
-            events: 0,
-            rejected: 0,
-            flaps: 0,
+            event_count: 0,
+            rejected_lines: 0,
+            flap_count: 0,
             hooks_run: 0,
             failed_hooks: 0,
         })
@@ -122,31 +122,26 @@ impl EventProcessor {
     }
 
     /// Processes one line. Returns the state in it, or `None` if the line went to the reject file.
-    fn process_line(
-        &mut self,
-        process_line: &[u8],
-        source_name: &str,
-        out: &mut Out,
-    ) -> Result<Option<VrrpState>> {
+    fn process_line(&mut self, line: &[u8], source_name: &str, out: &mut Out) -> Result<Option<VrrpState>> {
         self.lines_read += 1;
-        let text = String::from_utf8_lossy(process_line);
-        match (text.parse::<Event>(), &mut self.reject_file) {
+        let line_text = String::from_utf8_lossy(line);
+        match (line_text.parse::<Event>(), &mut self.reject_file) {
             (Ok(event), _) => {
                 let record = self.record_event(&event, out);
                 self.run_hooks(&record);
                 Ok(Some(event.state))
             }
             (Err(parse_error), Some(reject)) => {
-                self.rejected += 1;
+                self.rejected_lines += 1;
                 let mut entry =
-                    serde_json::json!({"line": self.lines_read, "reason": parse_error.to_string(), "text": text})
+                    serde_json::json!({"line": self.lines_read, "reason": parse_error.to_string(), "text": line_text})
                         .to_string();
                 entry.push('\n');
                 reject.write_all(entry.as_bytes()).context("writing rejected lines")?;
                 Ok(None)
             }
             (Err(parse_error), None) => {
-                self.rejected += 1;
+                self.rejected_lines += 1;
                 let error =
                     Error::invalid(format!("reading {source_name} line {}", self.lines_read), parse_error);
                 Err(error.hint("--reject FILE keeps such lines and goes on"))
@@ -176,9 +171,9 @@ impl EventProcessor {
     /// Updates the state, prints the event and saves the state file. Write errors go to `output_error`, so
     /// that a full disk does not prevent a failover's hooks from running.
     fn record_event(&mut self, event: &Event, out: &mut Out) -> VrrpEvent {
-        let event = state::apply_event(&mut self.states, event, self.flap, SystemTime::now());
-        self.events += 1;
-        self.flaps += u64::from(event.flap);
+        let event = state::apply_event(&mut self.states, event, self.flap_threshold, SystemTime::now());
+        self.event_count += 1;
+        self.flap_count += u64::from(event.flap);
         if event.scope == VrrpScope::Instance {
             self.last_state = Some(event.to);
         }
@@ -204,11 +199,12 @@ impl EventProcessor {
 
     fn run_hooks(&mut self, event: &VrrpEvent) {
         for hook in self.hooks.iter().filter(|hook| hook.matches(event)) {
-            let remaining =
+            let remaining_time =
                 self.hooks_deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()));
-            let result = hook.run(event, remaining.unwrap_or(self.hook_timeout).min(self.hook_timeout));
+            let hook_result =
+                hook.run(event, remaining_time.unwrap_or(self.hook_timeout).min(self.hook_timeout));
             self.hooks_run += 1;
-            if let Err(error) = result {
+            if let Err(error) = hook_result {
                 self.failed_hooks += 1;
                 let state = keepalived::state_name(event.to);
                 cli::warn(format!("running the hook of {} {state}: {error}", event.name));
@@ -218,8 +214,11 @@ impl EventProcessor {
 
     /// Logs the counters and writes them as metrics.
     pub(crate) fn report_counts(&self, metrics: &MetricsArgs) -> Result<()> {
-        let counts = format!("{} lines: {} events, {} rejected", self.lines_read, self.events, self.rejected);
-        if self.rejected > 0 {
+        let counts = format!(
+            "{} lines: {} events, {} rejected",
+            self.lines_read, self.event_count, self.rejected_lines
+        );
+        if self.rejected_lines > 0 {
             cli::warn(counts);
         } else {
             cli::verbose(counts);
@@ -227,9 +226,9 @@ impl EventProcessor {
         #[expect(clippy::cast_precision_loss, reason = "Prometheus counts in floats")]
         let counts = [
             ("ha_notify_lines_total", "Lines read.", self.lines_read as f64),
-            ("ha_notify_events_total", "Events read.", self.events as f64),
-            ("ha_notify_rejected_total", "Lines rejected.", self.rejected as f64),
-            ("ha_notify_flaps_total", "Events of flapping instances.", self.flaps as f64),
+            ("ha_notify_events_total", "Events read.", self.event_count as f64),
+            ("ha_notify_rejected_total", "Lines rejected.", self.rejected_lines as f64),
+            ("ha_notify_flaps_total", "Events of flapping instances.", self.flap_count as f64),
             ("ha_notify_hooks_total", "Hooks run.", self.hooks_run as f64),
             ("ha_notify_failed_hooks_total", "Hooks that failed.", self.failed_hooks as f64),
         ];

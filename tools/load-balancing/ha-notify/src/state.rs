@@ -41,21 +41,21 @@ pub(crate) fn apply_event(
     now: SystemTime,
 ) -> VrrpEvent {
     let time = cli::rfc3339(now).to_string();
-    let to = resulting_state(event.state);
-    let existing =
+    let new_state = resulting_state(event.state);
+    let existing_entry =
         states.entries.iter_mut().find(|entry| entry.scope == event.scope && entry.name == event.name);
-    let (from, is_flapping) = if let Some(entry) = existing {
+    let (from, is_flapping) = if let Some(entry) = existing_entry {
         let from = entry.state;
         // Also drop timestamps in the future, which were written before the clock stepped back.
         entry
             .transitions
             .retain(|timestamp| timestamp_age(timestamp, now).is_some_and(|age| age <= HISTORY_RETENTION));
-        if from != to {
-            let surplus = (entry.transitions.len() + 1).saturating_sub(MAX_TRANSITIONS);
-            entry.transitions.drain(..surplus);
+        if from != new_state {
+            let excess_transitions = (entry.transitions.len() + 1).saturating_sub(MAX_TRANSITIONS);
+            entry.transitions.drain(..excess_transitions);
             entry.transitions.push(time.clone());
             entry.since.clone_from(&time);
-            entry.state = to;
+            entry.state = new_state;
         }
         entry.priority = event.priority;
         let is_recent =
@@ -65,7 +65,7 @@ pub(crate) fn apply_event(
         states.entries.push(VrrpEntry {
             scope: event.scope,
             name: event.name.clone(),
-            state: to,
+            state: new_state,
             priority: event.priority,
             since: time.clone(),
             transitions: Vec::new(),
@@ -110,16 +110,16 @@ fn timestamp_age(timestamp: &str, now: SystemTime) -> Option<Duration> {
 mod tests {
     use super::*;
 
-    const FLAP: FlapThreshold = FlapThreshold { count: 3, window: Duration::from_mins(1) };
+    const FLAP_THRESHOLD: FlapThreshold = FlapThreshold { count: 3, window: Duration::from_mins(1) };
 
-    fn at(seconds: u64) -> SystemTime {
+    fn time_at(seconds: u64) -> SystemTime {
         SystemTime::UNIX_EPOCH + Duration::from_secs(1_800_000_000 + seconds)
     }
 
     fn replay(states: &mut VrrpStates, events: &[(u64, &str)]) -> Vec<VrrpEvent> {
         let apply = |(seconds, state): &(u64, &str)| {
             let event = Event::from_arguments(["INSTANCE", "VI_1", state, "100"]).unwrap();
-            apply_event(states, &event, FLAP, at(*seconds))
+            apply_event(states, &event, FLAP_THRESHOLD, time_at(*seconds))
         };
         events.iter().map(apply).collect()
     }
@@ -130,8 +130,11 @@ mod tests {
             &mut VrrpStates::default(),
             &[(0, "BACKUP"), (1, "MASTER"), (2, "MASTER_RX_LOWER_PRI"), (3, "FAULT")],
         );
-        let from: Vec<_> = events.iter().map(|event| event.from).collect();
-        assert_eq!(from, [None, Some(VrrpState::Backup), Some(VrrpState::Master), Some(VrrpState::Master)]);
+        let previous_states: Vec<_> = events.iter().map(|event| event.from).collect();
+        assert_eq!(
+            previous_states,
+            [None, Some(VrrpState::Backup), Some(VrrpState::Master), Some(VrrpState::Master)]
+        );
     }
 
     #[test]
@@ -147,8 +150,8 @@ mod tests {
     fn drops_future_transitions_after_the_clock_steps_back() {
         let mut states = VrrpStates::default();
         replay(&mut states, &[(9000, "BACKUP"), (9001, "MASTER"), (9002, "BACKUP")]);
-        let after = replay(&mut states, &[(0, "MASTER")]);
-        assert!(!after[0].flap);
+        let later_events = replay(&mut states, &[(0, "MASTER")]);
+        assert!(!later_events[0].flap);
         assert_eq!(states.entries[0].transitions.len(), 1);
     }
 
@@ -161,7 +164,7 @@ mod tests {
 
     #[test]
     fn parses_and_validates_the_flap_threshold() {
-        assert_eq!("3/60s".parse(), Ok(FLAP));
+        assert_eq!("3/60s".parse(), Ok(FLAP_THRESHOLD));
         for text in ["", "4", "/60s", "4/", "0/60s", "-1/60s", "4/61m", "4/60"] {
             assert!(text.parse::<FlapThreshold>().is_err(), "{text}");
         }
