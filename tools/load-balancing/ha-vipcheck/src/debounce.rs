@@ -8,7 +8,7 @@ const MAX_STARVED_RETRIES: u32 = 5;
 /// The parts of a round's result that the debouncer needs.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Observation {
-    pub(crate) ok: bool,
+    pub(crate) is_healthy: bool,
     pub(crate) started_at: Instant,
     /// Time by which the round exceeded its deadline; `None` if it did not time out.
     pub(crate) overrun: Option<Duration>,
@@ -71,7 +71,7 @@ impl Debouncer {
     pub(crate) fn observe(&mut self, observation: Observation) -> Decision {
         if observation.is_conclusive {
             self.newest_round_at = self.newest_round_at.max(Some(observation.started_at));
-            return self.set_verdict(observation.ok);
+            return self.set_verdict(observation.is_healthy);
         }
         // Ignore a round that finishes after a newer one: its result is stale.
         if self.newest_round_at.is_some_and(|newest| observation.started_at < newest) {
@@ -81,29 +81,33 @@ impl Debouncer {
             overrun > self.max_delay
                 || self.starved_at.is_some_and(|starved_at| starved_at >= observation.started_at)
         });
-        if !observation.ok && was_starved && self.starved_retries < MAX_STARVED_RETRIES {
+        if !observation.is_healthy && was_starved && self.starved_retries < MAX_STARVED_RETRIES {
             self.starved_retries += 1;
             return Decision::Retry;
         }
         self.starved_retries = if was_starved { self.starved_retries } else { 0 };
         self.newest_round_at = Some(observation.started_at);
-        if self.verdict == Some(observation.ok) {
+        if self.verdict == Some(observation.is_healthy) {
             self.contrary_rounds = 0;
             return Decision::Unchanged;
         }
         self.contrary_rounds += 1;
         let threshold = match self.verdict {
             None => 1,
-            Some(_) if observation.ok => self.rise,
+            Some(_) if observation.is_healthy => self.rise,
             Some(_) => self.fall,
         };
-        if self.contrary_rounds >= threshold { self.set_verdict(observation.ok) } else { Decision::Unchanged }
+        if self.contrary_rounds >= threshold {
+            self.set_verdict(observation.is_healthy)
+        } else {
+            Decision::Unchanged
+        }
     }
 
     fn set_verdict(&mut self, ok: bool) -> Decision {
         self.contrary_rounds = 0;
-        let previous = self.verdict.replace(ok);
-        if previous == Some(ok) { Decision::Unchanged } else { Decision::Change(ok) }
+        let previous_verdict = self.verdict.replace(ok);
+        if previous_verdict == Some(ok) { Decision::Unchanged } else { Decision::Change(ok) }
     }
 }
 
@@ -117,8 +121,8 @@ mod tests {
         (Debouncer::new(2, 3, 25 * MS, verdict), Instant::now())
     }
 
-    fn round(ok: bool, started_at: Instant) -> Observation {
-        Observation { ok, started_at, overrun: None, is_conclusive: false }
+    fn round(is_healthy: bool, started_at: Instant) -> Observation {
+        Observation { is_healthy, started_at, overrun: None, is_conclusive: false }
     }
 
     fn timed_out(started_at: Instant, overrun: Duration) -> Observation {
@@ -150,9 +154,9 @@ mod tests {
     #[test]
     fn conclusive_result_changes_the_verdict_at_once() {
         let (mut debouncer, start) = new_debouncer(Some(true));
-        let dead = Observation { is_conclusive: true, ..round(false, start) };
-        assert_eq!(debouncer.observe(dead), Decision::Change(false));
-        assert_eq!(debouncer.observe(dead), Decision::Unchanged);
+        let conclusive_failure = Observation { is_conclusive: true, ..round(false, start) };
+        assert_eq!(debouncer.observe(conclusive_failure), Decision::Change(false));
+        assert_eq!(debouncer.observe(conclusive_failure), Decision::Unchanged);
     }
 
     #[test]

@@ -215,14 +215,14 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
     if let Some(file) = &args.track_file {
         return watch::run(args, checker, file, out);
     }
-    let result = checker.run_round(deadline)?;
+    let round_result = checker.run_round(deadline)?;
     if let Some(limit) = args.cert_warn {
-        warn_about_expiring_certs(&result.verdict, *limit);
+        warn_about_expiring_certs(&round_result.verdict, *limit);
     }
     if !args.quiet {
-        out.emit(&result.verdict)?;
+        out.emit(&round_result.verdict)?;
     }
-    Ok(Answer::from(result.verdict.ok))
+    Ok(Answer::from(round_result.verdict.ok))
 }
 
 fn warn_about_expiring_certs(verdict: &load_balancing_records::VipCheck, limit: Duration) {

@@ -14,7 +14,7 @@ const MAX_PIDFILE_BYTES: u64 = 4096;
 #[derive(Debug)]
 pub(crate) struct ProcessTracker {
     pidfile: PathBuf,
-    tracked: Vec<TrackedProcess>,
+    tracked_processes: Vec<TrackedProcess>,
 }
 
 #[derive(Debug)]
@@ -27,23 +27,27 @@ struct TrackedProcess {
 
 impl ProcessTracker {
     pub(crate) fn new(pidfile: &Path) -> Self {
-        let mut processes = Self { pidfile: pidfile.to_owned(), tracked: Vec::new() };
+        let mut processes = Self { pidfile: pidfile.to_owned(), tracked_processes: Vec::new() };
         processes.refresh();
         processes
     }
 
     /// Drops processes that have exited and starts tracking new ones. Returns whether any had exited.
     pub(crate) fn refresh(&mut self) -> bool {
-        let previous_count = self.tracked.len();
-        self.tracked.retain(|process| is_running(&process.fd));
-        let any_exited = self.tracked.len() < previous_count;
-        let text = files::read(&self.pidfile, MAX_PIDFILE_BYTES).unwrap_or_default();
-        for pid in parse_pids(&String::from_utf8_lossy(&text)) {
+        let previous_count = self.tracked_processes.len();
+        self.tracked_processes.retain(|process| is_running(&process.fd));
+        let any_exited = self.tracked_processes.len() < previous_count;
+        let pidfile_bytes = files::read(&self.pidfile, MAX_PIDFILE_BYTES).unwrap_or_default();
+        for pid in parse_pids(&String::from_utf8_lossy(&pidfile_bytes)) {
             self.track(pid, true);
         }
         // Track the workers too: a worker's exit is visible long before the master reacts to it.
-        let masters: Vec<_> =
-            self.tracked.iter().filter(|process| process.is_listed).map(|process| process.pid).collect();
+        let masters: Vec<_> = self
+            .tracked_processes
+            .iter()
+            .filter(|process| process.is_listed)
+            .map(|process| process.pid)
+            .collect();
         for master in masters {
             let children = fs::read_to_string(format!("/proc/{master}/task/{master}/children"));
             for child in parse_pids(&children.unwrap_or_default()) {
@@ -55,22 +59,22 @@ impl ProcessTracker {
 
     /// Returns whether any process listed in the PID file is running.
     pub(crate) fn is_alive(&self) -> bool {
-        self.tracked.iter().any(|process| process.is_listed)
+        self.tracked_processes.iter().any(|process| process.is_listed)
     }
 
     /// Returns the pidfds. Each becomes readable when its process exits.
     pub(crate) fn fds(&self) -> impl Iterator<Item = BorrowedFd<'_>> {
-        self.tracked.iter().map(|process| process.fd.as_fd())
+        self.tracked_processes.iter().map(|process| process.fd.as_fd())
     }
 
     fn track(&mut self, pid: i32, is_listed: bool) {
-        if let Some(process) = self.tracked.iter_mut().find(|process| process.pid == pid) {
+        if let Some(process) = self.tracked_processes.iter_mut().find(|process| process.pid == pid) {
             process.is_listed |= is_listed;
             return;
         }
         let fd = Pid::from_raw(pid).and_then(|pid| pidfd_open(pid, PidfdFlags::empty()).ok());
         if let Some(fd) = fd.filter(is_running) {
-            self.tracked.push(TrackedProcess { pid, fd, is_listed });
+            self.tracked_processes.push(TrackedProcess { pid, fd, is_listed });
         }
     }
 }
@@ -124,8 +128,8 @@ mod tests {
         let mut worker = Command::new("sleep").arg("60").spawn().unwrap();
         // /proc lists children under the thread that spawned them. The tracker reads only the main thread's
         // list, and tests run on other threads.
-        let listed = fs::read_to_string(format!("/proc/{0}/task/{0}/children", std::process::id()));
-        let expected = 1 + parse_pids(&listed.unwrap_or_default()).count();
+        let children_list = fs::read_to_string(format!("/proc/{0}/task/{0}/children", std::process::id()));
+        let expected = 1 + parse_pids(&children_list.unwrap_or_default()).count();
         assert_eq!(ProcessTracker::new(&file).fds().count(), expected);
         worker.kill().unwrap();
         worker.wait().unwrap();

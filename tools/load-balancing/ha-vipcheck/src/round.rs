@@ -95,8 +95,8 @@ impl Checker {
 fn check_maintenance(file: &std::path::Path) -> Check {
     let check = passed_check("maintenance", Instant::now());
     if file.exists() {
-        let text = format!("{} exists", file.display());
-        mark_failed(check, None, "maintenance", Some(text))
+        let message = format!("{} exists", file.display());
+        mark_failed(check, None, "maintenance", Some(message))
     } else {
         check
     }

@@ -52,8 +52,8 @@ impl TrackFile {
     pub(crate) fn heartbeat(&self, ok: bool) -> files::Result<()> {
         // Write only if needed: keepalived rereads the file whenever a writer closes it, but ignores readers.
         let is_current = fs::read(&self.path).is_ok_and(|content| content == file_content(ok));
-        let (now, follow) = (TimeSpec::UTIME_NOW, UtimensatFlags::FollowSymlink);
-        if is_current && utimensat(AT_FDCWD, &self.path, &now, &now, follow).is_ok() {
+        let (now, follow_symlinks) = (TimeSpec::UTIME_NOW, UtimensatFlags::FollowSymlink);
+        if is_current && utimensat(AT_FDCWD, &self.path, &now, &now, follow_symlinks).is_ok() {
             return Ok(());
         }
         self.write(ok)
@@ -124,16 +124,16 @@ mod tests {
     fn heartbeat_restores_a_deleted_truncated_or_overwritten_file() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("t");
-        let track = TrackFile::new(&path);
-        track.heartbeat(true).unwrap();
+        let track_file = TrackFile::new(&path);
+        track_file.heartbeat(true).unwrap();
         for damage in ["", "garbage", "1\n"] {
             fs::write(&path, damage).unwrap();
-            track.heartbeat(true).unwrap();
-            assert_eq!(track.read_verdict(), Some(true));
+            track_file.heartbeat(true).unwrap();
+            assert_eq!(track_file.read_verdict(), Some(true));
         }
         fs::remove_file(&path).unwrap();
-        track.heartbeat(false).unwrap();
-        assert_eq!(track.read_verdict(), Some(false));
+        track_file.heartbeat(false).unwrap();
+        assert_eq!(track_file.read_verdict(), Some(false));
         assert_eq!(fs::read(&path).unwrap(), b"1\n");
     }
 
@@ -141,10 +141,10 @@ mod tests {
     fn heartbeat_updates_the_modification_time() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("t");
-        let track = TrackFile::new(&path);
-        track.write(true).unwrap();
+        let track_file = TrackFile::new(&path);
+        track_file.write(true).unwrap();
         backdate(&path, Duration::from_mins(1));
-        track.heartbeat(true).unwrap();
+        track_file.heartbeat(true).unwrap();
         assert!(check_freshness(&path, Duration::from_secs(3), deadline()).ok);
     }
 
@@ -169,8 +169,8 @@ mod tests {
         for ahead in [false, true] {
             fs::write(&path, "0\n").unwrap();
             let hour = Duration::from_hours(1);
-            let stepped = if ahead { SystemTime::now() + hour } else { SystemTime::now() - hour };
-            fs::File::open(&path).unwrap().set_modified(stepped).unwrap();
+            let stepped_mtime = if ahead { SystemTime::now() + hour } else { SystemTime::now() - hour };
+            fs::File::open(&path).unwrap().set_modified(stepped_mtime).unwrap();
             assert_eq!(
                 check_freshness(&path, Duration::from_secs(3), deadline()).error.as_deref(),
                 Some("stale")
@@ -180,7 +180,10 @@ mod tests {
                 move || {
                     thread::sleep(Duration::from_millis(60));
                     // The writer's timestamps are still off by an hour.
-                    fs::File::open(&path).unwrap().set_modified(stepped + Duration::from_millis(60)).unwrap();
+                    fs::File::open(&path)
+                        .unwrap()
+                        .set_modified(stepped_mtime + Duration::from_millis(60))
+                        .unwrap();
                 }
             });
             assert!(check_freshness(&path, Duration::from_secs(3), deadline()).ok);

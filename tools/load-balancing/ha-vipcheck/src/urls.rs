@@ -23,7 +23,7 @@ pub(crate) struct UrlChecker {
 #[derive(Debug)]
 struct NamedUrl {
     name: String,
-    text: String,
+    url_text: String,
     target: Target,
 }
 
@@ -46,19 +46,23 @@ impl UrlChecker {
             }
             None => Trust::Insecure,
         };
-        let url = |name: String, text: String| {
+        let build_url = |name: String, text: String| {
             let target = Target::new(&text, &trust, args.server_name.as_deref(), deadline);
             // A single check makes a full TLS handshake like a new client; `--watch` may resume its session.
             let target = target.context(format!("reading {text}"))?;
-            Ok(NamedUrl { name, target: if args.watch { target } else { target.without_resumption() }, text })
+            Ok(NamedUrl {
+                name,
+                target: if args.watch { target } else { target.without_resumption() },
+                url_text: text,
+            })
         };
-        let name = |n: usize| if n == 0 { "local".to_owned() } else { format!("url-{}", n + 1) };
+        let check_name = |n: usize| if n == 0 { "local".to_owned() } else { format!("url-{}", n + 1) };
         let urls: cli::Result<Vec<_>> =
-            args.urls.iter().enumerate().map(|(n, text)| url(name(n), text.clone())).collect();
+            args.urls.iter().enumerate().map(|(n, text)| build_url(check_name(n), text.clone())).collect();
         let vip_url = match (args.vip, args.urls.first()) {
             (Some(address), Some(first)) => {
                 let url_at_vip = probe::url_with_address(first, address).context("reading --url")?;
-                Some(url("vip".into(), url_at_vip)?)
+                Some(build_url("vip".into(), url_at_vip)?)
             }
             _ => None,
         };
@@ -69,13 +73,13 @@ impl UrlChecker {
         let urls: Vec<_> = self.urls.iter().chain(self.vip_url.iter().filter(|_| is_vip_local)).collect();
         let check_url = |url: &NamedUrl| {
             let reply = url.target.get(deadline);
-            evaluate_reply(&url.name, &url.text, &reply, &self.expected_statuses, SystemTime::now())
+            evaluate_reply(&url.name, &url.url_text, &reply, &self.expected_statuses, SystemTime::now())
         };
-        let Some((first, others)) = urls.split_first() else { return Vec::new() };
+        let Some((first_url, other_urls)) = urls.split_first() else { return Vec::new() };
         thread::scope(|scope| {
-            let others: Vec<_> = others.iter().map(|url| scope.spawn(|| check_url(url))).collect();
-            let mut results = vec![check_url(first)];
-            results.extend(others.into_iter().filter_map(|handle| handle.join().ok()));
+            let other_urls: Vec<_> = other_urls.iter().map(|url| scope.spawn(|| check_url(url))).collect();
+            let mut results = vec![check_url(first_url)];
+            results.extend(other_urls.into_iter().filter_map(|handle| handle.join().ok()));
             results
         })
     }

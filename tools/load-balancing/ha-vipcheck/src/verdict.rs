@@ -22,23 +22,25 @@ pub(crate) fn first_failure(
     api_down: ApiDownPolicy,
 ) -> Option<FailureReason> {
     let tolerate_api_down = api_down == ApiDownPolicy::Ok;
-    let failed = local_checks.iter().find(|check| !check.ok);
-    let failed = failed.or_else(|| {
+    let failed_check = local_checks.iter().find(|check| !check.ok);
+    let failed_check = failed_check.or_else(|| {
         haproxy.filter(|check| {
             let is_tolerated = tolerate_api_down && check.phase.as_deref() == Some("servers");
             !(check.ok || is_tolerated)
         })
     });
-    if failed.is_some() {
-        return failed.map(failure_reason);
+    if failed_check.is_some() {
+        return failed_check.map(failure_reason);
     }
     let is_failure = |result: &&UrlResult| {
         !(result.check.ok || tolerate_api_down && is_backend_failure(result, haproxy.is_some()))
     };
-    let (vip, local): (Vec<_>, Vec<_>) = urls.iter().partition(|result| result.check.name == "vip");
-    let any_url_passed = accept_any_url && local.iter().any(|result| !is_failure(result));
-    let failed = local.into_iter().filter(|_| !any_url_passed).chain(vip).find(is_failure);
-    failed.map(|result| failure_reason(&result.check))
+    let (vip_results, local_results): (Vec<_>, Vec<_>) =
+        urls.iter().partition(|result| result.check.name == "vip");
+    let any_url_passed = accept_any_url && local_results.iter().any(|result| !is_failure(result));
+    let failed_url =
+        local_results.into_iter().filter(|_| !any_url_passed).chain(vip_results).find(is_failure);
+    failed_url.map(|result| failure_reason(&result.check))
 }
 
 /// Returns whether a URL failed because of the API servers while the balancer itself works.
@@ -107,12 +109,15 @@ mod tests {
             let urls = [url("local", phase, Some(cause))];
             assert_eq!(reason(&urls, false, ApiDownPolicy::Ok).is_none(), is_tolerated, "{phase} {cause:?}");
         }
-        let (alive, silent) =
+        let (responsive_haproxy, timed_out_urls) =
             (check("haproxy", "servers", Some("too-few")), [url("local", "tls", Some(Cause::Timeout))]);
-        assert_eq!(first_failure(&[], Some(&alive), &silent, false, ApiDownPolicy::Ok), None);
-        let dead = check("haproxy", "connect", Some("missing"));
         assert_eq!(
-            first_failure(&[], Some(&dead), &[], false, ApiDownPolicy::Ok).unwrap().reason,
+            first_failure(&[], Some(&responsive_haproxy), &timed_out_urls, false, ApiDownPolicy::Ok),
+            None
+        );
+        let dead_haproxy = check("haproxy", "connect", Some("missing"));
+        assert_eq!(
+            first_failure(&[], Some(&dead_haproxy), &[], false, ApiDownPolicy::Ok).unwrap().reason,
             "haproxy:connect"
         );
     }

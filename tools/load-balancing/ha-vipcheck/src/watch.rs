@@ -48,9 +48,9 @@ struct Watcher<'a> {
 #[derive(Default)]
 struct Counts {
     rounds: u64,
-    failed: u64,
-    late: u64,
-    changes: u64,
+    failed_rounds: u64,
+    starved_rounds: u64,
+    verdict_changes: u64,
 }
 
 /// Runs the watch loop until a termination signal arrives.
@@ -131,8 +131,8 @@ impl Watcher<'_> {
                 }
             }
             halfway_at = halfway_at.filter(|_| self.rounds_in_flight > 0);
-            for due in [&mut retry_at, &mut halfway_at] {
-                if due.take_if(|due| now >= *due).is_some() {
+            for due_at in [&mut retry_at, &mut halfway_at] {
+                if due_at.take_if(|due_at| now >= *due_at).is_some() {
                     self.start_round();
                 }
             }
@@ -155,9 +155,9 @@ impl Watcher<'_> {
         ];
         let pidfds = self.processes.iter().flat_map(ProcessTracker::fds);
         fds.extend(pidfds.map(|fd| PollFd::new(fd, PollFlags::POLLIN)));
-        let remaining = until.saturating_duration_since(Instant::now());
+        let remaining_time = until.saturating_duration_since(Instant::now());
         // Round up to avoid busy-looping through the last millisecond.
-        let timeout_ms = if remaining.is_zero() { 0 } else { remaining.as_millis() + 1 };
+        let timeout_ms = if remaining_time.is_zero() { 0 } else { remaining_time.as_millis() + 1 };
         let _ = poll(&mut fds, PollTimeout::try_from(timeout_ms).unwrap_or(PollTimeout::MAX));
         fds[2..].iter().any(|fd| fd.any().unwrap_or(false))
     }
@@ -220,16 +220,16 @@ impl Watcher<'_> {
         if !is_process_exit {
             self.rounds_in_flight = self.rounds_in_flight.saturating_sub(1);
             self.counts.rounds += 1;
-            self.counts.failed += u64::from(!verdict.ok);
+            self.counts.failed_rounds += u64::from(!verdict.ok);
         }
-        let observation = Observation { ok: verdict.ok, started_at, overrun, is_conclusive };
+        let observation = Observation { is_healthy: verdict.ok, started_at, overrun, is_conclusive };
         let (ok, reason) = (verdict.ok, verdict.reason.clone());
         let decision = self.debouncer.observe(observation);
         match decision {
             Decision::Unchanged => {}
-            Decision::Retry => self.counts.late += 1,
+            Decision::Retry => self.counts.starved_rounds += 1,
             Decision::Change(ok) => {
-                self.counts.changes += 1;
+                self.counts.verdict_changes += 1;
                 self.write_verdict(ok);
                 if !self.args.quiet {
                     // Keep watching even if the output cannot be written, as on a full disk.
@@ -247,14 +247,14 @@ impl Watcher<'_> {
     }
 
     fn write_verdict(&mut self, ok: bool) {
-        let result = self.track_file.write(ok);
-        self.warn_once_on_error(&result);
+        let write_result = self.track_file.write(ok);
+        self.warn_once_on_error(&write_result);
     }
 
     fn heartbeat(&mut self) {
         if let Some(ok) = self.debouncer.verdict() {
-            let result = self.track_file.heartbeat(ok);
-            self.warn_once_on_error(&result);
+            let heartbeat_result = self.track_file.heartbeat(ok);
+            self.warn_once_on_error(&heartbeat_result);
         }
     }
 
@@ -269,16 +269,20 @@ impl Watcher<'_> {
     }
 
     fn report_counts(&self) -> cli::Result<()> {
-        let Counts { rounds, failed, late, changes } = self.counts;
+        let Counts { rounds, failed_rounds, starved_rounds, verdict_changes } = self.counts;
         cli::verbose(format!(
-            "{rounds} rounds, {failed} failed, {late} of them while kept from running, {changes} changes"
+            "{rounds} rounds, {failed_rounds} failed, {starved_rounds} of them while kept from running, {verdict_changes} changes"
         ));
         #[expect(clippy::cast_precision_loss, reason = "Prometheus values are floats")]
         self.args.metrics.write(&[
             ("bareplane_vipcheck_rounds_total", "Rounds of checks made", rounds as f64),
-            ("bareplane_vipcheck_failed_total", "Rounds that failed", failed as f64),
-            ("bareplane_vipcheck_late_total", "Rounds not counted because the watcher was late", late as f64),
-            ("bareplane_vipcheck_changes_total", "Changes of the result", changes as f64),
+            ("bareplane_vipcheck_failed_total", "Rounds that failed", failed_rounds as f64),
+            (
+                "bareplane_vipcheck_late_total",
+                "Rounds not counted because the watcher was late",
+                starved_rounds as f64,
+            ),
+            ("bareplane_vipcheck_changes_total", "Changes of the result", verdict_changes as f64),
         ])
     }
 }
