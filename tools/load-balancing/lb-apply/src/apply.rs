@@ -13,23 +13,23 @@ use crate::validate::{self, Daemon, ValidationError};
 use crate::{ApplyArgs, guard, input, rendered};
 
 pub(crate) fn run(args: &ApplyArgs, stop: &StopSignal, out: &mut Out) -> cli::Result {
-    let mut file_set = input::read(&args.input.input, args.input.node.as_deref())?;
+    let mut file_set = input::read_file_set(&args.input.input, args.input.node.as_deref())?;
     let tree = args.location.tree(&file_set.node)?;
     let mut job = Job::open(tree, &args.location, &args.service, stop, out)?;
-    let recovered = job.recover()?;
+    let recovered_changes = job.recover()?;
     let other_node_findings =
         if args.input.force { Vec::new() } else { rendered::other_node_findings(&job.tree, &file_set)? };
     if !other_node_findings.is_empty() {
-        recovered.iter().try_for_each(|rollback| job.report_rollback(rollback))?;
+        recovered_changes.iter().try_for_each(|rollback| job.report_rollback(rollback))?;
         return job.steps.out.emit_findings(other_node_findings);
     }
-    let stale = rendered::find_stale_files(&job.tree, &mut file_set, args.input.prune)?;
+    let stale_findings = rendered::find_stale_files(&job.tree, &mut file_set, args.input.prune)?;
     let plan = job.tree.plan(&file_set.files).context("comparing")?;
-    if install(&mut job, args, &file_set, &plan, &recovered)? == Answer::No {
+    if install(&mut job, args, &file_set, &plan, &recovered_changes)? == Answer::No {
         return Ok(Answer::No);
     }
-    job.pending.set(false);
-    plan_apply::report_remaining(plan.changes().count(), &stale, job.steps.out)
+    job.pending_reload.set(false);
+    plan_apply::report_remaining(plan.changes().count(), &stale_findings, job.steps.out)
 }
 
 fn install(
@@ -40,20 +40,21 @@ fn install(
     recovered: &[RevertedChange],
 ) -> cli::Result {
     let all_paths = file_set.files.iter().map(|file| file.path().to_owned());
-    let outdated: Vec<PathBuf> =
-        all_paths.filter(|path| job.pending.is_set() || job.service.is_outdated(&job.tree, path)).collect();
-    if job.pending.is_set() && !job.service.can_reload() {
+    let outdated_paths: Vec<PathBuf> = all_paths
+        .filter(|path| job.pending_reload.is_set() || job.service.is_outdated(&job.tree, path))
+        .collect();
+    if job.pending_reload.is_set() && !job.service.can_reload() {
         cli::warn_with_hint(
             "an earlier run restored files without a reload",
             "reload haproxy and keepalived",
         );
     }
-    if plan.is_empty() && recovered.is_empty() && outdated.is_empty() {
+    if plan.is_empty() && recovered.is_empty() && outdated_paths.is_empty() {
         return Ok(Answer::Yes);
     }
     job.steps.done("lock")?;
     let mut paths: Vec<PathBuf> = plan.contents().map(|(path, _)| path.to_owned()).collect();
-    paths.extend(outdated);
+    paths.extend(outdated_paths);
     for rollback in recovered {
         job.report_rollback(rollback)?;
         paths.extend(rollback.paths.iter().cloned());
@@ -89,19 +90,19 @@ fn install(
 
 /// Copies each new configuration to a private directory and has its daemon validate it.
 fn stage_and_validate(job: &mut Job, plan: &Plan) -> cli::Result<()> {
-    let scratch = job.writer.create_scratch_dir().context("staging")?;
-    let mut staged = Vec::new();
+    let scratch_dir = job.writer.create_scratch_dir().context("staging")?;
+    let mut staged_configs = Vec::new();
     for (number, (path, content)) in plan.contents().enumerate() {
         if let (Some(daemon), Some(content)) = (Daemon::for_config(path), content) {
-            let copy = scratch.join(format!("{number}-{}", daemon.config_file_name()));
-            files::replace(&copy, content, &Attributes::mode(0o600)).context("staging")?;
-            staged.push((daemon, path, copy));
+            let staged_path = scratch_dir.join(format!("{number}-{}", daemon.config_file_name()));
+            files::replace(&staged_path, content, &Attributes::mode(0o600)).context("staging")?;
+            staged_configs.push((daemon, path, staged_path));
         }
     }
     job.steps.done("stage")?;
     let mut errors: Vec<String> = Vec::new();
-    for (daemon, path, copy) in &staged {
-        match validate::check(*daemon, copy) {
+    for (daemon, path, staged_path) in &staged_configs {
+        match validate::validate_config(*daemon, staged_path) {
             Ok(()) => {}
             Err(ValidationError::CannotRun(error)) => {
                 let is_not_installed = error.source.kind() == std::io::ErrorKind::NotFound;
@@ -118,11 +119,11 @@ fn stage_and_validate(job: &mut Job, plan: &Plan) -> cli::Result<()> {
                 });
             }
             Err(ValidationError::Rejected(reasons)) => {
-                errors.extend(reasons.iter().map(|reason| with_real_path(reason, copy, path)));
+                errors.extend(reasons.iter().map(|reason| with_real_path(reason, staged_path, path)));
             }
         }
     }
-    let _ = std::fs::remove_dir_all(&scratch);
+    let _ = std::fs::remove_dir_all(&scratch_dir);
     if !errors.is_empty() {
         job.steps.failed("validate", "validate")?;
         let lacks_ca = errors.iter().any(|reason| reason.contains("ca-file"));
@@ -155,11 +156,11 @@ fn install_and_verify(
         guard::start(id, timeout, args, &job.writer)?;
         job.steps.done("guard")?;
     }
-    let installed = job.writer.install(id, plan);
-    if installed.is_err() {
+    let install_result = job.writer.install(id, plan);
+    if install_result.is_err() {
         job.steps.failed("install", "install")?;
     }
-    installed.context("installing")?;
+    install_result.context("installing")?;
     plan.changes().try_for_each(|change| job.steps.out.emit(change))?;
     job.steps.done("install")?;
     if !job.reload_and_verify(paths)? {

@@ -35,9 +35,9 @@ impl<'a> StepDeadline<'a> {
             let grace_period = if self.is_rollback { ROLLBACK_GRACE_PERIOD } else { Duration::ZERO };
             self.expires_at = self.expires_at.min(Instant::now() + grace_period);
         }
-        let remaining = self.remaining();
-        thread::sleep(POLL_INTERVAL.min(remaining));
-        !remaining.is_zero()
+        let remaining_time = self.remaining();
+        thread::sleep(POLL_INTERVAL.min(remaining_time));
+        !remaining_time.is_zero()
     }
 
     /// Returns the time until the deadline.

@@ -103,8 +103,8 @@ pub(crate) fn watch(
     } else {
         cli::warn(format!("change {id} was not confirmed within {}", cli::Duration::from(timeout)));
     }
-    let pending = PendingReload::new(&tree, location)?;
-    Job { tree, writer, service, stop, steps: StepReporter::new(out), pending }.roll_back(id)
+    let pending_reload = PendingReload::new(&tree, location)?;
+    Job { tree, writer, service, stop, steps: StepReporter::new(out), pending_reload }.roll_back(id)
 }
 
 /// The period in which a change must be confirmed. It restarts when the verification ends; before that, it

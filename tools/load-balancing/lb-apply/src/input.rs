@@ -18,7 +18,7 @@ pub(crate) struct FileSet {
 /// Reads the files of one node and skips records of other types.
 ///
 /// One invalid record rejects the whole input, so that a partly corrupt set is never partly installed.
-pub(crate) fn read(input: &Input, node: Option<&str>) -> cli::Result<FileSet> {
+pub(crate) fn read_file_set(input: &Input, node: Option<&str>) -> cli::Result<FileSet> {
     let context = format!("reading {input}");
     let mut records = Vec::new();
     for record in input.records::<serde_json::Value>()? {
@@ -40,10 +40,10 @@ pub(crate) fn read(input: &Input, node: Option<&str>) -> cli::Result<FileSet> {
 /// Selects the files of one node. `Err` holds a message and a hint.
 fn select_node_files(records: &[FileRecord], node: Option<&str>) -> Result<FileSet, (String, String)> {
     let nodes: BTreeSet<_> = records.iter().filter_map(|file| file.node.as_deref()).collect();
-    let names = nodes.iter().copied().collect::<Vec<_>>().join(", ");
+    let node_names = nodes.iter().copied().collect::<Vec<_>>().join(", ");
     if node.is_none() && nodes.len() > 1 {
         let hint = "choose one with --node NAME".to_owned();
-        return Err((format!("files of several nodes: {names}"), hint));
+        return Err((format!("files of several nodes: {node_names}"), hint));
     }
     let is_for_node =
         |file: &&FileRecord| node.is_none() || file.node.is_none() || file.node.as_deref() == node;
@@ -61,7 +61,9 @@ fn select_node_files(records: &[FileRecord], node: Option<&str>) -> Result<FileS
     match (files.is_empty(), nodes.is_empty()) {
         (false, _) => Ok(FileSet { node, files, rendered_for }),
         (true, true) => Err(("no file records".to_owned(), "`lb-render --json` prints them".to_owned())),
-        (true, false) => Err((format!("no file records for {node}"), format!("there are some for {names}"))),
+        (true, false) => {
+            Err((format!("no file records for {node}"), format!("there are some for {node_names}")))
+        }
     }
 }
 
@@ -100,12 +102,12 @@ mod tests {
 
     #[test]
     fn rejects_a_wrong_checksum_an_invalid_mode_and_an_unsafe_path() {
-        let mut damaged = file(None, "/etc/f", "x");
-        damaged.content.push('y');
-        assert!(validation_error(&damaged).unwrap().contains("SHA-256"));
+        let mut damaged_record = file(None, "/etc/f", "x");
+        damaged_record.content.push('y');
+        assert!(validation_error(&damaged_record).unwrap().contains("SHA-256"));
         for mode in ["rw", "", "0o644", "17777"] {
-            let invalid = FileRecord { mode: mode.to_owned(), ..file(None, "/etc/f", "x") };
-            assert!(validation_error(&invalid).unwrap().contains("octal"), "{mode}");
+            let invalid_record = FileRecord { mode: mode.to_owned(), ..file(None, "/etc/f", "x") };
+            assert!(validation_error(&invalid_record).unwrap().contains("octal"), "{mode}");
         }
         for path in ["etc/f", "", "/etc/../f"] {
             assert!(validation_error(&file(None, path, "x")).unwrap().contains("absolute"), "{path}");
@@ -116,8 +118,9 @@ mod tests {
     fn files_of_several_nodes_require_a_node_name() {
         let records = [file(Some("lb1"), "/f", "1"), file(Some("lb2"), "/f", "2"), file(None, "/g", "3")];
         assert!(select_node_files(&records, None).is_err());
-        let set = select_node_files(&records, Some("lb2")).unwrap_or_else(|(reason, _)| panic!("{reason}"));
-        assert_eq!((set.node.as_str(), set.files.len()), ("lb2", 2));
+        let file_set =
+            select_node_files(&records, Some("lb2")).unwrap_or_else(|(reason, _)| panic!("{reason}"));
+        assert_eq!((file_set.node.as_str(), file_set.files.len()), ("lb2", 2));
         assert!(select_node_files(&records[..2], Some("lb3")).is_err());
     }
 

@@ -18,7 +18,7 @@ pub(crate) struct Job<'a> {
     pub(crate) service: &'a Service,
     pub(crate) stop: &'a StopSignal,
     pub(crate) steps: StepReporter<'a>,
-    pub(crate) pending: PendingReload,
+    pub(crate) pending_reload: PendingReload,
 }
 
 /// Acquires the tree's lock. Reports a failed `lock` step if another process holds it.
@@ -27,11 +27,11 @@ pub(crate) fn lock(
     location: &LocationArgs,
     steps: &mut StepReporter,
 ) -> cli::Result<TreeWriter> {
-    let opened = location.open(tree);
-    if let Err(file_transaction::Error::Files(files::Error::Locked { .. })) = &opened {
+    let open_result = location.open(tree);
+    if let Err(file_transaction::Error::Files(files::Error::Locked { .. })) = &open_result {
         steps.failed("lock", "locked")?;
     }
-    opened.context("locking")
+    open_result.context("locking")
 }
 
 impl<'a> Job<'a> {
@@ -45,14 +45,14 @@ impl<'a> Job<'a> {
     ) -> cli::Result<Self> {
         let mut steps = StepReporter::new(out);
         let writer = lock(&tree, location, &mut steps)?;
-        let pending = PendingReload::new(&tree, location)?;
-        Ok(Self { tree, writer, service, stop, steps, pending })
+        let pending_reload = PendingReload::new(&tree, location)?;
+        Ok(Self { tree, writer, service, stop, steps, pending_reload })
     }
 
     /// Records that the daemons have to reload, before their files are restored.
     pub(crate) fn mark_reload_pending(&self) {
         if self.service.can_reload() {
-            self.pending.set(true);
+            self.pending_reload.set(true);
         }
     }
 
@@ -61,16 +61,16 @@ impl<'a> Job<'a> {
         if self.tree.unfinished_change_id().is_ok_and(|id| id.is_some()) {
             self.mark_reload_pending();
         }
-        let recovered = self.writer.recover();
-        if recovered.as_ref().is_ok_and(|rollbacks| !rollbacks.is_empty()) {
+        let recover_result = self.writer.recover();
+        if recover_result.as_ref().is_ok_and(|rollbacks| !rollbacks.is_empty()) {
             self.mark_reload_pending();
         }
-        if let Err(error @ file_transaction::Error::Unconfirmed(_)) = &recovered {
+        if let Err(error @ file_transaction::Error::Unconfirmed(_)) = &recover_result {
             self.steps.failed("lock", "unconfirmed")?;
             let hint = "`lb-apply confirm` keeps it, `lb-apply undo` reverts it";
             return Err(Error::unavailable("locking", error).hint(hint));
         }
-        recovered.context("recovering")
+        recover_result.context("recovering")
     }
 
     /// Prints the changes of a rollback, and warns about files that were skipped because another program
@@ -102,14 +102,15 @@ impl<'a> Job<'a> {
 
     fn report_step(&mut self, step: &str, context: &str, errors: &[String]) -> cli::Result<bool> {
         errors.iter().for_each(|error| cli::warn(format!("{context}: {error}")));
-        let result = if errors.is_empty() { self.steps.done(step) } else { self.steps.failed(step, step) };
-        result.map(|()| errors.is_empty())
+        let report_result =
+            if errors.is_empty() { self.steps.done(step) } else { self.steps.failed(step, step) };
+        report_result.map(|()| errors.is_empty())
     }
 
     /// Restores the old files, reloads and verifies. Output comes last, so that a failing standard output
     /// cannot interrupt the rollback.
     pub(crate) fn roll_back(&mut self, id: u64) -> cli::Result {
-        let was_pending = self.pending.is_set();
+        let was_pending = self.pending_reload.is_set();
         self.mark_reload_pending();
         let rollback = self.writer.roll_back(id);
         let mut errors = Vec::new();
@@ -119,7 +120,7 @@ impl<'a> Job<'a> {
                 let mut deadline = StepDeadline::for_rollback(self.service.step_timeout(), self.stop);
                 // Verify even if the reload fails: the old worker keeps running and may still serve.
                 errors.extend(self.service.reload(&self.tree, &rollback.paths, &mut deadline));
-                self.pending.set(was_pending || !errors.is_empty());
+                self.pending_reload.set(was_pending || !errors.is_empty());
                 errors.extend(self.service.verify(&mut deadline));
             }
         }

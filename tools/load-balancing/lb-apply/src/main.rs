@@ -257,12 +257,12 @@ fn run(args: &Cli, out: &mut cli::Out) -> cli::Result {
 }
 
 fn plan(input_args: &InputArgs, location: &LocationArgs, out: &mut cli::Out) -> cli::Result {
-    let mut file_set = input::read(&input_args.input, input_args.node.as_deref())?;
+    let mut file_set = input::read_file_set(&input_args.input, input_args.node.as_deref())?;
     let tree = location.tree(&file_set.node)?;
     let mut findings =
         if input_args.force { Vec::new() } else { rendered::other_node_findings(&tree, &file_set)? };
     findings.extend(rendered::find_stale_files(&tree, &mut file_set, input_args.prune)?);
     findings.extend(pending::findings(&tree, location)?);
-    let planned = plan_apply::plan(&tree, &file_set.files, out)?;
-    Ok(if out.emit_findings(findings)? == Answer::Yes { planned } else { Answer::No })
+    let plan_answer = plan_apply::plan(&tree, &file_set.files, out)?;
+    Ok(if out.emit_findings(findings)? == Answer::Yes { plan_answer } else { Answer::No })
 }

@@ -16,7 +16,7 @@ const UNFINISHED_CHANGE: Rule = Rule::new(
     "files were restored, but the daemons were not reloaded",
 )
 .fix("apply reloads them");
-const UNCONFIRMED: Rule =
+const UNCONFIRMED_CHANGE: Rule =
     Rule::new("lb-apply", "unconfirmed", Severity::High, "a change will be rolled back")
         .fix("`lb-apply confirm` keeps it");
 
@@ -39,12 +39,12 @@ impl PendingReload {
         if is_pending == self.is_set() {
             return;
         }
-        let result = if is_pending {
+        let marker_result = if is_pending {
             files::replace(&self.0, b"", &Attributes::mode(0o600))
         } else {
             files::remove(&self.0)
         };
-        if let Err(error) = result {
+        if let Err(error) = marker_result {
             cli::warn(format!("recording the state of the reload: {error}"));
         }
     }
@@ -63,7 +63,7 @@ pub(crate) fn findings(tree: &FileTree, location: &LocationArgs) -> cli::Result<
     if let Some(id) = entries.filter_map(|entry| entry.file_name().to_str()?.parse::<u64>().ok()).max()
         && tree.state(id).context(context)? == Some(JournalState::Unconfirmed)
     {
-        findings.push(UNCONFIRMED.pass_if(tree.target(), false).with_current(format!("journal {id}")));
+        findings.push(UNCONFIRMED_CHANGE.pass_if(tree.target(), false).with_current(format!("journal {id}")));
     }
     Ok(findings)
 }

@@ -8,7 +8,7 @@ use records::{Finding, Rule, Severity};
 
 use crate::input::FileSet;
 
-const HEADER: &str = "# Rendered by lb-render for ";
+const RENDER_HEADER_PREFIX: &str = "# Rendered by lb-render for ";
 const MAX_FILE_BYTES: u64 = 16 << 20;
 
 /// First file of every render. A complete render also has one of `LAST_FILES`.
@@ -24,19 +24,19 @@ const OPTIONAL_FILES: [&str; 5] = [
     LAST_FILES[1],
 ];
 
-const STALE: Rule = Rule::new(
+const STALE_FILE_RULE: Rule = Rule::new(
     "lb-apply",
     "stale-file",
     Severity::High,
     "an earlier render had this file, and this one does not",
 );
-const OTHER_NODE: Rule =
+const OTHER_NODE_RULE: Rule =
     Rule::new("lb-apply", "other-node", Severity::High, "the file was rendered for another node")
         .fix("check --node; if the machine was renamed or cloned, add --force");
 
 /// Returns the node in a file's header.
 pub(crate) fn header_node(content: &str) -> Option<&str> {
-    Some(content.lines().next()?.strip_prefix(HEADER)?.split_once(':')?.0)
+    Some(content.lines().next()?.strip_prefix(RENDER_HEADER_PREFIX)?.split_once(':')?.0)
 }
 
 fn installed_node(tree: &FileTree, path: &str) -> cli::Result<Option<String>> {
@@ -55,8 +55,10 @@ pub(crate) fn other_node_findings(tree: &FileTree, file_set: &FileSet) -> cli::R
     for (path, node) in &file_set.rendered_for {
         if let Some(installed_for) = installed_node(tree, path)?.filter(|installed_for| installed_for != node)
         {
-            let mut finding =
-                OTHER_NODE.pass_if(&file_set.node, false).with_current(installed_for).with_expected(node);
+            let mut finding = OTHER_NODE_RULE
+                .pass_if(&file_set.node, false)
+                .with_current(installed_for)
+                .with_expected(node);
             finding.file(path);
             findings.push(finding);
         }
@@ -71,13 +73,13 @@ pub(crate) fn find_stale_files(
     file_set: &mut FileSet,
     prune: bool,
 ) -> cli::Result<Vec<Finding>> {
-    let etc = file_set.rendered_for.keys().find_map(|path| path.strip_suffix(FIRST_FILE));
-    let is_complete = |etc: &&str| {
-        LAST_FILES.iter().any(|last| file_set.rendered_for.contains_key(&format!("{etc}{last}")))
+    let etc_dir = file_set.rendered_for.keys().find_map(|path| path.strip_suffix(FIRST_FILE));
+    let is_complete = |etc_dir: &&str| {
+        LAST_FILES.iter().any(|last| file_set.rendered_for.contains_key(&format!("{etc_dir}{last}")))
     };
-    let Some(etc) = etc.filter(is_complete) else { return Ok(Vec::new()) };
+    let Some(etc_dir) = etc_dir.filter(is_complete) else { return Ok(Vec::new()) };
     let mut findings = Vec::new();
-    for path in OPTIONAL_FILES.map(|name| format!("{etc}{name}")) {
+    for path in OPTIONAL_FILES.map(|name| format!("{etc_dir}{name}")) {
         let is_wanted = file_set.files.iter().any(|file| file.path() == Path::new(&path));
         if is_wanted || installed_node(tree, &path)?.is_none() {
             continue;
@@ -86,7 +88,7 @@ pub(crate) fn find_stale_files(
             file_set.files.push(DesiredEntry::absent(path));
             continue;
         }
-        let mut finding = STALE.pass_if(&file_set.node, false);
+        let mut finding = STALE_FILE_RULE.pass_if(&file_set.node, false);
         finding.fix(
             match path.split("/systemd/system/").nth(1).and_then(|unit| unit.split_once(".service")) {
                 Some((unit, _)) => format!("`systemctl disable --now {unit}`, then apply with --prune"),

@@ -62,15 +62,15 @@ impl Service {
     /// Returns these options as command-line arguments for the guard process.
     pub(crate) fn to_args(&self) -> Vec<OsString> {
         let mut args: Vec<OsString> = vec!["--verify-timeout".into(), self.verify_timeout.to_string().into()];
-        let mut add = |name: &str, value: Option<OsString>| {
+        let mut add_option = |name: &str, value: Option<OsString>| {
             args.extend(value.into_iter().flat_map(|value| [name.into(), value]));
         };
-        add("--haproxy-master", self.haproxy_master.clone().map(Into::into));
-        add("--keepalived-pid", self.keepalived_pid.clone().map(Into::into));
-        add("--verify-url", self.verify_url.clone().map(Into::into));
-        add("--cacert", self.cacert.clone().map(Into::into));
-        add("--min-up", self.min_up.map(|count| count.to_string().into()));
-        self.vip.iter().for_each(|vip| add("--vip", Some(vip.to_string().into())));
+        add_option("--haproxy-master", self.haproxy_master.clone().map(Into::into));
+        add_option("--keepalived-pid", self.keepalived_pid.clone().map(Into::into));
+        add_option("--verify-url", self.verify_url.clone().map(Into::into));
+        add_option("--cacert", self.cacert.clone().map(Into::into));
+        add_option("--min-up", self.min_up.map(|count| count.to_string().into()));
+        self.vip.iter().for_each(|vip| add_option("--vip", Some(vip.to_string().into())));
         args
     }
 
@@ -140,8 +140,8 @@ impl Service {
             errors.extend(reload_haproxy(socket, deadline).err().map(|error| format!("haproxy: {error}")));
         }
         if let Some((pid_file, config)) = self.keepalived_for(paths) {
-            let reloaded = reload_keepalived(tree, pid_file, config);
-            errors.extend(reloaded.err().map(|error| format!("keepalived: {error}")));
+            let reload_result = reload_keepalived(tree, pid_file, config);
+            errors.extend(reload_result.err().map(|error| format!("keepalived: {error}")));
         }
         errors
     }
@@ -234,29 +234,29 @@ fn reload_haproxy(socket: &Path, step_deadline: &mut StepDeadline) -> Result<(),
 /// server as up until its first health check, so a server counts only if its check passed or it has none.
 fn count_servers_up(socket: &Path, deadline: Instant) -> Result<BTreeMap<String, usize>, haproxy::Error> {
     let response = Socket::new(socket).execute("@1 show stat -1 4 -1 typed", deadline)?;
-    let mut up = BTreeMap::new();
+    let mut up_by_backend = BTreeMap::new();
     for server in haproxy::parse_servers(&response)? {
-        let passed = server.check.is_some_and(|check| check.ends_with("OK"));
+        let has_passed_check = server.check.is_some_and(|check| check.ends_with("OK"));
         let is_available = match server.status {
             ServerStatus::Unchecked => true,
-            ServerStatus::Up => passed,
+            ServerStatus::Up => has_passed_check,
             _ => false,
         };
-        *up.entry(server.backend).or_default() += usize::from(is_available);
+        *up_by_backend.entry(server.backend).or_default() += usize::from(is_available);
     }
-    Ok(up)
+    Ok(up_by_backend)
 }
 
 /// Sends keepalived SIGHUP, but only if it accepts the file. With an invalid file, it would drop the VIP, or
 /// exit and leave the VIP on the interface.
 fn reload_keepalived(tree: &FileTree, pid_file: &Path, config: &Path) -> Result<(), String> {
     let real_path = tree.resolve(config).map_err(|error| error.to_string())?;
-    validate::check(Daemon::Keepalived, &real_path).map_err(|failure| match failure {
+    validate::validate_config(Daemon::Keepalived, &real_path).map_err(|failure| match failure {
         ValidationError::Rejected(reasons) => format!("not asked to reload: {}", reasons.join("; ")),
         ValidationError::CannotRun(error) => error.to_string(),
     })?;
-    let running = keepalived::Daemon::from_pid_file(pid_file).map_err(|error| error.to_string())?;
-    let daemon = running.ok_or("it is not running")?;
+    let running_daemon = keepalived::Daemon::from_pid_file(pid_file).map_err(|error| error.to_string())?;
+    let daemon = running_daemon.ok_or("it is not running")?;
     kill(Pid::from_raw(daemon.pid()), Signal::SIGHUP).map_err(|error| error.to_string())?;
     thread::sleep(KEEPALIVED_RELOAD_WAIT);
     if daemon.is_alive() { Ok(()) } else { Err("it exited instead of reloading".to_owned()) }

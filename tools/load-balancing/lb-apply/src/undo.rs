@@ -19,24 +19,24 @@ pub(crate) fn run(
     let tree = location.tree(node.unwrap_or("localhost"))?;
     let tree = if node.is_some() { tree.explicit_target() } else { tree };
     let mut job = Job::open(tree, location, service, stop, out)?;
-    let was_pending = job.pending.is_set();
+    let was_pending = job.pending_reload.is_set();
     // An unconfirmed change can be undone before its confirmation window ends.
-    let unconfirmed = job.writer.unconfirmed_change_id().context("reading the journals")?;
-    let unconfirmed = unconfirmed.filter(|unconfirmed| id.is_none_or(|id| id == *unconfirmed));
+    let unconfirmed_id = job.writer.unconfirmed_change_id().context("reading the journals")?;
+    let unconfirmed_id = unconfirmed_id.filter(|unconfirmed_id| id.is_none_or(|id| id == *unconfirmed_id));
     // Recover from a killed run first: its partial change is not the one to undo.
-    let recovered = if unconfirmed.is_none() { job.recover()? } else { Vec::new() };
+    let recovered_changes = if unconfirmed_id.is_none() { job.recover()? } else { Vec::new() };
     let mut paths = Vec::new();
-    for rollback in recovered {
+    for rollback in recovered_changes {
         job.report_rollback(&rollback)?;
         job.steps.done("recover")?;
         paths.extend(rollback.paths);
     }
     job.mark_reload_pending();
-    let undone = match unconfirmed {
-        Some(unconfirmed) => job.writer.roll_back(unconfirmed).map(Some),
+    let undo_result = match unconfirmed_id {
+        Some(unconfirmed_id) => job.writer.roll_back(unconfirmed_id).map(Some),
         None => job.writer.undo(id),
     };
-    if let Ok(Some(rollback)) = &undone {
+    if let Ok(Some(rollback)) = &undo_result {
         job.report_rollback(rollback)?;
         // Roll back an unconfirmed change, except for files that were edited since.
         let is_complete = rollback.conflicts.is_empty();
@@ -45,9 +45,9 @@ pub(crate) fn run(
     }
     let is_serving = paths.is_empty() || job.reload_and_verify(&paths)?;
     if is_serving {
-        job.pending.set(was_pending);
+        job.pending_reload.set(was_pending);
     }
-    match undone {
+    match undo_result {
         Err(error @ Error::ChangedSince(_)) => {
             cli::warn(format!("undoing: {error}"));
             job.steps.failed("undo", "changed-since")?;
@@ -58,8 +58,8 @@ pub(crate) fn run(
             job.steps.failed("undo", "other-target")?;
             Ok(Answer::No)
         }
-        undone => {
-            let rollback = undone.context("undoing")?;
+        undo_result => {
+            let rollback = undo_result.context("undoing")?;
             Ok(Answer::from(is_serving && rollback.is_none_or(|rollback| rollback.conflicts.is_empty())))
         }
     }

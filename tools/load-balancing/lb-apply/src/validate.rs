@@ -37,7 +37,7 @@ impl Daemon {
 }
 
 /// Timeout for the validation command.
-const TIMEOUT: Duration = Duration::from_secs(30);
+const VALIDATION_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Reason why a file did not pass validation.
 pub(crate) enum ValidationError {
@@ -48,22 +48,22 @@ pub(crate) enum ValidationError {
 }
 
 /// Validates the file at `path` with `daemon`'s own configuration check.
-pub(crate) fn check(daemon: Daemon, path: &Path) -> Result<(), ValidationError> {
+pub(crate) fn validate_config(daemon: Daemon, path: &Path) -> Result<(), ValidationError> {
     let reject = |reason: &str| Err(ValidationError::Rejected(vec![reason.to_owned()]));
     // `keepalived -t` exits with 0 for a missing file and for /dev/null.
-    let text = match files::read(path, 16 << 20) {
-        Ok(text) if path.is_file() => text,
+    let config_bytes = match files::read(path, 16 << 20) {
+        Ok(config_bytes) if path.is_file() => config_bytes,
         Ok(_) => return reject("not a regular file"),
         Err(error) => return reject(&error.to_string()),
     };
-    if text.trim_ascii().is_empty() {
+    if config_bytes.trim_ascii().is_empty() {
         return reject("empty");
     }
     let mut command = Command::new(daemon.name());
     match daemon {
         Daemon::Haproxy => command.arg("-c").arg("-f").arg(path),
         Daemon::Keepalived => {
-            if !has_script_security(&text) {
+            if !has_script_security(&config_bytes) {
                 return reject(
                     "enable_script_security is missing: without it `keepalived -t` answers 6 and hides other errors",
                 );
@@ -71,8 +71,8 @@ pub(crate) fn check(daemon: Daemon, path: &Path) -> Result<(), ValidationError> 
             command.arg("-t").arg("-f").arg(path)
         }
     };
-    let output =
-        process::run(&mut command, &RunOptions::with_timeout(TIMEOUT)).map_err(ValidationError::CannotRun)?;
+    let output = process::run(&mut command, &RunOptions::with_timeout(VALIDATION_TIMEOUT))
+        .map_err(ValidationError::CannotRun)?;
     // A warning gives exit status 5, so accept only 0.
     if output.exit.success() { Ok(()) } else { Err(ValidationError::Rejected(error_messages(&output))) }
 }
@@ -99,7 +99,7 @@ fn error_messages(output: &RunOutput) -> Vec<String> {
         lines.push(match output.exit {
             ProcessExit::Code(code) => format!("status {code}"),
             ProcessExit::Signal(signal) => format!("ended by signal {signal}"),
-            ProcessExit::TimedOut => format!("no answer within {} s", TIMEOUT.as_secs()),
+            ProcessExit::TimedOut => format!("no answer within {} s", VALIDATION_TIMEOUT.as_secs()),
         });
     }
     lines
