@@ -20,7 +20,7 @@ pub(crate) fn worst_case_timing(setups: &[BalancerSetup]) -> Timing {
 pub(crate) fn findings(document: &str, setups: &[BalancerSetup]) -> Vec<Finding> {
     let timing = worst_case_timing(setups);
     let is_unusual = !(30..=300).contains(&timing.advert_ms);
-    let advert = Finding {
+    let advert_finding = Finding {
         tool: "lb-render".into(),
         target: document.into(),
         check: "advert-interval".into(),
@@ -35,9 +35,9 @@ pub(crate) fn findings(document: &str, setups: &[BalancerSetup]) -> Vec<Finding>
         reference: Some("RFC 5798 section 6.1".into()),
     };
     if setups[0].watch {
-        return vec![advert];
+        return vec![advert_finding];
     }
-    let script = Finding {
+    let script_finding = Finding {
         check: "check-mode".into(),
         status: Status::Warn,
         severity: Severity::Medium,
@@ -46,9 +46,9 @@ pub(crate) fn findings(document: &str, setups: &[BalancerSetup]) -> Vec<Finding>
         why: "keepalived runs a script at most once a second, so it notices a dead haproxy late".into(),
         fix: Some("set load_balancing.check.mode to track-file".into()),
         reference: Some("keepalived.conf(5), vrrp_script".into()),
-        ..advert.clone()
+        ..advert_finding.clone()
     };
-    vec![advert, script]
+    vec![advert_finding, script_finding]
 }
 
 /// Formats the time to detect a silent VIP holder, for the configured and the recommended intervals.

@@ -25,7 +25,7 @@ fn title(case: &str) -> &str {
 
 /// Draws one diagram per VIP. Returns an empty string if there are no predictions.
 pub(crate) fn draw(predictions: &[Prediction]) -> String {
-    let mut text = String::new();
+    let mut diagram = String::new();
     let mut previous_vips: Option<&[String]> = None;
     let rows: Vec<_> =
         predictions.iter().filter_map(|prediction| Some((prediction, prediction.fate.as_ref()?))).collect();
@@ -39,25 +39,25 @@ pub(crate) fn draw(predictions: &[Prediction]) -> String {
     for (prediction, outcome) in &rows {
         if previous_vips != Some(&outcome.vips) {
             let _ = writeln!(
-                text,
+                diagram,
                 "\nWho holds {}, and when clients are served again:\n",
                 outcome.vips.join(", ")
             );
             previous_vips = Some(&outcome.vips);
         }
-        let (from, to) =
+        let (old_holders, new_holders) =
             (format_holders(outcome.holders_before.as_ref()), format_holders(outcome.holders_after.as_ref()));
         let row = format!(
-            "  {:18}  {from:left_width$} {} {to:right_width$}",
+            "  {:18}  {old_holders:left_width$} {} {new_holders:right_width$}",
             title(&prediction.case),
             arrow(prediction, outcome)
         );
-        let _ = writeln!(text, "{}", row.trim_end());
+        let _ = writeln!(diagram, "{}", row.trim_end());
         for line in wrap(&prediction.why) {
-            let _ = writeln!(text, "      {line}");
+            let _ = writeln!(diagram, "      {line}");
         }
     }
-    text
+    diagram
 }
 
 /// Wraps `text` into lines of at most `WRAP_WIDTH` bytes.
@@ -90,10 +90,14 @@ fn arrow(prediction: &Prediction, outcome: &FailoverOutcome) -> String {
         (0, Some(0), _) => "at once".into(),
         (min, Some(max), _) => format_seconds(min, max),
     };
-    let (line, end) = if is_same_holder { ('=', "===") } else { ('-', "-->") };
+    let (shaft_char, arrow_head) = if is_same_holder { ('=', "===") } else { ('-', "-->") };
     let padding = 24_usize.saturating_sub(label.chars().count());
-    let fill = |count: usize| std::iter::repeat_n(line, count).collect::<String>();
-    format!("{line}{line}{} {label} {}{end}", fill(padding / 2), fill(padding - padding / 2))
+    let fill = |count: usize| std::iter::repeat_n(shaft_char, count).collect::<String>();
+    format!(
+        "{shaft_char}{shaft_char}{} {label} {}{arrow_head}",
+        fill(padding / 2),
+        fill(padding - padding / 2)
+    )
 }
 
 /// Describes a partial outage: the share of connections that reach the failed server, and for how long.

@@ -10,9 +10,13 @@ const MAX_FILE_BYTES: u64 = 4 << 20;
 
 /// Returns `file` with its includes expanded. Unreadable files are skipped with a warning.
 pub(crate) fn expand_includes(file: &SourceFile) -> SourceFile {
-    let mut expanded = SourceFile { name: file.name.clone(), ..SourceFile::default() };
-    append_expanded(&mut expanded, &file.name, &file.text, 0);
-    if expanded.line_origins.iter().all(|(name, _)| *name == file.name) { file.clone() } else { expanded }
+    let mut expanded_file = SourceFile { name: file.name.clone(), ..SourceFile::default() };
+    append_expanded(&mut expanded_file, &file.name, &file.text, 0);
+    if expanded_file.line_origins.iter().all(|(name, _)| *name == file.name) {
+        file.clone()
+    } else {
+        expanded_file
+    }
 }
 
 fn append_expanded(expanded: &mut SourceFile, name: &str, text: &str, depth: usize) {

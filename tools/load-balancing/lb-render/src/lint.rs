@@ -20,7 +20,7 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let files = args.files.iter().map(read).collect::<cli::Result<Vec<_>>>()?;
+    let files = args.files.iter().map(read_source_file).collect::<cli::Result<Vec<_>>>()?;
     let findings = lint_files("lb-render", &files).map_err(|errors| Error::invalid_all("reading", errors))?;
     let has_warnings = findings.iter().any(|finding| finding.status == Status::Warn);
     let answer = out.emit_findings(findings)?;
@@ -44,13 +44,13 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
 }
 
 /// Reads a file unchanged, as the daemons would, and expands keepalived's includes.
-fn read(input: &Input) -> cli::Result<SourceFile> {
+fn read_source_file(input: &Input) -> cli::Result<SourceFile> {
     let context = format!("reading {input}");
-    let text = String::from_utf8(input.read(MAX_FILE_BYTES)?).invalid(&context)?;
-    if text.starts_with('\u{feff}') {
+    let file_text = String::from_utf8(input.read(MAX_FILE_BYTES)?).invalid(&context)?;
+    if file_text.starts_with('\u{feff}') {
         let message = "it begins with a byte order mark, which haproxy and keepalived reject";
         return Err(Error::invalid(context, message).hint("sed -i '1s/^\\xef\\xbb\\xbf//' FILE"));
     }
-    let file = SourceFile::new(&input.to_string(), &text);
+    let file = SourceFile::new(&input.to_string(), &file_text);
     Ok(if file.is_keepalived() { include::expand_includes(&file) } else { file })
 }

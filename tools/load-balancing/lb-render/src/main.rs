@@ -153,9 +153,10 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     }
     let platform = args.document.parse_document(platform::parse)?;
     let setups = build_setups(args, &platform)?;
-    let selected = setups.iter().filter(|setup| args.node.as_ref().is_none_or(|node| *node == setup.node));
+    let selected_setups =
+        setups.iter().filter(|setup| args.node.as_ref().is_none_or(|node| *node == setup.node));
     let renderer = Renderer::new().invalid("reading the templates")?;
-    for setup in selected {
+    for setup in selected_setups {
         let context = format!("rendering for {}", setup.node);
         if let Some(kind) = args.file {
             let file = renderer.render_file(setup, kind).invalid(context)?;

@@ -31,16 +31,17 @@ macro_rules! template {
     };
 }
 
-const HAPROXY: Template = template!("haproxy.cfg", "haproxy/haproxy.cfg");
-const KEEPALIVED: Template = template!("keepalived.conf", "keepalived/keepalived.conf");
-const SYSCTL: Template = template!("sysctl.conf", "sysctl.d/60-bareplane-lb.conf");
-const VIPCHECK: Template = template!("vipcheck.service", "systemd/system/bareplane-vipcheck.service");
-const NOTIFY: Template = template!("notify.service", "systemd/system/bareplane-notify.service");
-const SERVICES: [Template; 2] = [
+const HAPROXY_TEMPLATE: Template = template!("haproxy.cfg", "haproxy/haproxy.cfg");
+const KEEPALIVED_TEMPLATE: Template = template!("keepalived.conf", "keepalived/keepalived.conf");
+const SYSCTL_TEMPLATE: Template = template!("sysctl.conf", "sysctl.d/60-bareplane-lb.conf");
+const VIPCHECK_TEMPLATE: Template =
+    template!("vipcheck.service", "systemd/system/bareplane-vipcheck.service");
+const NOTIFY_TEMPLATE: Template = template!("notify.service", "systemd/system/bareplane-notify.service");
+const SERVICE_TEMPLATES: [Template; 2] = [
     template!("haproxy.service.conf", "systemd/system/haproxy.service.d/50-bareplane.conf"),
     template!("keepalived.service.conf", "systemd/system/keepalived.service.d/50-bareplane.conf"),
 ];
-const PODS: [Template; 2] = [
+const POD_TEMPLATES: [Template; 2] = [
     template!("haproxy.pod.yaml", "kubernetes/manifests/haproxy.yaml"),
     template!("keepalived.pod.yaml", "kubernetes/manifests/keepalived.yaml"),
 ];
@@ -66,11 +67,14 @@ impl Renderer {
                 return minijinja::escape_formatter(out, state, value);
             }
             // Escape the characters that systemd interprets (systemd.service(5), COMMAND LINES).
-            let text = value.to_string().replace('\\', r"\\").replace('%', "%%").replace('$', "$$");
-            Ok(out.write_str(&text)?)
+            let escaped_value = value.to_string().replace('\\', r"\\").replace('%', "%%").replace('$', "$$");
+            Ok(out.write_str(&escaped_value)?)
         });
         let templates =
-            [HAPROXY, KEEPALIVED, SYSCTL, VIPCHECK, NOTIFY].into_iter().chain(SERVICES).chain(PODS);
+            [HAPROXY_TEMPLATE, KEEPALIVED_TEMPLATE, SYSCTL_TEMPLATE, VIPCHECK_TEMPLATE, NOTIFY_TEMPLATE]
+                .into_iter()
+                .chain(SERVICE_TEMPLATES)
+                .chain(POD_TEMPLATES);
         for template in templates {
             environment.add_template(template.name, template.source)?;
         }
@@ -80,19 +84,22 @@ impl Renderer {
     /// Renders the file of one kind.
     pub(crate) fn render_file(&self, setup: &BalancerSetup, kind: FileKind) -> Result<FileRecord, Error> {
         let template = match kind {
-            FileKind::Haproxy => &HAPROXY,
-            FileKind::Keepalived => &KEEPALIVED,
-            FileKind::Sysctl => &SYSCTL,
+            FileKind::Haproxy => &HAPROXY_TEMPLATE,
+            FileKind::Keepalived => &KEEPALIVED_TEMPLATE,
+            FileKind::Sysctl => &SYSCTL_TEMPLATE,
         };
         self.render(setup, template)
     }
 
     /// Renders all files of a balancer.
     pub(crate) fn render_all(&self, setup: &BalancerSetup) -> Result<Vec<FileRecord>, Error> {
-        let launchers = if setup.static_pod { &PODS } else { &SERVICES };
-        let watcher = setup.watch.then_some(&VIPCHECK);
-        let templates =
-            [&HAPROXY, &KEEPALIVED, &SYSCTL].into_iter().chain(watcher).chain([&NOTIFY]).chain(launchers);
+        let launchers = if setup.static_pod { &POD_TEMPLATES } else { &SERVICE_TEMPLATES };
+        let watcher = setup.watch.then_some(&VIPCHECK_TEMPLATE);
+        let templates = [&HAPROXY_TEMPLATE, &KEEPALIVED_TEMPLATE, &SYSCTL_TEMPLATE]
+            .into_iter()
+            .chain(watcher)
+            .chain([&NOTIFY_TEMPLATE])
+            .chain(launchers);
         templates.map(|template| self.render(setup, template)).collect()
     }
 
@@ -115,16 +122,16 @@ mod tests {
     use super::*;
     use crate::setup::parse_options;
 
-    const EXAMPLE: &str = include_str!("../../../../tests/fixtures/examples/platform.yaml");
+    const EXAMPLE_PLATFORM: &str = include_str!("../../../../tests/fixtures/examples/platform.yaml");
 
     fn edited_example(changes: &[(&str, &str)]) -> String {
-        changes.iter().fold(EXAMPLE.to_owned(), |text, (from, to)| {
+        changes.iter().fold(EXAMPLE_PLATFORM.to_owned(), |text, (from, to)| {
             assert!(text.contains(from), "{from}");
             text.replace(from, to)
         })
     }
 
-    fn rendered(document: &str, args: &[&str]) -> Vec<FileRecord> {
+    fn render_files(document: &str, args: &[&str]) -> Vec<FileRecord> {
         let platform = platform::parse(document).unwrap();
         let renderer = Renderer::new().unwrap();
         let setups = platform
@@ -157,7 +164,7 @@ mod tests {
             edited_example(&[SCRIPT_MODE]),
             edited_example(&third_balancer),
         ] {
-            let files: Vec<_> = rendered(&document, &[])
+            let files: Vec<_> = render_files(&document, &[])
                 .into_iter()
                 .filter(|file| file.path.ends_with("haproxy.cfg") || file.path.ends_with("keepalived.conf"))
                 .map(|file| {
@@ -178,7 +185,7 @@ mod tests {
                 .collect();
             let from_document = crate::advice::worst_case_timing(&setups).predictions();
             let file_names = ["haproxy.cfg", "keepalived.conf", "vipcheck.service"];
-            let files: Vec<_> = rendered(&document, &[])
+            let files: Vec<_> = render_files(&document, &[])
                 .into_iter()
                 .filter(|file| file_names.iter().any(|name| file.path.ends_with(name)))
                 .map(|file| {
@@ -202,32 +209,36 @@ mod tests {
 
     #[test]
     fn rhel_drop_in_adds_the_runtime_directory_and_master_socket() {
-        let files = rendered(&edited_example(&[("os: debian-12", "os: almalinux-9")]), &[]);
+        let files = render_files(&edited_example(&[("os: debian-12", "os: almalinux-9")]), &[]);
         let unit = content(&files, "haproxy.service.d/50-bareplane.conf");
         assert!(
             unit.contains("\nRuntimeDirectory=haproxy\n"),
             "only the unit creates the socket's directory: {unit}"
         );
         assert!(unit.lines().any(|line| line.starts_with("ExecStart=/") && line.contains(" -S /")), "{unit}");
-        let debian = rendered(EXAMPLE, &[]);
-        assert!(!content(&debian, "haproxy.service.d/50-bareplane.conf").contains("RuntimeDirectory"));
+        let debian_files = render_files(EXAMPLE_PLATFORM, &[]);
+        assert!(!content(&debian_files, "haproxy.service.d/50-bareplane.conf").contains("RuntimeDirectory"));
     }
 
     #[test]
     fn escapes_percent_signs_only_in_systemd_units() {
-        let files = rendered(&edited_example(&[("  advert_ms: 100", "  stats_socket: /run/9%a.sock")]), &[]);
+        let files =
+            render_files(&edited_example(&[("  advert_ms: 100", "  stats_socket: /run/9%a.sock")]), &[]);
         assert!(content(&files, "haproxy.cfg").contains("stats socket /run/9%a.sock "));
         assert!(content(&files, "vipcheck.service").contains("--haproxy-socket /run/9%%a.sock "));
     }
 
     #[test]
     fn rendering_is_deterministic() {
-        assert_eq!(rendered(&edited_example(&DUAL_STACK), &[]), rendered(&edited_example(&DUAL_STACK), &[]));
+        assert_eq!(
+            render_files(&edited_example(&DUAL_STACK), &[]),
+            render_files(&edited_example(&DUAL_STACK), &[])
+        );
     }
 
     #[test]
     fn dual_stack_instances_share_one_health_check() {
-        let files = rendered(&edited_example(&DUAL_STACK), &[]);
+        let files = render_files(&edited_example(&DUAL_STACK), &[]);
         let config = content(&files, "keepalived.conf");
         assert_eq!(config.matches("vrrp_instance ").count(), 2);
         assert_eq!(config.matches("track_script {").count(), 1);
@@ -237,8 +248,8 @@ mod tests {
 
     #[test]
     fn directory_options_relocate_all_paths() {
-        let files = rendered(
-            EXAMPLE,
+        let files = render_files(
+            EXAMPLE_PLATFORM,
             &["--etc-dir", "/lab/lb1/etc", "--run-dir", "/lab/lb1/run", "--tools-dir", "/opt/t"],
         );
         assert!(files.iter().all(|file| file.path.starts_with("/lab/lb1/etc/")));
@@ -251,16 +262,19 @@ mod tests {
 
     #[test]
     fn omits_options_that_an_old_haproxy_lacks() {
-        assert!(content(&rendered(EXAMPLE, &[]), "haproxy.cfg").contains("clitcpka-idle"));
+        assert!(content(&render_files(EXAMPLE_PLATFORM, &[]), "haproxy.cfg").contains("clitcpka-idle"));
         assert!(
-            !content(&rendered(EXAMPLE, &["--haproxy-version", "2.2"]), "haproxy.cfg")
+            !content(&render_files(EXAMPLE_PLATFORM, &["--haproxy-version", "2.2"]), "haproxy.cfg")
                 .contains("clitcpka-idle")
         );
     }
 
     #[test]
     fn pods_replace_the_services_but_not_the_watcher() {
-        let files = rendered(EXAMPLE, &["--static-pod", "--keepalived-image", "registry.lan/keepalived:2.2"]);
+        let files = render_files(
+            EXAMPLE_PLATFORM,
+            &["--static-pod", "--keepalived-image", "registry.lan/keepalived:2.2"],
+        );
         assert!(content(&files, "manifests/keepalived.yaml").contains("image: registry.lan/keepalived:2.2"));
         assert!(!content(&files, "bareplane-vipcheck.service").contains("--pidfile"));
         assert!(!files.iter().any(|file| file.path.contains(".service.d/")));
@@ -272,7 +286,7 @@ mod tests {
         let mounts = |socket: &str| {
             let socket = format!("  stats_socket: {socket}\n  advert_ms: 100");
             let document = edited_example(&[("  advert_ms: 100", socket.as_str())]);
-            let files = rendered(&document, &["--static-pod", "--keepalived-image", "k"]);
+            let files = render_files(&document, &["--static-pod", "--keepalived-image", "k"]);
             content(&files, "manifests/haproxy.yaml").matches("\"/var/lib/haproxy\"").count()
         };
         assert_eq!(mounts("/var/lib/haproxy/stats"), 2);

@@ -180,27 +180,27 @@ pub(crate) struct Paths {
 impl BalancerSetup {
     /// Builds the setup of the balancer called `name`.
     pub(crate) fn new(platform: &Platform, name: &str, options: &Options) -> Result<Self, SetupError> {
-        let missing = |field: &str| SetupError::Missing(field.to_owned());
-        let balancing = platform.load_balancing.as_ref().ok_or_else(|| missing("load_balancing"))?;
-        let host = platform.host(name).ok_or_else(|| missing(name))?;
+        let missing_error = |field: &str| SetupError::Missing(field.to_owned());
+        let balancing = platform.load_balancing.as_ref().ok_or_else(|| missing_error("load_balancing"))?;
+        let host = platform.host(name).ok_or_else(|| missing_error(name))?;
         let families = families(platform, host)?;
-        let first = families.first().ok_or_else(|| missing("network.vips"))?;
+        let first_family = families.first().ok_or_else(|| missing_error("network.vips"))?;
         let mut advert_s = format!("{:.2}", f64::from(balancing.advert_ms) / 1000.0);
         advert_s.truncate(advert_s.trim_end_matches('0').trim_end_matches('.').len());
         Ok(Self {
             node: name.to_owned(),
             static_pod: options.static_pod,
             watch: balancing.check.mode == CheckMode::TrackFile,
-            interface: host.interface.clone().ok_or_else(|| missing(&format!("{name}'s interface")))?,
+            interface: host.interface.clone().ok_or_else(|| missing_error(&format!("{name}'s interface")))?,
             port: platform.balanced_port(),
             health_port: balancing.health_port,
             vrid: balancing.vrid,
-            priority: host.priority.ok_or_else(|| missing(&format!("{name}'s priority")))?,
+            priority: host.priority.ok_or_else(|| missing_error(&format!("{name}'s priority")))?,
             advert_ms: balancing.advert_ms,
             advert_s,
             preempt: balancing.preempt,
             dual: families.len() > 1,
-            loopback: if first.v6 { "[::1]" } else { "127.0.0.1" },
+            loopback: if first_family.v6 { "[::1]" } else { "127.0.0.1" },
             families,
             servers: servers(platform)?,
             check: Check::new(balancing),
