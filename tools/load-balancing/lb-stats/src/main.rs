@@ -202,11 +202,11 @@ fn check_assertions(assertions: &[Expression], haproxy: &Haproxy, out: &mut cli:
 #[derive(Debug)]
 struct Haproxy {
     /// The stats socket; `None` with `--stats-file`.
-    stats: Option<Socket>,
+    stats_socket: Option<Socket>,
     /// The `--stats-file` input and its servers. They are parsed once, because standard input cannot be
     /// reread.
     saved_stats: Option<(cli::Input, Vec<LbServer>)>,
-    master: Option<Socket>,
+    master_socket: Option<Socket>,
     deadline: Instant,
 }
 
@@ -215,16 +215,16 @@ const MAX_SAVED_STATS_BYTES: u64 = 16 << 20;
 
 impl Haproxy {
     fn new(args: &Args) -> cli::Result<Self> {
-        let master = args.master.clone().map(Socket::new);
-        let stats = match &args.stats_file {
+        let master_socket = args.master.clone().map(Socket::new);
+        let stats_socket = match &args.stats_file {
             Some(_) => None,
             None => args
                 .socket
                 .clone()
                 .map(Socket::new)
-                .or_else(|| master.clone().map(Socket::via_current_worker)),
+                .or_else(|| master_socket.clone().map(Socket::via_current_worker)),
         };
-        if stats.is_none() && args.stats_file.is_none() {
+        if stats_socket.is_none() && args.stats_file.is_none() {
             return Err(Error::invalid("reading arguments", "no haproxy socket given")
                 .hint("use --socket /run/haproxy/admin.sock, or --master for the master socket"));
         }
@@ -233,33 +233,38 @@ impl Haproxy {
             .clone()
             .map(|input| read_saved_stats(&input).map(|servers| (input, servers)))
             .transpose()?;
-        Ok(Self { stats, saved_stats, master, deadline: Instant::now() + *args.timeout })
+        Ok(Self { stats_socket, saved_stats, master_socket, deadline: Instant::now() + *args.timeout })
     }
 
     fn name(&self) -> String {
-        match (&self.stats, &self.saved_stats) {
+        match (&self.stats_socket, &self.saved_stats) {
             (Some(stats), _) => stats.path().display().to_string(),
-            (None, typed) => typed.as_ref().map(|(input, _)| input.to_string()).unwrap_or_default(),
+            (None, saved_stats) => {
+                saved_stats.as_ref().map(|(input, _)| input.to_string()).unwrap_or_default()
+            }
         }
     }
 
-    fn stats(&self) -> cli::Result<&Socket> {
+    fn stats_socket(&self) -> cli::Result<&Socket> {
         let message = "a saved answer cannot be changed";
-        self.stats
+        self.stats_socket
             .as_ref()
             .ok_or_else(|| Error::invalid("reading arguments", message).hint("name the --socket"))
     }
 
     fn servers(&self, backend: Option<&str>) -> cli::Result<Vec<LbServer>> {
         let Some((_, servers)) = &self.saved_stats else {
-            return self.stats()?.servers(backend, self.deadline).context(format!("asking {}", self.name()));
+            return self
+                .stats_socket()?
+                .servers(backend, self.deadline)
+                .context(format!("asking {}", self.name()));
         };
         let is_in_backend = |server: &&LbServer| backend.is_none_or(|backend| backend == server.backend);
         Ok(servers.iter().filter(is_in_backend).cloned().collect())
     }
 
     fn workers(&self) -> cli::Result<Vec<LbWorker>> {
-        let master = self.master.as_ref().ok_or_else(|| {
+        let master = self.master_socket.as_ref().ok_or_else(|| {
             Error::invalid("reading arguments", "only the master socket lists processes")
                 .hint("add --master, the path haproxy was given with -S")
         })?;
@@ -267,7 +272,7 @@ impl Haproxy {
     }
 
     fn collect_metrics(&self) -> cli::Result<Vec<monitoring_records::Metric>> {
-        let workers = if self.master.is_some() { self.workers()? } else { Vec::new() };
+        let workers = if self.master_socket.is_some() { self.workers()? } else { Vec::new() };
         Ok(metrics::collect(&self.servers(None)?, &workers))
     }
 }

@@ -10,7 +10,7 @@ use haproxy::{LbServer, LbWorker, WorkerRole};
 use monitoring_records::Metric;
 
 /// Name, unit and help text of every metric.
-const METRICS: [(&str, Option<&str>, &str); 9] = [
+const METRIC_DEFINITIONS: [(&str, Option<&str>, &str); 9] = [
     ("lb_server_up", None, "1 if the server gets new sessions, else 0"),
     ("lb_server_sessions", None, "Sessions the server has now"),
     ("lb_server_rate", Some("1/s"), "New sessions in the last second"),
@@ -30,7 +30,11 @@ pub(crate) fn collect(servers: &[LbServer], workers: &[LbWorker]) -> Vec<Metric>
         target,
         #[expect(clippy::cast_precision_loss, reason = "counts stay below 2^53")]
         value: Some(value as f64),
-        unit: METRICS.iter().find(|entry| entry.0 == name).and_then(|entry| entry.1).map(str::to_owned),
+        unit: METRIC_DEFINITIONS
+            .iter()
+            .find(|entry| entry.0 == name)
+            .and_then(|entry| entry.1)
+            .map(str::to_owned),
         labels: labels.iter().map(|(label, value)| ((*label).to_owned(), (*value).to_owned())).collect(),
         time: time.clone(),
         ..Metric::default()
@@ -46,22 +50,27 @@ pub(crate) fn collect(servers: &[LbServer], workers: &[LbWorker]) -> Vec<Metric>
             server.last_change_s,
         ];
         let labels = [("backend", server.backend.as_str()), ("server", server.server.as_str())];
-        for ((name, ..), value) in METRICS.iter().zip(values) {
+        for ((name, ..), value) in METRIC_DEFINITIONS.iter().zip(values) {
             let target = format!("{}/{}", server.backend, server.server);
             metrics.extend(value.map(|value| metric(name, target, &labels, value)));
         }
     }
     let backends: BTreeSet<_> = servers.iter().map(|server| server.backend.as_str()).collect();
     for backend in backends {
-        let up =
+        let servers_up =
             servers.iter().filter(|server| server.backend == backend && server.status.accepts_sessions());
-        metrics.push(metric("lb_backend_up", backend.to_owned(), &[("backend", backend)], up.count() as u64));
+        metrics.push(metric(
+            "lb_backend_up",
+            backend.to_owned(),
+            &[("backend", backend)],
+            servers_up.count() as u64,
+        ));
     }
     if let Some(master) = workers.iter().find(|process| process.role == WorkerRole::Master) {
         let old_workers = workers.iter().filter(|process| process.role == WorkerRole::OldWorker).count();
         metrics.push(metric("lb_old_workers", "haproxy".into(), &[], old_workers as u64));
-        let failed = master.failed_reloads.unwrap_or_default();
-        metrics.push(metric("lb_failed_reloads", "haproxy".into(), &[], failed));
+        let failed_reloads = master.failed_reloads.unwrap_or_default();
+        metrics.push(metric("lb_failed_reloads", "haproxy".into(), &[], failed_reloads));
     }
     metrics
 }
@@ -73,7 +82,7 @@ pub(crate) fn write(file: &Path, metrics: &[Metric]) -> cli::Result<()> {
 
 fn textfile(metrics: &[Metric]) -> String {
     let mut page = exposition::MetricsPage::new(exposition::Format::Prometheus);
-    for (name, _, help) in METRICS {
+    for (name, _, help) in METRIC_DEFINITIONS {
         let series = metrics.iter().filter(|metric| metric.name == name);
         let series = series.filter_map(|metric| Some((&metric.labels, metric.value?)));
         page.add_family(&format!("bareplane_{name}"), help, series);
@@ -87,10 +96,12 @@ mod tests {
 
     #[test]
     fn omits_unknown_values_and_groups_the_textfile_by_name() {
-        let text = "S.3.1.0.pxname.1:K:str:api\nS.3.1.1.svname.1:K:str:cp1\nS.3.1.4.scur.1:M:u32:2\nS.3.1.17.status.1:S:str:UP\n";
-        let text =
-            format!("{text}{}", text.replace(".3.1.", ".3.2.").replace("cp1", "cp2").replace("UP", "DOWN"));
-        let servers = haproxy::parse_servers(&text).unwrap();
+        let stats_output = "S.3.1.0.pxname.1:K:str:api\nS.3.1.1.svname.1:K:str:cp1\nS.3.1.4.scur.1:M:u32:2\nS.3.1.17.status.1:S:str:UP\n";
+        let stats_output = format!(
+            "{stats_output}{}",
+            stats_output.replace(".3.1.", ".3.2.").replace("cp1", "cp2").replace("UP", "DOWN")
+        );
+        let servers = haproxy::parse_servers(&stats_output).unwrap();
         let metrics = collect(&servers, &[]);
         assert!(metrics.iter().all(|metric| metric.name != "lb_server_rate"));
         assert_eq!(

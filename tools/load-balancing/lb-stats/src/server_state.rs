@@ -52,30 +52,30 @@ pub(crate) fn set_state(
     out: &mut cli::Out,
 ) -> cli::Result {
     let ServerName { backend, server } = &args.name;
-    haproxy.stats()?;
-    let before = fetch_server(haproxy, &args.name)?;
+    haproxy.stats_socket()?;
+    let server_before = fetch_server(haproxy, &args.name)?;
     // Send the command even if the status already matches: it may be due to DNS or a tracked server, and
     // could revert.
     haproxy
-        .stats()?
+        .stats_socket()?
         .set_server_state(backend, server, state, haproxy.deadline)
         .context(format!("setting {backend}/{server} to {state}"))?;
-    let after = fetch_server(haproxy, &args.name)?.status;
+    let status_after = fetch_server(haproxy, &args.name)?.status;
     let target = format!("{backend}/{server}");
-    if !has_reached(after, state) {
+    if !has_reached(status_after, state) {
         return out.emit_findings([SERVER_STATE_RULE
             .pass_if(&target, false)
-            .with_current(after.as_str())
+            .with_current(status_after.as_str())
             .with_expected(state)]);
     }
-    if is_change(before.status, state) {
+    if is_change(server_before.status, state) {
         out.emit(&Change {
             target,
             path: None,
             action: Action::Update,
             before_sha256: None,
             after_sha256: None,
-            diff: Some(format!("-{}\n+{state}\n", before.status.as_str())),
+            diff: Some(format!("-{}\n+{state}\n", server_before.status.as_str())),
         })?;
         out.flush()?;
     }

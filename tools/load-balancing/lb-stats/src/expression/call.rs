@@ -96,20 +96,21 @@ impl Call {
 
     pub(super) fn evaluate(&self, snapshot: &Snapshot) -> Result<Value, UnknownName> {
         let servers = self.matching_servers(snapshot)?;
-        let count = |status| servers.iter().filter(|server| server.status == status).count() as u64;
-        let sum =
+        let count_with_status =
+            |status| servers.iter().filter(|server| server.status == status).count() as u64;
+        let sum_field =
             |field: fn(&LbServer) -> Option<u64>| servers.iter().filter_map(|server| field(server)).sum();
         let with_role = |with_role| snapshot.workers.iter().filter(move |worker| worker.role == with_role);
         Ok(Value::Number(match self.function {
             Function::Up => servers.iter().filter(|server| server.status.accepts_sessions()).count() as u64,
-            Function::Down => count(ServerStatus::Down),
-            Function::Drain => count(ServerStatus::Drain),
-            Function::Maint => count(ServerStatus::Maint),
+            Function::Down => count_with_status(ServerStatus::Down),
+            Function::Drain => count_with_status(ServerStatus::Drain),
+            Function::Maint => count_with_status(ServerStatus::Maint),
             Function::Total => servers.len() as u64,
-            Function::Sessions => sum(|server| Some(server.sessions)),
-            Function::Rate => sum(|server| server.rate),
-            Function::Failures => sum(|server| server.check_failures),
-            Function::Downtime => sum(|server| server.downtime_s),
+            Function::Sessions => sum_field(|server| Some(server.sessions)),
+            Function::Rate => sum_field(|server| server.rate),
+            Function::Failures => sum_field(|server| server.check_failures),
+            Function::Downtime => sum_field(|server| server.downtime_s),
             Function::Status => {
                 let status = servers.first().map_or(ServerStatus::Unknown, |server| server.status);
                 return Ok(Value::Status(status.as_str().to_owned()));

@@ -14,7 +14,7 @@ use call::{Call, Value};
 /// A parsed assertion, with its source text.
 #[derive(Clone, Debug)]
 pub(crate) struct Expression {
-    text: String,
+    source_text: String,
     root: Node,
 }
 
@@ -59,13 +59,13 @@ impl FromStr for Expression {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        Ok(Self { text: text.to_owned(), root: parse::parse(text)? })
+        Ok(Self { source_text: text.to_owned(), root: parse::parse(text)? })
     }
 }
 
 impl fmt::Display for Expression {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.text)
+        f.write_str(&self.source_text)
     }
 }
 
@@ -94,7 +94,7 @@ impl Expression {
             status: if is_true { Status::Pass } else { Status::Fail },
             severity: Severity::High,
             current: Some(call_values.join(", ")),
-            want: Some(self.text.clone()),
+            want: Some(self.source_text.clone()),
             why: "it was asserted".into(),
             ..Finding::default()
         })
@@ -167,13 +167,13 @@ mod tests {
             let rows = [("pxname", backend), ("svname", server), ("status", status), ("scur", sessions)];
             rows.map(|(name, value)| format!("S.{backend}.{server}.0.{name}.1:K:str:{value}\n")).concat()
         };
-        let text = [
+        let stats_output = [
             stat_rows("api", "cp1", "UP", "3"),
             stat_rows("api", "cp2", "DOWN", "0"),
             stat_rows("api", "cp3", "DRAIN", "4"),
             stat_rows("web", "w1", "no check", "1"),
         ];
-        haproxy::parse_servers(&text.concat()).unwrap()
+        haproxy::parse_servers(&stats_output.concat()).unwrap()
     }
 
     fn evaluate(text: &str) -> Result<bool, UnknownName> {

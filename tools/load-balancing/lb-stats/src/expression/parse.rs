@@ -17,7 +17,7 @@ use super::{Node, Operator, Term};
 const MAX_DEPTH: u32 = 64;
 
 /// Ordered longest first, so that `>` does not match the start of `>=`.
-const OPERATORS: [(&str, Operator); 7] = [
+const COMPARISON_OPERATORS: [(&str, Operator); 7] = [
     (">=", Operator::GreaterOrEqual),
     ("<=", Operator::LessOrEqual),
     ("==", Operator::Equal),
@@ -38,17 +38,17 @@ const STATUSES: [ServerStatus; 7] = [
 ];
 
 /// Parses a complete assertion.
-pub(super) fn parse(text: &str) -> Result<Node, String> {
-    let mut parser = Parser { text, offset: 0, depth: 0 };
+pub(super) fn parse(source_text: &str) -> Result<Node, String> {
+    let mut parser = Parser { source_text, offset: 0, depth: 0 };
     let node = parser.parse_or()?;
-    match parser.rest() {
+    match parser.remaining_text() {
         "" => Ok(node),
         _ => Err(parser.syntax_error("`&&`, `||` or the end")),
     }
 }
 
 struct Parser<'a> {
-    text: &'a str,
+    source_text: &'a str,
     offset: usize,
     depth: u32,
 }
@@ -90,8 +90,9 @@ impl<'a> Parser<'a> {
 
     fn parse_comparison(&mut self) -> Result<Node, String> {
         let left = self.parse_term()?;
-        let matched = OPERATORS.iter().find(|(symbol, _)| self.eat(symbol));
-        let (symbol, operator) = *matched.ok_or_else(|| self.syntax_error("a comparison such as `>=`"))?;
+        let matched_operator = COMPARISON_OPERATORS.iter().find(|(symbol, _)| self.eat(symbol));
+        let (symbol, operator) =
+            *matched_operator.ok_or_else(|| self.syntax_error("a comparison such as `>=`"))?;
         let right = self.parse_term()?;
         if left.is_status() != right.is_status() {
             return Err("a number is compared with a status".into());
@@ -103,7 +104,7 @@ impl<'a> Parser<'a> {
     }
 
     fn parse_term(&mut self) -> Result<Term, String> {
-        let start = self.rest();
+        let term_text = self.remaining_text();
         let token = self.take_while(|c| c.is_ascii_alphanumeric() || c == '_');
         if token.is_empty() {
             return Err(self.syntax_error("a number, a status or a function"));
@@ -121,14 +122,14 @@ impl<'a> Parser<'a> {
         }
         let (_, function, argument) =
             *FUNCTIONS.iter().find(|entry| entry.0 == token).ok_or_else(|| unknown_identifier(token))?;
-        let name = |parser: &mut Self| {
-            let name = parser.take_while(|c| c.is_ascii_alphanumeric() || "-_.:".contains(c));
-            Some(name.to_owned()).filter(|name| !name.is_empty())
+        let parse_name = |parser: &mut Self| {
+            let parse_name = parser.take_while(|c| c.is_ascii_alphanumeric() || "-_.:".contains(c));
+            Some(parse_name.to_owned()).filter(|parse_name| !parse_name.is_empty())
         };
-        let backend = name(self);
-        let server = if self.eat("/") { name(self) } else { None };
+        let backend = parse_name(self);
+        let server = if self.eat("/") { parse_name(self) } else { None };
         self.require(")")?;
-        let call_text = start[..start.len() - self.rest().len()].trim_end();
+        let call_text = term_text[..term_text.len() - self.remaining_text().len()].trim_end();
         match (argument, &backend, &server) {
             (ArgumentKind::None, Some(_), _) => Err(format!("`{token}()` takes no argument")),
             (ArgumentKind::Backend, _, Some(_)) => {
@@ -140,15 +141,15 @@ impl<'a> Parser<'a> {
         }
     }
 
-    fn rest(&mut self) -> &'a str {
-        let rest = &self.text[self.offset..];
-        let trimmed = rest.trim_start();
-        self.offset += rest.len() - trimmed.len();
-        trimmed
+    fn remaining_text(&mut self) -> &'a str {
+        let unread_text = &self.source_text[self.offset..];
+        let trimmed_text = unread_text.trim_start();
+        self.offset += unread_text.len() - trimmed_text.len();
+        trimmed_text
     }
 
     fn eat(&mut self, symbol: &str) -> bool {
-        let is_match = self.rest().starts_with(symbol);
+        let is_match = self.remaining_text().starts_with(symbol);
         self.offset += if is_match { symbol.len() } else { 0 };
         is_match
     }
@@ -158,14 +159,14 @@ impl<'a> Parser<'a> {
     }
 
     fn take_while(&mut self, predicate: impl Fn(char) -> bool) -> &'a str {
-        let rest = self.rest();
-        let end = rest.find(|c| !predicate(c)).unwrap_or(rest.len());
+        let unread_text = self.remaining_text();
+        let end = unread_text.find(|c| !predicate(c)).unwrap_or(unread_text.len());
         self.offset += end;
-        &rest[..end]
+        &unread_text[..end]
     }
 
     fn syntax_error(&mut self, expected: &str) -> String {
-        match self.rest() {
+        match self.remaining_text() {
             "" => format!("it ends where {expected} is expected"),
             rest => format!("expected {expected} before `{rest}`"),
         }
