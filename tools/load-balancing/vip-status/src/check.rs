@@ -17,7 +17,7 @@ pub(crate) struct Query<'a> {
     pub(crate) vips: Vec<IpAddr>,
     pub(crate) interface: Option<&'a str>,
     pub(crate) options: &'a CheckArgs,
-    pub(crate) survey: ProbeOptions,
+    pub(crate) probe_options: ProbeOptions,
 }
 
 /// Checks every address once. Returns one record per address, in the order of `query`.
@@ -31,7 +31,7 @@ pub(crate) fn check_vips(query: &Query, keepalived: &LocalKeepalived) -> Result<
     for (interface, vips) in &by_interface {
         let addresses: Vec<IpAddr> =
             vips.iter().copied().chain(options.peers.iter().map(|peer| peer.address)).collect();
-        let mut macs_by_address = probe_addresses(interface, &addresses, &query.survey)?;
+        let mut macs_by_address = probe_addresses(interface, &addresses, &query.probe_options)?;
         for vip in vips {
             let macs = macs_by_address.get(vip).cloned().unwrap_or_default();
             if macs.len() > 1 {
@@ -74,15 +74,15 @@ fn select_interface(vip: IpAddr, requested: Option<&str>, keepalived: &LocalKeep
 fn probe_addresses(
     interface: &str,
     addresses: &[IpAddr],
-    probe_addresses: &ProbeOptions,
+    probe_options: &ProbeOptions,
 ) -> Result<BTreeMap<IpAddr, Vec<Mac>>> {
     let context = format!("asking on {interface}");
-    let mut macs_by_address = arp_ndp::probe_all(interface, addresses, probe_addresses).context(&context)?;
+    let mut macs_by_address = arp_ndp::probe_all(interface, addresses, probe_options).context(&context)?;
     for (address, macs) in macs_by_address.iter_mut().filter(|(_, macs)| macs.len() > 1) {
         *macs = arp_ndp::holders(
             interface,
             *address,
-            &ProbeOptions { max_holders: macs.len(), ..*probe_addresses },
+            &ProbeOptions { max_holders: macs.len(), ..*probe_options },
         )
         .context(&context)?;
     }
@@ -104,15 +104,15 @@ fn dedup_by_machine(
 
 /// Keeps only the first of the `macs` that are in the same group.
 fn first_of_each_group(macs: &[Mac], groups: &[Vec<Mac>]) -> Vec<Mac> {
-    let mut unique: Vec<Mac> = Vec::new();
+    let mut unique_macs: Vec<Mac> = Vec::new();
     for mac in macs {
         let is_represented =
-            |group: &Vec<Mac>| group.contains(mac) && unique.iter().any(|other| group.contains(other));
+            |group: &Vec<Mac>| group.contains(mac) && unique_macs.iter().any(|other| group.contains(other));
         if !groups.iter().any(is_represented) {
-            unique.push(*mac);
+            unique_macs.push(*mac);
         }
     }
-    unique
+    unique_macs
 }
 
 /// Builds the record of `vip` from the probe, without keepalived's state or a verdict.
@@ -122,13 +122,15 @@ fn base_record(
     macs_by_address: &BTreeMap<IpAddr, Vec<Mac>>,
     options: &CheckArgs,
 ) -> Result<Vip> {
-    let local = arp_ndp::find_local(vip).context("reading this machine's addresses")?;
+    let local_address = arp_ndp::find_local(vip).context("reading this machine's addresses")?;
     let macs = macs_by_address.get(&vip).into_iter().flatten();
     Ok(Vip {
         vip,
         verdict: VipVerdict::None,
-        local: local.is_some(),
-        interface: Some(local.map_or_else(|| interface.to_owned(), |local| local.interface)),
+        local: local_address.is_some(),
+        interface: Some(
+            local_address.map_or_else(|| interface.to_owned(), |local_address| local_address.interface),
+        ),
         holders: macs.map(|mac| holder(*mac, &options.peers, macs_by_address)).collect(),
         state: None,
         agrees: None,
@@ -145,15 +147,15 @@ pub(crate) fn add_verdict(record: Vip, options: &CheckArgs, keepalived: &LocalKe
     let instance = keepalived.instance(record.vip);
     let name = instance.map(|instance| instance.name.clone());
     let is_master = keepalived.is_master(record.vip);
-    let comparable = is_master.filter(|_| record.local || instance.is_some());
-    let since = instance.and_then(|instance| instance.last_transition);
+    let comparable_is_master = is_master.filter(|_| record.local || instance.is_some());
+    let last_transition_at = instance.and_then(|instance| instance.last_transition);
     let history_source = options.state_file.as_deref().zip(name.as_deref());
     Vip {
         verdict: verdict(record.holders.len(), record.local, is_master),
         state: instance.and_then(|instance| instance.state),
-        agrees: comparable.map(|is_master| is_master == record.local),
+        agrees: comparable_is_master.map(|is_master| is_master == record.local),
         priority: instance.and_then(|instance| instance.effective_priority),
-        since: since.map(|time| cli::rfc3339(time).to_string()),
+        since: last_transition_at.map(|time| cli::rfc3339(time).to_string()),
         transitions_1h: history_source.and_then(|(file, name)| read_recent_transitions(file, name)),
         instance: name,
         ..record
@@ -178,12 +180,15 @@ fn holder(mac: Mac, peers: &[Peer], macs_by_address: &BTreeMap<IpAddr, Vec<Mac>>
 /// Reads the value and the age of a track file.
 fn read_check_file(path: &Path) -> CheckFile {
     let content = files::read(path, 64).ok();
-    let value = content.and_then(|content| String::from_utf8_lossy(&content).trim().parse().ok());
+    let track_value = content.and_then(|content| String::from_utf8_lossy(&content).trim().parse().ok());
     let modified_at = std::fs::metadata(path).and_then(|metadata| metadata.modified()).ok();
     // A time in the future means that the clock stepped back; report age 0.
     let age =
         modified_at.map(|modified_at| SystemTime::now().duration_since(modified_at).unwrap_or_default());
-    CheckFile { value, age_ms: age.map(|age| u64::try_from(age.as_millis()).unwrap_or(u64::MAX)) }
+    CheckFile {
+        value: track_value,
+        age_ms: age.map(|age| u64::try_from(age.as_millis()).unwrap_or(u64::MAX)),
+    }
 }
 
 /// Returns the instance's number of transitions in the last hour, or `None` if ha-notify's state file does
@@ -198,8 +203,8 @@ fn read_recent_transitions(file: &Path, instance: &str) -> Option<u32> {
 fn count_in_last_hour(transitions: &[String], now: SystemTime) -> u32 {
     let hour = Duration::from_hours(1);
     let times = transitions.iter().filter_map(|text| values::time::parse_system_time(text));
-    let recent = times.filter(|time| now.duration_since(*time).is_ok_and(|age| age <= hour));
-    u32::try_from(recent.count()).unwrap_or(u32::MAX)
+    let recent_times = times.filter(|time| now.duration_since(*time).is_ok_and(|age| age <= hour));
+    u32::try_from(recent_times.count()).unwrap_or(u32::MAX)
 }
 
 #[cfg(test)]

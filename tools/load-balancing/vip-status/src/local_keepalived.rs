@@ -41,16 +41,16 @@ impl LocalKeepalived {
 
     /// Finds the selected processes that are running.
     pub(crate) fn find_running(&self) -> Result<Vec<Daemon>> {
-        let mut running = if self.includes_all {
+        let mut running_daemons = if self.includes_all {
             Daemon::find_all().unavailable("looking for keepalived")?
         } else {
             Vec::new()
         };
         if let Some(file) = &self.pid_file {
             let from_pid_file = Daemon::from_pid_file(file).context("reading keepalived's pid file")?;
-            running.extend(from_pid_file.filter(|daemon| !running.contains(daemon)));
+            running_daemons.extend(from_pid_file.filter(|daemon| !running_daemons.contains(daemon)));
         }
-        Ok(running)
+        Ok(running_daemons)
     }
 
     /// Finds the running processes and queries their instances.

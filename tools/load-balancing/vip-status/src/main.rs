@@ -176,17 +176,17 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         let selection = release::Selection { vips: &args.vips, interface: args.iface.as_deref() };
         return release::run(&selection, matches!(subcommand, ReleaseCommand::Apply), keepalived, out);
     }
-    let survey = arp_ndp::ProbeOptions {
+    let probe_options = arp_ndp::ProbeOptions {
         rounds: args.check.rounds,
         interval: args.check.wait.into(),
         max_holders: usize::MAX,
     };
-    if survey.interval * survey.rounds >= timeout {
+    if probe_options.interval * probe_options.rounds >= timeout {
         return Err(Error::invalid("reading arguments", "--rounds times --wait takes longer than --timeout"));
     }
     keepalived.refresh()?;
     let vips = select_vips(args, &keepalived)?;
-    let query = check::Query { vips, interface: args.iface.as_deref(), options: &args.check, survey };
+    let query = check::Query { vips, interface: args.iface.as_deref(), options: &args.check, probe_options };
     if args.check.watch {
         return watch::run(&query, keepalived, out);
     }

@@ -25,18 +25,18 @@ pub(crate) fn run(
 ) -> Result {
     let started_at = Instant::now();
     let all_addresses = arp_ndp::local_addresses().context("reading this machine's addresses")?;
-    let to_remove = select_addresses(selection, &all_addresses)?;
-    if to_remove.is_empty() {
+    let addresses_to_remove = select_addresses(selection, &all_addresses)?;
+    if addresses_to_remove.is_empty() {
         return Ok(Answer::Yes);
     }
     keepalived.refresh()?;
-    if let Some((reason, hint)) = find_blocker(&to_remove, &all_addresses, &keepalived) {
+    if let Some((reason, hint)) = find_blocker(&addresses_to_remove, &all_addresses, &keepalived) {
         let elapsed_ms = u64::try_from(started_at.elapsed().as_millis()).unwrap_or(u64::MAX);
         out.emit(&Step { step: "release".into(), ok: false, elapsed_ms, error: Some("guard".into()) })?;
         cli::warn_with_hint(format!("releasing: {reason}"), hint);
         return Ok(Answer::No);
     }
-    for local in &to_remove {
+    for local in &addresses_to_remove {
         if apply {
             let context = format!("removing {} from {}", local.address, local.interface);
             arp_ndp::remove_address(local).context(&context)?;
@@ -159,31 +159,33 @@ mod tests {
 
     #[test]
     fn address_is_last_without_another_of_its_family() {
-        let all = [
+        let all_addresses = [
             address_on("eth0", "10.77.0.11"),
             address_on("eth0", "10.77.0.100"),
             address_on("eth0", "fd77::100"),
             address_on("eth0", "fe80::1"),
         ];
-        let is_last = |local: &LocalAddress| is_last_address(local, std::slice::from_ref(local), &all);
-        assert!(!is_last(&all[1]));
-        assert!(is_last(&all[2]), "the link-local one does not count");
+        let is_last =
+            |local: &LocalAddress| is_last_address(local, std::slice::from_ref(local), &all_addresses);
+        assert!(!is_last(&all_addresses[1]));
+        assert!(is_last(&all_addresses[2]), "the link-local one does not count");
         assert!(is_last(&address_on("eth1", "10.77.0.100")), "another interface");
     }
 
     #[test]
     fn addresses_released_together_do_not_count_as_remaining() {
-        let all = [address_on("eth0", "10.77.0.100"), address_on("eth0", "10.77.0.101")];
-        assert!(!is_last_address(&all[0], &all[..1], &all));
-        assert!(all.iter().all(|local| is_last_address(local, &all, &all)));
+        let all_addresses = [address_on("eth0", "10.77.0.100"), address_on("eth0", "10.77.0.101")];
+        assert!(!is_last_address(&all_addresses[0], &all_addresses[..1], &all_addresses));
+        assert!(all_addresses.iter().all(|local| is_last_address(local, &all_addresses, &all_addresses)));
     }
 
     #[test]
     fn selects_only_addresses_on_the_given_interface() {
-        let all = [address_on("eth0", "10.77.0.100"), address_on("eth1", "10.77.0.100")];
-        let vips = [all[0].address];
-        let count_on =
-            |interface| select_addresses(&Selection { vips: &vips, interface }, &all).unwrap().len();
+        let all_addresses = [address_on("eth0", "10.77.0.100"), address_on("eth1", "10.77.0.100")];
+        let vips = [all_addresses[0].address];
+        let count_on = |interface| {
+            select_addresses(&Selection { vips: &vips, interface }, &all_addresses).unwrap().len()
+        };
         assert_eq!((count_on(None), count_on(Some("eth1")), count_on(Some("eth2"))), (2, 1, 0));
     }
 }

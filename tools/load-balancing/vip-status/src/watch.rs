@@ -22,13 +22,16 @@ pub(crate) fn run(query: &Query, mut keepalived: LocalKeepalived, out: &mut Out)
     let mut last_result = Ok(Vec::new());
     loop {
         let started_at = Instant::now();
-        let result = check_once(query, &mut keepalived, &mut refreshed_at, &previous_records);
+        let check_result = check_once(query, &mut keepalived, &mut refreshed_at, &previous_records);
         checks += 1.0;
-        match &result {
+        match &check_result {
             Ok(records) => {
                 for record in records {
-                    let previous = previous_records.iter().find(|previous| previous.vip == record.vip);
-                    if previous.is_none_or(|previous| without_age(previous) != without_age(record)) {
+                    let previous_record =
+                        previous_records.iter().find(|previous_record| previous_record.vip == record.vip);
+                    if previous_record
+                        .is_none_or(|previous_record| without_age(previous_record) != without_age(record))
+                    {
                         out.emit(record)?;
                         changes += 1.0;
                     }
@@ -44,7 +47,7 @@ pub(crate) fn run(query: &Query, mut keepalived: LocalKeepalived, out: &mut Out)
                 }
             }
         }
-        last_result = result;
+        last_result = check_result;
         let interval: Duration = query.options.interval.into();
         if stop.sleep(interval.saturating_sub(started_at.elapsed())) || out.is_closed() {
             break;
