@@ -55,9 +55,9 @@ pub(crate) fn run(args: &Args) -> cli::Result {
         counts: Counts::default(),
         fatal_error: None,
     };
-    let shipped = shipper.ship_all(args, &stop);
-    let reported = shipper.report_counts(args, shipped.is_err());
-    shipped.and(reported).map(|()| args.reject_options.answer(shipper.counts.rejected))
+    let ship_result = shipper.ship_all(args, &stop);
+    let report_result = shipper.report_counts(args, ship_result.is_err());
+    ship_result.and(report_result).map(|()| args.reject_options.answer(shipper.counts.rejected))
 }
 
 struct Shipper {
@@ -151,12 +151,12 @@ impl Shipper {
     /// Waits for one bulk request and records its outcome. Returns false if no request is in flight.
     fn complete_request(&mut self) -> cli::Result<bool> {
         let Some((mut bulk, result)) = self.workers.wait()? else { return Ok(false) };
-        let delivered = result.context(SEND_CONTEXT)?;
-        self.counts.created += delivered.created;
-        self.counts.duplicates += delivered.duplicates;
-        self.counts.retried += delivered.retried;
-        self.counts.sent_bytes += delivered.sent_bytes;
-        for Rejection { index: position, reason } in delivered.rejected {
+        let delivery_report = result.context(SEND_CONTEXT)?;
+        self.counts.created += delivery_report.created;
+        self.counts.duplicates += delivery_report.duplicates;
+        self.counts.retried += delivery_report.retried;
+        self.counts.sent_bytes += delivery_report.sent_bytes;
+        for Rejection { index: position, reason } in delivery_report.rejected {
             let row = bulk.row(position);
             self.reject(RowError::whole_row(reason).into_reject(
                 bulk.documents()[position].line,
@@ -185,9 +185,9 @@ impl Shipper {
     #[expect(clippy::cast_precision_loss, reason = "Prometheus counts in doubles")]
     fn report_counts(&self, args: &Args, has_failed: bool) -> cli::Result<()> {
         let Counts { read, created, duplicates, rejected, retried, sent_bytes } = self.counts;
-        let unsent = read - created - duplicates - rejected;
+        let unsent_count = read - created - duplicates - rejected;
         let summary = format!(
-            "{read} in = {created} put + {duplicates} there already + {rejected} rejected + {unsent} not sent; {retried} sent again"
+            "{read} in = {created} put + {duplicates} there already + {rejected} rejected + {unsent_count} not sent; {retried} sent again"
         );
         if has_failed {
             cli::info(summary);

@@ -56,8 +56,8 @@ pub(crate) fn run(args: &Args, path: &Path) -> cli::Result {
         spool.write(line.bytes, 0).and_then(|()| spool.write(b"\n", 1)).context(SPOOL_CONTEXT)?;
         spool.mark(&state).context(SPOOL_CONTEXT)?;
     }
-    let delivered = batch_options::finish(spool, &state, &stop, true);
-    if stop.is_requested() { delivered } else { has_more.and(delivered) }.map(|()| Answer::Yes)
+    let delivery_result = batch_options::finish(spool, &state, &stop, true);
+    if stop.is_requested() { delivery_result } else { has_more.and(delivery_result) }.map(|()| Answer::Yes)
 }
 
 /// Builds the shell command that runs this program with the same arguments, except `--spool`.

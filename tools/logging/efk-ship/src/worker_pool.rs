@@ -37,17 +37,17 @@ impl WorkerPool {
             let (queue, results, has_warned) = (Arc::clone(&queue), results.clone(), Arc::clone(&has_warned));
             thread::spawn(move || {
                 loop {
-                    let next = queue.lock().unwrap_or_else(PoisonError::into_inner).recv();
-                    let Ok(mut bulk) = next else { return };
-                    let result = index.deliver(&mut bulk, |reason| {
+                    let next_request = queue.lock().unwrap_or_else(PoisonError::into_inner).recv();
+                    let Ok(mut bulk) = next_request else { return };
+                    let delivery_result = index.deliver(&mut bulk, |reason| {
                         if !has_warned.swap(true, Ordering::Relaxed) {
                             cli::warn(format!("the server accepts nothing, trying again: {reason}"));
                         }
                     });
-                    if result.is_ok() && has_warned.swap(false, Ordering::Relaxed) {
+                    if delivery_result.is_ok() && has_warned.swap(false, Ordering::Relaxed) {
                         cli::info("the server accepts events again");
                     }
-                    if results.send((bulk, result)).is_err() {
+                    if results.send((bulk, delivery_result)).is_err() {
                         return;
                     }
                 }
