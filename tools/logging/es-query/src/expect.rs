@@ -11,7 +11,7 @@ pub(crate) struct ExpectedCount {
     count: u64,
 }
 
-const OPERATORS: [&str; 5] = [">=", "<=", ">", "<", "="];
+const COMPARISON_OPERATORS: [&str; 5] = [">=", "<=", ">", "<", "="];
 
 impl ExpectedCount {
     pub(crate) fn matches(self, count: u64) -> bool {
@@ -30,7 +30,7 @@ impl FromStr for ExpectedCount {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let (operator, count) = OPERATORS
+        let (operator, count) = COMPARISON_OPERATORS
             .iter()
             .find_map(|operator| Some((*operator, text.strip_prefix(operator)?)))
             .unwrap_or(("=", text));

@@ -163,16 +163,16 @@ fn print_documents(args: &Args, client: &ApiClient, out: &mut Out) -> cli::Resul
     });
     let url = client.url_of(&format!("/{}/_search?scroll=1m", percent_encode(&args.index, "*,")));
     let mut page: SearchResponse = client.query(&Request::post_json(&url, body.to_string()))?;
-    let (total, mut printed) = (page.hits.total.value, 0);
+    let (total_hits, mut printed_count) = (page.hits.total.value, 0);
     loop {
-        let remaining = usize::try_from(args.limit - printed).unwrap_or(usize::MAX);
-        for Hit { id, source } in page.hits.hits.iter().take(remaining) {
-            let fields = source.get().trim_start().strip_prefix('{').unwrap_or_default();
-            let comma = if fields.trim_start().starts_with('}') { "" } else { "," };
-            out.write(format!("{{\"_id\":{}{comma}{fields}\n", json!(id)).as_bytes())?;
-            printed += 1;
+        let remaining_hits = usize::try_from(args.limit - printed_count).unwrap_or(usize::MAX);
+        for Hit { id, source } in page.hits.hits.iter().take(remaining_hits) {
+            let source_fields = source.get().trim_start().strip_prefix('{').unwrap_or_default();
+            let comma = if source_fields.trim_start().starts_with('}') { "" } else { "," };
+            out.write(format!("{{\"_id\":{}{comma}{source_fields}\n", json!(id)).as_bytes())?;
+            printed_count += 1;
         }
-        if printed == total.min(args.limit) || page.hits.hits.is_empty() || out.is_closed() {
+        if printed_count == total_hits.min(args.limit) || page.hits.hits.is_empty() || out.is_closed() {
             break;
         }
         let scroll_body = json!({"scroll": "1m", "scroll_id": page.scroll_id}).to_string();
@@ -182,8 +182,11 @@ fn print_documents(args: &Args, client: &ApiClient, out: &mut Out) -> cli::Resul
     let clear_scroll =
         Request::new("DELETE", &client.url_of("/_search/scroll")).header("content-type", "application/json");
     let _ = client.send(&clear_scroll.body(json!({"scroll_id": page.scroll_id}).to_string()));
-    if printed < total && !out.is_closed() {
-        cli::warn_with_hint(format!("{} more documents match", total - printed), "print more with --limit N");
+    if printed_count < total_hits && !out.is_closed() {
+        cli::warn_with_hint(
+            format!("{} more documents match", total_hits - printed_count),
+            "print more with --limit N",
+        );
     }
-    Ok(Answer::from(total > 0))
+    Ok(Answer::from(total_hits > 0))
 }
