@@ -68,8 +68,8 @@ impl Cluster {
 
     pub(crate) fn put(&self, path: &str, object: &Value) -> Result<()> {
         // ISM replaces a policy only if the request names its current version.
-        let current = if path.starts_with(ISM_POLICY_PATH) { self.get_raw(path)? } else { None };
-        let query = current.map(|policy| {
+        let current_policy = if path.starts_with(ISM_POLICY_PATH) { self.get_raw(path)? } else { None };
+        let query = current_policy.map(|policy| {
             format!("?if_seq_no={}&if_primary_term={}", policy["_seq_no"], policy["_primary_term"])
         });
         self.0.put(&format!("/{path}{}", query.unwrap_or_default()), object)
@@ -130,18 +130,18 @@ impl Cluster {
         for stream in self.data_streams()? {
             // An index whose copy looks current may have a pending change to another version.
             let indexes = self.managed_indexes(&stream)?;
-            let attached = indexes.iter().filter(|(_, index)| index.policy_id.as_deref() == Some(id));
-            let names: Vec<_> = attached.map(|(name, _)| name.as_str()).collect();
+            let attached_indexes = indexes.iter().filter(|(_, index)| index.policy_id.as_deref() == Some(id));
+            let names: Vec<_> = attached_indexes.map(|(name, _)| name.as_str()).collect();
             for names in names.chunks(INDEXES_PER_REQUEST) {
                 let url = self.0.url_of(&format!("/_plugins/_ism/change_policy/{}", index_list(names)));
                 let request = Request::new("POST", &url).header("content-type", "application/json");
                 let response: Value = self.0.query(&request.body(json!({"policy_id": id}).to_string()))?;
-                let failed = array_items(&response["failed_indices"]).filter_map(|failure| {
+                let failure_messages = array_items(&response["failed_indices"]).filter_map(|failure| {
                     let name = failure["index_name"].as_str()?;
                     indexes.get(name)?.outdated_copy(policy)?;
                     Some(format!("{name}: {}", failure["reason"].as_str().unwrap_or("no reason given")))
                 });
-                failures.extend(failed);
+                failures.extend(failure_messages);
             }
         }
         if failures.is_empty() {

@@ -43,13 +43,13 @@ pub(crate) struct Document {
 
 impl Document {
     /// The streams that should have a template.
-    pub(crate) fn active(&self) -> impl Iterator<Item = (&str, &Stream)> {
+    pub(crate) fn active_streams(&self) -> impl Iterator<Item = (&str, &Stream)> {
         self.streams.iter().filter_map(|(name, stream)| Some((name.as_str(), stream.as_ref()?)))
     }
 
     /// The stream with the highest priority among those that match a data stream.
     pub(crate) fn stream_for(&self, data_stream: &str) -> Option<(&str, &Stream)> {
-        self.active()
+        self.active_streams()
             .filter(|(_, stream)| stream.covers(data_stream))
             .max_by_key(|(_, stream)| stream.priority)
     }
@@ -60,8 +60,14 @@ impl Document {
 pub(crate) fn matches(pattern: &str, name: &str) -> bool {
     let Some((prefix, pattern)) = pattern.split_once('*') else { return pattern == name };
     let (middle, suffix) = pattern.rsplit_once('*').unwrap_or(("", pattern));
-    let rest = name.strip_prefix(prefix).and_then(|rest| rest.strip_suffix(suffix));
-    rest.and_then(|rest| middle.split('*').try_fold(rest, |rest, part| Some(rest.split_once(part)?.1)))
+    let unmatched_text =
+        name.strip_prefix(prefix).and_then(|unmatched_text| unmatched_text.strip_suffix(suffix));
+    unmatched_text
+        .and_then(|unmatched_text| {
+            middle
+                .split('*')
+                .try_fold(unmatched_text, |unmatched_text, part| Some(unmatched_text.split_once(part)?.1))
+        })
         .is_some()
 }
 
@@ -153,9 +159,9 @@ mod tests {
 
     #[test]
     fn reports_all_problems_at_once() {
-        let text =
+        let document_yaml =
             "version: 1\nstreams:\n  Web: {names: [a], keep: long}\n  b: {fields: {x: int}, names: []}\n";
-        let problems: Vec<_> = parse(text).unwrap_err().iter().map(ToString::to_string).collect();
+        let problems: Vec<_> = parse(document_yaml).unwrap_err().iter().map(ToString::to_string).collect();
         assert_eq!(problems.len(), 4, "{problems:?}");
     }
 }

@@ -11,27 +11,27 @@ use serde_json::Value;
 
 use crate::cluster::{Cluster, DataStream, has_status};
 use crate::document::{Document, Stream, matches};
-use crate::merge::{array_items, field_names, fields, owner, uses_common_component};
+use crate::merge::{array_items, field_names, flatten_fields, owner, uses_common_component};
 use crate::objects::{self, ID_PREFIX, ILM_POLICY_PATH, INDEX_TEMPLATE_PATH, ISM_POLICY_PATH, ServerKind};
 
 const TOOL: &str = env!("CARGO_PKG_NAME");
-const INSPECTED: Rule =
+const INSPECTED_RULE: Rule =
     Rule::new(TOOL, "inspected", Severity::Medium, "existing indexes may differ from the document");
-const PRIORITY: Rule =
+const PRIORITY_RULE: Rule =
     Rule::new(TOOL, "priority", Severity::High, "only the match with the highest priority is used");
-const POLICY: Rule =
+const INDEX_POLICY_RULE: Rule =
     Rule::new(TOOL, "index-policy", Severity::High, "existing indexes are not kept as the document says");
-const SETTINGS: Rule =
+const INDEX_SETTINGS_RULE: Rule =
     Rule::new(TOOL, "index-settings", Severity::Medium, "a template applies only to new indexes");
-const MAPPING: Rule =
+const INDEX_MAPPING_RULE: Rule =
     Rule::new(TOOL, "index-mapping", Severity::Medium, "a template applies only to new indexes");
-const PLAIN_INDEX: Rule =
+const PLAIN_INDEX_RULE: Rule =
     Rule::new(TOOL, "data-stream", Severity::High, "a plain index is never rolled over or deleted")
         .fix("reindex it into a data stream and delete it, or narrow `names`");
 const ILM_RUNNING: Rule =
     Rule::new(TOOL, "ilm-running", Severity::High, "no index is rolled over or deleted")
         .fix("POST /_ilm/start");
-const LEFT_OVER: Rule =
+const LEFTOVER_STREAM_RULE: Rule =
     Rule::new(TOOL, "left-over", Severity::Low, "it is still in effect, and not in the document");
 
 /// Returns a finding for each difference in the effective state.
@@ -117,7 +117,7 @@ impl Inspection<'_> {
     fn run_check(&mut self, target: &str, check: impl FnOnce(&mut Self) -> Result<()>) -> Result<()> {
         match check(self) {
             Err(error) if has_status(&error, 403) => {
-                let mut finding = INSPECTED.unknown(target, &error.to_string());
+                let mut finding = INSPECTED_RULE.unknown(target, &error.to_string());
                 finding.fix("allow the login to read the metadata of data streams and their indexes");
                 self.findings.push(finding);
                 Ok(())
@@ -151,7 +151,7 @@ impl Inspection<'_> {
             }
             claims.push(claim);
         }
-        let managed_claims = self.document.active().map(|(name, stream)| PatternClaim {
+        let managed_claims = self.document.active_streams().map(|(name, stream)| PatternClaim {
             id: format!("{ID_PREFIX}{name}"),
             patterns: stream.names.clone(),
             priority: stream.priority.into(),
@@ -169,34 +169,41 @@ impl Inspection<'_> {
             let status = if owner.is_some() { Status::Fail } else { Status::Warn };
             let fix = format!("remove it with `{stream}: null`, or give each document a `name`");
             cli::warn_with_hint(format!("the document has no stream `{stream}`, but the server has"), &fix);
-            self.report(LEFT_OVER.finding(&format!("{INDEX_TEMPLATE_PATH}{}", claim.id), status), fix);
+            self.report(
+                LEFTOVER_STREAM_RULE.finding(&format!("{INDEX_TEMPLATE_PATH}{}", claim.id), status),
+                fix,
+            );
         }
-        let wins = |name: &str| {
+        let has_higher_priority = |name: &str| {
             document.stream_for(name).is_some_and(|(_, stream)| claim.priority > stream.priority.into())
         };
-        self.data_streams.retain(|data_stream| !(claim.covers(&data_stream.name) && wins(&data_stream.name)));
+        self.data_streams.retain(|data_stream| {
+            !(claim.covers(&data_stream.name) && has_higher_priority(&data_stream.name))
+        });
     }
 
     /// Reports the templates or policies whose priority overrides a stream of the document.
     fn check_priorities(&mut self, path: &str, claims: &[PatternClaim]) {
         let document = self.document;
-        for (name, stream) in document.active() {
+        for (name, stream) in document.active_streams() {
             let id = format!("{ID_PREFIX}{name}");
             for claim in claims.iter().filter(|claim| claim.priority > stream.priority.into()) {
                 let is_foreign = !claim.id.starts_with(ID_PREFIX);
-                let existing =
+                let existing_streams =
                     self.data_streams.iter().map(|data_stream| &data_stream.name).filter(|data_stream| {
                         is_foreign
                             && document.stream_for(data_stream).is_some_and(|(winner, _)| winner == name)
                     });
-                let overridden = stream.names.iter().chain(existing).find(|name| claim.covers(name));
-                let narrower = claim.patterns.iter().find(|pattern| is_foreign && stream.covers(pattern));
-                let (status, names) = match (overridden, narrower) {
+                let overridden_name =
+                    stream.names.iter().chain(existing_streams).find(|name| claim.covers(name));
+                let narrower_pattern =
+                    claim.patterns.iter().find(|pattern| is_foreign && stream.covers(pattern));
+                let (status, names) = match (overridden_name, narrower_pattern) {
                     (Some(names), _) => (Status::Fail, names),
                     (None, Some(names)) => (Status::Warn, names),
                     (None, None) => continue,
                 };
-                let finding = PRIORITY.finding(&format!("{path}{id}"), status);
+                let finding = PRIORITY_RULE.finding(&format!("{path}{id}"), status);
                 let finding =
                     finding.with_current(format!("{} wins for {names}", claim.id)).with_expected(&id);
                 self.report(finding, format!("set `priority` above {}, or narrow `names`", claim.priority));
@@ -206,11 +213,14 @@ impl Inspection<'_> {
 
     fn check_ilm(&mut self) -> Result<()> {
         let document = self.document;
-        for (name, _) in document.active() {
+        for (name, _) in document.active_streams() {
             let id = format!("{ID_PREFIX}{name}");
             let response = self.cluster.get_raw(&format!("{ILM_POLICY_PATH}{id}"))?.unwrap_or_default();
-            let users = array_items(&response[&id]["in_use_by"]["data_streams"]).filter_map(Value::as_str);
-            for data_stream in users.filter(|data_stream| document.stream_for(data_stream).is_none()) {
+            let streams_using_policy =
+                array_items(&response[&id]["in_use_by"]["data_streams"]).filter_map(Value::as_str);
+            for data_stream in
+                streams_using_policy.filter(|data_stream| document.stream_for(data_stream).is_none())
+            {
                 self.report_unmatched_data_stream(
                     data_stream,
                     &id,
@@ -230,8 +240,8 @@ impl Inspection<'_> {
         let response: GetPoliciesResponse =
             self.cluster.get_optional("/_plugins/_ism/policies?size=10000")?.unwrap_or_default();
         // A policy of es-setup has the patterns and the priority of its template, which is checked already.
-        let foreign = response.policies.iter().filter(|item| !item.id.starts_with(ID_PREFIX));
-        let claims = foreign.flat_map(|item| {
+        let foreign_policies = response.policies.iter().filter(|item| !item.id.starts_with(ID_PREFIX));
+        let claims = foreign_policies.flat_map(|item| {
             array_items(&item.policy["ism_template"]).map(|template| PatternClaim::new(&item.id, template))
         });
         self.check_priorities(ISM_POLICY_PATH, &claims.collect::<Vec<_>>());
@@ -240,23 +250,24 @@ impl Inspection<'_> {
 
     /// Reports a data stream that runs a policy of the document although `names` do not match it.
     fn report_unmatched_data_stream(&mut self, data_stream: &str, id: &str, request: String) {
-        let finding = POLICY.pass_if(data_stream, false).with_current(format!("policy {id}"));
+        let finding = INDEX_POLICY_RULE.pass_if(data_stream, false).with_current(format!("policy {id}"));
         self.report(finding.with_expected("no policy of this document"), request + ", or add it to `names`");
     }
 
     fn check_plain_indexes(&mut self) -> Result<()> {
         let document = self.document;
-        for pattern in document.active().flat_map(|(_, stream)| &stream.names) {
+        for pattern in document.active_streams().flat_map(|(_, stream)| &stream.names) {
             let path = format!("/_resolve/index/{}", percent_encode(pattern, "*"));
             let response: Value = self.cluster.get_optional(&path)?.unwrap_or_default();
-            let plain = array_items(&response["indices"]).filter(|index| index.get("data_stream").is_none());
-            let names: Vec<_> = plain
+            let plain_indexes =
+                array_items(&response["indices"]).filter(|index| index.get("data_stream").is_none());
+            let names: Vec<_> = plain_indexes
                 .filter_map(|index| index["name"].as_str())
                 .filter(|name| matches(pattern, name))
                 .collect();
             if !names.is_empty() {
                 self.findings.push(
-                    PLAIN_INDEX
+                    PLAIN_INDEX_RULE
                         .pass_if(pattern, false)
                         .with_current(summarize(&names))
                         .with_expected("data streams"),
@@ -285,17 +296,18 @@ impl Inspection<'_> {
         let (target, indexes) = (&data_stream.name, self.cluster.managed_indexes(data_stream)?);
         let Some((name, stream)) = stream else {
             let mut ids = indexes.values().filter_map(|index| index.policy_id.as_deref());
-            let is_active =
-                |id: &&str| self.document.active().any(|(name, _)| id.strip_prefix(ID_PREFIX) == Some(name));
+            let is_active = |id: &&str| {
+                self.document.active_streams().any(|(name, _)| id.strip_prefix(ID_PREFIX) == Some(name))
+            };
             if let Some(id) = ids.find(is_active) {
                 self.report_unmatched_data_stream(target, id, format!("POST /_plugins/_ism/remove/{target}"));
             }
             return Ok(());
         };
-        let (id, desired) = (format!("{ID_PREFIX}{name}"), objects::ism_policy(stream, None));
-        let mut differing: BTreeMap<(String, &str), Vec<&str>> = BTreeMap::new();
+        let (id, desired_policy) = (format!("{ID_PREFIX}{name}"), objects::ism_policy(stream, None));
+        let mut indexes_by_difference: BTreeMap<(String, &str), Vec<&str>> = BTreeMap::new();
         for (index, state) in &indexes {
-            let difference = match (&state.policy_id, state.outdated_copy(&desired["policy"])) {
+            let difference = match (&state.policy_id, state.outdated_copy(&desired_policy["policy"])) {
                 (None, _) => ("no policy".to_owned(), "add"),
                 (Some(other), _) if *other != id => (format!("policy {other}"), "change_policy"),
                 (_, Some(copy)) => {
@@ -303,17 +315,21 @@ impl Inspection<'_> {
                 }
                 (_, None) => continue,
             };
-            differing.entry(difference).or_default().push(index);
+            indexes_by_difference.entry(difference).or_default().push(index);
         }
-        for ((current, api), indexes) in differing {
-            let finding =
-                POLICY.pass_if(target, false).with_current(format!("{}: {current}", summarize(&indexes)));
+        for ((current, api), indexes) in indexes_by_difference {
+            let finding = INDEX_POLICY_RULE
+                .pass_if(target, false)
+                .with_current(format!("{}: {current}", summarize(&indexes)));
             let fix = format!(
                 "POST /_plugins/_ism/{api}/{target} {{\"policy_id\":\"{id}\"}}; if apply has just changed the \
                  policy, wait for the next run of ISM instead"
             );
             self.report(
-                finding.with_expected(format!("policy {id} ({})", describe_retention(&desired["policy"]))),
+                finding.with_expected(format!(
+                    "policy {id} ({})",
+                    describe_retention(&desired_policy["policy"])
+                )),
                 fix,
             );
         }
@@ -324,32 +340,32 @@ impl Inspection<'_> {
         let target = &data_stream.name;
         let path = format!("/{}/_settings", percent_encode(target, ""));
         let Some(response) = self.cluster.get_optional::<Value>(&path)? else { return Ok(()) };
-        let differing = |pointer: &str, desired: &str, skipped: usize| {
+        let describe_differing_indexes = |pointer: &str, desired: &str, skipped: usize| {
             let indexes = data_stream.indices.iter().skip(skipped).filter_map(|index| {
-                let value = response.get(&index.index_name)?["settings"]["index"].pointer(pointer);
-                let value = value.and_then(Value::as_str).unwrap_or("none");
-                (value != desired).then(|| format!("{}: {value}", index.index_name))
+                let setting_value = response.get(&index.index_name)?["settings"]["index"].pointer(pointer);
+                let setting_value = setting_value.and_then(Value::as_str).unwrap_or("none");
+                (setting_value != desired).then(|| format!("{}: {setting_value}", index.index_name))
             });
             let indexes: Vec<_> = indexes.collect();
             (!indexes.is_empty()).then(|| summarize(&indexes))
         };
-        let update = |setting: &str, value: &str| {
-            format!("PUT /{target}/_settings {{\"index.{setting}\":\"{value}\"}}")
+        let update_request = |setting: &str, setting_value: &str| {
+            format!("PUT /{target}/_settings {{\"index.{setting}\":\"{setting_value}\"}}")
         };
 
         let replicas = stream.replicas.to_string();
-        if let Some(current) = differing("/number_of_replicas", &replicas, 0) {
-            let finding = SETTINGS
+        if let Some(current) = describe_differing_indexes("/number_of_replicas", &replicas, 0) {
+            let finding = INDEX_SETTINGS_RULE
                 .pass_if(target, false)
                 .with_current(current)
                 .with_expected(format!("{replicas} replicas"));
-            self.report(finding, update("number_of_replicas", &replicas));
+            self.report(finding, update_request("number_of_replicas", &replicas));
         }
         // The shards of an index are fixed, so only the write index counts.
         let (shards, older_indexes) =
             (stream.shards.to_string(), data_stream.indices.len().saturating_sub(1));
-        if let Some(current) = differing("/number_of_shards", &shards, older_indexes) {
-            let finding = SETTINGS
+        if let Some(current) = describe_differing_indexes("/number_of_shards", &shards, older_indexes) {
+            let finding = INDEX_SETTINGS_RULE
                 .pass_if(target, false)
                 .with_current(current)
                 .with_expected(format!("{shards} shards"));
@@ -358,17 +374,20 @@ impl Inspection<'_> {
         if self.kind == ServerKind::Opensearch {
             return Ok(());
         }
-        let bypassing = data_stream
+        let index_bypassing_ilm = data_stream
             .indices
             .iter()
             .find(|index| index.managed_by.as_deref() == Some("Data stream lifecycle"));
-        let policy = POLICY.pass_if(target, false).with_expected(format!("policy {id}"));
-        if let Some(current) = differing("/lifecycle/name", id, 0) {
-            let fix = format!("POST /{target}/_ilm/remove, then {}", update("lifecycle.name", id));
+        let policy = INDEX_POLICY_RULE.pass_if(target, false).with_expected(format!("policy {id}"));
+        if let Some(current) = describe_differing_indexes("/lifecycle/name", id, 0) {
+            let fix = format!("POST /{target}/_ilm/remove, then {}", update_request("lifecycle.name", id));
             self.report(policy.with_current(current), fix);
-        } else if let Some(index) = bypassing {
-            let current = format!("{}: the data stream lifecycle", index.index_name);
-            self.report(policy.with_current(current), update("lifecycle.prefer_ilm", "true"));
+        } else if let Some(index) = index_bypassing_ilm {
+            let current_lifecycle = format!("{}: the data stream lifecycle", index.index_name);
+            self.report(
+                policy.with_current(current_lifecycle),
+                update_request("lifecycle.prefer_ilm", "true"),
+            );
         }
         Ok(())
     }
@@ -379,16 +398,21 @@ impl Inspection<'_> {
         let path = format!("/{}/_mapping", percent_encode(index, ""));
         let Some(response) = self.cluster.get_optional::<Value>(&path)? else { return Ok(()) };
         let mappings = &response[index]["mappings"];
-        let (live, desired) = (fields(mappings), objects::index_fields(stream, self.kind));
+        let (live_fields, desired_fields) =
+            (flatten_fields(mappings), objects::index_fields(stream, self.kind));
         let type_of = |field: Option<&Value>| {
             field.and_then(|field| field["type"].as_str()).unwrap_or("object").to_owned()
         };
-        let changed = desired.iter().filter(|(name, field)| type_of(live.get(*name)) != type_of(Some(field)));
-        let omitted =
-            field_names(mappings).unwrap_or_default().into_iter().filter(|name| !desired.contains_key(*name));
-        let names: Vec<_> = changed.map(|(name, _)| name.as_str()).chain(omitted).collect();
+        let changed_fields = desired_fields
+            .iter()
+            .filter(|(name, field)| type_of(live_fields.get(*name)) != type_of(Some(field)));
+        let omitted_fields = field_names(mappings)
+            .unwrap_or_default()
+            .into_iter()
+            .filter(|name| !desired_fields.contains_key(*name));
+        let names: Vec<_> = changed_fields.map(|(name, _)| name.as_str()).chain(omitted_fields).collect();
         if !names.is_empty() {
-            let finding = MAPPING.pass_if(&data_stream.name, false);
+            let finding = INDEX_MAPPING_RULE.pass_if(&data_stream.name, false);
             let finding = finding.with_current(format!("{index} has other types for {}", summarize(&names)));
             self.report(finding, format!("POST /{}/_rollover", data_stream.name));
         }
@@ -406,6 +430,10 @@ fn describe_retention(policy: &Value) -> String {
 /// Lists the first few items, and counts the others.
 fn summarize(items: &[impl AsRef<str>]) -> String {
     const MAX_SHOWN: usize = 3;
-    let shown = items.iter().take(MAX_SHOWN).map(AsRef::as_ref).collect::<Vec<_>>().join(", ");
-    if items.len() > MAX_SHOWN { format!("{shown} and {} more", items.len() - MAX_SHOWN) } else { shown }
+    let shown_items = items.iter().take(MAX_SHOWN).map(AsRef::as_ref).collect::<Vec<_>>().join(", ");
+    if items.len() > MAX_SHOWN {
+        format!("{shown_items} and {} more", items.len() - MAX_SHOWN)
+    } else {
+        shown_items
+    }
 }

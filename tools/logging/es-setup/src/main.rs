@@ -141,18 +141,18 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         ObjectCommand::Undo { .. } => ServerKind::default(),
     };
     let (document, rejection) = (RefCell::new(Document::default()), RefCell::new(None));
-    let read = |input: &Input| {
-        let parsed = input.parse_document(document::parse)?;
-        if parsed.streams.is_empty() {
+    let read_document = |input: &Input| {
+        let parsed_document = input.parse_document(document::parse)?;
+        if parsed_document.streams.is_empty() {
             return Err(Error::invalid(format!("reading {input}"), "no streams"));
         }
-        let desired = objects::desired_objects(&parsed, kind);
-        document.replace(parsed);
-        Ok(desired)
+        let desired_objects = objects::desired_objects(&parsed_document, kind);
+        document.replace(parsed_document);
+        Ok(desired_objects)
     };
-    let open = |options: &ServerOptions, limits: &RunContext| {
+    let open_store = |options: &ServerOptions, limits: &RunContext| {
         Ok(Store::new(Cluster(options.server.client(limits)?), kind, document.take(), &rejection))
     };
-    let answer = args.command.run(env!("CARGO_PKG_NAME"), out, open, read)?;
+    let answer = args.command.run(env!("CARGO_PKG_NAME"), out, open_store, read_document)?;
     rejection.take().map_or(Ok(answer), Err)
 }

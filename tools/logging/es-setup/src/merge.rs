@@ -20,19 +20,19 @@ pub(crate) type Fields = BTreeMap<String, Value>;
 
 /// Returns `live` with the managed fields of `desired`.
 pub(crate) fn merge(live: &Value, desired: &Value) -> Value {
-    let mut merged = live.clone();
+    let mut merged_object = live.clone();
     if desired["policy"].get("phases").is_some() {
-        merge_ilm_policy(&mut merged["policy"], &desired["policy"]);
+        merge_ilm_policy(&mut merged_object["policy"], &desired["policy"]);
     } else if desired["policy"].get("states").is_some() {
-        merge_ism_policy(&mut merged["policy"], &desired["policy"]);
+        merge_ism_policy(&mut merged_object["policy"], &desired["policy"]);
     } else if desired.get("index_patterns").is_some() {
-        merge_index_template(&mut merged, desired);
+        merge_index_template(&mut merged_object, desired);
     } else if desired.get("template").is_some() {
-        merge_component_template(&mut merged, desired);
+        merge_component_template(&mut merged_object, desired);
     } else {
-        merged.clone_from(desired);
+        merged_object.clone_from(desired);
     }
-    merged
+    merged_object
 }
 
 /// Returns `earlier` with the unmanaged fields that `live` has gained since.
@@ -43,20 +43,20 @@ pub(crate) fn restore(live: &Value, earlier: &Value) -> Value {
             add_missing(target.entry(key).or_insert_with(|| value.clone()), value);
         }
     }
-    let mut restored = earlier.clone();
-    add_missing(&mut restored, &merge(live, earlier));
-    restored
+    let mut restored_object = earlier.clone();
+    add_missing(&mut restored_object, &merge(live, earlier));
+    restored_object
 }
 
 /// Whether `live` has the managed fields of `desired`, and none that `desired` omits.
 pub(crate) fn is_same(live: &Value, desired: &Value) -> bool {
-    let mut merged = merge(live, desired);
+    let mut merged_object = merge(live, desired);
     // Templates of early releases do not list their fields, which alone is no reason to write them.
     let field_names = format!("{MAPPINGS_POINTER}{FIELD_NAMES_POINTER}");
     if live.pointer(&field_names).is_none() {
-        remove_at(&mut merged, &field_names);
+        remove_at(&mut merged_object, &field_names);
     }
-    merged == *live
+    merged_object == *live
 }
 
 /// The `name` of the document that wrote an object.
@@ -123,7 +123,8 @@ fn merge_ism_states(policy: &Value, desired: &Value) -> Value {
 }
 
 fn merge_ism_actions(live: &Value, desired: &Value) -> Vec<Value> {
-    const CONDITIONS: [&str; 4] = ["min_primary_shard_size", "min_index_age", "min_size", "min_doc_count"];
+    const ROLLOVER_CONDITIONS: [&str; 4] =
+        ["min_primary_shard_size", "min_index_age", "min_size", "min_doc_count"];
     let mut actions: Vec<_> = array_items(live).cloned().collect();
     for kind in ["rollover", "delete"] {
         let is_kind = |action: &Value| action.get(kind).is_some();
@@ -131,7 +132,7 @@ fn merge_ism_actions(live: &Value, desired: &Value) -> Vec<Value> {
             (_, None) => actions.retain(|action| !is_kind(action)),
             (None, Some(desired)) => actions.push(desired.clone()),
             (Some(position), Some(desired)) if kind == "rollover" => {
-                CONDITIONS.iter().for_each(|condition| {
+                ROLLOVER_CONDITIONS.iter().for_each(|condition| {
                     copy_at(&mut actions[position], desired, &format!("/rollover/{condition}"));
                 });
             }
@@ -159,12 +160,12 @@ fn merge_index_template(template: &mut Value, desired: &Value) {
 
     let (live_mappings, desired_mappings) =
         (&template["template"]["mappings"], &desired["template"]["mappings"]);
-    let (live_fields, replaced) = (fields(live_mappings), managed_fields(live_mappings));
-    let mut merged = live_fields.clone();
-    merged.retain(|name, _| !replaced.contains_key(name));
-    merged.extend(managed_fields(desired_mappings));
-    if merged != live_fields {
-        template["template"]["mappings"]["properties"] = properties(merged);
+    let (live_fields, replaced_fields) = (flatten_fields(live_mappings), managed_fields(live_mappings));
+    let mut merged_fields = live_fields.clone();
+    merged_fields.retain(|name, _| !replaced_fields.contains_key(name));
+    merged_fields.extend(managed_fields(desired_mappings));
+    if merged_fields != live_fields {
+        template["template"]["mappings"]["properties"] = nest_as_properties(merged_fields);
     }
     copy_at(template, desired, &format!("{MAPPINGS_POINTER}{FIELD_NAMES_POINTER}"));
 }
@@ -176,16 +177,16 @@ pub(crate) fn uses_common_component(template: &Value) -> bool {
 fn merge_component_template(component: &mut Value, desired: &Value) {
     copy_at(component, desired, &format!("{MAPPINGS_POINTER}/date_detection"));
     let (mappings, desired) = (&mut component["template"]["mappings"], &desired["template"]["mappings"]);
-    let mut merged = fields(mappings);
-    merged.extend(fields(desired));
-    if merged != fields(mappings) {
-        mappings["properties"] = properties(merged);
+    let mut merged_fields = flatten_fields(mappings);
+    merged_fields.extend(flatten_fields(desired));
+    if merged_fields != flatten_fields(mappings) {
+        mappings["properties"] = nest_as_properties(merged_fields);
     }
     // Each dynamic template is a map with one key, its name.
-    let name = |rule: &Value| rule.as_object().and_then(|rule| rule.keys().next().cloned());
+    let rule_name = |rule: &Value| rule.as_object().and_then(|rule| rule.keys().next().cloned());
     let mut rules: Vec<_> = array_items(&mappings["dynamic_templates"]).cloned().collect();
     for desired in array_items(&desired["dynamic_templates"]) {
-        match rules.iter().position(|rule| name(rule) == name(desired)) {
+        match rules.iter().position(|rule| rule_name(rule) == rule_name(desired)) {
             Some(position) => rules[position].clone_from(desired),
             None => rules.push(desired.clone()),
         }
@@ -196,7 +197,7 @@ fn merge_component_template(component: &mut Value, desired: &Value) {
 }
 
 /// Lists the fields of a mapping. An object is listed only if it has parameters of its own.
-pub(crate) fn fields(mappings: &Value) -> Fields {
+pub(crate) fn flatten_fields(mappings: &Value) -> Fields {
     let mut definitions = Fields::new();
     for (name, field) in mappings["properties"].as_object().into_iter().flatten() {
         let mut definition = field.as_object().cloned().unwrap_or_default();
@@ -204,8 +205,9 @@ pub(crate) fn fields(mappings: &Value) -> Fields {
         if !definition.is_empty() {
             definitions.insert(name.clone(), definition.into());
         }
-        definitions
-            .extend(fields(field).into_iter().map(|(child, field)| (format!("{name}.{child}"), field)));
+        definitions.extend(
+            flatten_fields(field).into_iter().map(|(child, field)| (format!("{name}.{child}"), field)),
+        );
     }
     definitions
 }
@@ -216,7 +218,7 @@ pub(crate) fn field_names(mappings: &Value) -> Option<Vec<&str>> {
 }
 
 fn managed_fields(mappings: &Value) -> Fields {
-    let mut fields = fields(mappings);
+    let mut fields = flatten_fields(mappings);
     if let Some(names) = field_names(mappings) {
         fields.retain(|name, _| names.contains(&name.as_str()));
     }
@@ -224,7 +226,7 @@ fn managed_fields(mappings: &Value) -> Fields {
 }
 
 /// Nests fields as the `properties` of a mapping.
-pub(crate) fn properties(fields: Fields) -> Value {
+pub(crate) fn nest_as_properties(fields: Fields) -> Value {
     let mut mappings = json!({"properties": {}});
     // An object sorts before its fields.
     for (name, definition) in fields {
@@ -267,8 +269,8 @@ mod tests {
 
     /// The policy and the index template of a stream with these settings.
     fn render(kind: ServerKind, settings: &str) -> [Value; 2] {
-        let text = format!("version: 1\nstreams:\n  a: {{names: [a-*], {settings}}}\n");
-        let objects = desired_objects(&document::parse(&text).unwrap(), kind);
+        let document_yaml = format!("version: 1\nstreams:\n  a: {{names: [a-*], {settings}}}\n");
+        let objects = desired_objects(&document::parse(&document_yaml).unwrap(), kind);
         [1, 2].map(|i| objects[i].object.clone().unwrap())
     }
 
@@ -285,32 +287,40 @@ mod tests {
         ];
         for kind in [ServerKind::Elasticsearch, ServerKind::Opensearch] {
             for setting in settings {
-                let (old, new) = (render(kind, setting), render(kind, ""));
-                assert!(!is_same(&old[0], &new[0]) || !is_same(&old[1], &new[1]), "{kind:?} {setting}");
-                assert_eq!([0, 1].map(|i| merge(&old[i], &new[i])), new, "{kind:?} {setting}");
+                let (old_objects, new_objects) = (render(kind, setting), render(kind, ""));
+                assert!(
+                    !is_same(&old_objects[0], &new_objects[0]) || !is_same(&old_objects[1], &new_objects[1]),
+                    "{kind:?} {setting}"
+                );
+                assert_eq!(
+                    [0, 1].map(|i| merge(&old_objects[i], &new_objects[i])),
+                    new_objects,
+                    "{kind:?} {setting}"
+                );
             }
         }
     }
 
     #[test]
     fn preserves_server_defaults_and_unmanaged_phases() {
-        let [desired, _] = render(ServerKind::Elasticsearch, "keep: 9d");
-        let mut live = desired.clone();
-        live["policy"]["phases"]["delete"]["actions"]["delete"] = json!({"delete_searchable_snapshot": true});
-        live["policy"]["phases"]["warm"] = json!({"min_age": "2d", "actions": {"readonly": {}}});
-        assert!(is_same(&live, &desired));
-        let merged = merge(&live, &render(ServerKind::Elasticsearch, "")[0]);
+        let [desired_policy, _] = render(ServerKind::Elasticsearch, "keep: 9d");
+        let mut live_policy = desired_policy.clone();
+        live_policy["policy"]["phases"]["delete"]["actions"]["delete"] =
+            json!({"delete_searchable_snapshot": true});
+        live_policy["policy"]["phases"]["warm"] = json!({"min_age": "2d", "actions": {"readonly": {}}});
+        assert!(is_same(&live_policy, &desired_policy));
+        let merged_policy = merge(&live_policy, &render(ServerKind::Elasticsearch, "")[0]);
         assert_eq!(
-            merged["policy"]["phases"].as_object().unwrap().keys().collect::<Vec<_>>(),
+            merged_policy["policy"]["phases"].as_object().unwrap().keys().collect::<Vec<_>>(),
             ["hot", "warm"]
         );
 
-        let [desired, _] = render(ServerKind::Opensearch, "keep: 9d");
-        let mut live = desired.clone();
-        live["policy"]["ism_template"][0]["last_updated_time"] = 7.into();
-        live["policy"]["states"][0]["actions"][0]["retry"] = json!({"count": 3});
-        live["policy"]["states"][0]["actions"][0]["rollover"]["copy_alias"] = false.into();
-        assert!(is_same(&live, &desired));
+        let [desired_policy, _] = render(ServerKind::Opensearch, "keep: 9d");
+        let mut live_policy = desired_policy.clone();
+        live_policy["policy"]["ism_template"][0]["last_updated_time"] = 7.into();
+        live_policy["policy"]["states"][0]["actions"][0]["retry"] = json!({"count": 3});
+        live_policy["policy"]["states"][0]["actions"][0]["rollover"]["copy_alias"] = false.into();
+        assert!(is_same(&live_policy, &desired_policy));
     }
 
     #[test]
@@ -319,19 +329,19 @@ mod tests {
             (render(ServerKind::Elasticsearch, ""), render(ServerKind::Elasticsearch, "keep: 9d"));
         earlier["policy"]["phases"]["warm"] = json!({"min_age": "2d"});
         live["policy"]["phases"]["cold"] = json!({"min_age": "5d"});
-        let restored = restore(&live, &earlier);
+        let restored_policy = restore(&live, &earlier);
         earlier["policy"]["phases"]["cold"] = json!({"min_age": "5d"});
-        assert_eq!(restored, earlier);
+        assert_eq!(restored_policy, earlier);
     }
 
     #[test]
     fn a_template_of_an_early_release_is_adopted_with_all_its_fields() {
-        let [_, desired] = render(ServerKind::Elasticsearch, "fields: {client: ip}");
-        let mut live = desired.clone();
-        remove_at(&mut live, "/template/mappings/_meta");
-        assert!(is_same(&live, &desired));
+        let [_, desired_template] = render(ServerKind::Elasticsearch, "fields: {client: ip}");
+        let mut live_template = desired_template.clone();
+        remove_at(&mut live_template, "/template/mappings/_meta");
+        assert!(is_same(&live_template, &desired_template));
         let [_, without_fields] = render(ServerKind::Elasticsearch, "");
-        assert!(!is_same(&live, &without_fields));
-        assert_eq!(merge(&live, &without_fields), without_fields);
+        assert!(!is_same(&live_template, &without_fields));
+        assert_eq!(merge(&live_template, &without_fields), without_fields);
     }
 }

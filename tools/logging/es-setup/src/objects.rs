@@ -6,7 +6,7 @@ use plan_apply::DesiredObject;
 use serde_json::{Value, json};
 
 use crate::document::{Document, Stream};
-use crate::merge::{Fields, fields, properties};
+use crate::merge::{Fields, flatten_fields, nest_as_properties};
 
 /// The type of the server.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -42,7 +42,7 @@ const MAX_KEYWORD_CHARS: u32 = 1024;
 
 /// Returns the objects that must exist on the server, each after those that it depends on.
 pub(crate) fn desired_objects(document: &Document, kind: ServerKind) -> Vec<DesiredObject> {
-    let mut desired = vec![DesiredObject {
+    let mut objects = vec![DesiredObject {
         name: format!("_component_template/{COMMON_COMPONENT}"),
         object: Some(common_component(kind)),
     }];
@@ -54,13 +54,13 @@ pub(crate) fn desired_objects(document: &Document, kind: ServerKind) -> Vec<Desi
                 ServerKind::Elasticsearch => ilm_policy(stream, owner),
                 ServerKind::Opensearch => ism_policy(stream, owner),
             };
-            desired
+            objects
                 .push(DesiredObject { name: format!("{}{id}", kind.policy_path()), object: Some(lifecycle) });
         }
         let template = stream.as_ref().map(|stream| with_owner(index_template(&id, stream, kind), owner));
-        desired.push(DesiredObject { name: format!("{INDEX_TEMPLATE_PATH}{id}"), object: template });
+        objects.push(DesiredObject { name: format!("{INDEX_TEMPLATE_PATH}{id}"), object: template });
     }
-    desired
+    objects
 }
 
 fn with_owner(mut object: Value, owner: Option<&str>) -> Value {
@@ -97,10 +97,10 @@ fn common_component(kind: ServerKind) -> Value {
 }
 
 fn index_template(id: &str, stream: &Stream, kind: ServerKind) -> Value {
-    let mut index = json!({"number_of_shards": stream.shards.to_string(), "number_of_replicas": stream.replicas.to_string()});
+    let mut index_settings = json!({"number_of_shards": stream.shards.to_string(), "number_of_replicas": stream.replicas.to_string()});
     // Only ILM needs this setting: an ISM policy selects its indexes through its `ism_template`.
     if kind == ServerKind::Elasticsearch {
-        index["lifecycle"] = json!({"name": id});
+        index_settings["lifecycle"] = json!({"name": id});
     }
     let fields = template_fields(stream, kind);
     let meta = json!({"bareplane": {"fields": fields.keys().collect::<Vec<_>>()}});
@@ -109,7 +109,7 @@ fn index_template(id: &str, stream: &Stream, kind: ServerKind) -> Value {
         "data_stream": {},
         "priority": stream.priority,
         "composed_of": [COMMON_COMPONENT],
-        "template": {"settings": {"index": index}, "mappings": {"_meta": meta, "properties": properties(fields)}},
+        "template": {"settings": {"index": index_settings}, "mappings": {"_meta": meta, "properties": nest_as_properties(fields)}},
     })
 }
 
@@ -118,14 +118,14 @@ fn template_fields(stream: &Stream, kind: ServerKind) -> Fields {
         stream.fields.iter().map(|(name, field_type)| (name.clone(), json!({"type": field_type}))).collect();
     // With `dynamic: false`, the parts of `app` that have no type create no fields.
     let has_typed_part = fields.keys().any(|name| name.starts_with("app."));
-    let app = if has_typed_part { json!({"dynamic": "false"}) } else { flattened_mapping(kind) };
-    fields.entry("app".to_owned()).or_insert(app);
+    let app_mapping = if has_typed_part { json!({"dynamic": "false"}) } else { flattened_mapping(kind) };
+    fields.entry("app".to_owned()).or_insert(app_mapping);
     fields
 }
 
 /// The fields that a new index of the stream starts with.
 pub(crate) fn index_fields(stream: &Stream, kind: ServerKind) -> Fields {
-    let mut all_fields = fields(&common_component(kind)["template"]["mappings"]);
+    let mut all_fields = flatten_fields(&common_component(kind)["template"]["mappings"]);
     all_fields.extend(template_fields(stream, kind));
     all_fields
 }
@@ -171,23 +171,26 @@ fn format_rollover_size(stream: &Stream) -> String {
 
 /// Extracts an object from the response to a GET, without the fields that the server sets on each write.
 pub(crate) fn from_response(path: &str, response: &Value) -> Value {
-    const DATES: [&str; 4] = ["created_date", "created_date_millis", "modified_date", "modified_date_millis"];
-    let without = |value: &Value, names: &[&str]| {
+    const DATE_FIELDS: [&str; 4] =
+        ["created_date", "created_date_millis", "modified_date", "modified_date_millis"];
+    let without_keys = |value: &Value, names: &[&str]| {
         let fields =
             value.as_object().into_iter().flatten().filter(|(name, _)| !names.contains(&name.as_str()));
         Value::Object(fields.map(|(name, value)| (name.clone(), value.clone())).collect())
     };
     let (api, name) = path.rsplit_once('/').unwrap_or(("", path));
     match api {
-        "_component_template" => without(&response["component_templates"][0]["component_template"], &DATES),
-        "_index_template" => without(&response["index_templates"][0]["index_template"], &DATES),
+        "_component_template" => {
+            without_keys(&response["component_templates"][0]["component_template"], &DATE_FIELDS)
+        }
+        "_index_template" => without_keys(&response["index_templates"][0]["index_template"], &DATE_FIELDS),
         "_ilm/policy" => json!({"policy": response[name]["policy"]}),
         _ => {
             let mut policy =
-                without(&response["policy"], &["policy_id", "last_updated_time", "schema_version"]);
+                without_keys(&response["policy"], &["policy_id", "last_updated_time", "schema_version"]);
             for template in policy.get_mut("ism_template").and_then(Value::as_array_mut).into_iter().flatten()
             {
-                *template = without(template, &["last_updated_time"]);
+                *template = without_keys(template, &["last_updated_time"]);
             }
             json!({"policy": policy})
         }
@@ -202,9 +205,9 @@ mod tests {
     use crate::document;
 
     fn objects(kind: ServerKind) -> BTreeMap<String, Option<Value>> {
-        let text = "version: 1\nstreams:\n  a: {names: [a-*], keep: 7d, rollover: {size: 512MiB}, fields: {app.ms: long, b: ip}}\n  old:\n";
-        let desired = desired_objects(&document::parse(text).unwrap(), kind);
-        desired.into_iter().map(|entry| (entry.name, entry.object)).collect()
+        let document_yaml = "version: 1\nstreams:\n  a: {names: [a-*], keep: 7d, rollover: {size: 512MiB}, fields: {app.ms: long, b: ip}}\n  old:\n";
+        let rendered_objects = desired_objects(&document::parse(document_yaml).unwrap(), kind);
+        rendered_objects.into_iter().map(|entry| (entry.name, entry.object)).collect()
     }
 
     #[test]
@@ -213,19 +216,21 @@ mod tests {
             ["phases"];
         assert_eq!(phases["hot"]["actions"]["rollover"]["max_primary_shard_size"], "512mb");
         assert_eq!(phases["delete"]["min_age"], "7d");
-        let rendered = objects(ServerKind::Opensearch);
-        let policy = &rendered["_plugins/_ism/policies/bareplane-a"].clone().unwrap()["policy"];
+        let rendered_objects = objects(ServerKind::Opensearch);
+        let policy = &rendered_objects["_plugins/_ism/policies/bareplane-a"].clone().unwrap()["policy"];
         assert_eq!(policy["states"][0]["transitions"][0]["conditions"]["min_rollover_age"], "7d");
-        let settings = &rendered["_index_template/bareplane-a"].clone().unwrap()["template"]["settings"];
+        let settings =
+            &rendered_objects["_index_template/bareplane-a"].clone().unwrap()["template"]["settings"];
         assert!(settings["index"]["lifecycle"].is_null());
-        assert_eq!(rendered["_index_template/bareplane-old"], None);
+        assert_eq!(rendered_objects["_index_template/bareplane-old"], None);
     }
 
     #[test]
     fn app_itself_may_have_a_type() {
-        let text = "version: 1\nstreams:\n  a: {names: [a-*], fields: {app: keyword}}\n";
-        let rendered = desired_objects(&document::parse(text).unwrap(), ServerKind::Elasticsearch);
-        let template = rendered
+        let document_yaml = "version: 1\nstreams:\n  a: {names: [a-*], fields: {app: keyword}}\n";
+        let rendered_objects =
+            desired_objects(&document::parse(document_yaml).unwrap(), ServerKind::Elasticsearch);
+        let template = rendered_objects
             .iter()
             .find(|entry| entry.name == "_index_template/bareplane-a")
             .unwrap()

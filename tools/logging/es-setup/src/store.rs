@@ -59,26 +59,26 @@ impl<'a> Store<'a> {
         let id = format!("{ID_PREFIX}{stream}");
         let policy = self.cluster.get(&format!("{}{id}", self.kind.policy_path()))?;
         let template = self.cluster.get(&format!("{INDEX_TEMPLATE_PATH}{id}"))?;
-        let rename = format!("give the stream `{stream}` another name");
+        let rename_hint = format!("give the stream `{stream}` another name");
         let conflict = |reason: String, fix: String| Ok(Some(Conflict { reason, fix }));
         for object in policy.iter().chain(&template) {
             if let Some(owner) = owner(object).filter(|owner| Some(*owner) != self.document.name.as_deref()) {
-                let fix = format!("{rename}, or set `name: {owner}` if this is that document");
+                let fix = format!("{rename_hint}, or set `name: {owner}` if this is that document");
                 return conflict(format!("it belongs to the document `{owner}`"), fix);
             }
             if let Some(manager) = object.get("policy").unwrap_or(object)["_meta"]["managed_by"].as_str() {
-                return conflict(format!("it is managed by {manager}"), rename);
+                return conflict(format!("it is managed by {manager}"), rename_hint);
             }
         }
         let Some(template) = template else { return Ok(None) };
         if !uses_common_component(&template)
             && merge::field_names(&template["template"]["mappings"]).is_none()
         {
-            return conflict(format!("es-setup did not create the template {id}"), rename);
+            return conflict(format!("es-setup did not create the template {id}"), rename_hint);
         }
         // Without a document name, only the data streams in use distinguish two documents.
-        let Some(Some(desired)) = self.document.streams.get(stream) else { return Ok(None) };
-        if owner(&template).is_some() || template["index_patterns"] == json!(desired.names) {
+        let Some(Some(desired_stream)) = self.document.streams.get(stream) else { return Ok(None) };
+        if owner(&template).is_some() || template["index_patterns"] == json!(desired_stream.names) {
             return Ok(None);
         }
         let data_streams = match self.cluster.data_streams() {
@@ -86,18 +86,20 @@ impl<'a> Store<'a> {
             Err(error) if has_status(&error, 403) => Vec::new(),
             data_streams => data_streams?,
         };
-        let users: Vec<_> =
+        let streams_using_template: Vec<_> =
             data_streams.iter().filter(|data_stream| data_stream.template.as_ref() == Some(&id)).collect();
-        match users.first() {
+        match streams_using_template.first() {
             Some(first)
-                if users.iter().all(|data_stream| self.document.stream_for(&data_stream.name).is_none()) =>
+                if streams_using_template
+                    .iter()
+                    .all(|data_stream| self.document.stream_for(&data_stream.name).is_none()) =>
             {
                 conflict(
                     format!(
                         "it is in use by {}, and the document names none of its data streams",
                         first.name
                     ),
-                    format!("{rename}, or add the data stream to `names`"),
+                    format!("{rename_hint}, or add the data stream to `names`"),
                 )
             }
             _ => Ok(None),
@@ -149,8 +151,8 @@ impl ObjectServer for Store<'_> {
         if let Some(path) = name.strip_suffix(ISM_TEMPLATE_SUFFIX) {
             return self.set_ism_template(path, &object["ism_template"]);
         }
-        let restored = self.legacy_objects.get(name).map(|live| merge::restore(live, object));
-        self.cluster.put(name, restored.as_ref().unwrap_or(object))?;
+        let restored_object = self.legacy_objects.get(name).map(|live| merge::restore(live, object));
+        self.cluster.put(name, restored_object.as_ref().unwrap_or(object))?;
         // The policy is already written, so a failure is only a warning. The inspection of the effective
         // state reports the indexes that still run the old version.
         if let Some(id) = name.strip_prefix(ISM_POLICY_PATH)
@@ -170,12 +172,12 @@ impl ObjectServer for Store<'_> {
 
     /// The policy of a removed stream stays for its indexes, but ISM must not attach it to new ones.
     fn list_orphans(&mut self, _desired: &[DesiredObject]) -> Result<Vec<String>> {
-        let removed = self
+        let removed_streams = self
             .document
             .streams
             .iter()
             .filter(|(_, stream)| stream.is_none() && self.kind == ServerKind::Opensearch);
-        Ok(removed
+        Ok(removed_streams
             .map(|(stream, _)| format!("{ISM_POLICY_PATH}{ID_PREFIX}{stream}{ISM_TEMPLATE_SUFFIX}"))
             .collect())
     }
@@ -226,38 +228,38 @@ impl ObjectServer for Store<'_> {
     /// Retries rejected changes as long as others succeed, because a template can take over an index pattern
     /// only after another template has released it.
     fn apply_batch(&mut self, changes: &[DesiredObject]) -> Result<Vec<RefusedChange>> {
-        let mut pending: Vec<_> = changes.iter().collect();
+        let mut pending_changes: Vec<_> = changes.iter().collect();
         loop {
-            let mut rejected: Vec<(&DesiredObject, Error)> = Vec::new();
-            for &change in &pending {
+            let mut rejected_changes: Vec<(&DesiredObject, Error)> = Vec::new();
+            for &change in &pending_changes {
                 let is_same_streams_template = |(rejected_change, _): &(&DesiredObject, Error)| {
                     rejected_change.name.starts_with(INDEX_TEMPLATE_PATH)
                         && stream_of(&rejected_change.name) == stream_of(&change.name)
                 };
-                let result = match &change.object {
+                let write_result = match &change.object {
                     Some(object) => self.write(&change.name, object),
-                    None if rejected.iter().any(is_same_streams_template) => {
+                    None if rejected_changes.iter().any(is_same_streams_template) => {
                         let error = Error::invalid(format!("removing {}", change.name), "its template stays");
-                        rejected.push((change, error));
+                        rejected_changes.push((change, error));
                         continue;
                     }
                     None => self.remove(&change.name),
                 };
-                match result {
-                    Err(error) if has_status(&error, 400) => rejected.push((change, error)),
-                    result => result?,
+                match write_result {
+                    Err(error) if has_status(&error, 400) => rejected_changes.push((change, error)),
+                    write_result => write_result?,
                 }
             }
-            if rejected.is_empty() || rejected.len() == pending.len() {
+            if rejected_changes.is_empty() || rejected_changes.len() == pending_changes.len() {
                 let refuse = |(change, error): (&DesiredObject, Error)| {
-                    let refused =
+                    let refused_change =
                         RefusedChange { name: change.name.clone(), reason: error.to_string(), fix: None };
                     self.rejection.borrow_mut().get_or_insert(error);
-                    refused
+                    refused_change
                 };
-                return Ok(rejected.into_iter().map(refuse).collect());
+                return Ok(rejected_changes.into_iter().map(refuse).collect());
             }
-            pending = rejected.into_iter().map(|(change, _)| change).collect();
+            pending_changes = rejected_changes.into_iter().map(|(change, _)| change).collect();
         }
     }
 }
