@@ -37,9 +37,9 @@ impl Authenticator {
 
     /// Creates the HELO challenge, with a fresh random nonce and salt.
     pub(crate) fn hello(&self) -> Result<Hello, String> {
-        let mut random = [0; 32];
-        SystemRandom::new().fill(&mut random).map_err(|_| "this machine provides no random numbers")?;
-        let hex = HEXLOWER.encode(&random);
+        let mut random_bytes = [0; 32];
+        SystemRandom::new().fill(&mut random_bytes).map_err(|_| "this machine provides no random numbers")?;
+        let hex = HEXLOWER.encode(&random_bytes);
         let (nonce, salt) = hex.split_at(32);
         Ok(Hello::new(nonce, (!self.users.is_empty()).then_some(salt)))
     }

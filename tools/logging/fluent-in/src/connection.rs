@@ -66,8 +66,8 @@ pub(crate) struct EventBatch {
 /// The events of one forward message within an [`EventBatch`].
 pub(crate) struct Chunk {
     /// Offset in the batch's `rows` at which the chunk's events end.
-    pub(crate) end: usize,
-    pub(crate) count: u64,
+    pub(crate) end_offset: usize,
+    pub(crate) event_count: u64,
     /// Identifies the chunk if it is sent again. `None` if the sender gave it no chunk ID.
     pub(crate) fingerprint: Option<Fingerprint>,
 }
@@ -98,8 +98,8 @@ pub(crate) struct Connection<'a> {
     transport: Transport,
     /// Received bytes. Those from `start` to `end` are not decoded yet.
     buffer: Vec<u8>,
-    start: usize,
-    end: usize,
+    unread_start: usize,
+    unread_end: usize,
     /// The buffer's share of the memory budget, if it is larger than `READ_BUFFER_BYTES`.
     buffer_permit: Option<Permit>,
     framer: Framer,
@@ -123,8 +123,8 @@ impl<'a> Connection<'a> {
             shared,
             transport,
             buffer: Vec::new(),
-            start: 0,
-            end: 0,
+            unread_start: 0,
+            unread_end: 0,
             buffer_permit: None,
             framer: Framer::new(shared.max_chunk_bytes),
             rows: NdjsonRows::new(EventTime::default()),
@@ -144,7 +144,7 @@ impl<'a> Connection<'a> {
         loop {
             let needs_input = self.decode_buffered();
             // Valid messages before an invalid one are delivered before the error is returned.
-            if !self.deliver()? || needs_input? && !self.read()? {
+            if !self.deliver()? || needs_input? && !self.fill_buffer()? {
                 return Ok(());
             }
         }
@@ -156,8 +156,8 @@ impl<'a> Connection<'a> {
         self.rows.set_now(now());
         while self.rows.bytes.len() < SMALL_MESSAGE_BYTES {
             let Some(length) = self.next_message_length()? else { return Ok(true) };
-            let message = self.start..self.start + length;
-            self.start = message.end;
+            let message = self.unread_start..self.unread_start + length;
+            self.unread_start = message.end;
             self.decode_message(message)?;
         }
         Ok(false)
@@ -182,15 +182,15 @@ impl<'a> Connection<'a> {
         let length = loop {
             match self.next_message_length()? {
                 Some(length) => break length,
-                None if self.read()? => {}
+                None if self.fill_buffer()? => {}
                 None => return Ok(false),
             }
         };
-        let bytes = &self.buffer[self.start..self.start + length];
+        let bytes = &self.buffer[self.unread_start..self.unread_start + length];
         let Message::Ping(ping) = Message::parse(bytes, SMALL_MESSAGE_BYTES)? else {
             return Err("it sends events without proving that it knows the key".into());
         };
-        self.start += length;
+        self.unread_start += length;
         let (pong, verdict) = self.shared.auth.verify(&ping, &hello);
         self.send(&pong.encode())?;
         verdict.map(|()| true).map_err(|reason| format!("{reason} ({})", ping.host()).into())
@@ -198,7 +198,7 @@ impl<'a> Connection<'a> {
 
     /// Returns the length of the next message, if the buffer holds all of it.
     fn next_message_length(&mut self) -> Result<Option<usize>> {
-        Ok(self.framer.message_len(&self.buffer[self.start..self.end])?)
+        Ok(self.framer.message_len(&self.buffer[self.unread_start..self.unread_end])?)
     }
 
     /// Adds the events of a message to the current batch. Acquires a decompression permit if the message is
@@ -224,15 +224,16 @@ impl<'a> Connection<'a> {
             Message::Ping(_) => return Err(Error::Malformed("it sends a login that was not requested")),
             Message::Events(events) => events,
         };
-        let count = events.append_to(&mut self.rows)?;
-        if let Some(size) = events.declared_count.filter(|size| *size != count) {
-            self.warning = Some(format!("a chunk of {} declares {size} events, but has {count}", events.tag));
+        let event_count = events.append_to(&mut self.rows)?;
+        if let Some(size) = events.declared_count.filter(|size| *size != event_count) {
+            self.warning =
+                Some(format!("a chunk of {} declares {size} events, but has {event_count}", events.tag));
         }
         if let Some(chunk) = events.chunk_id {
             self.acks.extend(fluent::encode_ack(chunk));
         }
         let fingerprint = events.chunk_id.map(|chunk| Fingerprint::new(chunk, &events));
-        self.chunks.push(Chunk { end: self.rows.bytes.len(), count, fingerprint });
+        self.chunks.push(Chunk { end_offset: self.rows.bytes.len(), event_count, fingerprint });
         Ok(())
     }
 
@@ -240,13 +241,13 @@ impl<'a> Connection<'a> {
     /// if the sink is closed.
     fn deliver(&mut self) -> Result<bool> {
         if !self.chunks.is_empty() {
-            let (on_stored, stored) = sync_channel(1);
+            let (on_stored, stored_receiver) = sync_channel(1);
             let rows = std::mem::take(&mut self.rows.bytes);
             let batch = EventBatch { rows, chunks: std::mem::take(&mut self.chunks), on_stored };
             if self.batches.send(batch).is_err() {
                 return Ok(false);
             }
-            let Ok(mut buffer) = stored.recv() else { return Ok(false) };
+            let Ok(mut buffer) = stored_receiver.recv() else { return Ok(false) };
             buffer.clear();
             buffer.shrink_to(READ_BUFFER_BYTES);
             (self.rows.bytes, self.decompression_permit) = (buffer, None);
@@ -259,18 +260,18 @@ impl<'a> Connection<'a> {
     }
 
     /// Reads more bytes into the buffer. Returns false at the end of the stream.
-    fn read(&mut self) -> Result<bool> {
+    fn fill_buffer(&mut self) -> Result<bool> {
         self.reserve_buffer()?;
-        self.transport.socket().is_idle = self.start == self.end;
+        self.transport.socket().is_idle = self.unread_start == self.unread_end;
         let bytes_read = self
             .transport
-            .read(&mut self.buffer[self.end..])
+            .read(&mut self.buffer[self.unread_end..])
             .map_err(|error| cli::normalize_message(&error.to_string()))?;
-        self.end += bytes_read;
-        if bytes_read == 0 && self.start < self.end {
+        self.unread_end += bytes_read;
+        if bytes_read == 0 && self.unread_start < self.unread_end {
             return Err(format!(
                 "it disconnected in the middle of a message, after {} bytes",
-                self.end - self.start
+                self.unread_end - self.unread_start
             )
             .into());
         }
@@ -279,30 +280,35 @@ impl<'a> Connection<'a> {
 
     /// Compacts the buffer, and grows it to the part of the next message's length that is known.
     fn reserve_buffer(&mut self) -> Result<()> {
-        self.buffer.copy_within(self.start..self.end, 0);
-        (self.start, self.end) = (0, self.end - self.start);
-        if self.end == 0 && self.buffer_permit.take().is_some() {
+        self.buffer.copy_within(self.unread_start..self.unread_end, 0);
+        (self.unread_start, self.unread_end) = (0, self.unread_end - self.unread_start);
+        if self.unread_end == 0 && self.buffer_permit.take().is_some() {
             self.buffer = Vec::new();
         }
-        let needed = self.framer.min_len().max(self.end + 1);
-        if needed > self.buffer.len() {
+        let needed_bytes = self.framer.min_len().max(self.unread_end + 1);
+        if needed_bytes > self.buffer.len() {
             // At least double the size, because the message's full length may not be known yet.
-            let size = needed.max(2 * self.buffer.len()).max(READ_BUFFER_BYTES);
-            if size > READ_BUFFER_BYTES {
+            let buffer_size = needed_bytes.max(2 * self.buffer.len()).max(READ_BUFFER_BYTES);
+            if buffer_size > READ_BUFFER_BYTES {
                 // Release the old permit first: connections that wait while holding one could deadlock each
                 // other.
                 self.buffer_permit = None;
-                self.buffer_permit =
-                    Some(self.shared.buffer_budget.acquire(size, PERMIT_TIMEOUT).ok_or(OVERLOADED_MESSAGE)?);
+                self.buffer_permit = Some(
+                    self.shared
+                        .buffer_budget
+                        .acquire(buffer_size, PERMIT_TIMEOUT)
+                        .ok_or(OVERLOADED_MESSAGE)?,
+                );
             }
-            self.buffer.resize(size, 0);
+            self.buffer.resize(buffer_size, 0);
         }
         Ok(())
     }
 
     fn send(&mut self, bytes: &[u8]) -> Result<()> {
-        let result = self.transport.write_all(bytes).and_then(|()| self.transport.flush());
-        result.map_err(|error| format!("answering: {}", cli::normalize_message(&error.to_string())).into())
+        let write_result = self.transport.write_all(bytes).and_then(|()| self.transport.flush());
+        write_result
+            .map_err(|error| format!("answering: {}", cli::normalize_message(&error.to_string())).into())
     }
 }
 

@@ -31,7 +31,7 @@ impl Fingerprint {
 /// The fingerprints of the most recently received chunks.
 #[derive(Debug, Default)]
 pub(crate) struct RecentChunks {
-    order: VecDeque<Fingerprint>,
+    insertion_order: VecDeque<Fingerprint>,
     fingerprints: HashSet<Fingerprint>,
 }
 
@@ -40,9 +40,9 @@ impl RecentChunks {
     pub(crate) fn insert(&mut self, fingerprint: Fingerprint) -> bool {
         let is_new = self.fingerprints.insert(fingerprint);
         if is_new {
-            self.order.push_back(fingerprint);
-            if self.order.len() > MAX_RECENT_CHUNKS
-                && let Some(oldest) = self.order.pop_front()
+            self.insertion_order.push_back(fingerprint);
+            if self.insertion_order.len() > MAX_RECENT_CHUNKS
+                && let Some(oldest) = self.insertion_order.pop_front()
             {
                 self.fingerprints.remove(&oldest);
             }
@@ -52,19 +52,19 @@ impl RecentChunks {
 
     /// Encodes all fingerprints as one hex string, oldest first.
     fn to_hex(&self) -> String {
-        let mut hex = String::with_capacity(self.order.len() * 16);
-        self.order.iter().for_each(|fingerprint| HEXLOWER.encode_append(&fingerprint.0, &mut hex));
+        let mut hex = String::with_capacity(self.insertion_order.len() * 16);
+        self.insertion_order.iter().for_each(|fingerprint| HEXLOWER.encode_append(&fingerprint.0, &mut hex));
         hex
     }
 
     /// Decodes the output of [`Self::to_hex`] from an earlier run. Returns `None` if the text is malformed.
     pub(crate) fn from_hex(text: &str) -> Option<Self> {
         let bytes = HEXLOWER.decode(text.as_bytes()).ok()?;
-        let mut recent = Self::default();
+        let mut recent_chunks = Self::default();
         for fingerprint in bytes.chunks(8) {
-            recent.insert(Fingerprint(fingerprint.try_into().ok()?));
+            recent_chunks.insert(Fingerprint(fingerprint.try_into().ok()?));
         }
-        Some(recent)
+        Some(recent_chunks)
     }
 }
 
@@ -87,33 +87,36 @@ mod tests {
 
     #[test]
     fn detects_a_duplicate_chunk_after_a_restart() {
-        let mut recent = RecentChunks::default();
-        assert!(recent.insert(fingerprint("a", b"x")));
-        let mut restored = RecentChunks::from_hex(&recent.to_hex()).unwrap();
-        assert!(!restored.insert(fingerprint("a", b"x")));
+        let mut recent_chunks = RecentChunks::default();
+        assert!(recent_chunks.insert(fingerprint("a", b"x")));
+        let mut restored_chunks = RecentChunks::from_hex(&recent_chunks.to_hex()).unwrap();
+        assert!(!restored_chunks.insert(fingerprint("a", b"x")));
         assert!(RecentChunks::from_hex("zz").is_none() && RecentChunks::from_hex("00").is_none());
     }
 
     #[test]
     fn same_chunk_id_with_different_content_is_not_a_duplicate() {
-        let mut recent = RecentChunks::default();
+        let mut recent_chunks = RecentChunks::default();
         assert!(
-            recent.insert(fingerprint("a", b"x"))
-                && recent.insert(fingerprint("a", b"y"))
-                && recent.insert(fingerprint("b", b"x"))
+            recent_chunks.insert(fingerprint("a", b"x"))
+                && recent_chunks.insert(fingerprint("a", b"y"))
+                && recent_chunks.insert(fingerprint("b", b"x"))
         );
     }
 
     #[test]
     fn evicts_the_oldest_chunks() {
-        let mut recent = RecentChunks::default();
+        let mut recent_chunks = RecentChunks::default();
         for number in 0..=MAX_RECENT_CHUNKS as u64 {
-            assert!(recent.insert(Fingerprint(number.to_be_bytes())));
+            assert!(recent_chunks.insert(Fingerprint(number.to_be_bytes())));
         }
-        assert_eq!((recent.order.len(), recent.fingerprints.len()), (MAX_RECENT_CHUNKS, MAX_RECENT_CHUNKS));
+        assert_eq!(
+            (recent_chunks.insertion_order.len(), recent_chunks.fingerprints.len()),
+            (MAX_RECENT_CHUNKS, MAX_RECENT_CHUNKS)
+        );
         assert!(
-            recent.insert(Fingerprint([0; 8]))
-                && !recent.insert(Fingerprint((MAX_RECENT_CHUNKS as u64).to_be_bytes()))
+            recent_chunks.insert(Fingerprint([0; 8]))
+                && !recent_chunks.insert(Fingerprint((MAX_RECENT_CHUNKS as u64).to_be_bytes()))
         );
     }
 }

@@ -35,15 +35,15 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
     let max_chunk_bytes = usize::try_from(args.max_chunk.bytes).unwrap_or(usize::MAX);
     let shared = SharedState::new(Authenticator::new(&args.auth)?, max_chunk_bytes);
     let server = Server::bind(args.listen, shared, args.connections, &stop)?;
-    let refused = Arc::clone(&server.refused);
+    let refused_connections = Arc::clone(&server.refused_connections);
     let mut sink = Sink::open(args, out, &stop)?;
     let (batch_sender, batches) = sync_channel(MAX_GROUP_BATCHES);
     thread::spawn(move || server.run(&batch_sender));
-    let update_metrics = |sink: &Sink| write_metrics(args, sink, refused.load(Ordering::Relaxed));
-    let received = receive_batches(&batches, &mut sink, &stop, &update_metrics);
+    let update_metrics = |sink: &Sink| write_metrics(args, sink, refused_connections.load(Ordering::Relaxed));
+    let receive_result = receive_batches(&batches, &mut sink, &stop, &update_metrics);
     // Closing the channel ends the waiting connections without an acknowledgement.
     drop(batches);
-    let delivered = sink.finish(&stop);
+    let delivery_result = sink.finish(&stop);
     let counts = sink.counts;
     cli::verbose(format!(
         "{} events in {} chunks = {} given + {} that came again; {} connections refused",
@@ -51,9 +51,9 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
         counts.chunks,
         counts.events - counts.duplicate_events,
         counts.duplicate_events,
-        refused.load(Ordering::Relaxed)
+        refused_connections.load(Ordering::Relaxed)
     ));
-    received.and(delivered).and(update_metrics(&sink)).map(|()| Answer::Yes)
+    receive_result.and(delivery_result).and(update_metrics(&sink)).map(|()| Answer::Yes)
 }
 
 fn receive_batches(
@@ -82,12 +82,12 @@ fn receive_batches(
         }
         match batches.recv_timeout(POLL_INTERVAL) {
             Ok(first) => {
-                let mut bytes = first.rows.len();
+                let mut group_bytes = first.rows.len();
                 let mut group = vec![first];
-                while group.len() < MAX_GROUP_BATCHES && bytes < MAX_GROUP_BYTES {
-                    let Ok(next) = batches.try_recv() else { break };
-                    bytes += next.rows.len();
-                    group.push(next);
+                while group.len() < MAX_GROUP_BATCHES && group_bytes < MAX_GROUP_BYTES {
+                    let Ok(next_batch) = batches.try_recv() else { break };
+                    group_bytes += next_batch.rows.len();
+                    group.push(next_batch);
                 }
                 sink.commit(group)?;
             }

@@ -29,7 +29,7 @@ pub(crate) struct Server {
     connection_slots: Arc<Semaphore>,
     stop: Arc<StopSignal>,
     /// Number of connections that were refused, or closed because of an error.
-    pub(crate) refused: Arc<AtomicU64>,
+    pub(crate) refused_connections: Arc<AtomicU64>,
 }
 
 impl Server {
@@ -58,7 +58,7 @@ impl Server {
             shared: Arc::new(shared),
             connection_slots: Semaphore::new(usize::try_from(max_connections).unwrap_or(usize::MAX)),
             stop: Arc::clone(stop),
-            refused: Arc::default(),
+            refused_connections: Arc::default(),
         })
     }
 
@@ -92,12 +92,12 @@ impl Server {
 
     fn spawn_connection(&self, stream: TcpStream, peer: SocketAddr, batches: &SyncSender<EventBatch>) {
         let Some(permit) = self.connection_slots.acquire(1, Duration::ZERO) else {
-            self.refused.fetch_add(1, Ordering::Relaxed);
+            self.refused_connections.fetch_add(1, Ordering::Relaxed);
             cli::warn_with_hint(format!("{peer}: too many connections"), "allow more with --connections");
             return;
         };
         let (shared, stop, refused) =
-            (Arc::clone(&self.shared), Arc::clone(&self.stop), Arc::clone(&self.refused));
+            (Arc::clone(&self.shared), Arc::clone(&self.stop), Arc::clone(&self.refused_connections));
         let batches = batches.clone();
         let serve = move || {
             if let Err(ConnectionError { reason, hint }) =
@@ -130,9 +130,9 @@ fn serve(
     };
     let transport = open_transport(stream).map_err(|error| cli::normalize_message(&error.to_string()))?;
     let mut connection = Connection::new(shared, transport, batches);
-    let result = connection.serve();
+    let serve_result = connection.serve();
     if let Some(warning) = connection.take_warning() {
         cli::warn(format!("{peer}: {warning}"));
     }
-    if connection.has_received_data() { result } else { Ok(()) }
+    if connection.has_received_data() { serve_result } else { Ok(()) }
 }

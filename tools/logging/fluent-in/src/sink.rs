@@ -95,21 +95,21 @@ impl<'a> Sink<'a> {
 
     /// Writes the events of a batch, except those of duplicate chunks.
     fn write_batch(&mut self, batch: &EventBatch) -> cli::Result<()> {
-        let (mut start, mut end, mut count) = (0, 0, 0);
+        let (mut start, mut end, mut event_count) = (0, 0, 0);
         for chunk in &batch.chunks {
             self.counts.chunks += 1;
-            self.counts.events += chunk.count;
+            self.counts.events += chunk.event_count;
             if chunk.fingerprint.is_none_or(|fingerprint| self.recent_chunks.insert(fingerprint)) {
-                count += chunk.count;
+                event_count += chunk.event_count;
             } else {
                 self.counts.duplicate_chunks += 1;
-                self.counts.duplicate_events += chunk.count;
-                self.write_rows(&batch.rows[start..end], count)?;
-                (start, count) = (chunk.end, 0);
+                self.counts.duplicate_events += chunk.event_count;
+                self.write_rows(&batch.rows[start..end], event_count)?;
+                (start, event_count) = (chunk.end_offset, 0);
             }
-            end = chunk.end;
+            end = chunk.end_offset;
         }
-        self.write_rows(&batch.rows[start..end], count)
+        self.write_rows(&batch.rows[start..end], event_count)
     }
 
     fn write_rows(&mut self, rows: &[u8], count: u64) -> cli::Result<()> {
@@ -141,9 +141,10 @@ fn load_state(path: &Path) -> cli::Result<RecentChunks> {
     if !path.try_exists().context(&context)? {
         return Ok(RecentChunks::default());
     }
-    let text = files::read_versioned(path, MAX_STATE_BYTES, STATE_VERSION).context("reading the state")?;
-    let stored = serde_json::from_slice::<StoredState>(&text).ok();
-    stored.and_then(|stored| RecentChunks::from_hex(&stored.chunks)).ok_or_else(|| {
+    let state_json =
+        files::read_versioned(path, MAX_STATE_BYTES, STATE_VERSION).context("reading the state")?;
+    let stored_state = serde_json::from_slice::<StoredState>(&state_json).ok();
+    stored_state.and_then(|stored_state| RecentChunks::from_hex(&stored_state.chunks)).ok_or_else(|| {
         Error::invalid(context, "not a state file of fluent-in").hint("use another file to start over")
     })
 }
