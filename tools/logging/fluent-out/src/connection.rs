@@ -61,8 +61,8 @@ fn tls_config(args: &AuthArgs) -> cli::Result<Arc<ClientConfig>> {
 /// Returns 16 cryptographically secure random bytes.
 pub(crate) fn random_bytes() -> cli::Result<[u8; 16]> {
     let mut bytes = [0; 16];
-    let filled = SystemRandom::new().fill(&mut bytes);
-    filled.map(|()| bytes).map_err(|_| Error::unavailable("asking for random numbers", "none found"))
+    let fill_result = SystemRandom::new().fill(&mut bytes);
+    fill_result.map(|()| bytes).map_err(|_| Error::unavailable("asking for random numbers", "none found"))
 }
 
 trait Transport: Read + Write {}
@@ -71,8 +71,8 @@ impl<T: Read + Write> Transport for T {}
 /// An established connection to a receiver.
 pub(crate) struct Connection {
     transport: Box<dyn Transport>,
-    context: String,
-    received: Vec<u8>,
+    error_context: String,
+    receive_buffer: Vec<u8>,
     framer: Framer,
 }
 
@@ -98,8 +98,12 @@ impl Connection {
             Some(config) => Box::new(connect_tls(socket, &address.host, config, &context)?),
             None => Box::new(socket),
         };
-        let mut connection =
-            Self { transport, context, received: Vec::new(), framer: Framer::new(MAX_RESPONSE_BYTES) };
+        let mut connection = Self {
+            transport,
+            error_context: context,
+            receive_buffer: Vec::new(),
+            framer: Framer::new(MAX_RESPONSE_BYTES),
+        };
         if needs_handshake {
             connection.handshake(credentials)?;
         }
@@ -110,28 +114,28 @@ impl Connection {
     fn handshake(&mut self, credentials: &Credentials) -> cli::Result<()> {
         let hello = match self.read_response() {
             Ok(Response::Hello(hello)) => hello,
-            Ok(_) => return Err(Error::invalid(&self.context, "it does not start with HELO")),
+            Ok(_) => return Err(Error::invalid(&self.error_context, "it does not start with HELO")),
             Err(error) => {
                 return Err(error.hint("a server without a shared key sends no HELO: leave out --shared-key"));
             }
         };
         if hello.requires_login() && credentials.login.is_none() {
-            return Err(Error::invalid(&self.context, "it requires a user and a password")
+            return Err(Error::invalid(&self.error_context, "it requires a user and a password")
                 .hint("use --user and --password"));
         }
         let salt = HEXLOWER.encode(&random_bytes()?);
-        let key = credentials.shared_key.as_deref().unwrap_or_default();
-        let ping = Ping::new(&hello, &credentials.hostname, &salt, key, credentials.login.as_ref());
+        let shared_key = credentials.shared_key.as_deref().unwrap_or_default();
+        let ping = Ping::new(&hello, &credentials.hostname, &salt, shared_key, credentials.login.as_ref());
         self.send(&ping.encode())?;
         let Response::Pong(pong) = self.read_response()? else {
-            return Err(Error::invalid(&self.context, "it does not answer the login"));
+            return Err(Error::invalid(&self.error_context, "it does not answer the login"));
         };
         if let Some(reason) = &pong.rejection {
-            return Err(Error::invalid(&self.context, format!("login refused: {reason}")));
+            return Err(Error::invalid(&self.error_context, format!("login refused: {reason}")));
         }
-        if !pong.proves_key(&ping, &hello, key) {
+        if !pong.proves_key(&ping, &hello, shared_key) {
             return Err(Error::invalid(
-                &self.context,
+                &self.error_context,
                 "it accepts the login, but does not know the shared key itself",
             ));
         }
@@ -157,28 +161,32 @@ impl Connection {
                     _ => ("a key", "--shared-key"),
                 };
                 let hint = format!("use {hint}");
-                Err(Error::invalid(&self.context, format!("it requires {requirement}")).hint(hint))
+                Err(Error::invalid(&self.error_context, format!("it requires {requirement}")).hint(hint))
             }
-            Response::Pong(_) => Err(Error::invalid(&self.context, "it answers a login that was not sent")),
+            Response::Pong(_) => {
+                Err(Error::invalid(&self.error_context, "it answers a login that was not sent"))
+            }
         }
     }
 
     fn read_response(&mut self) -> cli::Result<Response> {
         loop {
-            if let Some(length) = self.framer.message_len(&self.received).invalid(&self.context)? {
-                let response = Response::parse(&self.received[..length]).invalid(&self.context);
-                self.received.drain(..length);
+            if let Some(length) =
+                self.framer.message_len(&self.receive_buffer).invalid(&self.error_context)?
+            {
+                let response = Response::parse(&self.receive_buffer[..length]).invalid(&self.error_context);
+                self.receive_buffer.drain(..length);
                 return response;
             }
             let mut buffer = [0; 4096];
             match self.transport.read(&mut buffer) {
                 Ok(0) => {
                     return Err(Error::unavailable(
-                        &self.context,
+                        &self.error_context,
                         "it closed the connection without an answer",
                     ));
                 }
-                Ok(bytes_read) => self.received.extend_from_slice(&buffer[..bytes_read]),
+                Ok(bytes_read) => self.receive_buffer.extend_from_slice(&buffer[..bytes_read]),
                 Err(error) => return Err(self.map_io_error(&error)),
             }
         }
@@ -187,12 +195,12 @@ impl Connection {
     fn map_io_error(&self, error: &io::Error) -> Error {
         match error.kind() {
             io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut => {
-                Error::unavailable(&self.context, "no answer in time")
+                Error::unavailable(&self.error_context, "no answer in time")
             }
             io::ErrorKind::UnexpectedEof => {
-                Error::unavailable(&self.context, "it closed the connection without an answer")
+                Error::unavailable(&self.error_context, "it closed the connection without an answer")
             }
-            _ => classify_error(error, &self.context),
+            _ => classify_error(error, &self.error_context),
         }
     }
 }

@@ -34,7 +34,7 @@ pub(crate) fn run(args: &Args) -> cli::Result {
     let mut forwarder = Forwarder {
         args,
         sender: Sender::new(args, &stop)?,
-        reader: EventParser::default(),
+        event_parser: EventParser::default(),
         chunks: BTreeMap::new(),
         chunk_id_seed,
         chunks_sent: 0,
@@ -44,15 +44,15 @@ pub(crate) fn run(args: &Args) -> cli::Result {
         events_rejected: 0,
         fatal_error: None,
     };
-    let forwarded = forwarder.forward_all(&stop, batch.is_some());
-    let reported = forwarder.report_counts(forwarded.is_err());
-    forwarded.and(reported).map(|()| args.reject_options.answer(forwarder.events_rejected))
+    let forward_result = forwarder.forward_all(&stop, batch.is_some());
+    let report_result = forwarder.report_counts(forward_result.is_err());
+    forward_result.and(report_result).map(|()| args.reject_options.answer(forwarder.events_rejected))
 }
 
 struct Forwarder<'a> {
     args: &'a Args,
     sender: Sender<'a>,
-    reader: EventParser,
+    event_parser: EventParser,
     /// The chunks that are being filled, by tag.
     chunks: BTreeMap<String, Chunk>,
     /// Hashed together with `chunks_sent` to produce each chunk ID.
@@ -114,7 +114,7 @@ impl Forwarder<'_> {
         if line.is_too_long() {
             return self.reject(rejection("longer than 16 MiB"));
         }
-        let event = match self.reader.parse(line.bytes) {
+        let event = match self.event_parser.parse(line.bytes) {
             Ok(event) => event,
             Err(error) => return self.reject(rejection(&format!("not a JSON object: {error}"))),
         };
@@ -147,10 +147,10 @@ impl Forwarder<'_> {
             .chain_update(&self.chunk_id_seed)
             .chain_update(self.chunks_sent.to_be_bytes())
             .finalize();
-        let id = BASE64.encode(&digest[..16]);
-        let message = chunk.encode(tag, &id).context(SEND_CONTEXT)?;
+        let chunk_id = BASE64.encode(&digest[..16]);
+        let message = chunk.encode(tag, &chunk_id).context(SEND_CONTEXT)?;
         self.sender.send(PendingMessage {
-            id,
+            chunk_id,
             bytes: message,
             event_count: chunk.count() as u64,
             was_sent: false,
@@ -172,10 +172,10 @@ impl Forwarder<'_> {
     #[expect(clippy::cast_precision_loss, reason = "Prometheus counts in doubles")]
     fn report_counts(&self, has_failed: bool) -> cli::Result<()> {
         let (read, rejected) = (self.events_read, self.events_rejected);
-        let Sender { acknowledged, retried, .. } = self.sender;
-        let unsent = read - acknowledged - rejected;
+        let Sender { acknowledged_events, retried_events, .. } = self.sender;
+        let unsent_count = read - acknowledged_events - rejected;
         let summary = format!(
-            "{read} in = {acknowledged} acknowledged + {rejected} rejected + {unsent} not sent; {retried} sent again"
+            "{read} in = {acknowledged_events} acknowledged + {rejected} rejected + {unsent_count} not sent; {retried_events} sent again"
         );
         if has_failed {
             cli::info(summary);
@@ -184,9 +184,9 @@ impl Forwarder<'_> {
         }
         self.args.metrics.write(&[
             ("fluent_out_in_total", "Events read.", read as f64),
-            ("fluent_out_acknowledged_total", "Events acknowledged.", acknowledged as f64),
+            ("fluent_out_acknowledged_total", "Events acknowledged.", acknowledged_events as f64),
             ("fluent_out_rejected_total", "Events rejected.", rejected as f64),
-            ("fluent_out_retried_total", "Events sent again.", retried as f64),
+            ("fluent_out_retried_total", "Events sent again.", retried_events as f64),
         ])
     }
 }

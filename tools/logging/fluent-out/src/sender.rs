@@ -22,7 +22,7 @@ const MAX_BACKOFF: Duration = Duration::from_secs(20);
 /// A message that is not acknowledged yet.
 pub(crate) struct PendingMessage {
     /// The chunk ID that the acknowledgement refers to.
-    pub(crate) id: String,
+    pub(crate) chunk_id: String,
     pub(crate) bytes: Vec<u8>,
     /// Number of events in the message.
     pub(crate) event_count: u64,
@@ -37,7 +37,7 @@ pub(crate) struct Sender<'a> {
     /// The connection to the current receiver, which is at `receiver_index` in `--to`.
     connection: Option<Connection>,
     receiver_index: usize,
-    pending: VecDeque<PendingMessage>,
+    pending_messages: VecDeque<PendingMessage>,
     /// Time of the last acknowledgement, or of the first message after a pause. `failures` counts the
     /// failures since the last acknowledgement.
     last_progress_at: Instant,
@@ -46,8 +46,8 @@ pub(crate) struct Sender<'a> {
     permanent_failures: usize,
     /// The last warning, kept so that it is not logged twice in a row.
     last_warning: String,
-    pub(crate) acknowledged: u64,
-    pub(crate) retried: u64,
+    pub(crate) acknowledged_events: u64,
+    pub(crate) retried_events: u64,
 }
 
 impl<'a> Sender<'a> {
@@ -58,27 +58,27 @@ impl<'a> Sender<'a> {
             stop: Arc::clone(stop),
             connection: None,
             receiver_index: 0,
-            pending: VecDeque::new(),
+            pending_messages: VecDeque::new(),
             last_progress_at: Instant::now(),
             failures: 0,
             permanent_failures: 0,
             last_warning: String::new(),
-            acknowledged: 0,
-            retried: 0,
+            acknowledged_events: 0,
+            retried_events: 0,
         })
     }
 
     /// Sends a message. Waits for acknowledgements only if more than `MAX_IN_FLIGHT` are outstanding.
     pub(crate) fn send(&mut self, message: PendingMessage) -> cli::Result<()> {
-        if self.pending.is_empty() {
+        if self.pending_messages.is_empty() {
             // Load balancers close idle connections. Reconnect instead of finding out through a lost message.
             if self.last_progress_at.elapsed() > IDLE_TIMEOUT {
                 self.connection = None;
             }
             self.last_progress_at = Instant::now();
         }
-        self.pending.push_back(message);
-        if let (Some(connection), Some(last)) = (&mut self.connection, self.pending.back_mut()) {
+        self.pending_messages.push_back(message);
+        if let (Some(connection), Some(last)) = (&mut self.connection, self.pending_messages.back_mut()) {
             last.was_sent = true;
             if let Err(error) = connection.send(&last.bytes) {
                 self.fail_over(error)?;
@@ -89,7 +89,7 @@ impl<'a> Sender<'a> {
 
     /// Waits until at most `max_pending` messages are unacknowledged.
     pub(crate) fn wait_for_acks(&mut self, max_pending: usize) -> cli::Result<()> {
-        while self.pending.len() > max_pending {
+        while self.pending_messages.len() > max_pending {
             match self.connection.as_mut().map(Connection::read_ack) {
                 Some(Ok(id)) => self.handle_ack(&id),
                 Some(Err(error)) => self.fail_over(error)?,
@@ -101,10 +101,10 @@ impl<'a> Sender<'a> {
 
     fn handle_ack(&mut self, id: &str) {
         // An unknown ID belongs to a message that another receiver has already acknowledged.
-        if let Some(position) = self.pending.iter().position(|message| message.id == id)
-            && let Some(message) = self.pending.remove(position)
+        if let Some(position) = self.pending_messages.iter().position(|message| message.chunk_id == id)
+            && let Some(message) = self.pending_messages.remove(position)
         {
-            self.acknowledged += message.event_count;
+            self.acknowledged_events += message.event_count;
             (self.last_progress_at, self.failures, self.permanent_failures) = (Instant::now(), 0, 0);
             self.last_warning.clear();
         }
@@ -113,16 +113,16 @@ impl<'a> Sender<'a> {
     /// Connects to the current receiver, and sends it all unacknowledged messages.
     fn reconnect(&mut self) -> cli::Result<()> {
         let address: &HostPort = &self.args.to[self.receiver_index];
-        let result = Connection::open(address, &self.credentials, *self.args.ack_timeout, &self.stop)
+        let connect_result = Connection::open(address, &self.credentials, *self.args.ack_timeout, &self.stop)
             .and_then(|mut connection| {
-                for message in &mut self.pending {
-                    self.retried += if message.was_sent { message.event_count } else { 0 };
+                for message in &mut self.pending_messages {
+                    self.retried_events += if message.was_sent { message.event_count } else { 0 };
                     message.was_sent = true;
                     connection.send(&message.bytes)?;
                 }
                 Ok(connection)
             });
-        match result {
+        match connect_result {
             Ok(connection) => {
                 self.connection = Some(connection);
                 Ok(())
@@ -157,8 +157,8 @@ impl<'a> Sender<'a> {
         // Back off only after every receiver has been tried.
         if self.failures.is_multiple_of(receiver_count) {
             let round = u32::try_from(self.failures / receiver_count).unwrap_or(u32::MAX);
-            let remaining = self.args.retry_timeout.saturating_sub(self.last_progress_at.elapsed());
-            self.stop.sleep(process::backoff_delay(INITIAL_BACKOFF, MAX_BACKOFF, round).min(remaining));
+            let remaining_time = self.args.retry_timeout.saturating_sub(self.last_progress_at.elapsed());
+            self.stop.sleep(process::backoff_delay(INITIAL_BACKOFF, MAX_BACKOFF, round).min(remaining_time));
         }
         Ok(())
     }
