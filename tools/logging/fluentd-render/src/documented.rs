@@ -122,27 +122,27 @@ const FLUENT_BIT_OPTIONS: [(&str, &str); 4] = [
 ///
 /// <https://docs.fluentd.org/configuration/config-file>
 fn parse_sections(text: &str) -> Vec<(String, String, Vec<String>)> {
-    let (mut open, mut closed) = (Vec::<(String, String, Vec<String>)>::new(), Vec::new());
+    let (mut open_sections, mut closed_sections) = (Vec::<(String, String, Vec<String>)>::new(), Vec::new());
     for line in text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#')) {
         if let Some(name) = line.strip_prefix("</") {
-            let section = open.pop().unwrap_or_else(|| panic!("{line} closes nothing"));
+            let section = open_sections.pop().unwrap_or_else(|| panic!("{line} closes nothing"));
             assert_eq!(format!("{}>", section.0), name, "sections must be properly nested");
-            closed.push(section);
+            closed_sections.push(section);
         } else if let Some(rest) = line.strip_prefix('<') {
-            let head = rest.strip_suffix('>').unwrap_or_else(|| panic!("{line} is not closed"));
-            let name = head.split(' ').next().unwrap_or_default();
-            open.push((name.to_owned(), String::new(), Vec::new()));
+            let section_header = rest.strip_suffix('>').unwrap_or_else(|| panic!("{line} is not closed"));
+            let name = section_header.split(' ').next().unwrap_or_default();
+            open_sections.push((name.to_owned(), String::new(), Vec::new()));
         } else {
             let (option, value) = line.split_once(' ').unwrap_or_else(|| panic!("{line} has no value"));
-            let section = open.last_mut().unwrap_or_else(|| panic!("{line} is in no section"));
+            let section = open_sections.last_mut().unwrap_or_else(|| panic!("{line} is in no section"));
             if option == "@type" {
                 value.clone_into(&mut section.1);
             }
             section.2.push(option.to_owned());
         }
     }
-    assert!(open.is_empty(), "{open:?} stay open");
-    closed
+    assert!(open_sections.is_empty(), "{open_sections:?} stay open");
+    closed_sections
 }
 
 const ARGUMENT_SETS: [&[&str]; 3] = [
@@ -154,17 +154,17 @@ const ARGUMENT_SETS: [&[&str]; 3] = [
 #[test]
 fn renders_only_documented_fluentd_options() {
     for args in ARGUMENT_SETS {
-        let text = render::config(&setup("fluentd", args)).unwrap().unwrap();
-        let sections = parse_sections(&text);
+        let config_text = render::render_config(&setup("fluentd", args)).unwrap().unwrap();
+        let sections = parse_sections(&config_text);
         assert!(sections.len() > 10);
         for (name, kind, options) in sections {
             let section = FLUENTD_OPTIONS
                 .iter()
                 .find(|section| (section.0, section.1) == (name.as_str(), kind.as_str()));
-            let (_, _, documented) = section.unwrap_or_else(|| panic!("<{name}> of type {kind}"));
+            let (_, _, documented_options) = section.unwrap_or_else(|| panic!("<{name}> of type {kind}"));
             for option in options {
                 let is_documented = FLUENTD_COMMON_OPTIONS.contains(&option.as_str())
-                    || documented.split_whitespace().any(|name| name == option);
+                    || documented_options.split_whitespace().any(|name| name == option);
                 assert!(is_documented, "<{name}> {kind}: {option}");
             }
         }
@@ -186,13 +186,16 @@ fn child<'a>(node: &'a Node, name: &str) -> &'a Node {
 #[test]
 fn renders_only_documented_fluent_bit_options() {
     for args in ARGUMENT_SETS {
-        let text = render::config(&setup("fluent-bit", args)).unwrap().unwrap();
-        let tree = yaml::parse(&text).unwrap();
+        let config_text = render::render_config(&setup("fluent-bit", args)).unwrap().unwrap();
+        let tree = yaml::parse(&config_text).unwrap();
         let assert_documented = |name: &str, node: &Node| {
-            let (_, documented) = FLUENT_BIT_OPTIONS.iter().find(|documented| documented.0 == name).unwrap();
+            let (_, documented_options) =
+                FLUENT_BIT_OPTIONS.iter().find(|documented_options| documented_options.0 == name).unwrap();
             for (option, _) in entries(node) {
                 assert!(
-                    documented.split_whitespace().any(|documented| documented == option),
+                    documented_options
+                        .split_whitespace()
+                        .any(|documented_options| documented_options == option),
                     "{name}: {option}"
                 );
             }

@@ -95,13 +95,13 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let platform = args.document.parse_document(platform::parse)?;
     let setup = setup::Setup::new(&platform, &args.options)?;
     let context = "rendering";
-    let text = match args.file {
-        Some(_) => render::config(&setup).invalid(context)?.ok_or_else(|| {
+    let rendered_text = match args.file {
+        Some(_) => render::render_config(&setup).invalid(context)?.ok_or_else(|| {
             Error::invalid(context, "the bareplane engine has no configuration file")
                 .hint("its manifests contain all settings")
         })?,
-        None => render::manifests(&setup).invalid(context)?,
+        None => render::render_manifests(&setup).invalid(context)?,
     };
-    out.write(text.as_bytes())?;
+    out.write(rendered_text.as_bytes())?;
     Ok(Answer::Yes)
 }

@@ -46,9 +46,9 @@ struct ManifestContext<'a> {
 }
 
 /// Renders all Kubernetes objects, for `kubectl apply`.
-pub(crate) fn manifests(setup: &Setup) -> Result<String, Error> {
+pub(crate) fn render_manifests(setup: &Setup) -> Result<String, Error> {
     let mut files = Vec::new();
-    if let Some(content) = config(setup)? {
+    if let Some(content) = render_config(setup)? {
         let name = if setup.engine == Engine::Fluentd { "fluent.conf" } else { "fluent-bit.yaml" };
         files.push(ConfigMapFile { name, content });
     }
@@ -61,7 +61,7 @@ pub(crate) fn manifests(setup: &Setup) -> Result<String, Error> {
 }
 
 /// Renders the engine's configuration file. Returns `None` for the `bareplane` engine, which has none.
-pub(crate) fn config(setup: &Setup) -> Result<Option<String>, Error> {
+pub(crate) fn render_config(setup: &Setup) -> Result<Option<String>, Error> {
     let template = match setup.engine {
         Engine::Fluentd => "fluent.conf",
         Engine::FluentBit => "fluent-bit.conf.yaml",
@@ -94,13 +94,13 @@ mod tests {
     fn renders_valid_yaml_for_all_engines_and_options() {
         for engine in ENGINES {
             for args in [&[][..], &["--secret-name", "es", "--namespace", "kube-system"]] {
-                let text = manifests(&setup(engine, args)).unwrap();
-                let objects: Vec<_> = text.split("\n---\n").collect();
+                let manifest_text = render_manifests(&setup(engine, args)).unwrap();
+                let objects: Vec<_> = manifest_text.split("\n---\n").collect();
                 let namespaces = usize::from(args.is_empty());
                 assert_eq!(objects.len(), 4 + namespaces + usize::from(engine != "bareplane"), "{engine}");
                 for object in objects {
-                    let parsed = yaml::parse(object);
-                    assert!(parsed.is_ok(), "{engine}: {parsed:?}\n{object}");
+                    let parse_result = yaml::parse(object);
+                    assert!(parse_result.is_ok(), "{engine}: {parse_result:?}\n{object}");
                 }
             }
         }
@@ -109,9 +109,9 @@ mod tests {
     #[test]
     fn references_the_password_only_through_the_secret() {
         for engine in ENGINES {
-            let text = manifests(&setup(engine, &["--secret-name", "es"])).unwrap();
-            assert!(text.contains("valueFrom: {secretKeyRef: {name: es, key: password}}"));
-            let without_secret = manifests(&setup(engine, &[])).unwrap();
+            let manifest_text = render_manifests(&setup(engine, &["--secret-name", "es"])).unwrap();
+            assert!(manifest_text.contains("valueFrom: {secretKeyRef: {name: es, key: password}}"));
+            let without_secret = render_manifests(&setup(engine, &[])).unwrap();
             assert!(!without_secret.contains("LOGS_PASSWORD"), "{engine}");
         }
     }
@@ -119,8 +119,8 @@ mod tests {
     #[test]
     fn configuration_checksum_changes_with_the_configuration() {
         let checksum = |args: &[&str]| {
-            let text = manifests(&setup("fluentd", args)).unwrap();
-            text.lines().find(|line| line.contains("bareplane/configuration")).unwrap().to_owned()
+            let manifest_text = render_manifests(&setup("fluentd", args)).unwrap();
+            manifest_text.lines().find(|line| line.contains("bareplane/configuration")).unwrap().to_owned()
         };
         assert_eq!(checksum(&[]), checksum(&["--namespace", "kube-system"]));
         assert_ne!(checksum(&[]), checksum(&["--index", "logs-other"]));

@@ -101,20 +101,20 @@ impl Setup {
         })?;
         let ca = options.ca_file.as_ref().map(|path| {
             let context = format!("reading {}", path.display());
-            let text = cli::Input::File(path.clone()).read_text(MAX_CA_BYTES)?;
-            if text.contains("PRIVATE KEY") || !text.contains("-----BEGIN CERTIFICATE-----") {
+            let ca_pem = cli::Input::File(path.clone()).read_text(MAX_CA_BYTES)?;
+            if ca_pem.contains("PRIVATE KEY") || !ca_pem.contains("-----BEGIN CERTIFICATE-----") {
                 return Err(Error::invalid(context, "this file does not only contain certificates"));
             }
-            Ok(text)
+            Ok(ca_pem)
         });
         // The Fluentd image expects its configuration in `/fluentd/etc`.
-        let etc = if engine == Engine::Fluentd { "/fluentd/etc" } else { "/configuration" };
-        let mut ship = format!("efk-ship --url {url}");
+        let config_directory = if engine == Engine::Fluentd { "/fluentd/etc" } else { "/configuration" };
+        let mut ship_command = format!("efk-ship --url {url}");
         if options.ca_file.is_some() {
-            ship += &format!(" --ca-file {etc}/ca.crt");
+            ship_command += &format!(" --ca-file {config_directory}/ca.crt");
         }
         if options.secret.is_some() {
-            ship += " --user \"$LOGS_USER\" --password env:LOGS_PASSWORD";
+            ship_command += " --user \"$LOGS_USER\" --password env:LOGS_PASSWORD";
         }
         let authority = format!("{host}:{port}");
         Ok(Self {
@@ -126,8 +126,8 @@ impl Setup {
             journal: options.journal.clone(),
             secret: options.secret.clone(),
             ca: ca.transpose()?,
-            etc,
-            ship,
+            etc: config_directory,
+            ship: ship_command,
             hosts: if host.starts_with('[') { format!("{scheme}://{authority}") } else { authority },
             scheme,
             host,
@@ -159,8 +159,9 @@ fn resolve_image(engine: Engine, options: &Options, platform: &Platform) -> cli:
 
 /// Splits a URL into scheme, host, port and path.
 fn split_url(url: &str) -> Option<(String, String, u16, String)> {
-    let (scheme, rest) = url.split_once("://")?;
-    let (authority, path) = rest.find('/').map_or((rest, ""), |slash| rest.split_at(slash));
+    let (scheme, after_scheme) = url.split_once("://")?;
+    let (authority, path) =
+        after_scheme.find('/').map_or((after_scheme, ""), |slash| after_scheme.split_at(slash));
     // A URL without a port means the default port of its scheme, not 9200.
     let port = if scheme == "https" { 443 } else { 80 };
     let (host, port) = match authority.rsplit_once(':') {
@@ -195,7 +196,7 @@ pub(crate) mod tests {
 
     use super::*;
 
-    const EXAMPLE: &str = include_str!("../../../../tests/fixtures/examples/platform.yaml");
+    const EXAMPLE_PLATFORM: &str = include_str!("../../../../tests/fixtures/examples/platform.yaml");
 
     #[derive(Parser)]
     struct TestArgs {
@@ -208,7 +209,7 @@ pub(crate) mod tests {
         let url = ["--url", "https://es.lan:9200"];
         let args = if args.contains(&"--url") { args.to_vec() } else { [&url[..], args].concat() };
         let args = TestArgs::parse_from([&["t", "--engine", engine][..], &args].concat());
-        Setup::new(&platform::parse(EXAMPLE).unwrap(), &args.options).unwrap()
+        Setup::new(&platform::parse(EXAMPLE_PLATFORM).unwrap(), &args.options).unwrap()
     }
 
     #[test]
@@ -219,16 +220,16 @@ pub(crate) mod tests {
         assert_eq!(describe("http://es.lan/logs").as_deref(), Some("http es.lan 80 /logs"));
         assert_eq!(describe("https://[fd00::1]").as_deref(), Some("https [fd00::1] 443 "));
         assert_eq!(describe("https://[fd00::1]:9200").as_deref(), Some("https [fd00::1] 9200 "));
-        for bad in ["es.lan", "https://", "https://a b", "https://a:x", "https://a/'; rm"] {
-            assert_eq!(describe(bad), None, "{bad}");
+        for invalid_url in ["es.lan", "https://", "https://a b", "https://a:x", "https://a/'; rm"] {
+            assert_eq!(describe(invalid_url), None, "{invalid_url}");
         }
     }
 
     #[test]
     fn rejects_names_that_need_quoting() {
         assert!(parse_name("logs-pods-default").is_ok());
-        for bad in ["", "Logs", "a b", "1", "a'", "$(id)"] {
-            assert!(parse_name(bad).is_err(), "{bad}");
+        for invalid_name in ["", "Logs", "a b", "1", "a'", "$(id)"] {
+            assert!(parse_name(invalid_name).is_err(), "{invalid_name}");
         }
         assert!(parse_image("registry.lan:5000/a@sha256:00").is_ok() && parse_image("a: b").is_err());
     }
