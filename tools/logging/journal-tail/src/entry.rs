@@ -16,7 +16,7 @@ const MAX_NAME_BYTES: usize = 65;
 #[derive(Debug, Default)]
 pub(crate) struct Entry {
     bytes: Vec<u8>,
-    fields: Vec<(Range<usize>, Range<usize>)>,
+    field_ranges: Vec<(Range<usize>, Range<usize>)>,
     /// Number of bytes that were dropped because the entry was too long.
     pub(crate) truncated_bytes: u64,
 }
@@ -24,9 +24,9 @@ pub(crate) struct Entry {
 impl Entry {
     /// Replaces the content with the next entry. Returns false at the end of the input, or if the entry is
     /// incomplete.
-    pub(crate) fn read(&mut self, input: &mut impl BufRead) -> io::Result<bool> {
+    pub(crate) fn read_next(&mut self, input: &mut impl BufRead) -> io::Result<bool> {
         self.bytes.clear();
-        self.fields.clear();
+        self.field_ranges.clear();
         self.truncated_bytes = 0;
         loop {
             let start = self.bytes.len();
@@ -37,14 +37,14 @@ impl Entry {
             // Skip notices for humans, such as "-- No entries --".
             if line.is_empty() || line.starts_with(b"-- ") {
                 self.bytes.truncate(start);
-                if self.fields.is_empty() {
+                if self.field_ranges.is_empty() {
                     continue;
                 }
                 return Ok(true);
             }
-            let name = start..start + memchr::memchr(b'=', line).unwrap_or(line.len());
-            let value = if name.end < self.bytes.len() {
-                name.end + 1..self.bytes.len()
+            let name_range = start..start + memchr::memchr(b'=', line).unwrap_or(line.len());
+            let value_range = if name_range.end < self.bytes.len() {
+                name_range.end + 1..self.bytes.len()
             } else {
                 let value_start = self.bytes.len();
                 if !self.read_binary_value(input)? {
@@ -52,17 +52,17 @@ impl Entry {
                 }
                 value_start..self.bytes.len()
             };
-            self.fields.push((name, value));
+            self.field_ranges.push((name_range, value_range));
         }
     }
 
     /// Iterates over the names and values of all fields, including address fields such as `__CURSOR`.
     pub(crate) fn fields(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
-        self.fields.iter().map(|(name, value)| (&self.bytes[name.clone()], &self.bytes[value.clone()]))
+        self.field_ranges.iter().map(|(name, value)| (&self.bytes[name.clone()], &self.bytes[value.clone()]))
     }
 
     /// Returns the first field with this name, if its value is UTF-8.
-    pub(crate) fn text(&self, name: &str) -> Option<&str> {
+    pub(crate) fn text_field(&self, name: &str) -> Option<&str> {
         let (_, value) = self.fields().find(|(field_name, _)| *field_name == name.as_bytes())?;
         std::str::from_utf8(value).ok()
     }
@@ -71,15 +71,15 @@ impl Entry {
     fn read_line(&mut self, input: &mut impl BufRead) -> io::Result<bool> {
         let name_end = self.bytes.len() + MAX_NAME_BYTES;
         loop {
-            let available = fill_buffer(input)?;
-            if available.is_empty() {
+            let buffered_bytes = fill_buffer(input)?;
+            if buffered_bytes.is_empty() {
                 return Ok(false);
             }
-            let end = memchr::memchr(b'\n', available);
-            let length = end.unwrap_or(available.len());
-            self.append(&available[..length], name_end);
-            let consumed = length + usize::from(end.is_some());
-            input.consume(consumed);
+            let end = memchr::memchr(b'\n', buffered_bytes);
+            let length = end.unwrap_or(buffered_bytes.len());
+            self.append(&buffered_bytes[..length], name_end);
+            let consumed_bytes = length + usize::from(end.is_some());
+            input.consume(consumed_bytes);
             if end.is_some() {
                 return Ok(true);
             }
@@ -94,16 +94,16 @@ impl Entry {
             Err(error) if error.kind() == ErrorKind::UnexpectedEof => return Ok(false),
             result => result?,
         }
-        let mut remaining = u64::from_le_bytes(length);
-        while remaining > 0 {
-            let available = fill_buffer(input)?;
-            if available.is_empty() {
+        let mut remaining_bytes = u64::from_le_bytes(length);
+        while remaining_bytes > 0 {
+            let buffered_bytes = fill_buffer(input)?;
+            if buffered_bytes.is_empty() {
                 return Ok(false);
             }
-            let length = available.len().min(usize::try_from(remaining).unwrap_or(usize::MAX));
-            self.append(&available[..length], 0);
+            let length = buffered_bytes.len().min(usize::try_from(remaining_bytes).unwrap_or(usize::MAX));
+            self.append(&buffered_bytes[..length], 0);
             input.consume(length);
-            remaining -= length as u64;
+            remaining_bytes -= length as u64;
         }
         let is_complete = fill_buffer(input)?.first() == Some(&b'\n');
         if is_complete {
@@ -141,7 +141,7 @@ mod tests {
     fn parse_all(text: &[u8], step: usize) -> Vec<Vec<(Vec<u8>, Vec<u8>)>> {
         let (mut input, mut entry, mut entries) =
             (BufReader::with_capacity(step, text), Entry::default(), vec![]);
-        while entry.read(&mut input).unwrap() {
+        while entry.read_next(&mut input).unwrap() {
             entries.push(entry.fields().map(|(name, value)| (name.to_vec(), value.to_vec())).collect());
         }
         entries
@@ -149,37 +149,41 @@ mod tests {
 
     #[test]
     fn parses_binary_empty_and_repeated_fields() {
-        let mut text = b"-- No entries --\n\nA=1\nA=x=y\nB\n".to_vec();
-        text.extend_from_slice(&7_u64.to_le_bytes());
-        text.extend_from_slice(b"\n\nC=\xff\n\n\nEMPTY=\n\nD=2\n\n");
+        let mut export_bytes = b"-- No entries --\n\nA=1\nA=x=y\nB\n".to_vec();
+        export_bytes.extend_from_slice(&7_u64.to_le_bytes());
+        export_bytes.extend_from_slice(b"\n\nC=\xff\n\n\nEMPTY=\n\nD=2\n\n");
         let field = |name: &str, value: &[u8]| (name.as_bytes().to_vec(), value.to_vec());
-        let first =
+        let first_entry =
             vec![field("A", b"1"), field("A", b"x=y"), field("B", b"\n\nC=\xff\n\n"), field("EMPTY", b"")];
         for step in [1, 3, 1000] {
-            assert_eq!(parse_all(&text, step), [first.clone(), vec![field("D", b"2")]], "{step}");
+            assert_eq!(
+                parse_all(&export_bytes, step),
+                [first_entry.clone(), vec![field("D", b"2")]],
+                "{step}"
+            );
         }
     }
 
     #[test]
     fn ignores_an_incomplete_entry() {
-        let mut text = b"A=1\n\nB\n".to_vec();
-        text.extend_from_slice(&5_u64.to_le_bytes());
-        text.extend_from_slice(b"12345\n\n");
-        for length in 5..text.len() {
-            assert_eq!(parse_all(&text[..length], 4).len(), 1, "{length}");
+        let mut export_bytes = b"A=1\n\nB\n".to_vec();
+        export_bytes.extend_from_slice(&5_u64.to_le_bytes());
+        export_bytes.extend_from_slice(b"12345\n\n");
+        for length in 5..export_bytes.len() {
+            assert_eq!(parse_all(&export_bytes[..length], 4).len(), 1, "{length}");
         }
-        assert_eq!(parse_all(&text, 4).len(), 2);
+        assert_eq!(parse_all(&export_bytes, 4).len(), 2);
     }
 
     #[test]
     fn truncates_long_entries_and_counts_the_bytes() {
-        let mut text = b"LONG=".to_vec();
-        text.resize(MAX_ENTRY_BYTES + 100, b'x');
-        text.extend_from_slice(b"\nNEXT=1\n\nA=2\n\n");
-        let (mut input, mut entry) = (&text[..], Entry::default());
-        assert!(entry.read(&mut input).unwrap());
-        assert_eq!((entry.text("NEXT"), entry.truncated_bytes), (Some("1"), 100));
-        assert!(entry.read(&mut input).unwrap());
-        assert_eq!((entry.text("A"), entry.truncated_bytes), (Some("2"), 0));
+        let mut export_bytes = b"LONG=".to_vec();
+        export_bytes.resize(MAX_ENTRY_BYTES + 100, b'x');
+        export_bytes.extend_from_slice(b"\nNEXT=1\n\nA=2\n\n");
+        let (mut input, mut entry) = (&export_bytes[..], Entry::default());
+        assert!(entry.read_next(&mut input).unwrap());
+        assert_eq!((entry.text_field("NEXT"), entry.truncated_bytes), (Some("1"), 100));
+        assert!(entry.read_next(&mut input).unwrap());
+        assert_eq!((entry.text_field("A"), entry.truncated_bytes), (Some("2"), 0));
     }
 }

@@ -47,11 +47,11 @@ pub(crate) struct Event<'a> {
 
 impl<'a> Event<'a> {
     pub(crate) fn new(entry: &'a Entry) -> Self {
-        let message = entry.text("MESSAGE").unwrap_or_default();
+        let message = entry.text_field("MESSAGE").unwrap_or_default();
         let mut metadata = message::parse(message);
-        let cgroup = if is_from_kernel(entry) { Some(message) } else { entry.text("_SYSTEMD_CGROUP") };
+        let cgroup = if is_from_kernel(entry) { Some(message) } else { entry.text_field("_SYSTEMD_CGROUP") };
         metadata.uid = metadata.uid.or_else(|| cgroup.and_then(message::pod_uid_from_cgroup));
-        let journal_level = entry.text("PRIORITY").and_then(|text| Level::from_str(text, false).ok());
+        let journal_level = entry.text_field("PRIORITY").and_then(|text| Level::from_str(text, false).ok());
         Self { entry, level: metadata.level.or(journal_level), metadata }
     }
 
@@ -61,9 +61,9 @@ impl<'a> Event<'a> {
         if unit == "kernel" {
             return is_from_kernel(self.entry);
         }
-        let has_field = |name: &str, value: &str| self.entry.text(name) == Some(value);
+        let has_field = |name: &str, value: &str| self.entry.text_field(name) == Some(value);
         let names_unit =
-            |name: &str| self.entry.text(name).is_some_and(|text| matches_unit_pattern(unit, text));
+            |name: &str| self.entry.text_field(name).is_some_and(|text| matches_unit_pattern(unit, text));
         names_unit("_SYSTEMD_UNIT")
             || has_field("_PID", "1") && names_unit("UNIT")
             || has_field("_UID", "0") && (names_unit("OBJECT_SYSTEMD_UNIT") || names_unit("COREDUMP_UNIT"))
@@ -91,8 +91,8 @@ impl<'a> Event<'a> {
         }
         for (name, event_field) in MAPPED_FIELDS {
             // Without `SYSLOG_IDENTIFIER`, the process name is that of the executable.
-            let fallback = if name == "SYSLOG_IDENTIFIER" { self.entry.text("_COMM") } else { None };
-            if let Some(value) = self.entry.text(name).or(fallback) {
+            let fallback = if name == "SYSLOG_IDENTIFIER" { self.entry.text_field("_COMM") } else { None };
+            if let Some(value) = self.entry.text_field(name).or(fallback) {
                 write_field(event_field, value, rows);
             }
         }
@@ -118,14 +118,14 @@ impl<'a> Event<'a> {
         let start = rows.len();
         rows.extend_from_slice(b",\"app\":{");
         let fields_start = rows.len();
-        let fields = || self.entry.fields().enumerate();
-        for (position, (name, value)) in fields() {
+        let indexed_fields = || self.entry.fields().enumerate();
+        for (position, (name, value)) in indexed_fields() {
             let is_selected =
                 selected.is_empty() || selected.iter().any(|field_name| field_name.as_bytes() == name);
             if !is_selected || name.starts_with(b"__") {
                 continue;
             }
-            let mut occurrences = fields().filter(|(_, (field_name, _))| *field_name == name);
+            let mut occurrences = indexed_fields().filter(|(_, (field_name, _))| *field_name == name);
             if occurrences.next().is_some_and(|(first, _)| first != position) {
                 continue;
             }
@@ -141,7 +141,7 @@ impl<'a> Event<'a> {
             ndjson::quote(&String::from_utf8_lossy(name), rows);
             rows.push(b':');
             if is_list {
-                let occurrences = fields().filter(|(_, (field_name, _))| *field_name == name);
+                let occurrences = indexed_fields().filter(|(_, (field_name, _))| *field_name == name);
                 for (i, (_, (_, value))) in occurrences.enumerate() {
                     rows.push(if i == 0 { b'[' } else { b',' });
                     write_value(value, rows);
@@ -160,7 +160,7 @@ impl<'a> Event<'a> {
 }
 
 fn is_from_kernel(entry: &Entry) -> bool {
-    entry.text("_TRANSPORT") == Some("kernel")
+    entry.text_field("_TRANSPORT") == Some("kernel")
 }
 
 /// Writes UTF-8 as a JSON string, and any other value as `{"base64":"…"}`.
@@ -201,7 +201,7 @@ mod tests {
 
     fn entry(text: &[u8]) -> Entry {
         let mut entry = Entry::default();
-        assert!(entry.read(&mut [text, b"\n\n"].concat().as_slice()).unwrap());
+        assert!(entry.read_next(&mut [text, b"\n\n"].concat().as_slice()).unwrap());
         entry
     }
 

@@ -91,8 +91,8 @@ impl Journal {
 
     /// Reads the next entry. Returns false if there is none; [`Self::finish`] then reports any error.
     pub(crate) fn read_entry(&mut self, entry: &mut Entry) -> bool {
-        let result = self.entries.as_mut().map_or(Ok(false), |entries| entry.read(entries));
-        result.unwrap_or_else(|error| {
+        let read_result = self.entries.as_mut().map_or(Ok(false), |entries| entry.read_next(entries));
+        read_result.unwrap_or_else(|error| {
             self.read_error = Some(error);
             false
         })
@@ -106,8 +106,8 @@ impl Journal {
             return Err(error).unavailable(READ_CONTEXT);
         }
         let status = self.child.wait().unavailable(READ_CONTEXT)?;
-        let joined = self.stderr_reader.take().map(JoinHandle::join);
-        let diagnostics = joined.and_then(Result::ok).unwrap_or_default();
+        let join_result = self.stderr_reader.take().map(JoinHandle::join);
+        let diagnostics = join_result.and_then(Result::ok).unwrap_or_default();
         match status.code() {
             Some(code) if code != 0 && is_fully_read => Ok(diagnostics.into_failed()),
             None if is_fully_read => {

@@ -24,9 +24,9 @@ pub(crate) fn parse(message: &str) -> MessageMetadata<'_> {
 /// `E0131 12:00:00.123456  1234 pod_workers.go:1301] "Error syncing pod" pod="default/web-0" podUID="…"`
 fn parse_klog(message: &str) -> Option<MessageMetadata<'_>> {
     let (header, body) = message.split_once("] ")?;
-    let mut parts = header.split_ascii_whitespace();
-    let (day, time, _thread) = (parts.next()?, parts.next()?, parts.next()?);
-    let (file, line) = parts.next()?.rsplit_once(':')?;
+    let mut header_parts = header.split_ascii_whitespace();
+    let (day, time, _thread) = (header_parts.next()?, header_parts.next()?, header_parts.next()?);
+    let (file, line) = header_parts.next()?.rsplit_once(':')?;
     let level = match day.as_bytes().first()? {
         b'I' => Level::Info,
         b'W' => Level::Warning,
@@ -35,12 +35,12 @@ fn parse_klog(message: &str) -> Option<MessageMetadata<'_>> {
         _ => return None,
     };
     let is_day = day.len() == 5 && day.bytes().skip(1).all(|byte| byte.is_ascii_digit());
-    if !is_day || time.as_bytes().get(2) != Some(&b':') || parts.next().is_some() {
+    if !is_day || time.as_bytes().get(2) != Some(&b':') || header_parts.next().is_some() {
         return None;
     }
-    let pod = between(body, " pod=\"", "\"").or_else(|| between(body, " pods=[\"", "\"]"));
+    let pod = text_between(body, " pod=\"", "\"").or_else(|| text_between(body, " pods=[\"", "\"]"));
     let (namespace, pod) = pod.and_then(|pod| pod.split_once('/')).unzip();
-    let uid = between(body, " podUID=\"", "\"").or_else(|| between(body, " podUID=", " "));
+    let uid = text_between(body, " podUID=\"", "\"").or_else(|| text_between(body, " podUID=", " "));
     Some(MessageMetadata {
         level: Some(level),
         origin: Some((file, line)),
@@ -54,7 +54,7 @@ fn parse_klog(message: &str) -> Option<MessageMetadata<'_>> {
 ///
 /// `time="…" level=error msg="… &PodSandboxMetadata{Name:web-0,Uid:…,Namespace:default,Attempt:0,} …"`
 fn parse_logfmt(message: &str) -> Option<MessageMetadata<'_>> {
-    let level = between(message, " level=", " ").filter(|_| message.starts_with("time="))?;
+    let level = text_between(message, " level=", " ").filter(|_| message.starts_with("time="))?;
     let level = match level {
         "trace" | "debug" => Level::Debug,
         "info" => Level::Info,
@@ -63,13 +63,13 @@ fn parse_logfmt(message: &str) -> Option<MessageMetadata<'_>> {
         "fatal" | "panic" => Level::Critical,
         _ => return None,
     };
-    let pod = between(message, "PodSandboxMetadata{", "}").unwrap_or_default();
+    let pod = text_between(message, "PodSandboxMetadata{", "}").unwrap_or_default();
     Some(MessageMetadata {
         level: Some(level),
         origin: None,
-        namespace: between(pod, "Namespace:", ","),
-        pod: between(pod, "Name:", ","),
-        uid: between(pod, "Uid:", ",").and_then(parse_pod_uid),
+        namespace: text_between(pod, "Namespace:", ","),
+        pod: text_between(pod, "Name:", ","),
+        uid: text_between(pod, "Uid:", ",").and_then(parse_pod_uid),
     })
 }
 
@@ -79,11 +79,11 @@ fn parse_logfmt(message: &str) -> Option<MessageMetadata<'_>> {
 /// - cgroupfs driver: `/kubepods/burstable/pod3f-…/…`
 pub(crate) fn pod_uid_from_cgroup(text: &str) -> Option<String> {
     let (_, cgroup) = text.split_once("/kubepods")?;
-    let mut starts =
+    let mut pod_markers =
         cgroup.match_indices("pod").filter(|(offset, _)| cgroup[..*offset].ends_with(['-', '/']));
-    starts.find_map(|(offset, _)| {
-        let rest = &cgroup[offset + 3..];
-        parse_pod_uid(&rest[..rest.find(['.', '/', ','])?])
+    pod_markers.find_map(|(offset, _)| {
+        let after_marker = &cgroup[offset + 3..];
+        parse_pod_uid(&after_marker[..after_marker.find(['.', '/', ','])?])
     })
 }
 
@@ -95,45 +95,49 @@ fn parse_pod_uid(text: &str) -> Option<String> {
 }
 
 /// Returns the non-empty text after `start`, up to `end` or to the end of `text`.
-fn between<'a>(text: &'a str, start: &str, end: &str) -> Option<&'a str> {
-    let (_, rest) = text.split_once(start)?;
-    rest.split(end).next().filter(|found| !found.is_empty())
+fn text_between<'a>(text: &'a str, start: &str, end: &str) -> Option<&'a str> {
+    let (_, after_start) = text.split_once(start)?;
+    after_start.split(end).next().filter(|found| !found.is_empty())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const UID: &str = "3f1c2b4a-0000-4000-8000-00000000000a";
+    const POD_UID: &str = "3f1c2b4a-0000-4000-8000-00000000000a";
 
     #[test]
     fn parses_level_and_pod_from_kubelet_lines() {
         let line = format!(
-            r#"E0131 12:00:00.123456    1234 pod_workers.go:1301] "Error syncing pod, skipping" err="failed" pod="default/web-0" podUID="{UID}""#
+            r#"E0131 12:00:00.123456    1234 pod_workers.go:1301] "Error syncing pod, skipping" err="failed" pod="default/web-0" podUID="{POD_UID}""#
         );
         let metadata = parse(&line);
         assert_eq!((metadata.level, metadata.origin), (Some(Level::Error), Some(("pod_workers.go", "1301"))));
         assert_eq!(
             (metadata.namespace, metadata.pod, metadata.uid.as_deref()),
-            (Some("default"), Some("web-0"), Some(UID))
+            (Some("default"), Some("web-0"), Some(POD_UID))
         );
-        let older = format!(r#"I0131 12:00:00.1 7 k.go:1] "SyncLoop" pod="a/b" podUID={UID} x=1"#);
-        assert_eq!(parse(&older).uid.as_deref(), Some(UID));
-        let list =
+        let old_format_line =
+            format!(r#"I0131 12:00:00.1 7 k.go:1] "SyncLoop" pod="a/b" podUID={POD_UID} x=1"#);
+        assert_eq!(parse(&old_format_line).uid.as_deref(), Some(POD_UID));
+        let pod_list_line =
             r#"I0131 12:00:00.1 7 kubelet.go:2130] "SyncLoop ADD" source="api" pods=["default/web-0"]"#;
-        assert_eq!((parse(list).namespace, parse(list).pod), (Some("default"), Some("web-0")));
+        assert_eq!(
+            (parse(pod_list_line).namespace, parse(pod_list_line).pod),
+            (Some("default"), Some("web-0"))
+        );
     }
 
     #[test]
     fn parses_level_and_pod_from_containerd_lines() {
         let line = format!(
-            r#"time="2026-01-31T12:00:00.1Z" level=warning msg="RunPodSandbox for &PodSandboxMetadata{{Name:web-0,Uid:{UID},Namespace:default,Attempt:0,}} failed""#
+            r#"time="2026-01-31T12:00:00.1Z" level=warning msg="RunPodSandbox for &PodSandboxMetadata{{Name:web-0,Uid:{POD_UID},Namespace:default,Attempt:0,}} failed""#
         );
         let metadata = parse(&line);
         assert_eq!(metadata.level, Some(Level::Warning));
         assert_eq!(
             (metadata.namespace, metadata.pod, metadata.uid.as_deref()),
-            (Some("default"), Some("web-0"), Some(UID))
+            (Some("default"), Some("web-0"), Some(POD_UID))
         );
     }
 
@@ -148,12 +152,15 @@ mod tests {
 
     #[test]
     fn extracts_the_pod_uid_from_cgroup_paths() {
-        let escaped_uid = UID.replace('-', "_");
+        let escaped_uid = POD_UID.replace('-', "_");
         let oom_message = format!(
             "oom-kill:constraint=CONSTRAINT_MEMCG,task_memcg=/kubepods.slice/kubepods-burstable.slice/kubepods-burstable-pod{escaped_uid}.slice/cri-containerd-77.scope,task=java,pid=7,uid=0"
         );
-        assert_eq!(pod_uid_from_cgroup(&oom_message).as_deref(), Some(UID));
-        assert_eq!(pod_uid_from_cgroup(&format!("/kubepods/besteffort/pod{UID}/77")).as_deref(), Some(UID));
+        assert_eq!(pod_uid_from_cgroup(&oom_message).as_deref(), Some(POD_UID));
+        assert_eq!(
+            pod_uid_from_cgroup(&format!("/kubepods/besteffort/pod{POD_UID}/77")).as_deref(),
+            Some(POD_UID)
+        );
         assert_eq!(pod_uid_from_cgroup("/system.slice/kubelet.service"), None);
         assert_eq!(pod_uid_from_cgroup("/kubepods.slice/kubepods-burstable.slice"), None);
     }

@@ -50,9 +50,11 @@ pub(crate) struct Position {
     #[serde(rename = "beside")]
     other_files: Vec<Cursor>,
     /// The first delivered entry with the same timestamp as `cursor`.
-    first: Option<Cursor>,
+    #[serde(rename = "first")]
+    first_at_timestamp: Option<Cursor>,
     /// Number of delivered entries with the same timestamp as `cursor`.
-    count: u64,
+    #[serde(rename = "count")]
+    count_at_timestamp: u64,
     /// The `--since` of the first run, in microseconds since 1970, until there is a cursor.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) since_us: Option<u64>,
@@ -77,11 +79,11 @@ impl Position {
             Some(last) if last.time_us() == cursor.time_us() => {
                 self.other_files.push(last);
                 self.other_files.retain(|previous| !previous.has_same_seqnum_id(&cursor));
-                self.count += 1;
+                self.count_at_timestamp += 1;
             }
             _ => {
                 self.other_files.clear();
-                (self.first, self.count) = (Some(cursor.clone()), 1);
+                (self.first_at_timestamp, self.count_at_timestamp) = (Some(cursor.clone()), 1);
             }
         }
         self.cursor = Some(cursor);
@@ -92,7 +94,7 @@ impl Position {
 /// Classifies the entries after a restart from a [`Position`]. The first entries show whether there is a gap.
 #[derive(Debug)]
 pub(crate) struct ResumeTracker {
-    saved: Position,
+    saved_position: Position,
     /// Number of delivered entries that journald has flushed to disk and that must still be skipped; `None`
     /// until this is known.
     remaining_copies: Option<u64>,
@@ -112,19 +114,23 @@ pub(crate) enum EntryStatus {
 
 impl ResumeTracker {
     pub(crate) fn new(saved: &Position) -> Self {
-        Self { has_checked_gap: saved.cursor.is_none(), saved: saved.clone(), remaining_copies: None }
+        Self {
+            has_checked_gap: saved.cursor.is_none(),
+            saved_position: saved.clone(),
+            remaining_copies: None,
+        }
     }
 
     pub(crate) fn classify(&mut self, cursor: &Cursor) -> EntryStatus {
-        let Some(last) = &self.saved.cursor else { return EntryStatus::New };
+        let Some(last) = &self.saved_position.cursor else { return EntryStatus::New };
         if cursor.time_us() == last.time_us() {
-            let delivered = self
-                .saved
+            let last_delivered_cursor = self
+                .saved_position
                 .other_files
                 .iter()
                 .chain([last])
                 .find(|previous| previous.has_same_seqnum_id(cursor));
-            let was_delivered = match delivered {
+            let was_delivered = match last_delivered_cursor {
                 Some(previous) => cursor.seqnum() <= previous.seqnum(),
                 None => self.is_copy(cursor),
             };
@@ -146,8 +152,13 @@ impl ResumeTracker {
 
     /// Whether an entry of a new file is a flushed copy of an entry that was already delivered.
     fn is_copy(&mut self, cursor: &Cursor) -> bool {
-        let is_first = self.saved.first.as_ref().is_some_and(|first| first.is_copy_of(cursor));
-        let copies = self.remaining_copies.get_or_insert(if is_first { self.saved.count } else { 0 });
+        let is_first =
+            self.saved_position.first_at_timestamp.as_ref().is_some_and(|first| first.is_copy_of(cursor));
+        let copies = self.remaining_copies.get_or_insert(if is_first {
+            self.saved_position.count_at_timestamp
+        } else {
+            0
+        });
         let is_copy = *copies > 0;
         *copies = copies.saturating_sub(1);
         is_copy
@@ -183,33 +194,34 @@ mod tests {
 
     #[test]
     fn counts_deleted_entries_by_sequence_number() {
-        let last = cursor('a', 0xa, 7, 1);
-        let first = |cursor: Cursor| classify_after(std::slice::from_ref(&last), &[cursor]).remove(0);
+        let last_cursor = cursor('a', 0xa, 7, 1);
+        let classify_first =
+            |cursor: Cursor| classify_after(std::slice::from_ref(&last_cursor), &[cursor]).remove(0);
         assert_eq!(
-            first(cursor('a', 0xb, 9, 2)),
+            classify_first(cursor('a', 0xb, 9, 2)),
             EntryStatus::New,
             "the last entry is deleted, but there is no gap"
         );
         assert_eq!(
-            first(cursor('b', 0xb, 9, 2)),
+            classify_first(cursor('b', 0xb, 9, 2)),
             EntryStatus::New,
             "a user's journal continues the sequence numbers"
         );
-        assert_eq!(first(cursor('a', 0x10, 9, 2)), EntryStatus::AfterGap(Some(5)));
-        assert_eq!(first(cursor('c', 1, 9, 2)), EntryStatus::AfterGap(None));
+        assert_eq!(classify_first(cursor('a', 0x10, 9, 2)), EntryStatus::AfterGap(Some(5)));
+        assert_eq!(classify_first(cursor('c', 1, 9, 2)), EntryStatus::AfterGap(None));
     }
 
     #[test]
     fn entries_flushed_from_memory_to_disk_are_duplicates() {
-        let delivered = [cursor('a', 8, 7, 1), cursor('a', 9, 7, 1)];
+        let delivered_cursors = [cursor('a', 8, 7, 1), cursor('a', 9, 7, 1)];
         let copies = [cursor('c', 1, 7, 1), cursor('c', 2, 7, 1), cursor('c', 3, 7, 1), cursor('c', 4, 8, 1)];
         assert_eq!(
-            classify_after(&delivered, &copies),
+            classify_after(&delivered_cursors, &copies),
             [EntryStatus::Duplicate, EntryStatus::Duplicate, EntryStatus::New, EntryStatus::New]
         );
-        let unrelated = [cursor('c', 1, 7, 5), cursor('a', 9, 7, 1), cursor('a', 10, 8, 1)];
+        let unrelated_cursors = [cursor('c', 1, 7, 5), cursor('a', 9, 7, 1), cursor('a', 10, 8, 1)];
         assert_eq!(
-            classify_after(&delivered, &unrelated),
+            classify_after(&delivered_cursors, &unrelated_cursors),
             [EntryStatus::New, EntryStatus::Duplicate, EntryStatus::New],
             "a different hash is not a copy"
         );

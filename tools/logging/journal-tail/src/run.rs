@@ -69,29 +69,30 @@ impl<'a> Tailer<'a> {
     }
 
     pub(crate) fn run(mut self) -> cli::Result {
-        let followed = self.follow();
-        let saved = followed.and_then(|()| self.sink.flush(&self.position, true));
+        let follow_result = self.follow();
+        let save_result = follow_result.and_then(|()| self.sink.flush(&self.position, true));
         let is_following = self.args.until.is_none();
-        let finished = self.sink.spool.take().map_or(Ok(()), |spool| {
+        let finish_result = self.sink.spool.take().map_or(Ok(()), |spool| {
             batch_options::finish(spool, &StateContent::new(&self.position), &self.stop, is_following)
         });
         for unit in &self.unmatched_units {
             cli::warn(format!("--unit: no entry of {unit}"));
         }
         let Counts { read, delivered, missing, unknown_gaps } = self.counts;
-        let filtered = read - delivered;
+        let filtered_count = read - delivered;
         cli::verbose(format!(
-            "{read} entries read = {delivered} given + {filtered} not asked for; {missing} missing"
+            "{read} entries read = {delivered} given + {filtered_count} not asked for; {missing} missing"
         ));
-        let reported = self.write_metrics();
-        match (saved, finished) {
+        let metrics_result = self.write_metrics();
+        match (save_result, finish_result) {
             (Err(error), Err(spool_error)) => {
                 cli::warn(spool_error.to_string());
                 Err(error)
             }
-            (saved, finished) => {
-                saved.and(finished).and(reported).map(|()| Answer::from(missing == 0 && unknown_gaps == 0))
-            }
+            (save_result, finish_result) => save_result
+                .and(finish_result)
+                .and(metrics_result)
+                .map(|()| Answer::from(missing == 0 && unknown_gaps == 0)),
         }
     }
 
@@ -116,9 +117,10 @@ impl<'a> Tailer<'a> {
 
     /// Delivers all entries that were added since the last poll.
     fn poll(&mut self) -> cli::Result<()> {
-        let saved = self.position.clone();
-        let mut tracker = ResumeTracker::new(&saved);
-        let mut start = saved.cursor.as_ref().map_or(Start::Oldest(saved.since_us), Start::At);
+        let saved_position = self.position.clone();
+        let mut tracker = ResumeTracker::new(&saved_position);
+        let mut start =
+            saved_position.cursor.as_ref().map_or(Start::Oldest(saved_position.since_us), Start::At);
         let mut damaged_cursor;
         let mut is_empty = true;
         loop {
@@ -135,7 +137,7 @@ impl<'a> Tailer<'a> {
             self.report_diagnostics(&diagnostics);
             let Some(reason) = diagnostics.failure else { break };
             // If journalctl failed in the middle of an entry, that entry is damaged and can be skipped.
-            let Some(cursor) = entry.text("__CURSOR") else {
+            let Some(cursor) = entry.text_field("__CURSOR") else {
                 return self
                     .handle_failure(Error::unavailable(READ_CONTEXT, format!("journalctl: {reason}")));
             };
@@ -162,27 +164,29 @@ impl<'a> Tailer<'a> {
         tracker: &mut ResumeTracker,
         is_empty: &mut bool,
     ) -> cli::Result<bool> {
-        let (mut rows, mut events, read_before) = (Vec::new(), 0, self.counts.read);
+        let (mut rows, mut event_count, read_before) = (Vec::new(), 0, self.counts.read);
         let mut should_continue = true;
         while should_continue && journal.read_entry(entry) {
             *is_empty = false;
-            let Some(cursor) = entry.text("__CURSOR").map(|text| Cursor(text.to_owned())) else { continue };
+            let Some(cursor) = entry.text_field("__CURSOR").map(|text| Cursor(text.to_owned())) else {
+                continue;
+            };
             match tracker.classify(&cursor) {
                 EntryStatus::Duplicate => continue,
                 EntryStatus::New => {}
                 EntryStatus::AfterGap(missing) => self.report_gap(missing, &cursor),
             }
-            events += u64::from(self.append_event(entry, &cursor, &mut rows));
+            event_count += u64::from(self.append_event(entry, &cursor, &mut rows));
             self.position.advance(cursor);
             if rows.len() >= WRITE_BUFFER_BYTES {
-                self.sink.write(&rows, events, &self.position)?;
+                self.sink.write(&rows, event_count, &self.position)?;
                 rows.clear();
-                events = 0;
+                event_count = 0;
             }
             should_continue = !self.stop.is_requested() && self.sink.is_open();
         }
         if self.counts.read > read_before {
-            self.sink.write(&rows, events, &self.position)?;
+            self.sink.write(&rows, event_count, &self.position)?;
         }
         Ok(should_continue)
     }
@@ -235,14 +239,16 @@ impl<'a> Tailer<'a> {
 
     /// Counts and reports entries that the journal deleted before they were read.
     fn report_gap(&mut self, missing: Option<u64>, next: &Cursor) {
-        let from = self.position.cursor.as_ref().map(format_time).unwrap_or_default();
-        let to = format_time(next);
+        let gap_start = self.position.cursor.as_ref().map(format_time).unwrap_or_default();
+        let gap_end = format_time(next);
         let message = if let Some(missing) = missing {
             self.counts.missing += missing;
-            format!("{missing} entries between {from} and {to} were deleted before they were read")
+            format!("{missing} entries between {gap_start} and {gap_end} were deleted before they were read")
         } else {
             self.counts.unknown_gaps += 1;
-            format!("the entry of {from} is deleted, with an unknown number of entries between it and {to}")
+            format!(
+                "the entry of {gap_start} is deleted, with an unknown number of entries between it and {gap_end}"
+            )
         };
         cli::warn_with_hint(message, "raise SystemMaxUse= in journald.conf to keep more");
     }
@@ -252,8 +258,10 @@ impl<'a> Tailer<'a> {
         let mut entry = Entry::default();
         let has_entry =
             Journal::open(self.args, &Start::Newest).is_ok_and(|mut journal| journal.read_entry(&mut entry));
-        let newest_time =
-            entry.text("__CURSOR").filter(|_| has_entry).map(|text| format_time(&Cursor(text.to_owned())));
+        let newest_time = entry
+            .text_field("__CURSOR")
+            .filter(|_| has_entry)
+            .map(|text| format_time(&Cursor(text.to_owned())));
         match (newest_time, &self.position.cursor) {
             (None, _) => self.warn_once(
                 format!("{READ_CONTEXT}: no entries"),
