@@ -11,11 +11,11 @@ pub(crate) fn vis_state(chart: &Chart, time_field: &str) -> Value {
     let (kind, params) = match &chart.kind {
         ChartKind::Count { by } => {
             aggregations.push(date_histogram(time_field));
-            aggregations.extend(by.as_ref().map(|by| terms("3", "group", by, 5)));
+            aggregations.extend(by.as_ref().map(|by| terms_aggregation("3", "group", by, 5)));
             ("histogram", histogram_params(&chart.measure.label()))
         }
         ChartKind::Top { by, size } => {
-            aggregations.push(terms("2", "bucket", by, *size));
+            aggregations.push(terms_aggregation("2", "bucket", by, *size));
             ("table", table_params())
         }
         ChartKind::Number => ("metric", metric_params()),
@@ -33,7 +33,7 @@ fn date_histogram(time_field: &str) -> Value {
 
 /// A `terms` aggregation of the top values, with buckets for all other values and for events without the
 /// field.
-fn terms(id: &str, schema: &str, field: &str, size: u16) -> Value {
+fn terms_aggregation(id: &str, schema: &str, field: &str, size: u16) -> Value {
     let params = json!({
         "field": field, "orderBy": "1", "order": "desc", "size": size,
         "otherBucket": true, "otherBucketLabel": "Other", "missingBucket": true, "missingBucketLabel": "Missing",

@@ -58,22 +58,23 @@ impl Client {
         let request =
             self.request("POST", "saved_objects/_export").header("content-type", "application/json");
         let request = request.body(query.to_string());
-        let text = self.api.send_with_retries(&request, |response| {
+        let export_text = self.api.send_with_retries(&request, |response| {
             if response.status() != 400 {
                 return response.error_for_status()?.text(MAX_EXPORT_BYTES).map(Some);
             }
             let body: Value = response.json(MAX_EXPORT_BYTES)?;
             let is_missing = array_items(&body["attributes"]["objects"])
                 .any(|object| object["error"]["statusCode"] == 404);
-            let text = str_field(&body, "message").to_owned();
+            let export_text = str_field(&body, "message").to_owned();
             if is_missing {
                 Ok(None)
             } else {
-                Err(http_client::Error::Status { status: 400, retry_after: None, text })
+                Err(http_client::Error::Status { status: 400, retry_after: None, text: export_text })
             }
         })?;
-        let Some(text) = text else { return Ok(None) };
-        let lines = text.lines().filter(|line| !line.trim().is_empty()).map(serde_json::from_str::<Value>);
+        let Some(export_text) = export_text else { return Ok(None) };
+        let lines =
+            export_text.lines().filter(|line| !line.trim().is_empty()).map(serde_json::from_str::<Value>);
         let objects = lines.map(|line| match line {
             Ok(object) if object.is_object() => Ok(object),
             _ => Err(Error::invalid(format!("asking {}", request.url()), "the answer is not an export")),
@@ -82,7 +83,7 @@ impl Client {
     }
 
     /// Lists all objects of a type in the space.
-    pub(crate) fn list(&self, kind: &str) -> Result<Vec<Value>> {
+    pub(crate) fn list_objects(&self, kind: &str) -> Result<Vec<Value>> {
         match self.export(&json!({"type": [kind], "excludeExportDetails": true})) {
             // The server has no such type.
             Err(error) if error.to_string().contains("non-exportable type") => Ok(Vec::new()),
@@ -104,7 +105,7 @@ impl Client {
         self.api.query(&request.body(body)).map_err(add_version_hint)
     }
 
-    pub(crate) fn find(&self, name: &str) -> Result<Option<Value>> {
+    pub(crate) fn find_object(&self, name: &str) -> Result<Option<Value>> {
         let (kind, id) = name.split_once('/').unwrap_or_default();
         let query = json!({"objects": [{"type": kind, "id": id}], "excludeExportDetails": true});
         Ok(self.export(&query)?.and_then(|mut objects| objects.pop()).map(from_wire))

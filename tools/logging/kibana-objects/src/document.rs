@@ -84,7 +84,7 @@ pub(crate) enum ChartKind {
 
 const DEFAULT_TIME_FIELD: &str = "@timestamp";
 const DEFAULT_TIME_RANGE: std::time::Duration = std::time::Duration::from_hours(24);
-const WIDTHS: [(&str, u8); 4] = [("quarter", 12), ("third", 16), ("half", 24), ("full", 48)];
+const PANEL_WIDTHS: [(&str, u8); 4] = [("quarter", 12), ("third", 16), ("half", 24), ("full", 48)];
 const DEFAULT_COLUMNS: [&str; 1] = ["message"];
 
 /// Parses the document, and returns all of its problems at once.
@@ -221,8 +221,8 @@ fn check_unique_titles(field: &Field, panels: &[Panel]) {
 
 /// Converts a title into a segment of an object ID.
 pub(crate) fn slug(title: &str) -> String {
-    let lower = title.to_lowercase();
-    let words = lower.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty());
+    let lowercase_title = title.to_lowercase();
+    let words = lowercase_title.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty());
     words.collect::<Vec<_>>().join("-")
 }
 
@@ -235,7 +235,7 @@ fn decode_panel(field: &Field, views: &[String], searches: &[String]) -> Option<
         Some("number") => 12,
         _ => 24,
     };
-    let width = keys.optional_or("width", default_width, |field| field.one_of(&WIDTHS));
+    let width = keys.optional_or("width", default_width, |field| field.one_of(&PANEL_WIDTHS));
     let content = match kind? {
         "lines" => keys.required("search", |field| one_of(field, searches)).map(PanelContent::SavedSearch),
         kind => decode_chart(field, &mut keys, kind, views).map(PanelContent::Chart),
@@ -276,9 +276,9 @@ mod tests {
 
     #[test]
     fn reports_invalid_references_with_their_lines() {
-        let text = "version: 1\nname: a\nviews: {logs: logs-*, web: web-*}\nsearches:\n  e: {title: E, view: log}\n\
+        let document_yaml = "version: 1\nname: a\nviews: {logs: logs-*, web: web-*}\nsearches:\n  e: {title: E, view: log}\n\
             dashboards:\n  d:\n    title: D\n    panels:\n    - {show: lines, search: f}\n    - {show: number, title: N}\n";
-        let errors = parse_errors(text);
+        let errors = parse_errors(document_yaml);
         assert_eq!(errors.len(), 3, "{errors:?}");
         assert!(errors[0].starts_with("line 5") && errors[0].contains("did you mean `logs`?"), "{errors:?}");
         assert!(errors[1].starts_with("line 10") && errors[1].contains("not one of: e"), "{errors:?}");
@@ -287,19 +287,20 @@ mod tests {
 
     #[test]
     fn rejects_titles_with_the_same_slug() {
-        let text = "version: 1\nname: a\nviews: {l: l-*}\ndashboards:\n  d:\n    title: D\n    panels:\n    \
+        let document_yaml = "version: 1\nname: a\nviews: {l: l-*}\ndashboards:\n  d:\n    title: D\n    panels:\n    \
             - {show: number, title: 'Errors!'}\n    - {show: number, title: errors}\n    - {show: number, title: Ошибки}\n";
         assert!(
-            parse_errors(text)[0].contains("`Errors!` and `errors` are too similar"),
+            parse_errors(document_yaml)[0].contains("`Errors!` and `errors` are too similar"),
             "{:?}",
-            parse_errors(text)
+            parse_errors(document_yaml)
         );
     }
 
     #[test]
     fn view_is_optional_if_there_is_only_one() {
-        let text = "version: 1\nname: a\nviews: {l: {index: l-*, time: t}}\nsearches: {e: {title: E}}\n";
-        let document = parse(text).unwrap();
+        let document_yaml =
+            "version: 1\nname: a\nviews: {l: {index: l-*, time: t}}\nsearches: {e: {title: E}}\n";
+        let document = parse(document_yaml).unwrap();
         assert_eq!(
             (document.searches["e"].events.view.as_str(), document.views["l"].time_field.as_str()),
             ("l", "t")

@@ -6,66 +6,71 @@ use cli::{Answer, Out, Result};
 use serde_json::{Value, json};
 
 use crate::client::Client;
-use crate::object::{DASHBOARD, VIEW, array_items, from_wire, name, references, str_field, to_wire};
+use crate::object::{
+    DASHBOARD_TYPE, VIEW_TYPE, array_items, from_wire, name, references, str_field, to_wire,
+};
 
 /// Prints the dashboards with these titles (all if `titles` is empty), and every object that they refer to.
 pub(crate) fn run(client: &Client, titles: &[String], out: &mut Out) -> Result {
-    let query = json!({"type": [DASHBOARD], "includeReferencesDeep": true});
+    let query = json!({"type": [DASHBOARD_TYPE], "includeReferencesDeep": true});
     let mut objects = client.export(&query)?.unwrap_or_default();
     let summary =
         objects.iter().position(|object| object["exportedCount"].is_number()).map(|n| objects.remove(n));
     let mut objects: Vec<_> = objects.into_iter().map(from_wire).collect();
     objects.sort_by_key(name);
-    let exists = |title: &&String| objects.iter().any(|object| is_dashboard_titled(object, title));
-    let unknown: Vec<_> = titles.iter().filter(|title| !exists(title)).collect();
-    unknown.iter().for_each(|title| cli::warn(format!("there is no dashboard `{title}`")));
-    let selected = reachable_names(&objects, titles);
-    for missing in summary.iter().flat_map(|summary| array_items(&summary["missingReferences"])).map(name) {
+    let dashboard_exists = |title: &&String| objects.iter().any(|object| is_dashboard_titled(object, title));
+    let unknown_titles: Vec<_> = titles.iter().filter(|title| !dashboard_exists(title)).collect();
+    unknown_titles.iter().for_each(|title| cli::warn(format!("there is no dashboard `{title}`")));
+    let selected_names = reachable_names(&objects, titles);
+    for missing_name in
+        summary.iter().flat_map(|summary| array_items(&summary["missingReferences"])).map(name)
+    {
         let referrer = objects.iter().find(|object| {
-            selected.contains(&name(object)) && references(object).any(|reference| reference == missing)
+            selected_names.contains(&name(object))
+                && references(object).any(|reference| reference == missing_name)
         });
         if let Some(referrer) = referrer {
-            cli::warn(format!("{} refers to {missing}, which does not exist", name(referrer)));
+            cli::warn(format!("{} refers to {missing_name}, which does not exist", name(referrer)));
         }
     }
-    for object in objects.iter().filter(|object| selected.contains(&name(object))) {
+    for object in objects.iter().filter(|object| selected_names.contains(&name(object))) {
         out.write(format!("{}\n", to_wire(&without_usage_data(object))).as_bytes())?;
     }
-    Ok(Answer::from(unknown.is_empty() && !selected.is_empty()))
+    Ok(Answer::from(unknown_titles.is_empty() && !selected_names.is_empty()))
 }
 
 fn is_dashboard_titled(object: &Value, title: &str) -> bool {
-    str_field(object, "type") == DASHBOARD && str_field(&object["attributes"], "title") == title
+    str_field(object, "type") == DASHBOARD_TYPE && str_field(&object["attributes"], "title") == title
 }
 
 /// Returns the names of the selected dashboards, and of all objects that they refer to, directly or not.
 fn reachable_names(objects: &[Value], titles: &[String]) -> BTreeSet<String> {
     let is_selected =
         |object: &&Value| titles.is_empty() || titles.iter().any(|title| is_dashboard_titled(object, title));
-    let mut pending: Vec<_> = objects.iter().filter(is_selected).map(name).collect();
-    let mut visited = BTreeSet::new();
-    while let Some(next) = pending.pop() {
-        if let Some(object) = objects.iter().find(|object| name(object) == next)
-            && visited.insert(next)
+    let mut pending_names: Vec<_> = objects.iter().filter(is_selected).map(name).collect();
+    let mut visited_names = BTreeSet::new();
+    while let Some(next_name) = pending_names.pop() {
+        if let Some(object) = objects.iter().find(|object| name(object) == next_name)
+            && visited_names.insert(next_name)
         {
-            pending.extend(references(object));
+            pending_names.extend(references(object));
         }
     }
-    visited
+    visited_names
 }
 
 /// Removes from a data view the data that changes through mere use: the cached field list and the popularity
 /// counts.
 pub(crate) fn without_usage_data(object: &Value) -> Value {
     let mut object = object.clone();
-    if str_field(&object, "type") != VIEW {
+    if str_field(&object, "type") != VIEW_TYPE {
         return object;
     }
     for attribute in ["fields", "fieldAttrs"] {
-        let parsed = object["attributes"][attribute]
+        let parsed_attribute = object["attributes"][attribute]
             .as_str()
             .and_then(|text| serde_json::from_str::<Value>(text).ok());
-        let Some(mut fields) = parsed else { continue };
+        let Some(mut fields) = parsed_attribute else { continue };
         let entries: Vec<&mut Value> = match &mut fields {
             Value::Array(fields) => fields.iter_mut().collect(),
             Value::Object(fields) => fields.values_mut().collect(),
@@ -96,7 +101,7 @@ mod tests {
     fn using_a_view_does_not_change_its_export() {
         let view = |fields: &str, field_attrs: &str| {
             let attributes = json!({"title": "l-*", "fields": fields, "fieldAttrs": field_attrs});
-            without_usage_data(&json!({"type": VIEW, "id": "v", "attributes": attributes}))["attributes"]
+            without_usage_data(&json!({"type": VIEW_TYPE, "id": "v", "attributes": attributes}))["attributes"]
                 .clone()
         };
         let cached_fields = r#"[{"name":"a","scripted":false,"count":3}]"#;
@@ -110,8 +115,9 @@ mod tests {
     #[test]
     fn exports_only_objects_reachable_from_the_dashboard() {
         let object = |id: &str, title: &str, targets: &[&str]| {
-            let references: Vec<_> = targets.iter().map(|id| json!({"type": DASHBOARD, "id": id})).collect();
-            json!({"type": DASHBOARD, "id": id, "attributes": {"title": title}, "references": references})
+            let references: Vec<_> =
+                targets.iter().map(|id| json!({"type": DASHBOARD_TYPE, "id": id})).collect();
+            json!({"type": DASHBOARD_TYPE, "id": id, "attributes": {"title": title}, "references": references})
         };
         // References can form cycles.
         let objects = [object("a", "A", &["b"]), object("b", "B", &["a", "gone"]), object("c", "C", &[])];

@@ -17,8 +17,8 @@ use crate::object::{array_items, name, references, str_field};
 /// Live objects by name; `None` if one does not exist.
 pub(crate) type LiveObjects = BTreeMap<String, Option<Value>>;
 
-pub(crate) fn read_all(client: &Client, objects: &[&Value]) -> Result<LiveObjects> {
-    objects.iter().map(|object| Ok((name(object), client.find(&name(object))?))).collect()
+pub(crate) fn read_live_objects(client: &Client, objects: &[&Value]) -> Result<LiveObjects> {
+    objects.iter().map(|object| Ok((name(object), client.find_object(&name(object))?))).collect()
 }
 
 /// Refuses the new objects whose import would replace a copy, and all that refer to them.
@@ -27,18 +27,19 @@ pub(crate) fn refuse_copied(
     objects: &[&Value],
     live: &LiveObjects,
 ) -> Result<Vec<RefusedChange>> {
-    let new: Vec<_> =
+    let new_objects: Vec<_> =
         objects.iter().filter(|object| live.get(&name(object)).is_none_or(Option::is_none)).collect();
-    let mut refused = Vec::new();
-    for kind in new.iter().map(|object| str_field(object, "type")).collect::<BTreeSet<_>>() {
-        let existing = client.list(kind)?;
-        for object in new.iter().filter(|object| str_field(object, "type") == kind) {
+    let mut refused_changes = Vec::new();
+    for kind in new_objects.iter().map(|object| str_field(object, "type")).collect::<BTreeSet<_>>() {
+        let existing_objects = client.list_objects(kind)?;
+        for object in new_objects.iter().filter(|object| str_field(object, "type") == kind) {
             let origin = object["originId"].as_str().unwrap_or(str_field(object, "id"));
-            if let Some(copy) =
-                existing.iter().find(|candidate| candidate["id"] == origin || candidate["originId"] == origin)
+            if let Some(copy) = existing_objects
+                .iter()
+                .find(|candidate| candidate["id"] == origin || candidate["originId"] == origin)
             {
                 let title = str_field(&copy["attributes"], "title");
-                refused.push(RefusedChange {
+                refused_changes.push(RefusedChange {
                     name: name(object),
                     reason: format!(
                         "an import would replace {} ({title}), which has the same origin",
@@ -49,53 +50,55 @@ pub(crate) fn refuse_copied(
             }
         }
     }
-    refuse_dependents(objects, &mut refused);
-    Ok(refused)
+    refuse_dependents(objects, &mut refused_changes);
+    Ok(refused_changes)
 }
 
 /// Adds the objects that refer to a refused one, directly or not.
 fn refuse_dependents(objects: &[&Value], refused: &mut Vec<RefusedChange>) {
-    let mut next = 0;
-    while let Some(missing) = refused.get(next).map(|rejection| rejection.name.clone()) {
-        for object in objects.iter().filter(|object| references(object).any(|reference| reference == missing))
+    let mut next_index = 0;
+    while let Some(refused_name) = refused.get(next_index).map(|rejection| rejection.name.clone()) {
+        for object in
+            objects.iter().filter(|object| references(object).any(|reference| reference == refused_name))
         {
             if refused.iter().all(|rejection| rejection.name != name(object)) {
-                let reason = format!("it refers to {missing}, which is not written");
+                let reason = format!("it refers to {refused_name}, which is not written");
                 refused.push(RefusedChange { name: name(object), reason, fix: None });
             }
         }
-        next += 1;
+        next_index += 1;
     }
 }
 
 /// Imports objects, and returns those that are not written.
 pub(crate) fn run(client: &Client, objects: &[&Value]) -> Result<Vec<RefusedChange>> {
-    let before = read_all(client, objects)?;
-    let mut refused = refuse_copied(client, objects, &before)?;
-    let is_refused = |refused: &[RefusedChange], object: &Value| {
-        refused.iter().any(|rejection| rejection.name == name(object))
+    let objects_before = read_live_objects(client, objects)?;
+    let mut refused_changes = refuse_copied(client, objects, &objects_before)?;
+    let is_refused = |refused_changes: &[RefusedChange], object: &Value| {
+        refused_changes.iter().any(|rejection| rejection.name == name(object))
     };
-    let objects: Vec<_> = objects.iter().copied().filter(|object| !is_refused(&refused, object)).collect();
+    let objects: Vec<_> =
+        objects.iter().copied().filter(|object| !is_refused(&refused_changes, object)).collect();
     if objects.is_empty() {
-        return Ok(refused);
+        return Ok(refused_changes);
     }
     let report = client.import(&objects)?;
-    refused.extend(array_items(&report["errors"]).map(parse_import_error));
-    for reverted in revert_redirected(client, &report, &objects, &before)? {
-        if refused.iter().all(|rejection| rejection.name != reverted.name) {
-            refused.push(reverted);
+    refused_changes.extend(array_items(&report["errors"]).map(parse_import_error));
+    for reverted in revert_redirected(client, &report, &objects, &objects_before)? {
+        if refused_changes.iter().all(|rejection| rejection.name != reverted.name) {
+            refused_changes.push(reverted);
         }
     }
     // After an error the server may have written the other objects, or none at all.
     for object in objects.iter().filter(|_| report["success"] != true) {
-        if !is_refused(&refused, object)
-            && !client.find(&name(object))?.is_some_and(|live| is_same(&live, object))
+        if !is_refused(&refused_changes, object)
+            && !client.find_object(&name(object))?.is_some_and(|live| is_same(&live, object))
         {
             let reason = "not written, since others are refused".to_owned();
-            refused.push(RefusedChange { name: name(object), reason, fix: None });
+            refused_changes.push(RefusedChange { name: name(object), reason, fix: None });
         }
     }
-    Ok(refused)
+    Ok(refused_changes)
 }
 
 /// If another space has an object's ID, Kibana stores it under a new one and rewrites the references to it.
@@ -106,41 +109,47 @@ fn revert_redirected(
     objects: &[&Value],
     before: &LiveObjects,
 ) -> Result<Vec<RefusedChange>> {
-    let mut refused = Vec::new();
-    let mut created = Vec::new();
-    for result in array_items(&report["successResults"]).filter(|result| result["destinationId"].is_string())
+    let mut refused_changes = Vec::new();
+    let mut created_names = Vec::new();
+    for import_result in array_items(&report["successResults"])
+        .filter(|import_result| import_result["destinationId"].is_string())
     {
-        let destination = format!("{}/{}", str_field(result, "type"), str_field(result, "destinationId"));
-        let (reason, fix) = if result["overwrite"] == true {
+        let destination =
+            format!("{}/{}", str_field(import_result, "type"), str_field(import_result, "destinationId"));
+        let (reason, fix) = if import_result["overwrite"] == true {
             (format!("it was imported over {destination}, a copy that was made meanwhile"), None)
         } else {
-            created.push(destination);
+            created_names.push(destination);
             let fix = "import it on another server, or write your own document".to_owned();
             ("another space has an object with this identifier".to_owned(), Some(fix))
         };
-        refused.push(RefusedChange { name: name(result), reason, fix });
+        refused_changes.push(RefusedChange { name: name(import_result), reason, fix });
     }
-    let redirected = refused.len();
-    refuse_dependents(objects, &mut refused);
-    let mut replaced = Vec::new();
-    for dependent in &refused[redirected..] {
+    let redirected_count = refused_changes.len();
+    refuse_dependents(objects, &mut refused_changes);
+    let mut replaced_objects = Vec::new();
+    for dependent in &refused_changes[redirected_count..] {
         match before.get(&dependent.name) {
-            Some(Some(object)) => replaced.push(object),
+            Some(Some(object)) => replaced_objects.push(object),
             _ => client.delete(&dependent.name)?,
         }
     }
-    if !replaced.is_empty() {
-        client.import(&replaced)?;
+    if !replaced_objects.is_empty() {
+        client.import(&replaced_objects)?;
     }
-    created.iter().try_for_each(|name| client.delete(name))?;
-    Ok(refused)
+    created_names.iter().try_for_each(|name| client.delete(name))?;
+    Ok(refused_changes)
 }
 
 /// Converts an entry of the import report's `errors` into a rejection.
 fn parse_import_error(error: &Value) -> RefusedChange {
     let cause = &error["error"];
-    let missing: Vec<_> = array_items(&cause["references"]).map(name).collect();
-    let detail = if missing.is_empty() { str_field(cause, "message").to_owned() } else { missing.join(", ") };
+    let missing_references: Vec<_> = array_items(&cause["references"]).map(name).collect();
+    let detail = if missing_references.is_empty() {
+        str_field(cause, "message").to_owned()
+    } else {
+        missing_references.join(", ")
+    };
     let reason = [str_field(cause, "type"), &detail]
         .iter()
         .filter(|part| !part.is_empty())

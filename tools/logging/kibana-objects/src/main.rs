@@ -193,8 +193,8 @@ fn main() -> ExitCode {
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     match &args.command {
         Action::Render { document, space } => {
-            let desired = read_desired(&document.file, space.as_deref())?;
-            desired
+            let desired_objects = read_desired_objects(&document.file, space.as_deref())?;
+            desired_objects
                 .objects
                 .iter()
                 .try_for_each(|object| out.write(format!("{}\n", object::to_wire(object)).as_bytes()))?;
@@ -216,21 +216,21 @@ fn reconcile(command: &ObjectCommand<ReconcileOptions>, out: &mut Out) -> cli::R
         ObjectCommand::Undo { .. } => None,
     };
     // The input is read before the store is opened, and the store needs its objects and owner.
-    let loaded = RefCell::new(DesiredObjects::default());
-    let open = |options: &ReconcileOptions, limits: &RunContext| {
+    let loaded_objects = RefCell::new(DesiredObjects::default());
+    let open_store = |options: &ReconcileOptions, limits: &RunContext| {
         let client = options.target.client(limits)?;
-        let DesiredObjects { objects, owner } = loaded.take();
+        let DesiredObjects { objects, owner } = loaded_objects.take();
         client.check_version(&objects)?;
         Store::open(client, &objects, owner, options.overwrite, options.prune)
     };
-    command.run(env!("CARGO_PKG_NAME"), out, open, |input| {
-        let desired = read_desired(input, space)?;
-        let entries = desired
+    command.run(env!("CARGO_PKG_NAME"), out, open_store, |input| {
+        let desired_objects = read_desired_objects(input, space)?;
+        let entries = desired_objects
             .objects
             .iter()
             .map(|object| DesiredObject { name: object::name(object), object: Some(object.clone()) })
             .collect();
-        loaded.replace(desired);
+        loaded_objects.replace(desired_objects);
         Ok(entries)
     })
 }
@@ -248,8 +248,8 @@ impl SpaceOptions {
 }
 
 /// Reads a YAML document or an export file.
-fn read_desired(input: &Input, space: Option<&str>) -> cli::Result<DesiredObjects> {
-    let desired = input.parse_document_with_limit(MAX_FILE_BYTES, |text| {
+fn read_desired_objects(input: &Input, space: Option<&str>) -> cli::Result<DesiredObjects> {
+    let desired_objects = input.parse_document_with_limit(MAX_FILE_BYTES, |text| {
         if text.trim_start().starts_with('{') && text.contains("\"attributes\"") {
             let mut objects = saved::parse(text)?;
             objects.iter_mut().for_each(Mark::stamp_exported);
@@ -262,8 +262,8 @@ fn read_desired(input: &Input, space: Option<&str>) -> cli::Result<DesiredObject
             owner: Some(Owner::new(&document, space)),
         })
     })?;
-    if desired.objects.is_empty() {
+    if desired_objects.objects.is_empty() {
         return Err(Error::invalid(format!("reading {input}"), "there are no views, searches or dashboards"));
     }
-    Ok(desired)
+    Ok(desired_objects)
 }

@@ -53,13 +53,13 @@ pub(crate) const SIGNIFICANT_KEYS: [&str; 34] = [
 ];
 
 /// The saved object types, as the servers name them.
-pub(crate) const VIEW: &str = "index-pattern";
-pub(crate) const SEARCH: &str = "search";
-pub(crate) const CHART: &str = "visualization";
-pub(crate) const DASHBOARD: &str = "dashboard";
+pub(crate) const VIEW_TYPE: &str = "index-pattern";
+pub(crate) const SEARCH_TYPE: &str = "search";
+pub(crate) const CHART_TYPE: &str = "visualization";
+pub(crate) const DASHBOARD_TYPE: &str = "dashboard";
 
 /// The types in a dashboard's export that have a description, and so can carry a [`Mark`].
-const TYPES_WITH_DESCRIPTION: [&str; 5] = [DASHBOARD, SEARCH, CHART, "lens", "map"];
+const TYPES_WITH_DESCRIPTION: [&str; 5] = [DASHBOARD_TYPE, SEARCH_TYPE, CHART_TYPE, "lens", "map"];
 
 /// Converts an object from the wire format: parses the JSON strings and drops the volatile fields.
 pub(crate) fn from_wire(mut object: Value) -> Value {
@@ -160,9 +160,9 @@ fn flatten_first_tab(attributes: &mut Value) {
         remove_key(attributes, "tabs");
         return;
     };
-    let first = if tabs.is_empty() { Value::Null } else { tabs.remove(0) };
+    let first_tab = if tabs.is_empty() { Value::Null } else { tabs.remove(0) };
     let is_only_tab = tabs.is_empty();
-    for (name, value) in first["attributes"].as_object().into_iter().flatten() {
+    for (name, value) in first_tab["attributes"].as_object().into_iter().flatten() {
         attributes[name] = value.clone();
     }
     if is_only_tab {
@@ -194,14 +194,14 @@ pub(crate) const EXPORT_TOKEN: &str = "file";
 impl Mark {
     /// Splits a description into the user's text and the mark at its end.
     pub(crate) fn split(description: &str) -> (&str, Option<Self>) {
-        let found = description.rfind(MARK_PREFIX).and_then(|start| {
+        let located_mark = description.rfind(MARK_PREFIX).and_then(|start| {
             let mut parts = description[start + MARK_PREFIX.len()..].trim_end().strip_suffix(')')?.split(' ');
             let (document, token, digest) = (parts.next()?, parts.next()?, parts.next()?);
             let mark =
                 Self { document: document.to_owned(), token: token.to_owned(), digest: digest.to_owned() };
             parts.next().is_none().then_some((start, mark))
         });
-        match found {
+        match located_mark {
             Some((start, mark)) => (description[..start].trim_end(), Some(mark)),
             None => (description, None),
         }
@@ -240,8 +240,9 @@ impl Mark {
 /// Returns eight hex digits of a hash of the object's content. For an exported object all keys count, because
 /// users may have set any of them.
 fn digest(object: &Value, token: &str) -> String {
-    let normalized = normalize(object);
-    let mut content = if token == EXPORT_TOKEN { normalized } else { significant_content(&normalized) };
+    let normalized_object = normalize(object);
+    let mut content =
+        if token == EXPORT_TOKEN { normalized_object } else { significant_content(&normalized_object) };
     content.sort_all_objects();
     short_hash(&content.to_string())
 }

@@ -8,11 +8,11 @@ use serde_json::{Value, json};
 
 use crate::chart;
 use crate::document::{Chart, Dashboard, Document, EventQuery, Panel, PanelContent, Search, View, slug};
-use crate::object::{CHART, DASHBOARD, Mark, SEARCH, VIEW, short_hash, str_field};
+use crate::object::{CHART_TYPE, DASHBOARD_TYPE, Mark, SEARCH_TYPE, VIEW_TYPE, short_hash, str_field};
 
 /// The `migrationVersion` of each type: the last version up to 7.10 that changed its format.
 const MIGRATION_VERSIONS: [(&str, &str); 4] =
-    [(VIEW, "7.6.0"), (SEARCH, "7.9.3"), (CHART, "7.10.0"), (DASHBOARD, "7.9.3")];
+    [(VIEW_TYPE, "7.6.0"), (SEARCH_TYPE, "7.9.3"), (CHART_TYPE, "7.10.0"), (DASHBOARD_TYPE, "7.9.3")];
 /// The format version of dashboard panels.
 const PANEL_VERSION: &str = "7.10.0";
 /// Name of the reference from an object to its data view.
@@ -30,7 +30,7 @@ pub(crate) struct Renderer<'a> {
 
 /// Returns the token that identifies a document in a space. It is part of the mark in each object's
 /// description.
-pub(crate) fn token(document: &Document, space: Option<&str>) -> String {
+pub(crate) fn document_token(document: &Document, space: Option<&str>) -> String {
     short_hash(&format!("{}@{}", document.name, space.unwrap_or_default()))
 }
 
@@ -52,9 +52,9 @@ pub(crate) fn objects(document: &Document, space: Option<&str>) -> Vec<Value> {
         charts.chain([renderer.dashboard(name, dashboard)])
     });
     let mut objects: Vec<_> = views.chain(searches).chain(dashboards).collect();
-    let token = token(document, space);
+    let token = document_token(document, space);
     // A view has no description.
-    for object in objects.iter_mut().filter(|object| str_field(object, "type") != VIEW) {
+    for object in objects.iter_mut().filter(|object| str_field(object, "type") != VIEW_TYPE) {
         Mark::stamp(object, &document.name, &token);
     }
     objects
@@ -70,7 +70,7 @@ impl Renderer<'_> {
 
     fn view(self, name: &str, view: &View) -> Value {
         let attributes = json!({"title": view.index, "timeFieldName": view.time_field});
-        saved_object(VIEW, &self.id(&[name]), &attributes, &[])
+        saved_object(VIEW_TYPE, &self.id(&[name]), &attributes, &[])
     }
 
     /// Returns the `searchSourceJSON` of a query, and the reference to its data view.
@@ -78,7 +78,7 @@ impl Renderer<'_> {
         let source = json!({
             "query": {"query": events.query, "language": "lucene"}, "filter": [], "indexRefName": INDEX_REF_NAME,
         });
-        (source, json!({"name": INDEX_REF_NAME, "type": VIEW, "id": self.id(&[&events.view])}))
+        (source, json!({"name": INDEX_REF_NAME, "type": VIEW_TYPE, "id": self.id(&[&events.view])}))
     }
 
     fn search(self, name: &str, search: &Search) -> Value {
@@ -90,7 +90,7 @@ impl Renderer<'_> {
             "title": search.title, "description": "", "columns": search.columns, "sort": [[time_field, "desc"]],
             "hits": 0, "version": 1, "kibanaSavedObjectMeta": {"searchSourceJSON": source},
         });
-        saved_object(SEARCH, &self.id(&[name]), &attributes, &[view])
+        saved_object(SEARCH_TYPE, &self.id(&[name]), &attributes, &[view])
     }
 
     fn chart(self, dashboard: &str, chart: &Chart) -> Value {
@@ -100,14 +100,14 @@ impl Renderer<'_> {
             "title": chart.title, "description": "", "visState": chart::vis_state(chart, time_field), "uiStateJSON": {},
             "version": 1, "kibanaSavedObjectMeta": {"searchSourceJSON": source},
         });
-        saved_object(CHART, &self.id(&[dashboard, &slug(&chart.title)]), &attributes, &[view])
+        saved_object(CHART_TYPE, &self.id(&[dashboard, &slug(&chart.title)]), &attributes, &[view])
     }
 
     fn dashboard(self, name: &str, dashboard: &Dashboard) -> Value {
         let references = dashboard.panels.iter().enumerate().map(|(n, panel)| {
             let (kind, id) = match &panel.content {
-                PanelContent::SavedSearch(search) => (SEARCH, self.id(&[search])),
-                PanelContent::Chart(chart) => (CHART, self.id(&[name, &slug(&chart.title)])),
+                PanelContent::SavedSearch(search) => (SEARCH_TYPE, self.id(&[search])),
+                PanelContent::Chart(chart) => (CHART_TYPE, self.id(&[name, &slug(&chart.title)])),
             };
             json!({"name": format!("panel_{n}"), "type": kind, "id": id})
         });
@@ -120,7 +120,7 @@ impl Renderer<'_> {
             "hits": 0, "version": 1,
             "kibanaSavedObjectMeta": {"searchSourceJSON": {"query": {"query": "", "language": "lucene"}, "filter": []}},
         });
-        saved_object(DASHBOARD, &self.id(&[name]), &attributes, &references.collect::<Vec<_>>())
+        saved_object(DASHBOARD_TYPE, &self.id(&[name]), &attributes, &references.collect::<Vec<_>>())
     }
 }
 
@@ -135,7 +135,7 @@ fn saved_object(kind: &str, id: &str, attributes: &Value, references: &[Value]) 
 /// Lays out panels from left to right, and starts a new row when one does not fit.
 fn layout_panels(panels: &[Panel]) -> Vec<Value> {
     let (mut x, mut y, mut row_height) = (0, 0, 0);
-    let placed = panels.iter().enumerate().map(|(n, panel)| {
+    let placed_panels = panels.iter().enumerate().map(|(n, panel)| {
         if x + panel.width > GRID_COLUMNS {
             (x, y, row_height) = (0, y + row_height, 0);
         }
@@ -148,7 +148,7 @@ fn layout_panels(panels: &[Panel]) -> Vec<Value> {
             "panelRefName": format!("panel_{n}"),
         })
     });
-    placed.collect()
+    placed_panels.collect()
 }
 
 fn panel_height(panel: &Panel) -> u32 {

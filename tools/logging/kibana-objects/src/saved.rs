@@ -10,20 +10,20 @@ use crate::object::{array_items, from_wire, name, str_field};
 pub(crate) fn parse(input: &str) -> Result<Vec<Value>, Vec<String>> {
     let mut objects = Vec::new();
     for (n, value) in Deserializer::from_str(input).into_iter::<Value>().enumerate() {
-        let value = value.map_err(|error| vec![format!("object {}: {error}", n + 1)])?;
+        let object = value.map_err(|error| vec![format!("object {}: {error}", n + 1)])?;
         // A server's export ends with a summary line.
-        if value["exportedCount"].is_number() {
+        if object["exportedCount"].is_number() {
             continue;
         }
         let is_object =
-            value["attributes"].is_object() && value["type"].is_string() && value["id"].is_string();
+            object["attributes"].is_object() && object["type"].is_string() && object["id"].is_string();
         if !is_object {
             return Err(vec![format!(
                 "object {} is not a saved object: it needs type, id and attributes",
                 n + 1
             )]);
         }
-        objects.push(from_wire(value));
+        objects.push(from_wire(object));
     }
     let names: BTreeSet<_> = objects.iter().map(name).collect();
     let mut problems = Vec::new();
@@ -31,10 +31,10 @@ pub(crate) fn parse(input: &str) -> Result<Vec<Value>, Vec<String>> {
         problems.push("an object occurs twice".to_owned());
     }
     for object in &objects {
-        let missing =
+        let missing_references =
             array_items(&object["references"]).map(name).filter(|reference| !names.contains(reference));
         let title = str_field(&object["attributes"], "title");
-        problems.extend(missing.map(|reference| {
+        problems.extend(missing_references.map(|reference| {
             format!("{} ({title}) refers to {reference}, which does not exist", name(object))
         }));
     }

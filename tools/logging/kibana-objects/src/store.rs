@@ -11,12 +11,12 @@ use serde_json::{Value, json};
 use crate::client::Client;
 use crate::document::Document;
 use crate::import::{self, LiveObjects};
-use crate::object::{CHART, DASHBOARD, Mark, SEARCH, VIEW, name, references, str_field};
+use crate::object::{CHART_TYPE, DASHBOARD_TYPE, Mark, SEARCH_TYPE, VIEW_TYPE, name, references, str_field};
 use crate::{compare, render};
 
 /// The types that can refer to a view, a search or a chart.
-const REFERRING_TYPES: [&str; 5] = [DASHBOARD, SEARCH, CHART, "lens", "map"];
-const LEFT_OVER: Rule =
+const REFERRING_TYPES: [&str; 5] = [DASHBOARD_TYPE, SEARCH_TYPE, CHART_TYPE, "lens", "map"];
+const LEFTOVER_OBJECT_RULE: Rule =
     Rule::new(env!("CARGO_PKG_NAME"), "left-over", Severity::Low, "the document no longer has it")
         .fix("remove it with --prune");
 
@@ -29,7 +29,10 @@ pub(crate) struct Owner {
 
 impl Owner {
     pub(crate) fn new(document: &Document, space: Option<&str>) -> Self {
-        Self { token: render::token(document, space), id_affixes: render::id_affixes(document, space) }
+        Self {
+            token: render::document_token(document, space),
+            id_affixes: render::id_affixes(document, space),
+        }
     }
 
     /// Checks both the ID and the mark, because a copy that a user saves has the mark too, but another ID.
@@ -54,7 +57,7 @@ pub(crate) struct Store {
     /// The objects that cannot be imported because of a copy.
     blocked_by_copies: Vec<RefusedChange>,
     /// The objects that are no longer in the document, and stay because `prune` is off.
-    unpruned: Vec<String>,
+    unpruned_names: Vec<String>,
     /// The live data views that `undo` replaces from a journal written by an early release.
     legacy_views: BTreeMap<String, Value>,
 }
@@ -68,7 +71,7 @@ impl Store {
         prune: bool,
     ) -> Result<Self> {
         let objects: Vec<_> = objects.iter().collect();
-        let cache = import::read_all(&client, &objects)?;
+        let cache = import::read_live_objects(&client, &objects)?;
         let blocked_by_copies = import::refuse_copied(&client, &objects, &cache)?;
         Ok(Self {
             client,
@@ -77,35 +80,40 @@ impl Store {
             prune,
             cache,
             blocked_by_copies,
-            unpruned: Vec::new(),
+            unpruned_names: Vec::new(),
             legacy_views: BTreeMap::new(),
         })
     }
 
     /// Deletes objects, except those that a remaining object refers to.
     fn delete_unused(&self, names: &[&str]) -> Result<Vec<RefusedChange>> {
-        let mut referring = Vec::new();
+        let mut referring_objects = Vec::new();
         for kind in REFERRING_TYPES {
-            referring.extend(self.client.list(kind)?);
+            referring_objects.extend(self.client.list_objects(kind)?);
         }
-        let mut unused: BTreeSet<_> = names.iter().map(|name| (*name).to_owned()).collect();
-        let mut refused = Vec::new();
-        while let Some((used, referrer)) =
-            referring.iter().filter(|object| !unused.contains(&name(object))).find_map(|object| {
-                Some((references(object).find(|reference| unused.contains(reference))?, object))
+        let mut unused_names: BTreeSet<_> = names.iter().map(|name| (*name).to_owned()).collect();
+        let mut refused_changes = Vec::new();
+        while let Some((used_name, referrer)) = referring_objects
+            .iter()
+            .filter(|object| !unused_names.contains(&name(object)))
+            .find_map(|object| {
+                Some((references(object).find(|reference| unused_names.contains(reference))?, object))
             })
         {
-            unused.remove(&used);
+            unused_names.remove(&used_name);
             let reason =
                 format!("{} ({}) refers to it", name(referrer), str_field(&referrer["attributes"], "title"));
-            refused.push(RefusedChange {
-                name: used,
+            refused_changes.push(RefusedChange {
+                name: used_name,
                 reason,
                 fix: Some("change or delete that object first".to_owned()),
             });
         }
-        names.iter().filter(|name| unused.contains(**name)).try_for_each(|name| self.client.delete(name))?;
-        Ok(refused)
+        names
+            .iter()
+            .filter(|name| unused_names.contains(**name))
+            .try_for_each(|name| self.client.delete(name))?;
+        Ok(refused_changes)
     }
 }
 
@@ -128,7 +136,7 @@ impl ObjectServer for Store {
         if let Some(cached) = self.cache.get(name) {
             return Ok(cached.clone());
         }
-        let object = self.client.find(name)?;
+        let object = self.client.find_object(name)?;
         self.cache.insert(name.to_owned(), object.clone());
         Ok(object)
     }
@@ -170,7 +178,7 @@ impl ObjectServer for Store {
             Some(mark) if !mark.matches(live) => "it was changed since kibana-objects wrote it",
             Some(_) if self.owner.as_ref().is_none_or(|owner| owner.owns(live)) => return None,
             Some(_) => "it was written from an export, or from another document",
-            None if str_field(live, "type") == VIEW => {
+            None if str_field(live, "type") == VIEW_TYPE => {
                 "it differs, and a view does not record who changed it"
             }
             None => "not managed here: its description has no mark of kibana-objects",
@@ -185,7 +193,7 @@ impl ObjectServer for Store {
     /// A journal of an early release does not show which formats users have added to a view since, so all of
     /// them are kept.
     fn is_original(&mut self, name: &str, live: &Value, _applied_at: SystemTime) -> Result<bool> {
-        if str_field(live, "type") == VIEW {
+        if str_field(live, "type") == VIEW_TYPE {
             self.legacy_views.insert(name.to_owned(), live.clone());
         }
         Ok(true)
@@ -196,7 +204,7 @@ impl ObjectServer for Store {
     }
 
     fn apply_batch(&mut self, changes: &[DesiredObject]) -> Result<Vec<RefusedChange>> {
-        let to_write = |change: &DesiredObject| {
+        let object_to_write = |change: &DesiredObject| {
             let object = change.object.as_ref()?;
             Some(
                 self.legacy_views
@@ -204,35 +212,36 @@ impl ObjectServer for Store {
                     .map_or_else(|| object.clone(), |live| compare::merge(live, object)),
             )
         };
-        let written: Vec<_> = changes.iter().filter_map(to_write).collect();
-        let removed: Vec<_> = changes
+        let objects_to_write: Vec<_> = changes.iter().filter_map(object_to_write).collect();
+        let names_to_remove: Vec<_> = changes
             .iter()
             .filter(|change| change.object.is_none())
             .map(|change| change.name.as_str())
             .collect();
-        let mut refused = import::run(&self.client, &written.iter().collect::<Vec<_>>())?;
-        if !refused.is_empty() {
+        let mut refused_changes = import::run(&self.client, &objects_to_write.iter().collect::<Vec<_>>())?;
+        if !refused_changes.is_empty() {
             // The old versions of the rejected objects may still refer to the objects that would be removed.
             let reason = "not removed, since others are refused";
-            refused.extend(removed.iter().map(|name| RefusedChange {
+            refused_changes.extend(names_to_remove.iter().map(|name| RefusedChange {
                 name: (*name).to_owned(),
                 reason: reason.to_owned(),
                 fix: None,
             }));
-        } else if !removed.is_empty() {
-            refused = self.delete_unused(&removed)?;
+        } else if !names_to_remove.is_empty() {
+            refused_changes = self.delete_unused(&names_to_remove)?;
         }
-        Ok(refused)
+        Ok(refused_changes)
     }
 
     fn list_orphans(&mut self, desired: &[DesiredObject]) -> Result<Vec<String>> {
         let Some(owner) = &self.owner else { return Ok(Vec::new()) };
-        let query =
-            json!({"type": [DASHBOARD, SEARCH, CHART], "search": owner.token, "excludeExportDetails": true});
-        let found = self.client.export(&query)?.unwrap_or_default();
-        let owned = found.iter().filter(|object| owner.owns(object));
-        let mut names: Vec<_> =
-            owned.map(name).filter(|name| desired.iter().all(|object| object.name != *name)).collect();
+        let query = json!({"type": [DASHBOARD_TYPE, SEARCH_TYPE, CHART_TYPE], "search": owner.token, "excludeExportDetails": true});
+        let matching_objects = self.client.export(&query)?.unwrap_or_default();
+        let owned_objects = matching_objects.iter().filter(|object| owner.owns(object));
+        let mut names: Vec<_> = owned_objects
+            .map(name)
+            .filter(|name| desired.iter().all(|object| object.name != *name))
+            .collect();
         // Sorting by name puts dashboards before the searches and visualizations that they show.
         names.sort();
         if !self.prune && !names.is_empty() {
@@ -240,12 +249,12 @@ impl ObjectServer for Store {
                 format!("the document no longer has {}", names.join(", ")),
                 "remove them with --prune",
             );
-            self.unpruned = std::mem::take(&mut names);
+            self.unpruned_names = std::mem::take(&mut names);
         }
         Ok(names)
     }
 
     fn unresolved_findings(&mut self, _desired: &[DesiredObject]) -> Result<Vec<Finding>> {
-        Ok(self.unpruned.iter().map(|name| LEFT_OVER.finding(name, Status::Warn)).collect())
+        Ok(self.unpruned_names.iter().map(|name| LEFTOVER_OBJECT_RULE.finding(name, Status::Warn)).collect())
     }
 }

@@ -9,17 +9,17 @@ use crate::{document, render};
 const DOCUMENT: &str = "version: 1\nname: a\nviews: {l: l-*}\nsearches: {e: {title: E}}\ndashboards:\n  d:\n    title: D\n    about: All of it.\n    \
     panels:\n    - {show: number, title: N}\n    - {show: count, title: C, by: f}\n    - {show: top, title: T, by: f}\n    - {show: lines, search: e}\n";
 
-fn rendered() -> Vec<Value> {
+fn rendered_objects() -> Vec<Value> {
     render::objects(&document::parse(DOCUMENT).unwrap(), None)
 }
 
 fn dashboard() -> Value {
-    rendered().pop().unwrap()
+    rendered_objects().pop().unwrap()
 }
 
 /// Simulates the import of a dashboard into Kibana 8, which renames references and panels and adds fields to
 /// them.
-fn imported(object: &Value) -> Value {
+fn simulate_import(object: &Value) -> Value {
     let mut object = from_wire(to_wire(object));
     object["typeMigrationVersion"] = "10.2.0".into();
     let panels = object["attributes"]["panelsJSON"].as_array_mut().unwrap();
@@ -36,37 +36,37 @@ fn imported(object: &Value) -> Value {
 
 #[test]
 fn round_trips_through_the_wire_format() {
-    for object in rendered() {
-        let wire = to_wire(&object);
+    for object in rendered_objects() {
+        let wire_object = to_wire(&object);
         assert!(
             JSON_STRING_ATTRIBUTES
                 .iter()
-                .all(|name| wire["attributes"].get(name).is_none_or(Value::is_string)),
-            "{wire}"
+                .all(|name| wire_object["attributes"].get(name).is_none_or(Value::is_string)),
+            "{wire_object}"
         );
-        assert_eq!(from_wire(wire), object);
+        assert_eq!(from_wire(wire_object), object);
     }
 }
 
 #[test]
 fn ignores_fields_that_the_server_adds_or_renames() {
-    let (desired, live) = (dashboard(), imported(&dashboard()));
+    let (desired, live) = (dashboard(), simulate_import(&dashboard()));
     assert!(is_superset(&normalize(&live), &normalize(&desired)));
     assert!(Mark::from_object(&live).unwrap().matches(&live));
 }
 
 #[test]
 fn search_moved_into_a_tab_is_unchanged() {
-    let search = rendered().remove(1);
-    let mut live = search.clone();
-    let Value::Object(mut attributes) = live["attributes"].take() else { panic!() };
+    let search = rendered_objects().remove(1);
+    let mut live_search = search.clone();
+    let Value::Object(mut attributes) = live_search["attributes"].take() else { panic!() };
     let top_level = json!({"title": attributes.shift_remove("title"), "description": attributes.shift_remove("description")});
-    live["attributes"] = top_level;
-    live["attributes"]["tabs"] = json!([{"id": "1", "label": "Untitled", "attributes": attributes}]);
-    assert!(is_superset(&normalize(&live), &normalize(&search)));
-    assert!(Mark::from_object(&live).unwrap().matches(&live));
-    live["attributes"]["tabs"].as_array_mut().unwrap().push(json!({"id": "2", "attributes": {}}));
-    assert!(!Mark::from_object(&live).unwrap().matches(&live), "a user added a tab");
+    live_search["attributes"] = top_level;
+    live_search["attributes"]["tabs"] = json!([{"id": "1", "label": "Untitled", "attributes": attributes}]);
+    assert!(is_superset(&normalize(&live_search), &normalize(&search)));
+    assert!(Mark::from_object(&live_search).unwrap().matches(&live_search));
+    live_search["attributes"]["tabs"].as_array_mut().unwrap().push(json!({"id": "2", "attributes": {}}));
+    assert!(!Mark::from_object(&live_search).unwrap().matches(&live_search), "a user added a tab");
 }
 
 #[test]
@@ -82,27 +82,27 @@ fn detects_user_edits() {
         |attributes| attributes["panelsJSON"][0]["panelRefName"] = "panel_1".into(),
     ];
     for (n, change) in changes.iter().enumerate() {
-        let mut live = imported(&dashboard());
-        change(&mut live["attributes"]);
-        assert!(!Mark::from_object(&live).unwrap().matches(&live), "change {n}");
-        assert!(!is_superset(&normalize(&live), &normalize(&dashboard())), "change {n}");
+        let mut live_dashboard = simulate_import(&dashboard());
+        change(&mut live_dashboard["attributes"]);
+        assert!(!Mark::from_object(&live_dashboard).unwrap().matches(&live_dashboard), "change {n}");
+        assert!(!is_superset(&normalize(&live_dashboard), &normalize(&dashboard())), "change {n}");
     }
 }
 
 #[test]
 fn every_key_of_an_exported_object_is_significant() {
     let lens = json!({"type": "lens", "id": "l", "attributes": {"title": "L", "state": {"layers": [{"color": "red"}]}}});
-    let mut marked = lens.clone();
-    Mark::stamp_exported(&mut marked);
+    let mut marked_lens = lens.clone();
+    Mark::stamp_exported(&mut marked_lens);
     assert!(
-        is_superset(&normalize(&marked), &normalize(&lens))
-            && Mark::from_object(&marked).unwrap().matches(&marked)
+        is_superset(&normalize(&marked_lens), &normalize(&lens))
+            && Mark::from_object(&marked_lens).unwrap().matches(&marked_lens)
     );
-    let mut marked_twice = marked.clone();
+    let mut marked_twice = marked_lens.clone();
     Mark::stamp_exported(&mut marked_twice);
-    assert_eq!(marked_twice, marked);
-    marked["attributes"]["state"]["layers"][0]["color"] = "blue".into();
-    assert!(!Mark::from_object(&marked).unwrap().matches(&marked));
+    assert_eq!(marked_twice, marked_lens);
+    marked_lens["attributes"]["state"]["layers"][0]["color"] = "blue".into();
+    assert!(!Mark::from_object(&marked_lens).unwrap().matches(&marked_lens));
 }
 
 #[test]
@@ -140,6 +140,6 @@ fn every_significant_key_occurs_in_rendered_objects() {
             .for_each(|child| collect_keys(child, keys));
     }
     let mut keys = BTreeSet::from(["tabs".to_owned()]);
-    rendered().iter().for_each(|object| collect_keys(&normalize(object), &mut keys));
+    rendered_objects().iter().for_each(|object| collect_keys(&normalize(object), &mut keys));
     assert_eq!(SIGNIFICANT_KEYS.iter().filter(|name| !keys.contains(**name)).collect::<Vec<_>>(), [&""; 0]);
 }
