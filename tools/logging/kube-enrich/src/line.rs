@@ -11,7 +11,7 @@ pub(crate) fn pod_uid(line: &[u8]) -> Option<&str> {
 }
 
 /// Appends the event to `rows`, with `fields` inserted before its closing brace.
-pub(crate) fn write(line: &[u8], fields: Option<&str>, rows: &mut Vec<u8>) {
+pub(crate) fn write_with_fields(line: &[u8], fields: Option<&str>, rows: &mut Vec<u8>) {
     match (fields, line.trim_ascii_end().strip_suffix(b"}")) {
         (Some(fields), Some(unclosed)) => {
             rows.extend_from_slice(unclosed);
@@ -33,8 +33,8 @@ mod tests {
         let line = br#"{"message":"}","kubernetes.pod.uid":"7-a","n":1.50} "#;
         assert_eq!(pod_uid(line), Some("7-a"));
         let mut rows = Vec::new();
-        write(line, Some(r#""a":1"#), &mut rows);
-        write(b"{\"b\":2}", None, &mut rows);
+        write_with_fields(line, Some(r#""a":1"#), &mut rows);
+        write_with_fields(b"{\"b\":2}", None, &mut rows);
         let expected = "{\"message\":\"}\",\"kubernetes.pod.uid\":\"7-a\",\"n\":1.50,\"a\":1}\n{\"b\":2}\n";
         assert_eq!(String::from_utf8(rows).unwrap(), expected);
     }

@@ -78,9 +78,9 @@ fn main() -> ExitCode {
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let mut pods = PodCache::new(args)?;
     let mut rows = Vec::new();
-    let result = enrich_all(args, &mut pods, &mut rows, out);
+    let enrich_result = enrich_all(args, &mut pods, &mut rows, out);
     out.write(&rows)?;
-    result?;
+    enrich_result?;
     cli::verbose(pods.counts.to_string());
     Ok(Answer::Yes)
 }
@@ -113,7 +113,7 @@ fn enrich_line(line: &Line, pods: &mut PodCache, rows: &mut Vec<u8>) -> cli::Res
     if line.is_too_long() {
         return Err(Error::invalid(format!("reading line {}", line.number), "it is longer than 16 MiB"));
     }
-    let fields = line::pod_uid(line.bytes).map(|uid| pods.fields(uid)).transpose()?;
-    line::write(line.bytes, fields.flatten(), rows);
+    let pod_fields = line::pod_uid(line.bytes).map(|uid| pods.fields_for_pod(uid)).transpose()?;
+    line::write_with_fields(line.bytes, pod_fields.flatten(), rows);
     Ok(())
 }

@@ -27,7 +27,7 @@ pub(crate) struct PodCache {
     labels: Vec<String>,
     request_timeout: std::time::Duration,
     state: StateArgs,
-    cached: CachedPods,
+    cached_pods: CachedPods,
     pub(crate) counts: Counts,
     /// Set after the first warning, because a run logs only one.
     has_warned: bool,
@@ -67,26 +67,25 @@ impl fmt::Display for Counts {
 
 impl PodCache {
     pub(crate) fn new(args: &Args) -> Result<Self> {
-        let node = args
-            .node
-            .iter()
-            .map(|node| format!("&fieldSelector=spec.nodeName%3D{}", http_client::percent_encode(node, "")));
-        let mut cached: CachedPods = args.state.load(STATE_VERSION)?.unwrap_or_default();
+        let node_selector = args.node.iter().map(|node_selector| {
+            format!("&fieldSelector=spec.nodeName%3D{}", http_client::percent_encode(node_selector, ""))
+        });
+        let mut cached_pods: CachedPods = args.state.load(STATE_VERSION)?.unwrap_or_default();
         let selection = (args.node.clone(), args.labels.clone());
-        let is_other_selection = cached.selection.as_ref().is_some_and(|saved| *saved != selection);
+        let is_other_selection = cached_pods.selection.as_ref().is_some_and(|saved| *saved != selection);
         // After the clock was set back, the age of the cache is unknown.
-        if is_other_selection || cached.refreshed_at > unix_time() {
-            cached.refreshed_at = 0;
+        if is_other_selection || cached_pods.refreshed_at > unix_time() {
+            cached_pods.refreshed_at = 0;
         }
-        cached.selection = Some(selection);
+        cached_pods.selection = Some(selection);
         Ok(Self {
             client: args.cluster.client()?,
             // With `resourceVersion=0` the API server responds from its cache, which is recent enough.
-            query: format!("resourceVersion=0{}", node.collect::<String>()),
+            query: format!("resourceVersion=0{}", node_selector.collect::<String>()),
             labels: args.labels.clone(),
             request_timeout: *args.wait,
             state: args.state.clone(),
-            cached,
+            cached_pods,
             counts: Counts::default(),
             has_warned: false,
         })
@@ -94,12 +93,14 @@ impl PodCache {
 
     /// Returns the fields to add to a pod's events, refreshing the cache if needed. Returns `None` for an
     /// unknown pod.
-    pub(crate) fn fields(&mut self, uid: &str) -> Result<Option<&str>> {
-        let age = unix_time().saturating_sub(self.cached.refreshed_at);
-        if age >= CACHE_TTL_SECS || age >= MIN_REFRESH_INTERVAL_SECS && !self.cached.pods.contains_key(uid) {
+    pub(crate) fn fields_for_pod(&mut self, uid: &str) -> Result<Option<&str>> {
+        let age = unix_time().saturating_sub(self.cached_pods.refreshed_at);
+        if age >= CACHE_TTL_SECS
+            || age >= MIN_REFRESH_INTERVAL_SECS && !self.cached_pods.pods.contains_key(uid)
+        {
             self.refresh()?;
         }
-        let entry = self.cached.pods.get(uid);
+        let entry = self.cached_pods.pods.get(uid);
         if entry.is_some() {
             self.counts.hits += 1;
         } else {
@@ -112,12 +113,12 @@ impl PodCache {
     fn refresh(&mut self) -> Result<()> {
         let pods =
             self.client.list::<Pod>("/api/v1/pods", &self.query, Instant::now() + self.request_timeout);
-        self.cached.refreshed_at = unix_time();
+        self.cached_pods.refreshed_at = unix_time();
         match pods {
             Ok(pods) => self.update(&pods),
             Err(error) => self.warn_once(format!("asking {}: {error}", self.client.server())),
         }
-        self.state.save(STATE_VERSION, &self.cached)
+        self.state.save(STATE_VERSION, &self.cached_pods)
     }
 
     fn update(&mut self, pods: &[Pod]) {
@@ -128,16 +129,18 @@ impl PodCache {
         if let Some(label) = self.labels.iter().find(|label| !pods.is_empty() && !is_used(label)) {
             self.warn_once(format!("no pod has the label {label}"));
         }
-        let last_seen_at = self.cached.refreshed_at;
+        let last_seen_at = self.cached_pods.refreshed_at;
         for pod in pods {
             let fields = render_fields(pod, &self.labels);
             // The kubelet uses the hash of the manifest as the UID of a static pod.
             let hash = pod.metadata.annotations.get("kubernetes.io/config.hash");
             for uid in hash.into_iter().chain([&pod.metadata.uid]) {
-                self.cached.pods.insert(uid.clone(), CachedPod { fields: fields.clone(), last_seen_at });
+                self.cached_pods.pods.insert(uid.clone(), CachedPod { fields: fields.clone(), last_seen_at });
             }
         }
-        self.cached.pods.retain(|_, entry| entry.last_seen_at + DELETED_POD_RETENTION_SECS >= last_seen_at);
+        self.cached_pods
+            .pods
+            .retain(|_, entry| entry.last_seen_at + DELETED_POD_RETENTION_SECS >= last_seen_at);
     }
 
     fn warn_once(&mut self, message: String) {
@@ -166,13 +169,14 @@ fn render_fields(pod: &Pod, labels: &[String]) -> String {
         };
         fields.insert(format!("kubernetes.{kind}.name"), name.into());
     }
-    let selected = pod_labels.iter().filter(|(label, _)| labels.is_empty() || labels.contains(label));
-    let selected: Map<_, _> = selected.map(|(label, text)| (label.clone(), text.as_str().into())).collect();
-    if !selected.is_empty() {
-        fields.insert("kubernetes.labels".to_owned(), selected.into());
+    let selected_labels = pod_labels.iter().filter(|(label, _)| labels.is_empty() || labels.contains(label));
+    let selected_labels: Map<_, _> =
+        selected_labels.map(|(label, text)| (label.clone(), text.as_str().into())).collect();
+    if !selected_labels.is_empty() {
+        fields.insert("kubernetes.labels".to_owned(), selected_labels.into());
     }
-    let text = serde_json::Value::from(fields).to_string();
-    text[1..text.len() - 1].to_owned()
+    let fields_json = serde_json::Value::from(fields).to_string();
+    fields_json[1..fields_json.len() - 1].to_owned()
 }
 
 #[cfg(test)]
