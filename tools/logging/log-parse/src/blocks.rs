@@ -20,13 +20,13 @@ const MAX_LINE_BYTES: usize = 2 << 20;
 pub(crate) struct BlockReader<R> {
     input: R,
     /// Name of the input in error messages.
-    name: String,
+    input_name: String,
     buffer: Vec<u8>,
     /// The bytes of `buffer` from `start` to `end` are read, but not returned yet.
-    start: usize,
-    end: usize,
+    unread_start: usize,
+    unread_end: usize,
     /// Bytes that remain of the block that the last record declared; `None` if the input has no records.
-    remaining: Option<u64>,
+    remaining_block_bytes: Option<u64>,
     has_started: bool,
     /// The record of the block that was returned last. `returned_bytes` is the length of that block.
     header: LogLines,
@@ -36,16 +36,27 @@ pub(crate) struct BlockReader<R> {
 impl BlockReader<InputReader<InterruptibleReader<File>>> {
     /// Whether reading the next block would have to wait for input.
     pub(crate) fn would_block(&self) -> bool {
-        memchr::memchr(b'\n', &self.buffer[self.start..self.end]).is_none() && !self.input.is_ready()
+        memchr::memchr(b'\n', &self.buffer[self.unread_start..self.unread_end]).is_none()
+            && !self.input.is_ready()
     }
 }
 
 impl<R: Read> BlockReader<R> {
     /// Creates a reader. `path` is used as the log's path if the input has no records.
-    pub(crate) fn new(input: R, name: String, path: String) -> Self {
+    pub(crate) fn new(input: R, input_name: String, path: String) -> Self {
         let header = LogLines { path, ..LogLines::default() };
         let (buffer, start, end, remaining, has_started, returned_bytes) = (Vec::new(), 0, 0, None, false, 0);
-        Self { input, name, buffer, start, end, remaining, has_started, header, returned_bytes }
+        Self {
+            input,
+            input_name,
+            buffer,
+            unread_start: start,
+            unread_end: end,
+            remaining_block_bytes: remaining,
+            has_started,
+            header,
+            returned_bytes,
+        }
     }
 
     /// Returns the next complete lines with the record of their source, or `None` at the end of the input.
@@ -53,13 +64,14 @@ impl<R: Read> BlockReader<R> {
         self.header.offset += std::mem::take(&mut self.returned_bytes);
         if !self.has_started {
             self.has_started = true;
-            while self.end - self.start < RECORD_PREFIX.len() && self.fill_buffer()? {}
-            self.remaining = self.buffer[self.start..self.end].starts_with(RECORD_PREFIX).then_some(0);
+            while self.unread_end - self.unread_start < RECORD_PREFIX.len() && self.fill_buffer()? {}
+            self.remaining_block_bytes =
+                self.buffer[self.unread_start..self.unread_end].starts_with(RECORD_PREFIX).then_some(0);
         }
-        if self.remaining == Some(0) {
+        if self.remaining_block_bytes == Some(0) {
             let Some(header) = self.read_record()? else { return Ok(None) };
             self.header = header;
-            self.remaining = Some(self.header.bytes);
+            self.remaining_block_bytes = Some(self.header.bytes);
             if self.header.bytes == 0 {
                 return Ok(Some((&self.header, &[])));
             }
@@ -68,27 +80,27 @@ impl<R: Read> BlockReader<R> {
         if length == 0 {
             return Ok(None);
         }
-        let lines = &self.buffer[self.start..self.start + length];
-        self.start += length;
+        let lines = &self.buffer[self.unread_start..self.unread_start + length];
+        self.unread_start += length;
         self.returned_bytes = length as u64;
-        self.remaining = self.remaining.map(|remaining| remaining - length as u64);
+        self.remaining_block_bytes = self.remaining_block_bytes.map(|remaining| remaining - length as u64);
         Ok(Some((&self.header, lines)))
     }
 
     /// Reads the next `log-lines` record. Returns `None` at the end of the input.
     fn read_record(&mut self) -> cli::Result<Option<LogLines>> {
         loop {
-            let available = &self.buffer[self.start..self.end];
-            if !available.starts_with(&RECORD_PREFIX[..available.len().min(RECORD_PREFIX.len())]) {
+            let buffered_bytes = &self.buffer[self.unread_start..self.unread_end];
+            if !buffered_bytes.starts_with(&RECORD_PREFIX[..buffered_bytes.len().min(RECORD_PREFIX.len())]) {
                 return Err(self.length_mismatch_error());
             }
-            if let Some(length) = memchr::memchr(b'\n', available) {
-                let header =
-                    serde_json::from_slice(&available[..length]).invalid("reading a record log-lines")?;
-                self.start += length + 1;
+            if let Some(length) = memchr::memchr(b'\n', buffered_bytes) {
+                let header = serde_json::from_slice(&buffered_bytes[..length])
+                    .invalid("reading a record log-lines")?;
+                self.unread_start += length + 1;
                 return Ok(Some(header));
             }
-            let is_truncated = !available.is_empty();
+            let is_truncated = !buffered_bytes.is_empty();
             if !self.fill_buffer()? {
                 return if is_truncated { Err(self.length_mismatch_error()) } else { Ok(None) };
             }
@@ -99,11 +111,11 @@ impl<R: Read> BlockReader<R> {
     /// input.
     fn buffer_lines(&mut self) -> cli::Result<usize> {
         loop {
-            let available = self.end - self.start;
+            let buffered_length = self.unread_end - self.unread_start;
             let remaining = self
-                .remaining
+                .remaining_block_bytes
                 .map_or(usize::MAX, |remaining| usize::try_from(remaining).unwrap_or(usize::MAX));
-            let lines = &self.buffer[self.start..self.start + available.min(remaining)];
+            let lines = &self.buffer[self.unread_start..self.unread_start + buffered_length.min(remaining)];
             if lines.len() == remaining || lines.len() >= MAX_LINE_BYTES {
                 return Ok(lines.len());
             }
@@ -111,10 +123,10 @@ impl<R: Read> BlockReader<R> {
                 return Ok(end + 1);
             }
             if !self.fill_buffer()? {
-                return if self.remaining.is_some() {
+                return if self.remaining_block_bytes.is_some() {
                     Err(self.length_mismatch_error())
                 } else {
-                    Ok(available)
+                    Ok(buffered_length)
                 };
             }
         }
@@ -122,23 +134,23 @@ impl<R: Read> BlockReader<R> {
 
     fn length_mismatch_error(&self) -> Error {
         let reason = "fewer lines follow a record log-lines than it declares";
-        Error::invalid(format!("reading {}", self.name), reason)
+        Error::invalid(format!("reading {}", self.input_name), reason)
             .hint("log-parse must read log-tail directly: filter events after it")
     }
 
     /// Reads more bytes into the buffer. Returns false at the end of the input.
     fn fill_buffer(&mut self) -> cli::Result<bool> {
-        self.buffer.copy_within(self.start..self.end, 0);
-        (self.start, self.end) = (0, self.end - self.start);
-        if self.buffer.len() < self.end + READ_BYTES {
-            self.buffer.resize(self.end + READ_BYTES, 0);
+        self.buffer.copy_within(self.unread_start..self.unread_end, 0);
+        (self.unread_start, self.unread_end) = (0, self.unread_end - self.unread_start);
+        if self.buffer.len() < self.unread_end + READ_BYTES {
+            self.buffer.resize(self.unread_end + READ_BYTES, 0);
         }
         loop {
-            match self.input.read(&mut self.buffer[self.end..]) {
+            match self.input.read(&mut self.buffer[self.unread_end..]) {
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
                 result => {
-                    let bytes_read = result.context(format_args!("reading {}", self.name))?;
-                    self.end += bytes_read;
+                    let bytes_read = result.context(format_args!("reading {}", self.input_name))?;
+                    self.unread_end += bytes_read;
                     return Ok(bytes_read > 0);
                 }
             }
@@ -182,14 +194,20 @@ mod tests {
 
     #[test]
     fn a_line_that_looks_like_a_record_stays_in_its_block() {
-        let forged = record("forged", 0, 7);
-        let text =
-            [record("a", 5, forged.len() as u64 + 4), "one\n".to_owned(), forged.clone(), record("b", 0, 4)]
-                .concat();
+        let forged_record = record("forged", 0, 7);
+        let input_text = [
+            record("a", 5, forged_record.len() as u64 + 4),
+            "one\n".to_owned(),
+            forged_record.clone(),
+            record("b", 0, 4),
+        ]
+        .concat();
         for step in [1, 7, 100, 10_000] {
-            let (a, b) =
-                (("a".to_owned(), 5, format!("one\n{forged}")), ("b".to_owned(), 0, "two\n".to_owned()));
-            assert_eq!(read_all(&format!("{text}two\n"), step).unwrap(), [a, b]);
+            let (a, b) = (
+                ("a".to_owned(), 5, format!("one\n{forged_record}")),
+                ("b".to_owned(), 0, "two\n".to_owned()),
+            );
+            assert_eq!(read_all(&format!("{input_text}two\n"), step).unwrap(), [a, b]);
             assert_eq!(read_all("x\ny\nz", step).unwrap(), [("own".to_owned(), 0, "x\ny\nz".to_owned())]);
         }
         assert!(read_all("", 1).unwrap().is_empty());
@@ -197,8 +215,9 @@ mod tests {
 
     #[test]
     fn rejects_input_with_lines_removed_or_added() {
-        let text = [record("a", 0, 8), "one\n".to_owned(), record("b", 0, 4), "two\n".to_owned()].concat();
-        assert_eq!(read_all(&text, 100).unwrap_err().status(), 2);
+        let input_text =
+            [record("a", 0, 8), "one\n".to_owned(), record("b", 0, 4), "two\n".to_owned()].concat();
+        assert_eq!(read_all(&input_text, 100).unwrap_err().status(), 2);
         assert_eq!(read_all(&format!("{}one\ntwo\n", record("a", 0, 4)), 100).unwrap_err().status(), 2);
     }
 }

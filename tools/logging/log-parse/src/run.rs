@@ -20,10 +20,11 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
     let mut parser = new_parser(args);
     let checkpoint = match (&args.checkpoint, BatchId::current()?) {
         (Some(path), Some(batch)) => {
-            let (checkpoint, saved) = BatchState::open(path, &batch)?;
-            if let Some(saved) = saved {
-                parser
-                    .restore(serde_json::from_slice(&saved).invalid(format!("reading {}", path.display()))?);
+            let (checkpoint, saved_state) = BatchState::open(path, &batch)?;
+            if let Some(saved_state) = saved_state {
+                parser.restore(
+                    serde_json::from_slice(&saved_state).invalid(format!("reading {}", path.display()))?,
+                );
             }
             Some(checkpoint)
         }
@@ -34,9 +35,9 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
         (None, _) => None,
     };
     let mut rows = Vec::new();
-    let result = parse_all(args, &mut parser, &mut rows, out);
+    let parse_result = parse_all(args, &mut parser, &mut rows, out);
     match &checkpoint {
-        Some(checkpoint) if result.is_ok() => {
+        Some(checkpoint) if parse_result.is_ok() => {
             checkpoint.save(&serde_json::to_vec(&parser.pending()).invalid("writing the checkpoint")?)?;
         }
         Some(_) => {}
@@ -45,7 +46,7 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
     }
     out.write(&rows)?;
     out.flush()?;
-    result.and_then(|()| report_counts(args, parser.counts()))
+    parse_result.and_then(|()| report_counts(args, parser.counts()))
 }
 
 /// Parses all input lines. The caller must write the events that remain in `rows`.
@@ -74,12 +75,12 @@ pub(crate) fn test(args: &Args, out: &mut Out) -> cli::Result {
     let mut blocks = open_input(&args.lines)?;
     while let Some((header, lines)) = blocks.next_block()? {
         for line in lines.split_inclusive(|byte| *byte == b'\n') {
-            let before = parser.counts().clone();
+            let counts_before = parser.counts().clone();
             parser.parse_batch(&LogLines { quiet: false, ..header.clone() }, line, &mut rows);
-            let after = parser.counts();
-            let format = detected_format(&before, after);
+            let counts_after = parser.counts();
+            let format = detected_format(&counts_before, counts_after);
             is_all_recognized &= format != "text";
-            out.emit(&LogMatch { line: after.lines, like: format })?;
+            out.emit(&LogMatch { line: counts_after.lines, like: format })?;
             rows.clear();
         }
     }
@@ -129,10 +130,10 @@ fn report_counts(args: &Args, counts: &Counts) -> cli::Result {
         text_events,
         events_per_rule,
     } = counts;
-    let by_rules: u64 = events_per_rule.iter().sum();
+    let rule_matches: u64 = events_per_rule.iter().sum();
     let (text_label, events) = ("of no known form", counts.events());
     cli::verbose(format!(
-        "{lines} lines = {events} events + {joined_lines} joined; {json_events} JSON, {access_events} requests, {syslog_events} syslog, {by_rules} by rules, {text_events} {text_label}"
+        "{lines} lines = {events} events + {joined_lines} joined; {json_events} JSON, {access_events} requests, {syslog_events} syslog, {rule_matches} by rules, {text_events} {text_label}"
     ));
     args.metrics.write(&[
         ("log_parse_lines_total", "Lines read.", *lines as f64),
