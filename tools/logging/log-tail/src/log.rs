@@ -86,14 +86,14 @@ impl Log {
             }
             Vec::new()
         });
-        let mut unmatched = Vec::new();
+        let mut unmatched_files = Vec::new();
         for (age, path) in &files {
             match fs::metadata(path) {
                 Ok(metadata) if metadata.is_file() => {
                     let inode = Inode::from_metadata(&metadata);
                     match self.segments.iter_mut().find(|segment| segment.is_tracking(&inode)) {
                         Some(segment) => segment.update_location(file_name(path), inode),
-                        None => unmatched.push((age, path, inode)),
+                        None => unmatched_files.push((age, path, inode)),
                     }
                 }
                 Ok(_) => {}
@@ -102,10 +102,11 @@ impl Log {
                 Err(error) => on_error(path, &error),
             }
         }
-        self.detect_truncations(&unmatched);
+        self.detect_truncations(&unmatched_files);
         for OpenedFile { age, file } in opened {
             let inode = file.metadata().map(|metadata| Inode::from_metadata(&metadata)).unwrap_or_default();
-            let is_listed = unmatched.iter().any(|(_, _, listed)| listed.identity() == inode.identity());
+            let is_listed =
+                unmatched_files.iter().any(|(_, _, listed)| listed.identity() == inode.identity());
             if !is_listed
                 && !self.segments.iter().any(|segment| segment.is_same_file(&inode))
                 && let Err(error) = self.adopt_file(file, None, age == Age::Current, options)
@@ -114,19 +115,19 @@ impl Log {
             }
         }
         // An unread segment matches many files, so handle its own file first.
-        unmatched
+        unmatched_files
             .sort_by_key(|(_, _, inode)| !self.segments.iter().any(|segment| segment.is_unread_in(inode)));
-        for (age, path, _) in unmatched {
+        for (age, path, _) in unmatched_files {
             // Skip a compressed file while its original exists, because compression has not finished.
-            let original = path.with_extension("");
-            if original != *path
-                && files.iter().any(|(other_age, path)| other_age == age && *path == original)
+            let uncompressed_path = path.with_extension("");
+            if uncompressed_path != *path
+                && files.iter().any(|(other_age, path)| other_age == age && *path == uncompressed_path)
             {
                 continue;
             }
-            let result = File::open(path)
+            let adopt_result = File::open(path)
                 .and_then(|file| self.adopt_file(file, file_name(path), *age == Age::Current, options));
-            match result {
+            match adopt_result {
                 Err(error) if error.kind() != ErrorKind::NotFound => on_error(path, &error),
                 _ => {}
             }
@@ -172,8 +173,9 @@ impl Log {
             return Ok(());
         }
         // The file may continue a segment that was renamed, copied or compressed since the last scan.
-        let unlinked = self.segments.iter_mut().filter(|segment| segment.name.is_none());
-        let candidates = unlinked.filter(|segment| segment.can_resume_in(&file, &inode, bytes, is_current));
+        let unlinked_segments = self.segments.iter_mut().filter(|segment| segment.name.is_none());
+        let candidates =
+            unlinked_segments.filter(|segment| segment.can_resume_in(&file, &inode, bytes, is_current));
         // An unread segment matches many files, so it has the lowest priority.
         if let Some(segment) =
             candidates.min_by_key(|segment| (!segment.is_same_file(&inode), segment.position.offset == 0))
@@ -222,15 +224,15 @@ impl Log {
                 self.losses.bytes += segment.discard_unread();
             }
         }
-        let mut excess = self
+        let mut excess_segments = self
             .segments
             .iter()
             .filter(|segment| segment.is_finished())
             .count()
             .saturating_sub(MAX_FINISHED_SEGMENTS);
         self.segments.retain(|segment| {
-            let should_drop = excess > 0 && segment.is_finished();
-            excess -= usize::from(should_drop);
+            let should_drop = excess_segments > 0 && segment.is_finished();
+            excess_segments -= usize::from(should_drop);
             !should_drop
         });
     }
@@ -252,7 +254,7 @@ impl Log {
 
     /// Passes new lines to `emit`. Returns true if there may be more, or if a scan is needed first. With
     /// `flush_partial`, an unterminated last line is included.
-    pub(crate) fn read(
+    pub(crate) fn read_new_lines(
         &mut self,
         buffer: &mut Vec<u8>,
         flush_partial: bool,
@@ -312,8 +314,8 @@ impl Log {
         let (file, name, inode) = segment.detach_file();
         self.losses.truncations += 1;
         if let Some(file) = file {
-            let new = Segment::new(&format!("{} {:?}", segment.id, SystemTime::now()), file, inode);
-            self.segments.insert(index + 1, Segment { name, ..new });
+            let new_segment = Segment::new(&format!("{} {:?}", segment.id, SystemTime::now()), file, inode);
+            self.segments.insert(index + 1, Segment { name, ..new_segment });
         }
     }
 

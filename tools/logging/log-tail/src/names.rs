@@ -56,31 +56,35 @@ pub(crate) fn list_files(log: &Path) -> io::Result<Vec<(Age, PathBuf)>> {
 /// Returns the logs that match a pattern, without the rotated files of other matches. `*` and `?` match
 /// within a name, and `**` matches directories. Unreadable directories are passed to `on_error`.
 pub(crate) fn find_logs(pattern: &str, on_error: &mut impl FnMut(&Path, &io::Error)) -> Vec<PathBuf> {
-    let mut found = vec![PathBuf::from(if pattern.starts_with('/') { "/" } else { "." })];
+    let mut matching_paths = vec![PathBuf::from(if pattern.starts_with('/') { "/" } else { "." })];
     for component in pattern.split('/').filter(|component| !component.is_empty() && *component != ".") {
-        let mut next = Vec::new();
-        for base in found {
+        let mut next_paths = Vec::new();
+        for base in matching_paths {
             if component == "**" {
-                collect_directories(base, &mut next, on_error);
+                collect_directories(base, &mut next_paths, on_error);
             } else if component.contains(['*', '?']) {
                 let names =
                     entry_names(&base, on_error).into_iter().filter(|name| matches_glob(component, name));
-                next.extend(names.map(|name| base.join(name)));
+                next_paths.extend(names.map(|name| base.join(name)));
             } else {
-                next.push(base.join(component));
+                next_paths.push(base.join(component));
             }
         }
-        found = next;
+        matching_paths = next_paths;
     }
     let has_wildcard = pattern.contains(['*', '?']);
-    found.retain(|path| !has_wildcard || path.is_file());
+    matching_paths.retain(|path| !has_wildcard || path.is_file());
     // Resolve symlinks: those in /var/log/containers point to /var/log/pods, where the rotation happens.
     let resolve =
         |path: PathBuf| fs::canonicalize(&path).or_else(|_| std::path::absolute(&path)).unwrap_or(path);
-    let mut found: Vec<_> = found.into_iter().map(resolve).collect();
-    found.sort();
-    found.dedup();
-    found.iter().filter(|path| !found.iter().any(|log| is_rotated_file(path, log))).cloned().collect()
+    let mut matching_paths: Vec<_> = matching_paths.into_iter().map(resolve).collect();
+    matching_paths.sort();
+    matching_paths.dedup();
+    matching_paths
+        .iter()
+        .filter(|path| !matching_paths.iter().any(|log| is_rotated_file(path, log)))
+        .cloned()
+        .collect()
 }
 
 /// Whether `path` is the name of a rotated file of `log`.
@@ -126,18 +130,18 @@ fn matches_glob(pattern: &str, name: &str) -> bool {
     let (mut pattern_pos, mut name_pos) = (0, 0);
     // The backtracking point: the pattern position after the last `*`, and the name position where its match
     // ends.
-    let mut star = None;
+    let mut backtrack_point = None;
     while name_pos < name.len() {
-        match (pattern.get(pattern_pos), star) {
+        match (pattern.get(pattern_pos), backtrack_point) {
             (Some('*'), _) => {
                 pattern_pos += 1;
-                star = Some((pattern_pos, name_pos));
+                backtrack_point = Some((pattern_pos, name_pos));
             }
             (Some(expected), _) if *expected == '?' || *expected == name[name_pos] => {
                 (pattern_pos, name_pos) = (pattern_pos + 1, name_pos + 1);
             }
             (_, Some((after_star, match_end))) => {
-                star = Some((after_star, match_end + 1));
+                backtrack_point = Some((after_star, match_end + 1));
                 (pattern_pos, name_pos) = (after_star, match_end + 1);
             }
             _ => return false,

@@ -79,11 +79,11 @@ fn checksum(file: &File, offset: u64, bytes: usize) -> io::Result<u32> {
 
 /// Whether `file` is a non-empty prefix of `original`, as a complete or unfinished copy is.
 pub(crate) fn is_prefix_of(file: &File, original: &File) -> bool {
-    let compare = || -> io::Result<bool> {
+    let compare_prefix = || -> io::Result<bool> {
         let position = Position::at_offset(file, file.metadata()?.len())?;
         Ok(position.offset > 0 && position.matches(original))
     };
-    compare().unwrap_or_default()
+    compare_prefix().unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -100,13 +100,13 @@ mod tests {
 
     #[test]
     fn advancing_gives_the_same_position_as_computing_it() {
-        let text: Vec<u8> = (0..2000_u32).flat_map(u32::to_le_bytes).collect();
-        let file = file(&text);
+        let file_content: Vec<u8> = (0..2000_u32).flat_map(u32::to_le_bytes).collect();
+        let file = file(&file_content);
         for step in [1, 7, 100, 256, 300, 4000] {
             let mut position = Position::default();
-            while position.offset + step < text.len() as u64 {
-                let from = usize::try_from(position.offset).unwrap() - position.overlap();
-                assert!(position.advance(&text[from..], usize::try_from(step).unwrap()));
+            while position.offset + step < file_content.len() as u64 {
+                let overlap_start = usize::try_from(position.offset).unwrap() - position.overlap();
+                assert!(position.advance(&file_content[overlap_start..], usize::try_from(step).unwrap()));
                 assert_eq!(position, Position::at_offset(&file, position.offset).unwrap(), "{step}");
             }
         }
@@ -116,9 +116,9 @@ mod tests {
     fn detects_a_file_that_was_truncated_and_grew_again() {
         let position = Position::at_offset(&file(&[b'a'; 500]), 400).unwrap();
         assert!(position.matches(&file(&[b'a'; 400])) && !position.matches(&file(&[b'a'; 399])));
-        let rewritten = [&[b'a'; 390][..], &[b'b'; 100]].concat();
-        assert!(!position.matches(&file(&rewritten)));
-        assert!(!{ position }.advance(&rewritten[336..], 10));
+        let rewritten_content = [&[b'a'; 390][..], &[b'b'; 100]].concat();
+        assert!(!position.matches(&file(&rewritten_content)));
+        assert!(!{ position }.advance(&rewritten_content[336..], 10));
     }
 
     #[test]

@@ -57,7 +57,7 @@ impl<'a> Tailer<'a> {
             args,
             host,
             logs,
-            sink: Sink { out, spool, state, dirty_since: None, lines: 0, bytes: 0 },
+            sink: Sink { out, spool, state, dirty_since: None, line_count: 0, byte_count: 0 },
             losses: Losses::default(),
             logged_warnings: BTreeSet::new(),
             watcher: Watcher::for_writes().context("watching folders")?,
@@ -72,27 +72,27 @@ impl<'a> Tailer<'a> {
         // open.
         let hard_limit = getrlimit(Resource::Nofile).maximum;
         let _ = setrlimit(Resource::Nofile, Rlimit { current: hard_limit, maximum: hard_limit });
-        let followed = self.follow();
-        let saved = followed.and_then(|()| self.sink.flush(&self.logs, true));
+        let follow_result = self.follow();
+        let save_result = follow_result.and_then(|()| self.sink.flush(&self.logs, true));
         let is_following = self.args.until.is_none();
-        let finished = self.sink.spool.take().map_or(Ok(()), |spool| {
+        let finish_result = self.sink.spool.take().map_or(Ok(()), |spool| {
             batch_options::finish(spool, &StateContent::new(&self.logs), &self.stop, is_following)
         });
         let Losses { bytes, truncations } = self.losses;
         let summary = format!(
             "{} lines ({} bytes) read, {bytes} bytes lost, {truncations} files cut",
-            self.sink.lines, self.sink.bytes
+            self.sink.line_count, self.sink.byte_count
         );
         cli::verbose(summary);
-        let reported = self.write_metrics();
-        match (saved, finished) {
+        let metrics_result = self.write_metrics();
+        match (save_result, finish_result) {
             (Err(error), Err(spool_error)) => {
                 cli::warn(spool_error.to_string());
                 Err(error)
             }
-            (saved, finished) => saved
-                .and(finished)
-                .and(reported)
+            (save_result, finish_result) => save_result
+                .and(finish_result)
+                .and(metrics_result)
                 .map(|()| Answer::from(bytes == 0 && !self.logs.iter().all(Log::is_missing))),
         }
     }
@@ -145,7 +145,7 @@ impl<'a> Tailer<'a> {
             let mut emit = |header: LogLines, lines: &[u8]| {
                 sink.write(&LogLines { host: host.clone(), time: time.clone(), ..header }, lines)
             };
-            has_more |= self.logs[i].read(buffer, flush_partial, &mut emit)?;
+            has_more |= self.logs[i].read_new_lines(buffer, flush_partial, &mut emit)?;
             if let Some(header) =
                 self.logs[i].take_quiet_record(QUIET_TIMEOUT).filter(|_| self.args.until.is_none())
             {
@@ -186,22 +186,22 @@ impl<'a> Tailer<'a> {
                 cli::warn(message);
             }
         };
-        let mut matched = BTreeSet::new();
+        let mut matched_paths = BTreeSet::new();
         for pattern in &self.args.logs {
-            let found = names::find_logs(pattern, &mut warn_once);
-            if found.is_empty() {
+            let log_paths = names::find_logs(pattern, &mut warn_once);
+            if log_paths.is_empty() {
                 warn_once(Path::new(pattern), &io::Error::other(NO_MATCH_MESSAGE));
             }
-            matched.extend(found);
+            matched_paths.extend(log_paths);
         }
         // A log that no pattern finds may just have been rotated, and must keep its position.
-        self.logs.retain(|log| !log.is_finished() || matched.contains(&log.path) || !log.path.exists());
-        let tracked: BTreeSet<PathBuf> = self.logs.iter().map(|log| log.path.clone()).collect();
+        self.logs.retain(|log| !log.is_finished() || matched_paths.contains(&log.path) || !log.path.exists());
+        let tracked_paths: BTreeSet<PathBuf> = self.logs.iter().map(|log| log.path.clone()).collect();
         // Between a rotation and the next line, a pattern such as `app.log*` finds only older files.
-        let new = matched
-            .difference(&tracked)
-            .filter(|path| !tracked.iter().any(|log| names::is_rotated_file(path, log)));
-        self.logs.extend(new.cloned().map(Log::new));
+        let new_paths = matched_paths
+            .difference(&tracked_paths)
+            .filter(|path| !tracked_paths.iter().any(|log| names::is_rotated_file(path, log)));
+        self.logs.extend(new_paths.cloned().map(Log::new));
         let temp_dir = self
             .args
             .state
@@ -247,7 +247,7 @@ impl<'a> Tailer<'a> {
                 );
             }
         }
-        self.logs.retain(|log| !log.is_finished() || matched.contains(&log.path));
+        self.logs.retain(|log| !log.is_finished() || matched_paths.contains(&log.path));
         if let Some(error) = self.watcher.watch_error.take() {
             let message = format!("watching folders: {error}; checking them ten times a second instead");
             if self.logged_warnings.insert(message.clone()) {
@@ -259,11 +259,11 @@ impl<'a> Tailer<'a> {
 
     #[expect(clippy::cast_precision_loss, reason = "Prometheus counts in doubles")]
     fn write_metrics(&self) -> cli::Result<()> {
-        let unread: u64 = self.logs.iter().map(Log::unread_bytes).sum();
+        let unread_bytes: u64 = self.logs.iter().map(Log::unread_bytes).sum();
         self.args.metrics.write(&[
-            ("log_tail_lines_total", "Lines read.", self.sink.lines as f64),
-            ("log_tail_bytes_total", "Bytes read.", self.sink.bytes as f64),
-            ("log_tail_unread_bytes", "Bytes not read yet.", unread as f64),
+            ("log_tail_lines_total", "Lines read.", self.sink.line_count as f64),
+            ("log_tail_bytes_total", "Bytes read.", self.sink.byte_count as f64),
+            ("log_tail_unread_bytes", "Bytes not read yet.", unread_bytes as f64),
             ("log_tail_lost_bytes_total", "Bytes deleted before they were read.", self.losses.bytes as f64),
             (
                 "log_tail_truncations_total",

@@ -30,21 +30,21 @@ pub(crate) struct OpenedFile {
 /// Handle to the scanner thread, which holds the files that the main loop has not taken yet.
 #[derive(Debug, Default)]
 pub(crate) struct Scanner {
-    opened: Mutex<HashMap<PathBuf, Vec<OpenedFile>>>,
-    changed: AtomicBool,
+    opened_files: Mutex<HashMap<PathBuf, Vec<OpenedFile>>>,
+    has_changes: AtomicBool,
 }
 
 impl Scanner {
     /// Starts the thread, which scans until a shutdown signal arrives.
     pub(crate) fn start(patterns: Vec<String>, stop: &Arc<StopSignal>) -> io::Result<Arc<Self>> {
         let (scanner, stop) = (Arc::new(Self::default()), Arc::clone(stop));
-        let (mut watcher, background) = (Watcher::for_directory_changes()?, Arc::clone(&scanner));
+        let (mut watcher, thread_scanner) = (Watcher::for_directory_changes()?, Arc::clone(&scanner));
         thread::Builder::new().name("lookout".to_owned()).spawn(move || {
             let mut known_inodes = HashSet::new();
             while !stop.is_requested() {
-                background.scan(&patterns, &mut known_inodes, &mut watcher);
+                thread_scanner.scan(&patterns, &mut known_inodes, &mut watcher);
                 if watcher.wait(&stop, SCAN_INTERVAL) {
-                    background.changed.store(true, Ordering::Release);
+                    thread_scanner.has_changes.store(true, Ordering::Release);
                 }
             }
         })?;
@@ -53,7 +53,7 @@ impl Scanner {
 
     /// Whether a file was created, deleted or renamed since the last call.
     pub(crate) fn has_changed(&self) -> bool {
-        self.changed.swap(false, Ordering::AcqRel)
+        self.has_changes.swap(false, Ordering::AcqRel)
     }
 
     /// Takes the newly opened files of a log, oldest first. Some may already be deleted.
@@ -62,13 +62,13 @@ impl Scanner {
     }
 
     fn lock_opened(&self) -> MutexGuard<'_, HashMap<PathBuf, Vec<OpenedFile>>> {
-        self.opened.lock().unwrap_or_else(PoisonError::into_inner)
+        self.opened_files.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn scan(&self, patterns: &[String], known_inodes: &mut HashSet<Inode>, watcher: &mut Watcher) {
         // Errors are ignored here, because the main loop reports them.
         let logs = patterns.iter().flat_map(|pattern| names::find_logs(pattern, &mut |_, _| ()));
-        let mut present = HashSet::new();
+        let mut present_inodes = HashSet::new();
         for log in logs {
             watcher.watch(log.parent().unwrap_or(Path::new("/")));
             let Ok(files) = names::list_files(&log) else { continue };
@@ -76,12 +76,12 @@ impl Scanner {
                 let file = File::open(&path)
                     .and_then(|file| Ok((Inode::from_metadata(&file.metadata()?).identity(), file)));
                 let Ok((inode, file)) = file else { continue };
-                present.insert(inode);
+                present_inodes.insert(inode);
                 if known_inodes.insert(inode) {
                     self.lock_opened().entry(log.clone()).or_default().push(OpenedFile { age, file });
                 }
             }
         }
-        known_inodes.retain(|inode| present.contains(inode));
+        known_inodes.retain(|inode| present_inodes.contains(inode));
     }
 }

@@ -58,9 +58,11 @@ pub(crate) struct Inode {
 impl Inode {
     pub(crate) fn from_metadata(metadata: &Metadata) -> Self {
         let modified_ns = metadata.mtime().wrapping_mul(1_000_000_000).wrapping_add(metadata.mtime_nsec());
-        let created = metadata.created().ok().and_then(|created| created.duration_since(UNIX_EPOCH).ok());
-        let created_ns =
-            created.and_then(|created| u64::try_from(created.as_nanos()).ok()).unwrap_or_default();
+        let creation_time =
+            metadata.created().ok().and_then(|creation_time| creation_time.duration_since(UNIX_EPOCH).ok());
+        let created_ns = creation_time
+            .and_then(|creation_time| u64::try_from(creation_time.as_nanos()).ok())
+            .unwrap_or_default();
         Self {
             device: metadata.dev(),
             number: metadata.ino(),
@@ -172,13 +174,13 @@ impl Segment {
         inode: Inode,
         name: Option<String>,
     ) -> io::Result<u64> {
-        let lost = self.bytes.saturating_sub(bytes.max(self.position.offset));
+        let lost_bytes = self.bytes.saturating_sub(bytes.max(self.position.offset));
         if bytes < self.position.offset {
             self.position = Position::at_offset(&file, bytes)?;
         }
         (self.bytes, self.inode, self.name) = (bytes, inode, name);
         self.file = (self.unread_bytes() > 0).then_some(file);
-        Ok(lost)
+        Ok(lost_bytes)
     }
 
     /// Detaches the segment from its file after a truncation, and returns the file, its name and its inode.
@@ -194,9 +196,9 @@ impl Segment {
 
     /// Drops the unread rest of the segment, and returns its size.
     pub(crate) fn discard_unread(&mut self) -> u64 {
-        let lost = self.unread_bytes();
+        let lost_bytes = self.unread_bytes();
         self.bytes = self.position.offset;
-        lost
+        lost_bytes
     }
 
     /// Whether the file is deleted, closed and fully read.
@@ -235,23 +237,24 @@ impl Segment {
             return Ok(ReadOutcome::Truncated);
         }
         let (overlap, offset) = (self.position.overlap(), self.position.offset);
-        let unread = usize::try_from(self.unread_bytes()).unwrap_or(usize::MAX);
+        let unread_length = usize::try_from(self.unread_bytes()).unwrap_or(usize::MAX);
         let mut read_size = READ_BYTES;
         loop {
-            let length = overlap + read_size.min(unread);
+            let length = overlap + read_size.min(unread_length);
             buffer.resize(buffer.len().max(length), 0);
             let bytes_read = read_full_at(file, &mut buffer[..length], offset - overlap as u64)?;
-            let data = buffer.get(overlap..bytes_read).unwrap_or_default();
+            let new_bytes = buffer.get(overlap..bytes_read).unwrap_or_default();
             // A crash, or a writer that did not notice a truncation, leaves a hole of zero bytes.
-            let zeros = data.iter().take_while(|byte| **byte == 0).count();
+            let leading_zeros = new_bytes.iter().take_while(|byte| **byte == 0).count();
             // Zeros at the very end may be space that is about to be written.
-            let is_hole = zeros > 0 && (flush_partial || zeros < unread);
-            let lines_length = memchr::memrchr(b'\n', data).map_or(0, |end| end + 1);
-            let should_split = data.len() >= MAX_LINE_BYTES || flush_partial && data.len() == unread;
-            let (skipped, bytes) = match lines_length {
-                _ if is_hole => (zeros, zeros),
-                0 if should_split => (0, data.len().min(MAX_LINE_BYTES)),
-                0 if data.len() == read_size => {
+            let is_hole = leading_zeros > 0 && (flush_partial || leading_zeros < unread_length);
+            let lines_length = memchr::memrchr(b'\n', new_bytes).map_or(0, |end| end + 1);
+            let should_split =
+                new_bytes.len() >= MAX_LINE_BYTES || flush_partial && new_bytes.len() == unread_length;
+            let (skipped_bytes, bytes) = match lines_length {
+                _ if is_hole => (leading_zeros, leading_zeros),
+                0 if should_split => (0, new_bytes.len().min(MAX_LINE_BYTES)),
+                0 if new_bytes.len() == read_size => {
                     read_size *= 2;
                     continue;
                 }
@@ -262,7 +265,7 @@ impl Segment {
                 return Ok(ReadOutcome::Truncated);
             }
             self.last_read_at = Instant::now();
-            return Ok(ReadOutcome::Lines { start: overlap + skipped, end: overlap + bytes, offset });
+            return Ok(ReadOutcome::Lines { start: overlap + skipped_bytes, end: overlap + bytes, offset });
         }
     }
 }
@@ -272,26 +275,26 @@ impl Segment {
 pub(crate) fn last_line_start(file: &File, length: u64) -> io::Result<u64> {
     let start = length.saturating_sub(MAX_LINE_BYTES as u64);
     let mut tail = vec![0; usize::try_from(length - start).unwrap_or(MAX_LINE_BYTES)];
-    let read = read_full_at(file, &mut tail, start)?;
-    Ok(match memchr::memrchr(b'\n', &tail[..read]) {
+    let bytes_read = read_full_at(file, &mut tail, start)?;
+    Ok(match memchr::memrchr(b'\n', &tail[..bytes_read]) {
         Some(end) => start + end as u64 + 1,
-        None if start == 0 && text_input::detect_compression(&tail[..read]).is_none() => 0,
+        None if start == 0 && text_input::detect_compression(&tail[..bytes_read]).is_none() => 0,
         None => length,
     })
 }
 
 /// Reads from `offset` until the buffer is full or the file ends.
 fn read_full_at(file: &File, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
-    let mut total = 0;
-    while total < buffer.len() {
-        match file.read_at(&mut buffer[total..], offset + total as u64) {
+    let mut total_bytes = 0;
+    while total_bytes < buffer.len() {
+        match file.read_at(&mut buffer[total_bytes..], offset + total_bytes as u64) {
             Ok(0) => break,
-            Ok(n) => total += n,
+            Ok(n) => total_bytes += n,
             Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
             Err(error) => return Err(error),
         }
     }
-    Ok(total)
+    Ok(total_bytes)
 }
 
 /// Decompresses a compressed file into an unnamed temporary file in `temp_dir`. Returns any other file as it
@@ -303,9 +306,9 @@ pub(crate) fn decompress(mut file: File, temp_dir: &Path) -> io::Result<File> {
         return Ok(file);
     }
     file.rewind()?;
-    let mut plain = tempfile::tempfile_in(temp_dir)?;
-    io::copy(&mut InputReader::text(file.by_ref()), &mut plain)?;
-    Ok(plain)
+    let mut decompressed_file = tempfile::tempfile_in(temp_dir)?;
+    io::copy(&mut InputReader::text(file.by_ref()), &mut decompressed_file)?;
+    Ok(decompressed_file)
 }
 
 #[cfg(test)]
@@ -323,7 +326,7 @@ mod tests {
     }
 
     /// Reads all available lines, and returns the text of each read.
-    fn read(segment: &mut Segment, flush_partial: bool) -> Vec<String> {
+    fn read_chunks(segment: &mut Segment, flush_partial: bool) -> Vec<String> {
         let (mut buffer, mut chunks) = (Vec::new(), Vec::new());
         segment.measure().unwrap();
         while let ReadOutcome::Lines { start, end, .. } =
@@ -337,35 +340,36 @@ mod tests {
     #[test]
     fn holds_back_an_unterminated_line() {
         let (mut segment, mut writer) = segment(b"one\ntwo\nthr");
-        assert_eq!(read(&mut segment, false), ["one\ntwo\n"]);
-        assert_eq!(read(&mut segment, false), [""; 0]);
+        assert_eq!(read_chunks(&mut segment, false), ["one\ntwo\n"]);
+        assert_eq!(read_chunks(&mut segment, false), [""; 0]);
         writer.write_all(b"ee\n").unwrap();
-        assert_eq!(read(&mut segment, false), ["three\n"]);
+        assert_eq!(read_chunks(&mut segment, false), ["three\n"]);
         writer.write_all(b"end").unwrap();
-        assert_eq!(read(&mut segment, true), ["end"]);
+        assert_eq!(read_chunks(&mut segment, true), ["end"]);
     }
 
     #[test]
     fn splits_only_lines_above_the_limit() {
         let long_line = "x".repeat(600_000) + "\n";
-        assert_eq!(read(&mut segment(long_line.as_bytes()).0, false), [long_line]);
-        let endless = vec![b'x'; MAX_LINE_BYTES * 5 / 2];
-        let lengths: Vec<_> = read(&mut segment(&endless).0, true).iter().map(String::len).collect();
+        assert_eq!(read_chunks(&mut segment(long_line.as_bytes()).0, false), [long_line]);
+        let unterminated_line = vec![b'x'; MAX_LINE_BYTES * 5 / 2];
+        let lengths: Vec<_> =
+            read_chunks(&mut segment(&unterminated_line).0, true).iter().map(String::len).collect();
         assert_eq!(lengths, [MAX_LINE_BYTES, MAX_LINE_BYTES, MAX_LINE_BYTES / 2]);
     }
 
     #[test]
     fn detects_truncation_even_if_the_file_has_grown_again() {
-        for after in ["", "new\n", "a longer one than before\n"] {
+        for new_content in ["", "new\n", "a longer one than before\n"] {
             let (mut segment, writer) = segment(b"before the cut\n");
-            read(&mut segment, false);
+            read_chunks(&mut segment, false);
             writer.set_len(0).unwrap();
-            writer.write_all_at(after.as_bytes(), 0).unwrap();
+            writer.write_all_at(new_content.as_bytes(), 0).unwrap();
             segment.measure().unwrap();
             assert_eq!(
                 segment.read_lines(&mut Vec::new(), false).unwrap(),
                 ReadOutcome::Truncated,
-                "{after}"
+                "{new_content}"
             );
         }
     }
@@ -374,22 +378,22 @@ mod tests {
     fn skips_a_hole_of_zero_bytes() {
         let (mut segment, writer) = segment(b"");
         writer.write_all_at(b"behind\n", 300_000).unwrap();
-        assert_eq!(read(&mut segment, false).concat(), "behind\n");
+        assert_eq!(read_chunks(&mut segment, false).concat(), "behind\n");
     }
 
     #[test]
     fn decompresses_a_gzip_file() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("a.gz");
-        let compressed = b"\x1f\x8b\x08\0\0\0\0\0\x02\x03\xcb\xcf\x4b\xe5\x02\0\x9f\xa8\x17\xf8\x04\0\0\0";
-        std::fs::write(&path, compressed).unwrap();
-        let plain = decompress(File::open(&path).unwrap(), dir.path()).unwrap();
+        let gzip_bytes = b"\x1f\x8b\x08\0\0\0\0\0\x02\x03\xcb\xcf\x4b\xe5\x02\0\x9f\xa8\x17\xf8\x04\0\0\0";
+        std::fs::write(&path, gzip_bytes).unwrap();
+        let decompressed_file = decompress(File::open(&path).unwrap(), dir.path()).unwrap();
         assert_eq!(
-            Position::at_offset(&plain, 4).unwrap(),
+            Position::at_offset(&decompressed_file, 4).unwrap(),
             Position::at_offset(&segment(b"one\n").1, 4).unwrap()
         );
         // An incomplete archive is an error, so it is read only after compression has finished.
-        std::fs::write(&path, &compressed[..20]).unwrap();
+        std::fs::write(&path, &gzip_bytes[..20]).unwrap();
         assert!(decompress(File::open(&path).unwrap(), dir.path()).is_err());
     }
 }

@@ -20,8 +20,8 @@ pub(crate) struct Sink<'a> {
     pub(crate) state: Option<StateFile>,
     /// Time of the first change that the saved state does not cover; `None` if the state is up to date.
     pub(crate) dirty_since: Option<Instant>,
-    pub(crate) lines: u64,
-    pub(crate) bytes: u64,
+    pub(crate) line_count: u64,
+    pub(crate) byte_count: u64,
 }
 
 impl Sink<'_> {
@@ -40,15 +40,18 @@ impl Sink<'_> {
     pub(crate) fn write(&mut self, header: &LogLines, lines: &[u8]) -> cli::Result<()> {
         let mut record = serde_json::to_vec(header).invalid("writing lines")?;
         record.push(b'\n');
-        let count = memchr::memchr_iter(b'\n', lines).count() as u64;
+        let line_count = memchr::memchr_iter(b'\n', lines).count() as u64;
         match &mut self.spool {
             Some(spool) => {
-                spool.write(&record, 0).and_then(|()| spool.write(lines, count)).context(SPOOL_CONTEXT)?;
+                spool
+                    .write(&record, 0)
+                    .and_then(|()| spool.write(lines, line_count))
+                    .context(SPOOL_CONTEXT)?;
             }
             None => self.out.write(&record).and_then(|()| self.out.write(lines))?,
         }
-        self.lines += count;
-        self.bytes += lines.len() as u64;
+        self.line_count += line_count;
+        self.byte_count += lines.len() as u64;
         self.mark_dirty();
         Ok(())
     }

@@ -45,13 +45,13 @@ impl StateFile {
         if !path.try_exists().context(&context)? {
             return Ok((state, None));
         }
-        let text =
+        let state_json =
             files::read_versioned(path, MAX_STATE_BYTES, STATE_VERSION).context("reading the state")?;
-        let stored: StoredState = serde_json::from_slice(&text).map_err(|error| {
+        let stored_state: StoredState = serde_json::from_slice(&state_json).map_err(|error| {
             Error::invalid(&context, format!("not a state file of log-tail: {error}"))
                 .hint("use another file to start over")
         })?;
-        Ok((state, Some(stored.logs)))
+        Ok((state, Some(stored_state.logs)))
     }
 
     /// Atomically saves the positions of `logs`. All lines before them must have been delivered.

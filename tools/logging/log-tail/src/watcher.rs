@@ -17,7 +17,7 @@ const FALLBACK_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// An inotify instance that is used only for wake-ups. The caller reads the actual changes from the disk.
 #[derive(Debug)]
 pub(crate) struct Watcher {
-    events: File,
+    inotify_file: File,
     flags: WatchFlags,
     /// The error from adding a watch. While it is set, [`Self::wait`] polls.
     pub(crate) watch_error: Option<io::Error>,
@@ -36,12 +36,12 @@ impl Watcher {
 
     fn new(flags: WatchFlags) -> io::Result<Self> {
         let events = inotify::init(CreateFlags::CLOEXEC | CreateFlags::NONBLOCK)?.into();
-        Ok(Self { events, flags, watch_error: None })
+        Ok(Self { inotify_file: events, flags, watch_error: None })
     }
 
     /// Watches a directory. Watching the same one again has no effect.
     pub(crate) fn watch(&mut self, directory: &Path) {
-        match inotify::add_watch(&self.events, directory, self.flags | WatchFlags::ONLYDIR) {
+        match inotify::add_watch(&self.inotify_file, directory, self.flags | WatchFlags::ONLYDIR) {
             Ok(_) | Err(Errno::NOENT) => {}
             Err(error) => self.watch_error = Some(error.into()),
         }
@@ -50,10 +50,10 @@ impl Watcher {
     /// Waits for an event, a signal or the timeout. Returns true if there was an event.
     pub(crate) fn wait(&self, stop: &StopSignal, timeout: Duration) -> bool {
         let timeout = if self.watch_error.is_some() { timeout.min(FALLBACK_POLL_INTERVAL) } else { timeout };
-        let mut fds = [self.events.as_fd(), stop.as_fd()].map(|fd| PollFd::new(fd, PollFlags::POLLIN));
+        let mut fds = [self.inotify_file.as_fd(), stop.as_fd()].map(|fd| PollFd::new(fd, PollFlags::POLLIN));
         // The result is ignored, because the caller checks the files in any case.
         let _ = poll(&mut fds, PollTimeout::try_from(timeout).unwrap_or(PollTimeout::MAX));
-        drain(&self.events)
+        drain(&self.inotify_file)
     }
 }
 

@@ -26,14 +26,14 @@ fn scan(log: &mut Log) -> Losses {
     log.scan(&options, Vec::new(), &mut |_, error| panic!("{error}"))
 }
 
-fn read(log: &mut Log) -> String {
-    let mut text = String::new();
+fn read_all_lines(log: &mut Log) -> String {
+    let mut log_text = String::new();
     let mut emit = |_, lines: &[u8]| {
-        text += str::from_utf8(lines).unwrap();
+        log_text += str::from_utf8(lines).unwrap();
         Ok(())
     };
-    while log.read(&mut Vec::new(), false, &mut emit).unwrap() {}
-    text
+    while log.read_new_lines(&mut Vec::new(), false, &mut emit).unwrap() {}
+    log_text
 }
 
 /// Makes a segment idle for the longest of the idle timeouts.
@@ -63,14 +63,16 @@ fn log_with(name: &str, content: &[u8]) -> (tempfile::TempDir, File, Log) {
 
 #[test]
 fn restart_reads_the_rest_of_an_unchanged_file() {
-    let text = "one\n".repeat(1000);
-    for (name, content) in
-        [("a.log", text.as_bytes()), ("a.log.1", text.as_bytes()), ("a.log.2.gz", &gzip(text.as_bytes()))]
-    {
+    let log_text = "one\n".repeat(1000);
+    for (name, content) in [
+        ("a.log", log_text.as_bytes()),
+        ("a.log.1", log_text.as_bytes()),
+        ("a.log.2.gz", &gzip(log_text.as_bytes())),
+    ] {
         let (_dir, _, log) = log_with(name, content);
         let mut log = restart(&log);
-        assert!(read(&mut log) == text, "{name}");
-        assert_eq!(read(&mut restart(&log)), "", "{name}");
+        assert!(read_all_lines(&mut log) == log_text, "{name}");
+        assert_eq!(read_all_lines(&mut restart(&log)), "", "{name}");
     }
 }
 
@@ -79,38 +81,38 @@ fn offset_beyond_the_compressed_size_is_not_a_truncation() {
     let (_dir, _, mut log) = log_with("a.log.2.gz", &gzip(&b"one\n".repeat(1000)));
     let segment = &mut log.segments[0];
     segment.position = Position::at_offset(segment.file.as_ref().unwrap(), 3996).unwrap();
-    assert_eq!(read(&mut restart(&log)), "one\n");
+    assert_eq!(read_all_lines(&mut restart(&log)), "one\n");
 }
 
 #[test]
 fn restart_reads_lines_written_between_the_last_read_and_the_last_scan() {
     let (_dir, mut file, mut log) = log_with("a.log", b"one\n");
-    assert_eq!(read(&mut log), "one\n");
+    assert_eq!(read_all_lines(&mut log), "one\n");
     file.write_all(b"two\n").unwrap();
     scan(&mut log);
-    assert_eq!(read(&mut restart(&log)), "two\n");
+    assert_eq!(read_all_lines(&mut restart(&log)), "two\n");
 }
 
 #[test]
 fn restart_detects_a_truncation_that_was_scanned_but_not_read() {
     let (_dir, _, mut log) = log_with("a.log", b"before the cut\n");
-    read(&mut log);
+    read_all_lines(&mut log);
     fs::write(&log.path, "after\n").unwrap();
     scan(&mut log);
     let mut log = reload(&log);
     assert_eq!(scan(&mut log), Losses { bytes: 0, truncations: 1 });
-    assert_eq!(read(&mut log), "after\n");
+    assert_eq!(read_all_lines(&mut log), "after\n");
 }
 
 #[test]
 fn reads_a_line_written_just_as_a_renamed_file_is_closed() {
     let (_dir, mut file, mut log) = log_with("a.log.1", b"one\n");
-    assert_eq!(read(&mut log), "one\n");
+    assert_eq!(read_all_lines(&mut log), "one\n");
     expire(&mut log.segments[0]);
     file.write_all(b"two\n").unwrap();
     scan(&mut log);
     scan(&mut log);
-    assert_eq!(read(&mut log), "two\n");
+    assert_eq!(read_all_lines(&mut log), "two\n");
 }
 
 /// An action of the logging program, of the rotation or of log-tail.
@@ -130,14 +132,14 @@ enum Step {
 /// Simulates the logging program and the rotation. Holds the files, oldest first, and all lines written.
 struct Writer {
     files: Vec<PathBuf>,
-    compressed: usize,
+    compressed_count: usize,
     lines: Vec<String>,
 }
 
 impl Writer {
     /// Appends a line to the file that has `newer` newer files, if it exists and is not compressed.
     fn write(&mut self, newer: usize) {
-        if let Some(path) = self.files[self.compressed..].iter().nth_back(newer) {
+        if let Some(path) = self.files[self.compressed_count..].iter().nth_back(newer) {
             let line = format!("{:03} {}", self.lines.len(), "and what else there is to say ".repeat(3));
             writeln!(File::options().append(true).open(path).unwrap(), "{line}").unwrap();
             self.lines.push(line);
@@ -146,25 +148,25 @@ impl Writer {
 
     fn rotate(&mut self) {
         let path = self.files.pop().unwrap();
-        let older = path.with_added_extension(format!("20260101-{:06}", self.files.len()));
-        fs::rename(&path, &older).unwrap();
+        let rotated_path = path.with_added_extension(format!("20260101-{:06}", self.files.len()));
+        fs::rename(&path, &rotated_path).unwrap();
         File::create(&path).unwrap();
-        self.files.extend([older, path]);
+        self.files.extend([rotated_path, path]);
     }
 
     fn compress(&mut self) {
-        if let [path, _, ..] = &self.files[self.compressed..] {
+        if let [path, _, ..] = &self.files[self.compressed_count..] {
             fs::write(path.with_added_extension("gz"), gzip(&fs::read(path).unwrap())).unwrap();
             fs::remove_file(path).unwrap();
-            self.compressed += 1;
+            self.compressed_count += 1;
         }
     }
 }
 
 fn assert_exactly_once(steps: &[Step]) {
     let (_dir, _, mut log) = log_with("a.log", b"");
-    let mut writer = Writer { files: vec![log.path.clone()], compressed: 0, lines: Vec::new() };
-    let mut delivered = String::new();
+    let mut writer = Writer { files: vec![log.path.clone()], compressed_count: 0, lines: Vec::new() };
+    let mut delivered_lines = String::new();
     for step in steps.iter().chain(&[Step::Scan, Step::Read, Step::Scan, Step::Read]) {
         match step {
             Step::Write => writer.write(0),
@@ -172,14 +174,14 @@ fn assert_exactly_once(steps: &[Step]) {
             Step::Rotate => writer.rotate(),
             Step::Compress => writer.compress(),
             Step::Scan => assert_eq!(scan(&mut log), Losses::default(), "{steps:?}"),
-            Step::Read => delivered += &read(&mut log),
+            Step::Read => delivered_lines += &read_all_lines(&mut log),
             Step::Wait => log.segments.iter_mut().for_each(expire),
             Step::Restart => log = restart(&log),
         }
     }
-    let mut delivered: Vec<_> = delivered.lines().collect();
-    delivered.sort_unstable();
-    assert_eq!(delivered, writer.lines, "{steps:?}");
+    let mut delivered_lines: Vec<_> = delivered_lines.lines().collect();
+    delivered_lines.sort_unstable();
+    assert_eq!(delivered_lines, writer.lines, "{steps:?}");
 }
 
 #[test]
