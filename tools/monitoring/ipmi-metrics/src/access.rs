@@ -56,7 +56,7 @@ enum CipherSuite {
 
 impl Options {
     /// Reads the secrets and builds the session settings for one collection cycle.
-    pub(crate) fn to_access(&self, cycle: &RunContext) -> Result<SessionOptions> {
+    pub(crate) fn to_session_options(&self, cycle: &RunContext) -> Result<SessionOptions> {
         Ok(SessionOptions {
             user: self.user.clone(),
             password: read_secret(&self.password)?,

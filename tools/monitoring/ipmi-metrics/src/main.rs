@@ -96,7 +96,7 @@ struct MachineState {
 /// Newest format version of [`SavedState`].
 const STATE_VERSION: u32 = 1;
 
-const HELP: &[(&str, &str)] = &[
+const METRIC_HELP: &[(&str, &str)] = &[
     ("part_health", "State of a part: 0 ok, 1 warning, 2 critical."),
     ("power_on", "1 if the machine is on."),
     ("event_log_entries", "Entries of the event log."),
@@ -112,12 +112,12 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let mut saved_state: SavedState = args.state.load(STATE_VERSION)?.unwrap_or_default();
     let groups = selected_groups(args);
     args.watch.run(out, |cycle, out| {
-        let access = args.access.to_access(cycle)?;
+        let session_options = args.access.to_session_options(cycle)?;
         let new_state = Mutex::new(saved_state.clone());
-        let job = ScrapeJob { source: "ipmi", help: HELP };
+        let job = ScrapeJob { source: "ipmi", help: METRIC_HELP };
         let answer = scrape_all(&job, &machines, args.targets.jobs, &args.output, cycle, out, |target| {
             let mut machine = saved_state.machines.get(&target.name).cloned().unwrap_or_default();
-            let reading = read_machine(&groups, target, &access, &mut machine);
+            let reading = read_machine(&groups, target, &session_options, &mut machine);
             let mut new_state = new_state.lock().unwrap_or_else(PoisonError::into_inner);
             new_state.machines.insert(target.name.clone(), machine);
             reading
@@ -134,10 +134,10 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 fn read_machine(
     groups: &BTreeSet<Group>,
     target: &ScrapeTarget,
-    access: &SessionOptions,
+    session_options: &SessionOptions,
     machine: &mut MachineState,
 ) -> Reading {
-    let mut bmc = match Bmc::open(&target.address, access, machine.sensors.cipher()) {
+    let mut bmc = match Bmc::open(&target.address, session_options, machine.sensors.cipher()) {
         Ok(bmc) => bmc,
         Err(error) => {
             return Reading { failure: Some(error.reason), ..Reading::default() };
@@ -148,21 +148,21 @@ fn read_machine(
         sdr_cache: machine.sensors.clone(),
         sel_cursor: machine.log.clone(),
     };
-    let result = ipmi::read(&mut bmc, &request);
-    (machine.sensors, machine.log) = (result.sdr_cache, result.sel_cursor);
+    let bmc_reading = ipmi::read(&mut bmc, &request);
+    (machine.sensors, machine.log) = (bmc_reading.sdr_cache, bmc_reading.sel_cursor);
     Reading {
-        metrics: result.metrics,
-        events: result.events,
-        missed_items: result.missed,
+        metrics: bmc_reading.metrics,
+        events: bmc_reading.events,
+        missed_items: bmc_reading.missed,
         requests: bmc.requests(),
-        failure: result.fatal_error.map(|error| error.reason),
+        failure: bmc_reading.fatal_error.map(|error| error.reason),
     }
 }
 
 fn selected_groups(args: &Args) -> BTreeSet<Group> {
-    let defaults = [Group::Sensors, Group::Power, Group::System];
+    let default_groups = [Group::Sensors, Group::Power, Group::System];
     let mut groups =
-        if args.groups.is_empty() { defaults.into() } else { args.groups.iter().copied().collect() };
+        if args.groups.is_empty() { default_groups.into() } else { args.groups.iter().copied().collect() };
     args.output.skip_logs_on_page(&mut groups, &Group::Logs);
     groups
 }
