@@ -113,7 +113,7 @@ struct SavedState {
 /// Newest format version of [`SavedState`].
 const STATE_VERSION: u32 = 1;
 
-const HELP: &[(&str, &str)] = &[
+const METRIC_HELP: &[(&str, &str)] = &[
     ("part_health", "State of a part: 0 ok, 1 warning, 2 critical."),
     ("power_on", "1 if the system is on."),
     ("link_up", "1 if the network interface has a link."),
@@ -139,18 +139,18 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         return Err(cli::Error::invalid("reading arguments", "--save needs a single machine"));
     }
     let mut saved_state: SavedState = args.state.load(STATE_VERSION)?.unwrap_or_default();
-    let request = build_request(args);
+    let collect_options = build_collect_options(args);
     args.watch.run(out, |cycle, out| {
-        let access = build_access(args, cycle)?;
+        let connect_options = build_connect_options(args, cycle)?;
         let new_state = Mutex::new(saved_state.clone());
-        let job = ScrapeJob { source: "redfish", help: HELP };
+        let job = ScrapeJob { source: "redfish", help: METRIC_HELP };
         let answer = scrape_all(&job, &machines, args.targets.jobs, &args.output, cycle, out, |machine| {
             let logs = saved_state.logs.get(&machine.name).cloned().unwrap_or_default();
             let (reading, log_entries) = read_machine(
                 args,
                 machine,
-                &access,
-                CollectOptions { seen_entries: logs, ..request.clone() },
+                &connect_options,
+                CollectOptions { seen_entries: logs, ..collect_options.clone() },
             );
             if !log_entries.is_empty() {
                 let mut new_state = new_state.lock().unwrap_or_else(PoisonError::into_inner);
@@ -166,7 +166,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     })
 }
 
-fn build_access(args: &Args, cycle: &RunContext) -> cli::Result<ConnectOptions> {
+fn build_connect_options(args: &Args, cycle: &RunContext) -> cli::Result<ConnectOptions> {
     let mut options = args.server.client_options()?;
     options.token = options.token.filter(|token| !matches!(token, http_client::Token::Login { .. }));
     Ok(ConnectOptions {
@@ -184,11 +184,11 @@ fn build_access(args: &Args, cycle: &RunContext) -> cli::Result<ConnectOptions> 
     })
 }
 
-fn build_request(args: &Args) -> CollectOptions {
+fn build_collect_options(args: &Args) -> CollectOptions {
     use Group::{Memory, Network, Power, Processors, Storage, System, Thermal};
-    let defaults = [Thermal, Power, System, Storage, Memory, Processors, Network];
+    let default_groups = [Thermal, Power, System, Storage, Memory, Processors, Network];
     let mut groups =
-        if args.groups.is_empty() { defaults.into() } else { args.groups.iter().copied().collect() };
+        if args.groups.is_empty() { default_groups.into() } else { args.groups.iter().copied().collect() };
     args.output.skip_logs_on_page(&mut groups, &Group::Logs);
     CollectOptions {
         groups,
@@ -202,23 +202,23 @@ fn build_request(args: &Args) -> CollectOptions {
 fn read_machine(
     args: &Args,
     machine: &ScrapeTarget,
-    access: &ConnectOptions,
+    connect_options: &ConnectOptions,
     request: CollectOptions,
 ) -> (Reading, BTreeMap<String, SeenEntries>) {
-    let failed = |error| Reading { failure: Some(error), ..Reading::default() };
+    let failed_reading = |error| Reading { failure: Some(error), ..Reading::default() };
     if let Some(dir) = &args.replay {
         return match SavedTree::open(dir) {
             Ok(tree) => read_source(&tree, args.save.as_deref(), &request),
-            Err(error) => (failed(error), request.seen_entries),
+            Err(error) => (failed_reading(error), request.seen_entries),
         };
     }
-    match Bmc::open(&machine.address, access) {
+    match Bmc::open(&machine.address, connect_options) {
         Ok(bmc) => {
             let (mut reading, log_entries) = read_source(&bmc, args.save.as_deref(), &request);
             reading.requests = bmc.request_count();
             (reading, log_entries)
         }
-        Err(error) => (failed(error), request.seen_entries),
+        Err(error) => (failed_reading(error), request.seen_entries),
     }
 }
 
@@ -227,16 +227,16 @@ fn read_source(
     save: Option<&Path>,
     request: &CollectOptions,
 ) -> (Reading, BTreeMap<String, SeenEntries>) {
-    let result = match save {
+    let collection = match save {
         Some(dir) => redfish::collect(&RecordingSource::new(source, dir.to_owned()), request),
         None => redfish::collect(source, request),
     };
     let reading = Reading {
-        metrics: result.metrics,
-        events: result.events,
-        missed_items: result.missed,
+        metrics: collection.metrics,
+        events: collection.events,
+        missed_items: collection.missed,
         requests: 0,
-        failure: result.fatal_error,
+        failure: collection.fatal_error,
     };
-    (reading, result.seen_entries)
+    (reading, collection.seen_entries)
 }
