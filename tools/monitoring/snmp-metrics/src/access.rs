@@ -69,7 +69,7 @@ impl Options {
     }
 
     /// Builds the agent settings for one collection cycle.
-    pub(crate) fn to_access(&self, credentials: Credentials, cycle: &RunContext) -> AgentConfig {
+    pub(crate) fn to_agent_config(&self, credentials: Credentials, cycle: &RunContext) -> AgentConfig {
         AgentConfig {
             credentials,
             attempt_timeout: self.request_timeout.into(),

@@ -12,7 +12,7 @@ const PROFILES: &[(&str, &str)] =
     profiles!("host" "ucd" "interfaces" "ups" "apc-pdu" "apc-pdu-old" "hpe" "dell" "supermicro");
 
 /// Returns the YAML text of the bundled profile `name`.
-pub(crate) fn text(name: &str) -> Result<&'static str> {
+pub(crate) fn profile_yaml(name: &str) -> Result<&'static str> {
     PROFILES.iter().find(|(candidate, _)| *candidate == name).map(|(_, text)| *text).ok_or_else(|| {
         let names: Vec<_> = PROFILES.iter().map(|(name, _)| *name).collect();
         let hint =
@@ -22,7 +22,7 @@ pub(crate) fn text(name: &str) -> Result<&'static str> {
 }
 
 /// Parses all bundled profiles.
-pub(crate) fn all() -> Result<Vec<Profile>> {
+pub(crate) fn parse_all_profiles() -> Result<Vec<Profile>> {
     PROFILES.iter().map(|(name, text)| Profile::parse(name, text)).collect()
 }
 
@@ -30,7 +30,7 @@ pub(crate) fn all() -> Result<Vec<Profile>> {
 mod tests {
     #[test]
     fn all_bundled_profiles_parse() {
-        for profile in super::all().unwrap() {
+        for profile in super::parse_all_profiles().unwrap() {
             assert!(!profile.groups.is_empty(), "{}", profile.name);
         }
     }

@@ -99,7 +99,7 @@ struct Args {
     access: access::Options,
 }
 
-const HELP: &[(&str, &str)] = &[
+const METRIC_HELP: &[(&str, &str)] = &[
     ("part_health", "State of a part: 0 ok, 1 warning, 2 critical."),
     ("link_up", "1 if the network interface has a link."),
     ("power_on", "1 if the outlet is on."),
@@ -111,7 +111,7 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     if let Some(name) = &args.show_profile {
-        out.write(bundled::text(name)?.as_bytes())?;
+        out.write(bundled::profile_yaml(name)?.as_bytes())?;
         return Ok(cli::Answer::Yes);
     }
     let profiles = args.profiles.iter().map(|name| Profile::open(name)).collect::<cli::Result<Vec<_>>>()?;
@@ -123,22 +123,22 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     if args.walk.is_some() && args.output.is_exposition() {
         return Err(Error::invalid("reading arguments", "--walk also prints values that are not numbers"));
     }
-    let bundled = if profiles.is_empty() { bundled::all()? } else { Vec::new() };
+    let bundled_profiles = if profiles.is_empty() { bundled::parse_all_profiles()? } else { Vec::new() };
     let credentials = args.access.credentials()?;
     args.watch.run(out, |cycle, out| {
-        let access = args.access.to_access(credentials.clone(), cycle);
+        let agent_config = args.access.to_agent_config(credentials.clone(), cycle);
         if let Some(root) = &args.walk {
-            return walk::walk_all(&machines, root, &access, out);
+            return walk::walk_all(&machines, root, &agent_config, out);
         }
-        let job = ScrapeJob { source: "snmp", help: HELP };
+        let job = ScrapeJob { source: "snmp", help: METRIC_HELP };
         scrape_all(&job, &machines, args.targets.jobs, &args.output, cycle, out, |machine| {
             let mut reading = Reading::default();
-            let result = Agent::open(&machine.address, &access).and_then(|mut agent| {
-                let result = read::read_profiles(&mut agent, &profiles, &bundled, &mut reading);
+            let read_result = Agent::open(&machine.address, &agent_config).and_then(|mut agent| {
+                let read_result = read::read_profiles(&mut agent, &profiles, &bundled_profiles, &mut reading);
                 reading.requests = agent.requests();
-                result
+                read_result
             });
-            reading.failure = result.err();
+            reading.failure = read_result.err();
             reading
         })
     })

@@ -27,10 +27,10 @@ pub(crate) struct Group {
     /// Kind of hardware in each row; becomes the `part` label of `part_health`.
     pub(crate) part: Option<String>,
     pub(crate) labels: Vec<(String, Column)>,
-    /// Label whose value replaces the row index in the `id` label.
-    pub(crate) key: Option<String>,
+    /// Name of the label whose value replaces the row index in the `id` label.
+    pub(crate) key_label: Option<String>,
     /// Column that shows whether a row is enabled.
-    pub(crate) state: Option<Column>,
+    pub(crate) state_column: Option<Column>,
     /// Filter that selects the rows to report (`only`).
     pub(crate) filter: Option<RowFilter>,
     pub(crate) metrics: Vec<MetricSpec>,
@@ -81,7 +81,7 @@ impl Profile {
     /// Loads the bundled profile `name`, or a file if `name` contains `.` or `/`.
     pub(crate) fn open(name: &str) -> Result<Self> {
         if !name.contains(['.', '/']) {
-            return Self::parse(name, crate::bundled::text(name)?);
+            return Self::parse(name, crate::bundled::profile_yaml(name)?);
         }
         let stem = Path::new(name).file_stem().map_or_else(|| name.into(), |stem| stem.to_string_lossy());
         Input::File(name.into()).parse_document(|text| parse_profile(&stem, text))
@@ -130,7 +130,7 @@ fn parse_group(name: &str, field: &Field) -> Option<Group> {
         Some(columns.collect::<Vec<_>>())
     });
     let labels = labels.unwrap_or_default();
-    let key = keys.optional("key", |field| {
+    let key_label = keys.optional("key", |field| {
         let names: Vec<_> = labels.iter().map(|(name, _)| (name.as_str(), name.clone())).collect();
         field.one_of(&names)
     });
@@ -143,7 +143,7 @@ fn parse_group(name: &str, field: &Field) -> Option<Group> {
         Some(RowFilter { oid: column?, include: include?, exclude })
     });
     let part = keys.optional("part", Field::text);
-    let state = keys.optional("state", |field| {
+    let state_column = keys.optional("state", |field| {
         let column = parse_column(field, &base)?;
         Some(Column { is_optional: column.is_optional || is_optional, ..column })
     });
@@ -152,7 +152,16 @@ fn parse_group(name: &str, field: &Field) -> Option<Group> {
         Some(entries.filter_map(|(name, field)| parse_metric(name, &field, &base, is_optional)).collect())
     });
     keys.finish();
-    Some(Group { name: name.to_owned(), is_table, part, labels, key, state, filter, metrics: metrics? })
+    Some(Group {
+        name: name.to_owned(),
+        is_table,
+        part,
+        labels,
+        key_label,
+        state_column,
+        filter,
+        metrics: metrics?,
+    })
 }
 
 fn parse_metric(name: &str, field: &Field, base: &BaseOid, is_optional: bool) -> Option<MetricSpec> {
@@ -203,7 +212,7 @@ struct BaseOid {
     is_table: bool,
 }
 
-/// `3`, or `{oid: 3, enum_values: {1: ok}}`.
+/// Parses a column, given as an OID such as `3` or as a mapping such as `{oid: 3, enum_values: {1: ok}}`.
 fn parse_column(field: &Field, base: &BaseOid) -> Option<Column> {
     if !matches!(field.value(), Value::Map(_)) {
         return Some(Column {
@@ -252,13 +261,15 @@ fn scalar_text(field: &Field) -> Option<String> {
 }
 
 fn parse_oid(field: &Field, base: Option<&BaseOid>) -> Option<Oid> {
-    let text = scalar_text(field)?;
-    let is_absolute = text.starts_with("1.3.6.");
-    let text = match base {
-        Some(base) if !is_absolute => format!("{}.{text}{}", base.oid, if base.is_table { "" } else { ".0" }),
-        _ => text,
+    let oid_text = scalar_text(field)?;
+    let is_absolute = oid_text.starts_with("1.3.6.");
+    let oid_text = match base {
+        Some(base) if !is_absolute => {
+            format!("{}.{oid_text}{}", base.oid, if base.is_table { "" } else { ".0" })
+        }
+        _ => oid_text,
     };
-    text.parse().map_err(|error: String| field.report(error)).ok()
+    oid_text.parse().map_err(|error: String| field.report(error)).ok()
 }
 
 #[cfg(test)]
@@ -285,21 +296,21 @@ groups:
         let [fan, system] = &profile.groups[..] else { panic!("two groups") };
         assert_eq!(fan.metrics[0].column.oid.to_string(), "1.3.6.1.4.1.9.1.3.10");
         assert_eq!(system.metrics[0].column.oid.to_string(), "1.3.6.1.4.1.9.2.1.0");
-        let mapped: Vec<_> =
+        let mapped_values: Vec<_> =
             system.metrics[0].column.enum_values.iter().map(|(_, meaning)| meaning.clone()).collect();
         let expected =
             [MappedValue::Health(Health::Ok), MappedValue::Text("absent".into()), MappedValue::Number(1.0)];
-        assert_eq!(mapped, expected);
+        assert_eq!(mapped_values, expected);
     }
 
     #[test]
     fn reports_all_problems_at_once() {
-        let bad = VALID_PROFILE
+        let invalid_profile = VALID_PROFILE
             .replace("unit: rpm", "units: rpm")
             .replace("at: 1", "table: x1")
             .replace("below: 1.", "below: y");
         let problems: Vec<_> =
-            parse_profile("x", &bad).unwrap_err().iter().map(ToString::to_string).collect();
+            parse_profile("x", &invalid_profile).unwrap_err().iter().map(ToString::to_string).collect();
         assert_eq!(problems.len(), 3, "{problems:#?}");
     }
 }

@@ -25,12 +25,12 @@ pub(crate) fn read_profiles(
         read_profile(agent, profile, reading)?;
     }
     if requested.is_empty() {
-        let matching = matching_profiles(agent, bundled)?;
-        if matching.is_empty() {
+        let applicable_profiles = matching_profiles(agent, bundled)?;
+        if applicable_profiles.is_empty() {
             let reason = "no bundled profile fits this machine; --walk 1.3.6.1 shows its values";
             reading.record_missed("profiles", "absent", reason);
         }
-        for profile in matching {
+        for profile in applicable_profiles {
             read_profile(agent, profile, reading)?;
         }
     }
@@ -45,17 +45,18 @@ fn matching_profiles<'a>(agent: &mut Agent, profiles: &'a [Profile]) -> Result<V
         .flatten()
         .collect();
     let subtrees: Vec<_> = subtrees.into_iter().cloned().collect();
-    let next = agent.get_next(&subtrees)?;
-    let present: BTreeSet<_> = subtrees
+    let next_bindings = agent.get_next(&subtrees)?;
+    let present_subtrees: BTreeSet<_> = subtrees
         .iter()
-        .zip(next)
-        .filter(|(subtree, next)| {
-            next.as_ref()
-                .is_ok_and(|next| next.value.is_present() && next.oid.strip_prefix(subtree).is_some())
+        .zip(next_bindings)
+        .filter(|(subtree, next_bindings)| {
+            next_bindings.as_ref().is_ok_and(|next_bindings| {
+                next_bindings.value.is_present() && next_bindings.oid.strip_prefix(subtree).is_some()
+            })
         })
         .map(|(subtree, _)| subtree)
         .collect();
-    let has_subtree = |subtree: &Oid| present.contains(subtree);
+    let has_subtree = |subtree: &Oid| present_subtrees.contains(subtree);
     Ok(profiles
         .iter()
         .filter(|profile| {
@@ -68,20 +69,23 @@ fn read_profile(agent: &mut Agent, profile: &Profile, reading: &mut Reading) -> 
     for group in &profile.groups {
         let columns = group_columns(group);
         let oids: Vec<_> = columns.keys().map(|oid| (*oid).clone()).collect();
-        let (rows, mut failed) =
+        let (rows, mut failed_columns) =
             if group.is_table { fetch_table(agent, &oids)? } else { fetch_scalars(agent, &oids)? };
         for (oid, is_optional) in &columns {
             let is_present = rows.values().any(|cells| cells.contains_key(oid));
-            if !is_optional && !is_present && !failed.iter().any(|(failed, ..)| failed == *oid) {
+            if !is_optional
+                && !is_present
+                && !failed_columns.iter().any(|(failed_columns, ..)| failed_columns == *oid)
+            {
                 let reason =
                     format!("no such value, but the profile {} names it for {}", profile.name, group.name);
-                failed.push(((*oid).clone(), "absent", reason));
+                failed_columns.push(((*oid).clone(), "absent", reason));
             }
         }
         let mut unknown_values = Vec::new();
         reading.metrics.extend(rows_to_metrics(profile, group, &rows, &mut unknown_values));
-        failed.extend(unknown_values.into_iter().map(|(oid, reason)| (oid, "unknown", reason)));
-        failed.iter().for_each(|(oid, code, reason)| reading.record_missed(oid, code, reason));
+        failed_columns.extend(unknown_values.into_iter().map(|(oid, reason)| (oid, "unknown", reason)));
+        failed_columns.iter().for_each(|(oid, code, reason)| reading.record_missed(oid, code, reason));
     }
     Ok(())
 }
@@ -89,17 +93,19 @@ fn read_profile(agent: &mut Agent, profile: &Profile, reading: &mut Reading) -> 
 /// Returns all columns of a group, each with whether it is optional.
 fn group_columns(group: &Group) -> BTreeMap<&Oid, bool> {
     let mut columns = BTreeMap::new();
-    let mut add = |oid, is_optional| *columns.entry(oid).or_insert(true) &= is_optional;
+    let mut add_column = |oid, is_optional| *columns.entry(oid).or_insert(true) &= is_optional;
     let labels = group.labels.iter().map(|(_, column)| column);
-    labels.chain(&group.state).for_each(|Column { oid, is_optional, .. }| add(oid, *is_optional));
+    labels
+        .chain(&group.state_column)
+        .for_each(|Column { oid, is_optional, .. }| add_column(oid, *is_optional));
     for spec in &group.metrics {
         let is_optional = spec.column.is_optional;
-        add(&spec.column.oid, is_optional);
-        spec.multiplier.iter().for_each(|oid| add(oid, is_optional));
+        add_column(&spec.column.oid, is_optional);
+        spec.multiplier.iter().for_each(|oid| add_column(oid, is_optional));
         // Threshold columns are always optional: many devices have none.
-        spec.limits.iter().flatten().for_each(|oid| add(oid, true));
+        spec.limits.iter().flatten().for_each(|oid| add_column(oid, true));
     }
-    group.filter.iter().for_each(|only| add(&only.oid, true));
+    group.filter.iter().for_each(|only| add_column(&only.oid, true));
     columns
 }
 
@@ -107,35 +113,39 @@ fn group_columns(group: &Group) -> BTreeMap<&Oid, bool> {
 type FetchedRows<'a> = (BTreeMap<Vec<u32>, Cells<'a>>, Vec<(Oid, &'static str, String)>);
 
 fn fetch_table<'a>(agent: &mut Agent, oids: &'a [Oid]) -> Result<FetchedRows<'a>> {
-    let (mut rows, mut failed) = FetchedRows::default();
+    let (mut rows, mut failed_columns) = FetchedRows::default();
     agent.walk(oids, &mut |column, result| {
         match result {
             Ok(binding) => {
                 let index = binding.oid.strip_prefix(&oids[column]).unwrap_or_default().to_vec();
                 rows.entry(index).or_default().insert(&oids[column], binding.value);
             }
-            Err(error) => failed.push((oids[column].clone(), error.code, error.message)),
+            Err(error) => failed_columns.push((oids[column].clone(), error.code, error.message)),
         }
         if rows.len() <= MAX_ROWS {
             return ControlFlow::Continue(());
         }
-        failed.push((oids[column].clone(), "too-big", format!("its table has more than {MAX_ROWS} rows")));
+        failed_columns.push((
+            oids[column].clone(),
+            "too-big",
+            format!("its table has more than {MAX_ROWS} rows"),
+        ));
         ControlFlow::Break(())
     })?;
-    Ok((rows, failed))
+    Ok((rows, failed_columns))
 }
 
 fn fetch_scalars<'a>(agent: &mut Agent, oids: &'a [Oid]) -> Result<FetchedRows<'a>> {
-    let (mut cells, mut failed) = (Cells::new(), Vec::new());
+    let (mut cells, mut failed_columns) = (Cells::new(), Vec::new());
     for (oid, result) in oids.iter().zip(agent.get(oids)?) {
         match result {
             Ok(value) if value.is_present() => drop(cells.insert(oid, value)),
             Ok(_) => {}
-            Err(error) => failed.push((oid.clone(), error.code, error.message)),
+            Err(error) => failed_columns.push((oid.clone(), error.code, error.message)),
         }
     }
     let has_values = !cells.is_empty();
-    Ok((has_values.then_some((Vec::new(), cells)).into_iter().collect(), failed))
+    Ok((has_values.then_some((Vec::new(), cells)).into_iter().collect(), failed_columns))
 }
 
 /// Converts all rows to metrics. Each row gets an `id` label that is unique across profiles.
@@ -152,7 +162,7 @@ fn rows_to_metrics(
             row::metrics(group, &index, cells, unknown_values)
         })
         .collect();
-    let row_key = |row: &Vec<Metric>| row.first()?.labels.get(group.key.as_ref()?).cloned();
+    let row_key = |row: &Vec<Metric>| row.first()?.labels.get(group.key_label.as_ref()?).cloned();
     let mut key_counts = BTreeMap::<_, usize>::new();
     rows.iter().filter_map(row_key).for_each(|key| *key_counts.entry(key).or_default() += 1);
     let mut metrics = Vec::new();

@@ -20,18 +20,18 @@ pub(crate) fn metrics(
     cells: &Cells,
     unknown_values: &mut Vec<UnknownValue>,
 ) -> Vec<Metric> {
-    let text = |column: &Column| {
-        let raw = value_text(cells.get(&column.oid)?)?;
-        let mapping = column.enum_values.iter().find(|(number, _)| *number == raw);
+    let column_text = |column: &Column| {
+        let raw_text = value_text(cells.get(&column.oid)?)?;
+        let mapping = column.enum_values.iter().find(|(number, _)| *number == raw_text);
         Some(match mapping {
             Some((_, MappedValue::Text(mapped))) => mapped.clone(),
-            _ => raw,
+            _ => raw_text,
         })
     };
     if let Some(filter) = &group.filter {
-        let actual = cells.get(&filter.oid).and_then(value_text).unwrap_or_default();
+        let cell_text = cells.get(&filter.oid).and_then(value_text).unwrap_or_default();
         let matches_any =
-            |patterns: &[String]| patterns.iter().any(|pattern| matches_pattern(&actual, pattern));
+            |patterns: &[String]| patterns.iter().any(|pattern| matches_pattern(&cell_text, pattern));
         if !matches_any(&filter.include) || matches_any(&filter.exclude) {
             return Vec::new();
         }
@@ -39,12 +39,14 @@ pub(crate) fn metrics(
     let mut labels: BTreeMap<_, _> = group
         .labels
         .iter()
-        .filter_map(|(label, column)| Some((label.clone(), text(column).filter(|text| !text.is_empty())?)))
+        .filter_map(|(label, column)| {
+            Some((label.clone(), column_text(column).filter(|column_text| !column_text.is_empty())?))
+        })
         .collect();
     let default_name = format!("{} {index}", group.name.replace('_', " ")).trim_end().to_owned();
     labels.entry("name".to_owned()).or_insert(default_name);
     labels.insert("id".to_owned(), index.to_owned());
-    let state = group.state.as_ref().and_then(text);
+    let state = group.state_column.as_ref().and_then(column_text);
     let is_off = state.as_ref().is_some_and(|state| state != "enabled");
     let mut metrics = Vec::new();
     for spec in &group.metrics {
@@ -92,19 +94,25 @@ fn cell_to_metric(
         };
         let number = cell.to_f64().filter(|number| !spec.null_values.contains(number));
         metric.value =
-            number.zip(multiplier).map(|(number, multiplier)| scaled(number * multiplier, spec.scale));
+            number.zip(multiplier).map(|(number, multiplier)| apply_scale(number * multiplier, spec.scale));
         // A size that overflowed 31 bits is negative, and its real value is unknown.
         metric.value = metric.value.filter(|value| spec.unit != "bytes" || *value >= 0.0);
     } else {
-        let raw = value_text(cell).unwrap_or_default();
-        match spec.column.enum_values.iter().find(|(number, _)| *number == raw).map(|(_, meaning)| meaning) {
+        let raw_text = value_text(cell).unwrap_or_default();
+        match spec
+            .column
+            .enum_values
+            .iter()
+            .find(|(number, _)| *number == raw_text)
+            .map(|(_, meaning)| meaning)
+        {
             Some(MappedValue::Number(number)) => metric.value = Some(*number),
             Some(MappedValue::Health(health)) => {
                 (metric.value, metric.health) = (Some(health.value()), Some(*health));
             }
             Some(MappedValue::Text(state)) => metric.state = Some(state.clone()),
             None => {
-                let message = format!("{} is `{raw}`, which the profile does not list", spec.name);
+                let message = format!("{} is `{raw_text}`, which the profile does not list", spec.name);
                 unknown_values.push((spec.column.oid.clone(), message));
             }
         }
@@ -114,7 +122,7 @@ fn cell_to_metric(
         // Devices report 0 for a threshold that is not set.
         limit
             .filter(|limit| *limit != 0.0 && !spec.null_values.contains(limit))
-            .map(|raw_limit| scaled(raw_limit, spec.scale))
+            .map(|raw_limit| apply_scale(raw_limit, spec.scale))
     };
     let limits = Thresholds {
         lower_fatal: limit(0),
@@ -136,7 +144,7 @@ fn is_absent(spec: &MetricSpec, cell: &Value, cells: &Cells) -> bool {
 
 /// Applies `scale`. For a scale such as 0.1 it divides by 10, which avoids rounding error: 235 gives exactly
 /// 23.5.
-fn scaled(number: f64, scale: f64) -> f64 {
+fn apply_scale(number: f64, scale: f64) -> f64 {
     let divisor = (1.0 / scale).round();
     if scale < 1.0 && (1.0 / scale - divisor).abs() < 1e-6 { number / divisor } else { number * scale }
 }
@@ -168,7 +176,7 @@ mod tests {
     use super::*;
     use crate::profile::Profile;
 
-    const TABLE: &str = "version: 1
+    const TABLE_PROFILE: &str = "version: 1
 below: 1.3.6.1.4.1.9
 groups:
   probe:
@@ -182,14 +190,14 @@ groups:
 ";
 
     fn convert_row(cells: [i64; 3], name: &str) -> (Vec<Metric>, usize) {
-        let profile = Profile::parse("x", TABLE).unwrap();
+        let profile = Profile::parse("x", TABLE_PROFILE).unwrap();
         let column = |number: u32| "1.3.6.1.4.1.9.1".parse::<Oid>().unwrap().join(&[number]);
         let columns = [column(3), column(4), column(5), column(2)];
         let values = cells.map(Value::Integer).into_iter().chain([Value::OctetString(name.into())]);
         let mut unknown_values = Vec::new();
-        let converted =
+        let row_metrics =
             metrics(&profile.groups[0], "7", &columns.iter().zip(values).collect(), &mut unknown_values);
-        (converted, unknown_values.len())
+        (row_metrics, unknown_values.len())
     }
 
     #[test]
@@ -215,15 +223,15 @@ groups:
 
     #[test]
     fn reading_equal_to_all_its_limits_is_absent() {
-        let table = TABLE.replace("{upper_critical: 5}", "{lower_critical: 4, upper_critical: 5}");
+        let table = TABLE_PROFILE.replace("{upper_critical: 5}", "{lower_critical: 4, upper_critical: 5}");
         let profile = Profile::parse("x", &table).unwrap();
         let column = |number: u32| "1.3.6.1.4.1.9.1".parse::<Oid>().unwrap().join(&[number]);
         let columns = [2, 3, 4, 5].map(column);
         let convert = |reading: &str, lower: &str, upper: &str| {
             let values = ["Temp", reading, lower, upper].map(|text| Value::OctetString(text.into()));
-            let converted =
+            let row_metrics =
                 metrics(&profile.groups[0], "7", &columns.iter().zip(values).collect(), &mut Vec::new());
-            (converted[0].value, converted[0].state.clone())
+            (row_metrics[0].value, row_metrics[0].state.clone())
         };
         assert_eq!(convert("0.144", "0.144", "0.144"), (None, Some("absent".to_owned())));
         assert_eq!(convert("0.000", "300.000", "25300.000"), (Some(0.0), None), "a fan that stands still");

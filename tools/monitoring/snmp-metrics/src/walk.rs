@@ -13,22 +13,22 @@ use snmp_agent::{Agent, AgentConfig, Result};
 pub(crate) fn walk_all(
     machines: &[ScrapeTarget],
     root: &Oid,
-    access: &AgentConfig,
+    agent_config: &AgentConfig,
     out: &mut Out,
 ) -> cli::Result {
     let mut all_complete = true;
     for machine in machines {
         let started_at = Instant::now();
         let mut scrape = Scrape { target: machine.name.clone(), source: "snmp".into(), ..Scrape::default() };
-        let result = Agent::open(&machine.address, access).and_then(|mut agent| {
-            let result = walk_subtree(&mut agent, root, &mut |binding| {
+        let walk_result = Agent::open(&machine.address, agent_config).and_then(|mut agent| {
+            let walk_result = walk_subtree(&mut agent, root, &mut |binding| {
                 scrape.metrics += 1;
                 out.emit(&SnmpValue { target: machine.name.clone(), variable: binding.into() })
             });
             scrape.requests = agent.requests();
-            result
+            walk_result
         });
-        let failure = match result {
+        let failure = match walk_result {
             Ok(output_result) => output_result.map(|()| None)?,
             Err(error) => Some(error),
         };
