@@ -50,9 +50,9 @@ impl AlarmState {
         if limit.ignore || is_absent {
             return None;
         }
-        let (key, now) =
+        let (series_id, now) =
             (series_key(metric), values::time::parse_system_time(&metric.time).map_or(0, unix_seconds));
-        let series = self.series.entry(key).or_default();
+        let series = self.series.entry(series_id).or_default();
         series.target = finding_target(metric);
         series.check = metric.name.replace('_', "-");
         let Some(value) = metric.value else {
@@ -64,10 +64,10 @@ impl AlarmState {
             });
         };
         series.last_value_at = now;
-        let (level, want) = alarm_level(value, metric, limit, series.level);
-        if level > series.level && limit.after > Duration::ZERO {
+        let (level, violated_limit) = alarm_level(value, metric, limit, series.level);
+        if level > series.level && limit.alarm_delay > Duration::ZERO {
             let since = *series.worse_since.get_or_insert(now);
-            if now.saturating_sub(since) < limit.after.as_secs() {
+            if now.saturating_sub(since) < limit.alarm_delay.as_secs() {
                 return None;
             }
         }
@@ -77,14 +77,22 @@ impl AlarmState {
             return None;
         }
         let unit = metric.unit.as_deref().map(|unit| format!(" {unit}")).unwrap_or_default();
-        let cause = if want.is_some() { "it is beyond its limit" } else { "the machine reports a fault" };
+        let cause =
+            if violated_limit.is_some() { "it is beyond its limit" } else { "the machine reports a fault" };
         let (status, severity, reason) = match level {
             Level::Ok => (Status::Pass, Severity::Info, "back to normal".to_owned()),
             Level::Warning => (Status::Warn, Severity::Medium, cause.to_owned()),
             Level::Critical => (Status::Fail, Severity::Critical, format!("{cause}, and critical")),
         };
-        let current = Some(format!("{value}{unit}"));
-        Some(Finding { status, severity, current, want, why: reason, ..series.finding() })
+        let current_value = Some(format!("{value}{unit}"));
+        Some(Finding {
+            status,
+            severity,
+            current: current_value,
+            want: violated_limit,
+            why: reason,
+            ..series.finding()
+        })
     }
 
     /// Returns a finding for each series that has had no value for longer than `after`. Drops expired series
@@ -94,9 +102,9 @@ impl AlarmState {
         self.series.retain(|_, series| {
             now.saturating_sub(series.last_value_at) < SERIES_RETENTION.as_secs().max(after.as_secs() * 2)
         });
-        let overdue =
+        let overdue_series =
             self.series.values().filter(|series| now.saturating_sub(series.last_value_at) > after.as_secs());
-        let findings = overdue.map(|series| {
+        let findings = overdue_series.map(|series| {
             let since = cli::rfc3339(UNIX_EPOCH + Duration::from_secs(series.last_value_at));
             Finding {
                 status: Status::Unknown,
@@ -138,17 +146,17 @@ fn alarm_level(value: f64, metric: &Metric, limit: &Limit, previous_level: Level
     let (above, below) =
         if limit.from_machine { machine_thresholds(metric) } else { (limit.above, limit.below) };
     let margin_for = |level: Level| if previous_level >= level { limit.hysteresis } else { 0.0 };
-    let over =
+    let exceeded_upper =
         |threshold: Option<f64>, level| threshold.filter(|threshold| value > threshold - margin_for(level));
-    let under =
+    let exceeded_lower =
         |threshold: Option<f64>, level| threshold.filter(|threshold| value < threshold + margin_for(level));
     for (level, high, low) in
         [(Level::Critical, above.critical, below.critical), (Level::Warning, above.warning, below.warning)]
     {
-        if let Some(threshold) = over(high, level) {
+        if let Some(threshold) = exceeded_upper(high, level) {
             return (level, Some(format!("at most {threshold}")));
         }
-        if let Some(threshold) = under(low, level) {
+        if let Some(threshold) = exceeded_lower(low, level) {
             return (level, Some(format!("at least {threshold}")));
         }
     }
@@ -211,8 +219,8 @@ mod tests {
     fn unreadable_value_is_unknown_and_absent_part_is_skipped() {
         assert_eq!(statuses("{above: {critical: 35}}", &[None]), [Some(Status::Unknown)]);
         let limits = parse("version: 1\nlimits: [{from: machine}]\n").unwrap();
-        let absent = Metric { state: Some("absent".into()), ..metric(None, 0) };
-        assert!(AlarmState::default().evaluate(&absent, &limits.entries[0]).is_none());
+        let absent_metric = Metric { state: Some("absent".into()), ..metric(None, 0) };
+        assert!(AlarmState::default().evaluate(&absent_metric, &limits.entries[0]).is_none());
     }
 
     #[test]
@@ -236,10 +244,10 @@ mod tests {
         let limits = parse("version: 1\nlimits: [{from: machine}]\n").unwrap();
         let mut alarms = AlarmState::default();
         let _ = alarms.evaluate(&metric(Some(1.0), 0), &limits.entries[0]);
-        let at = |text| values::time::parse_system_time(text).unwrap();
+        let parse_time = |text| values::time::parse_system_time(text).unwrap();
         let hour = Duration::from_hours(1);
-        assert_eq!(alarms.find_missing(at("2026-12-01T12:30:00Z"), hour).len(), 0);
-        assert_eq!(alarms.find_missing(at("2026-12-01T13:30:00Z"), hour).len(), 1);
-        assert_eq!(alarms.find_missing(at("2026-12-09T13:30:00Z"), hour).len(), 0);
+        assert_eq!(alarms.find_missing(parse_time("2026-12-01T12:30:00Z"), hour).len(), 0);
+        assert_eq!(alarms.find_missing(parse_time("2026-12-01T13:30:00Z"), hour).len(), 1);
+        assert_eq!(alarms.find_missing(parse_time("2026-12-09T13:30:00Z"), hour).len(), 0);
     }
 }

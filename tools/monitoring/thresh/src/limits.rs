@@ -10,7 +10,7 @@ use yaml::{Field, Problem, Problems, Value};
 #[derive(Debug)]
 pub(crate) struct Limits {
     pub(crate) entries: Vec<Limit>,
-    pub(crate) missing: Option<Duration>,
+    pub(crate) missing_after: Option<Duration>,
 }
 
 /// One entry of the limits file: a metric selector and its thresholds.
@@ -24,7 +24,7 @@ pub(crate) struct Limit {
     pub(crate) from_machine: bool,
     pub(crate) ignore: bool,
     pub(crate) hysteresis: f64,
-    pub(crate) after: Duration,
+    pub(crate) alarm_delay: Duration,
     /// Line of the entry in the file, starting at 1.
     pub(crate) line: u32,
 }
@@ -51,9 +51,9 @@ fn decode(root: &Field) -> Option<Limits> {
     let mut keys = root.mapping()?;
     keys.required("version", |field| field.integer(1..=1_u8));
     let entries = keys.required("limits", |field| field.list(parse_limit));
-    let missing = keys.optional("missing", parse_duration);
+    let missing_after = keys.optional("missing", parse_duration);
     keys.finish();
-    Some(Limits { entries: entries?, missing })
+    Some(Limits { entries: entries?, missing_after })
 }
 
 fn parse_limit(field: &Field) -> Option<Limit> {
@@ -70,7 +70,7 @@ fn parse_limit(field: &Field) -> Option<Limit> {
         from_machine: keys.optional_or("from", false, |field| field.one_of(&[("machine", true)])),
         ignore: keys.optional_or("ignore", false, Field::boolean),
         hysteresis: keys.optional_with_alias("hysteresis", "margin", Field::float).unwrap_or(0.0),
-        after: keys.optional_or("after", Duration::ZERO, parse_duration),
+        alarm_delay: keys.optional_or("after", Duration::ZERO, parse_duration),
         line: field.line(),
     };
     keys.finish();
@@ -107,11 +107,11 @@ impl Limits {
 
     /// Returns the first key in use that needs `--state`, if any.
     pub(crate) fn stateful_key(&self) -> Option<&'static str> {
-        let any = |predicate: fn(&Limit) -> bool| self.entries.iter().any(predicate);
+        let any_entry = |predicate: fn(&Limit) -> bool| self.entries.iter().any(predicate);
         let keys = [
-            (self.missing.is_some(), "missing"),
-            (any(|limit| limit.after > Duration::ZERO), "after"),
-            (any(|limit| limit.hysteresis > 0.0), "hysteresis"),
+            (self.missing_after.is_some(), "missing"),
+            (any_entry(|limit| limit.alarm_delay > Duration::ZERO), "after"),
+            (any_entry(|limit| limit.hysteresis > 0.0), "hysteresis"),
         ];
         keys.iter().find(|(is_used, _)| *is_used).map(|(_, key)| *key)
     }
@@ -132,10 +132,11 @@ impl Limit {
 
     /// Describes the entry's selector, or returns `None` if it matches every metric.
     pub(crate) fn describe_selector(&self) -> Option<String> {
-        let fields = [("metric", &self.metric), ("target", &self.target)];
-        let fields = fields.iter().filter_map(|(key, name)| Some(format!("{key} {}", name.as_deref()?)));
+        let selector_fields = [("metric", &self.metric), ("target", &self.target)];
+        let selector_fields =
+            selector_fields.iter().filter_map(|(key, name)| Some(format!("{key} {}", name.as_deref()?)));
         let labels = self.labels.iter().map(|(label, text)| format!("{label} {text}"));
-        let conditions: Vec<_> = fields.chain(labels).filter(|name| !name.ends_with(" *")).collect();
+        let conditions: Vec<_> = selector_fields.chain(labels).filter(|name| !name.ends_with(" *")).collect();
         (!conditions.is_empty()).then(|| conditions.join(", "))
     }
 }

@@ -107,7 +107,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let mut checker = LimitChecker {
         limits: &limits,
         alarms: &mut alarms,
-        matched: vec![false; limits.entries.len()],
+        entry_has_matched: vec![false; limits.entries.len()],
         unchecked_metrics: 0,
         is_ok: true,
     };
@@ -148,19 +148,19 @@ struct LimitChecker<'a> {
     limits: &'a Limits,
     alarms: &'a mut AlarmState,
     /// Whether each entry of `limits` has matched a metric.
-    matched: Vec<bool>,
+    entry_has_matched: Vec<bool>,
     unchecked_metrics: u64,
     is_ok: bool,
 }
 
 impl LimitChecker<'_> {
-    fn check_metric(&mut self, check_metric: &Metric, out: &mut Out) -> cli::Result<()> {
-        let Some((index, limit)) = self.limits.find_match(check_metric) else {
+    fn check_metric(&mut self, metric: &Metric, out: &mut Out) -> cli::Result<()> {
+        let Some((index, limit)) = self.limits.find_match(metric) else {
             self.unchecked_metrics += 1;
             return Ok(());
         };
-        self.matched[index] = true;
-        let finding = self.alarms.evaluate(check_metric, limit);
+        self.entry_has_matched[index] = true;
+        let finding = self.alarms.evaluate(metric, limit);
         self.emit_findings(finding, out)
     }
 
@@ -174,7 +174,7 @@ impl LimitChecker<'_> {
     }
 
     fn finish(mut self, args: &Args, out: &mut Out) -> cli::Result {
-        if let Some(missing) = self.limits.missing {
+        if let Some(missing) = self.limits.missing_after {
             let findings = self.alarms.find_missing(args.at.time(), missing);
             self.emit_findings(findings, out)?;
         }
@@ -182,7 +182,7 @@ impl LimitChecker<'_> {
             .limits
             .entries
             .iter()
-            .zip(&self.matched)
+            .zip(&self.entry_has_matched)
             .filter(|(limit, is_matched)| !**is_matched && !limit.ignore)
         {
             if let Some(selector) = limit.describe_selector() {
