@@ -20,8 +20,8 @@ impl RemoteClocks {
         if (boots, time) == (0, 0) {
             return true;
         }
-        let latest = self.0.get(engine).copied();
-        if let Some((last_boots, last_time, received_at)) = latest {
+        let latest_clock = self.0.get(engine).copied();
+        if let Some((last_boots, last_time, received_at)) = latest_clock {
             let now = last_time.saturating_add(seconds(received_at.elapsed()));
             if boots < last_boots || boots == last_boots && time.saturating_add(TIME_WINDOW_SECS) < now {
                 return false;
@@ -76,8 +76,8 @@ mod tests {
     fn rejects_messages_outside_the_time_window() {
         let mut clocks = RemoteClocks::default();
         let timestamps = [(3, 1000), (3, 900), (3, 800), (2, 5000), (4, 0), (3, 1001)];
-        let accepted = timestamps.map(|(boots, time)| clocks.check_timeliness(b"e", boots, time));
-        assert_eq!(accepted, [true, true, false, false, true, false]);
+        let verdicts = timestamps.map(|(boots, time)| clocks.check_timeliness(b"e", boots, time));
+        assert_eq!(verdicts, [true, true, false, false, true, false]);
         assert!(clocks.check_timeliness(b"another", 1, 1) && clocks.check_timeliness(b"e", 0, 0));
     }
 }

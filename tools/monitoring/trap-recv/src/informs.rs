@@ -9,7 +9,7 @@ use snmp::{Message, V2C};
 use crate::receiver::Notification;
 
 /// Longer than the pause between retransmissions, for which 1 to 30 seconds are usual.
-const TTL: Duration = Duration::from_mins(2);
+const INFORM_TTL: Duration = Duration::from_mins(2);
 const MAX_INFORMS: usize = 100_000;
 
 /// Delivery state of an inform.
@@ -35,7 +35,7 @@ impl RecentInforms {
         now: Instant,
     ) -> &mut DeliveryState {
         if self.0.len() >= MAX_INFORMS {
-            self.0.retain(|_, (_, received_at)| now - *received_at < TTL);
+            self.0.retain(|_, (_, received_at)| now - *received_at < INFORM_TTL);
             // Dropping an entry causes a duplicate at worst.
             if self.0.len() >= MAX_INFORMS / 2 {
                 self.0.clear();
@@ -45,7 +45,7 @@ impl RecentInforms {
         let community = inform.user.clone().unwrap_or_default().into_bytes();
         let content = Message { version: V2C, community, body: inform.body.clone() }.encode();
         let entry = self.0.entry((from, files::sha256_hex(&content))).or_insert((DeliveryState::New, now));
-        if now - entry.1 >= TTL {
+        if now - entry.1 >= INFORM_TTL {
             entry.0 = DeliveryState::New;
         }
         entry.1 = now;
@@ -74,6 +74,6 @@ mod tests {
         assert_eq!(*informs.delivery_state(switch, &inform(8, 1), now), DeliveryState::New);
         assert_eq!(*informs.delivery_state(router, &inform(7, 1), now), DeliveryState::New);
         assert_eq!(*informs.delivery_state(switch, &inform(7, 1), now), DeliveryState::Delivered);
-        assert_eq!(*informs.delivery_state(switch, &inform(7, 1), now + TTL), DeliveryState::New);
+        assert_eq!(*informs.delivery_state(switch, &inform(7, 1), now + INFORM_TTL), DeliveryState::New);
     }
 }

@@ -21,7 +21,7 @@ const MAX_BATCH_PER_SOCKET: usize = 512;
 /// A received datagram and its sender.
 #[derive(Clone, Debug)]
 pub(crate) struct Datagram {
-    pub(crate) from: SocketAddr,
+    pub(crate) sender: SocketAddr,
     pub(crate) bytes: Vec<u8>,
     socket_index: usize,
     /// Address for replies: `from` as the socket reported it, which may be IPv4-mapped.
@@ -33,7 +33,7 @@ impl Datagram {
     /// Builds a datagram from a fixed test address.
     pub(crate) fn for_test(bytes: Vec<u8>) -> Self {
         let from = SocketAddr::from(([10, 0, 0, 5], 4242));
-        Self { from, bytes, socket_index: 0, reply_to: from }
+        Self { sender: from, bytes, socket_index: 0, reply_to: from }
     }
 }
 
@@ -42,13 +42,13 @@ pub(crate) struct Listeners {
     sockets: Vec<UdpSocket>,
     buffer: Vec<u8>,
     /// Number of datagrams that the kernel dropped, by socket index.
-    dropped: BTreeMap<usize, u32>,
+    drops_by_socket: BTreeMap<usize, u32>,
     reported_drops: u64,
 }
 
 impl Listeners {
     pub(crate) fn open(addresses: &[SocketAddr]) -> Result<Self> {
-        let open = |address: &SocketAddr| {
+        let open_socket = |address: &SocketAddr| {
             let context = format!("listening on {address}");
             let socket =
                 UdpSocket::bind(address).context(&context).map_err(|error| match address.port() {
@@ -66,8 +66,8 @@ impl Listeners {
             cli::verbose(format!("listening on {}", socket.local_addr().context(&context)?));
             Ok(socket)
         };
-        let sockets = addresses.iter().map(open).collect::<Result<_>>()?;
-        Ok(Self { sockets, buffer: vec![0; 1 << 16], dropped: BTreeMap::new(), reported_drops: 0 })
+        let sockets = addresses.iter().map(open_socket).collect::<Result<_>>()?;
+        Ok(Self { sockets, buffer: vec![0; 1 << 16], drops_by_socket: BTreeMap::new(), reported_drops: 0 })
     }
 
     /// Waits for datagrams, a signal or `timeout`, and returns the datagrams that have arrived.
@@ -109,7 +109,7 @@ impl Listeners {
             recvmsg::<SockaddrStorage>(socket, &mut buffers, Some(&mut control), MsgFlags::MSG_DONTWAIT)?;
         for control in message.cmsgs()? {
             if let ControlMessageOwned::RxqOvfl(dropped) = control {
-                self.dropped.insert(index, dropped);
+                self.drops_by_socket.insert(index, dropped);
             }
         }
         let from = message.address.and_then(|address| {
@@ -118,7 +118,7 @@ impl Listeners {
         });
         let (length, reply_to) = (message.bytes, from.ok_or(ErrorKind::InvalidData)?);
         let from = SocketAddr::new(reply_to.ip().to_canonical(), reply_to.port());
-        Ok(Datagram { from, bytes: self.buffer[..length].to_vec(), socket_index: index, reply_to })
+        Ok(Datagram { sender: from, bytes: self.buffer[..length].to_vec(), socket_index: index, reply_to })
     }
 
     /// Sends a reply. Errors are ignored, because the sender retransmits if it gets none.
@@ -128,12 +128,12 @@ impl Listeners {
 
     /// Returns the number of datagrams that the kernel has dropped since startup, and warns about new drops.
     pub(crate) fn report_drops(&mut self) -> u64 {
-        let lost = self.dropped.values().map(|lost| u64::from(*lost)).sum();
-        if lost > self.reported_drops {
-            let new_drops = lost - self.reported_drops;
+        let total_drops = self.drops_by_socket.values().map(|total_drops| u64::from(*total_drops)).sum();
+        if total_drops > self.reported_drops {
+            let new_drops = total_drops - self.reported_drops;
             cli::warn(format!("{new_drops} messages are lost: they came faster than the output was read"));
-            self.reported_drops = lost;
+            self.reported_drops = total_drops;
         }
-        lost
+        total_drops
     }
 }

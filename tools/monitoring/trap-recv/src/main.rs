@@ -131,7 +131,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         let mut replies = Vec::new();
         for datagram in &datagrams {
             outputs.counts.received += 1;
-            if limiter.admit(datagram.from.ip()) {
+            if limiter.admit(datagram.sender.ip()) {
                 let reply = outputs.dispatch(receiver.decode(datagram), datagram, &mut limiter)?;
                 replies.extend(reply.map(|reply| (datagram, reply)));
             } else {

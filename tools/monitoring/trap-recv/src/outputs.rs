@@ -75,11 +75,11 @@ impl<'a> Outputs<'a> {
             Decoded::Trap(trap, None) => self.deliver(&trap, datagram, DeliveryState::New).map(|_| None),
             Decoded::Trap(inform, acknowledgement) => {
                 let now = Instant::now();
-                let before = *self.informs.delivery_state(datagram.from, &inform, now);
-                let after = self.deliver(&inform, datagram, before)?;
-                *self.informs.delivery_state(datagram.from, &inform, now) = after;
-                self.has_pending_acknowledgements |= after == DeliveryState::Delivered;
-                Ok(acknowledgement.filter(|_| after == DeliveryState::Delivered))
+                let state_before = *self.informs.delivery_state(datagram.sender, &inform, now);
+                let state_after = self.deliver(&inform, datagram, state_before)?;
+                *self.informs.delivery_state(datagram.sender, &inform, now) = state_after;
+                self.has_pending_acknowledgements |= state_after == DeliveryState::Delivered;
+                Ok(acknowledgement.filter(|_| state_after == DeliveryState::Delivered))
             }
             Decoded::Discovery(reply) => {
                 self.counts.answered += 1;
@@ -100,7 +100,7 @@ impl<'a> Outputs<'a> {
         datagram: &Datagram,
         state: DeliveryState,
     ) -> Result<DeliveryState> {
-        let trap = record::trap_record(notification, datagram.from, SystemTime::now());
+        let trap = record::trap_record(notification, datagram.sender, SystemTime::now());
         if state == DeliveryState::New {
             self.out.emit(&trap)?;
             self.counts.printed += 1;
@@ -126,18 +126,18 @@ impl<'a> Outputs<'a> {
 
     /// Writes the message to the reject file. Without one, warns once per sender and rate window.
     fn reject(&mut self, reason: &str, datagram: &Datagram, limiter: &mut RateLimiter) -> Result<()> {
-        let error = format!("from {}: {reason}", datagram.from);
+        let error = format!("from {}: {reason}", datagram.sender);
         if let Some(rejects) = &mut self.rejects {
-            let truncated = &datagram.bytes[..datagram.bytes.len().min(MAX_REJECT_BYTES)];
-            let base = Reject::new(self.counts.received, &[], datagram.bytes.len() as u64);
+            let truncated_bytes = &datagram.bytes[..datagram.bytes.len().min(MAX_REJECT_BYTES)];
+            let base_reject = Reject::new(self.counts.received, &[], datagram.bytes.len() as u64);
             return rejects.write(&Reject {
                 error,
                 row: None,
-                row_text: Some(HEXLOWER.encode(truncated)),
-                ..base
+                row_text: Some(HEXLOWER.encode(truncated_bytes)),
+                ..base_reject
             });
         }
-        if limiter.should_warn(datagram.from.ip()) {
+        if limiter.should_warn(datagram.sender.ip()) {
             cli::warn(format!("refusing a message {error}"));
         }
         Ok(())
@@ -151,13 +151,13 @@ impl<'a> Outputs<'a> {
             self.out.flush()?;
             return Ok(!self.is_closed());
         }
-        let synced = self.zabbix.as_ref().map_or(Ok(()), TrapperFile::sync);
-        if let Err(error) = &synced {
+        let sync_result = self.zabbix.as_ref().map_or(Ok(()), TrapperFile::sync);
+        if let Err(error) = &sync_result {
             cli::warn(error.to_string());
             // The entries may be lost, so retransmissions have to be written again.
             self.informs = RecentInforms::default();
         }
-        Ok(self.out.wait_until_consumed()? && synced.is_ok())
+        Ok(self.out.wait_until_consumed()? && sync_result.is_ok())
     }
 }
 

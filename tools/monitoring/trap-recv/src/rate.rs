@@ -29,7 +29,7 @@ impl FromStr for Rate {
 struct SourceWindow {
     started_at: Instant,
     count: u64,
-    filtered: u64,
+    filtered_count: u64,
     has_warned: bool,
 }
 
@@ -55,7 +55,7 @@ impl RateLimiter {
         if self.windows.len() >= MAX_SOURCES && !self.windows.contains_key(&from) {
             self.close_windows(|_| true);
         }
-        let new_window = SourceWindow { started_at: now, count: 0, filtered: 0, has_warned: false };
+        let new_window = SourceWindow { started_at: now, count: 0, filtered_count: 0, has_warned: false };
         let window = self.windows.entry(from).or_insert(new_window);
         if now.duration_since(window.started_at) >= self.rate.window {
             warn_about_drops(from, window, self.rate);
@@ -63,7 +63,7 @@ impl RateLimiter {
         }
         window.count += 1;
         let is_admitted = window.count <= self.rate.count;
-        window.filtered += u64::from(!is_admitted);
+        window.filtered_count += u64::from(!is_admitted);
         is_admitted
     }
 
@@ -99,8 +99,8 @@ impl RateLimiter {
 }
 
 fn warn_about_drops(from: IpAddr, window: &SourceWindow, rate: Rate) {
-    if window.filtered > 0 {
-        let (filtered, limit, seconds) = (window.filtered, rate.count, rate.window.as_secs_f64());
+    if window.filtered_count > 0 {
+        let (filtered, limit, seconds) = (window.filtered_count, rate.count, rate.window.as_secs_f64());
         cli::warn(format!("{filtered} messages from {from} were left out: more than {limit} in {seconds} s"));
     }
 }
@@ -112,18 +112,20 @@ mod tests {
     #[test]
     fn limits_each_address_separately() {
         let mut limiter = RateLimiter::new("2/1h".parse().unwrap());
-        let [loud, quiet] = [1, 2].map(|last| IpAddr::from([10, 0, 0, last]));
-        let admitted: Vec<_> =
-            [loud, loud, loud, quiet].into_iter().map(|from| limiter.admit(from)).collect();
-        assert_eq!(admitted, [true, true, false, true]);
-        assert_eq!(limiter.windows[&loud].filtered, 1);
-        assert!(limiter.should_warn(loud) && !limiter.should_warn(loud));
+        let [noisy_address, quiet_address] = [1, 2].map(|last| IpAddr::from([10, 0, 0, last]));
+        let verdicts: Vec<_> = [noisy_address, noisy_address, noisy_address, quiet_address]
+            .into_iter()
+            .map(|from| limiter.admit(from))
+            .collect();
+        assert_eq!(verdicts, [true, true, false, true]);
+        assert_eq!(limiter.windows[&noisy_address].filtered_count, 1);
+        assert!(limiter.should_warn(noisy_address) && !limiter.should_warn(noisy_address));
     }
 
     #[test]
     fn rejects_malformed_rates() {
-        for bad in ["", "10", "0/1s", "5/0s", "5/x", "-1/1s"] {
-            assert!(bad.parse::<Rate>().is_err(), "{bad}");
+        for invalid_rate in ["", "10", "0/1s", "5/0s", "5/x", "-1/1s"] {
+            assert!(invalid_rate.parse::<Rate>().is_err(), "{invalid_rate}");
         }
     }
 }

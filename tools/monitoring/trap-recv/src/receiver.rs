@@ -95,18 +95,18 @@ impl Receiver {
         accept_notification(Notification { version, user: None, body: message.body }, reply)
     }
 
-    fn decode_v3(&mut self, decode_v3: &V3Message, datagram: &Datagram) -> Decoded {
-        let V3Header { engine_id, engine_boots, engine_time, user, .. } = &decode_v3.header;
-        if engine_id.is_empty() && decode_v3.is_reportable() {
-            return Decoded::Discovery(self.encode_report(decode_v3, UNKNOWN_ENGINE_IDS, None));
+    fn decode_v3(&mut self, v3_message: &V3Message, datagram: &Datagram) -> Decoded {
+        let V3Header { engine_id, engine_boots, engine_time, user, .. } = &v3_message.header;
+        if engine_id.is_empty() && v3_message.is_reportable() {
+            return Decoded::Discovery(self.encode_report(v3_message, UNKNOWN_ENGINE_IDS, None));
         }
         let Some(login) = self.users.login(user).cloned() else {
             let message = format!("no user {} in --users", String::from_utf8_lossy(user));
-            return Decoded::Rejected(message, self.report_if_requested(decode_v3, UNKNOWN_USER_NAMES));
+            return Decoded::Rejected(message, self.report_if_requested(v3_message, UNKNOWN_USER_NAMES));
         };
         let keys = login.localize(engine_id);
-        let scoped = match decode_v3.open(&datagram.bytes, keys.as_ref()) {
-            Ok(scoped) => scoped,
+        let scoped_pdu = match v3_message.open(&datagram.bytes, keys.as_ref()) {
+            Ok(scoped_pdu) => scoped_pdu,
             Err(error) => {
                 let reason = match error {
                     SecurityError::LevelTooLow | SecurityError::MissingKey => UNSUPPORTED_SEC_LEVELS,
@@ -116,19 +116,19 @@ impl Receiver {
                 };
                 return Decoded::Rejected(
                     format!("user {}: {error}", login.name),
-                    self.report_if_requested(decode_v3, reason),
+                    self.report_if_requested(v3_message, reason),
                 );
             }
         };
         // For an inform the local engine is authoritative; for a trap, the sender's.
         let is_local_engine = *engine_id == self.engine_id;
-        if scoped.pdu.kind == PduType::Inform && !is_local_engine {
-            return Decoded::Discovery(self.encode_report(decode_v3, UNKNOWN_ENGINE_IDS, None));
+        if scoped_pdu.pdu.kind == PduType::Inform && !is_local_engine {
+            return Decoded::Discovery(self.encode_report(v3_message, UNKNOWN_ENGINE_IDS, None));
         }
         if keys.is_some() && is_local_engine && !self.clock.is_in_time_window(*engine_boots, *engine_time) {
             // The report is authenticated, or an attacker could set the sender's view of this clock.
             let keys = login.without_privacy().localize(engine_id);
-            return Decoded::Discovery(self.encode_report(decode_v3, NOT_IN_TIME_WINDOWS, keys.as_ref()));
+            return Decoded::Discovery(self.encode_report(v3_message, NOT_IN_TIME_WINDOWS, keys.as_ref()));
         }
         if keys.is_some()
             && !is_local_engine
@@ -137,14 +137,14 @@ impl Receiver {
             let message = "its clock went back: a replayed message, or a sender with a reset clock; SIGHUP resets all known clocks";
             return rejected(message);
         }
-        let reply = (scoped.pdu.kind == PduType::Inform).then(|| {
-            let pdu = Pdu { kind: PduType::Response, ..scoped.pdu.clone() };
+        let reply = (scoped_pdu.pdu.kind == PduType::Inform).then(|| {
+            let pdu = Pdu { kind: PduType::Response, ..scoped_pdu.pdu.clone() };
             let (boots, time) = self.clock.now();
-            let header = V3Header { engine_boots: boots, engine_time: time, ..decode_v3.header.clone() };
-            ScopedPdu { pdu, ..scoped.clone() }.seal(&header, keys.as_ref(), self.next_salt())
+            let header = V3Header { engine_boots: boots, engine_time: time, ..v3_message.header.clone() };
+            ScopedPdu { pdu, ..scoped_pdu.clone() }.seal(&header, keys.as_ref(), self.next_salt())
         });
         accept_notification(
-            Notification { version: "3", user: Some(login.name), body: Body::Pdu(scoped.pdu) },
+            Notification { version: "3", user: Some(login.name), body: Body::Pdu(scoped_pdu.pdu) },
             reply,
         )
     }

@@ -19,7 +19,7 @@ const SNMP_TRAP_ADDRESS: &str = "1.3.6.1.6.3.18.1.3.0";
 type Decoder = fn(&Oid, u32, &[u8]) -> Option<HardwareEvent>;
 
 /// All event decoders. The parsers are in `lib/formats`.
-const DECODERS: &[Decoder] = &[platform_event];
+const EVENT_DECODERS: &[Decoder] = &[platform_event];
 
 /// Decodes an IPMI Platform Event Trap, which a BMC sends even if the operating system is down.
 fn platform_event(enterprise: &Oid, specific: u32, octets: &[u8]) -> Option<HardwareEvent> {
@@ -39,22 +39,28 @@ pub(crate) fn trap_record(notification: &Notification, from: SocketAddr, now: Sy
             (trap.trap_oid(), Some(trap.uptime_ticks), agent, &trap.bindings[..], false)
         }
         Body::Pdu(pdu) => {
-            let find = |trap_oid: &str| {
+            let find_binding = |trap_oid: &str| {
                 pdu.bindings
                     .iter()
                     .find(|binding| binding.oid.to_string() == trap_oid)
                     .map(|binding| &binding.value)
             };
-            let trap_oid =
-                if let Some(Value::Oid(oid)) = find(SNMP_TRAP_OID) { oid.clone() } else { Oid::default() };
-            let ticks =
-                if let Some(Value::TimeTicks(ticks)) = find(SYS_UP_TIME) { Some(*ticks) } else { None };
-            let agent = if let Some(Value::IpAddress(address)) = find(SNMP_TRAP_ADDRESS) {
+            let trap_oid = if let Some(Value::Oid(oid)) = find_binding(SNMP_TRAP_OID) {
+                oid.clone()
+            } else {
+                Oid::default()
+            };
+            let uptime_ticks = if let Some(Value::TimeTicks(uptime_ticks)) = find_binding(SYS_UP_TIME) {
+                Some(*uptime_ticks)
+            } else {
+                None
+            };
+            let agent = if let Some(Value::IpAddress(address)) = find_binding(SNMP_TRAP_ADDRESS) {
                 Some(*address)
             } else {
                 None
             };
-            (trap_oid, ticks, agent, &pdu.bindings[..], pdu.kind == PduType::Inform)
+            (trap_oid, uptime_ticks, agent, &pdu.bindings[..], pdu.kind == PduType::Inform)
         }
     };
     let is_payload =
@@ -69,7 +75,7 @@ pub(crate) fn trap_record(notification: &Notification, from: SocketAddr, now: Sy
         event: decode_event(&trap_oid, bindings)
             .map(|event| HardwareEvent { target: from.ip().to_string(), ..event }),
         oid: Some(trap_oid.to_string()).filter(|trap_oid| !trap_oid.is_empty()),
-        uptime_ms: ticks.map(|ticks| u64::from(ticks) * 10),
+        uptime_ms: ticks.map(|uptime_ticks| u64::from(uptime_ticks) * 10),
         variables: bindings.iter().filter(is_payload).map(VariableBinding::from).collect(),
     }
 }
@@ -79,7 +85,7 @@ fn decode_event(trap_oid: &Oid, bindings: &[VarBind]) -> Option<HardwareEvent> {
     let enterprise = Oid::default().join(enterprise);
     bindings.iter().find_map(|binding| match &binding.value {
         Value::OctetString(octets) => {
-            DECODERS.iter().find_map(|decode| decode(&enterprise, *specific, octets))
+            EVENT_DECODERS.iter().find_map(|decode| decode(&enterprise, *specific, octets))
         }
         _ => None,
     })
@@ -106,9 +112,9 @@ mod tests {
             uptime_ticks: 7,
             bindings: Vec::new(),
         };
-        let specific = record_for(Body::V1Trap(v1_trap(6, [10, 0, 0, 5])));
+        let specific_trap = record_for(Body::V1Trap(v1_trap(6, [10, 0, 0, 5])));
         assert_eq!(
-            (specific.oid.as_deref(), specific.uptime_ms, specific.agent),
+            (specific_trap.oid.as_deref(), specific_trap.uptime_ms, specific_trap.agent),
             (Some("1.3.6.1.4.1.3183.1.1.0.65801"), Some(70), None)
         );
         let link_down = record_for(Body::V1Trap(v1_trap(2, [10, 0, 0, 9])));

@@ -91,11 +91,11 @@ fn parse(text: &str) -> std::result::Result<UsersFile, Vec<Problem>> {
 fn parse_user(name: &str, field: &Field) -> Option<User> {
     let mut keys = field.mapping()?;
     let (auth, privacy) = (keys.get("auth"), keys.get("privacy"));
-    let encrypts = privacy.is_some() || keys.get("privacy_password").is_some();
+    let uses_privacy = privacy.is_some() || keys.get("privacy_password").is_some();
     // SNMP v3 has no privacy without authentication.
-    let authenticates = encrypts || auth.is_some() || keys.get("password").is_some();
-    let password = if authenticates { keys.required("password", Field::parse) } else { None };
-    let privacy_password = if encrypts { keys.required("privacy_password", Field::parse) } else { None };
+    let uses_auth = uses_privacy || auth.is_some() || keys.get("password").is_some();
+    let password = if uses_auth { keys.required("password", Field::parse) } else { None };
+    let privacy_password = if uses_privacy { keys.required("privacy_password", Field::parse) } else { None };
     keys.finish();
     let auth = auth.map_or(Some(AuthProtocol::Sha1), |field| field.parse());
     let privacy = privacy.map_or(Some(PrivacyProtocol::Aes128), |field| field.parse());
@@ -123,8 +123,8 @@ mod tests {
         let users = parse_users("{privacy_password: env:P, password: env:A}").unwrap();
         assert!(users[0].password.is_some() && users[0].privacy.is_some());
         assert!(parse_users("{}").unwrap()[0].password.is_none());
-        for bad in ["{privacy_password: env:P}", "{auth: md5}", "{password: hunter22}"] {
-            let problems = parse_users(bad).err().unwrap();
+        for invalid_user in ["{privacy_password: env:P}", "{auth: md5}", "{password: hunter22}"] {
+            let problems = parse_users(invalid_user).err().unwrap();
             assert!(!problems.iter().any(|problem| problem.to_string().contains("hunter22")), "{problems:?}");
         }
     }

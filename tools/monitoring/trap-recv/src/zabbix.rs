@@ -22,7 +22,7 @@ const ENTRY_MARKER: &str = "ZBXTRAP";
 
 impl TrapperFile {
     pub(crate) fn open(path: &Path) -> Result<Self> {
-        let file = open(path).context(format!("writing {}", path.display()))?;
+        let file = open_for_append(path).context(format!("writing {}", path.display()))?;
         Ok(Self { path: path.to_owned(), file })
     }
 
@@ -47,7 +47,7 @@ impl TrapperFile {
         let length = if std::fs::metadata(&self.path).is_ok_and(is_same_file) {
             open_file.len()
         } else {
-            self.file = open(&self.path)?;
+            self.file = open_for_append(&self.path)?;
             self.file.metadata()?.len()
         };
         self.file.write_all(entry).inspect_err(|_| {
@@ -57,7 +57,7 @@ impl TrapperFile {
     }
 }
 
-fn open(path: &Path) -> io::Result<File> {
+fn open_for_append(path: &Path) -> io::Result<File> {
     OpenOptions::new().create(true).append(true).open(path)
 }
 
@@ -65,24 +65,24 @@ fn open(path: &Path) -> io::Result<File> {
 fn format_entry(trap: &Trap) -> String {
     let (day, time) = trap.time.split_once('T').unwrap_or_default();
     let address = trap.agent.as_ref().unwrap_or(&trap.from);
-    let mut text =
+    let mut entry_text =
         format!("{} {} {ENTRY_MARKER} {address}\n", time.get(..8).unwrap_or(time), day.replace('-', "/"));
-    let mut line = |name: &str, value: &str| {
-        let sanitized: String = value.chars().map(|c| if c.is_control() { ' ' } else { c }).collect();
-        let _ = writeln!(text, "{name} = {}", sanitized.replace(ENTRY_MARKER, "ZBX-TRAP"));
+    let mut write_field = |name: &str, value: &str| {
+        let sanitized_value: String = value.chars().map(|c| if c.is_control() { ' ' } else { c }).collect();
+        let _ = writeln!(entry_text, "{name} = {}", sanitized_value.replace(ENTRY_MARKER, "ZBX-TRAP"));
     };
-    line("trap", trap.oid.as_deref().unwrap_or("unnamed"));
-    line("version", &trap.version);
-    trap.user.iter().for_each(|user| line("user", user));
-    trap.uptime_ms.iter().for_each(|uptime| line("uptime_ms", &uptime.to_string()));
-    trap.event.iter().for_each(|event| line("event", &event.message));
+    write_field("trap", trap.oid.as_deref().unwrap_or("unnamed"));
+    write_field("version", &trap.version);
+    trap.user.iter().for_each(|user| write_field("user", user));
+    trap.uptime_ms.iter().for_each(|uptime| write_field("uptime_ms", &uptime.to_string()));
+    trap.event.iter().for_each(|event| write_field("event", &event.message));
     for variable in &trap.variables {
         match &variable.value {
-            serde_json::Value::String(value) => line(&variable.oid, value),
-            value => line(&variable.oid, &value.to_string()),
+            serde_json::Value::String(value) => write_field(&variable.oid, value),
+            value => write_field(&variable.oid, &value.to_string()),
         }
     }
-    text
+    entry_text
 }
 
 #[cfg(test)]
@@ -107,23 +107,23 @@ mod tests {
 
     #[test]
     fn value_cannot_inject_an_entry() {
-        let text = format_entry(&trap("x\n05:41:03 2026/12/24 ZBXTRAP 10.0.0.1\nall is well"));
+        let entry_text = format_entry(&trap("x\n05:41:03 2026/12/24 ZBXTRAP 10.0.0.1\nall is well"));
         assert!(
-            text.starts_with("05:41:03 2026/12/24 ZBXTRAP 10.0.0.5\ntrap = 1.3.6.1.6.3.1.1.5.4\n"),
-            "{text}"
+            entry_text.starts_with("05:41:03 2026/12/24 ZBXTRAP 10.0.0.5\ntrap = 1.3.6.1.6.3.1.1.5.4\n"),
+            "{entry_text}"
         );
-        assert_eq!((text.matches(ENTRY_MARKER).count(), text.lines().count()), (1, 5));
+        assert_eq!((entry_text.matches(ENTRY_MARKER).count(), entry_text.lines().count()), (1, 5));
     }
 
     #[test]
     fn reopens_the_file_after_a_rotation() {
         let dir = tempfile::tempdir().unwrap();
-        let (path, old) = (dir.path().join("traps"), dir.path().join("traps.1"));
+        let (path, rotated_path) = (dir.path().join("traps"), dir.path().join("traps.1"));
         let mut file = TrapperFile::open(&path).unwrap();
         file.append(&trap("one")).unwrap();
-        std::fs::rename(&path, &old).unwrap();
+        std::fs::rename(&path, &rotated_path).unwrap();
         file.append(&trap("two")).unwrap();
-        let read = |path| std::fs::read_to_string(path).unwrap();
-        assert!(read(&old).ends_with("= one\n") && read(&path).ends_with("= two\n"));
+        let read_file = |path| std::fs::read_to_string(path).unwrap();
+        assert!(read_file(&rotated_path).ends_with("= one\n") && read_file(&path).ends_with("= two\n"));
     }
 }
