@@ -18,7 +18,7 @@ pub(crate) struct Targets(BTreeMap<String, Target>);
 struct Target {
     /// Rows by metric name and ID, which together form the item key.
     rows: BTreeMap<(String, String), Row>,
-    scrapes: usize,
+    scrape_count: usize,
     /// Set if the target's metrics are incomplete or ambiguous.
     skip_reason: Option<SkipReason>,
 }
@@ -26,7 +26,7 @@ struct Target {
 /// Reason why a target gets no discovery, with a hint.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct SkipReason {
-    pub(crate) text: String,
+    pub(crate) message: String,
     pub(crate) hint: &'static str,
 }
 
@@ -35,31 +35,31 @@ impl Targets {
         self.0.len()
     }
 
-    pub(crate) fn add_metric(&mut self, add_metric: &Metric) {
-        let target = self.0.entry(add_metric.target.clone()).or_default();
-        let part = MetricItem(add_metric);
-        if part.is_inactive() {
+    pub(crate) fn add_metric(&mut self, metric: &Metric) {
+        let target = self.0.entry(metric.target.clone()).or_default();
+        let metric_item = MetricItem(metric);
+        if metric_item.is_inactive() {
             return;
         }
-        if target.rows.insert((add_metric.name.clone(), part.id()), metric_row(add_metric)).is_some() {
+        if target.rows.insert((metric.name.clone(), metric_item.id()), metric_row(metric)).is_some() {
             target.skip_reason = Some(SkipReason {
-                text: format!("two values of {} have the id `{}`", add_metric.name, part.id()),
+                message: format!("two values of {} have the id `{}`", metric.name, metric_item.id()),
                 hint: "use one reading of each target at a time; tell similar parts apart by a label `id`",
             });
         }
     }
 
-    pub(crate) fn add_scrape(&mut self, add_scrape: &Scrape) {
-        self.add_metric(&MetricItem::scrape_metric(add_scrape));
-        let target = self.0.entry(add_scrape.target.clone()).or_default();
-        target.scrapes += 1;
-        if !add_scrape.complete {
-            let reason = add_scrape
+    pub(crate) fn add_scrape(&mut self, scrape: &Scrape) {
+        self.add_metric(&MetricItem::scrape_metric(scrape));
+        let target = self.0.entry(scrape.target.clone()).or_default();
+        target.scrape_count += 1;
+        if !scrape.complete {
+            let reason = scrape
                 .why
                 .clone()
-                .or_else(|| add_scrape.missed.first().map(|missed| format!("{}: {}", missed.id, missed.why)));
+                .or_else(|| scrape.missed.first().map(|missed| format!("{}: {}", missed.id, missed.why)));
             target.skip_reason = Some(SkipReason {
-                text: format!("{} gave a partial reading: {}", add_scrape.source, reason.unwrap_or_default()),
+                message: format!("{} gave a partial reading: {}", scrape.source, reason.unwrap_or_default()),
                 hint: "nothing is removed in Zabbix; the next complete reading updates it",
             });
         }
@@ -72,15 +72,15 @@ impl Targets {
         assume_complete: bool,
     ) -> impl Iterator<Item = (String, Result<String, SkipReason>)> {
         self.0.into_iter().map(move |(name, target)| {
-            let unconfirmed = (target.scrapes == 0 && !assume_complete).then(|| SkipReason {
-                text: "no `scrape` record confirms that its metrics are complete".to_owned(),
+            let unconfirmed_reason = (target.scrape_count == 0 && !assume_complete).then(|| SkipReason {
+                message: "no `scrape` record confirms that its metrics are complete".to_owned(),
                 hint: "use --no-scrape for metrics that never have one",
             });
-            let empty = (target.rows.len() == target.scrapes).then(|| SkipReason {
-                text: "it has no values".to_owned(),
+            let empty_reason = (target.rows.len() == target.scrape_count).then(|| SkipReason {
+                message: "it has no values".to_owned(),
                 hint: "an empty discovery would remove all its items",
             });
-            match target.skip_reason.or(unconfirmed).or(empty) {
+            match target.skip_reason.or(unconfirmed_reason).or(empty_reason) {
                 Some(reason) => (name, Err(reason)),
                 None => (name, Ok(rows_to_json(target.rows))),
             }
@@ -95,13 +95,13 @@ fn rows_to_json(rows: BTreeMap<(String, String), Row>) -> String {
 }
 
 fn metric_row(metric: &Metric) -> Row {
-    let part = MetricItem(metric);
+    let metric_item = MetricItem(metric);
     let mut row: Row = metric.labels.iter().map(|(label, text)| (lld_macro(label), text.clone())).collect();
     row.insert(lld_macro("metric"), metric.name.clone());
-    row.insert(lld_macro("id"), part.id());
+    row.insert(lld_macro("id"), metric_item.id());
     let name = row.entry(lld_macro("name")).or_default();
     if name.is_empty() {
-        *name = Some(part.id()).filter(|id| !id.is_empty()).unwrap_or_else(|| metric.target.clone());
+        *name = Some(metric_item.id()).filter(|id| !id.is_empty()).unwrap_or_else(|| metric.target.clone());
     }
     let metric_unit = metric.unit.as_deref().unwrap_or_default();
     let measure = display_name::quantity_name(&metric.name, metric_unit);
@@ -132,14 +132,14 @@ fn lld_macro(label: &str) -> String {
     format!("{{#{}}}", name.collect::<String>())
 }
 
-fn limit_macros(limit_macros: &Thresholds) -> impl Iterator<Item = (String, String)> {
+fn limit_macros(thresholds: &Thresholds) -> impl Iterator<Item = (String, String)> {
     let named_limits = [
-        ("lower_fatal", limit_macros.lower_fatal),
-        ("lower_critical", limit_macros.lower_critical),
-        ("lower_caution", limit_macros.lower_caution),
-        ("upper_caution", limit_macros.upper_caution),
-        ("upper_critical", limit_macros.upper_critical),
-        ("upper_fatal", limit_macros.upper_fatal),
+        ("lower_fatal", thresholds.lower_fatal),
+        ("lower_critical", thresholds.lower_critical),
+        ("lower_caution", thresholds.lower_caution),
+        ("upper_caution", thresholds.upper_caution),
+        ("upper_critical", thresholds.upper_critical),
+        ("upper_fatal", thresholds.upper_fatal),
     ];
     named_limits.into_iter().filter_map(|(name, limit)| Some((lld_macro(name), limit?.to_string())))
 }
@@ -197,9 +197,9 @@ mod tests {
     #[test]
     fn discovery_is_independent_of_order_and_values() {
         let (a, b) = (metric("a", Some(1.0), "enabled"), metric("b", Some(2.0), "enabled"));
-        let changed = Metric { value: Some(3.0), ..a.clone() };
+        let changed_metric = Metric { value: Some(3.0), ..a.clone() };
         let json = discovery(&[a, b.clone()], &[scrape(true)]).unwrap();
-        assert_eq!(json, discovery(&[b, changed], &[scrape(true)]).unwrap());
+        assert_eq!(json, discovery(&[b, changed_metric], &[scrape(true)]).unwrap());
         assert!(json.contains(r#""{#RACK_ROW}":"7""#), "{json}");
     }
 
@@ -225,14 +225,19 @@ mod tests {
     #[test]
     fn marks_counters_and_boolean_metrics() {
         let row_for = |name: &str, unit| metric_row(&Metric::new(name, Some(1.0), unit, []));
-        let received = row_for("interface_received_bytes", "bytes");
-        assert_eq!((&*received["{#COUNTER}"], &*received["{#UNIT}"]), ("interface_received_bytes", "Bps"));
+        let counter_row = row_for("interface_received_bytes", "bytes");
+        assert_eq!(
+            (&*counter_row["{#COUNTER}"], &*counter_row["{#UNIT}"]),
+            ("interface_received_bytes", "Bps")
+        );
         assert_eq!(row_for("link_up", "")["{#YES_NO}"], "link_up");
         let log = Metric::new("event_log_entries", Some(1.0), "", [("name", "Event log".to_owned())]);
         assert_eq!(metric_row(&log)["{#MEASURE}"], "entries");
-        let size = row_for("storage_size_bytes", "bytes");
+        let size_row = row_for("storage_size_bytes", "bytes");
         assert!(
-            !size.contains_key("{#COUNTER}") && !size.contains_key("{#YES_NO}") && size["{#UNIT}"] == "B"
+            !size_row.contains_key("{#COUNTER}")
+                && !size_row.contains_key("{#YES_NO}")
+                && size_row["{#UNIT}"] == "B"
         );
     }
 

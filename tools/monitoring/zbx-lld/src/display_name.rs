@@ -26,8 +26,8 @@ pub(crate) fn quantity_name(name: &str, unit: &str) -> String {
         "bits/s" => "bits_per_second",
         other => other,
     };
-    let short = name.strip_suffix(unit).and_then(|name| name.strip_suffix('_')).unwrap_or(name);
-    short.strip_prefix("interface_").unwrap_or(short).replace('_', " ")
+    let short_name = name.strip_suffix(unit).and_then(|name| name.strip_suffix('_')).unwrap_or(name);
+    short_name.strip_prefix("interface_").unwrap_or(short_name).replace('_', " ")
 }
 
 /// Returns the shortest suffixes of `ids`, in path segments, that are all distinct, minus the trailing
@@ -44,9 +44,13 @@ fn unique_suffixes(ids: &[String]) -> Vec<&str> {
         .map(last_segments)
         .find(are_distinct)
         .unwrap_or_else(|| ids.iter().map(String::as_str).collect());
-    while let Some(last) = suffixes[0].rfind('/').map(|index| &suffixes[0][index..]) {
-        let Some(shorter) = suffixes.iter().map(|suffix| suffix.strip_suffix(last)).collect() else { break };
-        suffixes = shorter;
+    while let Some(last_segment) = suffixes[0].rfind('/').map(|index| &suffixes[0][index..]) {
+        let Some(shorter_suffixes) =
+            suffixes.iter().map(|suffix| suffix.strip_suffix(last_segment)).collect()
+        else {
+            break;
+        };
+        suffixes = shorter_suffixes;
     }
     suffixes
 }

@@ -88,29 +88,32 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     }
     let (targets, passthrough) = read_input(args)?;
     let mut all_discovered = true;
-    let (count, mut printed) = (targets.len(), 0);
+    let (target_count, mut printed_count) = (targets.len(), 0);
     for (target, discovery) in targets.into_discoveries(args.no_scrape) {
         match discovery {
-            Ok(value) if args.raw && count == 1 => out.write(format!("{value}\n").as_bytes())?,
+            Ok(value) if args.raw && target_count == 1 => out.write(format!("{value}\n").as_bytes())?,
             Ok(_) if args.raw => {
                 return Err(Error::invalid(
                     "reading arguments",
-                    format!("--raw needs a single target; there are {count}"),
+                    format!("--raw needs a single target; there are {target_count}"),
                 ));
             }
             Ok(value) => out.emit(&ZabbixValue { host: target, key: args.key.clone(), value })?,
             Err(reason) => {
                 all_discovered = false;
-                cli::warn_with_hint(format!("no discovery of {target}: {}", reason.text), reason.hint);
+                cli::warn_with_hint(format!("no discovery of {target}: {}", reason.message), reason.hint);
                 continue;
             }
         }
-        printed += 1;
+        printed_count += 1;
     }
-    if count == 0 {
+    if target_count == 0 {
         return Err(Error::invalid(format!("reading {}", args.input), "no metrics"));
     }
-    cli::verbose(format!("{count} targets = {printed} discoveries + {} refused", count - printed));
+    cli::verbose(format!(
+        "{target_count} targets = {printed_count} discoveries + {} refused",
+        target_count - printed_count
+    ));
     passthrough.iter().try_for_each(|record| out.emit(record))?;
     Ok(Answer::from(all_discovered))
 }
