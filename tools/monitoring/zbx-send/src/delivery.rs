@@ -67,9 +67,9 @@ impl Delivery {
                 before_search()?;
                 self.find_unknown_items(values)?;
             }
-            let dropped = self.values_of_unknown_items(values);
-            if dropped.len() == counts.failed {
-                return Ok(dropped);
+            let dropped_values = self.values_of_unknown_items(values);
+            if dropped_values.len() == counts.failed {
+                return Ok(dropped_values);
             }
             // An item appeared or disappeared meanwhile, so the dropped values cannot be identified. Resend
             // all of them with the same timestamps.
@@ -89,9 +89,9 @@ impl Delivery {
 
     /// Probes which of the values' items Zabbix lacks, and updates `unknown_items`.
     fn find_unknown_items(&mut self, values: &[Value]) -> Result<()> {
-        let mut seen = BTreeSet::new();
+        let mut seen_items = BTreeSet::new();
         let items: Vec<_> =
-            values.iter().rev().filter(|value| seen.insert((&value.host, &value.key))).collect();
+            values.iter().rev().filter(|value| seen_items.insert((&value.host, &value.key))).collect();
         let mut probe = |subset: &[&Value]| {
             self.send_with_retries(&subset.iter().map(|value| Probe::for_value(value)).collect::<Vec<_>>())
         };
@@ -101,8 +101,9 @@ impl Delivery {
         for item in &items {
             self.unknown_items.remove(&(item.host.clone(), item.key.clone()));
         }
-        let unknown = indices.into_iter().map(|index| (items[index].host.clone(), items[index].key.clone()));
-        self.unknown_items.extend(unknown);
+        let unknown_keys =
+            indices.into_iter().map(|index| (items[index].host.clone(), items[index].key.clone()));
+        self.unknown_items.extend(unknown_keys);
         Ok(())
     }
 

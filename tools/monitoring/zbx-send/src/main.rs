@@ -163,19 +163,19 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 
 fn tls_config(args: &Args) -> cli::Result<Option<Tls>> {
     if let (Some(identity), Some(source)) = (&args.psk_identity, &args.psk) {
-        let digits = read_secret(source)?;
-        let key = digits.trim().as_bytes().chunks(2).map(|pair| {
+        let psk_hex = read_secret(source)?;
+        let psk_bytes = psk_hex.trim().as_bytes().chunks(2).map(|pair| {
             std::str::from_utf8(pair)
                 .ok()
                 .filter(|pair| pair.len() == 2)
                 .and_then(|pair| u8::from_str_radix(pair, 16).ok())
         });
-        let key: Option<Vec<u8>> = key.collect();
-        let key = key.filter(|key| key.len() >= 16).ok_or_else(|| {
+        let psk_bytes: Option<Vec<u8>> = psk_bytes.collect();
+        let psk_bytes = psk_bytes.filter(|psk_bytes| psk_bytes.len() >= 16).ok_or_else(|| {
             Error::invalid(format!("reading the secret {source}"), "not 32 or more hexadecimal digits")
                 .hint("openssl rand -hex 32")
         })?;
-        return Ok(Some(Tls::Psk { identity: identity.clone(), key }));
+        return Ok(Some(Tls::Psk { identity: identity.clone(), key: psk_bytes }));
     }
     if !args.tls {
         return Ok(None);

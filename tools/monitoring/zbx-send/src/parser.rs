@@ -51,8 +51,8 @@ fn invalid_field(field: &str, reason: impl Into<String>) -> RowError {
 /// Converts lines to values, using the `--key` and `--host` patterns for metrics.
 #[derive(Debug)]
 pub(crate) struct ValueParser {
-    key: KeyTemplate,
-    host: Template,
+    key_template: KeyTemplate,
+    host_template: Template,
     /// Running number of the value. It goes into the nanoseconds, to order values with the same timestamp.
     sequence: u32,
 }
@@ -63,19 +63,19 @@ const UNREADABLE_REASON: &str = "the machine has no value for it";
 
 impl ValueParser {
     pub(crate) fn new(key: &KeyTemplate, host: &Template) -> Self {
-        Self { key: key.clone(), host: host.clone(), sequence: 0 }
+        Self { key_template: key.clone(), host_template: host.clone(), sequence: 0 }
     }
 
-    pub(crate) fn parse_line(&mut self, parse_line: &[u8]) -> Result<ParsedLine, RowError> {
+    pub(crate) fn parse_line(&mut self, line: &[u8]) -> Result<ParsedLine, RowError> {
         let row: Row =
-            serde_json::from_slice(parse_line).map_err(|error| RowError::whole_row(error.to_string()))?;
+            serde_json::from_slice(line).map_err(|error| RowError::whole_row(error.to_string()))?;
         let invalid_line = |error: serde_json::Error| RowError::whole_row(error.to_string());
         match row.record.as_deref() {
             Some("metric") => {
-                self.convert_metric(&serde_json::from_slice::<Metric>(parse_line).map_err(invalid_line)?)
+                self.convert_metric(&serde_json::from_slice::<Metric>(line).map_err(invalid_line)?)
             }
             Some("scrape") => self.convert_metric(&MetricItem::scrape_metric(
-                &serde_json::from_slice::<Scrape>(parse_line).map_err(invalid_line)?,
+                &serde_json::from_slice::<Scrape>(line).map_err(invalid_line)?,
             )),
             None | Some("zabbix-value") => self.convert_value(row).map(ParsedLine::Value),
             Some("hardware-event") => Ok(ParsedLine::LogEntry),
@@ -83,22 +83,24 @@ impl ValueParser {
         }
     }
 
-    fn convert_metric(&mut self, convert_metric: &Metric) -> Result<ParsedLine, RowError> {
-        let part = MetricItem(convert_metric);
-        if part.is_inactive() {
+    fn convert_metric(&mut self, metric: &Metric) -> Result<ParsedLine, RowError> {
+        let metric_item = MetricItem(metric);
+        if metric_item.is_inactive() {
             return Ok(ParsedLine::Absent);
         }
-        let key =
-            self.key.render(|name| part.field(name)).map_err(|reason| invalid_field("labels", reason))?;
-        let (clock, ns) = self.timestamp(Some(&convert_metric.time), None, None)?;
-        let (value, state) = match convert_metric.value {
+        let key = self
+            .key_template
+            .render(|name| metric_item.field(name))
+            .map_err(|reason| invalid_field("labels", reason))?;
+        let (clock, ns) = self.timestamp(Some(&metric.time), None, None)?;
+        let (value, state) = match metric.value {
             // Exponent notation is shorter, and as exact, for very large and very small values.
             Some(value) if value != 0.0 && !(1e-6..1e15).contains(&value.abs()) => (format!("{value:e}"), 0),
             Some(value) => (value.to_string(), 0),
             None => (UNREADABLE_REASON.to_owned(), 1),
         };
         Ok(ParsedLine::Value(Value {
-            host: self.host.render(|name| part.field(name)),
+            host: self.host_template.render(|name| metric_item.field(name)),
             key,
             value,
             clock,
@@ -108,9 +110,9 @@ impl ValueParser {
     }
 
     fn convert_value(&mut self, row: Row) -> Result<Value, RowError> {
-        let missing = |field: &str| invalid_field(field, "it is missing");
-        let host = row.host.filter(|host| !host.is_empty()).ok_or_else(|| missing("host"))?;
-        let key = row.key.filter(|key| !key.is_empty()).ok_or_else(|| missing("key"))?;
+        let missing_field = |field: &str| invalid_field(field, "it is missing");
+        let host = row.host.filter(|host| !host.is_empty()).ok_or_else(|| missing_field("host"))?;
+        let key = row.key.filter(|key| !key.is_empty()).ok_or_else(|| missing_field("key"))?;
         let (clock, ns) = self.timestamp(row.time.as_deref(), row.clock.map(RawValue::get), row.ns)?;
         let state = match row.state.map(RawValue::get) {
             None | Some("0" | "null" | "\"0\"") => 0,
@@ -118,7 +120,7 @@ impl ValueParser {
             Some(_) => return Err(invalid_field("state", "0 or 1, if the item is not supported")),
         };
         let (value, state) = match row.value.map(RawValue::get) {
-            None => return Err(missing("value")),
+            None => return Err(missing_field("value")),
             Some("null") => (UNREADABLE_REASON.to_owned(), 1),
             Some(text) => (unquote(text), state),
         };
@@ -175,10 +177,10 @@ mod tests {
         }
     }
 
-    const METRIC: &str = r#"{"record":"metric","name":"fan_rpm","target":"cp1","value":V,"unit":"rpm","labels":{"id":"Fan 1, left"},"time":"2026-01-01T00:00:00.250Z","state":"S"}"#;
+    const METRIC_TEMPLATE: &str = r#"{"record":"metric","name":"fan_rpm","target":"cp1","value":V,"unit":"rpm","labels":{"id":"Fan 1, left"},"time":"2026-01-01T00:00:00.250Z","state":"S"}"#;
 
     fn metric(value: &str, state: &str) -> String {
-        METRIC.replace('V', value).replace('S', state)
+        METRIC_TEMPLATE.replace('V', value).replace('S', state)
     }
 
     #[test]

@@ -58,7 +58,7 @@ pub(crate) struct Shipper<'a> {
     batch_bytes: usize,
     linger: Linger,
     /// Batches of values for which Zabbix has no items.
-    dropped: Vec<Batch>,
+    dropped_batches: Vec<Batch>,
     /// Set once sending has failed. Further batches then go only to the spool.
     send_error: Option<Error>,
     support_checker: Option<SupportChecker>,
@@ -82,7 +82,7 @@ impl<'a> Shipper<'a> {
             batch: Vec::new(),
             batch_bytes: 0,
             linger: Linger::default(),
-            dropped: Vec::new(),
+            dropped_batches: Vec::new(),
             send_error: None,
             support_checker: args.url.as_ref().map(|url| SupportChecker::new(url, &args.access, stop)),
             log_entries: 0,
@@ -140,20 +140,20 @@ impl<'a> Shipper<'a> {
         Ok(())
     }
 
-    fn process_line(&mut self, process_line: &Line, context: &str) -> Result<()> {
-        if process_line.bytes.trim_ascii().is_empty() && !process_line.is_too_long() {
+    fn process_line(&mut self, line: &Line, context: &str) -> Result<()> {
+        if line.bytes.trim_ascii().is_empty() && !line.is_too_long() {
             return Ok(());
         }
         self.counts.lines_read += 1;
-        let parsed = if process_line.is_too_long() {
+        let parsed_line = if line.is_too_long() {
             Err(RowError::whole_row("longer than 16 MiB"))
         } else {
-            self.parser.parse_line(process_line.bytes)
+            self.parser.parse_line(line.bytes)
         };
-        match parsed {
+        match parsed_line {
             Ok(ParsedLine::Value(value)) => {
                 self.batch.push(value);
-                self.batch_bytes += process_line.bytes.len();
+                self.batch_bytes += line.bytes.len();
             }
             Ok(ParsedLine::Absent) => self.counts.absent += 1,
             Ok(ParsedLine::Other) => self.counts.other_records += 1,
@@ -164,17 +164,13 @@ impl<'a> Shipper<'a> {
             Err(invalid) => {
                 self.counts.rejected += 1;
                 if let Some(rejects) = &mut self.rejects {
-                    return rejects.write(&invalid.into_reject(
-                        process_line.number,
-                        process_line.bytes,
-                        process_line.length_bytes,
-                    ));
+                    return rejects.write(&invalid.into_reject(line.number, line.bytes, line.length_bytes));
                 }
                 // Send the values before the invalid line, then fail.
                 self.flush()?;
                 let field = invalid.field.as_ref().map(|field| format!(": {field}")).unwrap_or_default();
                 return Err(Error::invalid(
-                    format!("{context} line {}{field}", process_line.number),
+                    format!("{context} line {}{field}", line.number),
                     invalid.message,
                 )
                 .hint("--reject FILE keeps such lines and continues"));
@@ -202,9 +198,9 @@ impl<'a> Shipper<'a> {
     }
 
     fn send(&mut self, batch: Batch) -> Result<()> {
-        let count = batch.values.len() as u64;
+        let value_count = batch.values.len() as u64;
         if self.send_error.is_some() {
-            self.counts.spooled += count;
+            self.counts.spooled += value_count;
             return Ok(());
         }
         // Probing resets the "not supported" state of items, so query that state first.
@@ -219,12 +215,12 @@ impl<'a> Shipper<'a> {
         match self.delivery.send_values(&batch.values, before_search) {
             Ok(dropped) => self.complete_batch(batch, dropped),
             Err(error) if batch.file.is_some() => {
-                self.counts.spooled += count;
+                self.counts.spooled += value_count;
                 self.send_error = Some(error);
                 Ok(())
             }
             Err(error) => {
-                self.counts.unsent += count;
+                self.counts.unsent += value_count;
                 Err(if error.hint_text().is_some() || self.stop.is_requested() {
                     error
                 } else {
@@ -246,7 +242,7 @@ impl<'a> Shipper<'a> {
         if let Some(file) = &batch.file {
             spool::replace(file, &dropped)?;
         }
-        self.dropped.push(Batch { values: dropped, file: batch.file });
+        self.dropped_batches.push(Batch { values: dropped, file: batch.file });
         Ok(())
     }
 
@@ -279,12 +275,12 @@ impl<'a> Shipper<'a> {
 
     /// Prints a record for each item that Zabbix does not have. Returns true if there are none.
     pub(crate) fn report_unknown_items(&mut self, out: &mut Out) -> Result<bool> {
-        let dropped = std::mem::take(&mut self.dropped);
-        let mut items: BTreeMap<(&str, &str), u64> = BTreeMap::new();
-        for value in dropped.iter().flat_map(|batch| &batch.values) {
-            *items.entry((&value.host, &value.key)).or_default() += 1;
+        let dropped_batches = std::mem::take(&mut self.dropped_batches);
+        let mut value_counts_by_item: BTreeMap<(&str, &str), u64> = BTreeMap::new();
+        for value in dropped_batches.iter().flat_map(|batch| &batch.values) {
+            *value_counts_by_item.entry((&value.host, &value.key)).or_default() += 1;
         }
-        for (&(host, key), &values) in &items {
+        for (&(host, key), &values) in &value_counts_by_item {
             self.counts.without_item += values;
             out.emit(&ZabbixItem {
                 host: host.to_owned(),
@@ -294,7 +290,7 @@ impl<'a> Shipper<'a> {
                 values: Some(values),
             })?;
         }
-        if !items.is_empty() {
+        if !value_counts_by_item.is_empty() {
             cli::warn_with_hint(
                 format!("Zabbix has no items for {} values", self.counts.without_item),
                 "Zabbix accepts values about a minute after discovery: use --discovery-timeout 2m",
@@ -303,21 +299,21 @@ impl<'a> Shipper<'a> {
         // Dropped values leave the spool only after the wait for their items, and once the report is
         // delivered.
         if out.wait_until_consumed()? && self.has_awaited_items {
-            dropped.iter().filter_map(|batch| batch.file.as_deref()).try_for_each(spool::remove)?;
+            dropped_batches.iter().filter_map(|batch| batch.file.as_deref()).try_for_each(spool::remove)?;
         }
-        Ok(items.is_empty())
+        Ok(value_counts_by_item.is_empty())
     }
 
     fn await_items(&mut self) {
         let deadline = Instant::now() + *self.args.discovery_timeout;
         let mut attempts = 0;
-        while !self.dropped.is_empty() && self.send_error.is_none() {
+        while !self.dropped_batches.is_empty() && self.send_error.is_none() {
             attempts += 1;
             let delay = process::backoff_delay(AWAIT_ITEMS_BACKOFF.0, AWAIT_ITEMS_BACKOFF.1, attempts);
             if Instant::now() + delay > deadline || self.stop.sleep(delay) {
                 break;
             }
-            for batch in std::mem::take(&mut self.dropped) {
+            for batch in std::mem::take(&mut self.dropped_batches) {
                 if self.send_error.is_some() && batch.file.is_none() {
                     self.counts.unsent += batch.values.len() as u64;
                 } else if let Err(error) = self.send(batch) {

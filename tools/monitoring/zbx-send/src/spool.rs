@@ -21,8 +21,8 @@ pub(crate) struct Spool {
 
 impl Spool {
     pub(crate) fn open(dir: &Path) -> Result<Self> {
-        let created = fs::DirBuilder::new().recursive(true).mode(0o700).create(dir);
-        created.context(format!("making {}", dir.display()))?;
+        let create_result = fs::DirBuilder::new().recursive(true).mode(0o700).create(dir);
+        create_result.context(format!("making {}", dir.display()))?;
         Ok(Self { dir: dir.to_owned(), sequence: 0 })
     }
 
@@ -58,12 +58,12 @@ impl Spool {
 /// Atomically writes `values` as the content of a spool file.
 pub(crate) fn replace(path: &Path, values: &[Value]) -> Result<()> {
     let context = format!("writing {}", path.display());
-    let mut text = Vec::new();
+    let mut ndjson_bytes = Vec::new();
     for value in values {
-        serde_json::to_writer(&mut text, value).invalid(&context)?;
-        text.push(b'\n');
+        serde_json::to_writer(&mut ndjson_bytes, value).invalid(&context)?;
+        ndjson_bytes.push(b'\n');
     }
-    files::replace(path, &text, &Attributes::mode(0o600)).context(context)
+    files::replace(path, &ndjson_bytes, &Attributes::mode(0o600)).context(context)
 }
 
 /// Reads a batch. Returns `None` if another run has sent and removed it meanwhile.
@@ -72,8 +72,8 @@ pub(crate) fn load(path: &Path) -> Result<Option<Vec<Value>>> {
     if !path.exists() {
         return Ok(None);
     }
-    let text = files::read(path, MAX_FILE_BYTES).context(&context)?;
-    let lines = text.split(|byte| *byte == b'\n').filter(|line| !line.is_empty());
+    let ndjson_bytes = files::read(path, MAX_FILE_BYTES).context(&context)?;
+    let lines = ndjson_bytes.split(|byte| *byte == b'\n').filter(|line| !line.is_empty());
     lines.map(|line| serde_json::from_slice(line).invalid(&context)).collect::<Result<_>>().map(Some)
 }
 
@@ -92,8 +92,8 @@ mod tests {
         let batches: Vec<_> = (0..12).map(|clock| vec![Value { clock, ..Value::default() }]).collect();
         batches.iter().for_each(|batch| drop(spool.save(batch).unwrap()));
         let (_lock, files) = spool.lock_pending().unwrap().unwrap();
-        let loaded: Vec<_> = files.iter().map(|path| load(path).unwrap().unwrap()).collect();
-        assert_eq!(loaded, batches);
+        let loaded_batches: Vec<_> = files.iter().map(|path| load(path).unwrap().unwrap()).collect();
+        assert_eq!(loaded_batches, batches);
         assert!(spool.lock_pending().unwrap().is_none(), "one run at a time sends them");
     }
 }

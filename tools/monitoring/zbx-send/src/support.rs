@@ -46,32 +46,38 @@ struct Host {
 }
 
 /// Deserializes the result of an API method.
-fn parse_result<T: DeserializeOwned>(method: &str, result: Json, doing: &str) -> Result<Vec<T>> {
+fn parse_result<T: DeserializeOwned>(method: &str, result: Json, context: &str) -> Result<Vec<T>> {
     serde_json::from_value(result)
-        .map_err(|error| Error::unavailable(doing, format!("unexpected response to {method}: {error}")))
+        .map_err(|error| Error::unavailable(context, format!("unexpected response to {method}: {error}")))
 }
 
 /// Tracks the items that were sent values, and finds those that became unsupported.
 #[derive(Debug)]
 pub(crate) struct SupportChecker {
     url: String,
-    access: ConnectionArgs,
+    connection_args: ConnectionArgs,
     stop: Arc<StopSignal>,
     /// Newest timestamp that was sent, by host and item key.
-    sent: BTreeMap<String, BTreeMap<String, i64>>,
-    unsupported: BTreeMap<(String, String), ZabbixItem>,
+    sent_clocks: BTreeMap<String, BTreeMap<String, i64>>,
+    unsupported_items: BTreeMap<(String, String), ZabbixItem>,
 }
 
 impl SupportChecker {
     pub(crate) fn new(url: &Url, access: &ConnectionArgs, stop: &Arc<StopSignal>) -> Self {
-        let (sent, unsupported) = (BTreeMap::new(), BTreeMap::new());
-        Self { url: url.to_string(), access: access.clone(), stop: Arc::clone(stop), sent, unsupported }
+        let (sent_clocks, unsupported_items) = (BTreeMap::new(), BTreeMap::new());
+        Self {
+            url: url.to_string(),
+            connection_args: access.clone(),
+            stop: Arc::clone(stop),
+            sent_clocks,
+            unsupported_items,
+        }
     }
 
     pub(crate) fn record_sent(&mut self, values: &[Value]) {
         // Skip values that zbx-send itself marked as not supported.
         for value in values.iter().filter(|value| value.state == 0) {
-            let items = self.sent.entry(value.host.clone()).or_default();
+            let items = self.sent_clocks.entry(value.host.clone()).or_default();
             let clock = items.entry(value.key.clone()).or_default();
             *clock = value.clock.max(*clock);
         }
@@ -80,19 +86,24 @@ impl SupportChecker {
     /// Queries the frontend about the items sent since the last call. Returns all unsupported items found so
     /// far.
     pub(crate) fn check(&mut self) -> Result<impl Iterator<Item = &ZabbixItem>> {
-        if !self.sent.is_empty() {
+        if !self.sent_clocks.is_empty() {
             let items = self.poll_unsupported()?;
-            self.unsupported
+            self.unsupported_items
                 .extend(items.into_iter().map(|item| ((item.host.clone(), item.key.clone()), item)));
-            self.sent.clear();
+            self.sent_clocks.clear();
         }
-        Ok(self.unsupported.values())
+        Ok(self.unsupported_items.values())
     }
 
     fn poll_unsupported(&self) -> Result<Vec<ZabbixItem>> {
         let context = format!("asking {}", self.url);
-        let api = zabbix_options::connect(&self.url, &self.access, Instant::now() + API_TIMEOUT, &self.stop)?;
-        let names: Vec<_> = self.sent.keys().collect();
+        let api = zabbix_options::connect(
+            &self.url,
+            &self.connection_args,
+            Instant::now() + API_TIMEOUT,
+            &self.stop,
+        )?;
+        let names: Vec<_> = self.sent_clocks.keys().collect();
         let hosts = api.query("host.get", &json!({"output": ["hostid"], "filter": {"host": names}}));
         let hosts: Vec<Host> = parse_result("host.get", hosts.context(&context)?, &context)?;
         let ids: Vec<_> = hosts.iter().map(|host| &host.hostid).collect();
@@ -104,9 +115,9 @@ impl SupportChecker {
         loop {
             polls += 1;
             let items = api.query("item.get", &params).context(&context)?;
-            let (unsupported, all_arrived) = self.classify(parse_result("item.get", items, &context)?);
+            let (unsupported_items, all_arrived) = self.classify(parse_result("item.get", items, &context)?);
             if all_arrived || polls == MAX_POLLS || self.stop.sleep(POLL_INTERVAL) {
-                return Ok(unsupported);
+                return Ok(unsupported_items);
             }
         }
     }
@@ -114,14 +125,14 @@ impl SupportChecker {
     /// Returns the unsupported items among those that were sent values, and whether all the others have
     /// stored their values.
     fn classify(&self, items: Vec<Item>) -> (Vec<ZabbixItem>, bool) {
-        let (mut unsupported, mut all_arrived) = (Vec::new(), true);
+        let (mut unsupported_items, mut all_arrived) = (Vec::new(), true);
         for item in items {
             let Some(ItemHost { host }) = item.hosts.into_iter().next() else { continue };
-            let Some(clock) = self.sent.get(&host).and_then(|items| items.get(&item.key)) else {
+            let Some(clock) = self.sent_clocks.get(&host).and_then(|items| items.get(&item.key)) else {
                 continue;
             };
             if item.state == "1" {
-                unsupported.push(ZabbixItem {
+                unsupported_items.push(ZabbixItem {
                     host,
                     key: item.key,
                     error: "not_supported".to_owned(),
@@ -132,7 +143,7 @@ impl SupportChecker {
                 all_arrived &= item.lastclock.parse().is_ok_and(|last: i64| last >= *clock);
             }
         }
-        (unsupported, all_arrived)
+        (unsupported_items, all_arrived)
     }
 }
 
