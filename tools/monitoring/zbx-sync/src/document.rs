@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use zabbix::Template;
 
 use crate::SyncOptions;
-use crate::host::{Host, INTERFACES, OWNER_TAG, Section};
+use crate::host::{Host, INTERFACE_TYPES, OWNER_TAG, Section};
 
 /// Type of a Zabbix host interface.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -34,7 +34,7 @@ pub(crate) fn desired_host(record: &HostEntry, options: &SyncOptions) -> Result<
     }
     host.add_tag(OWNER_TAG, &record.cluster);
     for tag in &options.tags {
-        for value in expand_pattern(&tag.text, record) {
+        for value in expand_pattern(&tag.value_template, record) {
             host.add_tag(&tag.name, &value);
         }
     }
@@ -42,12 +42,14 @@ pub(crate) fn desired_host(record: &HostEntry, options: &SyncOptions) -> Result<
         let entry = match (&user_macro.secret, options.renew_secrets) {
             (Some(_), true) => json!({"secret": true, "renew": true}),
             (Some(_), false) => json!({"secret": true}),
-            (None, _) => json!({"value": user_macro.text.render(|name| placeholder_value(record, name))}),
+            (None, _) => {
+                json!({"value": user_macro.value_template.render(|name| placeholder_value(record, name))})
+            }
         };
         host.insert(Section::Macros, &user_macro.name, &entry);
     }
     for &interface in &options.interfaces {
-        let (kind, _, port) = INTERFACES[interface as usize];
+        let (kind, _, port) = INTERFACE_TYPES[interface as usize];
         if let Some(address) = interface_address(interface, record) {
             host.add_interface(kind, true, &json!({"address": address, "port": port}));
         }
@@ -61,7 +63,7 @@ pub(crate) fn find_unknown_placeholder<'a>(
     options: &'a SyncOptions,
     records: &[HostEntry],
 ) -> Option<&'a str> {
-    let patterns = options.tags.iter().chain(&options.macros).map(|assignment| &assignment.text);
+    let patterns = options.tags.iter().chain(&options.macros).map(|assignment| &assignment.value_template);
     let mut names = options.groups.iter().chain(patterns).flat_map(Template::fields);
     names.find(|name| records.iter().all(|record| placeholder_value(record, name).is_empty()))
 }

@@ -12,7 +12,7 @@ pub(crate) const MANAGED_MACRO: &str = "{$BAREPLANE_MANAGED}";
 pub(crate) const UNLINKED_MACRO: &str = "{$BAREPLANE_UNLINKED}";
 
 /// The name, Zabbix's type and the usual port of the interfaces that zbx-sync creates.
-pub(crate) const INTERFACES: [(&str, &str, &str); 3] =
+pub(crate) const INTERFACE_TYPES: [(&str, &str, &str); 3] =
     [("agent", "1", "10050"), ("snmp", "2", "161"), ("ipmi", "3", "623")];
 
 pub(crate) type Fields = Map<String, Value>;
@@ -67,16 +67,16 @@ pub(crate) struct Host {
 impl Host {
     /// Reads an object of a plan or journal. Sections may be maps, or lists as earlier releases wrote them.
     pub(crate) fn from_value(object: &Value) -> Self {
-        let mut host = Self { settings: fields(&object["settings"]), ..Self::default() };
+        let mut host = Self { settings: object_fields(&object["settings"]), ..Self::default() };
         for section in Section::ALL {
             let entries = &object[section.name()];
             for (name, entry) in entries.as_object().into_iter().flatten() {
                 host.insert(section, name, entry);
             }
             for entry in entries.as_array().into_iter().flatten() {
-                let text = |field: &str| entry[field].as_str().unwrap_or_default();
+                let text_field = |field: &str| entry[field].as_str().unwrap_or_default();
                 match section {
-                    Section::Tags => host.add_tag(text("tag"), text("value")),
+                    Section::Tags => host.add_tag(text_field("tag"), text_field("value")),
                     Section::Interfaces => {
                         let kind = entry["type"].as_str().unwrap_or("jmx");
                         let is_default = host.get(section, kind).is_none();
@@ -114,7 +114,7 @@ impl Host {
     }
 
     pub(crate) fn insert(&mut self, section: Section, name: &str, entry: &Value) {
-        self.entries.insert((section, name.to_owned()), fields(entry));
+        self.entries.insert((section, name.to_owned()), object_fields(entry));
     }
 
     pub(crate) fn add_tag(&mut self, tag: &str, value: &str) {
@@ -134,13 +134,13 @@ impl Host {
 
     /// Returns the values of the owner tag. An empty one hands a host over to any cluster.
     pub(crate) fn clusters(&self) -> BTreeSet<&str> {
-        let tags = self.section(Section::Tags).filter(|(_, tag)| text(tag, "tag") == OWNER_TAG);
-        tags.map(|(_, tag)| text(tag, "value")).collect()
+        let tags = self.section(Section::Tags).filter(|(_, tag)| field_text(tag, "tag") == OWNER_TAG);
+        tags.map(|(_, tag)| field_text(tag, "value")).collect()
     }
 
     /// Whether the tag and the macros were copied from a host of another name, as the frontend's Clone does.
     pub(crate) fn is_clone(&self, name: &str) -> bool {
-        self.macro_value(MANAGED_MACRO).is_some_and(|hashes| !hashes.contains(&hash("host", name)))
+        self.macro_value(MANAGED_MACRO).is_some_and(|hashes| !hashes.contains(&short_hash("host", name)))
     }
 
     pub(crate) fn unlinked_templates(&self) -> BTreeSet<&str> {
@@ -148,21 +148,21 @@ impl Host {
     }
 
     fn macro_value(&self, name: &str) -> Option<&str> {
-        self.get(Section::Macros, name).map(|entry| text(entry, "value"))
+        self.get(Section::Macros, name).map(|entry| field_text(entry, "value"))
     }
 
     /// Returns whether zbx-sync manages an entry. A host without `MANAGED_MACRO` is either from an earlier
     /// release, which managed all entries, or is being handed over.
     fn is_managed(&self, section: Section, name: &str) -> bool {
         if is_bookkeeping(section, name)
-            || section == Section::Interfaces && INTERFACES.iter().all(|(kind, ..)| *kind != name)
+            || section == Section::Interfaces && INTERFACE_TYPES.iter().all(|(kind, ..)| *kind != name)
         {
             return false;
         }
         let is_owner_tag = section == Section::Tags && name.starts_with(&format!("{OWNER_TAG}="));
         is_owner_tag
             || match self.macro_value(MANAGED_MACRO) {
-                Some(hashes) => hashes.contains(&hash(section.name(), name)),
+                Some(hashes) => hashes.contains(&short_hash(section.name(), name)),
                 None => self.get(Section::Tags, &format!("{OWNER_TAG}=")).is_none(),
             }
     }
@@ -185,27 +185,28 @@ impl Host {
     }
 
     /// Returns this host, named `name`, with its managed entries replaced by those of `desired`.
-    pub(crate) fn merged(&self, name: &str, desired: &Self) -> Self {
-        let mut merged = Self { settings: self.settings.clone(), ..Self::default() };
-        merged.keep_manual_entries(self);
-        let mut hashes = vec![hash("host", name)];
+    pub(crate) fn merged_with(&self, name: &str, desired: &Self) -> Self {
+        let mut merged_host = Self { settings: self.settings.clone(), ..Self::default() };
+        merged_host.keep_manual_entries(self);
+        let mut hashes = vec![short_hash("host", name)];
         for (key @ (section, name), entry) in &desired.entries {
-            let live = self.entries.get(key);
-            let mut fields = live.cloned().unwrap_or_default();
-            let is_up_to_date = live.is_some_and(|live| section.managed_fields_match(live, entry));
+            let live_entry = self.entries.get(key);
+            let mut fields = live_entry.cloned().unwrap_or_default();
+            let is_up_to_date =
+                live_entry.is_some_and(|live_entry| section.managed_fields_match(live_entry, entry));
             if !is_up_to_date {
                 fields.retain(|field, _| !section.managed_fields().contains(&field.as_str()));
             }
             fields.extend(entry.clone());
-            merged.entries.insert(key.clone(), fields);
+            merged_host.entries.insert(key.clone(), fields);
             // An entry that the administrator added first stays unmanaged.
             if !is_up_to_date || self.is_managed(*section, name) {
-                hashes.push(hash(section.name(), name));
+                hashes.push(short_hash(section.name(), name));
             }
         }
-        merged.insert(Section::Macros, MANAGED_MACRO, &json!({"value": hashes.join(" ")}));
-        merged.record_unlinked_templates(self);
-        merged
+        merged_host.insert(Section::Macros, MANAGED_MACRO, &json!({"value": hashes.join(" ")}));
+        merged_host.record_unlinked_templates(self);
+        merged_host
     }
 
     /// Adds the entries that were set by hand on `live`, unless this host has them.
@@ -254,16 +255,16 @@ fn is_bookkeeping(section: Section, name: &str) -> bool {
     section == Section::Macros && [MANAGED_MACRO, UNLINKED_MACRO].contains(&name)
 }
 
-fn hash(kind: &str, name: &str) -> String {
+fn short_hash(kind: &str, name: &str) -> String {
     format!("{:.8}", files::sha256_hex(format!("{kind} {name}").as_bytes()))
 }
 
-fn fields(value: &Value) -> Fields {
+fn object_fields(value: &Value) -> Fields {
     value.as_object().cloned().unwrap_or_default()
 }
 
 /// Returns a text field; empty if it is missing.
-pub(crate) fn text<'a>(entry: &'a Fields, field: &str) -> &'a str {
+pub(crate) fn field_text<'a>(entry: &'a Fields, field: &str) -> &'a str {
     entry.get(field).and_then(Value::as_str).unwrap_or_default()
 }
 
@@ -277,25 +278,28 @@ mod tests {
 
     #[test]
     fn merge_removes_omitted_entries_and_keeps_manual_ones() {
-        let mut live = Host::default().merged("w1", &in_groups("prod", &["a", "b"]));
-        live.insert(Section::Groups, "manual", &Value::Null);
-        assert!(live.satisfies(&in_groups("prod", &["a", "b"])));
-        assert!(!live.satisfies(&in_groups("prod", &["a"])));
-        let with_manual_listed = live.merged("w1", &in_groups("prod", &["a", "manual"]));
+        let mut live_host = Host::default().merged_with("w1", &in_groups("prod", &["a", "b"]));
+        live_host.insert(Section::Groups, "manual", &Value::Null);
+        assert!(live_host.satisfies(&in_groups("prod", &["a", "b"])));
+        assert!(!live_host.satisfies(&in_groups("prod", &["a"])));
+        let with_manual_listed = live_host.merged_with("w1", &in_groups("prod", &["a", "manual"]));
         assert_eq!(
-            with_manual_listed.merged("w1", &in_groups("prod", &["c"])).names(Section::Groups),
+            with_manual_listed.merged_with("w1", &in_groups("prod", &["c"])).names(Section::Groups),
             ["c", "manual"]
         );
     }
 
     #[test]
     fn legacy_host_is_fully_managed_and_handed_over_host_keeps_its_entries() {
-        let desired = in_groups("prod", &["a"]);
-        assert!(desired.satisfies(&desired));
-        assert_eq!(in_groups("prod", &["old"]).merged("w1", &desired).names(Section::Groups), ["a"]);
-        let handed_over = in_groups("", &["old"]).merged("w1", &desired);
-        assert_eq!(handed_over.names(Section::Groups), ["a", "old"]);
-        assert_eq!(handed_over.clusters(), ["prod"].into());
+        let desired_host = in_groups("prod", &["a"]);
+        assert!(desired_host.satisfies(&desired_host));
+        assert_eq!(
+            in_groups("prod", &["old"]).merged_with("w1", &desired_host).names(Section::Groups),
+            ["a"]
+        );
+        let handed_over_host = in_groups("", &["old"]).merged_with("w1", &desired_host);
+        assert_eq!(handed_over_host.names(Section::Groups), ["a", "old"]);
+        assert_eq!(handed_over_host.clusters(), ["prod"].into());
     }
 
     #[test]

@@ -128,7 +128,7 @@ struct SyncOptions {
 #[derive(Clone, Debug)]
 struct Assignment {
     name: String,
-    text: Template,
+    value_template: Template,
     secret: Option<SecretRef>,
 }
 
@@ -138,7 +138,7 @@ impl FromStr for Assignment {
     fn from_str(text: &str) -> Result<Self, String> {
         let (name, text) =
             text.split_once('=').filter(|(name, _)| !name.is_empty()).ok_or("use NAME=TEXT")?;
-        Ok(Self { name: name.to_owned(), text: text.parse()?, secret: text.parse().ok() })
+        Ok(Self { name: name.to_owned(), value_template: text.parse()?, secret: text.parse().ok() })
     }
 }
 
@@ -177,11 +177,11 @@ fn open_store(options: &SyncOptions, cycle: &cli::RunContext, is_undoing: bool) 
     let mut secrets = BTreeMap::new();
     for user_macro in &options.macros {
         let Some(source) = &user_macro.secret else { continue };
-        let text = read_secret(source)?;
-        if text.is_empty() {
+        let secret_text = read_secret(source)?;
+        if secret_text.is_empty() {
             return Err(Error::invalid(format!("reading the secret {source}"), "it is empty"));
         }
-        secrets.insert(user_macro.name.clone(), text);
+        secrets.insert(user_macro.name.clone(), secret_text);
     }
     let server =
         Server { api: zabbix_options::connect(&url, &options.access, cycle.deadline, &cycle.stop)?, url };

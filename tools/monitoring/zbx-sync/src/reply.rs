@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::host::{Fields, Host, INTERFACES, Section};
+use crate::host::{Fields, Host, INTERFACE_TYPES, Section};
 
 /// Placeholder for a password in plans and journals.
 pub(crate) const REDACTED: &str = "(secret)";
 
 /// The writable properties of a host in 6.0 to 7.4, with their defaults.
-const SETTINGS: [(&str, &str); 15] = [
+const DEFAULT_SETTINGS: [(&str, &str); 15] = [
     ("description", ""),
     ("status", "0"),
     ("monitored_by", "0"),
@@ -121,7 +121,7 @@ impl HostReply {
         }
         self.interfaces.sort_by_key(|interface| interface.interfaceid.parse::<u64>().ok());
         for interface in self.interfaces {
-            let kind = INTERFACES
+            let kind = INTERFACE_TYPES
                 .iter()
                 .find(|(_, kind, _)| interface.kind == *kind)
                 .map_or("jmx", |(name, ..)| name);
@@ -133,9 +133,9 @@ impl HostReply {
 
     fn settings(&self, host: &str) -> Fields {
         let mut settings = Fields::new();
-        for (name, default) in SETTINGS.into_iter().chain([("name", host)]) {
+        for (name, default) in DEFAULT_SETTINGS.into_iter().chain([("name", host)]) {
             if let Some(value) = self.properties.get(name).filter(|value| *value != default) {
-                settings.insert(name.to_owned(), redacted(name, value));
+                settings.insert(name.to_owned(), redact_password(name, value));
             }
         }
         // Items fill an automatic inventory, so its content is not a manual edit.
@@ -178,7 +178,8 @@ impl Interface {
         }
         let details = self.details.as_object().into_iter().flatten();
         let details = details.filter(|(name, value)| *name != "max_repetitions" || *value != "10");
-        let details: Fields = details.map(|(name, value)| (name.clone(), redacted(name, value))).collect();
+        let details: Fields =
+            details.map(|(name, value)| (name.clone(), redact_password(name, value))).collect();
         if !details.is_empty() && default_snmp_details().as_object() != Some(&details) {
             entry["details"] = details.into();
         }
@@ -192,7 +193,7 @@ pub(crate) fn default_snmp_details() -> Value {
 }
 
 /// Hides a password, unless it is a reference to a macro.
-fn redacted(field: &str, value: &Value) -> Value {
+fn redact_password(field: &str, value: &Value) -> Value {
     let is_password = ["community", "authpassphrase", "privpassphrase", "ipmi_password"].contains(&field);
     let is_literal = |text: &str| !(text.is_empty() || text.starts_with("{$") && text.ends_with('}'));
     if is_password && value.as_str().is_some_and(is_literal) { REDACTED.into() } else { value.clone() }

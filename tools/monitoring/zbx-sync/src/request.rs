@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use crate::host::{Fields, Host, INTERFACES, Section, text};
+use crate::host::{Fields, Host, INTERFACE_TYPES, Section, field_text};
 use crate::reply::{LiveHost, REDACTED, default_snmp_details};
 
 /// The bit of `tls_connect` and `tls_accept` for a pre-shared key.
@@ -12,8 +12,8 @@ const TLS_PSK: u8 = 2;
 
 /// Builder for the request that creates or updates one host.
 pub(crate) struct Request<'a> {
-    pub(crate) host: &'a Host,
-    pub(crate) live: Option<&'a LiveHost>,
+    pub(crate) desired_host: &'a Host,
+    pub(crate) live_host: Option<&'a LiveHost>,
     /// The texts of secret macros.
     pub(crate) secrets: &'a BTreeMap<String, String>,
     /// Secrets that the host had, and that neither Zabbix nor the journal reveals.
@@ -23,16 +23,16 @@ pub(crate) struct Request<'a> {
 impl Request<'_> {
     /// Returns whether a section has changed and must be sent. Zabbix keeps omitted sections.
     pub(crate) fn has_changed(&self, section: Section) -> bool {
-        self.live.is_none_or(|live| !live.host.section(section).eq(self.host.section(section)))
+        self.live_host.is_none_or(|live| !live.host.section(section).eq(self.desired_host.section(section)))
     }
 
     /// Returns all parameters but groups and templates, which need their IDs.
     pub(crate) fn parameters(&mut self, name: &str) -> Value {
-        let mut parameters = match self.live {
+        let mut parameters = match self.live_host {
             Some(live) => json!({"hostid": live.id}),
             None => self.new_host(name),
         };
-        let host = self.host;
+        let host = self.desired_host;
         if self.has_changed(Section::Tags) {
             parameters["tags"] = host.section(Section::Tags).map(|(_, tag)| tag.clone()).collect();
         }
@@ -48,9 +48,10 @@ impl Request<'_> {
     }
 
     fn new_host(&mut self, name: &str) -> Value {
-        let mut settings = self.host.settings.clone();
+        let mut settings = self.desired_host.settings.clone();
         self.drop_redacted(&mut settings);
-        let uses_psk = |field: &str| text(&settings, field).parse().is_ok_and(|bits: u8| bits & TLS_PSK != 0);
+        let uses_psk =
+            |field: &str| field_text(&settings, field).parse().is_ok_and(|bits: u8| bits & TLS_PSK != 0);
         if uses_psk("tls_connect") || uses_psk("tls_accept") {
             // Enabled without its key, the host would accept unencrypted connections.
             settings.retain(|field, _| !field.starts_with("tls_"));
@@ -61,20 +62,22 @@ impl Request<'_> {
         settings.into()
     }
 
-    fn id(&self, section: Section, name: &str) -> Option<&str> {
-        self.live?.entry_ids.get(&(section, name.to_owned())).map(String::as_str)
+    fn entry_id(&self, section: Section, name: &str) -> Option<&str> {
+        self.live_host?.entry_ids.get(&(section, name.to_owned())).map(String::as_str)
     }
 
     /// Builds a macro's parameters, or `None` if its secret is lost. An existing secret keeps its text unless
     /// the entry has `renew`.
     fn user_macro(&mut self, name: &str, entry: &Fields) -> Option<Value> {
-        let mut params = json!({"macro": name, "description": text(entry, "description")});
-        if let Some(id) = self.id(Section::Macros, name) {
+        let mut params = json!({"macro": name, "description": field_text(entry, "description")});
+        if let Some(id) = self.entry_id(Section::Macros, name) {
             params["hostmacroid"] = id.into();
         }
         let (kind, value) = if entry.contains_key("secret") {
-            let live = self.live.and_then(|live| live.host.get(Section::Macros, name));
-            if live.is_some_and(|live| live.contains_key("secret")) && !entry.contains_key("renew") {
+            let live_macro = self.live_host.and_then(|live_macro| live_macro.host.get(Section::Macros, name));
+            if live_macro.is_some_and(|live_macro| live_macro.contains_key("secret"))
+                && !entry.contains_key("renew")
+            {
                 params["type"] = "1".into();
                 return Some(params);
             }
@@ -84,9 +87,9 @@ impl Request<'_> {
             };
             ("1", secret.as_str())
         } else if entry.contains_key("vault") {
-            ("2", text(entry, "vault"))
+            ("2", field_text(entry, "vault"))
         } else {
-            ("0", text(entry, "value"))
+            ("0", field_text(entry, "value"))
         };
         params["type"] = kind.into();
         params["value"] = value.into();
@@ -97,18 +100,19 @@ impl Request<'_> {
     /// field but its address and port.
     fn interface(&mut self, name: &str, entry: &Fields) -> Value {
         let kind =
-            INTERFACES.iter().find(|(kind, ..)| name.starts_with(kind)).map_or("4", |(_, kind, _)| kind);
-        let live = self.live.and_then(|live| live.host.get(Section::Interfaces, name));
-        let manual = live.unwrap_or(entry);
+            INTERFACE_TYPES.iter().find(|(kind, ..)| name.starts_with(kind)).map_or("4", |(_, kind, _)| kind);
+        let live_interface =
+            self.live_host.and_then(|live_interface| live_interface.host.get(Section::Interfaces, name));
+        let manual_fields = live_interface.unwrap_or(entry);
         let mut params = json!({
             "type": kind,
             "main": if name.contains(' ') { "0" } else { "1" },
-            "useip": manual.get("useip").unwrap_or(&json!("1")),
-            "dns": text(manual, "dns"),
-            "ip": text(entry, "address"),
-            "port": text(entry, "port"),
+            "useip": manual_fields.get("useip").unwrap_or(&json!("1")),
+            "dns": field_text(manual_fields, "dns"),
+            "ip": field_text(entry, "address"),
+            "port": field_text(entry, "port"),
         });
-        if let Some(id) = self.id(Section::Interfaces, name) {
+        if let Some(id) = self.entry_id(Section::Interfaces, name) {
             params["interfaceid"] = id.into();
         } else if name.starts_with("snmp") {
             params["details"] = default_snmp_details();
@@ -122,8 +126,8 @@ impl Request<'_> {
     }
 
     fn drop_redacted(&mut self, fields: &mut Fields) {
-        let redacted = fields.iter().filter(|(_, value)| *value == REDACTED);
-        self.lost_secrets.extend(redacted.map(|(field, _)| field.clone()));
+        let redacted_fields = fields.iter().filter(|(_, value)| *value == REDACTED);
+        self.lost_secrets.extend(redacted_fields.map(|(field, _)| field.clone()));
         fields.retain(|_, value| *value != REDACTED);
     }
 }

@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use zabbix::Api;
 
-use crate::host::{Fields, OWNER_TAG, text};
+use crate::host::{Fields, OWNER_TAG, field_text};
 use crate::reply::{HostReply, LiveHost};
 
 /// The `resourcetype` of hosts in the audit log.
@@ -52,14 +52,14 @@ struct HostGroup {
 }
 
 impl Server {
-    fn list<T: DeserializeOwned>(&self, method: &str, parameters: &Value) -> Result<Vec<T>> {
+    fn query_list<T: DeserializeOwned>(&self, method: &str, parameters: &Value) -> Result<Vec<T>> {
         let context = format!("asking {}", self.url);
         serde_json::from_value(self.api.query(method, parameters).context(&context)?)
             .map_err(|error| Error::unavailable(context, format!("unexpected response to {method}: {error}")))
     }
 
     /// Sends a change; returns Zabbix's reason if it rejects it.
-    pub(crate) fn change(&self, host: &str, method: &str, parameters: &Value) -> Result<Option<String>> {
+    pub(crate) fn send_change(&self, host: &str, method: &str, parameters: &Value) -> Result<Option<String>> {
         let is_denied = |reason: &str| {
             ["permission", "authori", "re-login"].iter().any(|keyword| reason.contains(keyword))
         };
@@ -80,39 +80,39 @@ impl Server {
         if names.is_empty() {
             return Ok(Vec::new());
         }
-        self.list(method, &json!({"output": [name, id], "filter": {name: names}}))
+        self.query_list(method, &json!({"output": [name, id], "filter": {name: names}}))
     }
 
     /// Returns references to templates, all of which must exist.
     pub(crate) fn templates(&self, names: &[&str]) -> Result<Vec<Value>> {
         let templates: Vec<Template> = self.find_by_name("template.get", "host", "templateid", names)?;
-        let known: BTreeMap<_, _> = templates
+        let template_refs: BTreeMap<_, _> = templates
             .into_iter()
             .map(|template| (template.host, json!({"templateid": template.templateid})))
             .collect();
-        if let Some(name) = names.iter().find(|name| !known.contains_key(**name)) {
+        if let Some(name) = names.iter().find(|name| !template_refs.contains_key(**name)) {
             return Err(Error::invalid(
                 "looking for the templates",
                 format!("Zabbix has no template `{name}`"),
             )
             .hint("`zbx-lld --template` prints `Bareplane machine`: import it"));
         }
-        Ok(known.into_values().collect())
+        Ok(template_refs.into_values().collect())
     }
 
     /// Returns references to host groups, and creates those that are missing.
     pub(crate) fn groups(&self, names: &[&str]) -> Result<Vec<Value>> {
         let groups: Vec<HostGroup> = self.find_by_name("hostgroup.get", "name", "groupid", names)?;
-        let mut known: BTreeMap<_, _> =
+        let mut group_refs: BTreeMap<_, _> =
             groups.into_iter().map(|group| (group.name, json!({"groupid": group.groupid}))).collect();
         for &name in names {
-            if !known.contains_key(name) {
-                let created = self.api.mutate("hostgroup.create", &json!({"name": name}));
-                let created = created.context(format!("changing group {name}"))?;
-                known.insert(name.to_owned(), json!({"groupid": created["groupids"][0]}));
+            if !group_refs.contains_key(name) {
+                let create_response = self.api.mutate("hostgroup.create", &json!({"name": name}));
+                let create_response = create_response.context(format!("changing group {name}"))?;
+                group_refs.insert(name.to_owned(), json!({"groupid": create_response["groupids"][0]}));
             }
         }
-        Ok(known.into_values().collect())
+        Ok(group_refs.into_values().collect())
     }
 
     pub(crate) fn host(&self, name: &str) -> Result<Option<LiveHost>> {
@@ -122,7 +122,7 @@ impl Server {
             "selectTags": ["tag", "value"], "selectMacros": "extend", "selectInterfaces": "extend",
             "selectInventory": "extend",
         });
-        let replies: Vec<HostReply> = self.list("host.get", &parameters)?;
+        let replies: Vec<HostReply> = self.query_list("host.get", &parameters)?;
         Ok(replies.into_iter().next().map(|reply| reply.into_live(name)))
     }
 
@@ -132,7 +132,7 @@ impl Server {
         let tags: Vec<_> =
             clusters.iter().map(|name| json!({"tag": OWNER_TAG, "value": name, "operator": "1"})).collect();
         let hosts: Vec<HostName> =
-            self.list("host.get", &json!({"output": ["host"], "tags": tags, "evaltype": 2}))?;
+            self.query_list("host.get", &json!({"output": ["host"], "tags": tags, "evaltype": 2}))?;
         Ok(hosts.into_iter().map(|host| host.host).collect())
     }
 
@@ -145,18 +145,22 @@ impl Server {
             "selectTriggers": ["description", "templateid", "flags"], "selectHttpTests": ["name", "templateid"],
         });
         let is_defined_here = |check: &&Fields| {
-            method == "template.get" || text(check, "templateid") == "0" && text(check, "flags") != "4"
+            method == "template.get"
+                || field_text(check, "templateid") == "0" && field_text(check, "flags") != "4"
         };
         let mut descriptions = BTreeSet::new();
-        for checks in self.list::<Checks>(method, &parameters)? {
-            for (kind, field, list) in [
+        for checks in self.query_list::<Checks>(method, &parameters)? {
+            for (kind, field, kind_checks) in [
                 ("item", "key_", checks.items),
                 ("discovery rule", "key_", checks.discoveries),
                 ("trigger", "description", checks.triggers),
                 ("web scenario", "name", checks.http_tests),
             ] {
                 descriptions.extend(
-                    list.iter().filter(is_defined_here).map(|check| format!("{kind} {}", text(check, field))),
+                    kind_checks
+                        .iter()
+                        .filter(is_defined_here)
+                        .map(|check| format!("{kind} {}", field_text(check, field))),
                 );
             }
         }

@@ -8,17 +8,18 @@ use plan_apply::{DesiredObject, ObjectServer, RefusedChange, ServerIdentity};
 use records::{Finding, Rule, Severity, Status};
 use serde_json::{Value, json};
 
-use crate::host::{Host, OWNER_TAG, Section, text};
+use crate::host::{Host, OWNER_TAG, Section, field_text};
 use crate::request::Request;
 use crate::server::Server;
 
 const TOOL: &str = env!("CARGO_PKG_NAME");
-const DISABLED: Rule = Rule::new(TOOL, "monitored", Severity::High, "the host was disabled by hand")
-    .fix("enable it in Zabbix; for a pause, use a maintenance period");
-const UNLINKED: Rule =
+const DISABLED_HOST_RULE: Rule =
+    Rule::new(TOOL, "monitored", Severity::High, "the host was disabled by hand")
+        .fix("enable it in Zabbix; for a pause, use a maintenance period");
+const UNLINKED_TEMPLATE_RULE: Rule =
     Rule::new(TOOL, "unlinked-template", Severity::Medium, "checks of an unlinked template still run")
         .fix("delete them in Zabbix, which deletes their history, or link the template again");
-const LEFT_OVER: Rule =
+const LEFTOVER_HOST_RULE: Rule =
     Rule::new(TOOL, "left-over", Severity::Low, "a host of this cluster is not in the records")
         .fix("--prune deletes it with its history");
 
@@ -39,7 +40,7 @@ pub(crate) struct Store {
 }
 
 impl Store {
-    fn cached(&mut self, name: &str) -> Result<Option<&Host>> {
+    fn cached_host(&mut self, name: &str) -> Result<Option<&Host>> {
         if !self.cache.contains_key(name) {
             self.cache.insert(name.to_owned(), self.server.host(name)?.map(|live| live.host));
         }
@@ -52,13 +53,17 @@ impl Store {
         if let Some(entry) = host.orphaned_entry() {
             return Ok(Some(rejection(name, format!("{entry} was edited since"), "remove it in Zabbix")));
         }
-        let live = self.server.host(name)?;
-        if let Some(live) = &live {
-            host.keep_manual_entries(&live.host);
-            host.record_unlinked_templates(&live.host);
+        let live_host = self.server.host(name)?;
+        if let Some(live_host) = &live_host {
+            host.keep_manual_entries(&live_host.host);
+            host.record_unlinked_templates(&live_host.host);
         }
-        let mut request =
-            Request { host: &host, live: live.as_ref(), secrets: &self.secrets, lost_secrets: Vec::new() };
+        let mut request = Request {
+            desired_host: &host,
+            live_host: live_host.as_ref(),
+            secrets: &self.secrets,
+            lost_secrets: Vec::new(),
+        };
         let mut parameters = request.parameters(name);
         if request.has_changed(Section::Templates) {
             parameters["templates"] = self.server.templates(&host.names(Section::Templates))?.into();
@@ -66,8 +71,8 @@ impl Store {
         if request.has_changed(Section::Groups) {
             parameters["groups"] = self.server.groups(&host.names(Section::Groups))?.into();
         }
-        let method = if live.is_some() { "host.update" } else { "host.create" };
-        if let Some(reason) = self.server.change(name, method, &parameters)? {
+        let method = if live_host.is_some() { "host.update" } else { "host.create" };
+        if let Some(reason) = self.server.send_change(name, method, &parameters)? {
             return Ok(Some(rejection(name, reason, "resolve it in Zabbix, and run the command again")));
         }
         if self.is_undoing
@@ -82,17 +87,18 @@ impl Store {
 
     /// Deletes a host; returns the reason if it stays.
     fn delete(&self, name: &str) -> Result<Option<RefusedChange>> {
-        let Some(live) = self.server.host(name)? else { return Ok(None) };
+        let Some(live_host) = self.server.host(name)? else { return Ok(None) };
         if self.is_undoing {
-            let mut manual = live.host.manual_parts();
-            manual.extend(self.server.checks("host.get", &[name])?);
-            if !manual.is_empty() {
-                let reason = format!("added by hand since: {}", summarize(manual));
+            let mut manual_parts = live_host.host.manual_parts();
+            manual_parts.extend(self.server.checks("host.get", &[name])?);
+            if !manual_parts.is_empty() {
+                let reason = format!("added by hand since: {}", summarize(manual_parts));
                 return Ok(Some(rejection(name, reason, "delete the host in Zabbix if that is not needed")));
             }
         }
-        let rejected = self.server.change(name, "host.delete", &json!([live.id]))?;
-        Ok(rejected.map(|reason| rejection(name, reason, "resolve it in Zabbix, and run the command again")))
+        let rejection_reason = self.server.send_change(name, "host.delete", &json!([live_host.id]))?;
+        Ok(rejection_reason
+            .map(|reason| rejection(name, reason, "resolve it in Zabbix, and run the command again")))
     }
 
     /// Returns the hosts that zbx-sync created for the records' clusters, but that are not in the records.
@@ -105,16 +111,16 @@ impl Store {
         for entry in desired {
             names.remove(&entry.name);
         }
-        let mut unlisted = Vec::new();
+        let mut unlisted_names = Vec::new();
         for name in names {
             let is_managed = |host: &Host| {
                 !host.is_clone(&name) && host.clusters().iter().all(|cluster| clusters.contains(*cluster))
             };
-            if self.cached(&name)?.is_some_and(is_managed) {
-                unlisted.push(name);
+            if self.cached_host(&name)?.is_some_and(is_managed) {
+                unlisted_names.push(name);
             }
         }
-        Ok(unlisted)
+        Ok(unlisted_names)
     }
 
     /// Returns a finding if checks of an unlinked template remain on the host. They are kept, because
@@ -124,10 +130,13 @@ impl Store {
         if templates.is_empty() {
             return Ok(None);
         }
-        let remaining =
+        let remaining_checks =
             &self.server.checks("template.get", &templates)? & &self.server.checks("host.get", &[name])?;
-        Ok((!remaining.is_empty())
-            .then(|| UNLINKED.pass_if(name, false).with_current(summarize(remaining.into_iter().collect()))))
+        Ok((!remaining_checks.is_empty()).then(|| {
+            UNLINKED_TEMPLATE_RULE
+                .pass_if(name, false)
+                .with_current(summarize(remaining_checks.into_iter().collect()))
+        }))
     }
 }
 
@@ -138,7 +147,7 @@ impl ObjectServer for Store {
     }
 
     fn read(&mut self, name: &str) -> Result<Option<Value>> {
-        let Some(host) = self.cached(name)? else { return Ok(None) };
+        let Some(host) = self.cached_host(name)? else { return Ok(None) };
         if host.clusters().is_empty() {
             return Err(Error::invalid(format!("reading host {name}"), "not created by zbx-sync")
                 .hint(format!("add the tag `{OWNER_TAG}` to hand it over to zbx-sync")));
@@ -160,20 +169,21 @@ impl ObjectServer for Store {
 
     fn apply_batch(&mut self, changes: &[DesiredObject]) -> Result<Vec<RefusedChange>> {
         self.is_renewing = false;
-        let mut rejected = Vec::new();
+        let mut refused_changes = Vec::new();
         for DesiredObject { name, object } in changes {
-            rejected.extend(match object {
+            refused_changes.extend(match object {
                 Some(object) => self.upsert(name, object)?,
                 None => self.delete(name)?,
             });
         }
-        Ok(rejected)
+        Ok(refused_changes)
     }
 
     fn is_up_to_date(&self, live: &Value, desired: &Value) -> bool {
         let desired = Host::from_value(desired);
-        let renews = desired.section(Section::Macros).any(|(_, entry)| entry.contains_key("renew"));
-        Host::from_value(live).satisfies(&desired) && !(self.is_renewing && renews)
+        let has_renewed_secret =
+            desired.section(Section::Macros).any(|(_, entry)| entry.contains_key("renew"));
+        Host::from_value(live).satisfies(&desired) && !(self.is_renewing && has_renewed_secret)
     }
 
     fn merge(
@@ -190,7 +200,7 @@ impl ObjectServer for Store {
             let fix = format!("give the hosts different names, or change its tag `{OWNER_TAG}` to move it");
             return Err(rejection(name, reason, &fix));
         }
-        Ok(live.merged(name, &desired).to_value())
+        Ok(live.merged_with(name, &desired).to_value())
     }
 
     fn list_orphans(&mut self, desired: &[DesiredObject]) -> Result<Vec<String>> {
@@ -200,26 +210,29 @@ impl ObjectServer for Store {
     fn unresolved_findings(&mut self, desired: &[DesiredObject]) -> Result<Vec<Finding>> {
         let mut findings = Vec::new();
         for DesiredObject { name, .. } in desired {
-            let Some(host) = self.cached(name)?.cloned() else { continue };
-            if text(&host.settings, "status") == "1" {
-                findings
-                    .push(DISABLED.pass_if(name, false).with_current("disabled").with_expected("enabled"));
+            let Some(host) = self.cached_host(name)?.cloned() else { continue };
+            if field_text(&host.settings, "status") == "1" {
+                findings.push(
+                    DISABLED_HOST_RULE.pass_if(name, false).with_current("disabled").with_expected("enabled"),
+                );
             }
             findings.extend(self.unlinked_checks(name, &host)?);
         }
         // A warning only: the records may be a selection, such as the hosts of one role.
         if !self.is_pruning {
             findings.extend(
-                self.unlisted_hosts(desired)?.iter().map(|name| LEFT_OVER.finding(name, Status::Warn)),
+                self.unlisted_hosts(desired)?
+                    .iter()
+                    .map(|name| LEFTOVER_HOST_RULE.finding(name, Status::Warn)),
             );
         }
         Ok(findings)
     }
 
     fn is_original(&mut self, name: &str, _live: &Value, applied_at: SystemTime) -> Result<bool> {
-        let Some(live) = self.server.host(name)? else { return Ok(true) };
+        let Some(live_host) = self.server.host(name)? else { return Ok(true) };
         let applied_at = applied_at.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-        let changes = self.server.audited_changes(&live.id)?;
+        let changes = self.server.audited_changes(&live_host.id)?;
         Ok(changes.is_empty()
             || changes.iter().any(|changed_at| changed_at.abs_diff(applied_at) <= MAX_APPLY_SECONDS))
     }
@@ -239,8 +252,8 @@ fn as_error(rejection: Option<RefusedChange>) -> Result<()> {
 fn summarize(mut names: Vec<String>) -> String {
     const MAX_SHOWN: usize = 5;
     if names.len() > MAX_SHOWN {
-        let more = names.split_off(MAX_SHOWN).len();
-        names.push(format!("and {more} more"));
+        let omitted_count = names.split_off(MAX_SHOWN).len();
+        names.push(format!("and {omitted_count} more"));
     }
     names.join(", ")
 }
