@@ -96,9 +96,10 @@ const DAG_TEMPLATE: &str = include_str!("../templates/dag.py");
 const MAX_DAG_BYTES: u64 = 16 << 20;
 
 fn parse_start_date(text: &str) -> Result<String, String> {
-    let shape = text.bytes().map(|byte| if byte.is_ascii_digit() { b'0' } else { byte });
+    let digit_pattern = text.bytes().map(|byte| if byte.is_ascii_digit() { b'0' } else { byte });
     let (month, day) = (text.get(5..7).unwrap_or_default(), text.get(8..10).unwrap_or_default());
-    let is_valid = shape.eq(*b"0000-00-00") && ("01"..="12").contains(&month) && ("01"..="28").contains(&day);
+    let is_valid =
+        digit_pattern.eq(*b"0000-00-00") && ("01"..="12").contains(&month) && ("01"..="28").contains(&day);
     if is_valid {
         Ok(text.to_owned())
     } else {
@@ -128,16 +129,17 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         cli::warn_with_hint(format!("{path}: {reason}"), hint);
     }
     let name = &pipeline.name;
-    let (document, state) = (format!("/etc/bareplane/{name}.yaml"), format!("/var/lib/bareplane/{name}"));
+    let (default_document, default_state_dir) =
+        (format!("/etc/bareplane/{name}.yaml"), format!("/var/lib/bareplane/{name}"));
     let paths = WorkerPaths {
-        document: args.document.as_deref().unwrap_or(&document),
-        state_dir: args.state.as_deref().unwrap_or(&state),
+        document: args.document.as_deref().unwrap_or(&default_document),
+        state_dir: args.state.as_deref().unwrap_or(&default_state_dir),
         spark_dir: &args.spark,
     };
     let content = render(&pipeline, &steps::build(&pipeline, &paths), paths.state_dir, &args.start);
     if let Some(path) = &args.check {
-        let existing = files::read(path, MAX_DAG_BYTES).context(format!("reading {}", path.display()))?;
-        return Ok(Answer::from(existing == content.as_bytes()));
+        let existing_dag = files::read(path, MAX_DAG_BYTES).context(format!("reading {}", path.display()))?;
+        return Ok(Answer::from(existing_dag == content.as_bytes()));
     }
     match &args.out {
         Some(path) => {

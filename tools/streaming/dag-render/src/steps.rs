@@ -68,8 +68,8 @@ pub(crate) fn build(pipeline: &Pipeline, paths: &WorkerPaths) -> Vec<Step> {
         if writer_ids.is_empty() { topic_check() } else { writer_ids.into_iter().cloned().collect() }
     };
     for windows in &pipeline.windows {
-        let joined = windows.join.iter().map(|join| join.topic.clone());
-        let topics: Vec<_> = windows.from.iter().cloned().chain(joined).collect();
+        let joined_topics = windows.join.iter().map(|join| join.topic.clone());
+        let topics: Vec<_> = windows.from.iter().cloned().chain(joined_topics).collect();
         let step = window_step(pipeline, windows, paths);
         steps.push(Step { upstream: upstream_of(&topics), ..step });
     }
@@ -97,8 +97,8 @@ fn argv<const N: usize>(text: &str, verbatim: [&str; N]) -> Vec<String> {
 fn checkpointed_pipe(source: Vec<String>, state: &str, consumers: &[Vec<String>]) -> Vec<Vec<String>> {
     let command =
         |args: &Vec<String>| args.iter().map(|arg| quoting::shell_word(arg)).collect::<Vec<_>>().join(" ");
-    let into = consumers.iter().map(command).collect::<Vec<_>>().join(" | ");
-    vec![[source, argv("--state", [state]), argv("--into", [&*into])].concat()]
+    let into_pipeline = consumers.iter().map(command).collect::<Vec<_>>().join(" | ");
+    vec![[source, argv("--state", [state]), argv("--into", [&*into_pipeline])].concat()]
 }
 
 /// Returns the commands that extract a table, clean its rows and publish them to its topic.
@@ -126,18 +126,18 @@ fn source_commands(pipeline: &Pipeline, source: &Source, paths: &WorkerPaths) ->
 
 /// Returns the task that runs a window step, with stream-agg or Spark.
 fn window_step(pipeline: &Pipeline, windows: &Windows, paths: &WorkerPaths) -> Step {
-    let name = format!("{}.{}", pipeline.name, windows.name);
+    let qualified_name = format!("{}.{}", pipeline.name, windows.name);
     match windows.engine {
         Engine::Native => {
             let base_args = argv("stream-agg --pipeline", [paths.document, "--step", &windows.name]);
-            let command = [base_args, argv("--kafka --until end --txn-id", [&*name])].concat();
+            let command = [base_args, argv("--kafka --until end --txn-id", [&*qualified_name])].concat();
             new_step(&windows.name, vec![command], vec![])
         }
         Engine::Spark => {
-            let file = format!("{}/{name}.sh", paths.spark_dir);
+            let script_path = format!("{}/{qualified_name}.sh", paths.spark_dir);
             Step {
                 has_standard_exit_codes: false,
-                ..new_step(&windows.name, vec![argv("sh", [&*file, "--once"])], vec![])
+                ..new_step(&windows.name, vec![argv("sh", [&*script_path, "--once"])], vec![])
             }
         }
     }
@@ -193,10 +193,10 @@ fn shorten_id(id: String) -> String {
 /// Returns the tasks that check the consumer lag and the lakes after the other tasks have run.
 fn check_steps(pipeline: &Pipeline, paths: &WorkerPaths, steps: &[Step]) -> Vec<Step> {
     let mut checks = Vec::new();
-    let leaves = steps.iter().filter(|step| !steps.iter().any(|other| other.upstream.contains(&step.id)));
+    let leaf_steps = steps.iter().filter(|step| !steps.iter().any(|other| other.upstream.contains(&step.id)));
     if pipeline.watch.lag_max.is_some() || pipeline.watch.freshness.is_some() {
         let program = argv("kafka-lag --pipeline", [paths.document]);
-        checks.push(new_step("check.lag", vec![program], leaves.map(|step| step.id.clone()).collect()));
+        checks.push(new_step("check.lag", vec![program], leaf_steps.map(|step| step.id.clone()).collect()));
     }
     for sink in &pipeline.sinks {
         if let Sink::Lake(lake) = sink {
@@ -260,20 +260,22 @@ mod tests {
 
     #[test]
     fn a_cdc_source_has_no_task_and_no_dependents() {
-        let text = EXAMPLE.replacen("sqlite:b.db", "postgres://app@db/b", 1);
-        let steps = steps_of(&text.replacen("mode: incremental, cursor: [id], every: 30s", "mode: cdc", 1));
+        let pipeline_yaml = EXAMPLE.replacen("sqlite:b.db", "postgres://app@db/b", 1);
+        let steps =
+            steps_of(&pipeline_yaml.replacen("mode: incremental, cursor: [id], every: 30s", "mode: cdc", 1));
         assert!(!steps.iter().any(|step| step.id == "b-orders"));
         assert_eq!(find_step(&steps, "w-minutes").upstream, ["check.topics"]);
     }
 
     #[test]
     fn long_ids_are_shortened_and_stay_unique() {
-        let [first, second] = ["1", "2"].map(|suffix| "t".repeat(248) + suffix);
-        let text = EXAMPLE.replacen("  P: {", &format!("  {first}: {{}}\n  {second}: {{}}\n  P: {{"), 1);
+        let [first_topic, second_topic] = ["1", "2"].map(|suffix| "t".repeat(248) + suffix);
+        let pipeline_yaml =
+            EXAMPLE.replacen("  P: {", &format!("  {first_topic}: {{}}\n  {second_topic}: {{}}\n  P: {{"), 1);
         let sink = format!(
-            "\n  - {{kind: nosql, name: keys, from: [{first}, {second}], store: redis, table: t, pk: id}}\n"
+            "\n  - {{kind: nosql, name: keys, from: [{first_topic}, {second_topic}], store: redis, table: t, pk: id}}\n"
         );
-        let steps = steps_of(&text.replacen("\nschedule:", &format!("{sink}schedule:"), 1));
+        let steps = steps_of(&pipeline_yaml.replacen("\nschedule:", &format!("{sink}schedule:"), 1));
         let ids: BTreeSet<_> =
             steps.iter().map(|step| &step.id).filter(|id| id.starts_with("keys.")).collect();
         assert_eq!(ids.iter().map(|id| id.len()).collect::<Vec<_>>(), [200, 200]);
@@ -283,17 +285,17 @@ mod tests {
     fn a_key_value_sink_resumes_from_its_state_file() {
         let sink = "\n  - {kind: nosql, name: keys, from: [P, Q], store: redis, table: t, pk: id}\n";
         let steps = steps_of(&EXAMPLE.replacen("\nschedule:", &format!("{sink}schedule:"), 1));
-        let keys = find_step(&steps, "keys.P");
+        let keys_step = find_step(&steps, "keys.P");
         let into = "nosql-put --messages --pipeline /p.yaml --step keys";
-        assert!(keys.commands[0].ends_with(&argv("--state /s/keys.P.state --into", [into])));
+        assert!(keys_step.commands[0].ends_with(&argv("--state /s/keys.P.state --into", [into])));
     }
 
     #[test]
     fn a_warehouse_is_loaded_after_its_lake() {
         let warehouse = "\n  - {kind: warehouse, name: wh, from: lake, topic: P, url: \"postgres://app@db/shop\", table: t}\n";
         let steps = steps_of(&EXAMPLE.replacen("\nschedule:", &format!("{warehouse}schedule:"), 1));
-        let wh = find_step(&steps, "wh");
-        assert_eq!(wh.upstream, ["lake"]);
-        assert_eq!(wh.commands[0].join(" "), "warehouse-load apply --pipeline /p.yaml --step wh");
+        let warehouse_step = find_step(&steps, "wh");
+        assert_eq!(warehouse_step.upstream, ["lake"]);
+        assert_eq!(warehouse_step.commands[0].join(" "), "warehouse-load apply --pipeline /p.yaml --step wh");
     }
 }
