@@ -168,10 +168,10 @@ mod tests {
     #[test]
     fn the_deadline_cuts_a_request_short() {
         // The listener accepts the connection, but never responds.
-        let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let silent_listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let api = AirflowClient {
             http: Client::new(&http_client::Options::default()).unwrap(),
-            base_url: format!("http://{}", silent.local_addr().unwrap()),
+            base_url: format!("http://{}", silent_listener.local_addr().unwrap()),
             dag: "d".into(),
             request_timeout: Duration::from_hours(1),
             deadline: Instant::now() + Duration::from_millis(50),

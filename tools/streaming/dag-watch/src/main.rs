@@ -138,7 +138,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         deadline,
     };
     let state_file = args.state.as_deref().map(StateFile::open).transpose()?;
-    let saved = state_file
+    let saved_state = state_file
         .as_ref()
         .map(|state_file| state_file.read(&args.dag, &api.base_url))
         .transpose()?
@@ -146,10 +146,12 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let requested_id =
         args.run.clone().or_else(|| args.key.as_deref().map(|key| run_id_for_key(&args.dag, key)));
     let url = Some(api.base_url.clone());
-    let run_state = match saved {
+    let run_state = match saved_state {
         // Resume the saved run, unless `--run` or `--key` names another one; the saved run is then abandoned.
-        Some(saved) if requested_id.as_ref().is_none_or(|requested_id| *requested_id == saved.run) => {
-            RunState { url, ..saved }
+        Some(saved_state)
+            if requested_id.as_ref().is_none_or(|requested_id| *requested_id == saved_state.run) =>
+        {
+            RunState { url, ..saved_state }
         }
         _ => RunState {
             dag: args.dag.clone(),

@@ -44,10 +44,10 @@ impl StateFile {
         if !self.path.exists() {
             return Ok(None);
         }
-        let text = files::read_versioned(&self.path, MAX_STATE_BYTES, FORMAT_VERSION)
+        let state_json = files::read_versioned(&self.path, MAX_STATE_BYTES, FORMAT_VERSION)
             .context("reading the state")?;
         let context = format!("reading {}", self.path.display());
-        let state: RunState = serde_json::from_slice(&text).invalid(&context)?;
+        let state: RunState = serde_json::from_slice(&state_json).invalid(&context)?;
         if state.dag != dag {
             return Err(
                 Error::invalid(context, format!("it is about {}", state.dag)).hint("one file for each DAG")
@@ -62,8 +62,8 @@ impl StateFile {
 
     pub(crate) fn write(&self, state: &RunState) -> cli::Result<()> {
         let context = format!("writing {}", self.path.display());
-        let text = serde_json::to_string(state).invalid(&context)?;
-        files::replace(&self.path, text.as_bytes(), &Attributes::mode(0o600)).context(context)
+        let state_json = serde_json::to_string(state).invalid(&context)?;
+        files::replace(&self.path, state_json.as_bytes(), &Attributes::mode(0o600)).context(context)
     }
 }
 

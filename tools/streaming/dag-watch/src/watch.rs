@@ -17,7 +17,7 @@ use crate::{Args, permanent_error};
 /// Follows one DAG run, and counts the requests for the final record.
 pub(crate) struct Watcher<'a> {
     api: &'a AirflowClient,
-    saved: RunState,
+    saved_state: RunState,
     state_file: Option<StateFile>,
     stop: &'a StopSignal,
     started_at: Instant,
@@ -53,14 +53,14 @@ impl From<cli::Error> for WatchError {
 impl<'a> Watcher<'a> {
     pub(crate) fn new(
         api: &'a AirflowClient,
-        saved: RunState,
+        saved_state: RunState,
         state_file: Option<StateFile>,
         stop: &'a StopSignal,
         args: &'a Args,
     ) -> Self {
         Self {
             api,
-            saved,
+            saved_state,
             state_file,
             stop,
             started_at: Instant::now(),
@@ -86,12 +86,12 @@ impl<'a> Watcher<'a> {
             Err(WatchError::Failed(error)) => return Err(error),
         };
         out.emit(&DagRun {
-            dag: self.saved.dag.clone(),
-            run: self.saved.run.clone(),
+            dag: self.saved_state.dag.clone(),
+            run: self.saved_state.run.clone(),
             state: self.run_state.clone(),
             error: error.map(str::to_owned),
             attached: self.is_attached,
-            cleared: self.saved.cleared,
+            cleared: self.saved_state.cleared,
             polls: self.polls,
             polls_failed: self.failed_polls,
             polls_failed_in_a_row: self.max_consecutive_failures,
@@ -103,14 +103,14 @@ impl<'a> Watcher<'a> {
             && self.state_file.is_some()
             && out.wait_until_consumed()?
         {
-            self.saved.done = true;
+            self.saved_state.done = true;
             self.save_state()?;
         }
         match error {
             None => Ok(Answer::Yes),
             Some("dag_failed") => Ok(Answer::No),
             Some(code) => {
-                let context = format!("following {} of {}", self.saved.run, self.saved.dag);
+                let context = format!("following {} of {}", self.saved_state.run, self.saved_state.dag);
                 Err(cli::Error::unavailable(context, code).hint(self.resume_hint()))
             }
         }
@@ -118,31 +118,34 @@ impl<'a> Watcher<'a> {
 
     /// Returns the hint on how to continue following the run.
     fn resume_hint(&self) -> String {
-        let lead =
+        let hint_prefix =
             if self.is_paused { self.unpause_command() } else { "the run is still going on".to_owned() };
         // Without a key or a state file, the same command would trigger another run.
         if self.args.trigger && self.args.key.is_none() && self.state_file.is_none() {
-            return format!("{lead}; to follow this run, use --run {} instead of --trigger", self.saved.run);
+            return format!(
+                "{hint_prefix}; to follow this run, use --run {} instead of --trigger",
+                self.saved_state.run
+            );
         }
-        format!("{lead}; run this again to continue")
+        format!("{hint_prefix}; run this again to continue")
     }
 
     fn unpause_command(&self) -> String {
-        format!("airflow dags unpause {}", self.saved.dag)
+        format!("airflow dags unpause {}", self.saved_state.dag)
     }
 
     /// Checks whether a stalled run's DAG is paused, and warns once if so.
     fn check_paused(&mut self, is_stalled: bool) {
         // Errors are ignored: a user who may not read the DAG may still follow the run.
-        let paused = is_stalled && self.api.is_paused().unwrap_or(self.is_paused);
-        if paused && !self.is_paused {
-            let RunState { run, dag, .. } = &self.saved;
+        let is_paused = is_stalled && self.api.is_paused().unwrap_or(self.is_paused);
+        if is_paused && !self.is_paused {
+            let RunState { run, dag, .. } = &self.saved_state;
             cli::warn_with_hint(
                 format!("following {run} of {dag}: the DAG is paused, so it waits"),
                 self.unpause_command(),
             );
         }
-        self.is_paused = paused;
+        self.is_paused = is_paused;
     }
 
     /// Polls until the run ends, retrying failed tasks as configured. Returns whether the run succeeded.
@@ -153,14 +156,14 @@ impl<'a> Watcher<'a> {
             self.trigger()?;
         }
         loop {
-            let run = self.with_retries(|watcher| watcher.api.get_run(&watcher.saved.run), true)?;
+            let run = self.with_retries(|watcher| watcher.api.get_run(&watcher.saved_state.run), true)?;
             let mut is_stalled = run.state == self.run_state;
             if !is_stalled {
                 self.emit_state(None, run.state.clone(), None, run.times, out)?;
             }
             // Reporting tasks is best effort: only the state of the run decides the result.
             self.polls += 1;
-            match self.api.list_tasks(&self.saved.run) {
+            match self.api.list_tasks(&self.saved_state.run) {
                 Ok(tasks) => {
                     self.report_task_changes(&tasks, out)?;
                     is_stalled &= !tasks.iter().any(|task| task.state.as_deref() == Some("running"));
@@ -171,12 +174,12 @@ impl<'a> Watcher<'a> {
             self.run_state = run.state;
             if is_finished {
                 let succeeded = self.run_state.as_deref() == Some("success");
-                if succeeded || self.saved.cleared >= self.args.retry_failed {
+                if succeeded || self.saved_state.cleared >= self.args.retry_failed {
                     return Ok(succeeded);
                 }
-                self.saved.cleared += 1;
+                self.saved_state.cleared += 1;
                 self.save_state()?;
-                self.with_retries(|watcher| watcher.api.clear_failed_tasks(&watcher.saved.run), true)?;
+                self.with_retries(|watcher| watcher.api.clear_failed_tasks(&watcher.saved_state.run), true)?;
             } else {
                 self.check_paused(is_stalled);
             }
@@ -188,7 +191,7 @@ impl<'a> Watcher<'a> {
     fn trigger(&mut self) -> Result<(), WatchError> {
         let is_response_lost = Cell::new(false);
         let request = |watcher: &Self| {
-            let outcome = watcher.api.trigger(&watcher.saved.run, &watcher.args.conf);
+            let outcome = watcher.api.trigger(&watcher.saved_state.run, &watcher.args.conf);
             is_response_lost.set(is_response_lost.get() || outcome.as_ref().is_err_and(may_have_succeeded));
             outcome
         };
@@ -220,7 +223,7 @@ impl<'a> Watcher<'a> {
             let may_be_renewing =
                 self.has_responded && permanent_error_code(&error, is_run_request) == Some("auth");
             if permanent_error_code(&error, is_run_request).is_some() && !may_be_renewing {
-                return Err(permanent_error(&self.saved.dag, error, is_run_request).into());
+                return Err(permanent_error(&self.saved_state.dag, error, is_run_request).into());
             }
             self.record_failed_poll(&error);
             // A request that the deadline cut short does not show that Airflow is unavailable.
@@ -251,15 +254,17 @@ impl<'a> Watcher<'a> {
     }
 
     fn save_state(&self) -> cli::Result<()> {
-        self.state_file.as_ref().map_or(Ok(()), |file| file.write(&self.saved))
+        self.state_file.as_ref().map_or(Ok(()), |file| file.write(&self.saved_state))
     }
 
     fn report_task_changes(&mut self, tasks: &[TaskInstance], out: &mut Out) -> cli::Result<()> {
         for task in tasks {
-            let current = (task.state.clone(), task.try_number);
-            let key = (task.id.clone(), task.map_index);
-            let previous = self.reported_tasks.insert(key, current.clone());
-            if previous.as_ref() != Some(&current) && (previous.is_some() || current.0.is_some()) {
+            let current_state = (task.state.clone(), task.try_number);
+            let task_key = (task.id.clone(), task.map_index);
+            let previous_state = self.reported_tasks.insert(task_key, current_state.clone());
+            if previous_state.as_ref() != Some(&current_state)
+                && (previous_state.is_some() || current_state.0.is_some())
+            {
                 let id = if task.map_index < 0 {
                     task.id.clone()
                 } else {
@@ -267,8 +272,8 @@ impl<'a> Watcher<'a> {
                 };
                 self.emit_state(
                     Some(id),
-                    current.0,
-                    (current.1 > 0).then_some(current.1),
+                    current_state.0,
+                    (current_state.1 > 0).then_some(current_state.1),
                     task.times.clone(),
                     out,
                 )?;
@@ -287,8 +292,8 @@ impl<'a> Watcher<'a> {
     ) -> cli::Result<()> {
         out.emit(&DagState {
             at: cli::rfc3339(SystemTime::now()).to_string(),
-            dag: self.saved.dag.clone(),
-            run: self.saved.run.clone(),
+            dag: self.saved_state.dag.clone(),
+            run: self.saved_state.run.clone(),
             task,
             state,
             try_number,
@@ -330,17 +335,17 @@ mod tests {
     #[test]
     fn a_stop_request_interrupts_a_pending_request() {
         // The listener accepts the connection, but never responds.
-        let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+        let silent_listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let started_at = Instant::now();
         let stop = StopSignal::on_signals()
             .unwrap()
             .with_deadline(Some(started_at + Duration::from_millis(50)))
             .unwrap();
         let stop = Arc::new(stop);
-        let (api, args) = (api(&silent, &stop), args(&["--run", "r"]));
+        let (api, args) = (api(&silent_listener, &stop), args(&["--run", "r"]));
         let mut watcher = Watcher::new(&api, saved_state(), None, &stop, &args);
-        let result = watcher.with_retries(|watcher| watcher.api.get_run("r"), true);
-        assert!(matches!(result, Err(WatchError::GaveUp("interrupted"))));
+        let poll_result = watcher.with_retries(|watcher| watcher.api.get_run("r"), true);
+        assert!(matches!(poll_result, Err(WatchError::GaveUp("interrupted"))));
         assert_eq!(watcher.failed_polls, 0);
     }
 
