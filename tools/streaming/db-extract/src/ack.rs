@@ -11,7 +11,7 @@ use process::StopSignal;
 #[derive(Debug, Default)]
 pub(crate) struct Acks {
     partial_line: Vec<u8>,
-    rows: u64,
+    acked_rows: u64,
     is_closed: bool,
 }
 
@@ -20,19 +20,19 @@ const MAX_LINE_BYTES: usize = 32;
 
 impl Acks {
     /// Starts with `rows` rows acknowledged by earlier runs.
-    pub(crate) fn starting_at(rows: u64) -> Self {
-        Self { rows, ..Self::default() }
+    pub(crate) fn starting_at(acked_rows: u64) -> Self {
+        Self { acked_rows, ..Self::default() }
     }
 
     /// Returns the number of rows acknowledged so far. With `wait`, blocks until input or a signal arrives.
     /// Returns `None` if the consumer has closed its end without acknowledging any row.
     pub(crate) fn read(&mut self, stop: &StopSignal, wait: bool) -> cli::Result<Option<u64>> {
         let context = "reading acknowledgements";
-        let input = io::stdin();
+        let stdin = io::stdin();
         let mut wait = wait;
         while !self.is_closed {
             let mut poll_fds =
-                [PollFd::new(input.as_fd(), PollFlags::POLLIN), PollFd::new(stop.as_fd(), PollFlags::POLLIN)];
+                [PollFd::new(stdin.as_fd(), PollFlags::POLLIN), PollFd::new(stop.as_fd(), PollFlags::POLLIN)];
             let timeout = if wait { PollTimeout::NONE } else { PollTimeout::ZERO };
             match poll(&mut poll_fds, timeout) {
                 Err(nix::errno::Errno::EINTR) => continue,
@@ -42,12 +42,12 @@ impl Acks {
             }
             let mut bytes = [0; 4096];
             // Read unbuffered: `poll` does not see data that waits in a buffer.
-            let count = nix::unistd::read(input.as_fd(), &mut bytes).unavailable(context)?;
-            self.is_closed = count == 0;
-            self.feed(bytes.get(..count).unwrap_or_default())?;
+            let bytes_read = nix::unistd::read(stdin.as_fd(), &mut bytes).unavailable(context)?;
+            self.is_closed = bytes_read == 0;
+            self.feed(bytes.get(..bytes_read).unwrap_or_default())?;
             wait = false;
         }
-        Ok((!self.is_closed || self.rows > 0).then_some(self.rows))
+        Ok((!self.is_closed || self.acked_rows > 0).then_some(self.acked_rows))
     }
 
     pub(crate) fn is_closed(&self) -> bool {
@@ -67,10 +67,10 @@ impl Acks {
                     format!("`{}` is not a number of rows", line.chars().take(32).collect::<String>()),
                 )
             })?;
-            if rows < self.rows {
-                return Err(Error::invalid(context, format!("{rows} rows after {}", self.rows)));
+            if rows < self.acked_rows {
+                return Err(Error::invalid(context, format!("{rows} rows after {}", self.acked_rows)));
             }
-            self.rows = rows;
+            self.acked_rows = rows;
         }
         self.partial_line.extend_from_slice(bytes);
         if self.partial_line.len() > MAX_LINE_BYTES {
@@ -88,9 +88,9 @@ mod tests {
     fn accepts_split_lines_and_rejects_decreasing_counts() {
         let mut acks = Acks::default();
         acks.feed(b"1\n1").unwrap();
-        assert_eq!(acks.rows, 1);
+        assert_eq!(acks.acked_rows, 1);
         acks.feed(b"2\n").unwrap();
-        assert_eq!(acks.rows, 12);
+        assert_eq!(acks.acked_rows, 12);
         assert!(acks.feed(b"11\n").is_err());
         assert!(Acks::default().feed(b"many\n").is_err());
         assert!(Acks::default().feed(&[b'1'; 40]).is_err());

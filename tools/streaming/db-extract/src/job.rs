@@ -14,7 +14,7 @@ pub(crate) struct Job {
     pub(crate) query: ReadOptions,
     pub(crate) mode: Mode,
     pub(crate) overlap: Span,
-    /// The change capture settings.
+    /// The replication slot, publication and limits for `--mode cdc`.
     pub(crate) capture: CdcOptions,
 }
 
@@ -91,7 +91,7 @@ impl Job {
     /// Describes the job. The state file stores this text, and a run resumes only if it matches.
     pub(crate) fn description(&self) -> String {
         let ReadOptions { table, columns, cursor, .. } = &self.query;
-        let list = |name: &str, items: &[String]| match items {
+        let format_list = |name: &str, items: &[String]| match items {
             [] => String::new(),
             items => format!(" {name} {}", items.join(",")),
         };
@@ -103,7 +103,12 @@ impl Job {
                 [self.capture.slot.as_str(), "binlog"][usize::from(self.capture.slot.is_empty())]
             ),
         };
-        format!("{mode} of {table} in {}{}{}", self.url, list("columns", columns), list("cursor", cursor))
+        format!(
+            "{mode} of {table} in {}{}{}",
+            self.url,
+            format_list("columns", columns),
+            format_list("cursor", cursor)
+        )
     }
 }
 
@@ -129,10 +134,10 @@ fn spec_from_args(args: &Args) -> JobSpec {
 fn spec_from_document(document: &cli::Input, step: &str) -> cli::Result<JobSpec> {
     let mut pipeline = document.parse_document(pipeline::parse)?;
     let context = format!("reading {document}");
-    let names: Vec<_> = pipeline.sources.iter().map(|source| source.name.clone()).collect();
+    let source_names: Vec<_> = pipeline.sources.iter().map(|source| source.name.clone()).collect();
     let source = pipeline.sources.into_iter().find(|source| source.name == step).ok_or_else(|| {
         Error::invalid(&context, format!("no source named {step}"))
-            .hint(format!("there are: {}", names.join(", ")))
+            .hint(format!("there are: {}", source_names.join(", ")))
     })?;
     let mode = match source.mode {
         pipeline::Mode::Snapshot => Mode::Snapshot,
@@ -174,6 +179,6 @@ fn resolve_url(text: &str) -> cli::Result<Url> {
         return Ok(url);
     }
     let secret: SecretRef = text.parse().map_err(|reason: String| Error::invalid("reading --url", reason))?;
-    let resolved = cli::read_secret(&secret)?;
-    resolved.parse().map_err(|reason: String| Error::invalid(format!("reading the URL in {secret}"), reason))
+    let url_text = cli::read_secret(&secret)?;
+    url_text.parse().map_err(|reason: String| Error::invalid(format!("reading the URL in {secret}"), reason))
 }

@@ -272,10 +272,10 @@ fn main() -> ExitCode {
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let job = job::Job::from_args(args)?;
     let mut counts = run::Counts::default();
-    let result = run::run(&job, args, out, &mut counts);
+    let extract_result = run::run(&job, args, out, &mut counts);
     cli::verbose(counts.to_string());
     let metrics_written = args.metrics.write(&counts.metrics());
-    let answer = result.and_then(|answer| metrics_written.map(|()| answer))?;
+    let answer = extract_result.and_then(|answer| metrics_written.map(|()| answer))?;
     if let Some(column) = &counts.null_cursor_column {
         cli::warn(format!("{}: rows whose {column} is null were not read", job.query.table));
     }

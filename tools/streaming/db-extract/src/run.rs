@@ -20,17 +20,21 @@ use crate::{Args, Mode};
 /// The row counts of a run.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Counts {
-    pub(crate) out: u64,
-    /// The rows in the overlap that were skipped because they were delivered earlier.
-    pub(crate) duplicates: u64,
+    pub(crate) delivered_rows: u64,
+    /// The rows within the `--overlap` period that were skipped because an earlier run delivered them.
+    pub(crate) duplicate_rows: u64,
     /// A cursor column that is null in some rows. Those rows are never read.
     pub(crate) null_cursor_column: Option<String>,
 }
 
 impl fmt::Display for Counts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { out, duplicates, .. } = self;
-        write!(f, "{} in = {out} out + {duplicates} filtered (given before)", out + duplicates)
+        let Self { delivered_rows, duplicate_rows, .. } = self;
+        write!(
+            f,
+            "{} in = {delivered_rows} out + {duplicate_rows} filtered (given before)",
+            delivered_rows + duplicate_rows
+        )
     }
 }
 
@@ -38,12 +42,12 @@ impl Counts {
     #[expect(clippy::cast_precision_loss, reason = "Prometheus counts in doubles")]
     pub(crate) fn metrics(&self) -> [(&'static str, &'static str, f64); 3] {
         [
-            ("db_extract_in_total", "Rows read.", (self.out + self.duplicates) as f64),
-            ("db_extract_out_total", "Rows given.", self.out as f64),
+            ("db_extract_in_total", "Rows read.", (self.delivered_rows + self.duplicate_rows) as f64),
+            ("db_extract_out_total", "Rows given.", self.delivered_rows as f64),
             (
                 "db_extract_filtered_total",
                 "Rows in the overlap that were given before.",
-                self.duplicates as f64,
+                self.duplicate_rows as f64,
             ),
         ]
     }
@@ -56,36 +60,38 @@ pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) ->
     let stop = Arc::new(
         StopSignal::on_signals().and_then(|stop| stop.with_deadline(deadline)).context("catching signals")?,
     );
-    let (state, saved) = match &args.state {
+    let (state, saved_checkpoint) = match &args.state {
         Some(path) => {
-            let (state, saved) = State::open(path)?;
-            (Some(state), saved)
+            let (state, saved_checkpoint) = State::open(path)?;
+            (Some(state), saved_checkpoint)
         }
         None => (None, None),
     };
-    let checkpoint = saved.unwrap_or_else(|| Checkpoint { of: job.description(), ..Checkpoint::default() });
+    let checkpoint =
+        saved_checkpoint.unwrap_or_else(|| Checkpoint { of: job.description(), ..Checkpoint::default() });
     if checkpoint.of != job.description() {
         let reason = format!("it belongs to the {}, not to the {}", checkpoint.of, job.description());
         return Err(Error::invalid("continuing from the state", reason).hint("remove it to start over"));
     }
-    let file = args.out.as_deref().map(|path| ResumableFile::open(path, checkpoint.bytes)).transpose()?;
-    let into = match &state {
+    let out_file = args.out.as_deref().map(|path| ResumableFile::open(path, checkpoint.bytes)).transpose()?;
+    let into_spool = match &state {
         Some(state) => args.into.open(&state.path, &state.lock, &checkpoint, &stop)?,
         None => None,
     };
     if checkpoint.done {
         cli::verbose("the snapshot is complete; remove the state to start over");
-        let delivered = into.map_or(Ok(()), |into| batch_options::finish(into, &checkpoint, &stop, false));
-        return delivered.map(|()| Answer::Yes);
+        let delivery_result = into_spool
+            .map_or(Ok(()), |into_spool| batch_options::finish(into_spool, &checkpoint, &stop, false));
+        return delivery_result.map(|()| Answer::Yes);
     }
     let context = format!("reading {} in {}", job.query.table, job.url);
     let acks = args.ack.then(|| Acks::starting_at(checkpoint.rows));
-    let mut run = Extractor {
+    let mut extractor = Extractor {
         args,
         context,
         out,
-        file,
-        into,
+        out_file,
+        into_spool,
         state,
         checkpoint,
         acks,
@@ -94,22 +100,23 @@ pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) ->
         stop,
         started_at,
     };
-    let result = if job.mode == Mode::Cdc {
-        run.capture_changes(job)
+    let extract_result = if job.mode == Mode::Cdc {
+        extractor.capture_changes(job)
     } else {
-        run.read_table(job).map(|()| Answer::Yes)
+        extractor.read_table(job).map(|()| Answer::Yes)
     };
     let is_unbounded = job.mode == Mode::Cdc && args.until.is_none();
-    let delivered = run
-        .into
-        .take()
-        .map_or(Ok(()), |into| batch_options::finish(into, &run.checkpoint, &run.stop, is_unbounded));
-    match (result, delivered) {
+    let delivery_result = extractor.into_spool.take().map_or(Ok(()), |into_spool| {
+        batch_options::finish(into_spool, &extractor.checkpoint, &extractor.stop, is_unbounded)
+    });
+    match (extract_result, delivery_result) {
         (Err(error), Err(delivery_error)) => {
             cli::warn(delivery_error.to_string());
             Err(error)
         }
-        (result, delivered) => result.and_then(|answer| delivered.map(|()| answer)),
+        (extract_result, delivery_result) => {
+            extract_result.and_then(|answer| delivery_result.map(|()| answer))
+        }
     }
 }
 
@@ -119,10 +126,10 @@ fn open_reader(
     has_state: bool,
     cancellation: WaitPolicy,
 ) -> database::Result<Reader> {
-    let scalar = |value: &serde_json::Value| serde_json::from_value(value.clone()).ok();
-    let after = checkpoint.position.as_ref().and_then(|position| position.iter().map(scalar).collect());
-    let tracks_overlap = job.mode == Mode::Incremental && (job.overlap.ms > 0 || has_state);
-    let overlap = tracks_overlap.then(|| Overlap::new(job.overlap.ms, &checkpoint.seen)).transpose()?;
+    let parse_scalar = |value: &serde_json::Value| serde_json::from_value(value.clone()).ok();
+    let after = checkpoint.position.as_ref().and_then(|position| position.iter().map(parse_scalar).collect());
+    let should_track_overlap = job.mode == Mode::Incremental && (job.overlap.ms > 0 || has_state);
+    let overlap = should_track_overlap.then(|| Overlap::new(job.overlap.ms, &checkpoint.seen)).transpose()?;
     Reader::open(
         &job.url,
         job.password.as_deref(),
@@ -158,8 +165,8 @@ struct Extractor<'a> {
     /// The context that prefixes error messages.
     context: String,
     out: &'a mut Out,
-    file: Option<ResumableFile>,
-    into: Option<Spool>,
+    out_file: Option<ResumableFile>,
+    into_spool: Option<Spool>,
     state: Option<State>,
     checkpoint: Checkpoint,
     acks: Option<Acks>,
@@ -176,7 +183,7 @@ impl Extractor<'_> {
         let context = self.context.clone();
         let mut reader = with_hint(
             &context,
-            open_reader(job, &self.checkpoint, self.state.is_some(), self.cancellation()),
+            open_reader(job, &self.checkpoint, self.state.is_some(), self.wait_policy()),
         )?;
         check_schema(&self.checkpoint, reader.columns(), self.args.accept_schema)?;
         self.checkpoint.columns = reader.columns().to_vec();
@@ -186,26 +193,26 @@ impl Extractor<'_> {
                 .hint("leave out --state, or give a --cursor of unique columns"));
         }
         self.counts.null_cursor_column = with_hint(&context, reader.find_null_cursor_column())?;
-        let result = self.read_batches(job, &mut reader);
+        let read_result = self.read_batches(job, &mut reader);
         if self.unsaved_rows > 0 && !self.out.is_closed() {
             self.save_with_overlap(&reader)?;
         }
         self.warn_if_cursor_in_future(job);
-        result
+        read_result
     }
 
     /// Warns if the cursor is in the future: one row with a wrong clock hides all rows written after it.
     fn warn_if_cursor_in_future(&self, job: &Job) {
         let position = self.checkpoint.position.as_ref().and_then(|position| position.first());
-        let (Some(column), Some(last)) =
+        let (Some(column), Some(last_cursor_value)) =
             (job.query.cursor.first(), position.and_then(|value| value.as_str()))
         else {
             return;
         };
-        if self.state.is_some() && is_in_future(last, SystemTime::now()) {
+        if self.state.is_some() && is_in_future(last_cursor_value, SystemTime::now()) {
             cli::warn_with_hint(
                 format!(
-                    "{}: the last {column} is {last}, in the future: rows with earlier times will be missed",
+                    "{}: the last {column} is {last_cursor_value}, in the future: rows with earlier times will be missed",
                     self.context
                 ),
                 "correct that row's time, then `position` in the state",
@@ -232,7 +239,7 @@ impl Extractor<'_> {
             if !has_more || is_checkpoint_due(self.unsaved_rows, overlap_rows) {
                 self.save_with_overlap(reader)?;
             }
-            if self.into.as_ref().is_some_and(|into| !into.is_open()) {
+            if self.into_spool.as_ref().is_some_and(|into| !into.is_open()) {
                 return Ok(());
             }
             if !has_more {
@@ -246,7 +253,7 @@ impl Extractor<'_> {
         }
     }
 
-    /// Saves the checkpoint, with the reader's overlap rows.
+    /// Saves the checkpoint, with the rows that the reader has seen within the `--overlap` period.
     fn save_with_overlap(&mut self, reader: &Reader) -> cli::Result<()> {
         self.unsaved_rows = 0;
         self.checkpoint.seen = reader.overlap().map(Overlap::seen).unwrap_or_default();
@@ -256,16 +263,16 @@ impl Extractor<'_> {
     /// Delivers the existing rows and then the changes, until a signal arrives or `--until now` is reached.
     fn capture_changes(&mut self, job: &Job) -> cli::Result {
         let context = self.context.clone();
-        let from = self.checkpoint.log.clone();
-        let query = ReadOptions { wait_policy: self.cancellation(), ..job.query.clone() };
+        let resume_from = self.checkpoint.log.clone();
+        let query = ReadOptions { wait_policy: self.wait_policy(), ..job.query.clone() };
         let columns = self.checkpoint.columns.clone();
-        let capture = CdcOptions { resume_from: from.clone(), columns, ..job.capture.clone() };
+        let cdc_options = CdcOptions { resume_from: resume_from.clone(), columns, ..job.capture.clone() };
         let mut changes =
-            with_hint(&context, ChangeStream::open(&job.url, job.password.as_deref(), query, capture))?;
-        if from.is_none() {
+            with_hint(&context, ChangeStream::open(&job.url, job.password.as_deref(), query, cdc_options))?;
+        if resume_from.is_none() {
             // Save the state first, to record that a slot created from here on belongs to this job.
             self.checkpoint.log = Some(LogPosition::default());
-            match (&mut self.into, &self.state) {
+            match (&mut self.into_spool, &self.state) {
                 (Some(into), _) => into.seal(&self.checkpoint).context(SPOOL_CONTEXT)?,
                 (None, Some(state)) => state.save(&self.checkpoint)?,
                 (None, None) => {}
@@ -291,7 +298,7 @@ impl Extractor<'_> {
                 self.wait_for_acks()?;
                 is_saved
             } else {
-                self.into
+                self.into_spool
                     .as_mut()
                     .map_or(Ok(false), |into| into.seal_if_due(&self.checkpoint))
                     .context(SPOOL_CONTEXT)?
@@ -300,7 +307,7 @@ impl Extractor<'_> {
             if let Some(position) = self.checkpoint.log.as_ref().filter(|_| is_saved) {
                 with_hint(&context, changes.confirm(position))?;
             }
-            if self.into.as_ref().is_some_and(|into| !into.is_open()) {
+            if self.into_spool.as_ref().is_some_and(|into| !into.is_open()) {
                 return Ok(Answer::Yes);
             }
             match status {
@@ -334,7 +341,7 @@ impl Extractor<'_> {
     }
 
     /// Returns the check that cancels a wait for the database on a signal or at the deadline.
-    fn cancellation(&self) -> WaitPolicy {
+    fn wait_policy(&self) -> WaitPolicy {
         let stop = Arc::clone(&self.stop);
         WaitPolicy::until(move || match (stop.is_requested(), stop.is_timed_out()) {
             (false, _) => None,
@@ -346,8 +353,9 @@ impl Extractor<'_> {
     /// Sleeps as long as needed to stay within `--rate`.
     fn throttle(&self) {
         if let Some(rate) = self.args.rate {
-            let due = Duration::from_secs_f64(rows_to_f64(self.counts.out) / f64::from(rate));
-            self.stop.sleep(due.saturating_sub(self.started_at.elapsed()));
+            let target_elapsed =
+                Duration::from_secs_f64(rows_to_f64(self.counts.delivered_rows) / f64::from(rate));
+            self.stop.sleep(target_elapsed.saturating_sub(self.started_at.elapsed()));
         }
     }
 
@@ -356,9 +364,9 @@ impl Extractor<'_> {
         for warning in &batch.warnings {
             cli::warn_with_hint(format!("{}: {}", self.context, warning.message), &warning.hint);
         }
-        if let Some(into) = &mut self.into {
+        if let Some(into) = &mut self.into_spool {
             into.write(&batch.lines, batch.rows).context(SPOOL_CONTEXT)?;
-        } else if let Some(file) = &mut self.file {
+        } else if let Some(file) = &mut self.out_file {
             file.write(&batch.lines)?;
             if self.state.is_some() {
                 file.sync()?;
@@ -373,8 +381,8 @@ impl Extractor<'_> {
                 self.out.wait_until_consumed()?;
             }
         }
-        self.counts.out += batch.rows;
-        self.counts.duplicates += batch.duplicates;
+        self.counts.delivered_rows += batch.rows;
+        self.counts.duplicate_rows += batch.duplicates;
         self.checkpoint.rows += batch.rows;
         self.checkpoint.bytes += batch.lines.len() as u64;
         Ok(())
@@ -383,7 +391,7 @@ impl Extractor<'_> {
     /// Saves the checkpoint of the delivered rows. Returns false if `--into` defers it until the batch has
     /// more rows.
     fn save_checkpoint(&mut self) -> cli::Result<bool> {
-        if let Some(into) = &mut self.into {
+        if let Some(into) = &mut self.into_spool {
             return into.mark(&self.checkpoint).context(SPOOL_CONTEXT);
         }
         let Some(state) = &mut self.state else { return Ok(true) };
@@ -414,15 +422,15 @@ impl Extractor<'_> {
         let (Some(acks), Some(state)) = (&mut self.acks, &mut self.state) else { return Ok(()) };
         let context = "waiting for acknowledgements";
         while let Some(rows) = state.awaited_rows() {
-            let acked = acks.read(&self.stop, true)?;
-            state.acknowledge(acked.unwrap_or_default())?;
+            let acked_rows = acks.read(&self.stop, true)?;
+            state.acknowledge(acked_rows.unwrap_or_default())?;
             let (is_closed, is_stopped) = (acks.is_closed(), self.stop.is_requested());
             if state.awaited_rows().is_some() && (is_closed || is_stopped) {
-                let acked = acked.unwrap_or_default();
+                let acked_rows = acked_rows.unwrap_or_default();
                 let reason = if is_closed { "partial: the reader left" } else { self.stop.reason() };
                 return Err(Error::unavailable(
                     context,
-                    format!("{reason}; {acked} of {rows} rows are confirmed"),
+                    format!("{reason}; {acked_rows} of {rows} rows are confirmed"),
                 )
                 .hint("the next run sends the others again"));
             }
@@ -440,8 +448,8 @@ fn position_to_json(position: &[Scalar]) -> Result<Vec<serde_json::Value>, serde
     position.iter().map(serde_json::to_value).collect()
 }
 
-/// Whether a checkpoint is due. The more overlap rows it lists, the less often it is written, so that writing
-/// it costs no more than reading the rows.
+/// Whether a checkpoint is due. The more rows of the `--overlap` period it lists, the less often it is
+/// written, so that writing it costs no more than reading the rows.
 fn is_checkpoint_due(unsaved_rows: u64, overlap_rows: u64) -> bool {
     unsaved_rows >= overlap_rows / 4
 }
@@ -464,7 +472,7 @@ mod tests {
 
     #[test]
     fn checkpoint_writes_grow_linearly_with_rows_of_one_timestamp() {
-        let written = |rows: u64| {
+        let lines_written = |rows: u64| {
             let (mut unsaved_rows, mut lines) = (0, 0);
             for overlap_rows in (500..=rows).step_by(500) {
                 unsaved_rows += 500;
@@ -475,7 +483,7 @@ mod tests {
             lines
         };
         for rows in [4000, 32_000, 256_000] {
-            assert!(written(rows) <= 10 * rows, "{} lines for {rows} rows", written(rows));
+            assert!(lines_written(rows) <= 10 * rows, "{} lines for {rows} rows", lines_written(rows));
         }
     }
 }

@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 use cli::{Context, Error};
 use streaming_records::Checkpoint;
 
-/// The maximum size of a state file, enough for more than a million overlap rows.
+/// The maximum size of a state file, enough to list more than a million rows of the `--overlap` period.
 const MAX_STATE_BYTES: u64 = 1 << 28;
 /// The newest state format version that this release reads.
-const VERSION: u64 = 1;
+const STATE_FORMAT_VERSION: u64 = 1;
 
 /// The state file, locked against concurrent runs.
 #[derive(Debug)]
@@ -17,20 +17,21 @@ pub(crate) struct State {
     pub(crate) path: PathBuf,
     pub(crate) lock: files::Lock,
     /// The checkpoints whose rows are not acknowledged yet, oldest first.
-    pending: VecDeque<Checkpoint>,
+    pending_checkpoints: VecDeque<Checkpoint>,
 }
 
 impl State {
     /// Locks the state file, and returns its checkpoint if it exists.
     pub(crate) fn open(path: &Path) -> cli::Result<(Self, Option<Checkpoint>)> {
         let lock = files::Lock::acquire_sidecar(path).context("locked: locking the state")?;
-        let state = Self { path: path.to_owned(), lock, pending: VecDeque::new() };
+        let state = Self { path: path.to_owned(), lock, pending_checkpoints: VecDeque::new() };
         let context = format!("reading {}", path.display());
         if !path.try_exists().context(&context)? {
             return Ok((state, None));
         }
-        let text = files::read_versioned(path, MAX_STATE_BYTES, VERSION).context("reading the state")?;
-        let checkpoint = serde_json::from_slice(&text).map_err(|error| {
+        let state_json = files::read_versioned(path, MAX_STATE_BYTES, STATE_FORMAT_VERSION)
+            .context("reading the state")?;
+        let checkpoint = serde_json::from_slice(&state_json).map_err(|error| {
             Error::invalid(&context, format!("not a state file of db-extract: {error}"))
                 .hint("use another file to start over")
         })?;
@@ -47,20 +48,20 @@ impl State {
 
     /// Queues a checkpoint, to be saved once its rows are acknowledged.
     pub(crate) fn save_after_ack(&mut self, checkpoint: Checkpoint) {
-        self.pending.push_back(checkpoint);
+        self.pending_checkpoints.push_back(checkpoint);
     }
 
     /// Saves the newest pending checkpoint that `rows` acknowledged rows cover.
     pub(crate) fn acknowledge(&mut self, rows: u64) -> cli::Result<()> {
-        let mut last = None;
-        while self.pending.front().is_some_and(|checkpoint| checkpoint.rows <= rows) {
-            last = self.pending.pop_front();
+        let mut newest_acked = None;
+        while self.pending_checkpoints.front().is_some_and(|checkpoint| checkpoint.rows <= rows) {
+            newest_acked = self.pending_checkpoints.pop_front();
         }
-        last.map_or(Ok(()), |checkpoint| self.save(&checkpoint))
+        newest_acked.map_or(Ok(()), |checkpoint| self.save(&checkpoint))
     }
 
     /// Returns the row count that must be acknowledged, or `None` if no checkpoint is pending.
     pub(crate) fn awaited_rows(&self) -> Option<u64> {
-        self.pending.back().map(|checkpoint| checkpoint.rows)
+        self.pending_checkpoints.back().map(|checkpoint| checkpoint.rows)
     }
 }
