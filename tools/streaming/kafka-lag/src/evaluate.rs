@@ -16,8 +16,8 @@ pub(crate) struct PartitionOffsets {
 impl PartitionOffsets {
     /// Returns the offset at which the group would resume, or `None` if it has nothing left to read.
     pub(crate) fn first_unread_offset(&self) -> Option<i64> {
-        let from = self.committed.unwrap_or(self.begin).max(self.begin);
-        (from < self.end).then_some(from)
+        let resume_offset = self.committed.unwrap_or(self.begin).max(self.begin);
+        (resume_offset < self.end).then_some(resume_offset)
     }
 }
 
@@ -38,17 +38,17 @@ pub(crate) fn compute_lag(
     probe: Probe,
     now_ms: i64,
 ) -> (Option<i64>, Option<u64>, LagState) {
-    let age = match probe {
+    let age_ms = match probe {
         Probe::Message(Some(time)) => Some(u64::try_from(now_ms - time).unwrap_or_default()),
         _ => None,
     };
-    let Some(committed) = offsets.committed else { return (None, age, LagState::Uncommitted) };
+    let Some(committed) = offsets.committed else { return (None, age_ms, LagState::Uncommitted) };
     let lag = offsets.end - committed;
     match lag {
         _ if lag < 0 => (None, None, LagState::Ahead),
-        _ if committed < offsets.begin => (Some(lag), age, LagState::Expired),
+        _ if committed < offsets.begin => (Some(lag), age_ms, LagState::Expired),
         // Offsets that hold only markers and aborted messages do not count as lag.
-        1.. if probe != Probe::Empty => (Some(lag), age, LagState::Behind),
+        1.. if probe != Probe::Empty => (Some(lag), age_ms, LagState::Behind),
         _ => (Some(0), None, LagState::CaughtUp),
     }
 }
@@ -67,21 +67,21 @@ pub(crate) struct Limits {
 /// Returns a message for each exceeded limit.
 pub(crate) fn limit_violations(records: &[Lag], limits: Limits) -> Vec<String> {
     let mut violations = Vec::new();
-    let mut groups: BTreeMap<&str, (u64, u64)> = BTreeMap::new();
-    let mut topics: BTreeMap<&str, Option<u64>> = BTreeMap::new();
+    let mut lag_by_group: BTreeMap<&str, (u64, u64)> = BTreeMap::new();
+    let mut newest_age_by_topic: BTreeMap<&str, Option<u64>> = BTreeMap::new();
     for record in records {
-        let (lag, age) = groups.entry(&record.group).or_default();
+        let (lag, age) = lag_by_group.entry(&record.group).or_default();
         // Without a committed offset, the whole partition is unread.
-        let unread = record.lag.unwrap_or(record.end - record.begin);
-        *lag += u64::try_from(unread).unwrap_or_default();
+        let unread_count = record.lag.unwrap_or(record.end - record.begin);
+        *lag += u64::try_from(unread_count).unwrap_or_default();
         *age = (*age).max(record.age_ms.unwrap_or_default());
-        let newest = topics.entry(&record.topic).or_default();
-        *newest = match (*newest, record.newest_age_ms) {
+        let newest_age_ms = newest_age_by_topic.entry(&record.topic).or_default();
+        *newest_age_ms = match (*newest_age_ms, record.newest_age_ms) {
             (Some(left), Some(right)) => Some(left.min(right)),
             (left, right) => left.or(right),
         };
     }
-    for (group, (lag, age)) in groups {
+    for (group, (lag, age)) in lag_by_group {
         if let Some(max) = limits.max_lag.filter(|max| lag > *max) {
             violations.push(format!("group {group} is {lag} messages behind, more than {max}"));
         }
@@ -89,8 +89,8 @@ pub(crate) fn limit_violations(records: &[Lag], limits: Limits) -> Vec<String> {
             violations.push(format!("the oldest unread message of group {group} is {} s old", age / 1000));
         }
     }
-    for (topic, newest) in topics {
-        match (limits.freshness, newest) {
+    for (topic, newest_age_ms) in newest_age_by_topic {
+        match (limits.freshness, newest_age_ms) {
             (Some(max), Some(age)) if Duration::from_millis(age) > max => {
                 violations.push(format!("the newest message of {topic} is {} s old", age / 1000));
             }
@@ -104,7 +104,7 @@ pub(crate) fn limit_violations(records: &[Lag], limits: Limits) -> Vec<String> {
 /// Returns a message for each partition that is expired or ahead. These mean lost messages, so they are
 /// reported regardless of the limits.
 pub(crate) fn data_loss_warnings(records: &[Lag]) -> Vec<String> {
-    let describe = |record: &Lag| {
+    let describe_loss = |record: &Lag| {
         let Lag { group, topic, partition, committed, begin, end, .. } = record;
         let committed = committed.unwrap_or_default();
         match record.state {
@@ -118,7 +118,7 @@ pub(crate) fn data_loss_warnings(records: &[Lag]) -> Vec<String> {
             _ => None,
         }
     };
-    records.iter().filter_map(describe).collect()
+    records.iter().filter_map(describe_loss).collect()
 }
 
 #[cfg(test)]
@@ -133,8 +133,8 @@ mod tests {
     fn trailing_transaction_marker_is_not_lag() {
         assert_eq!(compute_lag(offsets(10, 0, 10), Probe::Skipped, 0), (Some(0), None, LagState::CaughtUp));
         assert_eq!(compute_lag(offsets(9, 0, 10), Probe::Empty, 0), (Some(0), None, LagState::CaughtUp));
-        let behind = compute_lag(offsets(9, 0, 10), Probe::Message(Some(1000)), 3500);
-        assert_eq!(behind, (Some(1), Some(2500), LagState::Behind));
+        let lag_when_behind = compute_lag(offsets(9, 0, 10), Probe::Message(Some(1000)), 3500);
+        assert_eq!(lag_when_behind, (Some(1), Some(2500), LagState::Behind));
         assert_eq!(compute_lag(offsets(9, 0, 10), Probe::Skipped, 0), (Some(1), None, LagState::Behind));
     }
 

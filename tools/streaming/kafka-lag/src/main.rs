@@ -117,23 +117,23 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let document = args.pipeline.as_ref().map(|file| file.parse_document(pipeline::parse)).transpose()?;
     let connection =
         args.brokers.connection(document.as_ref().and_then(|document| document.kafka.as_ref()))?;
-    let watch = document.as_ref().map(|document| document.watch.clone()).unwrap_or_default();
+    let watch_settings = document.as_ref().map(|document| document.watch.clone()).unwrap_or_default();
     let limits = Limits {
-        max_lag: args.max.or(watch.lag_max),
+        max_lag: args.max.or(watch_settings.lag_max),
         max_age: args.max_age.map(Duration::from),
-        freshness: args.freshness.map(Duration::from).or(watch.freshness.map(Duration::from)),
+        freshness: args.freshness.map(Duration::from).or(watch_settings.freshness.map(Duration::from)),
     };
     let is_max_from_document = limits.max_lag.is_some() && args.max.is_none();
     let hold_duration = args.lasting.map(Duration::from);
     let hold_duration =
-        hold_duration.or(is_max_from_document.then_some(watch.lag_for.into())).unwrap_or_default();
+        hold_duration.or(is_max_from_document.then_some(watch_settings.lag_for.into())).unwrap_or_default();
     let groups = selected_groups(args, document.as_ref())?;
     let query =
         LagQuery { groups, topics: args.topics.clone(), include_newest_age: limits.freshness.is_some() };
     let stop = StopSignal::on_signals().and_then(|stop| stop.with_deadline(args.brokers.deadline()));
     let stop = Arc::new(stop.unavailable("catching signals")?);
-    let cancel = Arc::clone(&stop);
-    let connection = connection.with_stop_check(move || cancel.is_requested());
+    let stop_signal = Arc::clone(&stop);
+    let connection = connection.with_stop_check(move || stop_signal.is_requested());
     let monitor =
         Monitor { query, limits, hold_duration, watch_interval: args.watch.map(Duration::from), stop };
     monitor.run(&connection, out)
@@ -145,8 +145,8 @@ fn selected_groups(args: &Args, document: Option<&Pipeline>) -> cli::Result<Vec<
         return Ok(args.groups.clone());
     };
     let steps = || document.windows.iter().filter(|step| step.engine == Engine::Native);
-    let selected = steps().filter(|step| args.step.as_ref().is_none_or(|name| *name == step.name));
-    let groups: Vec<_> = selected.map(|step| document.consumer_group(step)).collect();
+    let selected_steps = steps().filter(|step| args.step.as_ref().is_none_or(|name| *name == step.name));
+    let groups: Vec<_> = selected_steps.map(|step| document.consumer_group(step)).collect();
     if groups.is_empty() {
         let step_names: Vec<_> = steps().map(|step| step.name.as_str()).collect();
         let error = Error::invalid(
@@ -192,15 +192,15 @@ impl Monitor {
             };
             records.iter().try_for_each(|record| out.emit(record))?;
             out.flush()?;
-            let lost = evaluate::data_loss_warnings(&records);
+            let loss_warnings = evaluate::data_loss_warnings(&records);
             let violations = evaluate::limit_violations(&records, self.limits);
             let started_at = *exceeded_since.get_or_insert_with(Instant::now);
             if violations.is_empty() {
                 exceeded_since = None;
             }
             let has_persisted = !violations.is_empty() && started_at.elapsed() >= self.hold_duration;
-            if has_persisted || !lost.is_empty() {
-                lost.iter().chain(violations.iter().filter(|_| has_persisted)).for_each(cli::warn);
+            if has_persisted || !loss_warnings.is_empty() {
+                loss_warnings.iter().chain(violations.iter().filter(|_| has_persisted)).for_each(cli::warn);
                 return Ok(Answer::No);
             }
             if violations.is_empty() && self.watch_interval.is_none() {

@@ -58,13 +58,13 @@ impl LagQuery {
         group: &str,
         partitions: &[TopicPartition],
     ) -> Result<Vec<Lag>> {
-        let committed = cluster.committed(group, partitions)?;
-        if committed.is_empty() && !self.groups.is_empty() {
+        let committed_offsets = cluster.committed(group, partitions)?;
+        if committed_offsets.is_empty() && !self.groups.is_empty() {
             // A group without committed offsets still exists if it has members.
             cluster.group(group)?;
         }
         let consumed_topics: BTreeSet<&str> =
-            committed.keys().map(|partition| partition.topic.as_str()).collect();
+            committed_offsets.keys().map(|partition| partition.topic.as_str()).collect();
         let is_explicit = !self.topics.is_empty() && !self.groups.is_empty();
         let partitions: Vec<_> = partitions
             .iter()
@@ -81,26 +81,27 @@ impl LagQuery {
                 let offset = |by_partition: &BTreeMap<TopicPartition, i64>| {
                     by_partition.get(partition).copied().unwrap_or_default()
                 };
-                let committed = committed.get(partition).map(|committed| committed.offset);
+                let committed = committed_offsets.get(partition).map(|committed| committed.offset);
                 (
                     partition.clone(),
                     PartitionOffsets { committed, begin: offset(&start_offsets), end: offset(&end_offsets) },
                 )
             })
             .collect();
-        let unread = offsets
+        let unread_offsets = offsets
             .iter()
             .filter_map(|(partition, offsets)| Some((partition.clone(), offsets.first_unread_offset()?)));
-        let probes = probe_first_messages(connection, &unread.collect())?;
-        let newest =
+        let probes = probe_first_messages(connection, &unread_offsets.collect())?;
+        let newest_times =
             if self.include_newest_age { newest_timestamps(connection, &offsets)? } else { BTreeMap::new() };
         let now = SystemTime::now();
         let now_ms = now.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
         let now_ms = i64::try_from(now_ms).unwrap_or(i64::MAX);
-        let record = |(partition, offsets): (TopicPartition, PartitionOffsets)| {
+        let to_lag_record = |(partition, offsets): (TopicPartition, PartitionOffsets)| {
             let probe = probes.get(&partition).copied().unwrap_or(Probe::Skipped);
             let (lag, age_ms, state) = compute_lag(offsets, probe, now_ms);
-            let newest = newest.get(&partition).map(|time| u64::try_from(now_ms - time).unwrap_or_default());
+            let newest_age_ms =
+                newest_times.get(&partition).map(|time| u64::try_from(now_ms - time).unwrap_or_default());
             Lag {
                 at: cli::rfc3339(now).to_string(),
                 group: group.to_owned(),
@@ -111,11 +112,11 @@ impl LagQuery {
                 end: offsets.end,
                 lag,
                 age_ms,
-                newest_age_ms: newest,
+                newest_age_ms,
                 state,
             }
         };
-        Ok(offsets.into_iter().map(record).collect())
+        Ok(offsets.into_iter().map(to_lag_record).collect())
     }
 }
 
@@ -152,7 +153,7 @@ fn probe_first_messages(
     from: &BTreeMap<TopicPartition, i64>,
 ) -> Result<BTreeMap<TopicPartition, Probe>> {
     let mut probes = BTreeMap::new();
-    scan(connection, from, |partition, message| {
+    scan_timestamps(connection, from, |partition, message| {
         let probe = message.map_or(Probe::Empty, Probe::Message);
         probes.entry(partition.clone()).or_insert(probe);
         true
@@ -165,32 +166,32 @@ fn newest_timestamps(
     connection: &Connection,
     offsets: &BTreeMap<TopicPartition, PartitionOffsets>,
 ) -> Result<BTreeMap<TopicPartition, i64>> {
-    let mut newest = BTreeMap::new();
+    let mut newest_times = BTreeMap::new();
     for lookback in LOOKBACK_OFFSETS {
-        let missing = offsets
-            .iter()
-            .filter(|(partition, offsets)| offsets.end > offsets.begin && !newest.contains_key(*partition));
-        let from = |(partition, offsets): (&TopicPartition, &PartitionOffsets)| {
+        let unresolved_partitions = offsets.iter().filter(|(partition, offsets)| {
+            offsets.end > offsets.begin && !newest_times.contains_key(*partition)
+        });
+        let lookback_start = |(partition, offsets): (&TopicPartition, &PartitionOffsets)| {
             (partition.clone(), offsets.begin.max(offsets.end - lookback))
         };
-        let from: BTreeMap<_, _> = missing.map(from).collect();
-        scan(connection, &from, |partition, message| match message {
+        let start_offsets: BTreeMap<_, _> = unresolved_partitions.map(lookback_start).collect();
+        scan_timestamps(connection, &start_offsets, |partition, message| match message {
             Some(time) => {
                 if let Some(time) = time {
-                    let latest = newest.entry(partition.clone()).or_insert(time);
-                    *latest = time.max(*latest);
+                    let latest_time = newest_times.entry(partition.clone()).or_insert(time);
+                    *latest_time = time.max(*latest_time);
                 }
                 false
             }
             None => true,
         })?;
     }
-    Ok(newest)
+    Ok(newest_times)
 }
 
 /// Reads from these offsets and calls `visit` with each message's timestamp, or with `None` at the end of a
 /// partition. Stops when `visit` has returned true for every partition; fails on timeout.
-fn scan(
+fn scan_timestamps(
     connection: &Connection,
     from: &BTreeMap<TopicPartition, i64>,
     mut visit: impl FnMut(&TopicPartition, Option<Option<i64>>) -> bool,
@@ -198,10 +199,10 @@ fn scan(
     if from.is_empty() {
         return Ok(());
     }
-    let mut remaining: BTreeSet<TopicPartition> = from.keys().cloned().collect();
+    let mut remaining_partitions: BTreeSet<TopicPartition> = from.keys().cloned().collect();
     let consumer = open_consumer(connection, from)?;
     let started_at = Instant::now();
-    while !remaining.is_empty() {
+    while !remaining_partitions.is_empty() {
         let (partition, timestamp) = match consumer.poll(Duration::from_millis(100))? {
             Event::Message(message) => {
                 (TopicPartition::new(message.topic(), message.partition()), Some(message.time_ms()))
@@ -212,9 +213,9 @@ fn scan(
             }
             _ => continue,
         };
-        if remaining.contains(&partition) && visit(&partition, timestamp) {
+        if remaining_partitions.contains(&partition) && visit(&partition, timestamp) {
             consumer.pause(&partition)?;
-            remaining.remove(&partition);
+            remaining_partitions.remove(&partition);
         }
     }
     Ok(())
@@ -226,11 +227,11 @@ mod tests {
 
     #[test]
     fn retries_when_messages_are_deleted_during_the_query() {
-        let deleted = || Err(Error::OffsetOutOfRange("V [0] at 7".to_owned()));
-        let mut responses = [deleted(), Ok(3)].into_iter();
+        let out_of_range_error = || Err(Error::OffsetOutOfRange("V [0] at 7".to_owned()));
+        let mut responses = [out_of_range_error(), Ok(3)].into_iter();
         let connection = Connection::new(&[]);
         assert_eq!(with_retries(&connection, || responses.next().unwrap()), Ok(3));
-        let error = with_retries(&connection.timeout(Duration::ZERO), deleted).unwrap_err();
+        let error = with_retries(&connection.timeout(Duration::ZERO), out_of_range_error).unwrap_err();
         assert_eq!(error, Error::Other("V [0] at 7".to_owned()));
     }
 }
