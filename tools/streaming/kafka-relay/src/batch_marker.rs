@@ -25,7 +25,7 @@ impl BatchMarker {
             Consumer::assigned(&job.connection, Some(&group), Isolation::Committed, &BTreeMap::new());
         let next_batch = i64::try_from(batch.number).unwrap_or(i64::MAX).saturating_add(1);
         Ok(Self {
-            consumer: consumer.map_err(map_kafka_error(CONTEXT))?,
+            consumer: consumer.map_err(map_kafka_error(ERROR_CONTEXT))?,
             partition: TopicPartition::new(topic, 0),
             next_batch,
         })
@@ -36,15 +36,15 @@ impl BatchMarker {
         let offsets = self
             .consumer
             .committed(std::slice::from_ref(&self.partition))
-            .map_err(map_kafka_error(CONTEXT))?;
+            .map_err(map_kafka_error(ERROR_CONTEXT))?;
         Ok(offsets.get(&self.partition).is_some_and(|marker| marker.offset >= self.next_batch))
     }
 
     /// Returns the offset and group metadata to commit together with the batch's rows.
     pub(crate) fn offsets(&self) -> Result<(BTreeMap<TopicPartition, i64>, GroupMetadata)> {
-        let group = self.consumer.group_metadata().map_err(map_kafka_error(CONTEXT))?;
+        let group = self.consumer.group_metadata().map_err(map_kafka_error(ERROR_CONTEXT))?;
         Ok((BTreeMap::from([(self.partition.clone(), self.next_batch)]), group))
     }
 }
 
-const CONTEXT: &str = "checking which batches the topic has";
+const ERROR_CONTEXT: &str = "checking which batches the topic has";

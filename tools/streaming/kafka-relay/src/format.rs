@@ -58,14 +58,14 @@ impl std::fmt::Display for InvalidMessage {
 
 /// Parses a line in the given format.
 pub(crate) fn parse_line(format: LineFormat, line: &[u8]) -> Result<ProducerRecord<'_>, InvalidMessage> {
-    let parsed = match format {
+    let decode_result = match format {
         LineFormat::Raw => {
             return Ok(ProducerRecord { value: Some(Cow::Borrowed(line)), ..ProducerRecord::default() });
         }
         LineFormat::Envelope => message::read(line),
         LineFormat::Kcat => message::read_kcat(line),
     };
-    let message = parsed.map_err(|error| match error {
+    let message = decode_result.map_err(|error| match error {
         message::DecodeError::InvalidField(field, reason) => InvalidMessage::field(field, reason),
         message::DecodeError::NotAMessage => {
             InvalidMessage::new("not a record of type message; use --raw for any line")
@@ -96,10 +96,10 @@ pub(crate) fn raw_line(value: Option<&[u8]>) -> Result<&[u8], InvalidMessage> {
 
 /// Sets the key, headers and partition of outgoing messages, and checks their size.
 pub(crate) struct RecordPreparer {
-    fields: FieldSelector,
-    values: Vec<Value<'static>>,
+    field_selector: FieldSelector,
+    field_values: Vec<Value<'static>>,
     /// The slot and path of each key field.
-    keys: Vec<(usize, String)>,
+    key_fields: Vec<(usize, String)>,
     key_text: Option<Vec<u8>>,
     headers: Vec<(Vec<u8>, HeaderSource)>,
     partitioning: Partitioning,
@@ -116,10 +116,10 @@ enum HeaderSource {
 
 impl RecordPreparer {
     pub(crate) fn new(job: &Job, partition_count: usize) -> Self {
-        let mut fields = FieldSelector::new();
+        let mut field_selector = FieldSelector::new();
         // The paths were validated when the arguments were parsed.
-        let mut register = |path: &str| fields.select(path).unwrap_or_default();
-        let keys = job.keys.iter().map(|path| (register(path), path.clone())).collect();
+        let mut register = |path: &str| field_selector.select(path).unwrap_or_default();
+        let key_fields = job.key_paths.iter().map(|path| (register(path), path.clone())).collect();
         let headers = job.headers.iter().map(|header| {
             let source = match &header.value {
                 HeaderValue::Text(text) => HeaderSource::Text(text.clone().into_bytes()),
@@ -129,9 +129,9 @@ impl RecordPreparer {
         });
         let headers = headers.collect();
         Self {
-            values: fields.empty_slots(),
-            fields,
-            keys,
+            field_values: field_selector.empty_slots(),
+            field_selector,
+            key_fields,
             key_text: job.key_text.clone().map(String::into_bytes),
             headers,
             partitioning: job.partitioning,
@@ -143,7 +143,7 @@ impl RecordPreparer {
 
     /// Applies the key, header and partition options to a record, and checks it against `--max-bytes`.
     pub(crate) fn prepare(&mut self, record: &mut ProducerRecord) -> Result<(), InvalidMessage> {
-        if !self.keys.is_empty() || !self.headers.is_empty() {
+        if !self.key_fields.is_empty() || !self.headers.is_empty() {
             self.set_key_and_headers(record)?;
         }
         if let Some(text) = &self.key_text {
@@ -164,9 +164,9 @@ impl RecordPreparer {
                 format!("{number}: the topic has {}", self.partition_count),
             ));
         }
-        let bytes = record.size_bytes();
-        if bytes > self.max_message_bytes {
-            return Err(InvalidMessage::new(format!("{bytes} bytes are more than --max-bytes")));
+        let size_bytes = record.size_bytes();
+        if size_bytes > self.max_message_bytes {
+            return Err(InvalidMessage::new(format!("{size_bytes} bytes are more than --max-bytes")));
         }
         Ok(())
     }
@@ -177,37 +177,43 @@ impl RecordPreparer {
     }
 
     fn set_key_and_headers(&mut self, record: &mut ProducerRecord) -> Result<(), InvalidMessage> {
-        let needs_fields = !self.keys.is_empty()
+        let needs_fields = !self.key_fields.is_empty()
             || self.headers.iter().any(|(_, source)| matches!(source, HeaderSource::Field(..)));
-        let mut values = ndjson::recycle_slots(std::mem::take(&mut self.values));
-        let result = (|| {
+        let mut field_values = ndjson::recycle_slots(std::mem::take(&mut self.field_values));
+        let key_and_headers = (|| {
             if needs_fields {
                 let value = record
                     .value
                     .as_deref()
                     .ok_or_else(|| InvalidMessage::field("value", "a tombstone has no fields"))?;
-                self.fields
-                    .extract(value, &mut values)
+                self.field_selector
+                    .extract(value, &mut field_values)
                     .map_err(|error| InvalidMessage::field("value", error.to_string()))?;
             }
-            let op = record.value.as_deref().and_then(|value| self.find_in_change(value, &mut values));
+            let op = record.value.as_deref().and_then(|value| self.find_in_change(value, &mut field_values));
             // A truncate affects all keys, and a delete may carry only its key columns.
-            let key = if matches!(op, Some(Op::Truncate | Op::Message)) { None } else { self.key(&values)? };
+            let key = if matches!(op, Some(Op::Truncate | Op::Message)) {
+                None
+            } else {
+                self.build_key(&field_values)?
+            };
             let is_partial = op.is_some_and(|op| op != Op::Insert);
             let mut headers = Vec::with_capacity(self.headers.len());
             for (name, source) in &self.headers {
                 let value = match source {
                     HeaderSource::Text(text) => Some(text.clone()),
-                    HeaderSource::Field(slot, _) if is_partial && values[*slot] == Value::Missing => None,
-                    HeaderSource::Field(slot, path) => field_text(&values[*slot], path)?,
+                    HeaderSource::Field(slot, _) if is_partial && field_values[*slot] == Value::Missing => {
+                        None
+                    }
+                    HeaderSource::Field(slot, path) => field_text(&field_values[*slot], path)?,
                 };
                 headers.push((Cow::Owned(name.clone()), value.map(Cow::Owned)));
             }
             Ok((key, headers))
         })();
-        self.values = ndjson::recycle_slots(values);
-        let (key, headers) = result?;
-        if !self.keys.is_empty() {
+        self.field_values = ndjson::recycle_slots(field_values);
+        let (key, headers) = key_and_headers?;
+        if !self.key_fields.is_empty() {
             record.key = key.map(Cow::Owned);
         }
         record.headers.extend(headers);
@@ -218,9 +224,9 @@ impl RecordPreparer {
     fn find_in_change<'a>(&mut self, value: &'a [u8], values: &mut [Value<'a>]) -> Option<Op> {
         let change = values.contains(&Value::Missing).then(|| message::change::read(value))??;
         self.has_seen_changes = true;
-        let mut in_row = self.fields.empty_slots();
+        let mut in_row = self.field_selector.empty_slots();
         if let Some(row) = change.row() {
-            self.fields.extract(row.as_bytes(), &mut in_row).ok()?;
+            self.field_selector.extract(row.as_bytes(), &mut in_row).ok()?;
         }
         for (values, in_row) in values.iter_mut().zip(in_row).filter(|(values, _)| **values == Value::Missing)
         {
@@ -230,20 +236,20 @@ impl RecordPreparer {
     }
 
     /// Builds the key: the text of a single field, or a JSON array of several.
-    fn key(&self, values: &[Value]) -> Result<Option<Vec<u8>>, InvalidMessage> {
-        match &self.keys[..] {
+    fn build_key(&self, values: &[Value]) -> Result<Option<Vec<u8>>, InvalidMessage> {
+        match &self.key_fields[..] {
             [] => Ok(None),
             [(slot, path)] => field_text(&values[*slot], path),
             several => {
-                let mut list = String::from("[");
+                let mut json_array = String::from("[");
                 for (slot, path) in several {
-                    if list.len() > 1 {
-                        list.push(',');
+                    if json_array.len() > 1 {
+                        json_array.push(',');
                     }
-                    list.push_str(&field_json(&values[*slot], path)?);
+                    json_array.push_str(&field_json(&values[*slot], path)?);
                 }
-                list.push(']');
-                Ok(Some(list.into_bytes()))
+                json_array.push(']');
+                Ok(Some(json_array.into_bytes()))
             }
         }
     }
@@ -284,12 +290,13 @@ mod tests {
     use super::*;
 
     fn preparer(keys: &[&str]) -> RecordPreparer {
-        let mut fields = FieldSelector::new();
-        let keys = keys.iter().map(|path| (fields.select(path).unwrap(), (*path).to_owned())).collect();
+        let mut field_selector = FieldSelector::new();
+        let keys =
+            keys.iter().map(|path| (field_selector.select(path).unwrap(), (*path).to_owned())).collect();
         RecordPreparer {
-            values: fields.empty_slots(),
-            fields,
-            keys,
+            field_values: field_selector.empty_slots(),
+            field_selector,
+            key_fields: keys,
             key_text: None,
             headers: Vec::new(),
             partitioning: Partitioning::Key(kafka::Partitioner::Consistent),
@@ -303,7 +310,7 @@ mod tests {
         ProducerRecord { value: Some(Cow::Borrowed(value.as_bytes())), ..ProducerRecord::default() }
     }
 
-    fn key(keys: &[&str], value: &str) -> Result<Option<String>, String> {
+    fn prepared_key(keys: &[&str], value: &str) -> Result<Option<String>, String> {
         let mut record = record(value);
         preparer(keys).prepare(&mut record).map_err(|error| error.to_string())?;
         Ok(record.key.map(|key| String::from_utf8(key.into_owned()).unwrap()))
@@ -311,21 +318,27 @@ mod tests {
 
     #[test]
     fn key_is_the_field_text_or_a_json_array() {
-        assert_eq!(key(&["a"], r#"{"a":"x"}"#), Ok(Some("x".into())));
-        assert_eq!(key(&["m.a"], r#"{"m":{"a":1.50}}"#), Ok(Some("1.5".into())));
-        assert_eq!(key(&["a"], r#"{"a":null}"#), Ok(None));
-        assert_eq!(key(&["a", "b"], r#"{"b":2,"a":"x\n"}"#), Ok(Some(r#"["x\n",2]"#.into())));
-        assert_eq!(key(&["a"], r#"{"b":2}"#), Err("a: missing in the value".into()));
-        assert!(key(&["a"], "no json").unwrap_err().starts_with("value: "));
+        assert_eq!(prepared_key(&["a"], r#"{"a":"x"}"#), Ok(Some("x".into())));
+        assert_eq!(prepared_key(&["m.a"], r#"{"m":{"a":1.50}}"#), Ok(Some("1.5".into())));
+        assert_eq!(prepared_key(&["a"], r#"{"a":null}"#), Ok(None));
+        assert_eq!(prepared_key(&["a", "b"], r#"{"b":2,"a":"x\n"}"#), Ok(Some(r#"["x\n",2]"#.into())));
+        assert_eq!(prepared_key(&["a"], r#"{"b":2}"#), Err("a: missing in the value".into()));
+        assert!(prepared_key(&["a"], "no json").unwrap_err().starts_with("value: "));
     }
 
     #[test]
     fn key_of_a_change_record_comes_from_its_row() {
-        assert_eq!(key(&["a"], r#"{"op":"u","before":{"a":1},"after":{"a":2}}"#), Ok(Some("2".into())));
-        assert_eq!(key(&["a"], r#"{"op":"d","before":{"a":1},"after":null}"#), Ok(Some("1".into())));
-        assert_eq!(key(&["a"], r#"{"op":"t","before":null,"after":null}"#), Ok(None));
-        assert_eq!(key(&["after.a"], r#"{"op":"c","after":{"a":3}}"#), Ok(Some("3".into())));
-        assert_eq!(key(&["b"], r#"{"op":"d","before":{"a":1}}"#), Err("b: missing in the value".into()));
+        assert_eq!(
+            prepared_key(&["a"], r#"{"op":"u","before":{"a":1},"after":{"a":2}}"#),
+            Ok(Some("2".into()))
+        );
+        assert_eq!(prepared_key(&["a"], r#"{"op":"d","before":{"a":1},"after":null}"#), Ok(Some("1".into())));
+        assert_eq!(prepared_key(&["a"], r#"{"op":"t","before":null,"after":null}"#), Ok(None));
+        assert_eq!(prepared_key(&["after.a"], r#"{"op":"c","after":{"a":3}}"#), Ok(Some("3".into())));
+        assert_eq!(
+            prepared_key(&["b"], r#"{"op":"d","before":{"a":1}}"#),
+            Err("b: missing in the value".into())
+        );
     }
 
     #[test]
@@ -346,24 +359,27 @@ mod tests {
 
     #[test]
     fn reports_the_size_of_an_oversized_message() {
-        let long = "x".repeat(101);
-        let error = preparer(&[]).prepare(&mut record(&long)).unwrap_err();
+        let oversized_value = "x".repeat(101);
+        let error = preparer(&[]).prepare(&mut record(&oversized_value)).unwrap_err();
         assert_eq!(error.to_string(), "101 bytes are more than --max-bytes");
     }
 
     #[test]
     fn truncates_rejected_values_to_fit_the_size_limit() {
-        let large = [b'x'; 2000];
+        let large_value = [b'x'; 2000];
         assert_eq!(
             (
-                preparer(&[]).truncate_for_reject(&large).len(),
-                preparer(&[]).truncate_for_reject(&large[..99]).len()
+                preparer(&[]).truncate_for_reject(&large_value).len(),
+                preparer(&[]).truncate_for_reject(&large_value[..99]).len()
             ),
             (100, 99)
         );
         let preparer = RecordPreparer { max_message_bytes: 1999, ..preparer(&[]) };
         assert_eq!(
-            (preparer.truncate_for_reject(&large).len(), preparer.truncate_for_reject(&large[1..]).len()),
+            (
+                preparer.truncate_for_reject(&large_value).len(),
+                preparer.truncate_for_reject(&large_value[1..]).len()
+            ),
             (1024, 1999)
         );
     }

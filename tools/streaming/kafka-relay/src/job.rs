@@ -16,7 +16,7 @@ use crate::format::LineFormat;
 pub(crate) enum Endpoint {
     /// Standard input or output.
     Pipe,
-    /// A topic.
+    /// The Kafka topic with this name.
     Topic(String),
 }
 
@@ -39,7 +39,7 @@ pub(crate) struct Job {
     /// Whether `--state` stores the progress in a file.
     pub(crate) has_state_file: bool,
     pub(crate) txn_id: Option<String>,
-    pub(crate) keys: Vec<String>,
+    pub(crate) key_paths: Vec<String>,
     pub(crate) key_text: Option<String>,
     pub(crate) partitioning: Partitioning,
     pub(crate) headers: Vec<Header>,
@@ -58,7 +58,7 @@ impl Job {
         let context = "reading arguments";
         let document = args.pipeline.as_ref().map(|file| file.parse_document(pipeline::parse)).transpose()?;
         let (mut from, mut to) = (args.from.clone(), args.to.clone());
-        let (mut keys, mut raw) = (args.keys.clone(), args.raw);
+        let (mut key_paths, mut is_raw) = (args.keys.clone(), args.raw);
         if let (Some(document), Some(step), Some(file)) = (&document, &args.step, &args.pipeline) {
             let source = document.sources.iter().find(|source| source.name == *step);
             let source = source.ok_or_else(|| {
@@ -68,8 +68,8 @@ impl Job {
                     format!("no source named {step}; there are: {}", names.join(", ")),
                 )
             })?;
-            (from, to, raw) = (Endpoint::Pipe, Endpoint::Topic(source.to.clone()), true);
-            keys = document.topics.get(&source.to).map(|topic| topic.key.clone()).unwrap_or_default();
+            (from, to, is_raw) = (Endpoint::Pipe, Endpoint::Topic(source.to.clone()), true);
+            key_paths = document.topics.get(&source.to).map(|topic| topic.key.clone()).unwrap_or_default();
         }
         if from == Endpoint::Pipe && to == Endpoint::Pipe {
             return Err(Error::invalid(context, "neither side is a topic")
@@ -89,7 +89,7 @@ impl Job {
             ),
             (is_topic.0 && args.kcat, "--kcat is for reading standard input"),
             (is_topic.0 && is_topic.1 && args.raw, "--raw is for standard input and output"),
-            (!is_topic.1 && !keys.is_empty(), "--key is for writing a topic"),
+            (!is_topic.1 && !key_paths.is_empty(), "--key is for writing a topic"),
             (!is_topic.1 && args.key_text.is_some(), "--key-text is for writing a topic"),
             (!is_topic.1 && !args.headers.is_empty(), "--header is for writing a topic"),
             (
@@ -103,11 +103,11 @@ impl Job {
         if let Some((_, reason)) = conflicts.iter().find(|(applies, _)| *applies) {
             return Err(Error::invalid(context, reason));
         }
-        let mut fields = ndjson::FieldSelector::new();
-        for path in &keys {
-            fields.select(path).invalid(context)?;
+        let mut field_selector = ndjson::FieldSelector::new();
+        for path in &key_paths {
+            field_selector.select(path).invalid(context)?;
         }
-        let format = match (raw, args.kcat) {
+        let format = match (is_raw, args.kcat) {
             (true, _) => LineFormat::Raw,
             (_, true) => LineFormat::Kcat,
             _ => LineFormat::Envelope,
@@ -129,7 +129,7 @@ impl Job {
             group: args.group.clone(),
             has_state_file: args.state.is_some(),
             txn_id: args.txn_id.clone(),
-            keys,
+            key_paths,
             key_text: args.key_text.clone(),
             partitioning: args.partitioner,
             headers: args.headers.clone(),
@@ -204,7 +204,7 @@ pub(crate) struct Header {
 /// The value of an added header.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum HeaderValue {
-    /// Fixed text.
+    /// The same text for every message, from `--header NAME=TEXT`.
     Text(String),
     /// The path of a field in the message's value.
     Field(String),
@@ -274,10 +274,10 @@ impl FromStr for Until {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let count = || text.parse().ok().map(Self::Count);
+        let parse_count = || text.parse().ok().map(Self::Count);
         match text {
             "end" => Ok(Self::End),
-            _ => parse_timestamp(text).map(Self::Timestamp).or_else(count).ok_or_else(|| {
+            _ => parse_timestamp(text).map(Self::Timestamp).or_else(parse_count).ok_or_else(|| {
                 format!("`{text}` is not one of: end, a number of messages, ts:2026-01-01T00:00:00Z")
             }),
         }
@@ -315,15 +315,16 @@ impl FromStr for Rate {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let invalid = || format!("`{text}` is not a rate such as 1000/s or 2MiB/s");
-        let amount = text.strip_suffix("/s").ok_or_else(invalid)?;
+        let invalid_rate = || format!("`{text}` is not a rate such as 1000/s or 2MiB/s");
+        let amount = text.strip_suffix("/s").ok_or_else(invalid_rate)?;
         let rate = match amount.parse() {
             Ok(per_second) => Self { per_second, counts_bytes: false },
-            Err(_) => {
-                Self { per_second: amount.parse::<Size>().map_err(|_| invalid())?.bytes, counts_bytes: true }
-            }
+            Err(_) => Self {
+                per_second: amount.parse::<Size>().map_err(|_| invalid_rate())?.bytes,
+                counts_bytes: true,
+            },
         };
-        if rate.per_second == 0 { Err(invalid()) } else { Ok(rate) }
+        if rate.per_second == 0 { Err(invalid_rate()) } else { Ok(rate) }
     }
 }
 

@@ -202,25 +202,25 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     if let (Some(state), job::Endpoint::Topic(topic)) = (&state, &job.from) {
         state.require_topic(topic)?;
     }
-    let into = match &state {
+    let into_spool = match &state {
         Some(state) => args.into.open(&state.path, &state.lock, &state.checkpoint, &stop)?,
         None => None,
     };
-    let cancel = Arc::clone(&stop);
-    job.connection = job.connection.with_stop_check(move || cancel.is_requested());
+    let stop_signal = Arc::clone(&stop);
+    job.connection = job.connection.with_stop_check(move || stop_signal.is_requested());
     let mut progress = progress::Progress::default();
-    let result = match &job.from {
+    let run_result = match &job.from {
         job::Endpoint::Pipe => stdin::relay(&job, &stop, &mut progress),
         job::Endpoint::Topic(topic) => {
-            let mut output = Output { out, state, into, buffer: (Vec::new(), 0) };
-            let relayed = topic::relay(&job, topic, &stop, &mut progress, &mut output);
-            let delivered = output.finish(&stop, job.until.is_none());
-            relayed.and(delivered)
+            let mut output = Output { out, state, into_spool, line_buffer: (Vec::new(), 0) };
+            let relay_result = topic::relay(&job, topic, &stop, &mut progress, &mut output);
+            let delivery_result = output.finish(&stop, job.until.is_none());
+            relay_result.and(delivery_result)
         }
     };
     progress.log_summary();
     let metrics_written = args.metrics.write_families(&progress.metrics());
-    match result {
+    match run_result {
         Ok(()) => metrics_written.map(|()| Answer::Yes),
         Err(RelayError::Stopped(reason)) => {
             let reason = reason.unwrap_or_else(|| "interrupted".to_owned());

@@ -19,45 +19,45 @@ const SPOOL_CONTEXT: &str = "keeping messages for --into";
 pub(crate) struct Output<'a> {
     pub(crate) out: &'a mut Out,
     pub(crate) state: Option<State>,
-    pub(crate) into: Option<Spool>,
+    pub(crate) into_spool: Option<Spool>,
     /// The lines buffered for `--into`, and their count.
-    pub(crate) buffer: (Vec<u8>, u64),
+    pub(crate) line_buffer: (Vec<u8>, u64),
 }
 
 impl Output<'_> {
     /// Writes one line and appends a line feed.
     #[inline]
     pub(crate) fn write_line(&mut self, line: &[u8]) -> Result<()> {
-        if self.into.is_none() {
+        if self.into_spool.is_none() {
             self.out.write(line)?;
             return Ok(self.out.write(b"\n")?);
         }
-        self.buffer.0.extend_from_slice(line);
-        self.buffer.0.push(b'\n');
-        self.buffer.1 += 1;
-        if self.buffer.0.len() >= BLOCK_BYTES { self.flush() } else { Ok(()) }
+        self.line_buffer.0.extend_from_slice(line);
+        self.line_buffer.0.push(b'\n');
+        self.line_buffer.1 += 1;
+        if self.line_buffer.0.len() >= BLOCK_BYTES { self.flush() } else { Ok(()) }
     }
 
     /// Passes all buffered lines on, so that the reader does not wait for them.
     pub(crate) fn flush(&mut self) -> Result<()> {
-        if let Some(into) = &mut self.into {
-            into.write(&self.buffer.0, self.buffer.1).context(SPOOL_CONTEXT)?;
-            self.buffer.0.clear();
-            self.buffer.1 = 0;
+        if let Some(into) = &mut self.into_spool {
+            into.write(&self.line_buffer.0, self.line_buffer.1).context(SPOOL_CONTEXT)?;
+            self.line_buffer.0.clear();
+            self.line_buffer.1 = 0;
         }
         Ok(self.out.flush()?)
     }
 
     /// Whether standard output or `--into` has stopped accepting lines.
     pub(crate) fn is_closed(&self) -> bool {
-        self.out.is_closed() || self.into.as_ref().is_some_and(|into| !into.is_open())
+        self.out.is_closed() || self.into_spool.as_ref().is_some_and(|into| !into.is_open())
     }
 
     /// Flushes, and returns whether the reader has consumed all lines. Lines left in the pipe by a reader
     /// that exits are not delivered.
     pub(crate) fn confirm_delivery(&mut self) -> Result<bool> {
         self.flush()?;
-        Ok(self.into.is_some() || self.out.wait_until_consumed()?)
+        Ok(self.into_spool.is_some() || self.out.wait_until_consumed()?)
     }
 
     /// Saves the offsets at which the next run resumes.
@@ -65,7 +65,7 @@ impl Output<'_> {
         let Some(state) = &mut self.state else { return Ok(()) };
         state.checkpoint.next =
             offsets.into_iter().map(|(partition, offsets)| (partition.to_string(), offsets)).collect();
-        match &mut self.into {
+        match &mut self.into_spool {
             Some(into) => drop(into.mark(&state.checkpoint).context(SPOOL_CONTEXT)?),
             None => state.write()?,
         }
@@ -74,7 +74,7 @@ impl Output<'_> {
 
     /// Finishes the last `--into` batch at the end of the run.
     pub(crate) fn finish(&mut self, stop: &StopSignal, is_unbounded: bool) -> Result<()> {
-        match (self.into.take(), &self.state) {
+        match (self.into_spool.take(), &self.state) {
             (Some(into), Some(state)) => {
                 Ok(batch_options::finish(into, &state.checkpoint, stop, is_unbounded)?)
             }

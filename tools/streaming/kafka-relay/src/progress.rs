@@ -43,40 +43,40 @@ pub(crate) fn map_kafka_error(context: impl Into<String>) -> impl FnOnce(kafka::
             ),
             _ => None,
         };
-        let failed = match error.kind() {
+        let cli_error = match error.kind() {
             FaultKind::Invalid => cli::Error::invalid(context, reason),
             FaultKind::Unavailable => cli::Error::unavailable(context, reason),
         };
         RelayError::Failed(match hint {
-            Some(hint) => failed.hint(hint),
-            None => failed,
+            Some(hint) => cli_error.hint(hint),
+            None => cli_error,
         })
     }
 }
 
-/// The totals of a run: `read` equals `out` plus `rejected`.
+/// The message counts of a run: every message that was read is either written or rejected.
 #[derive(Debug, Default)]
 pub(crate) struct Progress {
-    pub(crate) read: u64,
-    pub(crate) out: u64,
-    pub(crate) rejected: u64,
+    pub(crate) read_count: u64,
+    pub(crate) written_count: u64,
+    pub(crate) rejected_count: u64,
     /// The offset range read from each partition.
-    pub(crate) consumed: BTreeMap<TopicPartition, OffsetRange>,
+    pub(crate) consumed_ranges: BTreeMap<TopicPartition, OffsetRange>,
     /// The offset range written to each partition.
-    pub(crate) produced: BTreeMap<TopicPartition, OffsetRange>,
+    pub(crate) produced_ranges: BTreeMap<TopicPartition, OffsetRange>,
 }
 
 impl Progress {
     /// Logs the totals, as a warning if any message was rejected.
     pub(crate) fn log_summary(&self) {
-        let Self { read, out, rejected, .. } = self;
-        let summary = format!("{read} in = {out} out + {rejected} rejected");
-        if *rejected > 0 {
+        let Self { read_count, written_count, rejected_count, .. } = self;
+        let summary = format!("{read_count} in = {written_count} out + {rejected_count} rejected");
+        if *rejected_count > 0 {
             cli::warn(summary);
         } else {
             cli::verbose(summary);
         }
-        for (direction, ranges) in [("from", &self.consumed), ("to", &self.produced)] {
+        for (direction, ranges) in [("from", &self.consumed_ranges), ("to", &self.produced_ranges)] {
             for (partition, range) in ranges {
                 let OffsetRange { first, last, count } = range;
                 cli::verbose(format!("{direction} {partition}: {count} messages, offsets {first} to {last}"));
@@ -86,9 +86,9 @@ impl Progress {
 
     #[expect(clippy::cast_precision_loss, reason = "Prometheus counts in doubles")]
     pub(crate) fn metrics(&self) -> Vec<MetricFamily<'static>> {
-        let count =
+        let counter_metric =
             |name, help, value: u64| MetricFamily { name, help, values: vec![(Vec::new(), value as f64)] };
-        let last = |name, help, ranges: &BTreeMap<TopicPartition, OffsetRange>| {
+        let last_offset_metric = |name, help, ranges: &BTreeMap<TopicPartition, OffsetRange>| {
             let labels = |partition: &TopicPartition| {
                 vec![("topic", partition.topic.clone()), ("partition", partition.partition.to_string())]
             };
@@ -96,11 +96,19 @@ impl Progress {
             MetricFamily { name, help, values: values.collect() }
         };
         vec![
-            count("kafka_relay_in_total", "messages read", self.read),
-            count("kafka_relay_out_total", "messages written", self.out),
-            count("kafka_relay_rejected_total", "messages put aside", self.rejected),
-            last("kafka_relay_from_offset", "the last offset read of a partition", &self.consumed),
-            last("kafka_relay_to_offset", "the last offset written of a partition", &self.produced),
+            counter_metric("kafka_relay_in_total", "messages read", self.read_count),
+            counter_metric("kafka_relay_out_total", "messages written", self.written_count),
+            counter_metric("kafka_relay_rejected_total", "messages put aside", self.rejected_count),
+            last_offset_metric(
+                "kafka_relay_from_offset",
+                "the last offset read of a partition",
+                &self.consumed_ranges,
+            ),
+            last_offset_metric(
+                "kafka_relay_to_offset",
+                "the last offset written of a partition",
+                &self.produced_ranges,
+            ),
         ]
     }
 }
@@ -109,19 +117,19 @@ impl Progress {
 pub(crate) struct RateLimiter {
     rate: Option<Rate>,
     started_at: Instant,
-    consumed: u64,
+    used_allowance: u64,
 }
 
 impl RateLimiter {
     pub(crate) fn new(rate: Option<Rate>) -> Self {
-        Self { rate, started_at: Instant::now(), consumed: 0 }
+        Self { rate, started_at: Instant::now(), used_allowance: 0 }
     }
 
     /// Records a message of this size. Returns whether the next message must wait.
     #[inline]
     pub(crate) fn record(&mut self, bytes: usize) -> bool {
         let Some(rate) = self.rate else { return false };
-        self.consumed += if rate.counts_bytes { bytes as u64 } else { 1 };
+        self.used_allowance += if rate.counts_bytes { bytes as u64 } else { 1 };
         self.delay().is_some()
     }
 
@@ -135,16 +143,17 @@ impl RateLimiter {
 
     fn time_ahead(&mut self, rate: Rate, elapsed: Duration) -> Option<Duration> {
         // Use u128: above 18 GB, the product in nanoseconds overflows u64.
-        let nanos = u128::from(self.consumed % rate.per_second) * 1_000_000_000 / u128::from(rate.per_second);
-        let due = Duration::from_secs(self.consumed / rate.per_second)
+        let nanos =
+            u128::from(self.used_allowance % rate.per_second) * 1_000_000_000 / u128::from(rate.per_second);
+        let target_elapsed = Duration::from_secs(self.used_allowance / rate.per_second)
             + Duration::from_nanos(u64::try_from(nanos).unwrap_or_default());
-        let ahead = due.saturating_sub(elapsed);
+        let time_ahead = target_elapsed.saturating_sub(elapsed);
         // Reset after an idle period, so that unused allowance does not cause a burst.
-        if elapsed > due + Duration::from_secs(1) {
+        if elapsed > target_elapsed + Duration::from_secs(1) {
             self.started_at = Instant::now();
-            self.consumed = 0;
+            self.used_allowance = 0;
         }
-        (ahead > Duration::from_millis(5)).then_some(ahead)
+        (time_ahead > Duration::from_millis(5)).then_some(time_ahead)
     }
 }
 
@@ -155,14 +164,15 @@ mod tests {
     #[test]
     fn delays_only_when_ahead_of_the_rate() {
         let rate = Rate { per_second: 100, counts_bytes: false };
-        let mut limiter = RateLimiter { rate: Some(rate), started_at: Instant::now(), consumed: 50 };
+        let mut limiter = RateLimiter { rate: Some(rate), started_at: Instant::now(), used_allowance: 50 };
         assert_eq!(limiter.time_ahead(rate, Duration::from_millis(400)), Some(Duration::from_millis(100)));
         assert_eq!(limiter.time_ahead(rate, Duration::from_millis(600)), None);
-        assert_eq!(limiter.consumed, 50);
+        assert_eq!(limiter.used_allowance, 50);
         assert_eq!(limiter.time_ahead(rate, Duration::from_secs(3)), None);
-        assert_eq!(limiter.consumed, 0);
+        assert_eq!(limiter.used_allowance, 0);
         let rate = Rate { per_second: 100 << 30, counts_bytes: true };
-        let mut limiter = RateLimiter { rate: Some(rate), started_at: Instant::now(), consumed: 50 << 30 };
+        let mut limiter =
+            RateLimiter { rate: Some(rate), started_at: Instant::now(), used_allowance: 50 << 30 };
         assert_eq!(limiter.time_ahead(rate, Duration::ZERO), Some(Duration::from_millis(500)));
     }
 

@@ -13,7 +13,7 @@ type NextOffsets = BTreeMap<String, i64>;
 /// The maximum size of a state file.
 const MAX_STATE_BYTES: u64 = 4 << 20;
 /// The newest state format version that this release reads.
-const VERSION: u64 = 1;
+const STATE_FORMAT_VERSION: u64 = 1;
 
 /// The content of the state file, apart from the `--into` batches.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,9 +42,9 @@ impl State {
     pub(crate) fn open(path: &Path) -> cli::Result<Self> {
         let lock = files::Lock::acquire_sidecar(path).context("locked: locking the state")?;
         let checkpoint = if path.exists() {
-            read(path)?
+            read_checkpoint(path)?
         } else {
-            Checkpoint { version: VERSION, next: NextOffsets::new() }
+            Checkpoint { version: STATE_FORMAT_VERSION, next: NextOffsets::new() }
         };
         Ok(Self { path: path.to_owned(), lock, checkpoint })
     }
@@ -53,24 +53,25 @@ impl State {
     pub(crate) fn require_topic(&self, topic: &str) -> cli::Result<()> {
         let mut topics =
             self.checkpoint.next.keys().filter_map(|partition| Some(partition.rsplit_once('/')?.0));
-        let Some(other) = topics.find(|other| *other != topic) else { return Ok(()) };
-        let reason = format!("it belongs to topic {other}, not to {topic}");
+        let Some(other_topic) = topics.find(|other_topic| *other_topic != topic) else { return Ok(()) };
+        let reason = format!("it belongs to topic {other_topic}, not to {topic}");
         Err(cli::Error::invalid("continuing from the state", reason)
             .hint("use one state file for each topic"))
     }
 
     pub(crate) fn write(&self) -> cli::Result<()> {
         let context = format!("writing {}", self.path.display());
-        let text = serde_json::to_vec(&self.checkpoint.next).invalid(&context)?;
-        files::replace(&self.path, &text, &Attributes::mode(0o600)).context(context)
+        let offsets_json = serde_json::to_vec(&self.checkpoint.next).invalid(&context)?;
+        files::replace(&self.path, &offsets_json, &Attributes::mode(0o600)).context(context)
     }
 }
 
-fn read(path: &Path) -> cli::Result<Checkpoint> {
-    let text = files::read_versioned(path, MAX_STATE_BYTES, VERSION).context("reading the state")?;
-    Ok(match serde_json::from_slice(&text).invalid(format!("reading {}", path.display()))? {
+fn read_checkpoint(path: &Path) -> cli::Result<Checkpoint> {
+    let state_json =
+        files::read_versioned(path, MAX_STATE_BYTES, STATE_FORMAT_VERSION).context("reading the state")?;
+    Ok(match serde_json::from_slice(&state_json).invalid(format!("reading {}", path.display()))? {
         StoredState::Versioned(checkpoint) => checkpoint,
-        StoredState::OffsetsOnly(next) => Checkpoint { version: VERSION, next },
+        StoredState::OffsetsOnly(next) => Checkpoint { version: STATE_FORMAT_VERSION, next },
     })
 }
 
@@ -92,8 +93,11 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("state");
         std::fs::write(&path, r#"{"V/0":0,"V/1":2}"#).unwrap();
-        assert_eq!(read(&path).unwrap().next, NextOffsets::from([("V/0".into(), 0), ("V/1".into(), 2)]));
+        assert_eq!(
+            read_checkpoint(&path).unwrap().next,
+            NextOffsets::from([("V/0".into(), 0), ("V/1".into(), 2)])
+        );
         std::fs::write(&path, r#"{"version":2,"V":[0,2]}"#).unwrap();
-        assert_eq!(read(&path).unwrap_err().hint_text(), Some("use the newer release"));
+        assert_eq!(read_checkpoint(&path).unwrap_err().hint_text(), Some("use the newer release"));
     }
 }

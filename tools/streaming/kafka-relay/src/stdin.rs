@@ -15,14 +15,14 @@ use crate::progress::{Progress, RateLimiter, RelayError, Result, map_kafka_error
 use crate::rejects::{Rejection, Rejects};
 use crate::target::Target;
 
-const CONTEXT: &str = "reading standard input";
+const STDIN_CONTEXT: &str = "reading standard input";
 
 /// Relays standard input until its end, then commits or aborts.
 pub(crate) fn relay(job: &Job, stop: &Arc<StopSignal>, progress: &mut Progress) -> Result<()> {
     let Endpoint::Topic(topic) = &job.to else { return Ok(()) };
-    let stdin = InterruptibleReader::new(cli::Input::Stdin.open().context(CONTEXT)?, stop);
+    let stdin = InterruptibleReader::new(cli::Input::Stdin.open().context(STDIN_CONTEXT)?, stop);
     // A raw value may be any text, not only a JSON row.
-    let input =
+    let input_reader =
         if job.format == LineFormat::Raw { InputReader::text(stdin) } else { InputReader::records(stdin) };
     let mut target = Target::open(job, topic)?;
     let batch = BatchId::current()?.filter(|_| job.txn_id.is_some());
@@ -34,43 +34,44 @@ pub(crate) fn relay(job: &Job, stop: &Arc<StopSignal>, progress: &mut Progress) 
     target.begin()?;
     let mut rejects = Rejects::open(job.reject.as_ref())?;
     // JSON escapes can make a line up to six times as long as its message.
-    let factor = if job.format == LineFormat::Raw { 1 } else { 6 };
-    let max_line_bytes = job.max_message_bytes.saturating_mul(factor).saturating_add(4096);
-    let lines = LineReader::new(input, max_line_bytes).with_name_checker(referenced_fields(job));
+    let escape_factor = if job.format == LineFormat::Raw { 1 } else { 6 };
+    let max_line_bytes = job.max_message_bytes.saturating_mul(escape_factor).saturating_add(4096);
+    let lines = LineReader::new(input_reader, max_line_bytes).with_name_checker(referenced_fields(job));
     let rate_limiter = RateLimiter::new(job.rate);
-    let relayed = LineRelay { job, stop, target: &mut target, rejects: &mut rejects, rate_limiter, progress }
-        .relay_all(lines);
+    let relay_result =
+        LineRelay { job, stop, target: &mut target, rejects: &mut rejects, rate_limiter, progress }
+            .relay_all(lines);
     // Flush the rejects first, so that they are stored by the time the commit is visible.
-    let flushed = rejects.flush().map_err(RelayError::from);
-    let result = finish(job, &mut target, marker.as_ref(), relayed.and(flushed));
-    progress.produced = target.delivered();
-    progress.out = progress.produced.values().map(|range| range.count).sum();
-    if job.txn_id.is_some() && result.is_err() {
-        progress.read = 0;
-        progress.rejected = 0;
+    let flush_result = rejects.flush().map_err(RelayError::from);
+    let commit_result = finish(job, &mut target, marker.as_ref(), relay_result.and(flush_result));
+    progress.produced_ranges = target.delivered();
+    progress.written_count = progress.produced_ranges.values().map(|range| range.count).sum();
+    if job.txn_id.is_some() && commit_result.is_err() {
+        progress.read_count = 0;
+        progress.rejected_count = 0;
     }
     // Do not count messages that were neither delivered nor rejected: the error reports their loss.
-    progress.read = progress.read.min(progress.out + progress.rejected);
-    result
+    progress.read_count = progress.read_count.min(progress.written_count + progress.rejected_count);
+    commit_result
 }
 
 /// Returns the fields that keys and headers are taken from, to warn about those that never occur.
 fn referenced_fields(job: &Job) -> FieldNameChecker {
-    let mut fields = FieldNameChecker::new();
+    let mut name_checker = FieldNameChecker::new();
     let headers = job.headers.iter().filter_map(|header| match &header.value {
         HeaderValue::Field(path) => Some(("--header", path)),
         HeaderValue::Text(_) => None,
     });
-    for (option, path) in job.keys.iter().map(|path| ("--key", path)).chain(headers) {
+    for (option, path) in job.key_paths.iter().map(|path| ("--key", path)).chain(headers) {
         // The paths were validated when the arguments were parsed.
         let _ = match job.format {
-            LineFormat::Raw => fields.add_field(option, path),
-            LineFormat::Envelope => fields.add_nested_field(option, "value", path),
+            LineFormat::Raw => name_checker.add_field(option, path),
+            LineFormat::Envelope => name_checker.add_nested_field(option, "value", path),
             // kcat prints the value as a JSON string, so its fields cannot be tracked.
             LineFormat::Kcat => Ok(()),
         };
     }
-    fields
+    name_checker
 }
 
 /// Commits the sent messages. After an error, aborts the transaction, or without one flushes the messages
@@ -78,15 +79,15 @@ fn referenced_fields(job: &Job) -> FieldNameChecker {
 fn finish(job: &Job, target: &mut Target, marker: Option<&BatchMarker>, relayed: Result<()>) -> Result<()> {
     match (relayed, &job.txn_id) {
         (Ok(()), _) => {
-            let committed = match marker.map(BatchMarker::offsets).transpose()? {
+            let commit_result = match marker.map(BatchMarker::offsets).transpose()? {
                 Some((next, group)) => target.commit(Some((&next, group))),
                 None => target.commit(None),
             };
-            let committed = committed.map_err(map_kafka_error(target.context()));
-            if committed.is_err() {
+            let commit_result = commit_result.map_err(map_kafka_error(target.context()));
+            if commit_result.is_err() {
                 let _ = target.abort();
             }
-            committed.map_err(|error| mark_partial(job, error))
+            commit_result.map_err(|error| mark_partial(job, error))
         }
         (Err(error), Some(_)) => {
             let _ = target.abort();
@@ -126,19 +127,19 @@ impl LineRelay<'_> {
     fn relay_all(&mut self, mut lines: LineReader<InputReader<InterruptibleReader<File>>>) -> Result<()> {
         loop {
             while let Some(line) = lines.next_line() {
-                let length = line.bytes.len();
+                let line_bytes = line.bytes.len();
                 self.relay_line(&line)?;
-                self.rate_limiter.record(length);
+                self.rate_limiter.record(line_bytes);
                 while let Some(wait) = self.rate_limiter.delay() {
                     if self.stop.sleep(wait) {
-                        return Err(Error::unavailable(CONTEXT, self.stop.reason()).into());
+                        return Err(Error::unavailable(STDIN_CONTEXT, self.stop.reason()).into());
                     }
                 }
             }
             // Check before blocking, so that a slow writer learns of a failed delivery by its next line, not
             // at the end of the input.
             self.target.check_deliveries()?;
-            if !lines.fill().context(CONTEXT)? {
+            if !lines.fill().context(STDIN_CONTEXT)? {
                 break;
             }
         }
@@ -155,26 +156,26 @@ impl LineRelay<'_> {
         if self.job.format != LineFormat::Raw && line.bytes.trim_ascii().is_empty() && !line.is_too_long() {
             return Ok(());
         }
-        let invalid = if line.is_too_long() {
+        let invalid_message = if line.is_too_long() {
             Some(InvalidMessage::new(format!("{} bytes are more than --max-bytes", line.length_bytes)))
         } else {
             match format::parse_line(self.job.format, line.bytes) {
                 Ok(record) => self.target.send(record)?,
-                Err(invalid) => Some(invalid),
+                Err(invalid_message) => Some(invalid_message),
             }
         };
-        if let Some(invalid) = invalid {
+        if let Some(invalid_message) = invalid_message {
             let rejection = Rejection {
                 line: line.number,
-                reason: &invalid,
+                reason: &invalid_message,
                 row: line.bytes,
                 row_bytes: line.length_bytes,
                 message: None,
             };
             self.rejects.write("reading standard input line", &rejection, Some(self.target))?;
-            self.progress.rejected += 1;
+            self.progress.rejected_count += 1;
         }
-        self.progress.read += 1;
+        self.progress.read_count += 1;
         Ok(())
     }
 }

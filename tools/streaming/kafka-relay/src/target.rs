@@ -30,19 +30,19 @@ impl Target {
             Partitioning::Key(partitioner) => partitioner,
             _ => Partitioner::Consistent,
         };
-        let id = job.txn_id.as_deref();
-        let producer = Producer::open(&job.connection, partitioner, id, job.max_message_bytes)
+        let txn_id = job.txn_id.as_deref();
+        let producer = Producer::open(&job.connection, partitioner, txn_id, job.max_message_bytes)
             .map_err(map_kafka_error(&context))?;
-        let partitions = producer.partition_count(topic).map_err(map_kafka_error(&context))?;
+        let partition_count = producer.partition_count(topic).map_err(map_kafka_error(&context))?;
         if let Some(RejectTarget::Topic(name)) = &job.reject {
             producer.partition_count(name).map_err(map_kafka_error(format!("writing topic {name}")))?;
         }
-        if id.is_some() {
+        if txn_id.is_some() {
             producer.init_transactions().map_err(map_kafka_error(&context))?;
         }
-        let preparer = RecordPreparer::new(job, partitions);
+        let preparer = RecordPreparer::new(job, partition_count);
         let (topic, earlier_ranges) = (topic.to_owned(), BTreeMap::new());
-        Ok(Self { topic, context, producer, preparer, is_transactional: id.is_some(), earlier_ranges })
+        Ok(Self { topic, context, producer, preparer, is_transactional: txn_id.is_some(), earlier_ranges })
     }
 
     /// Whether key or header fields were looked up inside change records.
@@ -74,8 +74,8 @@ impl Target {
     /// Sends a message to the reject topic, in the same transaction. An oversized value is truncated.
     pub(crate) fn send_rejected(&self, message: &OutgoingMessage) -> Result<()> {
         let value = message.value.map(|value| self.preparer.truncate_for_reject(value));
-        let sent = self.producer.send(&OutgoingMessage { value, ..*message });
-        sent.map_err(map_kafka_error(format!("writing topic {}", message.topic)))
+        let send_result = self.producer.send(&OutgoingMessage { value, ..*message });
+        send_result.map_err(map_kafka_error(format!("writing topic {}", message.topic)))
     }
 
     /// Fails if the delivery of an earlier message has failed.

@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 use kafka::{Cluster, Consumer, Isolation};
 use process::StopSignal;
 
-use self::lifecycle::{Assignment, CommitTimer, Interval, Pending};
+use self::lifecycle::{Assignment, CommitTimer, Interval, PendingCounts};
 use self::partition::Partition;
 use crate::job::{Endpoint, Job, Until};
 use crate::output::Output;
@@ -43,12 +43,14 @@ pub(crate) fn relay(
 ) -> Result<()> {
     let context = format!("reading topic {topic}");
     let cluster = job.connection.cluster().map_err(map_kafka_error(&context))?;
-    let ids = cluster.wait_for_topic(topic).map_err(map_kafka_error(&context))?.topic_partitions();
+    let partition_ids = cluster.wait_for_topic(topic).map_err(map_kafka_error(&context))?.topic_partitions();
     let end_offsets = match job.until {
         None | Some(Until::Count(_)) => None,
-        Some(Until::End) => Some(cluster.settled_end_offsets(&ids).map_err(map_kafka_error(&context))?),
+        Some(Until::End) => {
+            Some(cluster.settled_end_offsets(&partition_ids).map_err(map_kafka_error(&context))?)
+        }
         Some(Until::Timestamp(time_ms)) => {
-            Some(cluster.offsets_for_time(&ids, time_ms).map_err(map_kafka_error(&context))?)
+            Some(cluster.offsets_for_time(&partition_ids, time_ms).map_err(map_kafka_error(&context))?)
         }
     };
     let target = match &job.to {
@@ -57,7 +59,7 @@ pub(crate) fn relay(
     };
     let rejects = Rejects::open(job.reject.as_ref())?;
     let consumer = open_consumer(job, topic).map_err(map_kafka_error(&context))?;
-    let partitions = ids.iter().map(|id| {
+    let partitions = partition_ids.iter().map(|id| {
         let end_offset = end_offsets.as_ref().and_then(|offsets| offsets.get(id).copied());
         Partition::new(id.clone(), end_offset)
     });
@@ -68,15 +70,15 @@ pub(crate) fn relay(
         cluster,
         consumer,
         partitions: partitions.collect(),
-        initial_partition_count: ids.len(),
+        initial_partition_count: partition_ids.len(),
         target,
         rejects,
         progress,
         output,
         rate_limiter: RateLimiter::new(job.rate),
         writer: message::Writer::default(),
-        line: Vec::new(),
-        pending: Pending::default(),
+        json_line: Vec::new(),
+        pending_counts: PendingCounts::default(),
         assignment: Assignment::Initial,
         commit_timer: CommitTimer::start(),
         last_activity_at: Instant::now(),
@@ -84,25 +86,25 @@ pub(crate) fn relay(
         discovery: Interval::new(DISCOVERY_INTERVAL),
     };
     if job.group.is_none() {
-        relay.assign(&ids)?;
+        relay.assign(&partition_ids)?;
     }
-    let result = relay.run_until_replaced(topic);
-    let result = relay.finish(result);
+    let relay_result = relay.run_until_replaced(topic);
+    let relay_result = relay.finish(relay_result);
     if let Some(target) = &relay.target {
-        relay.progress.produced = target.delivered();
+        relay.progress.produced_ranges = target.delivered();
     }
     relay.rejects.flush()?;
-    if result.is_ok() && relay.partitions.iter().any(Partition::is_assigned) && job.group.is_some() {
+    if relay_result.is_ok() && relay.partitions.iter().any(Partition::is_assigned) && job.group.is_some() {
         relay.consumer.leave();
     }
-    result
+    relay_result
 }
 
 fn open_consumer(job: &Job, topic: &str) -> kafka::Result<Consumer> {
     match &job.group {
         Some(group) => {
-            let instance = job.txn_id.as_deref();
-            Consumer::subscribed(&job.connection, group, instance, Isolation::Committed, &[topic])
+            let instance_id = job.txn_id.as_deref();
+            Consumer::subscribed(&job.connection, group, instance_id, Isolation::Committed, &[topic])
         }
         None => Consumer::assigned(&job.connection, None, Isolation::Committed, &BTreeMap::new()),
     }
@@ -128,8 +130,8 @@ struct Relay<'a, 'o> {
     rate_limiter: RateLimiter,
     writer: message::Writer,
     /// A reused buffer for one message encoded as JSON.
-    line: Vec<u8>,
-    pending: Pending,
+    json_line: Vec<u8>,
+    pending_counts: PendingCounts,
     assignment: Assignment,
     commit_timer: CommitTimer,
     /// The time of the last full batch of messages, rebalance or rate-limit pause. `--stall-timeout`
@@ -145,13 +147,13 @@ impl Relay<'_, '_> {
     /// Runs the main loop, and rejoins the group if it fences this run although no other run has taken over.
     fn run_until_replaced(&mut self, topic: &str) -> Result<()> {
         loop {
-            let result = self.run();
-            let (Err(RelayError::Fenced(_)), Some(target)) = (&result, &mut self.target) else {
-                return result;
+            let loop_result = self.run();
+            let (Err(RelayError::Fenced(_)), Some(target)) = (&loop_result, &mut self.target) else {
+                return loop_result;
             };
             let group = self.consumer.group_metadata().map_err(map_kafka_error(&self.context))?;
             if target.is_replaced(self.job, &kafka::TopicPartition::new(topic, 0), group)? {
-                return result;
+                return loop_result;
             }
             cli::warn(format!("{}: {}", self.context, kafka::REJOIN_MESSAGE));
             self.discard_pending();
@@ -238,7 +240,7 @@ impl Relay<'_, '_> {
 
     /// Whether the number of messages that `--until` asks for has been read.
     fn has_reached_count(&self) -> bool {
-        matches!(self.job.until, Some(Until::Count(count)) if self.progress.read + self.pending.read >= count)
+        matches!(self.job.until, Some(Until::Count(count)) if self.progress.read_count + self.pending_counts.read_count >= count)
     }
 
     /// Whether this consumer and the group's other members have read everything that `--until` asks for.
@@ -261,21 +263,22 @@ impl Relay<'_, '_> {
         if !self.group_check.tick() {
             return Ok(false);
         }
-        let unassigned: Vec<_> = self.unassigned().map(|partition| partition.id.clone()).collect();
+        let unassigned_ids: Vec<_> =
+            self.unassigned_partitions().map(|partition| partition.id.clone()).collect();
         // The other members may be waiting for this consumer's offsets as well.
         self.commit()?;
         // Waiting is safe: if a member has left, the group reassigns its partitions.
-        let offsets = self.start_offsets(&unassigned)?;
-        Ok(self.unassigned().all(|partition| {
+        let offsets = self.start_offsets(&unassigned_ids)?;
+        Ok(self.unassigned_partitions().all(|partition| {
             partition.end_offset.is_some_and(|end| offsets.get(&partition.id) >= Some(&end))
         }))
     }
 
-    fn assigned(&self) -> impl Iterator<Item = &Partition> {
+    fn assigned_partitions(&self) -> impl Iterator<Item = &Partition> {
         self.partitions.iter().filter(|partition| partition.is_assigned())
     }
 
-    fn unassigned(&self) -> impl Iterator<Item = &Partition> {
+    fn unassigned_partitions(&self) -> impl Iterator<Item = &Partition> {
         self.partitions.iter().filter(|partition| !partition.is_assigned())
     }
 }

@@ -18,9 +18,9 @@ impl Relay<'_, '_> {
         }
         let mut offsets = self.start_offsets(ids)?;
         if self.job.group.is_none() {
-            offsets.extend(self.assigned().map(Partition::position));
+            offsets.extend(self.assigned_partitions().map(Partition::position));
         }
-        partition::grow(&mut self.partitions, ids);
+        partition::add_missing_partitions(&mut self.partitions, ids);
         // A start at the latest offset is committed at once, or the next run would skip the messages that
         // arrive in between. Every run writes its state file, even if no message arrives.
         let should_commit = self.job.start == StartPosition::Latest || self.job.has_state_file;
@@ -65,12 +65,12 @@ impl Relay<'_, '_> {
         // A failed metadata request is ignored: the next interval retries it.
         let topic =
             self.partitions.first().and_then(|partition| self.cluster.topic(&partition.id.topic).ok());
-        let ids = topic.map(|topic| topic.topic_partitions()).unwrap_or_default();
-        if ids.len() <= self.partitions.len() {
+        let partition_ids = topic.map(|topic| topic.topic_partitions()).unwrap_or_default();
+        if partition_ids.len() <= self.partitions.len() {
             return Ok(());
         }
         self.commit()?;
-        self.assign(&ids[self.partitions.len()..])
+        self.assign(&partition_ids[self.partitions.len()..])
     }
 
     /// Warns if the group has no offsets although the destination topic has messages. The group is then
@@ -110,14 +110,14 @@ impl Relay<'_, '_> {
         &self,
         ids: &[kafka::TopicPartition],
     ) -> Result<BTreeMap<kafka::TopicPartition, i64>> {
-        let context = || map_kafka_error(&self.context);
+        let with_context = || map_kafka_error(&self.context);
         let mut offsets = BTreeMap::new();
         if self.job.group.is_some() {
-            let committed = self.consumer.committed(ids).map_err(context())?;
+            let committed = self.consumer.committed(ids).map_err(with_context())?;
             offsets.extend(committed.into_iter().map(|(id, committed)| (id, committed.offset)));
         }
         if let Some(state) = &self.output.state {
-            for (id, end) in self.cluster.end_offsets(ids).map_err(context())? {
+            for (id, end) in self.cluster.end_offsets(ids).map_err(with_context())? {
                 // A partition that ends before the stored offset was recreated, so that offset is ignored.
                 match state.checkpoint.next.get(&id.to_string()) {
                     Some(next) if *next <= end => drop(offsets.insert(id, *next)),
@@ -136,15 +136,15 @@ impl Relay<'_, '_> {
             let number = usize::try_from(id.partition).unwrap_or_default();
             self.job.start == StartPosition::Latest && number >= self.initial_partition_count
         };
-        let (added, remaining): (Vec<_>, Vec<_>) = without_offset.partition(is_added);
-        offsets.extend(self.cluster.start_offsets(&added).map_err(context())?);
+        let (added_ids, original_ids): (Vec<_>, Vec<_>) = without_offset.partition(is_added);
+        offsets.extend(self.cluster.start_offsets(&added_ids).map_err(with_context())?);
         offsets.extend(
             match self.job.start {
-                StartPosition::Earliest => self.cluster.start_offsets(&remaining),
-                StartPosition::Latest => self.cluster.end_offsets(&remaining),
-                StartPosition::Timestamp(time_ms) => self.cluster.offsets_for_time(&remaining, time_ms),
+                StartPosition::Earliest => self.cluster.start_offsets(&original_ids),
+                StartPosition::Latest => self.cluster.end_offsets(&original_ids),
+                StartPosition::Timestamp(time_ms) => self.cluster.offsets_for_time(&original_ids, time_ms),
             }
-            .map_err(context())?,
+            .map_err(with_context())?,
         );
         Ok(offsets)
     }

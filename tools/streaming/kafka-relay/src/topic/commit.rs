@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::Relay;
-use super::lifecycle::{CommitTimer, Pending};
+use super::lifecycle::{CommitTimer, PendingCounts};
 use super::partition::Partition;
 use crate::job::CommitInterval;
 use crate::progress::{Result, map_kafka_error};
@@ -13,7 +13,7 @@ use crate::target::Target;
 /// The longest time between two commits when the commit interval is a number of messages.
 const MAX_TRANSACTION_AGE: Duration = Duration::from_secs(10);
 
-/// The idle time after which fewer than that number of messages are committed.
+/// The idle time after which a batch is committed although it has fewer messages than `--commit-every`.
 const IDLE_COMMIT_DELAY: Duration = Duration::from_secs(1);
 
 impl Relay<'_, '_> {
@@ -25,14 +25,14 @@ impl Relay<'_, '_> {
             CommitInterval::Messages(_) => {
                 let is_overdue = self.last_activity_at.elapsed() > IDLE_COMMIT_DELAY
                     || last_commit_at.elapsed() > MAX_TRANSACTION_AGE;
-                self.is_batch_full() || is_overdue && self.pending.read > 0
+                self.is_batch_full() || is_overdue && self.pending_counts.read_count > 0
             }
         }
     }
 
     /// Whether the pending messages fill a commit or include the last one that `--until` asks for.
     pub(super) fn is_batch_full(&self) -> bool {
-        matches!(self.job.commit_interval, CommitInterval::Messages(count) if self.pending.read >= count)
+        matches!(self.job.commit_interval, CommitInterval::Messages(count) if self.pending_counts.read_count >= count)
             || self.has_reached_count()
     }
 
@@ -49,7 +49,7 @@ impl Relay<'_, '_> {
             .filter(|partition| partition.needs_commit())
             .map(Partition::position)
             .collect();
-        let result = match &mut self.target {
+        let commit_result = match &mut self.target {
             Some(target) if self.job.txn_id.is_some() => {
                 let group = self.consumer.group_metadata().map_err(map_kafka_error(&self.context))?;
                 target.commit(Some((&offsets, group)))
@@ -62,7 +62,7 @@ impl Relay<'_, '_> {
                 self.commit_group_offsets(&offsets)
             }
         };
-        match result {
+        match commit_result {
             Err(kafka::Error::Rebalanced) if self.job.txn_id.is_some() => return self.abort_pending(),
             Err(kafka::Error::CoordinatorLost) => return self.restart_producer(),
             // Without a transaction the written messages stay, and the partitions' new owners read them again.
@@ -88,14 +88,14 @@ impl Relay<'_, '_> {
 
     /// Adds the pending counts and offset ranges to the run's totals.
     fn record_commit(&mut self) {
-        let Pending { read, rejected } = std::mem::take(&mut self.pending);
-        self.progress.read += read;
-        self.progress.rejected += rejected;
-        self.progress.out += read - rejected;
+        let PendingCounts { read_count, rejected_count } = std::mem::take(&mut self.pending_counts);
+        self.progress.read_count += read_count;
+        self.progress.rejected_count += rejected_count;
+        self.progress.written_count += read_count - rejected_count;
         for partition in &mut self.partitions {
             if let Some(range) = partition.mark_committed() {
-                let empty = kafka::OffsetRange { count: 0, ..range };
-                self.progress.consumed.entry(partition.id.clone()).or_insert(empty).merge(range);
+                let empty_range = kafka::OffsetRange { count: 0, ..range };
+                self.progress.consumed_ranges.entry(partition.id.clone()).or_insert(empty_range).merge(range);
             }
         }
     }
@@ -118,13 +118,13 @@ impl Relay<'_, '_> {
 
     /// Discards all progress since the last commit, and unassigns every partition.
     pub(super) fn discard_pending(&mut self) {
-        self.pending = Pending::default();
+        self.pending_counts = PendingCounts::default();
         self.partitions.iter_mut().for_each(Partition::abandon);
     }
 
     /// Recovers from a stuck transaction: a new producer aborts it, and its messages are read again.
     fn restart_producer(&mut self) -> Result<()> {
-        let ids: Vec<_> = self.assigned().map(|partition| partition.id.clone()).collect();
+        let assigned_ids: Vec<_> = self.assigned_partitions().map(|partition| partition.id.clone()).collect();
         self.discard_pending();
         if let Some(target) = &mut self.target {
             cli::verbose(format!(
@@ -133,6 +133,6 @@ impl Relay<'_, '_> {
             ));
             target.reopen(self.job)?;
         }
-        self.assign(&ids)
+        self.assign(&assigned_ids)
     }
 }

@@ -60,9 +60,9 @@ impl Interval {
 
 /// The message counts since the last commit.
 #[derive(Default)]
-pub(super) struct Pending {
-    pub(super) read: u64,
-    pub(super) rejected: u64,
+pub(super) struct PendingCounts {
+    pub(super) read_count: u64,
+    pub(super) rejected_count: u64,
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ pub(super) struct Partition {
     pub(super) end_offset: Option<i64>,
     /// The offset of the next message.
     pub(super) next_offset: i64,
-    fetch: FetchState,
+    fetch_state: FetchState,
     uncommitted: Uncommitted,
 }
 
@@ -38,13 +38,13 @@ impl Partition {
             id,
             end_offset,
             next_offset: 0,
-            fetch: FetchState::Unassigned,
+            fetch_state: FetchState::Unassigned,
             uncommitted: Uncommitted::Nothing,
         }
     }
 
     pub(super) fn is_assigned(&self) -> bool {
-        self.fetch != FetchState::Unassigned
+        self.fetch_state != FetchState::Unassigned
     }
 
     /// Whether the partition has been read up to its end offset.
@@ -54,7 +54,7 @@ impl Partition {
 
     /// Whether the broker should be sending messages, so that silence counts as a stall.
     pub(super) fn expects_messages(&self) -> bool {
-        self.fetch == FetchState::Fetching && !self.is_done()
+        self.fetch_state == FetchState::Fetching && !self.is_done()
     }
 
     pub(super) fn needs_commit(&self) -> bool {
@@ -69,13 +69,13 @@ impl Partition {
     /// Starts fetching at `offset`. With `should_commit`, the next commit includes that offset.
     pub(super) fn assign(&mut self, offset: i64, should_commit: bool) {
         self.next_offset = offset;
-        self.fetch = FetchState::Fetching;
+        self.fetch_state = FetchState::Fetching;
         self.uncommitted = if should_commit { Uncommitted::Offset } else { Uncommitted::Nothing };
     }
 
     /// Unassigns the partition and keeps its uncommitted progress.
     pub(super) fn unassign(&mut self) {
-        self.fetch = FetchState::Unassigned;
+        self.fetch_state = FetchState::Unassigned;
     }
 
     /// Unassigns the partition and discards its uncommitted progress.
@@ -100,7 +100,7 @@ impl Partition {
     #[inline]
     pub(super) fn record_message(&mut self, offset: i64) {
         self.next_offset = offset + 1;
-        self.fetch = FetchState::Fetching;
+        self.fetch_state = FetchState::Fetching;
         if let Uncommitted::Messages(range) = &mut self.uncommitted {
             range.last = offset;
             range.count += 1;
@@ -115,7 +115,7 @@ impl Partition {
         if !self.is_assigned() {
             return;
         }
-        self.fetch = FetchState::CaughtUp;
+        self.fetch_state = FetchState::CaughtUp;
         if self.next_offset < offset {
             self.next_offset = offset;
             if !self.needs_commit() {
@@ -135,12 +135,12 @@ impl Partition {
 
 /// Returns the partition with this number.
 #[inline]
-pub(super) fn find(partitions: &mut [Partition], number: i32) -> Option<&mut Partition> {
+pub(super) fn find_partition(partitions: &mut [Partition], number: i32) -> Option<&mut Partition> {
     partitions.get_mut(usize::try_from(number).ok()?)
 }
 
 /// Extends `partitions` to include `ids`: the topic may have gained partitions since the run started.
-pub(super) fn grow(partitions: &mut Vec<Partition>, ids: &[kafka::TopicPartition]) {
+pub(super) fn add_missing_partitions(partitions: &mut Vec<Partition>, ids: &[kafka::TopicPartition]) {
     // All messages of a new partition are later than the end that `--until` fixed at the start.
     let end_offset = partitions.first().and_then(|partition| partition.end_offset).map(|_| 0);
     for id in ids {
@@ -163,11 +163,11 @@ mod tests {
     #[test]
     fn new_partitions_are_read_only_if_the_run_has_no_end_offsets() {
         let mut partitions = vec![Partition::new(id(0), None)];
-        grow(&mut partitions, &[id(3), id(0)]);
+        add_missing_partitions(&mut partitions, &[id(3), id(0)]);
         assert!(partitions.iter().zip(0..).all(|(partition, number)| partition.id == id(number)));
         assert_eq!((partitions.len(), partitions[3].is_done()), (4, false));
         let mut partitions = vec![Partition::new(id(0), Some(7))];
-        grow(&mut partitions, &[id(1)]);
+        add_missing_partitions(&mut partitions, &[id(1)]);
         assert!(partitions[1].is_done() && !partitions[0].is_done());
     }
 

@@ -29,10 +29,12 @@ impl Relay<'_, '_> {
         let mut has_messages = false;
         for _ in 0..MAX_POLL_MESSAGES {
             let timeout = if has_messages { Duration::ZERO } else { timeout };
-            let polled = match self.consumer.poll(timeout).map_err(map_kafka_error(&self.context))? {
+            let poll_outcome = match self.consumer.poll(timeout).map_err(map_kafka_error(&self.context))? {
                 Event::Idle => return Ok(has_messages),
                 Event::Message(message) => {
-                    let Some(partition) = partition::find(&mut self.partitions, message.partition()) else {
+                    let Some(partition) =
+                        partition::find_partition(&mut self.partitions, message.partition())
+                    else {
                         continue;
                     };
                     let offset = message.offset();
@@ -40,29 +42,29 @@ impl Relay<'_, '_> {
                         partition.skip_to_end();
                         continue;
                     }
-                    let invalid = forward(
+                    let invalid_message = forward_message(
                         &message,
                         self.job.format,
                         self.target.as_mut(),
                         self.output,
                         &mut self.writer,
-                        &mut self.line,
+                        &mut self.json_line,
                     )?;
-                    if let Some(reason) = invalid {
-                        encode_json(&message, &mut self.writer, &mut self.line);
+                    if let Some(reason) = invalid_message {
+                        encode_json(&message, &mut self.writer, &mut self.json_line);
                         let rejection = Rejection {
-                            line: self.progress.read + self.pending.read + 1,
+                            line: self.progress.read_count + self.pending_counts.read_count + 1,
                             reason: &reason,
-                            row: &self.line,
-                            row_bytes: self.line.len() as u64,
+                            row: &self.json_line,
+                            row_bytes: self.json_line.len() as u64,
                             message: Some(&message),
                         };
                         let context =
                             format!("{}/{} offset {offset}, message", self.context, partition.id.partition);
                         self.rejects.write(&context, &rejection, self.target.as_ref())?;
-                        self.pending.rejected += 1;
+                        self.pending_counts.rejected_count += 1;
                     }
-                    self.pending.read += 1;
+                    self.pending_counts.read_count += 1;
                     partition.record_message(offset);
                     has_messages = true;
                     Polled::Message { value_bytes: message.value().map_or(0, <[u8]>::len) }
@@ -71,14 +73,14 @@ impl Relay<'_, '_> {
                 Event::Assigned(ids) => Polled::Assigned(ids),
                 Event::Revoked(_) => Polled::Revoked,
             };
-            match polled {
+            match poll_outcome {
                 Polled::Message { value_bytes } => {
                     if self.rate_limiter.record(value_bytes) || self.is_batch_full() {
                         break;
                     }
                 }
                 Polled::PartitionEof(id, offset) => {
-                    if let Some(partition) = partition::find(&mut self.partitions, id.partition) {
+                    if let Some(partition) = partition::find_partition(&mut self.partitions, id.partition) {
                         partition.record_eof(offset);
                     }
                     return Ok(true);
@@ -96,7 +98,7 @@ impl Relay<'_, '_> {
 
 /// Sends a message to the destination topic, or prints it. Returns the reason if it must be rejected.
 #[inline]
-fn forward(
+fn forward_message(
     message: &Message,
     format: LineFormat,
     target: Option<&mut Target>,
@@ -127,7 +129,7 @@ fn forward(
 
 /// Replaces the contents of `line` with the message as a JSON record.
 fn encode_json(message: &Message, writer: &mut message::Writer, line: &mut Vec<u8>) {
-    let parts = message::MessageRef {
+    let message_ref = message::MessageRef {
         topic: Some(message.topic()),
         partition: Some(message.partition()),
         offset: Some(message.offset()),
@@ -136,5 +138,5 @@ fn encode_json(message: &Message, writer: &mut message::Writer, line: &mut Vec<u
         value: message.value(),
     };
     line.clear();
-    writer.write(&parts, message.headers(), line);
+    writer.write(&message_ref, message.headers(), line);
 }
