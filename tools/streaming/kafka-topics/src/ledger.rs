@@ -18,9 +18,9 @@ use crate::ownership::{self, Claim, Claims};
 use crate::plan::{TopicChange, TopicState};
 
 /// The compacted topic that holds the ledger.
-pub(crate) const TOPIC: &str = "__bareplane-topics";
+pub(crate) const LEDGER_TOPIC: &str = "__bareplane-topics";
 /// The newest format version of ledger entries that this release reads.
-const VERSION: u64 = 1;
+const LEDGER_FORMAT_VERSION: u64 = 1;
 
 /// The journal of a pipeline's last apply.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,12 +57,12 @@ pub(crate) struct Ledger {
 impl Ledger {
     /// Reads a pipeline's ledger. It is empty if the ledger topic does not exist.
     pub(crate) fn read(connection: &Connection, cluster: &Cluster, pipeline: &str) -> cli::Result<Self> {
-        let context = format!("reading {TOPIC}");
-        match cluster.topic(TOPIC) {
+        let context = format!("reading {LEDGER_TOPIC}");
+        match cluster.topic(LEDGER_TOPIC) {
             Err(kafka::Error::NoSuchTopic(_)) => return Ok(Self::default()),
             other => drop(other.context(&context)?),
         }
-        let partition = TopicPartition::new(TOPIC, 0);
+        let partition = TopicPartition::new(LEDGER_TOPIC, 0);
         let start_offset =
             cluster.start_offsets(std::slice::from_ref(&partition)).context(&context)?[&partition];
         let end_offset = cluster.end_offsets(std::slice::from_ref(&partition)).context(&context)?[&partition];
@@ -70,8 +70,9 @@ impl Ledger {
         if start_offset == end_offset {
             return Ok(ledger);
         }
-        let from = BTreeMap::from([(partition, start_offset)]);
-        let consumer = Consumer::assigned(connection, None, Isolation::Committed, &from).context(&context)?;
+        let start_offsets = BTreeMap::from([(partition, start_offset)]);
+        let consumer =
+            Consumer::assigned(connection, None, Isolation::Committed, &start_offsets).context(&context)?;
         let deadline = Instant::now() + connection.request_timeout();
         loop {
             match consumer.poll(Duration::from_millis(500)).context(&context)? {
@@ -91,11 +92,12 @@ impl Ledger {
         }
     }
 
-    /// Returns the pipeline's claims, with those before and after an unfinished apply.
+    /// Returns the pipeline's ownership claims on topics, including those from before and after each change
+    /// of an unfinished apply.
     pub(crate) fn claims(&self) -> Claims {
         let mut claims = self.stored_claims.clone();
-        if let Some(last) = self.last_apply.as_ref().filter(|last| !last.done) {
-            ownership::add_pending(&mut claims, &last.changes);
+        if let Some(last_apply) = self.last_apply.as_ref().filter(|last_apply| !last_apply.done) {
+            ownership::add_pending(&mut claims, &last_apply.changes);
         }
         claims
     }
@@ -115,11 +117,12 @@ impl Ledger {
         value: Option<&[u8]>,
     ) -> serde_json::Result<()> {
         let Some(key) = key.and_then(|key| std::str::from_utf8(key).ok()) else { return Ok(()) };
-        let (name, topic) = key.split_once('/').map_or((key, None), |(name, topic)| (name, Some(topic)));
-        if name != pipeline {
+        let (entry_pipeline, topic) =
+            key.split_once('/').map_or((key, None), |(entry_pipeline, topic)| (entry_pipeline, Some(topic)));
+        if entry_pipeline != pipeline {
             // An entry that this release cannot read must not stop all other pipelines.
-            let ledger = self.other_pipelines.entry(name.to_owned()).or_default();
-            if ledger.load_entry(name, Some(key.as_bytes()), value).is_err()
+            let ledger = self.other_pipelines.entry(entry_pipeline.to_owned()).or_default();
+            if ledger.load_entry(entry_pipeline, Some(key.as_bytes()), value).is_err()
                 && let Some(topic) = topic
             {
                 ledger.stored_claims.insert(topic.to_owned(), Claim { is_creator: true, ..Claim::default() });
@@ -140,9 +143,9 @@ impl Ledger {
 }
 
 fn parse_entry<T: DeserializeOwned>(value: Option<&[u8]>) -> serde_json::Result<Option<T>> {
-    if let Some(version) = value.and_then(|value| files::unsupported_version(value, VERSION)) {
+    if let Some(version) = value.and_then(|value| files::unsupported_version(value, LEDGER_FORMAT_VERSION)) {
         let reason = format!(
-            "written by a newer release (version {version}; this one supports up to {VERSION}): use that release"
+            "written by a newer release (version {version}; this one supports up to {LEDGER_FORMAT_VERSION}): use that release"
         );
         return Err(serde::de::Error::custom(reason));
     }
@@ -163,17 +166,17 @@ impl<'a> Writer<'a> {
         admin: &Admin,
         pipeline: &'a str,
     ) -> cli::Result<Self> {
-        let context = format!("writing {TOPIC}");
-        if let Err(kafka::Error::NoSuchTopic(_)) = cluster.topic(TOPIC) {
-            let brokers = cluster.broker_count().context(&context)?;
+        let context = format!("writing {LEDGER_TOPIC}");
+        if let Err(kafka::Error::NoSuchTopic(_)) = cluster.topic(LEDGER_TOPIC) {
+            let broker_count = cluster.broker_count().context(&context)?;
             let config = [("cleanup.policy", "compact"), ("min.insync.replicas", "1")];
-            let created = admin.create_topic(&NewTopic {
-                name: TOPIC.to_owned(),
+            let create_result = admin.create_topic(&NewTopic {
+                name: LEDGER_TOPIC.to_owned(),
                 partitions: 1,
-                replicas: u16::try_from(brokers.clamp(1, 3)).unwrap_or(1),
+                replicas: u16::try_from(broker_count.clamp(1, 3)).unwrap_or(1),
                 config: config.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
             });
-            match created {
+            match create_result {
                 // Another run has just created the topic.
                 Err(kafka::Error::TopicExists(_)) => {}
                 other => other.context(&context)?,
@@ -185,7 +188,7 @@ impl<'a> Writer<'a> {
 
     /// Stores or deletes the journal; returns when the brokers have it.
     pub(crate) fn write_journal(&self, journal: Option<&Journal>) -> cli::Result<()> {
-        self.put(self.pipeline, journal)?;
+        self.put_entry(self.pipeline, journal)?;
         self.flush()
     }
 
@@ -198,19 +201,19 @@ impl<'a> Writer<'a> {
     ) -> cli::Result<()> {
         let topics: BTreeSet<_> = stored.keys().chain(claims.keys()).collect();
         for topic in topics.into_iter().filter(|topic| stored.get(*topic) != claims.get(*topic)) {
-            self.put(&format!("{}/{topic}", self.pipeline), claims.get(topic))?;
+            self.put_entry(&format!("{}/{topic}", self.pipeline), claims.get(topic))?;
         }
         for (pipeline, topic) in adopted {
-            self.put(&format!("{pipeline}/{topic}"), None::<&Claim>)?;
+            self.put_entry(&format!("{pipeline}/{topic}"), None::<&Claim>)?;
         }
         self.flush()
     }
 
-    fn put<T: Serialize>(&self, key: &str, value: Option<&T>) -> cli::Result<()> {
-        let context = format!("writing {TOPIC}");
+    fn put_entry<T: Serialize>(&self, key: &str, value: Option<&T>) -> cli::Result<()> {
+        let context = format!("writing {LEDGER_TOPIC}");
         let value = value.map(serde_json::to_vec).transpose().invalid(&context)?;
         let message = OutgoingMessage {
-            topic: TOPIC,
+            topic: LEDGER_TOPIC,
             partition: Some(0),
             key: Some(key.as_bytes()),
             value: value.as_deref(),
@@ -220,24 +223,31 @@ impl<'a> Writer<'a> {
     }
 
     fn flush(&self) -> cli::Result<()> {
-        self.producer.flush().context(format!("writing {TOPIC}"))
+        self.producer.flush().context(format!("writing {LEDGER_TOPIC}"))
     }
 }
 
 /// Builds the journal of a new apply. It includes the changes of an interrupted apply, so that `undo` reverts
 /// both.
-pub(crate) fn merge(last: Option<Journal>, changes: Vec<TopicChange>, began_ms: u128) -> Journal {
-    let mut merged = last.filter(|last| !last.done).map(|last| last.changes).unwrap_or_default();
-    for new in changes {
-        match merged.iter_mut().find(|old| old.topic == new.topic) {
-            Some(old) => {
-                old.after = new.after;
-                old.owned_after = new.owned_after;
+pub(crate) fn merge_journal(
+    last_apply: Option<Journal>,
+    changes: Vec<TopicChange>,
+    began_ms: u128,
+) -> Journal {
+    let mut merged_changes = last_apply
+        .filter(|last_apply| !last_apply.done)
+        .map(|last_apply| last_apply.changes)
+        .unwrap_or_default();
+    for new_change in changes {
+        match merged_changes.iter_mut().find(|earlier_change| earlier_change.topic == new_change.topic) {
+            Some(earlier_change) => {
+                earlier_change.after = new_change.after;
+                earlier_change.owned_after = new_change.owned_after;
             }
-            None => merged.push(new),
+            None => merged_changes.push(new_change),
         }
     }
-    Journal { began_ms, done: false, changes: merged, cluster_id: None }
+    Journal { began_ms, done: false, changes: merged_changes, cluster_id: None }
 }
 
 /// Returns the error for an `undo` without a journal.
@@ -264,28 +274,39 @@ mod tests {
 
     #[test]
     fn merges_an_interrupted_apply_with_the_next() {
-        let interrupted = Journal {
+        let interrupted_journal = Journal {
             began_ms: 1,
             done: false,
             changes: vec![update("V", None, 1), update("W", Some(1), 2)],
             cluster_id: None,
         };
-        let merged = merge(Some(interrupted.clone()), vec![update("W", Some(2), 3), update("X", None, 1)], 2);
-        assert_eq!(merged.changes, [update("V", None, 1), update("W", Some(1), 3), update("X", None, 1)]);
-        let done = Journal { done: true, ..interrupted };
-        assert_eq!(merge(Some(done), vec![update("X", None, 1)], 2).changes, [update("X", None, 1)]);
+        let merged_journal = merge_journal(
+            Some(interrupted_journal.clone()),
+            vec![update("W", Some(2), 3), update("X", None, 1)],
+            2,
+        );
+        assert_eq!(
+            merged_journal.changes,
+            [update("V", None, 1), update("W", Some(1), 3), update("X", None, 1)]
+        );
+        let finished_journal = Journal { done: true, ..interrupted_journal };
+        assert_eq!(
+            merge_journal(Some(finished_journal), vec![update("X", None, 1)], 2).changes,
+            [update("X", None, 1)]
+        );
     }
 
     #[test]
     fn a_topic_stays_claimed_until_its_deletion_is_finished() {
         let claim = Claim { is_creator: true, ..Claim::default() };
-        let delete = TopicChange {
+        let deletion = TopicChange {
             after: None,
             owned_before: Some(claim),
             owned_after: None,
             ..update("V", Some(1), 1)
         };
-        let mut ledger = Ledger { last_apply: Some(merge(None, vec![delete], 1)), ..Ledger::default() };
+        let mut ledger =
+            Ledger { last_apply: Some(merge_journal(None, vec![deletion], 1)), ..Ledger::default() };
         assert!(ledger.claims()["V"].is_creator);
         ledger.last_apply.as_mut().unwrap().done = true;
         assert!(ledger.claims().is_empty());

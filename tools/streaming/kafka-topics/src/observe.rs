@@ -28,8 +28,8 @@ fn describe_topic(cluster: &Cluster, admin: &Admin, name: &str) -> kafka::Result
     let topic = cluster.topic(name)?;
     let mut state = TopicState { id: admin.topic_id(name)?, ..TopicState::default() };
     state.spec.partitions = u32::try_from(topic.partitions.len()).unwrap_or(u32::MAX);
-    let replicas = topic.partitions.iter().map(|partition| partition.replicas.len()).min();
-    state.spec.replicas = replicas.and_then(|count| u16::try_from(count).ok()).unwrap_or_default();
+    let min_replicas = topic.partitions.iter().map(|partition| partition.replicas.len()).min();
+    state.spec.replicas = min_replicas.and_then(|count| u16::try_from(count).ok()).unwrap_or_default();
     for (name, setting) in admin.topic_config(name)? {
         let Some(value) = setting.value else { continue };
         if setting.source == ConfigOrigin::Topic {
@@ -40,8 +40,9 @@ fn describe_topic(cluster: &Cluster, admin: &Admin, name: &str) -> kafka::Result
     let partitions = topic.topic_partitions();
     let (start_offsets, end_offsets) =
         (cluster.start_offsets(&partitions)?, cluster.end_offsets(&partitions)?);
-    let counts = end_offsets.iter().map(|(partition, end)| end - start_offsets.get(partition).unwrap_or(end));
-    state.message_count = counts.map(|count| u64::try_from(count).unwrap_or_default()).sum();
+    let message_counts =
+        end_offsets.iter().map(|(partition, end)| end - start_offsets.get(partition).unwrap_or(end));
+    state.message_count = message_counts.map(|count| u64::try_from(count).unwrap_or_default()).sum();
     Ok(state)
 }
 

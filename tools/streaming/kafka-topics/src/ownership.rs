@@ -19,7 +19,7 @@ pub(crate) struct Claim {
     pub(crate) id: Option<String>,
 }
 
-/// A pipeline's claims, by topic.
+/// The topics and settings that one pipeline owns or uses, keyed by topic name.
 pub(crate) type Claims = BTreeMap<String, Claim>;
 
 impl Claim {
@@ -28,7 +28,7 @@ impl Claim {
         self.id.is_none() || topic.id.is_none() || self.id == topic.id
     }
 
-    /// Adds a later claim.
+    /// Merges a later ownership claim on the same topic into this one, and takes its topic ID.
     pub(crate) fn merge(&mut self, later: &Self) {
         self.is_creator |= later.is_creator;
         self.config.extend(later.config.iter().cloned());
@@ -51,7 +51,7 @@ pub(crate) fn retain_valid(
     topics: &BTreeMap<String, TopicState>,
     desired: &BTreeMap<String, TopicSpec>,
 ) -> Claims {
-    let valid = claims.iter().filter_map(|(name, claim)| {
+    let valid_claims = claims.iter().filter_map(|(name, claim)| {
         let topic = topics.get(name).filter(|topic| claim.is_for(topic))?;
         let config = claim.config.iter().filter(|setting| topic.spec.config.contains_key(*setting));
         let claim =
@@ -59,13 +59,17 @@ pub(crate) fn retain_valid(
         (claim.is_creator || !claim.config.is_empty() || desired.contains_key(name))
             .then(|| (name.clone(), claim))
     });
-    valid.collect()
+    valid_claims.collect()
 }
 
-/// Returns why a change would harm another pipeline, given the claims of the others on its topic.
-pub(crate) fn conflict(change: &TopicChange, others: &BTreeMap<String, Claim>) -> Option<(String, String)> {
+/// Returns the other pipeline that a change would harm and the reason, given the other pipelines' ownership
+/// claims on the topic.
+pub(crate) fn find_conflict(
+    change: &TopicChange,
+    other_claims: &BTreeMap<String, Claim>,
+) -> Option<(String, String)> {
     let (before, own_claim) = (change.before.as_ref()?, change.owned_before.clone().unwrap_or_default());
-    others.iter().find_map(|(pipeline, other_claim)| {
+    other_claims.iter().find_map(|(pipeline, other_claim)| {
         let Some(after) = &change.after else {
             return Some((pipeline.clone(), format!("pipeline {pipeline} uses it")));
         };
@@ -74,9 +78,10 @@ pub(crate) fn conflict(change: &TopicChange, others: &BTreeMap<String, Claim>) -
                 && (other_claim.config.contains(setting)
                     || other_claim.is_creator && !own_claim.config.contains(setting))
         };
-        let grows = (other_claim.is_creator && after.partitions != before.partitions)
+        let partition_conflict = (other_claim.is_creator && after.partitions != before.partitions)
             .then(|| "partitions".to_owned());
-        let setting = grows.or_else(|| change.changed_settings().into_keys().find(is_foreign))?;
+        let setting =
+            partition_conflict.or_else(|| change.changed_settings().into_keys().find(is_foreign))?;
         Some((pipeline.clone(), format!("pipeline {pipeline} manages its {setting}")))
     })
 }

@@ -21,12 +21,12 @@ pub(crate) struct TopicSpec {
 impl TopicSpec {
     /// Renders the spec as text, for diffs and hashes.
     fn render(&self) -> String {
-        let mut text = format!("partitions: {}\nreplicas: {}\n", self.partitions, self.replicas);
+        let mut spec_text = format!("partitions: {}\nreplicas: {}\n", self.partitions, self.replicas);
         for (name, value) in &self.config {
             // Writing into memory does not fail.
-            let _ = writeln!(text, "{name}: {value}");
+            let _ = writeln!(spec_text, "{name}: {value}");
         }
-        text
+        spec_text
     }
 }
 
@@ -56,10 +56,12 @@ pub(crate) struct TopicChange {
 impl TopicChange {
     /// Returns the change as an output record with a diff.
     pub(crate) fn to_record(&self) -> Change {
-        let texts = [&self.before, &self.after].map(|spec| spec.as_ref().map(TopicSpec::render));
-        let [old, new] = texts.clone().map(Option::unwrap_or_default);
-        let diff = similar::TextDiff::from_lines(&old, &new).unified_diff().context_radius(99).to_string();
-        let [before, after] = texts.map(|text| text.map(|text| files::sha256_hex(text.as_bytes())));
+        let spec_texts = [&self.before, &self.after].map(|spec| spec.as_ref().map(TopicSpec::render));
+        let [old_text, new_text] = spec_texts.clone().map(Option::unwrap_or_default);
+        let diff =
+            similar::TextDiff::from_lines(&old_text, &new_text).unified_diff().context_radius(99).to_string();
+        let [before_sha256, after_sha256] =
+            spec_texts.map(|text| text.map(|text| files::sha256_hex(text.as_bytes())));
         let action = match (&self.before, &self.after) {
             (None, _) => Action::Create,
             (Some(_), None) => Action::Delete,
@@ -69,8 +71,8 @@ impl TopicChange {
             target: self.topic.clone(),
             path: None,
             action,
-            before_sha256: before,
-            after_sha256: after,
+            before_sha256,
+            after_sha256,
             diff: Some(diff),
         }
     }
@@ -79,8 +81,8 @@ impl TopicChange {
     pub(crate) fn changed_settings(&self) -> BTreeMap<String, Option<String>> {
         let (Some(before), Some(after)) = (&self.before, &self.after) else { return BTreeMap::new() };
         let names = before.config.keys().chain(after.config.keys());
-        let changed = names.filter(|name| before.config.get(*name) != after.config.get(*name));
-        changed.map(|name| (name.clone(), after.config.get(name).cloned())).collect()
+        let changed_names = names.filter(|name| before.config.get(*name) != after.config.get(*name));
+        changed_names.map(|name| (name.clone(), after.config.get(name).cloned())).collect()
     }
 }
 
@@ -91,7 +93,8 @@ pub(crate) struct Refusal {
     pub(crate) code: &'static str,
     pub(crate) reason: String,
     pub(crate) fix: String,
-    /// `Invalid` if the change is impossible, `Unavailable` if it may work later, `None` for a guard.
+    /// `Invalid` if the change is impossible, `Unavailable` if it may work later, `None` if an option or a
+    /// manual step can resolve it.
     pub(crate) kind: Option<FaultKind>,
 }
 
@@ -114,7 +117,7 @@ pub(crate) struct Permissions {
 }
 
 impl Permissions {
-    pub(crate) fn prunes(self) -> bool {
+    pub(crate) fn should_prune(self) -> bool {
         self.prune || self.prune_messages
     }
 }
@@ -132,16 +135,16 @@ pub(crate) struct ClusterState {
 impl ClusterState {
     /// Takes over the claims of other pipelines on this one's topics; returns each pipeline and topic.
     pub(crate) fn adopt(&mut self, desired: &BTreeMap<String, TopicSpec>) -> Vec<(String, String)> {
-        let mut adopted = Vec::new();
-        for (topic, others) in &mut self.other_claims {
+        let mut adopted_claims = Vec::new();
+        for (topic, claims_by_pipeline) in &mut self.other_claims {
             if desired.contains_key(topic) || self.claims.contains_key(topic) {
-                for (pipeline, claim) in std::mem::take(others) {
+                for (pipeline, claim) in std::mem::take(claims_by_pipeline) {
                     self.claims.entry(topic.clone()).or_default().merge(&claim);
-                    adopted.push((pipeline, topic.clone()));
+                    adopted_claims.push((pipeline, topic.clone()));
                 }
             }
         }
-        adopted
+        adopted_claims
     }
 }
 
@@ -151,7 +154,7 @@ pub(crate) struct Plan {
     pub(crate) changes: Vec<TopicChange>,
     pub(crate) refusals: Vec<Refusal>,
     /// The topics that this pipeline created or configured, and the document no longer has.
-    pub(crate) left_over: Vec<String>,
+    pub(crate) left_over_topics: Vec<String>,
 }
 
 /// Computes the changes that bring the cluster to the desired state.
@@ -170,13 +173,13 @@ pub(crate) fn plan(
     }
     for (topic, claim) in &state.claims {
         let is_left_over = (claim.is_creator || !claim.config.is_empty()) && !desired.contains_key(topic);
-        let Some(current) = state.topics.get(topic).filter(|_| is_left_over) else { continue };
-        plan.left_over.push(topic.clone());
-        if permissions.prunes() && claim.is_creator {
-            plan.prune(topic, current, claim, permissions);
-        } else if permissions.prunes() {
-            let unconfigured = TopicSpec { config: BTreeMap::new(), ..current.spec };
-            plan.update(topic, &unconfigured, current, Some(claim), permissions);
+        let Some(current_topic) = state.topics.get(topic).filter(|_| is_left_over) else { continue };
+        plan.left_over_topics.push(topic.clone());
+        if permissions.should_prune() && claim.is_creator {
+            plan.prune(topic, current_topic, claim, permissions);
+        } else if permissions.should_prune() {
+            let spec_without_config = TopicSpec { config: BTreeMap::new(), ..current_topic.spec };
+            plan.update(topic, &spec_without_config, current_topic, Some(claim), permissions);
         }
     }
     plan.refuse_conflicts(state);
@@ -190,7 +193,7 @@ impl Plan {
             match state
                 .other_claims
                 .get(&change.topic)
-                .and_then(|others| ownership::conflict(&change, others))
+                .and_then(|others| ownership::find_conflict(&change, others))
             {
                 None => self.changes.push(change),
                 Some((pipeline, reason)) => {
@@ -213,83 +216,88 @@ impl Plan {
                 Some(FaultKind::Unavailable),
             );
         }
-        let after = Claim { is_creator: true, config: spec.config.keys().cloned().collect(), id: None };
+        let new_claim = Claim { is_creator: true, config: spec.config.keys().cloned().collect(), id: None };
         self.changes.push(TopicChange {
             topic: topic.to_owned(),
             before: None,
             after: Some(spec.clone()),
             owned_before: claim.cloned(),
-            owned_after: Some(after),
+            owned_after: Some(new_claim),
         });
     }
 
     fn update(
         &mut self,
         topic: &str,
-        desired: &TopicSpec,
-        current: &TopicState,
+        desired_spec: &TopicSpec,
+        current_topic: &TopicState,
         claim: Option<&Claim>,
         permissions: Permissions,
     ) {
-        let current_spec = &current.spec;
-        let mut after = current_spec.clone();
-        if desired.partitions < current_spec.partitions {
+        let current_spec = &current_topic.spec;
+        let mut new_spec = current_spec.clone();
+        if desired_spec.partitions < current_spec.partitions {
             self.refuse(
                 topic,
                 "partition_decrease",
                 format!(
                     "it has {} partitions, and Kafka cannot remove any: {} wanted",
-                    current_spec.partitions, desired.partitions
+                    current_spec.partitions, desired_spec.partitions
                 ),
                 format!("set partitions: {}, or copy it to a new topic", current_spec.partitions),
                 Some(FaultKind::Invalid),
             );
-        } else if desired.partitions > current_spec.partitions && !permissions.partition_increase {
+        } else if desired_spec.partitions > current_spec.partitions && !permissions.partition_increase {
             self.refuse(
                 topic,
                 "partition_increase",
                 format!(
                     "it has {} partitions, {} wanted: keys would move to other partitions, which breaks the order of their rows",
-                    current_spec.partitions, desired.partitions
+                    current_spec.partitions, desired_spec.partitions
                 ),
                 "--allow-partition-increase",
                 None,
             );
         } else {
-            after.partitions = desired.partitions;
+            new_spec.partitions = desired_spec.partitions;
         }
-        if desired.replicas != current_spec.replicas {
+        if desired_spec.replicas != current_spec.replicas {
             self.refuse(
                 topic,
                 "replicas_change",
                 format!(
                     "it has {} replicas, {} wanted: changing that copies all its data",
-                    current_spec.replicas, desired.replicas
+                    current_spec.replicas, desired_spec.replicas
                 ),
                 format!("use kafka-reassign-partitions.sh, or set replicas: {}", current_spec.replicas),
                 Some(FaultKind::Invalid),
             );
         }
-        let mut managed = claim.map(|claim| claim.config.clone()).unwrap_or_default();
+        let mut managed_settings = claim.map(|claim| claim.config.clone()).unwrap_or_default();
         // Reset the settings that this pipeline set and the document no longer has.
-        for removed in managed.iter().filter(|name| !desired.config.contains_key(*name)) {
-            after.config.remove(removed);
+        for removed_setting in managed_settings.iter().filter(|name| !desired_spec.config.contains_key(*name))
+        {
+            new_spec.config.remove(removed_setting);
         }
-        managed.retain(|name| desired.config.contains_key(name));
-        for (name, value) in &desired.config {
-            if !is_equivalent(current.effective_config.get(name), Some(value)) {
-                after.config.insert(name.clone(), value.clone());
-                managed.insert(name.clone());
+        managed_settings.retain(|name| desired_spec.config.contains_key(name));
+        for (name, value) in &desired_spec.config {
+            if !is_equivalent(current_topic.effective_config.get(name), Some(value)) {
+                new_spec.config.insert(name.clone(), value.clone());
+                managed_settings.insert(name.clone());
             }
         }
-        if after != *current_spec {
+        if new_spec != *current_spec {
             let is_creator = claim.is_some_and(|claim| claim.is_creator);
             self.changes.push(TopicChange {
                 topic: topic.to_owned(),
                 before: Some(current_spec.clone()),
-                after: Some(after),
+                after: Some(new_spec),
                 owned_before: claim.cloned(),
-                owned_after: Some(Claim { is_creator, config: managed, id: current.id.clone() }),
+                owned_after: Some(Claim {
+                    is_creator,
+                    config: managed_settings,
+                    id: current_topic.id.clone(),
+                }),
             });
         }
     }
@@ -348,30 +356,33 @@ fn list_items(value: &str) -> impl Iterator<Item = Result<Decimal, &str>> {
 /// Plans the undo of these changes in reverse order, with a refusal for each one that cannot be reverted.
 pub(crate) fn plan_undo(changes: &[TopicChange], topics: &BTreeMap<String, TopicState>) -> Plan {
     let mut plan = Plan::default();
-    for applied in changes.iter().rev() {
-        let mut inverse = TopicChange {
-            topic: applied.topic.clone(),
-            before: applied.after.clone(),
-            after: applied.before.clone(),
-            owned_before: applied.owned_after.clone(),
-            owned_after: applied.owned_before.clone(),
+    for applied_change in changes.iter().rev() {
+        let mut inverse_change = TopicChange {
+            topic: applied_change.topic.clone(),
+            before: applied_change.after.clone(),
+            after: applied_change.before.clone(),
+            owned_before: applied_change.owned_after.clone(),
+            owned_after: applied_change.owned_before.clone(),
         };
-        let current = topics.get(&applied.topic);
-        match (&applied.before, &applied.after, current) {
+        let current_topic = topics.get(&applied_change.topic);
+        match (&applied_change.before, &applied_change.after, current_topic) {
             // The change was never applied, or has already been reverted by other means.
             (None, _, None) | (_, None, Some(_)) | (Some(_), Some(_), None) => continue,
-            (None, _, Some(current)) if current.message_count > 0 => {
+            (None, _, Some(current_topic)) if current_topic.message_count > 0 => {
                 plan.refuse(
-                    &applied.topic,
+                    &applied_change.topic,
                     "not_empty",
-                    format!("created for this pipeline, but it has {} messages now", current.message_count),
+                    format!(
+                        "created for this pipeline, but it has {} messages now",
+                        current_topic.message_count
+                    ),
                     "delete it yourself if they are not needed",
                     None,
                 );
                 continue;
             }
-            (None, Some(after), Some(current))
-                if !current
+            (None, Some(after), Some(current_topic))
+                if !current_topic
                     .spec
                     .config
                     .iter()
@@ -379,7 +390,7 @@ pub(crate) fn plan_undo(changes: &[TopicChange], topics: &BTreeMap<String, Topic
             {
                 let reason = "created for this pipeline, but its settings were changed since";
                 plan.refuse(
-                    &applied.topic,
+                    &applied_change.topic,
                     "changed_since",
                     reason,
                     "delete it yourself if it is not needed",
@@ -387,18 +398,18 @@ pub(crate) fn plan_undo(changes: &[TopicChange], topics: &BTreeMap<String, Topic
                 );
                 continue;
             }
-            (None, _, Some(current)) => inverse.before = Some(current.spec.clone()),
-            (Some(before), Some(after), Some(current)) => {
-                let touched = applied.changed_settings();
-                let foreign = touched.keys().find(|name| {
+            (None, _, Some(current_topic)) => inverse_change.before = Some(current_topic.spec.clone()),
+            (Some(before), Some(after), Some(current_topic)) => {
+                let changed_settings = applied_change.changed_settings();
+                let foreign_setting = changed_settings.keys().find(|name| {
                     let is_current = |spec: &TopicSpec| {
-                        is_equivalent(current.spec.config.get(*name), spec.config.get(*name))
+                        is_equivalent(current_topic.spec.config.get(*name), spec.config.get(*name))
                     };
                     !is_current(after) && !is_current(before)
                 });
-                if let Some(name) = foreign {
+                if let Some(name) = foreign_setting {
                     plan.refuse(
-                        &applied.topic,
+                        &applied_change.topic,
                         "changed_since",
                         format!("{name} was changed since"),
                         "set it by hand",
@@ -406,30 +417,34 @@ pub(crate) fn plan_undo(changes: &[TopicChange], topics: &BTreeMap<String, Topic
                     );
                     continue;
                 }
-                let mut target = current.spec.clone();
-                for name in touched.keys() {
+                let mut restored_spec = current_topic.spec.clone();
+                for name in changed_settings.keys() {
                     match before.config.get(name) {
-                        Some(value) => drop(target.config.insert(name.clone(), value.clone())),
-                        None => drop(target.config.remove(name)),
+                        Some(value) => drop(restored_spec.config.insert(name.clone(), value.clone())),
+                        None => drop(restored_spec.config.remove(name)),
                     }
                 }
-                if current.spec.partitions > before.partitions && after.partitions > before.partitions {
+                if current_topic.spec.partitions > before.partitions && after.partitions > before.partitions {
                     plan.refuse(
-                        &applied.topic,
+                        &applied_change.topic,
                         "partition_decrease",
-                        format!("its {} partitions stay: Kafka cannot remove any", current.spec.partitions),
+                        format!(
+                            "its {} partitions stay: Kafka cannot remove any",
+                            current_topic.spec.partitions
+                        ),
                         "write them into the document",
                         None,
                     );
                 }
-                if target == current.spec {
+                if restored_spec == current_topic.spec {
                     continue;
                 }
-                (inverse.before, inverse.after) = (Some(current.spec.clone()), Some(target));
+                (inverse_change.before, inverse_change.after) =
+                    (Some(current_topic.spec.clone()), Some(restored_spec));
             }
             (Some(_), None, None) => {}
         }
-        plan.changes.push(inverse);
+        plan.changes.push(inverse_change);
     }
     plan
 }
@@ -464,7 +479,7 @@ pub(crate) fn findings(
         });
     };
     for (topic, spec) in desired {
-        let Some(actual) = state.topics.get(topic) else {
+        let Some(current_topic) = state.topics.get(topic) else {
             report(
                 topic,
                 "topic",
@@ -475,8 +490,8 @@ pub(crate) fn findings(
             );
             continue;
         };
-        let partitions = (actual.spec.partitions, spec.partitions);
-        let fix = match partitions.0.cmp(&partitions.1) {
+        let partition_counts = (current_topic.spec.partitions, spec.partitions);
+        let fix = match partition_counts.0.cmp(&partition_counts.1) {
             std::cmp::Ordering::Equal => None,
             std::cmp::Ordering::Less => Some("kafka-topics apply --allow-partition-increase"),
             std::cmp::Ordering::Greater => Some("set the current number: Kafka cannot remove partitions"),
@@ -484,27 +499,28 @@ pub(crate) fn findings(
         report(
             topic,
             "partitions",
-            Some(partitions.0.to_string()),
-            Some(partitions.1.to_string()),
+            Some(partition_counts.0.to_string()),
+            Some(partition_counts.1.to_string()),
             "this many tasks can share the work",
             fix,
         );
-        let fix = (actual.spec.replicas != spec.replicas).then_some("use kafka-reassign-partitions.sh");
+        let fix =
+            (current_topic.spec.replicas != spec.replicas).then_some("use kafka-reassign-partitions.sh");
         report(
             topic,
             "replicas",
-            Some(actual.spec.replicas.to_string()),
+            Some(current_topic.spec.replicas.to_string()),
             Some(spec.replicas.to_string()),
             "survives the loss of all but one of these brokers",
             fix,
         );
         for (name, value) in &spec.config {
-            let current = actual.effective_config.get(name);
-            let fix = (!is_equivalent(current, Some(value))).then_some("kafka-topics apply");
+            let current_value = current_topic.effective_config.get(name);
+            let fix = (!is_equivalent(current_value, Some(value))).then_some("kafka-topics apply");
             report(
                 topic,
                 "config",
-                current.map(|current| format!("{name}: {current}")),
+                current_value.map(|current_value| format!("{name}: {current_value}")),
                 Some(format!("{name}: {value}")),
                 "the document says so",
                 fix,
@@ -512,11 +528,12 @@ pub(crate) fn findings(
         }
         for change in plan.changes.iter().filter(|change| change.topic == *topic) {
             for (name, _) in change.changed_settings().into_iter().filter(|(_, value)| value.is_none()) {
-                let current = actual.spec.config.get(&name).map(|value| format!("{name}: {value}"));
+                let current_setting =
+                    current_topic.spec.config.get(&name).map(|value| format!("{name}: {value}"));
                 report(
                     topic,
                     "config",
-                    current,
+                    current_setting,
                     None,
                     "the document no longer says so",
                     Some("kafka-topics apply"),
@@ -524,7 +541,7 @@ pub(crate) fn findings(
             }
         }
     }
-    for topic in &plan.left_over {
+    for topic in &plan.left_over_topics {
         report(
             topic,
             "left-over",
@@ -549,9 +566,9 @@ mod tests {
     }
 
     fn topic_state(spec: &TopicSpec, message_count: u64) -> TopicState {
-        let mut effective = spec.config.clone();
-        effective.entry("cleanup.policy".to_owned()).or_insert_with(|| "delete".to_owned());
-        TopicState { spec: spec.clone(), effective_config: effective, message_count, id: None }
+        let mut effective_config = spec.config.clone();
+        effective_config.entry("cleanup.policy".to_owned()).or_insert_with(|| "delete".to_owned());
+        TopicState { spec: spec.clone(), effective_config, message_count, id: None }
     }
 
     fn topics<T: Clone>(topics: &[(&str, T)]) -> BTreeMap<String, T> {
@@ -568,66 +585,74 @@ mod tests {
 
     #[test]
     fn creates_a_missing_topic_and_is_idempotent() {
-        let desired = topics(&[("V", spec(4, 3, &[("retention.ms", "1")]))]);
-        let first = plan(&desired, &cluster(&[]), Permissions::default());
-        assert_eq!(first.changes[0].after, Some(desired["V"].clone()));
-        assert!(first.changes[0].owned_after.as_ref().is_some_and(|claim| claim.is_creator));
-        let second =
-            plan(&desired, &cluster(&[("V", topic_state(&desired["V"], 0))]), Permissions::default());
-        assert_eq!(second, Plan::default());
+        let desired_topics = topics(&[("V", spec(4, 3, &[("retention.ms", "1")]))]);
+        let first_plan = plan(&desired_topics, &cluster(&[]), Permissions::default());
+        assert_eq!(first_plan.changes[0].after, Some(desired_topics["V"].clone()));
+        assert!(first_plan.changes[0].owned_after.as_ref().is_some_and(|claim| claim.is_creator));
+        let second_plan = plan(
+            &desired_topics,
+            &cluster(&[("V", topic_state(&desired_topics["V"], 0))]),
+            Permissions::default(),
+        );
+        assert_eq!(second_plan, Plan::default());
         let too_few_brokers = ClusterState { broker_count: 2, ..cluster(&[]) };
         assert_eq!(
-            refusal_codes(&plan(&desired, &too_few_brokers, Permissions::default())),
+            refusal_codes(&plan(&desired_topics, &too_few_brokers, Permissions::default())),
             ["not_enough_brokers"]
         );
     }
 
     #[test]
     fn partitions_never_decrease_and_increase_only_if_allowed() {
-        let desired = topics(&[("V", spec(4, 1, &[])), ("W", spec(4, 1, &[]))]);
+        let desired_topics = topics(&[("V", spec(4, 1, &[])), ("W", spec(4, 1, &[]))]);
         let state =
             cluster(&[("V", topic_state(&spec(8, 1, &[]), 0)), ("W", topic_state(&spec(2, 1, &[]), 0))]);
         assert_eq!(
-            refusal_codes(&plan(&desired, &state, Permissions::default())),
+            refusal_codes(&plan(&desired_topics, &state, Permissions::default())),
             ["partition_decrease", "partition_increase"]
         );
-        let allowed = Permissions { partition_increase: true, ..Permissions::default() };
-        let allowed = plan(&desired, &state, allowed);
-        assert_eq!(refusal_codes(&allowed), ["partition_decrease"]);
-        assert_eq!(allowed.changes[0].after.as_ref().unwrap().partitions, 4);
+        let permissions = Permissions { partition_increase: true, ..Permissions::default() };
+        let increase_plan = plan(&desired_topics, &state, permissions);
+        assert_eq!(refusal_codes(&increase_plan), ["partition_decrease"]);
+        assert_eq!(increase_plan.changes[0].after.as_ref().unwrap().partitions, 4);
     }
 
     #[test]
     fn updates_drifted_settings_and_resets_removed_ones() {
-        let desired = topics(&[("V", spec(1, 1, &[("cleanup.policy", "delete"), ("retention.ms", "2")]))]);
+        let desired_topics =
+            topics(&[("V", spec(1, 1, &[("cleanup.policy", "delete"), ("retention.ms", "2")]))]);
         let mut state = cluster(&[(
             "V",
             topic_state(&spec(1, 1, &[("retention.ms", "1"), ("foreign", "x"), ("old", "y")]), 0),
         )]);
         let claim = Claim { is_creator: false, config: BTreeSet::from(["old".to_owned()]), id: None };
         state.claims = topics(&[("V", claim)]);
-        let plan = plan(&desired, &state, Permissions::default());
+        let plan = plan(&desired_topics, &state, Permissions::default());
         let settings = plan.changes[0].changed_settings();
         assert_eq!(settings, topics(&[("retention.ms", Some("2".to_owned())), ("old", None)]));
     }
 
     #[test]
     fn values_normalized_by_brokers_are_not_drift() {
-        let requested = [("cleanup.policy", "compact, delete"), ("min.cleanable.dirty.ratio", "0.50")];
-        let normalized = [("cleanup.policy", "compact,delete"), ("min.cleanable.dirty.ratio", "0.5")];
-        let desired = topics(&[("V", spec(1, 1, &requested))]);
-        let state = cluster(&[("V", topic_state(&spec(1, 1, &normalized), 0))]);
-        let empty_plan = plan(&desired, &state, Permissions::default());
+        let requested_config = [("cleanup.policy", "compact, delete"), ("min.cleanable.dirty.ratio", "0.50")];
+        let normalized_config = [("cleanup.policy", "compact,delete"), ("min.cleanable.dirty.ratio", "0.5")];
+        let desired_topics = topics(&[("V", spec(1, 1, &requested_config))]);
+        let state = cluster(&[("V", topic_state(&spec(1, 1, &normalized_config), 0))]);
+        let empty_plan = plan(&desired_topics, &state, Permissions::default());
         assert_eq!(empty_plan, Plan::default());
-        assert!(findings(&desired, &state, &empty_plan).iter().all(|finding| finding.status == Status::Pass));
-        let applied = TopicChange {
+        assert!(
+            findings(&desired_topics, &state, &empty_plan)
+                .iter()
+                .all(|finding| finding.status == Status::Pass)
+        );
+        let applied_change = TopicChange {
             topic: "V".to_owned(),
             before: Some(spec(1, 1, &[])),
-            after: Some(spec(1, 1, &requested)),
+            after: Some(spec(1, 1, &requested_config)),
             owned_before: None,
             owned_after: Some(Claim::default()),
         };
-        assert!(plan_undo(&[applied], &state.topics).refusals.is_empty());
+        assert!(plan_undo(&[applied_change], &state.topics).refusals.is_empty());
     }
 
     #[test]
@@ -645,60 +670,66 @@ mod tests {
             ("gone", claim),
             ("tuned", Claim::default()),
         ]);
-        let none = BTreeMap::new();
-        let unpruned = plan(&none, &state, Permissions::default());
+        let no_topics = BTreeMap::new();
+        let default_plan = plan(&no_topics, &state, Permissions::default());
         assert_eq!(
-            (unpruned.left_over.as_slice(), unpruned.changes.len()),
+            (default_plan.left_over_topics.as_slice(), default_plan.changes.len()),
             (["full".to_owned(), "mine".to_owned()].as_slice(), 0)
         );
-        let pruned = plan(&none, &state, Permissions { prune: true, ..Permissions::default() });
-        assert_eq!((pruned.changes[0].topic.as_str(), refusal_codes(&pruned)), ("mine", vec!["not_empty"]));
-        let all =
-            plan(&none, &state, Permissions { prune: true, prune_messages: true, ..Permissions::default() });
-        assert_eq!((all.changes.len(), all.refusals.len()), (2, 0));
+        let prune_plan = plan(&no_topics, &state, Permissions { prune: true, ..Permissions::default() });
+        assert_eq!(
+            (prune_plan.changes[0].topic.as_str(), refusal_codes(&prune_plan)),
+            ("mine", vec!["not_empty"])
+        );
+        let prune_messages_plan = plan(
+            &no_topics,
+            &state,
+            Permissions { prune: true, prune_messages: true, ..Permissions::default() },
+        );
+        assert_eq!((prune_messages_plan.changes.len(), prune_messages_plan.refusals.len()), (2, 0));
     }
 
     #[test]
     fn undo_preserves_changes_made_by_others() {
-        let (old, new) = (spec(1, 1, &[("a", "1")]), spec(2, 1, &[("a", "2"), ("b", "3")]));
-        let applied = TopicChange {
+        let (old_spec, new_spec) = (spec(1, 1, &[("a", "1")]), spec(2, 1, &[("a", "2"), ("b", "3")]));
+        let applied_change = TopicChange {
             topic: "V".to_owned(),
-            before: Some(old.clone()),
-            after: Some(new.clone()),
+            before: Some(old_spec.clone()),
+            after: Some(new_spec.clone()),
             owned_before: None,
             owned_after: Some(Claim::default()),
         };
-        let created = TopicChange { before: None, topic: "W".to_owned(), ..applied.clone() };
+        let creation = TopicChange { before: None, topic: "W".to_owned(), ..applied_change.clone() };
         let state = |config: &[(&str, &str)], messages| {
-            topics(&[("V", topic_state(&spec(2, 1, config), 0)), ("W", topic_state(&new, messages))])
+            topics(&[("V", topic_state(&spec(2, 1, config), 0)), ("W", topic_state(&new_spec, messages))])
         };
-        let changes = [applied, created];
+        let changes = [applied_change, creation];
         let plan = plan_undo(&changes, &state(&[("a", "2"), ("b", "3"), ("c", "4")], 0));
         assert_eq!(plan.changes[0].after, None);
         assert_eq!(plan.changes[1].after, Some(spec(2, 1, &[("a", "1"), ("c", "4")])));
         assert_eq!(refusal_codes(&plan), ["partition_decrease"]);
         let plan = plan_undo(&changes, &state(&[("a", "9"), ("b", "3")], 7));
         assert_eq!((plan.changes.len(), refusal_codes(&plan)), (0, vec!["not_empty", "changed_since"]));
-        let half_done = plan_undo(&changes[..1], &topics(&[("V", topic_state(&old, 0))]));
-        assert_eq!(half_done, Plan::default());
+        let interrupted_plan = plan_undo(&changes[..1], &topics(&[("V", topic_state(&old_spec, 0))]));
+        assert_eq!(interrupted_plan, Plan::default());
     }
 
     #[test]
     fn a_topic_of_another_pipeline_can_be_used_but_only_changed_after_adopting_it() {
-        let shared = spec(1, 1, &[("retention.ms", "1")]);
-        let mut state = cluster(&[("V", topic_state(&shared, 0))]);
+        let shared_spec = spec(1, 1, &[("retention.ms", "1")]);
+        let mut state = cluster(&[("V", topic_state(&shared_spec, 0))]);
         state.other_claims =
             topics(&[("V", topics(&[("billing", Claim { is_creator: true, ..Claim::default() })]))]);
-        let allowed = Permissions { partition_increase: true, ..Permissions::default() };
-        assert_eq!(plan(&topics(&[("V", spec(1, 1, &[]))]), &state, allowed), Plan::default());
+        let permissions = Permissions { partition_increase: true, ..Permissions::default() };
+        assert_eq!(plan(&topics(&[("V", spec(1, 1, &[]))]), &state, permissions), Plan::default());
         assert_eq!(
-            refusal_codes(&plan(&topics(&[("V", spec(2, 1, &[]))]), &state, allowed)),
+            refusal_codes(&plan(&topics(&[("V", spec(2, 1, &[]))]), &state, permissions)),
             ["other_pipeline"]
         );
-        let desired = topics(&[("V", spec(1, 1, &[("retention.ms", "2")]))]);
-        assert_eq!(refusal_codes(&plan(&desired, &state, allowed)), ["other_pipeline"]);
-        state.adopt(&desired);
-        assert_eq!(plan(&desired, &state, allowed).changes.len(), 1);
+        let desired_topics = topics(&[("V", spec(1, 1, &[("retention.ms", "2")]))]);
+        assert_eq!(refusal_codes(&plan(&desired_topics, &state, permissions)), ["other_pipeline"]);
+        state.adopt(&desired_topics);
+        assert_eq!(plan(&desired_topics, &state, permissions).changes.len(), 1);
     }
 
     #[test]

@@ -15,12 +15,12 @@ use crate::plan::{self, ClusterState, Permissions, Plan, Refusal, TopicChange, T
 use crate::{CommonArgs, observe};
 
 const TOOL: &str = env!("CARGO_PKG_NAME");
-const IMPOSSIBLE: Rule =
+const IMPOSSIBLE_CHANGE_RULE: Rule =
     Rule::new(TOOL, "made", Severity::High, "it differs from the document and cannot be changed");
-const INEFFECTIVE: Rule =
+const INEFFECTIVE_CHANGE_RULE: Rule =
     Rule::new(TOOL, "in-effect", Severity::High, "the brokers accepted the change, but it is not in effect")
         .fix("plan shows the difference");
-const LEFT_OVER: Rule = Rule::new(TOOL, "left-over", Severity::Low, "no longer in the document")
+const LEFT_OVER_TOPIC_RULE: Rule = Rule::new(TOOL, "left-over", Severity::Low, "no longer in the document")
     .fix("kafka-topics apply --prune");
 
 /// The time to wait for a change to take effect: it reaches the brokers one after the other.
@@ -58,19 +58,23 @@ impl Reconciler {
     /// Reads the topics that are desired or claimed, and drops the claims on those that were recreated.
     fn observe(&self, ledger: &Ledger, claims: &Claims) -> cli::Result<(DesiredTopics, ClusterState)> {
         let broker_count = self.cluster.broker_count().context("asking for the brokers")?;
-        let mut desired = observe::desired_topics(&self.pipeline);
-        let journaled = ledger.last_apply.iter().flat_map(|last| &last.changes).map(|change| &change.topic);
-        let names: BTreeSet<_> = desired.keys().chain(claims.keys()).chain(journaled).collect();
-        let topics = observe::describe_topics(&self.cluster, &self.admin, names)?;
-        for (name, spec) in desired.iter_mut().filter(|(name, _)| !self.pipeline.topics.contains_key(*name)) {
+        let mut desired_topics = observe::desired_topics(&self.pipeline);
+        let journaled_topics =
+            ledger.last_apply.iter().flat_map(|last| &last.changes).map(|change| &change.topic);
+        let topic_names: BTreeSet<_> =
+            desired_topics.keys().chain(claims.keys()).chain(journaled_topics).collect();
+        let topics = observe::describe_topics(&self.cluster, &self.admin, topic_names)?;
+        for (name, spec) in
+            desired_topics.iter_mut().filter(|(name, _)| !self.pipeline.topics.contains_key(*name))
+        {
             if let Some(current) = topics.get(name) {
                 (spec.partitions, spec.replicas) = (current.spec.partitions, current.spec.replicas);
             }
         }
-        let valid_claims = ownership::retain_valid(claims, &topics, &desired);
+        let valid_claims = ownership::retain_valid(claims, &topics, &desired_topics);
         let other_claims =
             topics.iter().map(|(name, topic)| (name.clone(), ledger.other_claims(name, topic))).collect();
-        Ok((desired, ClusterState { topics, claims: valid_claims, other_claims, broker_count }))
+        Ok((desired_topics, ClusterState { topics, claims: valid_claims, other_claims, broker_count }))
     }
 
     /// Polls the cluster until `pending` returns no changes or the timeout expires. Returns the last state,
@@ -84,12 +88,15 @@ impl Reconciler {
         let expires_at = Instant::now() + READ_BACK_TIMEOUT;
         let expires_at = self.deadline.map_or(expires_at, |deadline| deadline.min(expires_at));
         loop {
-            let (desired, state) = self.observe(ledger, claims)?;
-            let changes = pending(&desired, &state);
+            let (desired_topics, state) = self.observe(ledger, claims)?;
+            let changes = pending(&desired_topics, &state);
             if changes.is_empty() || Instant::now() > expires_at {
                 return Ok((
                     state,
-                    changes.iter().map(|change| INEFFECTIVE.pass_if(&change.topic, false)).collect(),
+                    changes
+                        .iter()
+                        .map(|change| INEFFECTIVE_CHANGE_RULE.pass_if(&change.topic, false))
+                        .collect(),
                 ));
             }
             std::thread::sleep(READ_BACK_INTERVAL);
@@ -98,21 +105,21 @@ impl Reconciler {
 
     pub(crate) fn check(&self, out: &mut Out) -> cli::Result {
         let ledger = self.read_ledger()?;
-        let (desired, state) = self.observe(&ledger, &ledger.claims())?;
+        let (desired_topics, state) = self.observe(&ledger, &ledger.claims())?;
         out.emit_findings(plan::findings(
-            &desired,
+            &desired_topics,
             &state,
-            &plan::plan(&desired, &state, Permissions::default()),
+            &plan::plan(&desired_topics, &state, Permissions::default()),
         ))
     }
 
     pub(crate) fn plan(&self, permissions: Permissions, out: &mut Out) -> cli::Result {
         let ledger = self.read_ledger()?;
-        let (desired, mut state) = self.observe(&ledger, &ledger.claims())?;
+        let (desired_topics, mut state) = self.observe(&ledger, &ledger.claims())?;
         if permissions.adopt {
-            state.adopt(&desired);
+            state.adopt(&desired_topics);
         }
-        let plan = plan::plan(&desired, &state, permissions);
+        let plan = plan::plan(&desired_topics, &state, permissions);
         plan.changes.iter().try_for_each(|change| out.emit(&change.to_record()))?;
         report_refusals("planning", &plan.refusals, out)?;
         out.emit_findings(left_over_findings(&plan, permissions))?;
@@ -121,39 +128,40 @@ impl Reconciler {
 
     pub(crate) fn apply(&self, permissions: Permissions, out: &mut Out) -> cli::Result {
         let mut ledger = self.read_ledger()?;
-        let (desired, mut state) = self.observe(&ledger, &ledger.claims())?;
-        let adopted = if permissions.adopt { state.adopt(&desired) } else { Vec::new() };
-        let plan = plan::plan(&desired, &state, permissions);
+        let (desired_topics, mut state) = self.observe(&ledger, &ledger.claims())?;
+        let adopted_claims = if permissions.adopt { state.adopt(&desired_topics) } else { Vec::new() };
+        let plan = plan::plan(&desired_topics, &state, permissions);
         if report_refusals("applying", &plan.refusals, out)? == Answer::No {
             return Ok(Answer::No);
         }
         // Another pipeline must not prune a topic that this one uses.
         for (name, others) in &state.other_claims {
-            if desired.contains_key(name) && !others.is_empty() {
+            if desired_topics.contains_key(name) && !others.is_empty() {
                 state.claims.entry(name.clone()).or_default().id.clone_from(&state.topics[name].id);
             }
         }
-        let unfinished = ledger.last_apply.clone().filter(|last| !last.done);
-        if state.claims != ledger.stored_claims || !adopted.is_empty() {
-            self.open_writer()?.write_claims(&ledger.stored_claims, &state.claims, &adopted)?;
+        let unfinished_apply = ledger.last_apply.clone().filter(|last| !last.done);
+        if state.claims != ledger.stored_claims || !adopted_claims.is_empty() {
+            self.open_writer()?.write_claims(&ledger.stored_claims, &state.claims, &adopted_claims)?;
             ledger = self.read_ledger()?;
         }
-        if !plan.changes.is_empty() || unfinished.is_some() {
+        if !plan.changes.is_empty() || unfinished_apply.is_some() {
             let (writer, cluster_id) = (self.open_writer()?, self.admin.cluster_id());
-            let resumed = unfinished.filter(|last| last.is_for(cluster_id.as_deref()));
-            let mut journal = ledger::merge(resumed, plan.changes.clone(), now_ms());
+            let resumed_apply = unfinished_apply.filter(|last| last.is_for(cluster_id.as_deref()));
+            let mut journal = ledger::merge_journal(resumed_apply, plan.changes.clone(), now_ms());
             journal.cluster_id = cluster_id;
             writer.write_journal(Some(&journal))?;
             self.execute(&plan.changes, out)?;
             let mut claims = state.claims;
             ownership::add_pending(&mut claims, &plan.changes);
-            let (observed, ineffective) = self.read_back(&ledger, &claims, |desired, state| {
-                plan::plan(desired, state, permissions).changes
-            })?;
-            if !ineffective.is_empty() {
-                return out.emit_findings(ineffective);
+            let (observed_state, ineffective_findings) =
+                self.read_back(&ledger, &claims, |desired, state| {
+                    plan::plan(desired, state, permissions).changes
+                })?;
+            if !ineffective_findings.is_empty() {
+                return out.emit_findings(ineffective_findings);
             }
-            writer.write_claims(&ledger.stored_claims, &observed.claims, &[])?;
+            writer.write_claims(&ledger.stored_claims, &observed_state.claims, &[])?;
             journal.done = true;
             writer.write_journal(Some(&journal))?;
         }
@@ -162,11 +170,11 @@ impl Reconciler {
 
     pub(crate) fn undo(&self, out: &mut Out) -> cli::Result {
         let ledger = self.read_ledger()?;
-        let last = ledger.last_apply.as_ref().ok_or_else(ledger::nothing_to_undo)?;
-        if !last.is_for(self.admin.cluster_id().as_deref()) {
-            let recorded = last.cluster_id.as_deref().unwrap_or_default();
+        let last_apply = ledger.last_apply.as_ref().ok_or_else(ledger::nothing_to_undo)?;
+        if !last_apply.is_for(self.admin.cluster_id().as_deref()) {
+            let recorded_cluster_id = last_apply.cluster_id.as_deref().unwrap_or_default();
             let reason = format!(
-                "undoing: the last apply changed cluster {recorded}; this one has a copy of its journal"
+                "undoing: the last apply changed cluster {recorded_cluster_id}; this one has a copy of its journal"
             );
             cli::warn_with_hint(reason, "give undo the same brokers as apply");
             StepReporter::new(out).failed("undo", "other-target")?;
@@ -181,11 +189,11 @@ impl Reconciler {
                 .zip(state.topics.get(topic))
                 .is_some_and(|(claim, current)| !claim.is_for(current))
         };
-        let (recreated, changes): (Vec<_>, Vec<_>) =
-            last.changes.iter().cloned().partition(|change| is_recreated(&change.topic));
+        let (recreated_changes, changes): (Vec<_>, Vec<_>) =
+            last_apply.changes.iter().cloned().partition(|change| is_recreated(&change.topic));
         let mut plan = plan::plan_undo(&changes, &state.topics);
         plan.refuse_conflicts(&state);
-        for change in recreated {
+        for change in recreated_changes {
             plan.refuse(
                 &change.topic,
                 "changed_since",
@@ -198,9 +206,9 @@ impl Reconciler {
         // `retain_valid` drops the claims on reverted changes, so first add the claims on restored topics and
         // settings.
         for change in &plan.changes {
-            if let Some(restored) = &change.owned_after {
+            if let Some(restored_claim) = &change.owned_after {
                 let claim = claims.entry(change.topic.clone()).or_default();
-                claim.merge(restored);
+                claim.merge(restored_claim);
                 if change.before.is_none() {
                     claim.id = None;
                 }
@@ -209,7 +217,7 @@ impl Reconciler {
         writer.write_claims(&ledger.stored_claims, &claims, &[])?;
         self.execute(&plan.changes, out)?;
         let is_reverted = |topic: &String| plan.changes.iter().any(|change| change.topic == *topic);
-        let (mut observed, ineffective) = self.read_back(&ledger, &claims, |_, state| {
+        let (mut observed_state, ineffective_findings) = self.read_back(&ledger, &claims, |_, state| {
             plan::plan_undo(&changes, &state.topics)
                 .changes
                 .into_iter()
@@ -217,18 +225,18 @@ impl Reconciler {
                 .collect()
         })?;
         let answer = report_refusals("undoing", &plan.refusals, out)?;
-        if !ineffective.is_empty() {
-            return out.emit_findings(ineffective);
+        if !ineffective_findings.is_empty() {
+            return out.emit_findings(ineffective_findings);
         }
         // A value that the apply had overwritten belongs to its author again.
         for change in &plan.changes {
-            if let Some(claim) = observed.claims.get_mut(&change.topic) {
+            if let Some(claim) = observed_state.claims.get_mut(&change.topic) {
                 claim
                     .config
                     .retain(|name| change.owned_after.as_ref().is_some_and(|old| old.config.contains(name)));
             }
         }
-        writer.write_claims(&claims, &observed.claims, &[])?;
+        writer.write_claims(&claims, &observed_state.claims, &[])?;
         writer.write_journal(None)?;
         Ok(answer)
     }
@@ -250,13 +258,13 @@ impl Reconciler {
         }
         match (&change.before, &change.after) {
             (None, Some(spec)) => {
-                let new = NewTopic {
+                let new_topic = NewTopic {
                     name: name.clone(),
                     partitions: spec.partitions,
                     replicas: spec.replicas,
                     config: spec.config.clone(),
                 };
-                match self.admin.create_topic(&new) {
+                match self.admin.create_topic(&new_topic) {
                     Err(kafka::Error::TopicExists(_)) => Ok(()),
                     result => result.context(context),
                 }
@@ -287,12 +295,15 @@ fn report_refusals(context: &str, refusals: &[Refusal], out: &mut Out) -> cli::R
         StepReporter::new(out).failed(&format!("{context} {}", refusal.topic), refusal.code)?;
         if refusal.kind == Some(FaultKind::Invalid) {
             out.emit(
-                IMPOSSIBLE.pass_if(&refusal.topic, false).with_current(&refusal.reason).fix(&refusal.fix),
+                IMPOSSIBLE_CHANGE_RULE
+                    .pass_if(&refusal.topic, false)
+                    .with_current(&refusal.reason)
+                    .fix(&refusal.fix),
             )?;
         }
     }
-    let count = |kind| refusals.iter().filter(|refusal| refusal.kind == Some(kind)).count();
-    match (count(FaultKind::Invalid), count(FaultKind::Unavailable)) {
+    let count_refusals = |kind| refusals.iter().filter(|refusal| refusal.kind == Some(kind)).count();
+    match (count_refusals(FaultKind::Invalid), count_refusals(FaultKind::Unavailable)) {
         (0, count @ 1..) => Err(Error::unavailable(
             context,
             format!("{count} topics cannot be changed to what the document says"),
@@ -302,8 +313,8 @@ fn report_refusals(context: &str, refusals: &[Refusal], out: &mut Out) -> cli::R
 }
 
 fn left_over_findings(plan: &Plan, permissions: Permissions) -> impl Iterator<Item = Finding> {
-    let unpruned = plan.left_over.iter().filter(move |_| !permissions.prunes());
-    unpruned.map(|topic| LEFT_OVER.finding(topic, Status::Warn))
+    let unpruned_topics = plan.left_over_topics.iter().filter(move |_| !permissions.should_prune());
+    unpruned_topics.map(|topic| LEFT_OVER_TOPIC_RULE.finding(topic, Status::Warn))
 }
 
 fn now_ms() -> u128 {
