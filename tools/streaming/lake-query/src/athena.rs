@@ -87,17 +87,17 @@ impl<'a> AthenaClient<'a> {
         parameters: &[String],
         writer: &mut ResultWriter,
     ) -> cli::Result<()> {
-        let id = self.start_query(options, sql, parameters)?;
-        cli::verbose(format!("Athena runs {id}"));
-        if let Err(error) = self.wait_for_query(&id) {
+        let query_id = self.start_query(options, sql, parameters)?;
+        cli::verbose(format!("Athena runs {query_id}"));
+        if let Err(error) = self.wait_for_query(&query_id) {
             if self.stop.is_requested() {
-                self.cancel(&id);
+                self.cancel(&query_id);
             }
             return Err(error);
         }
         let (mut next_token, mut row, mut column_types) = (None, Row::default(), Vec::new());
         loop {
-            let page = self.call("GetQueryResults", &results_request(&id, next_token.as_ref()))?;
+            let page = self.call("GetQueryResults", &results_request(&query_id, next_token.as_ref()))?;
             let result_set = &page["ResultSet"];
             let mut rows = array_or_empty(&result_set["Rows"]);
             if next_token.is_none() {
@@ -150,8 +150,8 @@ impl<'a> AthenaClient<'a> {
         // A signal does not interrupt this request: the query ID in its response is needed to cancel the
         // query.
         let response = self.call_with_client(&self.client, "StartQueryExecution", &body)?;
-        let id = response["QueryExecutionId"].as_str();
-        id.map(str::to_owned).ok_or_else(unexpected_response)
+        let query_id = response["QueryExecutionId"].as_str();
+        query_id.map(str::to_owned).ok_or_else(unexpected_response)
     }
 
     /// Polls until the query has finished, and reports the scanned bytes, which determine its cost.
@@ -162,10 +162,10 @@ impl<'a> AthenaClient<'a> {
             let status = &response["QueryExecution"]["Status"];
             match status["State"].as_str() {
                 Some("SUCCEEDED") => {
-                    let bytes = response["QueryExecution"]["Statistics"]["DataScannedInBytes"]
+                    let scanned_bytes = response["QueryExecution"]["Statistics"]["DataScannedInBytes"]
                         .as_u64()
                         .unwrap_or_default();
-                    cli::info(format!("Athena scanned {bytes} bytes for {id}"));
+                    cli::info(format!("Athena scanned {scanned_bytes} bytes for {id}"));
                     return Ok(());
                 }
                 Some("QUEUED" | "RUNNING") => {}
@@ -182,8 +182,8 @@ impl<'a> AthenaClient<'a> {
     /// Asks Athena to stop a query, and logs whether the request succeeded.
     fn cancel(&self, id: &str) {
         let (body, timeout) = (json!({"QueryExecutionId": id}), Duration::from_secs(5));
-        let result = self.call_once(&self.client, "StopQueryExecution", &body, timeout);
-        match result {
+        let stop_result = self.call_once(&self.client, "StopQueryExecution", &body, timeout);
+        match stop_result {
             Ok(_) => cli::warn(format!("Athena was asked to stop {id}")),
             Err(CallError { error, .. }) => cli::warn(format!("Athena may still run {id}: {error}")),
         }
@@ -230,7 +230,7 @@ impl<'a> AthenaClient<'a> {
         let body = body.to_string().into_bytes();
         let target = format!("AmazonAthena.{action}");
         let headers = [("content-type", "application/x-amz-json-1.1"), ("x-amz-target", &*target)];
-        let signing = SignableRequest {
+        let signable_request = SignableRequest {
             service: "athena",
             method: "POST",
             host: &self.host,
@@ -239,20 +239,23 @@ impl<'a> AthenaClient<'a> {
             body: &body,
             headers: &headers,
         };
-        let signed = signing.sign(&self.access.credentials, &self.access.region, SystemTime::now());
+        let signature_headers =
+            signable_request.sign(&self.access.credentials, &self.access.region, SystemTime::now());
         let mut request = Request::new("POST", &format!("{}/", self.base_url));
-        for (name, value) in headers.into_iter().chain(signed.iter().map(|(name, value)| (*name, &**value))) {
+        for (name, value) in
+            headers.into_iter().chain(signature_headers.iter().map(|(name, value)| (*name, &**value)))
+        {
             request = request.header(name, value);
         }
         let response = client.send(&request.body(body), Instant::now() + timeout);
         let response =
             response.context(ATHENA_CONTEXT).map_err(|error| CallError { error, retry_after: None })?;
         let (status, retry_after) = (response.status(), response.retry_after());
-        let text = response
+        let response_body = response
             .bytes(MAX_RESPONSE_BYTES)
             .context(ATHENA_CONTEXT)
             .map_err(|error| CallError { error, retry_after })?;
-        let error = match (status, serde_json::from_slice(&text)) {
+        let error = match (status, serde_json::from_slice(&response_body)) {
             (200, Ok(response)) => return Ok(response),
             (200, Err(_)) => unexpected_response(),
             (status, response) => api_error(status, &response.unwrap_or_default()),
@@ -300,12 +303,13 @@ fn query_error(state: &str, status: &Value) -> Error {
 
 /// Converts a response with an error status into a retryable or a permanent error.
 fn api_error(status: u16, body: &Value) -> Error {
-    let name = body["__type"].as_str().unwrap_or_default();
-    let name = name.rsplit(['#', '.']).next().unwrap_or_default();
+    let error_type = body["__type"].as_str().unwrap_or_default();
+    let error_type = error_type.rsplit(['#', '.']).next().unwrap_or_default();
     let message = body["message"].as_str().or_else(|| body["Message"].as_str()).unwrap_or_default();
     let message: String = message.chars().filter(|c| !c.is_control()).collect();
-    let reason = if name.is_empty() { format!("answered {status}") } else { format!("{name}: {message}") };
-    let is_throttled = matches!(name, "TooManyRequestsException" | "ThrottlingException");
+    let reason =
+        if error_type.is_empty() { format!("answered {status}") } else { format!("{error_type}: {message}") };
+    let is_throttled = matches!(error_type, "TooManyRequestsException" | "ThrottlingException");
     if is_throttled || matches!(status, 408 | 429 | 500..) {
         Error::unavailable(ATHENA_CONTEXT, reason)
     } else {
@@ -401,7 +405,7 @@ mod tests {
     fn calls_fail_once_the_deadline_has_passed() {
         // The listener accepts connections but never responds.
         let silent_server = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        let access = AwsConnection {
+        let aws_connection = AwsConnection {
             credentials: aws::Credentials {
                 access_key_id: "k".into(),
                 secret_access_key: "s".into(),
@@ -420,7 +424,7 @@ mod tests {
                 .with_deadline(Some(started_at + Duration::from_millis(50)))
                 .unwrap(),
         );
-        let client = AthenaClient::new(access, &stop).unwrap();
+        let client = AthenaClient::new(aws_connection, &stop).unwrap();
         for _ in 0..2 {
             let error = client.call("GetQueryResults", &json!({})).unwrap_err();
             assert_eq!(error.to_string(), "asking Athena: deadline: --timeout reached");

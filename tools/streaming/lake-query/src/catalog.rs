@@ -45,7 +45,7 @@ impl TableSelection {
         let (_, mut topics) = self.lake_args.open(&url, stop)?;
         let has_several_topics = topics.len() > 1;
         if let Some(requested) = &self.table {
-            let names: Vec<_> = topics.iter().map(Topic::table_name).collect();
+            let table_names: Vec<_> = topics.iter().map(Topic::table_name).collect();
             let is_topic_name = topics.iter().any(|topic| topic.name == *requested);
             topics.retain(|topic| {
                 if is_topic_name {
@@ -57,7 +57,7 @@ impl TableSelection {
             if topics.is_empty() {
                 let reason = format!("there is no table {requested}");
                 return Err(Error::invalid(format!("reading the lake {url}"), reason)
-                    .hint(format!("there are: {}", names.join(", "))));
+                    .hint(format!("there are: {}", table_names.join(", "))));
             }
         }
         if has_several_topics && topics.iter().any(Topic::shares_directories) {
@@ -67,9 +67,10 @@ impl TableSelection {
         }
         // Athena would merge topics with the same table name, using the columns of the first and the files of
         // all.
-        let mut names: Vec<_> = topics.iter().map(|topic| topic.table_name().to_lowercase()).collect();
-        names.sort_unstable();
-        if let Some(table) = names.windows(2).find_map(|pair| (pair[0] == pair[1]).then_some(&pair[0])) {
+        let mut table_names: Vec<_> = topics.iter().map(|topic| topic.table_name().to_lowercase()).collect();
+        table_names.sort_unstable();
+        if let Some(table) = table_names.windows(2).find_map(|pair| (pair[0] == pair[1]).then_some(&pair[0]))
+        {
             let reason = format!("several topics would be the table {table}");
             return Err(Error::invalid(format!("reading the lake {url}"), reason)
                 .hint("--table TOPIC names one of them; the next needs another --database"));
@@ -83,11 +84,11 @@ pub(crate) fn list_tables(lake_args: &LakeArgs, stop: &Arc<StopSignal>, out: &mu
     let url = lake_args.url()?;
     let (lake, topics) = lake_args.open(&url, stop)?;
     for topic in topics {
-        let newest = lake.latest_timestamp_us(&topic).context(format!("reading the lake {url}"))?;
-        let newest = newest.map(|micros| {
-            let mut text = String::new();
-            time::write_rfc3339(micros, &mut text);
-            text
+        let newest_timestamp = lake.latest_timestamp_us(&topic).context(format!("reading the lake {url}"))?;
+        let newest_timestamp = newest_timestamp.map(|micros| {
+            let mut rfc3339_text = String::new();
+            time::write_rfc3339(micros, &mut rfc3339_text);
+            rfc3339_text
         });
         let columns = topic.schema.columns().iter();
         let table = LakeTable {
@@ -95,7 +96,7 @@ pub(crate) fn list_tables(lake_args: &LakeArgs, stop: &Arc<StopSignal>, out: &mu
             rows: topic.files.iter().map(|file| file.rows).sum(),
             files: topic.files.len() as u64,
             bytes: topic.files.iter().map(|file| file.bytes).sum(),
-            newest,
+            newest: newest_timestamp,
             columns: columns
                 .map(|column| LakeColumn {
                     name: column.name.clone(),
@@ -131,19 +132,20 @@ pub(crate) fn print_ddl(selection: &TableSelection, stop: &Arc<StopSignal>, out:
 
 /// Prints one request body of `QuickSight`'s `CreateDataSet` for each table.
 pub(crate) fn print_data_sets(args: &DataSetArgs, stop: &Arc<StopSignal>, out: &mut Out) -> cli::Result {
-    let account = args
+    let account_id = args
         .source
         .split(':')
         .nth(4)
         .filter(|part| part.len() == 12 && part.bytes().all(|b| b.is_ascii_digit()));
-    let account = account.filter(|_| args.source.starts_with("arn:") && args.source.contains(":datasource/"));
-    let Some(account) = account else {
+    let account_id =
+        account_id.filter(|_| args.source.starts_with("arn:") && args.source.contains(":datasource/"));
+    let Some(account_id) = account_id else {
         return Err(Error::invalid("reading arguments", "--source is not a QuickSight data source")
             .hint("arn:aws:quicksight:REGION:ACCOUNT:datasource/ID"));
     };
     let (_, topics) = args.selection.topics(stop)?;
     for topic in topics {
-        out.emit(&create_data_set_request(&topic, args, account))?;
+        out.emit(&create_data_set_request(&topic, args, account_id))?;
     }
     Ok(Answer::Yes)
 }

@@ -66,14 +66,14 @@ pub(crate) fn run_query(
     let (sender, mut receiver) = channel(threads);
     let task =
         runtime.spawn(async move { execute(request, lake, topics, threads, spill_dir, &sender).await });
-    let result = loop {
+    let query_result = loop {
         // The timeout lets the loop notice a signal while no batch arrives.
-        let next = runtime
+        let next_batch = runtime
             .block_on(async { tokio::time::timeout(Duration::from_millis(50), receiver.recv()).await });
         if stop.is_requested() {
             break Err(Error::unavailable(context, stop.reason()));
         }
-        match next {
+        match next_batch {
             Err(_) => {}
             Ok(Some(rows)) => match on_batch(&rows) {
                 Ok(true) => {}
@@ -89,7 +89,7 @@ pub(crate) fn run_query(
     };
     runtime.shutdown_timeout(Duration::from_secs(2));
     drop(temp_dir);
-    result
+    query_result
 }
 
 /// Plans and executes the query, and sends the result batches to `sender`.
@@ -115,11 +115,11 @@ async fn execute(
     let aliases = query.aliases.clone();
     let statement = query.into_statement()?;
     check_tables_exist(&session, &statement, &tables)?;
-    let run = async {
+    let stream_batches = async {
         let plan = session.state().statement_to_plan(statement).await?;
-        let read_only =
+        let read_only_options =
             SQLOptions::new().with_allow_ddl(false).with_allow_dml(false).with_allow_statements(false);
-        read_only.verify_plan(&plan)?;
+        read_only_options.verify_plan(&plan)?;
         let plan = parameter::bind(plan, &request.parameters)?;
         let mut batches = session.execute_logical_plan(plan).await?.execute_stream().await?;
         let mut is_receiver_open =
@@ -129,7 +129,7 @@ async fn execute(
         }
         Ok(())
     };
-    run.await.map_err(|error| match first_error.get() {
+    stream_batches.await.map_err(|error| match first_error.get() {
         Some(lake_error) => lake_read_error(lake_error),
         None => convert_error(&error, &request),
     })
@@ -159,8 +159,9 @@ fn new_session(
     threads: usize,
     spill_dir: Option<&Path>,
 ) -> datafusion::common::Result<SessionContext> {
-    let memory = usize::try_from(request.max_memory_bytes).unwrap_or(usize::MAX);
-    let mut runtime = RuntimeEnvBuilder::new().with_memory_pool(Arc::new(FairSpillPool::new(memory)));
+    let max_memory_bytes = usize::try_from(request.max_memory_bytes).unwrap_or(usize::MAX);
+    let mut runtime =
+        RuntimeEnvBuilder::new().with_memory_pool(Arc::new(FairSpillPool::new(max_memory_bytes)));
     if let Some(dir) = spill_dir {
         runtime = runtime.with_temp_file_path(dir);
     }
@@ -179,16 +180,16 @@ fn new_session(
 
 /// Registers each topic under its own name and under its table name, lowercased like an unquoted identifier.
 fn register_tables(session: &SessionContext, tables: &[Arc<TopicTable>]) -> datafusion::common::Result<()> {
-    let mut by_name: BTreeMap<String, Vec<&Arc<TopicTable>>> = BTreeMap::new();
+    let mut tables_by_name: BTreeMap<String, Vec<&Arc<TopicTable>>> = BTreeMap::new();
     for table in tables {
-        by_name.entry(table.topic().table_name().to_lowercase()).or_default().push(table);
+        tables_by_name.entry(table.topic().table_name().to_lowercase()).or_default().push(table);
     }
     // Topics that share a table name are registered only under their own names.
-    by_name.retain(|_, tables| tables.len() == 1);
+    tables_by_name.retain(|_, tables| tables.len() == 1);
     for table in tables {
-        by_name.insert(table.topic().name.clone(), vec![table]);
+        tables_by_name.insert(table.topic().name.clone(), vec![table]);
     }
-    for (name, tables) in by_name {
+    for (name, tables) in tables_by_name {
         for table in tables {
             session.register_table(TableReference::bare(name.clone()), Arc::clone(table) as Arc<_>)?;
         }
@@ -202,7 +203,7 @@ fn check_tables_exist(
     statement: &Statement,
     topics: &[Arc<TopicTable>],
 ) -> cli::Result<()> {
-    let names: Vec<_> = topics.iter().map(|table| table.topic().table_name()).collect();
+    let table_names: Vec<_> = topics.iter().map(|table| table.topic().table_name()).collect();
     let tables =
         session.state().resolve_table_references(statement).map_err(|error| root_cause_error(&error))?;
     let is_table_function = |name: &str| session.state().table_functions().contains_key(name);
@@ -211,7 +212,7 @@ fn check_tables_exist(
         let exists = session.table_exist(table.clone()).unwrap_or(false) || is_table_function(table.table());
         if !(is_unqualified && exists) {
             let candidates =
-                topics.iter().zip(&names).filter(|(_, name)| name.eq_ignore_ascii_case(table.table()));
+                topics.iter().zip(&table_names).filter(|(_, name)| name.eq_ignore_ascii_case(table.table()));
             let candidates: Vec<_> =
                 candidates.map(|(topic, _)| format!("\"{}\"", topic.topic().name)).collect();
             if candidates.len() > 1 {
@@ -222,7 +223,7 @@ fn check_tables_exist(
             }
             let reason = format!("there is no table `{table}`");
             return Err(Error::invalid(PARSE_CONTEXT, reason)
-                .hint(suggest_names(table.table(), names.iter().map(|name| &**name))));
+                .hint(suggest_names(table.table(), table_names.iter().map(|name| &**name))));
         }
     }
     Ok(())
@@ -234,16 +235,20 @@ fn suggest_names<'a>(unknown: &str, names: impl Iterator<Item = &'a str>) -> Str
         names.map(|name| (levenshtein(&unknown.to_lowercase(), &name.to_lowercase()), name)).collect();
     names.sort_unstable();
     names.dedup();
-    let similar: Vec<_> = names
+    let similar_names: Vec<_> = names
         .iter()
         .filter(|(distance, name)| *distance <= name.len().max(3) / 3)
         .map(|(_, name)| *name)
         .collect();
-    if !similar.is_empty() {
-        return format!("did you mean {}?", similar.join(" or "));
+    if !similar_names.is_empty() {
+        return format!("did you mean {}?", similar_names.join(" or "));
     }
-    let listed: Vec<_> = names.iter().map(|(_, name)| *name).take(40).collect();
-    format!("there are: {}{}", listed.join(", "), if names.len() > listed.len() { ", …" } else { "" })
+    let listed_names: Vec<_> = names.iter().map(|(_, name)| *name).take(40).collect();
+    format!(
+        "there are: {}{}",
+        listed_names.join(", "),
+        if names.len() > listed_names.len() { ", …" } else { "" }
+    )
 }
 
 /// Converts a DataFusion error into a user-facing error, with a hint where one helps.
@@ -275,12 +280,12 @@ fn convert_error(error: &DataFusionError, request: &QueryRequest) -> Error {
 
 /// Converts the first line of the root cause into an error, without DataFusion's prefixes.
 fn root_cause_error(error: &DataFusionError) -> Error {
-    let root = error.find_root();
-    let text = root.message();
-    let text = text.lines().next().unwrap_or_default();
-    let context = match root {
+    let root_cause = error.find_root();
+    let root_message = root_cause.message();
+    let root_message = root_message.lines().next().unwrap_or_default();
+    let context = match root_cause {
         DataFusionError::Execution(_) | DataFusionError::ArrowError(..) => "querying the lake",
         _ => PARSE_CONTEXT,
     };
-    Error::invalid(context, lowercase_first(text.trim_end_matches('.')))
+    Error::invalid(context, lowercase_first(root_message.trim_end_matches('.')))
 }

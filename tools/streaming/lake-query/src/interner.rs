@@ -119,8 +119,8 @@ fn is_inline(view: u128) -> bool {
 fn cache_slot(view: u128) -> usize {
     /// The multiplier of Fibonacci hashing: an odd number close to 2⁶⁴ divided by the golden ratio.
     const MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
-    let mixed = ((view >> 64) as u64).wrapping_mul(MULTIPLIER).rotate_left(29) ^ view as u64;
-    (mixed.wrapping_mul(MULTIPLIER) >> (64 - CACHE_BITS)) as usize
+    let mixed_halves = ((view >> 64) as u64).wrapping_mul(MULTIPLIER).rotate_left(29) ^ view as u64;
+    (mixed_halves.wrapping_mul(MULTIPLIER) >> (64 - CACHE_BITS)) as usize
 }
 
 #[cfg(test)]
@@ -146,12 +146,20 @@ mod tests {
 
     #[test]
     fn equal_views_into_different_buffers_get_different_ids() {
-        let [first, second] =
+        let [first_column, second_column] =
             ["web-1.example.org", "web-2.example.org"].map(|text| StringViewArray::from(vec![text]));
-        assert_eq!(first.views(), second.views());
+        assert_eq!(first_column.views(), second_column.views());
         let mut interner = StringInterner::default();
-        let ids = [&first, &first, &second, &second, &second, &first, &first]
-            .map(|column| intern_column(&mut interner, column)[0]);
+        let ids = [
+            &first_column,
+            &first_column,
+            &second_column,
+            &second_column,
+            &second_column,
+            &first_column,
+            &first_column,
+        ]
+        .map(|column| intern_column(&mut interner, column)[0]);
         assert_eq!(ids, [0, 0, 1, 1, 1, 0, 0]);
     }
 }

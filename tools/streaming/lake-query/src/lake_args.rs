@@ -39,8 +39,9 @@ impl LakeArgs {
     /// Opens the lake and lists its topics. Fails if it has none.
     pub(crate) fn open(&self, url: &str, stop: &Arc<StopSignal>) -> cli::Result<(Lake, Vec<Topic>)> {
         let context = format!("opening the lake {url}");
-        let access = url.starts_with("s3://").then(|| self.aws.connection("S3")).transpose()?;
-        let store = Store::from_url(url, access.map(|access| s3_options(access, stop)));
+        let aws_connection = url.starts_with("s3://").then(|| self.aws.connection("S3")).transpose()?;
+        let store =
+            Store::from_url(url, aws_connection.map(|aws_connection| s3_options(aws_connection, stop)));
         let lake = Lake::open(store.context(&context)?).context(&context)?;
         let topics = lake.topics().context(&context)?;
         if topics.is_empty() {
@@ -52,8 +53,8 @@ impl LakeArgs {
 
 fn s3_options(access: AwsConnection, stop: &Arc<StopSignal>) -> S3Options {
     let AwsConnection { credentials, region, endpoint, trust, request_timeout, max_attempts } = access;
-    let (spool, stop) = (env::temp_dir(), Arc::clone(stop));
-    S3Options { credentials, region, endpoint, trust, spool_dir: spool, request_timeout, max_attempts, stop }
+    let (spool_dir, stop) = (env::temp_dir(), Arc::clone(stop));
+    S3Options { credentials, region, endpoint, trust, spool_dir, request_timeout, max_attempts, stop }
 }
 
 fn url_from_pipeline(file: &cli::Input, step: &str) -> cli::Result<String> {

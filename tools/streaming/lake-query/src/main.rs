@@ -219,9 +219,10 @@ fn run_query(args: &QueryArgs, format: Format, stop: &Arc<StopSignal>, out: &mut
     let mut writer = ResultWriter::new(format, args.plot, args.title.clone(), out)?;
     if args.athena.athena {
         let client = athena::AthenaClient::new(args.lake_args.aws.connection("ATHENA")?, stop)?;
-        let (text, names) = query.to_positional();
-        let values: Vec<_> = names.iter().map(|name| athena::literal(&parameters[*name])).collect();
-        client.run_query(&args.athena, &text, &values, &mut writer)?;
+        let (positional_sql, parameter_names) = query.to_positional();
+        let literals: Vec<_> =
+            parameter_names.iter().map(|name| athena::literal(&parameters[*name])).collect();
+        client.run_query(&args.athena, &positional_sql, &literals, &mut writer)?;
         return writer.finish();
     }
     let url = args.lake_args.url()?;
@@ -251,12 +252,12 @@ fn read_sql(sql: &str) -> cli::Result<String> {
 
 /// Checks that every parameter of the query has a value, and that every value belongs to a parameter.
 fn check_parameters(query: &Query, values: &BTreeMap<String, String>) -> cli::Result<()> {
-    let names = query.parameters()?;
-    if let Some(name) = names.iter().find(|name| !values.contains_key(**name)) {
+    let parameter_names = query.parameters()?;
+    if let Some(name) = parameter_names.iter().find(|name| !values.contains_key(**name)) {
         return Err(Error::invalid(PARSE_CONTEXT, format!("${name} has no value"))
             .hint(format!("--param {name}=VALUE")));
     }
-    match values.keys().find(|name| !names.contains(name.as_str())) {
+    match values.keys().find(|name| !parameter_names.contains(name.as_str())) {
         Some(name) => Err(Error::invalid(PARSE_CONTEXT, format!("there is no ${name} for --param {name}"))),
         None => Ok(()),
     }

@@ -71,8 +71,8 @@ impl<'a> ResultWriter<'a> {
         self.target = Some(match (self.plot, self.format) {
             (Some(_), _) => {
                 let kinds = columns.iter().map(|column| plot::Column::new(&*column.name, plot_kind(column)));
-                let rows = plot::ChartData::new(&*self.title, kinds.collect());
-                Target::Chart(columns, rows)
+                let chart_data = plot::ChartData::new(&*self.title, kinds.collect());
+                Target::Chart(columns, chart_data)
             }
             (None, Format::Csv) => Target::Lines(Printer::csv(&columns, self.out)?),
             (None, Format::Text) => Target::Lines(Printer::table(columns)),
@@ -111,13 +111,16 @@ impl<'a> ResultWriter<'a> {
         match (self.target, self.plot) {
             (Some(Target::Lines(mut printer)), _) => printer.flush(self.out)?,
             (Some(Target::Chart(_, rows)), Some(plot)) if self.row_count > 0 => {
-                let shape = match plot {
+                let chart_type = match plot {
                     Plot::Line => ChartType::Line,
                     Plot::Bar => ChartType::Bar,
                     Plot::Heat => ChartType::Heat,
                 };
-                let chart =
-                    if self.format == Format::Html { rows.to_html(shape) } else { rows.to_svg(shape) };
+                let chart = if self.format == Format::Html {
+                    rows.to_html(chart_type)
+                } else {
+                    rows.to_svg(chart_type)
+                };
                 self.out.write(chart.map_err(|error| Error::invalid("drawing", error))?.as_bytes())?;
             }
             _ => {}
@@ -142,8 +145,9 @@ fn plot_value(cell_kind: CellKind, text: &str, column: &Column) -> Value {
         (CellKind::Null, _) => Value::Null,
         (_, ColumnKind::Number) => text.parse().map_or(Value::Null, Value::Number),
         (_, ColumnKind::Time) => {
-            let day = || time::parse_days(text).map(|days| i64::from(days) * time::MICROS_PER_DAY);
-            time::parse_micros(text).or_else(day).map_or(Value::Null, Value::Time)
+            let parse_day_micros =
+                || time::parse_days(text).map(|days| i64::from(days) * time::MICROS_PER_DAY);
+            time::parse_micros(text).or_else(parse_day_micros).map_or(Value::Null, Value::Time)
         }
         (_, ColumnKind::Text) => Value::Text(text.to_owned()),
     }

@@ -148,12 +148,12 @@ impl ScalarUDFImpl for CheckedArithmetic {
         let [left, right] = &*args.args else {
             return Err(exec_datafusion_err!("{} takes two numbers", self.name()));
         };
-        let result = match self.operator {
+        let checked_result = match self.operator {
             Operator::Plus => apply(left, right, numeric::add),
             Operator::Minus => apply(left, right, numeric::sub),
             _ => apply(left, right, numeric::mul),
         };
-        result.map_err(|_| {
+        checked_result.map_err(|_| {
             exec_datafusion_err!("a whole number of more than 64 bits: CAST one to DECIMAL(38,0)")
         })
     }

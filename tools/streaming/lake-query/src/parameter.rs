@@ -12,14 +12,14 @@ pub(crate) fn bind(plan: LogicalPlan, values: &BTreeMap<String, String>) -> Resu
     if values.is_empty() {
         return Ok(plan);
     }
-    let types = plan.get_parameter_types()?;
-    let value = |(name, text): (&String, &String)| {
-        let data_type = types.get(&format!("${name}")).and_then(Option::as_ref);
+    let parameter_types = plan.get_parameter_types()?;
+    let bind_value = |(name, text): (&String, &String)| {
+        let data_type = parameter_types.get(&format!("${name}")).and_then(Option::as_ref);
         let value = parse_scalar(text, data_type)
             .map_err(|expected| plan_datafusion_err!("${name} must be {expected}, not `{text}`"))?;
         Ok((name.clone(), value.into()))
     };
-    plan.with_param_values(ParamValues::Map(values.iter().map(value).collect::<Result<_>>()?))
+    plan.with_param_values(ParamValues::Map(values.iter().map(bind_value).collect::<Result<_>>()?))
 }
 
 /// Parses `text` as `data_type` without losing precision. The error describes the expected value.

@@ -120,17 +120,17 @@ impl ExecutionPlan for StringAggregateExec {
         let batch_size = context.session_config().batch_size();
         let memory = MemoryConsumer::new("Tally").with_can_spill(true).register(context.memory_pool());
         let groups = GroupState::new(Arc::clone(&self.0), memory)?;
-        let input = self.0.input().execute(partition, context)?;
-        let aggregated = stream::try_unfold(Some((groups, input)), |state| async move {
-            let Some((mut groups, mut input)) = state else { return Ok::<_, DataFusionError>(None) };
-            while let Some(rows) = input.try_next().await? {
+        let input_stream = self.0.input().execute(partition, context)?;
+        let aggregated_batches = stream::try_unfold(Some((groups, input_stream)), |state| async move {
+            let Some((mut groups, mut input_stream)) = state else { return Ok::<_, DataFusionError>(None) };
+            while let Some(rows) = input_stream.try_next().await? {
                 if let Some(batch) = groups.update(&rows)? {
-                    return Ok(Some((batch, Some((groups, input)))));
+                    return Ok(Some((batch, Some((groups, input_stream)))));
                 }
             }
             Ok(groups.emit()?.map(|batch| (batch, None)))
         });
-        let chunks = aggregated.map_ok(move |rows| {
+        let chunks = aggregated_batches.map_ok(move |rows| {
             let starts = (0..rows.num_rows()).step_by(batch_size);
             stream::iter(starts.map(move |start| rows.slice(start, batch_size.min(rows.num_rows() - start))))
                 .map(Ok)
@@ -170,29 +170,30 @@ impl GroupState {
     /// Aggregates a batch. Returns partial states to emit if grouping does not pay off or memory is
     /// exhausted.
     fn update(&mut self, rows: &RecordBatch) -> Result<Option<RecordBatch>> {
-        let column = |expr: &Arc<dyn PhysicalExpr>| expr.evaluate(rows)?.into_array(rows.num_rows());
-        let arguments =
-            |function: &Arc<AggregateFunctionExpr>| function.expressions().iter().map(column).collect();
-        let keys = column(&self.aggregate.group_expr().expr()[0].0)?;
-        let values: Vec<Vec<ArrayRef>> =
+        let evaluate_column = |expr: &Arc<dyn PhysicalExpr>| expr.evaluate(rows)?.into_array(rows.num_rows());
+        let arguments = |function: &Arc<AggregateFunctionExpr>| {
+            function.expressions().iter().map(evaluate_column).collect()
+        };
+        let keys = evaluate_column(&self.aggregate.group_expr().expr()[0].0)?;
+        let argument_arrays: Vec<Vec<ArrayRef>> =
             self.aggregate.aggr_expr().iter().map(arguments).collect::<Result<_>>()?;
         if self.should_skip_grouping {
             let mut columns = vec![keys];
-            for (accumulator, values) in self.accumulators.iter().zip(&values) {
+            for (accumulator, values) in self.accumulators.iter().zip(&argument_arrays) {
                 columns.extend(accumulator.convert_to_state(values, None)?);
             }
             return Ok(Some(RecordBatch::try_new(self.aggregate.schema(), columns)?));
         }
         self.keys.intern(keys.as_string_view(), &mut self.group_indices);
-        let mut bytes = self.keys.memory_bytes();
-        for (accumulator, values) in self.accumulators.iter_mut().zip(&values) {
+        let mut memory_bytes = self.keys.memory_bytes();
+        for (accumulator, values) in self.accumulators.iter_mut().zip(&argument_arrays) {
             accumulator.update_batch(values, &self.group_indices, None, self.keys.count())?;
-            bytes += accumulator.size();
+            memory_bytes += accumulator.size();
         }
         self.row_count += rows.num_rows();
         self.should_skip_grouping =
             self.row_count >= PROBE_ROWS && self.keys.count() > self.row_count / 5 * 4;
-        if self.should_skip_grouping || self.memory.try_resize(bytes).is_err() {
+        if self.should_skip_grouping || self.memory.try_resize(memory_bytes).is_err() {
             self.emit()
         } else {
             Ok(None)
@@ -236,12 +237,12 @@ mod tests {
     /// Creates a session with a table `t` of two partitions. Each has `rows` rows and `keys` distinct keys,
     /// which include short strings, long strings and null.
     fn session(rows: i64, keys: i64, state: SessionStateBuilder) -> SessionContext {
-        let key = |row: i64| match row * 7919 % keys {
+        let key_of_row = |row: i64| match row * 7919 % keys {
             0 => None,
             key if key % 2 == 0 => Some(key.to_string()),
             key => Some(format!("a longer text: {key}")),
         };
-        let keys: ArrayRef = Arc::new((0..rows).map(key).collect::<StringViewArray>());
+        let keys: ArrayRef = Arc::new((0..rows).map(key_of_row).collect::<StringViewArray>());
         let values = Arc::new((0..rows).map(|row| (row % 5 > 0).then_some(row - 99)).collect::<Int64Array>());
         let batch = RecordBatch::try_from_iter([("k", keys), ("v", values)]).unwrap();
         let chunks: Vec<_> =
@@ -289,10 +290,10 @@ mod tests {
             (30_000, 20, "SELECT k, count(*) FROM t GROUP BY ROLLUP (k) ORDER BY 1, 2", false),
             (30_000, 20, "SELECT k, median(v) FROM t GROUP BY k ORDER BY k", false),
         ] {
-            let (optimized, baseline) =
+            let (optimized_session, baseline_session) =
                 (session(rows, keys, state_with_rule()), session(rows, keys, SessionStateBuilder::new()));
-            assert_eq!(find_tally(&plan(&optimized, sql)).is_some(), is_replaced, "{sql}");
-            assert_eq!(query_result(&optimized, sql), query_result(&baseline, sql), "{sql}");
+            assert_eq!(find_tally(&plan(&optimized_session, sql)).is_some(), is_replaced, "{sql}");
+            assert_eq!(query_result(&optimized_session, sql), query_result(&baseline_session, sql), "{sql}");
         }
     }
 

@@ -23,12 +23,12 @@ const MAX_CELL_WIDTH: usize = 60;
 
 impl Printer {
     pub(crate) fn json(columns: &[Column]) -> Self {
-        let name = |(index, column): (usize, &Column)| {
-            let mut name = if index == 0 { "{" } else { "," }.to_owned();
-            write_json_string(&column.name, &mut name);
-            name + ":"
+        let json_prefix = |(index, column): (usize, &Column)| {
+            let mut json_prefix = if index == 0 { "{" } else { "," }.to_owned();
+            write_json_string(&column.name, &mut json_prefix);
+            json_prefix + ":"
         };
-        Self::Json { prefixes: columns.iter().enumerate().map(name).collect(), line: String::new() }
+        Self::Json { prefixes: columns.iter().enumerate().map(json_prefix).collect(), line: String::new() }
     }
 
     pub(crate) fn csv(columns: &[Column], out: &mut Out) -> cli::Result<Self> {
@@ -87,13 +87,15 @@ impl Printer {
                 .zip(row)
                 .for_each(|(column_width, text)| *column_width = (*column_width).max(cell_width(text)));
         }
-        let names: Vec<_> = columns.iter().map(|column| table_cell(CellKind::Text, &column.name)).collect();
+        let header_cells: Vec<_> =
+            columns.iter().map(|column| table_cell(CellKind::Text, &column.name)).collect();
         let mut lines = String::new();
-        for row in std::iter::once(&names).chain(&*rows) {
+        for row in std::iter::once(&header_cells).chain(&*rows) {
             for ((text, column), column_width) in row.iter().zip(&*columns).zip(&*widths) {
                 let padding = " ".repeat(column_width.saturating_sub(cell_width(text)));
-                let (before, after) = if column.is_number { (&*padding, "") } else { ("", &*padding) };
-                lines.extend([before, text, after, "  "]);
+                let (left_padding, right_padding) =
+                    if column.is_number { (&*padding, "") } else { ("", &*padding) };
+                lines.extend([left_padding, text, right_padding, "  "]);
             }
             lines.truncate(lines.trim_end_matches(' ').len());
             lines.push('\n');

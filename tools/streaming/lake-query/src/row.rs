@@ -17,7 +17,7 @@ use crate::table_provider::JSON_METADATA_KEY;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Column {
     pub(crate) name: String,
-    /// Whether the column is numeric.
+    /// Whether the values are numbers, which tables align right and charts use as values.
     pub(crate) is_number: bool,
     /// Whether the column holds timestamps or dates.
     pub(crate) is_time: bool,
@@ -62,14 +62,14 @@ impl Row {
 /// Appends a number to duplicate column names, because a JSON parser would keep only one of the columns.
 pub(crate) fn deduplicate_names(mut columns: Vec<Column>) -> Vec<Column> {
     for index in 1..columns.len() {
-        let (name, mut number) = (columns[index].name.clone(), 2);
+        let (base_name, mut suffix) = (columns[index].name.clone(), 2);
         while columns
             .iter()
             .enumerate()
             .any(|(other, column)| other != index && column.name == columns[index].name)
         {
-            columns[index].name = format!("{name}_{number}");
-            number += 1;
+            columns[index].name = format!("{base_name}_{suffix}");
+            suffix += 1;
         }
     }
     columns
@@ -77,12 +77,12 @@ pub(crate) fn deduplicate_names(mut columns: Vec<Column>) -> Vec<Column> {
 
 /// Returns the result columns of an Arrow schema.
 pub(crate) fn columns(schema: &Schema) -> Vec<Column> {
-    let column = |field: &datafusion::arrow::datatypes::FieldRef| Column {
+    let to_column = |field: &datafusion::arrow::datatypes::FieldRef| Column {
         name: field.name().clone(),
         is_number: field.data_type().is_numeric(),
         is_time: matches!(field.data_type(), DataType::Timestamp(..) | DataType::Date32 | DataType::Date64),
     };
-    deduplicate_names(schema.fields().iter().map(column).collect())
+    deduplicate_names(schema.fields().iter().map(to_column).collect())
 }
 
 /// Calls `on_row` for each row of a batch until it returns `false`. Returns whether the caller wants more
@@ -261,8 +261,8 @@ fn write_nested(values: &dyn Array, index: usize, out: &mut String) {
         CellKind::Null => out.push_str("null"),
         CellKind::Raw => {}
         CellKind::Text => {
-            let text = out.split_off(start);
-            write_json_string(&text, out);
+            let unquoted_text = out.split_off(start);
+            write_json_string(&unquoted_text, out);
         }
     }
 }
@@ -345,8 +345,8 @@ mod tests {
         let field = Arc::new(Field::new("it's", DataType::Utf8, true));
         let structs = StructArray::from(vec![(field, texts)]);
         assert_eq!(write_cells(structs)[0], (CellKind::Raw, r#"{"it's":"a\"b"}"#.to_owned()));
-        let list = ListArray::from_iter_primitive::<Int64Type, _, _>([Some([Some(1), None])]);
-        assert_eq!(write_cells(list), [(CellKind::Raw, "[1,null]".to_owned())]);
+        let list_array = ListArray::from_iter_primitive::<Int64Type, _, _>([Some([Some(1), None])]);
+        assert_eq!(write_cells(list_array), [(CellKind::Raw, "[1,null]".to_owned())]);
     }
 
     #[test]

@@ -43,9 +43,9 @@ impl Query {
         if tokens.contains(&Token::SemiColon) {
             return Err(Error::invalid(PARSE_CONTEXT, "more than one statement"));
         }
-        let mut significant =
+        let mut significant_tokens =
             tokens.iter().filter(|token| !matches!(token, Token::Whitespace(_) | Token::LParen));
-        match significant.next() {
+        match significant_tokens.next() {
             None => Err(Error::invalid(PARSE_CONTEXT, "none found").hint("--sql 'SELECT …', or --sql FILE")),
             Some(Token::Word(token)) if QUERY_KEYWORDS.contains(&&*token.value.to_uppercase()) => {
                 Ok(Self { tokens, aliases: BTreeMap::new() })
@@ -80,8 +80,8 @@ impl Query {
     pub(crate) fn with_columns<'a>(mut self, columns: impl Iterator<Item = &'a str>) -> Self {
         let columns: BTreeSet<&str> = columns.collect();
         let mixed_case_column = |word: &str| {
-            let mut matching = columns.iter().filter(|column| column.eq_ignore_ascii_case(word));
-            match (matching.next(), matching.next()) {
+            let mut matching_columns = columns.iter().filter(|column| column.eq_ignore_ascii_case(word));
+            match (matching_columns.next(), matching_columns.next()) {
                 (Some(only), None) if only.chars().any(|c| c.is_ascii_uppercase()) => {
                     Some((*only).to_owned())
                 }
@@ -118,24 +118,26 @@ impl Query {
 
     /// Returns the SQL with `?` for each named parameter, and the parameter names in order.
     pub(crate) fn to_positional(&self) -> (String, Vec<&str>) {
-        let mut names = Vec::new();
-        let mut text = String::new();
+        let mut parameter_names = Vec::new();
+        let mut positional_sql = String::new();
         for token in &self.tokens {
             match token {
                 Token::Placeholder(name) => {
-                    names.push(name.trim_start_matches('$'));
-                    text.push('?');
+                    parameter_names.push(name.trim_start_matches('$'));
+                    positional_sql.push('?');
                 }
                 // Comments are dropped. The line break is a separate token.
                 Token::Whitespace(Whitespace::SingleLineComment { .. }) => {}
                 Token::SingleQuotedString(literal)
                 | Token::EscapedStringLiteral(literal)
-                | Token::UnicodeStringLiteral(literal) => text.push_str(&quoted('\'', literal)),
-                Token::Word(word) if word.quote_style.is_some() => text.push_str(&quoted('"', &word.value)),
-                other => text.push_str(&other.to_string()),
+                | Token::UnicodeStringLiteral(literal) => positional_sql.push_str(&quoted('\'', literal)),
+                Token::Word(word) if word.quote_style.is_some() => {
+                    positional_sql.push_str(&quoted('"', &word.value))
+                }
+                other => positional_sql.push_str(&other.to_string()),
             }
         }
-        (text, names)
+        (positional_sql, parameter_names)
     }
 }
 
@@ -155,21 +157,22 @@ fn is_as_keyword(token: Option<&Token>) -> bool {
 
 /// Whether the unquoted word at `index` defines an alias: `count(*) AS n`, `count(*) n`.
 fn is_alias(tokens: &[Token], index: usize) -> bool {
-    let before = previous_token(tokens, index);
-    is_as_keyword(before) || before == Some(&Token::RParen)
+    let token_before = previous_token(tokens, index);
+    is_as_keyword(token_before) || token_before == Some(&Token::RParen)
 }
 
 /// Whether the unquoted word at `index` is a keyword, type or function name, and so cannot be a column.
 fn is_sql_syntax(tokens: &[Token], index: usize, word: &str) -> bool {
     let word = word.to_uppercase();
     let is_significant = |token: &&Token| !matches!(token, Token::Whitespace(_));
-    let (before, after) = (previous_token(tokens, index), tokens[index + 1..].iter().find(is_significant));
+    let (token_before, token_after) =
+        (previous_token(tokens, index), tokens[index + 1..].iter().find(is_significant));
     // Type names appear in DATE '2026-01-31', day::date and CAST(day AS date).
-    let is_type = matches!(after, Some(Token::SingleQuotedString(_)))
-        || before == Some(&Token::DoubleColon)
-        || is_as_keyword(before) && after == Some(&Token::RParen);
+    let is_type = matches!(token_after, Some(Token::SingleQuotedString(_)))
+        || token_before == Some(&Token::DoubleColon)
+        || is_as_keyword(token_before) && token_after == Some(&Token::RParen);
     // A word before a parenthesis is a function or a clause, as in count(*) FILTER (WHERE …).
-    after == Some(&Token::LParen)
+    token_after == Some(&Token::LParen)
         || RESERVED_WORDS.split(' ').any(|reserved| reserved == word)
         || is_type && ["DATE", "TIME", "TIMESTAMP"].contains(&&*word)
 }
@@ -208,7 +211,7 @@ mod tests {
 
     #[test]
     fn accepts_only_a_single_read_only_query() {
-        for valid in [
+        for valid_sql in [
             "select 1",
             "(SELECT 1);\n",
             "with a as (select 1) select * from a",
@@ -216,9 +219,9 @@ mod tests {
             "explain select 1",
             "-- why\nselect 1 ;;",
         ] {
-            assert!(Query::parse(valid).and_then(Query::into_statement).is_ok(), "{valid}");
+            assert!(Query::parse(valid_sql).and_then(Query::into_statement).is_ok(), "{valid_sql}");
         }
-        for invalid in [
+        for invalid_sql in [
             "",
             " ; ",
             "select 1; select 2",
@@ -240,7 +243,7 @@ mod tests {
             "show tables",
             "use x",
         ] {
-            assert!(parse_error(invalid).starts_with(PARSE_CONTEXT), "{invalid}");
+            assert!(parse_error(invalid_sql).starts_with(PARSE_CONTEXT), "{invalid_sql}");
         }
     }
 
@@ -255,10 +258,10 @@ mod tests {
 
     #[test]
     fn positional_sql_keeps_quotes_escaped() {
-        let text = "select 'it''s', \"a\"\"b\" from p where x = 'y'' or 1=1 --'";
-        assert_eq!(Query::parse(text).unwrap().to_positional().0, text);
-        let other = Query::parse("select `a\"b`, U&'it''s \\00e9' from p").unwrap();
-        assert_eq!(other.to_positional().0, "select \"a\"\"b\", 'it''s é' from p");
+        let sql = "select 'it''s', \"a\"\"b\" from p where x = 'y'' or 1=1 --'";
+        assert_eq!(Query::parse(sql).unwrap().to_positional().0, sql);
+        let backtick_query = Query::parse("select `a\"b`, U&'it''s \\00e9' from p").unwrap();
+        assert_eq!(backtick_query.to_positional().0, "select \"a\"\"b\", 'it''s é' from p");
     }
 
     #[test]
@@ -286,15 +289,15 @@ mod tests {
 
     #[test]
     fn does_not_treat_a_word_before_a_parenthesis_as_a_column() {
-        let text = "select count (*) filter (where \"Id\" > 1) n from p";
-        let query = Query::parse(text).unwrap().with_columns(["Count", "Filter", "Id"].into_iter());
-        assert_eq!((query.to_positional().0.as_str(), query.aliases.len()), (text, 0));
+        let sql = "select count (*) filter (where \"Id\" > 1) n from p";
+        let query = Query::parse(sql).unwrap().with_columns(["Count", "Filter", "Id"].into_iter());
+        assert_eq!((query.to_positional().0.as_str(), query.aliases.len()), (sql, 0));
     }
 
     #[test]
     fn does_not_treat_keywords_as_columns() {
-        let text = "select date, cast($a as date), b::date, date '2026-01-31' from p order by date desc";
-        let query = Query::parse(text).unwrap().with_columns(["Date", "Order", "Desc"].into_iter());
+        let sql = "select date, cast($a as date), b::date, date '2026-01-31' from p order by date desc";
+        let query = Query::parse(sql).unwrap().with_columns(["Date", "Order", "Desc"].into_iter());
         assert_eq!(
             query.to_positional().0,
             "select \"Date\", cast(? as date), b::date, date '2026-01-31' from p order by \"Date\" desc"

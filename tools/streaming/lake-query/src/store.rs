@@ -73,11 +73,11 @@ impl ObjectStore for LakeObjectStore {
             stream::empty().boxed()
         } else {
             let (lake, byte_range): (_, Range<u64>) = (self.lake, range.clone());
-            let read = tokio::task::spawn_blocking(move || lake.read_range(&path, byte_range)).await?;
-            let bytes = read.map_err(|error| {
-                let text = error.to_string();
+            let read_result = tokio::task::spawn_blocking(move || lake.read_range(&path, byte_range)).await?;
+            let bytes = read_result.map_err(|error| {
+                let error_message = error.to_string();
                 let _ = self.first_error.set(error);
-                store_error(text.into())
+                store_error(error_message.into())
             })?;
             stream::once(async { Ok(bytes.into()) }).boxed()
         };

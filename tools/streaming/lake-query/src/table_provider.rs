@@ -67,15 +67,21 @@ impl TopicTable {
 
     /// Returns the partition values, one row per file.
     fn partition_values(&self) -> Result<RecordBatch> {
-        let values: Vec<_> = self.topic.files.iter().map(|file| self.topic.partition_values(file)).collect();
-        let column = |index: &usize| -> ArrayRef {
-            Arc::new(values.iter().map(|values| values[*index].as_deref()).collect::<StringViewArray>())
+        let values_by_file: Vec<_> =
+            self.topic.files.iter().map(|file| self.topic.partition_values(file)).collect();
+        let partition_column = |index: &usize| -> ArrayRef {
+            Arc::new(
+                values_by_file
+                    .iter()
+                    .map(|file_values| file_values[*index].as_deref())
+                    .collect::<StringViewArray>(),
+            )
         };
         let schema = Arc::new(Schema::new(self.columns.table_partition_cols().clone()));
-        let options = RecordBatchOptions::new().with_row_count(Some(values.len()));
+        let options = RecordBatchOptions::new().with_row_count(Some(values_by_file.len()));
         Ok(RecordBatch::try_new_with_options(
             schema,
-            self.partition_indices.iter().map(column).collect(),
+            self.partition_indices.iter().map(partition_column).collect(),
             &options,
         )?)
     }
@@ -103,27 +109,27 @@ impl TopicTable {
 
     /// Returns the files whose partition values pass the filters, each with those values.
     fn pruned_files(&self, state: &dyn Session, filters: &[Expr]) -> Result<Vec<PartitionedFile>> {
-        let values = self.partition_values()?;
-        let schema = DFSchema::try_from(values.schema())?;
-        let mut selected = vec![true; values.num_rows()];
+        let partition_values = self.partition_values()?;
+        let schema = DFSchema::try_from(partition_values.schema())?;
+        let mut is_file_selected = vec![true; partition_values.num_rows()];
         for filter in filters.iter().filter(|filter| self.is_partition_filter(filter)) {
-            let matches = state.create_physical_expr(filter.clone(), &schema)?.evaluate(&values)?;
-            let matches = matches.into_array(values.num_rows())?;
+            let matches = state.create_physical_expr(filter.clone(), &schema)?.evaluate(&partition_values)?;
+            let matches = matches.into_array(partition_values.num_rows())?;
             let matches = matches.as_any().downcast_ref::<BooleanArray>();
             let matches = matches.ok_or_else(|| exec_datafusion_err!("not a condition: {filter}"))?;
-            selected.iter_mut().enumerate().for_each(|(index, is_selected)| {
+            is_file_selected.iter_mut().enumerate().for_each(|(index, is_selected)| {
                 *is_selected &= matches.is_valid(index) && matches.value(index);
             });
         }
         let file = |(index, file): (usize, &lake::DataFile)| {
-            let mut partitioned = PartitionedFile::new(String::new(), file.bytes);
-            partitioned.object_meta.location = Path::parse(&file.file)?;
-            partitioned.partition_values = (0..values.num_columns())
-                .map(|column| ScalarValue::try_from_array(values.column(column), index))
+            let mut partitioned_file = PartitionedFile::new(String::new(), file.bytes);
+            partitioned_file.object_meta.location = Path::parse(&file.file)?;
+            partitioned_file.partition_values = (0..partition_values.num_columns())
+                .map(|column| ScalarValue::try_from_array(partition_values.column(column), index))
                 .collect::<Result<_>>()?;
-            Ok(partitioned)
+            Ok(partitioned_file)
         };
-        self.topic.files.iter().enumerate().filter(|(index, _)| selected[*index]).map(file).collect()
+        self.topic.files.iter().enumerate().filter(|(index, _)| is_file_selected[*index]).map(file).collect()
     }
 }
 
@@ -179,8 +185,9 @@ impl TableProvider for TopicTable {
             .with_table_parquet_options(state.default_table_options().parquet);
         let files = self.pruned_files(state, filters)?;
         // The row count is only an estimate for join ordering. `count(*)` still reads the files.
-        let rows = self.topic.files.iter().map(|file| usize::try_from(file.rows).unwrap_or(usize::MAX)).sum();
-        let statistics = Statistics::new_unknown(&self.schema()).with_num_rows(Precision::Inexact(rows));
+        let row_count =
+            self.topic.files.iter().map(|file| usize::try_from(file.rows).unwrap_or(usize::MAX)).sum();
+        let statistics = Statistics::new_unknown(&self.schema()).with_num_rows(Precision::Inexact(row_count));
         let scan = FileScanConfigBuilder::new(self.store_url.clone(), Arc::new(source))
             .with_file_group(FileGroup::new(files))
             .with_statistics(statistics)
