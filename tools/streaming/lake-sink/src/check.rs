@@ -13,9 +13,9 @@ pub(crate) fn check(lake: &Lake, url: &str, out: &mut Out) -> cli::Result {
     let is_log_damaged = report.inconsistencies.iter().any(|problem| problem.check.starts_with("log"));
     let answer = out
         .emit_findings(report.inconsistencies.iter().map(|problem| finding(problem, url, is_log_damaged)))?;
-    let failures = report.inconsistencies.iter().filter(|problem| !problem.may_be_transient).count();
+    let failure_count = report.inconsistencies.iter().filter(|problem| !problem.may_be_transient).count();
     let lake::CheckReport { commits, files, rows, .. } = report;
-    cli::verbose(format!("{commits} commits, {files} files, {rows} rows; {failures} problems"));
+    cli::verbose(format!("{commits} commits, {files} files, {rows} rows; {failure_count} problems"));
     Ok(answer)
 }
 

@@ -14,7 +14,7 @@ use crate::Args;
 #[derive(Debug)]
 pub(crate) struct Job {
     pub(crate) url: String,
-    pub(crate) folders: Vec<Partition>,
+    pub(crate) partition_dirs: Vec<Partition>,
     pub(crate) roll: Roll,
     /// The topic of all rows; `None` if each message names its own.
     pub(crate) topic: Option<String>,
@@ -99,7 +99,7 @@ impl FromStr for Source {
 
 impl Job {
     pub(crate) fn from_args(args: &Args) -> cli::Result<Self> {
-        let (url, folders, roll, topics, kafka) = match (&args.pipeline, &args.step) {
+        let (url, partition_dirs, roll, topics, kafka) = match (&args.pipeline, &args.step) {
             (Some(file), Some(step)) => load_step(file, step)?,
             _ => (
                 args.url.clone().unwrap_or_default(),
@@ -112,7 +112,7 @@ impl Job {
         let roll =
             Roll { size: args.roll_bytes.unwrap_or(roll.size), age: args.roll_age.unwrap_or(roll.age) };
         let topic_arg = args.topic.as_ref().map(|topic| topic.0.clone());
-        let reads_lines = !args.check && !matches!(args.input, RowSource::Topics(_));
+        let is_line_input = !args.check && !matches!(args.input, RowSource::Topics(_));
         if args.input == RowSource::Topics(Vec::new()) && topics.is_empty() {
             return Err(Error::invalid("reading arguments", "--in topics needs a step of a pipeline"));
         }
@@ -122,7 +122,7 @@ impl Job {
         {
             cli::warn(format!("--topic {topic} changes nothing: rows stay those of {}", args.input));
         }
-        let topic = match (args.messages || !reads_lines, topic_arg, &*topics) {
+        let topic = match (args.messages || !is_line_input, topic_arg, &*topics) {
             (true, _, _) => None,
             (false, Some(topic), _) => Some(topic),
             (false, None, [only]) => Some(only.clone()),
@@ -133,7 +133,7 @@ impl Job {
             }
         };
         let schema = args.row_schema.as_ref().map(load_schema).transpose()?;
-        Ok(Self { url, folders, roll, topic, topics, kafka, schema })
+        Ok(Self { url, partition_dirs, roll, topic, topics, kafka, schema })
     }
 }
 
@@ -154,25 +154,27 @@ fn load_step(file: &cli::Input, step: &str) -> cli::Result<StepSettings> {
 }
 
 impl Job {
-    /// Returns the fields that folders and `--row-schema` name, to refuse change records.
+    /// Returns the fields that `--partition` and `--row-schema` name, to refuse change records that have them
+    /// inside their row.
     pub(crate) fn plain_fields(&self) -> PlainRowGuard {
-        let folders = self.folders.iter().filter_map(|folder| match &folder.source {
-            PartitionSource::Topic => None,
-            PartitionSource::Field(field) | PartitionSource::Day(field) | PartitionSource::Hour(field) => {
-                Some(field)
-            }
-        });
+        let partition_fields =
+            self.partition_dirs.iter().filter_map(|partition_dir| match &partition_dir.source {
+                PartitionSource::Topic => None,
+                PartitionSource::Field(field)
+                | PartitionSource::Day(field)
+                | PartitionSource::Hour(field) => Some(field),
+            });
         let columns = self.schema.iter().flat_map(Schema::columns).map(|column| &column.name);
-        folders.chain(columns).map(String::as_str).collect()
+        partition_fields.chain(columns).map(String::as_str).collect()
     }
 
     /// Returns the fields that `--partition` refers to, to warn about those that never occur. With
     /// `in_messages`, they are inside each message's value.
     pub(crate) fn expected_fields(&self, in_messages: bool) -> ndjson::FieldNameChecker {
-        let mut fields = ndjson::FieldNameChecker::new();
-        for folder in &self.folders {
+        let mut name_checker = ndjson::FieldNameChecker::new();
+        for partition_dir in &self.partition_dirs {
             let (PartitionSource::Field(field) | PartitionSource::Day(field) | PartitionSource::Hour(field)) =
-                &folder.source
+                &partition_dir.source
             else {
                 continue;
             };
@@ -180,12 +182,12 @@ impl Job {
             let path = format!("/{}", field.replace('~', "~0").replace('/', "~1"));
             let path = if field.contains(['.', '/', '~']) { &path } else { field };
             let _ = if in_messages {
-                fields.add_nested_field("--partition", "value", path)
+                name_checker.add_nested_field("--partition", "value", path)
             } else {
-                fields.add_field("--partition", path)
+                name_checker.add_field("--partition", path)
             };
         }
-        fields
+        name_checker
     }
 }
 

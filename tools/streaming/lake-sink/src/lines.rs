@@ -28,27 +28,29 @@ pub(crate) fn load(
     let mut lines = LineReader::new(input.rows(stop)?, MAX_LINE_BYTES)
         .with_name_checker(loader.job.expected_fields(args.messages));
     let context = format!("reading {}", args.input);
-    let mut resume = ResumeState::new(loader, args, BatchId::current()?);
-    let mut interrupted = false;
+    let mut resume_state = ResumeState::new(loader, args, BatchId::current()?);
+    let mut is_interrupted = false;
     if let Some(topic) = loader.job.topic.as_ref().filter(|topic| loader.lake.has_topic(topic)) {
-        // Open the stream early, to report mismatched columns or partitioning before reading any input.
-        loader.stream(topic, &resume.source)?;
+        // Open the partition's writer early, to report mismatched columns or partitioning before reading any
+        // input.
+        loader.partition_writer(topic, &resume_state.source)?;
     }
     loop {
         while let Some(line) = lines.next_line() {
-            let result = load_line(loader, &line, &mut resume);
-            loader.commit_on_invalid(result)?;
+            let load_result = load_line(loader, &line, &mut resume_state);
+            loader.commit_on_invalid(load_result)?;
         }
         loader.commit_if_due()?;
         let wakeup = match lines.input() {
             input if input.has_buffered_data() => Wakeup::Input,
-            input => wait(input.input().as_fd(), stop, loader.time_until_commit()).unavailable(&context)?,
+            input => wait_for_input(input.input().as_fd(), stop, loader.time_until_commit())
+                .unavailable(&context)?,
         };
         match wakeup {
             Wakeup::Input => {}
             Wakeup::Timeout => continue,
             Wakeup::Signal => {
-                interrupted = true;
+                is_interrupted = true;
                 break;
             }
         }
@@ -56,22 +58,25 @@ pub(crate) fn load(
             Ok(true) => {}
             Ok(false) => break,
             Err(_) if stop.is_requested() => {
-                interrupted = true;
+                is_interrupted = true;
                 break;
             }
             Err(error) => return Err(error).context(context),
         }
     }
-    if interrupted {
+    if is_interrupted {
         loader.commit_all(CommitTrigger::Early)?;
-        let stored = if loader.batch.is_some() { "nothing of this batch" } else { "what was read" };
-        return Err(Error::unavailable(context, format!("{}; {stored} is in the lake", stop.reason())));
+        let stored_rows_text = if loader.batch.is_some() { "nothing of this batch" } else { "what was read" };
+        return Err(Error::unavailable(
+            context,
+            format!("{}; {stored_rows_text} is in the lake", stop.reason()),
+        ));
     }
     if let Some(line) = lines.unterminated_line() {
-        let result = load_line(loader, &line, &mut resume);
-        loader.commit_on_invalid(result)?;
+        let load_result = load_line(loader, &line, &mut resume_state);
+        loader.commit_on_invalid(load_result)?;
     }
-    resume.finish()?;
+    resume_state.finish()?;
     loader.commit_all(CommitTrigger::End)?;
     cli::warn_missing_fields(lines.name_checker());
     Ok(())
@@ -81,12 +86,12 @@ fn load_line(loader: &mut Loader, line: &Line, resume: &mut ResumeState) -> cli:
     if line.bytes.trim_ascii().is_empty() && !line.is_too_long() {
         return Ok(());
     }
-    loader.counts.read += 1;
+    loader.counts.rows_read += 1;
     let job = loader.job;
     let Some(topic) = &job.topic else { return load_message(loader, line, resume) };
     let offset = resume.base_offset + line.number - 1;
-    if offset < resume.stored_end {
-        loader.counts.duplicates += 1;
+    if offset < resume.stored_end_offset {
+        loader.counts.duplicate_rows += 1;
         return resume.verify_line(offset, line.bytes);
     }
     let origin = RowOrigin::Line { bytes: line.bytes, name: &resume.input_name };
@@ -121,12 +126,12 @@ fn load_message(loader: &mut Loader, line: &Line, resume: &ResumeState) -> cli::
         .committed_offsets(topic, &partition)
         .is_some_and(|stored| (stored.from..stored.to).contains(&offset))
     {
-        loader.counts.duplicates += 1;
+        loader.counts.duplicate_rows += 1;
         return Ok(());
     }
-    let value = message.value.as_ref().map_or(&b""[..], Cow::as_ref);
+    let message_value = message.value.as_ref().map_or(&b""[..], Cow::as_ref);
     let origin = RowOrigin::Line { bytes: line.bytes, name: &resume.input_name };
-    loader.write_row(topic, &partition, Row { offset, number: line.number, origin, value })
+    loader.write_row(topic, &partition, Row { offset, number: line.number, origin, value: message_value })
 }
 
 /// The rows of a line input that the lake already has, which a rerun skips.
@@ -135,7 +140,7 @@ struct ResumeState {
     source: String,
     /// The offset of the input's first row.
     base_offset: u64,
-    stored_end: u64,
+    stored_end_offset: u64,
     last_sha256: Option<String>,
     is_verified: bool,
 }
@@ -149,26 +154,27 @@ impl ResumeState {
         let source_arg = args.source.as_ref().map(|source| &source.0);
         let source =
             source_arg.or(batch.as_ref().map(|batch| &batch.stream)).cloned().unwrap_or("0".to_owned());
-        let stored =
+        let stored_offsets =
             loader.job.topic.as_ref().and_then(|topic| loader.lake.committed_offsets(topic, &source));
-        let stored_end = stored.map_or(0, |stored| stored.to);
+        let stored_end_offset = stored_offsets.map_or(0, |stored_offsets| stored_offsets.to);
         let batch = batch.map(|batch| batch.to_string());
-        let has_batch = batch.is_some() && stored.is_some_and(|stored| stored.batch == batch);
-        let resume = Self {
+        let has_batch =
+            batch.is_some() && stored_offsets.is_some_and(|stored_offsets| stored_offsets.batch == batch);
+        let resume_state = Self {
             input_name: args.input.to_string(),
             source,
-            base_offset: if (args.append || batch.is_some()) && !has_batch { stored_end } else { 0 },
-            stored_end: if has_batch { u64::MAX } else { stored_end },
-            last_sha256: stored.and_then(|stored| stored.last_sha256.clone()),
-            is_verified: args.append || batch.is_some() || stored_end == 0,
+            base_offset: if (args.append || batch.is_some()) && !has_batch { stored_end_offset } else { 0 },
+            stored_end_offset: if has_batch { u64::MAX } else { stored_end_offset },
+            last_sha256: stored_offsets.and_then(|stored_offsets| stored_offsets.last_sha256.clone()),
+            is_verified: args.append || batch.is_some() || stored_end_offset == 0,
         };
         loader.batch = batch;
-        resume
+        resume_state
     }
 
     /// Verifies that the input is unchanged, by the hash of the last row that the lake has.
     fn verify_line(&mut self, offset: u64, line: &[u8]) -> cli::Result<()> {
-        if offset + 1 < self.stored_end {
+        if offset + 1 < self.stored_end_offset {
             return Ok(());
         }
         if self.last_sha256.as_ref().is_some_and(|expected| *expected != lake::row_hash(line)) {
@@ -186,7 +192,7 @@ impl ResumeState {
     fn mismatch_error(&self) -> Error {
         let reason = format!(
             "not the input of which the lake already has {} rows as source {}",
-            self.stored_end, self.source
+            self.stored_end_offset, self.source
         );
         Error::invalid(format!("reading {}", self.input_name), reason)
             .hint("use --source NAME for another input; --append adds these rows each time you run it")
@@ -200,7 +206,7 @@ enum Wakeup {
 }
 
 /// Waits for input, a signal or the timeout.
-fn wait(input: BorrowedFd, stop: &StopSignal, timeout: Option<Duration>) -> nix::Result<Wakeup> {
+fn wait_for_input(input: BorrowedFd, stop: &StopSignal, timeout: Option<Duration>) -> nix::Result<Wakeup> {
     let mut poll_fds = [PollFd::new(input, PollFlags::POLLIN), PollFd::new(stop.as_fd(), PollFlags::POLLIN)];
     let timeout = timeout.map_or(PollTimeout::NONE, |timeout| {
         PollTimeout::try_from(timeout.as_millis() + 1).unwrap_or(PollTimeout::MAX)

@@ -22,32 +22,33 @@ use crate::{lines, topics};
 const SAMPLE_ROWS: usize = 10_000;
 const SAMPLE_BYTES: usize = 16 << 20;
 
-/// The row counts of a run. `read` is the sum of the other fields.
+/// The row counts of a run. `read_rows` is the sum of the other fields.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Counts {
-    pub(crate) read: u64,
-    pub(crate) written: u64,
-    pub(crate) duplicates: u64,
-    pub(crate) rejected: u64,
+    pub(crate) rows_read: u64,
+    pub(crate) rows_written: u64,
+    pub(crate) duplicate_rows: u64,
+    pub(crate) rejected_rows: u64,
 }
 
 impl Counts {
     #[expect(clippy::cast_precision_loss, reason = "Prometheus counts in doubles")]
     pub(crate) fn metrics(&self) -> [(&'static str, &'static str, f64); 4] {
         [
-            ("lake_sink_in_total", "rows read", self.read as f64),
-            ("lake_sink_written_total", "rows that became part of the lake", self.written as f64),
-            ("lake_sink_duplicate_total", "rows that were part of it already", self.duplicates as f64),
-            ("lake_sink_rejected_total", "rows that were put aside", self.rejected as f64),
+            ("lake_sink_in_total", "rows read", self.rows_read as f64),
+            ("lake_sink_written_total", "rows that became part of the lake", self.rows_written as f64),
+            ("lake_sink_duplicate_total", "rows that were part of it already", self.duplicate_rows as f64),
+            ("lake_sink_rejected_total", "rows that were put aside", self.rejected_rows as f64),
         ]
     }
 
     /// Logs the counts; without `-v`, only if rows were rejected.
     pub(crate) fn log_summary(&self) {
-        let Self { read, written, duplicates, rejected } = self;
-        let summary =
-            format!("{read} in = {written} written + {duplicates} held already + {rejected} rejected");
-        if *rejected > 0 { cli::info(summary) } else { cli::verbose(summary) }
+        let Self { rows_read, rows_written, duplicate_rows, rejected_rows } = self;
+        let summary = format!(
+            "{rows_read} in = {rows_written} written + {duplicate_rows} held already + {rejected_rows} rejected"
+        );
+        if *rejected_rows > 0 { cli::info(summary) } else { cli::verbose(summary) }
     }
 }
 
@@ -57,12 +58,12 @@ pub(crate) fn run(job: &Job, lake: Lake, args: &Args, stop: &Arc<StopSignal>, ou
         job,
         lake,
         out,
-        reject: args.aside.open()?,
+        reject_writer: args.aside.open()?,
         counts: Counts::default(),
         topics: BTreeMap::new(),
         oldest_row_at: None,
         batch: None,
-        limits: WriterOptions {
+        writer_options: WriterOptions {
             max_commit_bytes: job.roll.size.bytes,
             max_buffered_bytes: MAX_BUFFERED_BYTES,
             max_directories: 1024,
@@ -71,7 +72,7 @@ pub(crate) fn run(job: &Job, lake: Lake, args: &Args, stop: &Arc<StopSignal>, ou
         is_fenced: false,
         plain_fields: job.plain_fields(),
     };
-    let result = match &args.input {
+    let load_result = match &args.input {
         RowSource::Input(input) => lines::load(&mut loader, input, args, stop),
         RowSource::Topics(topics) => {
             let topics = if topics.is_empty() { &job.topics } else { topics };
@@ -79,48 +80,48 @@ pub(crate) fn run(job: &Job, lake: Lake, args: &Args, stop: &Arc<StopSignal>, ou
         }
     };
     let Loader { mut counts, is_fenced, .. } = loader;
-    if result.is_err() {
+    if load_result.is_err() {
         // Do not count uncommitted rows: the next run reads them again.
-        counts.read = counts.written + counts.duplicates + counts.rejected;
+        counts.rows_read = counts.rows_written + counts.duplicate_rows + counts.rejected_rows;
     }
     counts.log_summary();
     let metrics_written = args.metrics.write(&counts.metrics());
-    match result {
+    match load_result {
         // Not retryable: a retry would only fence the other run.
         Err(error) if is_fenced => {
             cli::warn(error.to_string());
             metrics_written.map(|()| Answer::No)
         }
-        result => result.and(metrics_written).map(|()| args.aside.answer(counts.rejected)),
+        load_result => load_result.and(metrics_written).map(|()| args.aside.answer(counts.rejected_rows)),
     }
 }
 
 /// The total memory for buffered rows, shared by all partitions.
 const MAX_BUFFERED_BYTES: usize = 32 << 20;
 
-/// Routes rows to the stream of their topic and partition, and commits the streams.
+/// Routes rows to the [`PartitionWriter`] of their topic and partition, and commits the writers' files.
 pub(crate) struct Loader<'a> {
     pub(crate) job: &'a Job,
     pub(crate) lake: Lake,
     pub(crate) counts: Counts,
     out: &'a mut Out,
-    reject: Option<RejectWriter>,
+    reject_writer: Option<RejectWriter>,
     topics: BTreeMap<String, TopicState>,
     /// The arrival time of the oldest uncommitted row.
     oldest_row_at: Option<Instant>,
     /// The name of the current `--into` batch, whose rows are committed together.
     pub(crate) batch: Option<String>,
-    limits: WriterOptions,
+    writer_options: WriterOptions,
     /// Whether another run has committed the rows that this run was about to commit.
     is_fenced: bool,
     plain_fields: PlainRowGuard,
 }
 
-/// A topic's columns, and an open stream for each of its partitions.
+/// A topic's columns, and an open writer for each of its partitions.
 #[derive(Default)]
 struct TopicState {
     columns: Columns,
-    streams: BTreeMap<String, PartitionWriter>,
+    writers: BTreeMap<String, PartitionWriter>,
 }
 
 /// The progress of determining a topic's columns.
@@ -146,7 +147,7 @@ impl Columns {
 /// The rows from which a schema is inferred. They are written once it is known.
 #[derive(Default)]
 struct SampleBuffer {
-    sample: SchemaSampler,
+    sampler: SchemaSampler,
     rows: Vec<BufferedRow>,
     bytes: usize,
 }
@@ -156,7 +157,7 @@ struct BufferedRow {
     partition: String,
     offset: u64,
     number: u64,
-    raw: Vec<u8>,
+    origin_bytes: Vec<u8>,
     input_name: String,
     value: Vec<u8>,
 }
@@ -197,7 +198,7 @@ impl<'a> RowOrigin<'a> {
         match self {
             Self::Line { bytes, .. } => Cow::Borrowed(bytes),
             Self::Message(message) => {
-                let parts = message::MessageRef {
+                let message_ref = message::MessageRef {
                     topic: Some(message.topic()),
                     partition: Some(message.partition()),
                     offset: Some(message.offset()),
@@ -206,7 +207,7 @@ impl<'a> RowOrigin<'a> {
                     value: message.value(),
                 };
                 let mut line = Vec::new();
-                message::Writer::default().write(&parts, message.headers(), &mut line);
+                message::Writer::default().write(&message_ref, message.headers(), &mut line);
                 Cow::Owned(line)
             }
         }
@@ -223,7 +224,7 @@ impl<'a> RowOrigin<'a> {
 impl Loader<'_> {
     /// Divides the memory for buffered rows among this many partitions.
     pub(crate) fn divide_buffer(&mut self, partitions: usize) {
-        self.limits.max_buffered_bytes = (MAX_BUFFERED_BYTES / partitions.max(1)).max(1 << 20);
+        self.writer_options.max_buffered_bytes = (MAX_BUFFERED_BYTES / partitions.max(1)).max(1 << 20);
     }
 
     /// Returns the time until `--roll-age` forces a commit, or `None` if no row is uncommitted.
@@ -232,7 +233,7 @@ impl Loader<'_> {
         self.oldest_row_at.map(|oldest| age.saturating_sub(oldest.elapsed()))
     }
 
-    /// Commits all streams if the oldest row has reached `--roll-age`.
+    /// Commits all partitions if the oldest row has reached `--roll-age`.
     pub(crate) fn commit_if_due(&mut self) -> cli::Result<()> {
         if self.time_until_commit().is_some_and(|remaining| remaining.is_zero()) {
             self.commit_all(CommitTrigger::Early)
@@ -259,14 +260,14 @@ impl Loader<'_> {
         if self.oldest_row_at.is_none() {
             self.oldest_row_at = Some(Instant::now());
         }
-        let Some(stream) = self.stream(topic, partition)? else {
+        let Some(writer) = self.partition_writer(topic, partition)? else {
             return self.buffer_sample(topic, partition, row);
         };
-        match stream.push(row.offset, row.value).context("writing rows")? {
-            PushOutcome::Accepted if stream.is_full() => self.commit(topic, partition),
+        match writer.push(row.offset, row.value).context("writing rows")? {
+            PushOutcome::Accepted if writer.is_full() => self.commit(topic, partition),
             PushOutcome::Accepted => Ok(()),
             PushOutcome::Duplicate => {
-                self.counts.duplicates += 1;
+                self.counts.duplicate_rows += 1;
                 Ok(())
             }
             PushOutcome::Invalid(_) if self.widen(topic, row.value)? => self.write_row(topic, partition, row),
@@ -285,35 +286,37 @@ impl Loader<'_> {
         let Some(state) = self.topics.get(topic).filter(|_| self.job.schema.is_none()) else {
             return Ok(false);
         };
-        let partition_fields = self.job.folders.iter().filter_map(|folder| match &folder.source {
-            PartitionSource::Topic => None,
-            PartitionSource::Field(field) | PartitionSource::Day(field) | PartitionSource::Hour(field) => {
-                Some(&**field)
-            }
-        });
+        let partition_fields =
+            self.job.partition_dirs.iter().filter_map(|partition_dir| match &partition_dir.source {
+                PartitionSource::Topic => None,
+                PartitionSource::Field(field)
+                | PartitionSource::Day(field)
+                | PartitionSource::Hour(field) => Some(&**field),
+            });
         let partition_fields: Vec<_> = partition_fields.collect();
-        let wider = state.columns.table().and_then(|table| table.schema().widened(row, &partition_fields));
-        let Some(wider) = wider else { return Ok(false) };
+        let widened_schema =
+            state.columns.table().and_then(|table| table.schema().widened(row, &partition_fields));
+        let Some(widened_schema) = widened_schema else { return Ok(false) };
         let context = format!("writing {topic} to the lake {}", self.job.url);
-        let table = Arc::new(Table::new(wider, self.job.folders.clone()).invalid(&context)?);
+        let table = Arc::new(Table::new(widened_schema, self.job.partition_dirs.clone()).invalid(&context)?);
         // The files of a commit share one schema, except in a batch or a replayed commit, which cannot be
         // split.
-        let is_indivisible = |stream: &PartitionWriter| self.batch.is_some() || stream.is_replaying();
-        let due = state.streams.iter().filter(|(_, stream)| !is_indivisible(stream));
-        let due: Vec<_> = due.map(|(partition, _)| partition.clone()).collect();
-        due.iter().try_for_each(|partition| self.commit(topic, partition))?;
+        let is_indivisible = |writer: &PartitionWriter| self.batch.is_some() || writer.is_replaying();
+        let due_partitions = state.writers.iter().filter(|(_, writer)| !is_indivisible(writer));
+        let due_partitions: Vec<_> = due_partitions.map(|(partition, _)| partition.clone()).collect();
+        due_partitions.iter().try_for_each(|partition| self.commit(topic, partition))?;
         if let Some(state) = self.topics.get_mut(topic) {
-            for stream in state.streams.values_mut() {
-                stream.widen(Arc::clone(&table)).context(&context)?;
+            for writer in state.writers.values_mut() {
+                writer.widen(Arc::clone(&table)).context(&context)?;
             }
             state.columns = Columns::Known(table);
         }
         Ok(true)
     }
 
-    /// Returns the stream of a partition, opening it if needed; `None` while the columns are unknown.
+    /// Returns the writer of a partition, opening it if needed; `None` while the columns are unknown.
     #[inline]
-    pub(crate) fn stream(
+    pub(crate) fn partition_writer(
         &mut self,
         topic: &str,
         partition: &str,
@@ -329,31 +332,37 @@ impl Loader<'_> {
             }
         }
         let Columns::Known(table) = &state.columns else { return Ok(None) };
-        if !state.streams.contains_key(partition) {
-            let mut stream =
-                PartitionWriter::open(&self.lake, topic, partition, 0, Arc::clone(table), self.limits)
-                    .context(format!("opening the lake {}", self.job.url))?;
+        if !state.writers.contains_key(partition) {
+            let mut writer = PartitionWriter::open(
+                &self.lake,
+                topic,
+                partition,
+                0,
+                Arc::clone(table),
+                self.writer_options,
+            )
+            .context(format!("opening the lake {}", self.job.url))?;
             if let Some(batch) = &self.batch {
-                stream.begin_batch(batch);
+                writer.begin_batch(batch);
             }
-            state.streams.insert(partition.to_owned(), stream);
+            state.writers.insert(partition.to_owned(), writer);
         }
-        Ok(state.streams.get_mut(partition))
+        Ok(state.writers.get_mut(partition))
     }
 
-    /// Buffers a row of a topic for which [`Self::stream`] found no columns.
+    /// Buffers a row of a topic for which [`Self::partition_writer`] found no columns.
     fn buffer_sample(&mut self, topic: &str, partition: &str, row: Row) -> cli::Result<()> {
         let Some(TopicState { columns: Columns::Sampling(buffer), .. }) = self.topics.get_mut(topic) else {
             unreachable!("a topic without a stream is being sampled");
         };
         // An invalid row is reported later, when the buffered rows are written.
-        let _ = buffer.sample.add_row(row.value);
+        let _ = buffer.sampler.add_row(row.value);
         buffer.bytes += row.value.len();
         buffer.rows.push(BufferedRow {
             partition: partition.to_owned(),
             offset: row.offset,
             number: row.number,
-            raw: row.origin.bytes().into_owned(),
+            origin_bytes: row.origin.bytes().into_owned(),
             input_name: row.origin.name(),
             value: row.value.to_vec(),
         });
@@ -371,13 +380,14 @@ impl Loader<'_> {
             return Ok(());
         }
         buffer.bytes = 0;
-        let buffered = std::mem::take(&mut buffer.rows);
-        let has_fields = !buffer.sample.is_empty();
-        if has_fields && let Some(table) = resolve_table(self.job, &self.lake, topic, Some(&buffer.sample))? {
+        let buffered_rows = std::mem::take(&mut buffer.rows);
+        let has_fields = !buffer.sampler.is_empty();
+        if has_fields && let Some(table) = resolve_table(self.job, &self.lake, topic, Some(&buffer.sampler))?
+        {
             state.columns = Columns::Known(table);
         }
-        for BufferedRow { partition, offset, number, raw, input_name, value } in buffered {
-            let origin = RowOrigin::Line { bytes: &raw, name: &input_name };
+        for BufferedRow { partition, offset, number, origin_bytes, input_name, value } in buffered_rows {
+            let origin = RowOrigin::Line { bytes: &origin_bytes, name: &input_name };
             let row = Row { offset, number, origin, value: &value };
             if has_fields {
                 self.write_row(topic, &partition, row)?;
@@ -392,17 +402,18 @@ impl Loader<'_> {
         Ok(())
     }
 
-    /// Commits all streams. Before the end of the input, skips those that are replaying a commit and have not
-    /// reached its last offset.
+    /// Commits all partitions. Before the end of the input, skips those that are replaying a commit and have
+    /// not reached its last offset.
     pub(crate) fn commit_all(&mut self, trigger: CommitTrigger) -> cli::Result<()> {
         let topics: Vec<_> = self.topics.keys().cloned().collect();
         for topic in topics {
-            let result = self.finish_sampling(&topic);
-            self.commit_on_invalid(result)?;
-            let streams = self.topics.get(&topic).into_iter().flat_map(|state| &state.streams);
-            let due = streams.filter(|(_, stream)| trigger == CommitTrigger::End || !stream.is_replaying());
-            let due: Vec<_> = due.map(|(partition, _)| partition.clone()).collect();
-            for partition in due {
+            let sampling_result = self.finish_sampling(&topic);
+            self.commit_on_invalid(sampling_result)?;
+            let writers = self.topics.get(&topic).into_iter().flat_map(|state| &state.writers);
+            let due_partitions =
+                writers.filter(|(_, writer)| trigger == CommitTrigger::End || !writer.is_replaying());
+            let due_partitions: Vec<_> = due_partitions.map(|(partition, _)| partition.clone()).collect();
+            for partition in due_partitions {
                 self.commit(&topic, &partition)?;
             }
         }
@@ -412,18 +423,18 @@ impl Loader<'_> {
 
     /// Commits a partition's rows to the lake, after syncing the reject file.
     fn commit(&mut self, topic: &str, partition: &str) -> cli::Result<()> {
-        let stream = self.topics.get_mut(topic).and_then(|state| state.streams.get_mut(partition));
-        let has_rows = stream.as_ref().is_none_or(|stream| !stream.is_empty());
-        if let Some(reject) = self.reject.as_mut().filter(|_| has_rows) {
+        let writer = self.topics.get_mut(topic).and_then(|state| state.writers.get_mut(partition));
+        let has_rows = writer.as_ref().is_none_or(|writer| !writer.is_empty());
+        if let Some(reject) = self.reject_writer.as_mut().filter(|_| has_rows) {
             reject.sync()?;
         }
-        let Some(stream) = stream else { return Ok(()) };
-        let to = stream.next_offset();
-        let commit = stream.commit(&mut self.lake, to);
+        let Some(writer) = writer else { return Ok(()) };
+        let end_offset = writer.next_offset();
+        let commit = writer.commit(&mut self.lake, end_offset);
         self.is_fenced |= matches!(commit, Err(lake::Error::Fenced { .. }));
         let commit = commit.context(format!("committing to the lake {}", self.job.url))?;
         if let Some(commit) = commit {
-            self.counts.written += commit.files.iter().map(|file| file.rows).sum::<u64>();
+            self.counts.rows_written += commit.files.iter().map(|file| file.rows).sum::<u64>();
             file_records(&commit).try_for_each(|record| self.out.emit(&record))?;
             self.out.flush()?;
         }
@@ -440,24 +451,27 @@ impl Loader<'_> {
         bytes: u64,
         error: InvalidRow,
     ) -> cli::Result<()> {
-        self.counts.rejected += 1;
-        let Some(reject) = &mut self.reject else {
+        self.counts.rejected_rows += 1;
+        let Some(reject) = &mut self.reject_writer else {
             let field = error.field.map(|field| format!("{field}: ")).unwrap_or_default();
             return Err(Error::invalid(row.location(topic, partition), format!("{field}{}", error.reason))
                 .hint("--reject FILE keeps such rows and continues"));
         };
-        let raw = row.origin.bytes();
+        let origin_bytes = row.origin.bytes();
         reject.write(&Reject {
             rule: error.field.is_some().then(|| "column".to_owned()),
             field: error.field,
             error: error.reason,
-            ..Reject::new(row.number, &raw, bytes.max(raw.len() as u64))
+            ..Reject::new(row.number, &origin_bytes, bytes.max(origin_bytes.len() as u64))
         })?;
-        if self.stream(topic, partition)?.is_some_and(|stream| stream.must_commit_before(row.offset)) {
+        if self
+            .partition_writer(topic, partition)?
+            .is_some_and(|writer| writer.must_commit_before(row.offset))
+        {
             self.commit(topic, partition)?;
         }
-        if let Some(stream) = self.stream(topic, partition)? {
-            stream.reject(row.offset, row.value);
+        if let Some(writer) = self.partition_writer(topic, partition)? {
+            writer.reject(row.offset, row.value);
         }
         Ok(())
     }
@@ -472,7 +486,7 @@ fn resolve_table(
     sample: Option<&SchemaSampler>,
 ) -> cli::Result<Option<Arc<Table>>> {
     let context = format!("writing {topic} to the lake {}", job.url);
-    let changed = |aspect: &str| {
+    let layout_mismatch = |aspect: &str| {
         Err(Error::invalid(&context, format!("its rows there have different {aspect}"))
             .hint("use --topic to write these to another topic"))
     };
@@ -480,22 +494,22 @@ fn resolve_table(
         let reason = "its files would begin with `_`, and lake readers skip such files";
         return Err(Error::invalid(&context, reason).hint("use --topic to write these to another topic"));
     }
-    let folders: Vec<_> = job.folders.iter().map(ToString::to_string).collect();
+    let partition_dirs: Vec<_> = job.partition_dirs.iter().map(ToString::to_string).collect();
     let schema = match (&job.schema, lake.table_layout(topic).context(&context)?, sample) {
-        (_, Some((_, existing)), _) if existing != folders => return changed("folders"),
+        (_, Some((_, existing)), _) if existing != partition_dirs => return layout_mismatch("folders"),
         // An explicit schema may widen the existing columns, even to text.
         (Some(requested), Some((existing, _)), _) => match existing.merged_with(requested) {
             Some(merged) if merged.columns().iter().all(|column| requested.columns().contains(column)) => {
                 merged
             }
-            _ => return changed("columns"),
+            _ => return layout_mismatch("columns"),
         },
         (_, Some((existing, _)), _) => existing,
         (Some(requested), None, _) => requested.clone(),
         (None, None, Some(sample)) => sample.schema().map_err(|reason| Error::invalid(&context, reason))?,
         (None, None, None) => return Ok(None),
     };
-    let table = Table::new(schema, job.folders.clone()).invalid(&context)?;
+    let table = Table::new(schema, job.partition_dirs.clone()).invalid(&context)?;
     Ok(Some(Arc::new(table)))
 }
 

@@ -18,21 +18,23 @@ pub(crate) fn open(
     allow_damaged: bool,
 ) -> cli::Result<Lake> {
     let context = format!("opening the lake {url}");
-    let access = url.starts_with("s3://").then(|| storage.aws.connection("S3")).transpose()?;
+    let aws_connection = url.starts_with("s3://").then(|| storage.aws.connection("S3")).transpose()?;
     let store =
-        Store::from_url(url, access.map(|access| s3_options(access, storage, stop))).context(&context)?;
+        Store::from_url(url, aws_connection.map(|aws_connection| s3_options(aws_connection, storage, stop)))
+            .context(&context)?;
     if allow_damaged { Lake::open_skipping_corrupt(store) } else { Lake::open(store) }.context(context)
 }
 
-fn s3_options(access: AwsConnection, storage: &StorageArgs, stop: &Arc<StopSignal>) -> S3Options {
-    let AwsConnection { credentials, region, endpoint, trust, request_timeout, max_attempts } = access;
-    let spool = storage.spool.clone().unwrap_or_else(env::temp_dir);
+fn s3_options(aws_connection: AwsConnection, storage: &StorageArgs, stop: &Arc<StopSignal>) -> S3Options {
+    let AwsConnection { credentials, region, endpoint, trust, request_timeout, max_attempts } =
+        aws_connection;
+    let spool_dir = storage.spool.clone().unwrap_or_else(env::temp_dir);
     S3Options {
         credentials,
         region,
         endpoint,
         trust,
-        spool_dir: spool,
+        spool_dir,
         request_timeout,
         max_attempts,
         stop: Arc::clone(stop),

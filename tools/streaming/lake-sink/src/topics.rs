@@ -40,9 +40,11 @@ pub(crate) fn load(
     stop: &Arc<StopSignal>,
 ) -> cli::Result<()> {
     let context = format!("reading {}", args.input);
-    let cancel = Arc::clone(stop);
-    let connection =
-        args.brokers.connection(loader.job.kafka.as_ref())?.with_stop_check(move || cancel.is_requested());
+    let stop_signal = Arc::clone(stop);
+    let connection = args
+        .brokers
+        .connection(loader.job.kafka.as_ref())?
+        .with_stop_check(move || stop_signal.is_requested());
     let cluster = connection.cluster().map_err(map_kafka_error(&context))?;
     let mut partitions = Vec::new();
     for topic in topics {
@@ -57,48 +59,51 @@ pub(crate) fn load(
         cluster.end_offsets(&partitions)
     };
     let end_offsets = end_offsets.map_err(map_kafka_error(&context))?;
-    let mut states = BTreeMap::new();
+    let mut partition_states = BTreeMap::new();
     for partition in partitions {
         let start_offset = start_offsets.get(&partition).copied().unwrap_or_default();
         let name = partition.partition.to_string();
-        let stored = loader
+        let stored_offset = loader
             .lake
             .committed_offsets(&partition.topic, &name)
-            .map(|stored| i64::try_from(stored.to).unwrap_or(i64::MAX));
-        let end = end_offsets.get(&partition).copied();
-        if let Some((stored, end)) = stored.zip(end).filter(|(stored, end)| end < stored) {
+            .map(|stored_range| i64::try_from(stored_range.to).unwrap_or(i64::MAX));
+        let end_offset = end_offsets.get(&partition).copied();
+        if let Some((stored_offset, end_offset)) =
+            stored_offset.zip(end_offset).filter(|(stored_offset, end_offset)| end_offset < stored_offset)
+        {
             let reason = format!(
-                "{partition} ends at offset {end}, but the lake has rows up to {stored}: the topic was deleted and created again"
+                "{partition} ends at offset {end_offset}, but the lake has rows up to {stored_offset}: the topic was deleted and created again"
             );
             return Err(
                 Error::invalid(context, reason).hint("use another lake (--url), or another topic name")
             );
         }
-        let next_offset = match stored {
-            Some(stored) if stored < start_offset && !args.accept_gap => {
+        let next_offset = match stored_offset {
+            Some(stored_offset) if stored_offset < start_offset && !args.accept_gap => {
                 let reason = format!(
-                    "{partition}: the offsets {stored} to {} were deleted before they were read",
+                    "{partition}: the offsets {stored_offset} to {} were deleted before they were read",
                     start_offset - 1
                 );
                 return Err(Error::invalid(context, reason).hint("use --accept-gap to continue without them"));
             }
-            Some(stored) => stored.max(start_offset),
+            Some(stored_offset) => stored_offset.max(start_offset),
             None => start_offset,
         };
-        let end = end.filter(|_| args.until.is_some());
-        states.insert(partition, PartitionState { name, next_offset, end_offset: end, is_at_eof: false });
+        let end_offset = end_offset.filter(|_| args.until.is_some());
+        partition_states
+            .insert(partition, PartitionState { name, next_offset, end_offset, is_at_eof: false });
     }
-    let from = states
+    let resume_offsets = partition_states
         .iter()
         .filter(|(_, state)| !state.is_done())
         .map(|(partition, state)| (partition.clone(), state.next_offset));
-    let consumer = Consumer::assigned(&connection, None, Isolation::Committed, &from.collect())
+    let consumer = Consumer::assigned(&connection, None, Isolation::Committed, &resume_offsets.collect())
         .map_err(map_kafka_error(&context))?;
-    let result = consume(loader, &consumer, &mut states, args, stop, &context);
-    loader.commit_on_invalid(result)?;
-    let interrupted = stop.is_requested();
-    loader.commit_all(if interrupted { CommitTrigger::Early } else { CommitTrigger::End })?;
-    if interrupted && (args.until.is_some() || stop.is_timed_out()) {
+    let consume_result = consume(loader, &consumer, &mut partition_states, args, stop, &context);
+    loader.commit_on_invalid(consume_result)?;
+    let is_interrupted = stop.is_requested();
+    loader.commit_all(if is_interrupted { CommitTrigger::Early } else { CommitTrigger::End })?;
+    if is_interrupted && (args.until.is_some() || stop.is_timed_out()) {
         return Err(Error::unavailable(context, format!("{}; what was read is in the lake", stop.reason())));
     }
     Ok(())
@@ -113,7 +118,7 @@ fn consume(
     context: &str,
 ) -> cli::Result<()> {
     let mut last_message_at = Instant::now();
-    let mut number = 0;
+    let mut message_number = 0;
     let mut expected_fields = loader.job.expected_fields(false);
     while !stop.is_requested() && !states.values().all(PartitionState::is_done) {
         let mut has_messages = false;
@@ -122,7 +127,7 @@ fn consume(
             match consumer.poll(timeout).map_err(map_kafka_error(context))? {
                 Event::Message(message) => {
                     has_messages = true;
-                    number += 1;
+                    message_number += 1;
                     let partition = TopicPartition::new(message.topic(), message.partition());
                     let Some(state) = states.get_mut(&partition) else { continue };
                     let offset = message.offset();
@@ -136,11 +141,16 @@ fn consume(
                         continue;
                     }
                     state.next_offset = offset + 1;
-                    loader.counts.read += 1;
+                    loader.counts.rows_read += 1;
                     let offset = u64::try_from(offset).unwrap_or_default();
-                    let value = message.value().unwrap_or_default();
-                    expected_fields.observe_row(value);
-                    let row = Row { offset, number, origin: RowOrigin::Message(&message), value };
+                    let message_value = message.value().unwrap_or_default();
+                    expected_fields.observe_row(message_value);
+                    let row = Row {
+                        offset,
+                        number: message_number,
+                        origin: RowOrigin::Message(&message),
+                        value: message_value,
+                    };
                     loader.write_row(&partition.topic, &state.name, row)?;
                 }
                 Event::PartitionEof(partition, offset) => {
