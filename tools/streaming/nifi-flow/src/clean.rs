@@ -32,8 +32,8 @@ pub(crate) fn translate_rule(
     match rule {
         Rule::Require(fields) => {
             let missing_regex = |path| Ok(format!("(?!.*{}(?!(?:null|\"\")[,}}]))", key_regex(path)?));
-            let missing: Vec<_> = fields.iter().map(missing_regex).collect::<Result<_, String>>()?;
-            Ok(vec![LineOperation::Reject(format!("^(?:{})", missing.join("|")))])
+            let missing_regexes: Vec<_> = fields.iter().map(missing_regex).collect::<Result<_, String>>()?;
+            Ok(vec![LineOperation::Reject(format!("^(?:{})", missing_regexes.join("|")))])
         }
         Rule::OneOf(fields) => {
             let disallowed_regex = |path: &_, values: &Vec<_>| {
@@ -58,11 +58,12 @@ pub(crate) fn translate_rule(
             .collect(),
         Rule::Drop(fields) => fields.iter().map(|path| drop_column(path, columns)).collect(),
         Rule::Keep(fields) => {
-            let current =
+            let current_columns =
                 columns.clone().ok_or("the resulting columns are unknown: list the source's `columns`")?;
-            let retained: Vec<_> = fields.iter().map(top_level_name).collect::<Result<_, _>>()?;
-            let removed = current.iter().filter(|column| !retained.contains(&column.as_str()));
-            removed
+            let retained_columns: Vec<_> = fields.iter().map(top_level_name).collect::<Result<_, _>>()?;
+            let removed_columns =
+                current_columns.iter().filter(|column| !retained_columns.contains(&column.as_str()));
+            removed_columns
                 .map(|column| {
                     drop_column(
                         &format!("/{}", column.replace('~', "~0").replace('/', "~1")).parse()?,
@@ -129,8 +130,8 @@ fn drop_column(path: &FieldPath, columns: &mut Option<Vec<String>>) -> Result<Li
     if let Some(columns) = columns {
         columns.retain(|column| column != name);
     }
-    let field = format!("{}:{SCALAR_REGEX}", escape_regex(&json_string(name)));
-    Ok(LineOperation::Replace(format!("(?<=^\\{{){field},?|,{field}(?=[,}}])"), String::new()))
+    let field_regex = format!("{}:{SCALAR_REGEX}", escape_regex(&json_string(name)));
+    Ok(LineOperation::Replace(format!("(?<=^\\{{){field_regex},?|,{field_regex}(?=[,}}])"), String::new()))
 }
 
 /// Renames columns one after the other, so a new name must not be in use yet.
@@ -140,17 +141,19 @@ fn rename_columns(
 ) -> Result<Vec<LineOperation>, String> {
     let columns = columns.as_mut().ok_or("the new name may be taken: list the source's `columns`")?;
     let mut operations = Vec::new();
-    for (old, new) in names {
-        let (from, to) = (top_level_name(old)?, top_level_name(new)?);
-        if columns.iter().any(|column| column == to) {
-            return Err(format!("`{to}` already exists when `{from}` is renamed to it"));
+    for (old_path, new_path) in names {
+        let (old_name, new_name) = (top_level_name(old_path)?, top_level_name(new_path)?);
+        if columns.iter().any(|column| column == new_name) {
+            return Err(format!("`{new_name}` already exists when `{old_name}` is renamed to it"));
         }
-        if let Some(column) = columns.iter_mut().find(|column| *column == from) {
-            to.clone_into(column);
+        if let Some(column) = columns.iter_mut().find(|column| *column == old_name) {
+            new_name.clone_into(column);
         }
-        let pattern = format!("(?<=[{{,]){}:", escape_regex(&json_string(from)));
-        operations
-            .push(LineOperation::Replace(pattern, validate_replacement(format!("{}:", json_string(to)))?));
+        let pattern = format!("(?<=[{{,]){}:", escape_regex(&json_string(old_name)));
+        operations.push(LineOperation::Replace(
+            pattern,
+            validate_replacement(format!("{}:", json_string(new_name)))?,
+        ));
     }
     Ok(operations)
 }

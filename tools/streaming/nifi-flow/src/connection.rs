@@ -78,7 +78,7 @@ fn jdbc_url(subprotocol: &str, server: &Server) -> Result<String, String> {
     }
     let host = if server.host.contains(':') { format!("[{}]", server.host) } else { server.host.clone() };
     let (port, database) = (server.port, percent_encode(&server.database, "/"));
-    let tls = match (&server.tls, subprotocol) {
+    let tls_query = match (&server.tls, subprotocol) {
         (Tls::Disable, "postgresql") => "sslmode=disable".to_owned(),
         (Tls::Disable, _) => "sslMode=disable".to_owned(),
         (Tls::Verify(None), "postgresql") => {
@@ -92,7 +92,7 @@ fn jdbc_url(subprotocol: &str, server: &Server) -> Result<String, String> {
             format!("sslMode=verify-full&serverSslCert={}", percent_encode(&file.to_string_lossy(), "/"))
         }
     };
-    Ok(format!("jdbc:{subprotocol}://{host}:{port}/{database}?{tls}"))
+    Ok(format!("jdbc:{subprotocol}://{host}:{port}/{database}?{tls_query}"))
 }
 
 /// The security settings of the Java Kafka client that NiFi's connection service supports.
@@ -110,9 +110,9 @@ pub(crate) fn parse_kafka_security(text: &str) -> Result<Vec<(String, String)>, 
                 name => name,
             };
             if !KAFKA_SECURITY_SETTINGS.contains(&name) {
-                let truncated: String = name.chars().take(40).collect();
+                let truncated_name: String = name.chars().take(40).collect();
                 return Err(format!(
-                    "`{truncated}`: a connection of NiFi has {}",
+                    "`{truncated_name}`: a connection of NiFi has {}",
                     KAFKA_SECURITY_SETTINGS.join(", ")
                 ));
             }
@@ -153,9 +153,9 @@ pub(crate) fn parameters(
             ));
         }
         let url_secret = secret_reference(&database.url);
-        let values = if url_secret.is_some() { None } else { Some(address_values(&database.url)?) };
+        let address = if url_secret.is_some() { None } else { Some(address_values(&database.url)?) };
         for (index, suffix) in ADDRESS_PARAMETERS.into_iter().enumerate() {
-            let value = values.as_ref().map(|values| values[index].clone());
+            let value = address.as_ref().map(|address| address[index].clone());
             parameters.push(parameter(
                 format!("{name}.{suffix}"),
                 value,
@@ -209,12 +209,12 @@ mod tests {
 
     #[test]
     fn parses_kafka_security_and_omits_values_from_errors() {
-        let parsed = parse_kafka_security(
+        let security_parameters = parse_kafka_security(
             "# ours\nsecurity.protocol=sasl_ssl\nsasl.mechanisms = PLAIN\n\nsasl.password=a=b",
         )
         .unwrap();
-        assert_eq!(parsed[0], ("kafka.security.protocol".into(), "SASL_SSL".into()));
-        assert_eq!(parsed[2], ("kafka.sasl.password".into(), "a=b".into()));
+        assert_eq!(security_parameters[0], ("kafka.security.protocol".into(), "SASL_SSL".into()));
+        assert_eq!(security_parameters[2], ("kafka.sasl.password".into(), "a=b".into()));
         assert!(!parse_kafka_security("ssl.key.password=topsecret").unwrap_err().contains("topsecret"));
     }
 

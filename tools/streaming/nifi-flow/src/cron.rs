@@ -1,16 +1,18 @@
 //! Converts a crontab(5) schedule to NiFi's format, which has six fields and starts with the seconds.
 
-const DAYS: [&str; 7] = ["SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"];
+const WEEKDAY_NAMES: [&str; 7] = ["SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"];
 
 /// Returns the equivalent NiFi cron expression. Weekdays are written as names, because NiFi versions have
 /// numbered them both from 1 and from 0.
 pub(crate) fn to_nifi(cron: &str) -> Result<String, String> {
-    let fields: Vec<_> = cron.split_whitespace().collect();
-    let [minute, hour, day, month, weekday] = fields[..] else { return Err("expected five fields".into()) };
-    let days = parse_weekdays(weekday).ok_or("unknown day of the week")?;
-    let (day, weekday) = match (day, days.len()) {
+    let cron_fields: Vec<_> = cron.split_whitespace().collect();
+    let [minute, hour, day, month, weekday] = cron_fields[..] else {
+        return Err("expected five fields".into());
+    };
+    let weekday_names = parse_weekdays(weekday).ok_or("unknown day of the week")?;
+    let (day, weekday) = match (day, weekday_names.len()) {
         (day, 7) => (day, "?".to_owned()),
-        ("*", _) => ("?", days.join(",")),
+        ("*", _) => ("?", weekday_names.join(",")),
         _ => return Err("both a day of the month and a day of the week: NiFi accepts only one".into()),
     };
     Ok(format!("0 {minute} {hour} {day} {month} {weekday}"))
@@ -21,16 +23,22 @@ fn parse_weekdays(field: &str) -> Option<Vec<&'static str>> {
     for part in field.split(',') {
         let (range, step) = part.split_once('/').unwrap_or((part, "1"));
         let step: usize = step.parse().ok().filter(|step| *step > 0)?;
-        let (first, last) = match range.split_once('-') {
+        let (first_day, last_day) = match range.split_once('-') {
             None if range == "*" => (0, 6),
             None if part.contains('/') => (range.parse().ok()?, 6),
             None => (range.parse().ok()?, range.parse().ok()?),
-            Some((first, last)) => (first.parse().ok()?, last.parse().ok()?),
+            Some((first_day, last_day)) => (first_day.parse().ok()?, last_day.parse().ok()?),
         };
-        let last: usize = last;
-        (first..=last.min(7)).step_by(step).for_each(|day: usize| selected[day % 7] = true);
+        let last_day: usize = last_day;
+        (first_day..=last_day.min(7)).step_by(step).for_each(|day: usize| selected[day % 7] = true);
     }
-    Some(DAYS.into_iter().zip(selected).filter_map(|(day, selected)| selected.then_some(day)).collect())
+    Some(
+        WEEKDAY_NAMES
+            .into_iter()
+            .zip(selected)
+            .filter_map(|(day, selected)| selected.then_some(day))
+            .collect(),
+    )
 }
 
 #[cfg(test)]

@@ -26,7 +26,7 @@ const POOL_PROPERTIES: [&str; 5] = [
 ];
 
 /// The comment of the flow's group, and the description of its parameter context.
-pub(crate) const COMMENT: &str = "Rendered by nifi-flow: change the pipeline document, not this.";
+pub(crate) const RENDERED_COMMENT: &str = "Rendered by nifi-flow: change the pipeline document, not this.";
 
 /// Whether a live group was rendered for the pipeline of this name. The identifiers of its services show this
 /// even if the comment was edited.
@@ -37,7 +37,7 @@ pub(crate) fn is_rendered_for(snapshot: &Value, pipeline: &str) -> bool {
         service["identifier"]
             == nifi::uuid(&format!("{pipeline}/{}", service["name"].as_str().unwrap_or_default()))
     };
-    if services.is_empty() { group["comments"] == COMMENT } else { services.iter().any(is_rendered) }
+    if services.is_empty() { group["comments"] == RENDERED_COMMENT } else { services.iter().any(is_rendered) }
 }
 
 /// Whether a service property is left to the user: a Kafka or database connection property that no document
@@ -68,20 +68,20 @@ pub(crate) fn render(
             "kafka.config: these are librdkafka settings; set those of the Java client in NiFi".into(),
         ]);
     }
-    let mut flow = ProcessGroup::new(version, &pipeline.name, COMMENT);
+    let mut flow = ProcessGroup::new(version, &pipeline.name, RENDERED_COMMENT);
     let services = add_shared_services(&mut flow, kafka.security.is_some());
-    let mut databases = BTreeMap::new();
+    let mut pools_by_database = BTreeMap::new();
     let mut errors = Vec::new();
     for (index, source) in (0..).zip(&sources) {
         let name = source.from.as_str();
-        if !databases.contains_key(name) {
+        if !pools_by_database.contains_key(name) {
             match database_kind(pipeline, source) {
                 Ok(db_kind) => {
                     let mode = source.mode;
                     let has_password = pipeline.databases[name].password.is_some();
                     let pool = (mode != Mode::Cdc)
                         .then(|| add_connection_pool(&mut flow, name, db_kind, has_password));
-                    databases.insert(name, pool.unwrap_or_default());
+                    pools_by_database.insert(name, pool.unwrap_or_default());
                 }
                 Err(reason) => {
                     errors.push(reason);
@@ -91,15 +91,22 @@ pub(crate) fn render(
         }
         let comment = format!("{} of database {name} to topic {}", source.table, source.to);
         let mut group = flow.new_child(&source.name, &comment, (0, index * 240));
-        match source::add_processors(&mut group, pipeline, source, options, &services, &databases[name]) {
+        match source::add_processors(
+            &mut group,
+            pipeline,
+            source,
+            options,
+            &services,
+            &pools_by_database[name],
+        ) {
             Ok(()) => flow.add_group(group),
             Err(source_errors) => {
                 errors.extend(source_errors.into_iter().map(|reason| format!("{}: {reason}", source.name)));
             }
         }
     }
-    let names: Vec<_> = databases.keys().copied().collect();
-    match connection::parameters(pipeline, &names, &options.drivers) {
+    let database_names: Vec<_> = pools_by_database.keys().copied().collect();
+    match connection::parameters(pipeline, &database_names, &options.drivers) {
         Ok(parameters) if errors.is_empty() => return Ok(flow.snapshot(&parameters)),
         Ok(_) => {}
         Err(reason) => errors.push(reason),
@@ -108,19 +115,23 @@ pub(crate) fn render(
 }
 
 fn add_shared_services(flow: &mut ProcessGroup, has_security: bool) -> Services {
-    let mut writer = vec![
+    let mut writer_properties = vec![
         ("Output Grouping", "output-oneline".to_owned()),
         ("Allow Scientific Notation", "false".to_owned()),
     ];
-    writer.extend(TIME_FORMATS.map(|(name, format)| (name, format.to_owned())));
-    let mut kafka = vec![("bootstrap.servers", "#{kafka.brokers}".to_owned())];
+    writer_properties.extend(TIME_FORMATS.map(|(name, format)| (name, format.to_owned())));
+    let mut kafka_properties = vec![("bootstrap.servers", "#{kafka.brokers}".to_owned())];
     if has_security {
-        let names = ["security.protocol", "sasl.mechanism", "sasl.username", "sasl.password"];
-        kafka.extend(names.map(|name| (name, format!("#{{kafka.{name}}}"))));
+        let setting_names = ["security.protocol", "sasl.mechanism", "sasl.username", "sasl.password"];
+        kafka_properties.extend(setting_names.map(|name| (name, format!("#{{kafka.{name}}}"))));
     }
     Services {
-        record_writer: flow.add_service(&component_type::JSON_RECORD_SET_WRITER, "Rows as JSON", writer),
-        kafka: flow.add_service(&component_type::KAFKA_CONNECTION_SERVICE, "Kafka", kafka),
+        record_writer: flow.add_service(
+            &component_type::JSON_RECORD_SET_WRITER,
+            "Rows as JSON",
+            writer_properties,
+        ),
+        kafka: flow.add_service(&component_type::KAFKA_CONNECTION_SERVICE, "Kafka", kafka_properties),
     }
 }
 
@@ -131,10 +142,10 @@ fn add_connection_pool(
     has_password: bool,
 ) -> String {
     let parameter = |suffix: &str| format!("#{{{name}.{suffix}}}");
-    let values =
+    let property_values =
         [parameter("url"), db_kind.driver_class().to_owned(), "#{drivers}".to_owned(), parameter("user")];
-    let values = values.into_iter().chain(has_password.then(|| parameter("password")));
-    let properties = POOL_PROPERTIES.into_iter().zip(values).collect();
+    let property_values = property_values.into_iter().chain(has_password.then(|| parameter("password")));
+    let properties = POOL_PROPERTIES.into_iter().zip(property_values).collect();
     flow.add_service(&component_type::DBCP_CONNECTION_POOL, &format!("Database {name}"), properties)
 }
 
@@ -143,14 +154,14 @@ impl RenderArgs {
     fn selected_sources<'a>(&self, pipeline: &'a Pipeline) -> Result<Vec<&'a Source>, Vec<String>> {
         let source_names =
             || pipeline.sources.iter().map(|source| source.name.as_str()).collect::<Vec<_>>().join(", ");
-        let unknown: Vec<_> = self
+        let unknown_step_errors: Vec<_> = self
             .step
             .iter()
             .filter(|step| !pipeline.sources.iter().any(|source| source.name == **step))
             .map(|step| format!("there is no source `{step}`; there are: {}", source_names()))
             .collect();
-        if !unknown.is_empty() {
-            return Err(unknown);
+        if !unknown_step_errors.is_empty() {
+            return Err(unknown_step_errors);
         }
         let is_selected = |source: &&Source| self.step.is_empty() || self.step.contains(&source.name);
         Ok(pipeline.sources.iter().filter(is_selected).collect())

@@ -54,9 +54,9 @@ impl<'a> LiveState<'a> {
         parameters: Option<&'a BTreeMap<String, Value>>,
         defaults: &'a PropertyDefaults,
     ) -> Self {
-        let mut live = Self { settings: FlowSettings::new(), parameters, defaults };
-        live.settings = live.settings_of(flow);
-        live
+        let mut live_state = Self { settings: FlowSettings::new(), parameters, defaults };
+        live_state.settings = live_state.settings_of(flow);
+        live_state
     }
 
     /// Returns the settings of another flow, for comparison with the live ones.
@@ -75,8 +75,9 @@ impl<'a> LiveState<'a> {
     }
 
     fn has_parameter(&self, name: &str, parameter: Option<&Value>) -> bool {
-        let live = self.parameter(name);
-        live.is_some() == parameter.is_some() && parameters::value(live) == parameters::value(parameter)
+        let live_parameter = self.parameter(name);
+        live_parameter.is_some() == parameter.is_some()
+            && parameters::value(live_parameter) == parameters::value(parameter)
     }
 }
 
@@ -90,19 +91,19 @@ impl JournalEntry {
         self.pending_flow = Some(flow.clone());
         for (name, update) in updates {
             if let Some(update) = update.redacted() {
-                let journaled = self.parameters.entry(name.clone()).or_insert_with(|| update.clone());
-                journaled.after = update.after;
+                let journaled_update = self.parameters.entry(name.clone()).or_insert_with(|| update.clone());
+                journaled_update.after = update.after;
             }
         }
     }
 
     /// Returns the updates that restore the parameters.
     pub(crate) fn reverts(&self, live: &LiveState) -> Updates {
-        let changed =
+        let changed_parameters =
             self.parameters.iter().filter(|(name, update)| !live.has_parameter(name, update.before.as_ref()));
-        let reverts = changed.map(|(name, update)| {
-            let current = live.parameter(name).map(parameters::writable);
-            (name.clone(), Update { before: current, after: update.before.clone() })
+        let reverts = changed_parameters.map(|(name, update)| {
+            let live_parameter = live.parameter(name).map(parameters::writable_fields);
+            (name.clone(), Update { before: live_parameter, after: update.before.clone() })
         });
         reverts.collect()
     }
@@ -134,11 +135,11 @@ impl Journal {
     /// Locates the journal of a pipeline in a parent group. The root group of each NiFi has a unique ID, so
     /// different servers get different files.
     pub(crate) fn new(dir: &Path, pipeline: &str, parent_id: &str) -> Self {
-        let name = format!("{pipeline}-{}", &files::sha256_hex(parent_id.as_bytes())[..12]);
+        let file_stem = format!("{pipeline}-{}", &files::sha256_hex(parent_id.as_bytes())[..12]);
         Self {
             pipeline: pipeline.to_owned(),
-            completed_path: dir.join(format!("{name}.json")),
-            pending_path: dir.join(format!("{name}.begun.json")),
+            completed_path: dir.join(format!("{file_stem}.json")),
+            pending_path: dir.join(format!("{file_stem}.begun.json")),
         }
     }
 
@@ -160,40 +161,41 @@ impl Journal {
 
     /// Returns the apply that was killed or failed after it had changed something.
     pub(crate) fn unfinished(&self, live: &LiveState) -> Option<JournalEntry> {
-        read(&self.pending_path).ok().flatten().filter(|entry| is_partly_applied(entry, live))
+        read_entry(&self.pending_path).ok().flatten().filter(|entry| is_partly_applied(entry, live))
     }
 
     /// Records an apply before it changes anything.
     pub(crate) fn begin(&self, entry: &JournalEntry) -> cli::Result<()> {
-        write(&self.pending_path, entry)
+        write_entry(&self.pending_path, entry)
     }
 
     /// Records the completed apply, and removes the pending entry.
     pub(crate) fn finish(&self, entry: &JournalEntry) -> cli::Result<()> {
-        write(&self.completed_path, entry)?;
-        remove(&self.pending_path)
+        write_entry(&self.completed_path, entry)?;
+        remove_if_exists(&self.pending_path)
     }
 
     /// Returns the apply that produced the live state; `None` if the flow was changed by other means since.
     /// Fails if there is nothing to undo.
     pub(crate) fn last_apply(&self, live: &LiveState) -> cli::Result<Option<JournalEntry>> {
-        let (pending, completed) = (read(&self.pending_path)?, read(&self.completed_path)?);
+        let (pending_entry, completed_entry) =
+            (read_entry(&self.pending_path)?, read_entry(&self.completed_path)?);
         let has_changed_nothing =
             |entry: &JournalEntry| live.matches_flow(entry.before.as_ref()) && entry.reverts(live).is_empty();
-        if completed.is_none() && pending.as_ref().is_none_or(has_changed_nothing) {
+        if completed_entry.is_none() && pending_entry.as_ref().is_none_or(has_changed_nothing) {
             let reason = format!("nothing to undo: there is no {}", self.completed_path.display());
             return Err(Error::invalid("undoing the last change", reason));
         }
-        let pending = pending.filter(|entry| is_partly_applied(entry, live));
-        Ok(pending.or_else(|| completed.filter(|entry| entry.is_consistent_with(live))))
+        let pending_entry = pending_entry.filter(|entry| is_partly_applied(entry, live));
+        Ok(pending_entry.or_else(|| completed_entry.filter(|entry| entry.is_consistent_with(live))))
     }
 
     /// Removes an entry that was undone. Undoing an unfinished apply keeps the last completed one.
     pub(crate) fn discard(&self, entry: &JournalEntry) -> cli::Result<()> {
         if entry.pending_flow.is_none() {
-            remove(&self.completed_path)?;
+            remove_if_exists(&self.completed_path)?;
         }
-        remove(&self.pending_path)
+        remove_if_exists(&self.pending_path)
     }
 }
 
@@ -207,25 +209,25 @@ fn is_partly_applied(entry: &JournalEntry, live: &LiveState) -> bool {
     }
 }
 
-fn read(path: &Path) -> cli::Result<Option<JournalEntry>> {
+fn read_entry(path: &Path) -> cli::Result<Option<JournalEntry>> {
     if !path.exists() {
         return Ok(None);
     }
-    let text =
+    let entry_json =
         files::read_versioned(path, MAX_JOURNAL_BYTES, FORMAT_VERSION).context("reading the last change")?;
-    serde_json::from_slice(&text).invalid(format!("reading {}", path.display()))
+    serde_json::from_slice(&entry_json).invalid(format!("reading {}", path.display()))
 }
 
-fn write(path: &Path, entry: &JournalEntry) -> cli::Result<()> {
+fn write_entry(path: &Path, entry: &JournalEntry) -> cli::Result<()> {
     let context = format!("writing {}", path.display());
     if let Some(dir) = path.parent() {
         std::fs::create_dir_all(dir).context(&context)?;
     }
-    let text = serde_json::to_vec(entry).invalid(&context)?;
-    files::replace(path, &text, &Attributes::mode(0o600)).context(context)
+    let entry_json = serde_json::to_vec(entry).invalid(&context)?;
+    files::replace(path, &entry_json, &Attributes::mode(0o600)).context(context)
 }
 
-fn remove(path: &Path) -> cli::Result<()> {
+fn remove_if_exists(path: &Path) -> cli::Result<()> {
     match std::fs::remove_file(path) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
             Err(error).context(format!("removing {}", path.display()))
@@ -263,11 +265,11 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let journal = Journal::new(dir.path(), "shop", "root");
         let defaults = PropertyDefaults::default();
-        let last = |live: &Value| journal.last_apply(&LiveState::new(Some(live), None, &defaults));
+        let last_apply = |live: &Value| journal.last_apply(&LiveState::new(Some(live), None, &defaults));
         let [a, b, c, d] = ["a", "b", "c", "d"].map(flow);
-        assert_eq!(last(&a).unwrap_err().status(), 2);
+        assert_eq!(last_apply(&a).unwrap_err().status(), 2);
 
-        let completed =
+        let completed_entry =
             JournalEntry { before: Some(a.clone()), after: settings(&b), ..JournalEntry::default() };
         journal
             .begin(&JournalEntry {
@@ -276,28 +278,29 @@ mod tests {
                 ..JournalEntry::default()
             })
             .unwrap();
-        journal.finish(&completed).unwrap();
-        assert_eq!(last(&b).unwrap().as_ref(), Some(&completed));
+        journal.finish(&completed_entry).unwrap();
+        assert_eq!(last_apply(&b).unwrap().as_ref(), Some(&completed_entry));
 
-        let pending = JournalEntry {
+        let pending_entry = JournalEntry {
             before: Some(b.clone()),
             pending_flow: Some(c.clone()),
             ..JournalEntry::default()
         };
-        journal.begin(&pending).unwrap();
+        journal.begin(&pending_entry).unwrap();
         // Three cases: the apply failed, it was killed after the change, and another user changed the flow.
-        assert_eq!(last(&b).unwrap().as_ref(), Some(&completed));
-        assert_eq!(last(&c).unwrap().as_ref(), Some(&pending));
-        assert_eq!(last(&d).unwrap(), None);
+        assert_eq!(last_apply(&b).unwrap().as_ref(), Some(&completed_entry));
+        assert_eq!(last_apply(&c).unwrap().as_ref(), Some(&pending_entry));
+        assert_eq!(last_apply(&d).unwrap(), None);
         // A killed undo can be finished.
-        assert_eq!(last(&a).unwrap().as_ref(), Some(&completed));
+        assert_eq!(last_apply(&a).unwrap().as_ref(), Some(&completed_entry));
         // An apply resumes an interrupted one, so that undo reverts both.
-        let unfinished = |live: &Value| journal.unfinished(&LiveState::new(Some(live), None, &defaults));
-        assert_eq!([unfinished(&c), unfinished(&b)], [Some(pending.clone()), None]);
+        let unfinished_apply =
+            |live: &Value| journal.unfinished(&LiveState::new(Some(live), None, &defaults));
+        assert_eq!([unfinished_apply(&c), unfinished_apply(&b)], [Some(pending_entry.clone()), None]);
 
-        journal.discard(&pending).unwrap();
-        assert_eq!(last(&b).unwrap().as_ref(), Some(&completed));
-        journal.discard(&completed).unwrap();
-        assert_eq!(last(&b).unwrap_err().status(), 2);
+        journal.discard(&pending_entry).unwrap();
+        assert_eq!(last_apply(&b).unwrap().as_ref(), Some(&completed_entry));
+        journal.discard(&completed_entry).unwrap();
+        assert_eq!(last_apply(&b).unwrap_err().status(), 2);
     }
 }

@@ -247,8 +247,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     match &args.command {
         Command::Render { render: options, nifi } => {
             let flow = options.render(nifi)?;
-            let text = serde_json::to_string_pretty(&flow).invalid("writing the flow")?;
-            out.write(text.as_bytes())?;
+            let flow_json = serde_json::to_string_pretty(&flow).invalid("writing the flow")?;
+            out.write(flow_json.as_bytes())?;
             out.write(b"\n")?;
             Ok(Answer::Yes)
         }
@@ -256,7 +256,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             let flow = options.render(nifi)?;
             let catalogue = Catalogue::read(manifests).context(format!("reading {}", manifests.display()))?;
             let (problems, component_count) = nifi::check(&flow, &catalogue);
-            out.emit_findings(control::problems(&problems, component_count))
+            out.emit_findings(control::problem_findings(&problems, component_count))
         }
         Command::Diff { render: options, server } => Reconciler::open(server, options)?.diff(out),
         Command::Plan { render: options, server, renew_secrets } => {

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use crate::connection;
 
 /// NiFi's stand-in for the value of a sensitive parameter.
-const MASK: &str = "********";
+const SENSITIVE_VALUE_MASK: &str = "********";
 
 /// The change of one parameter; `None` means that it does not exist.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -20,7 +20,7 @@ pub(crate) struct Update {
     pub(crate) after: Option<Value>,
 }
 
-/// Updates by the name of their parameter.
+/// The pending changes to a NiFi parameter context, keyed by parameter name.
 pub(crate) type Updates = BTreeMap<String, Update>;
 
 /// Selects the secrets to read on the local host.
@@ -37,12 +37,14 @@ impl Update {
     /// Returns the update for a journal, without a secret; `None` if undo could not revert it.
     pub(crate) fn redacted(&self) -> Option<Self> {
         let mut update = self.clone();
-        if let Some(after) = update.after.as_mut().filter(|after| after["sensitive"] == true) {
+        if let Some(new_parameter) =
+            update.after.as_mut().filter(|new_parameter| new_parameter["sensitive"] == true)
+        {
             if !value(self.before.as_ref()).is_null() {
                 return None;
             }
-            if !after["value"].is_null() {
-                after["value"] = MASK.into();
+            if !new_parameter["value"].is_null() {
+                new_parameter["value"] = SENSITIVE_VALUE_MASK.into();
             }
         }
         Some(update)
@@ -56,18 +58,18 @@ pub(crate) fn value(parameter: Option<&Value>) -> &Value {
 
 /// Returns a parameter's value as plans show it.
 pub(crate) fn display_value(parameter: Option<&Value>) -> Option<String> {
-    let text = match (value(parameter).as_str(), parameter?["sensitive"] == true) {
+    let display_text = match (value(parameter).as_str(), parameter?["sensitive"] == true) {
         (None, _) => "(no value)",
         (Some(_), true) => "(secret)",
-        (Some(text), false) => text,
+        (Some(display_text), false) => display_text,
     };
-    Some(text.to_owned())
+    Some(display_text.to_owned())
 }
 
 /// Returns the fields of a parameter that can be written.
-pub(crate) fn writable(parameter: &Value) -> Value {
-    let fields = ["name", "description", "sensitive", "value"];
-    fields.into_iter().map(|field| (field, parameter[field].clone())).collect()
+pub(crate) fn writable_fields(parameter: &Value) -> Value {
+    let field_names = ["name", "description", "sensitive", "value"];
+    field_names.into_iter().map(|field| (field, parameter[field].clone())).collect()
 }
 
 /// Whether nifi-flow created this parameter, by its name and description.
@@ -88,39 +90,44 @@ pub(crate) fn holds_secret(parameter: &Value) -> bool {
 }
 
 /// Returns the parameters of a rendered flow, by name.
-pub(crate) fn rendered<'a>(flow: &'a Value, pipeline: &Pipeline) -> BTreeMap<&'a str, &'a Value> {
+pub(crate) fn rendered_parameters<'a>(flow: &'a Value, pipeline: &Pipeline) -> BTreeMap<&'a str, &'a Value> {
     let parameters = flow["parameterContexts"][&pipeline.name]["parameters"].as_array().into_iter().flatten();
     parameters.filter_map(|parameter| Some((parameter["name"].as_str()?, parameter))).collect()
 }
 
 /// Returns the parameters that are to be created or set.
-pub(crate) fn updates(
+pub(crate) fn required_updates(
     pipeline: &Pipeline,
     flow: &Value,
     context: Option<&ParameterContext>,
     secrets: SecretSelection,
 ) -> cli::Result<Updates> {
-    let desired = rendered(flow, pipeline);
-    let live = |name: &str| context.and_then(|context| context.parameters.get(name));
+    let desired_parameters = rendered_parameters(flow, pipeline);
+    let live_parameter = |name: &str| context.and_then(|context| context.parameters.get(name));
     let is_needed = |name: &str| match secrets {
         SecretSelection::None => false,
-        SecretSelection::Missing => value(live(name)).is_null(),
+        SecretSelection::Missing => value(live_parameter(name)).is_null(),
         SecretSelection::All => true,
     };
-    let local = local_values(pipeline, |name| desired.contains_key(name), is_needed)?;
+    let resolved_values = local_values(pipeline, |name| desired_parameters.contains_key(name), is_needed)?;
     let mut updates = Updates::new();
-    for (name, parameter) in desired {
-        let mut after = writable(parameter);
-        if let Some(value) = local.get(name) {
-            after["value"] = value.as_str().into();
-        } else if secrets == SecretSelection::None && is_required_secret(name) && value(live(name)).is_null()
+    for (name, parameter) in desired_parameters {
+        let mut new_parameter = writable_fields(parameter);
+        if let Some(value) = resolved_values.get(name) {
+            new_parameter["value"] = value.as_str().into();
+        } else if secrets == SecretSelection::None
+            && is_required_secret(name)
+            && value(live_parameter(name)).is_null()
         {
-            after["value"] = MASK.into();
+            new_parameter["value"] = SENSITIVE_VALUE_MASK.into();
         }
-        let differs =
-            !after["value"].is_null() && (after["sensitive"] == true || after["value"] != *value(live(name)));
-        if differs || live(name).is_none() {
-            updates.insert(name.to_owned(), Update { before: live(name).map(writable), after: Some(after) });
+        let has_new_value = !new_parameter["value"].is_null()
+            && (new_parameter["sensitive"] == true || new_parameter["value"] != *value(live_parameter(name)));
+        if has_new_value || live_parameter(name).is_none() {
+            updates.insert(
+                name.to_owned(),
+                Update { before: live_parameter(name).map(writable_fields), after: Some(new_parameter) },
+            );
         }
     }
     Ok(updates)
@@ -139,33 +146,34 @@ fn local_values(
     is_used: impl Fn(&str) -> bool,
     is_needed: impl Fn(&str) -> bool,
 ) -> cli::Result<BTreeMap<String, String>> {
-    let mut values = BTreeMap::new();
+    let mut values_by_name = BTreeMap::new();
     for (name, database) in pipeline.databases.iter().filter(|(name, _)| is_used(&format!("{name}.url"))) {
         if let Some(secret) = connection::secret_reference(&database.url) {
             let to_error = |reason| Error::invalid(format!("reading databases.{name}.url"), reason);
             let address = connection::address_values(&cli::read_secret(&secret)?).map_err(to_error)?;
-            values.extend(
+            values_by_name.extend(
                 connection::ADDRESS_PARAMETERS
                     .into_iter()
                     .map(|suffix| format!("{name}.{suffix}"))
                     .zip(address),
             );
         }
-        let password = format!("{name}.password");
-        if let Some(secret) = database.password.as_ref().filter(|_| is_needed(&password)) {
-            values.insert(password, cli::read_secret(secret)?);
+        let password_parameter = format!("{name}.password");
+        if let Some(secret) = database.password.as_ref().filter(|_| is_needed(&password_parameter)) {
+            values_by_name.insert(password_parameter, cli::read_secret(secret)?);
         }
     }
     let security = pipeline.kafka.as_ref().and_then(|kafka| kafka.security.as_ref());
     if let Some(secret) = security.filter(|_| is_needed("kafka.security.protocol")) {
         let to_error = |reason| Error::invalid(format!("reading the settings {secret}"), reason);
-        values.extend(connection::parse_kafka_security(&cli::read_secret(secret)?).map_err(to_error)?);
+        values_by_name
+            .extend(connection::parse_kafka_security(&cli::read_secret(secret)?).map_err(to_error)?);
     }
-    Ok(values)
+    Ok(values_by_name)
 }
 
 /// Returns the request body that sets a parameter to `after`, or deletes it for `None`.
-pub(crate) fn request(name: &str, after: Option<&Value>) -> Value {
+pub(crate) fn update_request(name: &str, after: Option<&Value>) -> Value {
     match after {
         // NiFi deletes a parameter that has only a name.
         None => json!({"name": name}),

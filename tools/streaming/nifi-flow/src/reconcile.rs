@@ -15,28 +15,29 @@ use crate::server::ServerArgs;
 use crate::{RenderArgs, flow};
 
 const TOOL: &str = env!("CARGO_PKG_NAME");
-const OTHER_GROUP: Rule =
+const FOREIGN_GROUP_RULE: Rule =
     Rule::new(TOOL, "other-owner", Severity::High, "this process group was not created for this pipeline")
         .fix("rename the group or the pipeline, or choose another parent with --parent-group");
-const OTHER_CONTEXT: Rule = Rule::new(
+const FOREIGN_CONTEXT_RULE: Rule = Rule::new(
     TOOL,
     "other-owner",
     Severity::High,
     "the parameter context of this name belongs to another flow",
 )
 .fix("rename the pipeline: NiFi has one parameter context for each name");
-const ADDED: Rule = Rule::new(
+const ADDED_COMPONENTS_RULE: Rule = Rule::new(
     TOOL,
     "added-components",
     Severity::High,
     "the change would remove or break what a user has added",
 )
 .fix("move or delete these components in NiFi");
-const INEFFECTIVE: Rule =
+const INEFFECTIVE_CHANGE_RULE: Rule =
     Rule::new(TOOL, "in-effect", Severity::High, "NiFi accepted the change, but it is not in effect")
         .fix("diff shows the difference");
-const LEFT_OVER: Rule = Rule::new(TOOL, "left-over", Severity::Low, "the flow no longer uses this secret")
-    .fix("delete the parameter in NiFi");
+const LEFT_OVER_SECRET_RULE: Rule =
+    Rule::new(TOOL, "left-over", Severity::Low, "the flow no longer uses this secret")
+        .fix("delete the parameter in NiFi");
 
 /// Compares the live flow in a NiFi with the rendered one, and applies or reverts the changes.
 pub(crate) struct Reconciler<'a> {
@@ -46,9 +47,9 @@ pub(crate) struct Reconciler<'a> {
     parent_id: String,
     /// The ID and the snapshot of the pipeline's group.
     group: Option<(String, Value)>,
-    context: Option<ParameterContext>,
+    parameter_context: Option<ParameterContext>,
     defaults: PropertyDefaults,
-    desired: Value,
+    desired_flow: Value,
 }
 
 /// The changes that an apply would make.
@@ -65,20 +66,28 @@ impl<'a> Reconciler<'a> {
         let pipeline = options.read_pipeline()?;
         let api = server.connect()?;
         let version: Version = api.version().context(server.error_context())?;
-        let desired = flow::render(&pipeline, options, &version)
+        let desired_flow = flow::render(&pipeline, options, &version)
             .map_err(|errors| Error::invalid_all(format!("rendering {}", pipeline.name), errors))?;
         let (parent_id, group) =
             api.find_group(server.parent_group.as_deref(), &pipeline.name).context(server.error_context())?;
         let defaults = PropertyDefaults::default();
-        let mut reconciler =
-            Self { server, api, pipeline, parent_id, group: None, context: None, defaults, desired };
+        let mut reconciler = Self {
+            server,
+            api,
+            pipeline,
+            parent_id,
+            group: None,
+            parameter_context: None,
+            defaults,
+            desired_flow,
+        };
         reconciler.reload(group)?;
         Ok(reconciler)
     }
 
     fn reload(&mut self, group: Option<String>) -> cli::Result<()> {
         let context = self.server.error_context();
-        self.context = self.api.parameter_context(&self.pipeline.name).context(&context)?;
+        self.parameter_context = self.api.parameter_context(&self.pipeline.name).context(&context)?;
         self.group = None;
         if let Some(group) = group {
             let processors = self.api.processors(&group).context(&context)?;
@@ -95,74 +104,88 @@ impl<'a> Reconciler<'a> {
     }
 
     fn live_state(&self) -> LiveState<'_> {
-        let parameters = self.context.as_ref().map(|context| &context.parameters);
+        let parameters = self.parameter_context.as_ref().map(|context| &context.parameters);
         LiveState::new(self.group.as_ref().map(|(_, snapshot)| snapshot), parameters, &self.defaults)
     }
 
     /// Adds the live flow's manual components and settings to `flow`.
     fn with_manual_changes(&self, flow: &Value) -> Result<Value, Box<Finding>> {
-        let Some((_, live)) = &self.group else { return Ok(flow.clone()) };
+        let Some((_, live_flow)) = &self.group else { return Ok(flow.clone()) };
         // Only overridden properties are kept: given all its defaults, NiFi leaves a service enabled, and
         // then fails to update it.
         let should_keep = |class: &str, name: &str, value: &Value| {
             flow::is_manual_property(class, name) && self.defaults.is_overridden(class, name, value)
         };
-        nifi::merge(flow, live, &should_keep)
-            .map_err(|lost| ADDED.pass_if(&self.pipeline.name, false).with_current(lost.join(", ")).into())
+        nifi::merge(flow, live_flow, &should_keep).map_err(|lost| {
+            ADDED_COMPONENTS_RULE.pass_if(&self.pipeline.name, false).with_current(lost.join(", ")).into()
+        })
     }
 
     /// Returns the names of the groups outside the pipeline's that use its parameter context.
     fn other_users_of_context(&self) -> Vec<&str> {
         let group = self.group.as_ref().map(|(id, _)| id.as_str());
-        self.context.as_ref().map(|context| context.bound_groups_outside(group)).unwrap_or_default()
+        self.parameter_context.as_ref().map(|context| context.bound_groups_outside(group)).unwrap_or_default()
     }
 
     fn build_plan(&self, secrets: SecretSelection) -> cli::Result<Plan> {
         let name = &self.pipeline.name;
-        let mut parameters =
-            parameters::updates(&self.pipeline, &self.desired, self.context.as_ref(), secrets)?;
+        let mut parameters = parameters::required_updates(
+            &self.pipeline,
+            &self.desired_flow,
+            self.parameter_context.as_ref(),
+            secrets,
+        )?;
         let mut findings = Vec::new();
         if self.group.as_ref().is_some_and(|(_, live)| !flow::is_rendered_for(live, name)) {
-            findings.push(OTHER_GROUP.pass_if(name, false));
+            findings.push(FOREIGN_GROUP_RULE.pass_if(name, false));
         }
-        let flow = self.with_manual_changes(&self.desired).unwrap_or_else(|finding| {
+        let flow = self.with_manual_changes(&self.desired_flow).unwrap_or_else(|finding| {
             findings.push(*finding);
-            self.desired.clone()
+            self.desired_flow.clone()
         });
-        let Some(context) = &self.context else { return Ok(Plan { flow, parameters, findings }) };
+        let Some(context) = &self.parameter_context else { return Ok(Plan { flow, parameters, findings }) };
 
         // Users may create the context beforehand to hold the secrets, and may use the rendered one in their
         // own groups.
         let other_groups = self.other_users_of_context();
         let is_foreign = match self.group {
             Some(_) => other_groups.contains(&name.as_str()),
-            None => !other_groups.is_empty() || context.description != flow::COMMENT,
+            None => !other_groups.is_empty() || context.description != flow::RENDERED_COMMENT,
         };
-        let overwritten =
+        let overwritten_parameters =
             parameters.iter().filter(|(_, update)| !parameters::value(update.before.as_ref()).is_null());
-        let overwritten: Vec<_> = overwritten.map(|(name, _)| name.as_str()).collect();
-        if is_foreign && !overwritten.is_empty() {
+        let overwritten_parameters: Vec<_> = overwritten_parameters.map(|(name, _)| name.as_str()).collect();
+        if is_foreign && !overwritten_parameters.is_empty() {
             findings.push(
-                OTHER_CONTEXT
+                FOREIGN_CONTEXT_RULE
                     .pass_if(name, false)
-                    .with_current(format!("other values of {}", overwritten.join(", "))),
+                    .with_current(format!("other values of {}", overwritten_parameters.join(", "))),
             );
         }
 
-        let (rendered, flow_json) =
-            (parameters::rendered(&self.desired, &self.pipeline), flow["flowContents"].to_string());
-        for (parameter, live) in context.parameters.iter().filter(|(_, live)| parameters::is_rendered(live)) {
+        let (rendered_parameters, flow_json) = (
+            parameters::rendered_parameters(&self.desired_flow, &self.pipeline),
+            flow["flowContents"].to_string(),
+        );
+        for (parameter, live_parameter) in
+            context.parameters.iter().filter(|(_, live_parameter)| parameters::is_rendered(live_parameter))
+        {
             let is_referenced =
                 ["#{", "#{'"].iter().any(|prefix| flow_json.contains(&format!("{prefix}{parameter}")));
-            if rendered.contains_key(parameter.as_str()) || is_referenced || !other_groups.is_empty() {
+            if rendered_parameters.contains_key(parameter.as_str())
+                || is_referenced
+                || !other_groups.is_empty()
+            {
                 continue;
             }
-            if parameters::holds_secret(live) {
-                findings.push(LEFT_OVER.finding(&format!("parameter {parameter} of {name}"), Status::Warn));
+            if parameters::holds_secret(live_parameter) {
+                findings.push(
+                    LEFT_OVER_SECRET_RULE.finding(&format!("parameter {parameter} of {name}"), Status::Warn),
+                );
             } else {
                 parameters.insert(
                     parameter.clone(),
-                    Update { before: Some(parameters::writable(live)), after: None },
+                    Update { before: Some(parameters::writable_fields(live_parameter)), after: None },
                 );
             }
         }
@@ -183,29 +206,29 @@ impl<'a> Reconciler<'a> {
             }
         }
         let name = &self.pipeline.name;
-        let flow = texts_by_group
+        let flow_changes = texts_by_group
             .into_iter()
             .filter_map(|(path, [old, new])| change_record(format!("{name}{path}"), &old, &new));
-        flow.chain(self.parameter_change(&plan.parameters)).collect()
+        flow_changes.chain(self.parameter_change(&plan.parameters)).collect()
     }
 
     fn parameter_change(&self, updates: &Updates) -> Option<Change> {
-        let mut texts = [FlowSettings::new(), FlowSettings::new()];
+        let mut display_values = [FlowSettings::new(), FlowSettings::new()];
         for (name, update) in updates {
             let (before, after) = (
                 parameters::display_value(update.before.as_ref()),
                 parameters::display_value(update.after.as_ref()),
             );
             // A renewed secret looks the same before and after.
-            texts[0].extend(
+            display_values[0].extend(
                 before.filter(|before| Some(before) != after.as_ref()).map(|text| (name.clone(), text)),
             );
-            texts[1].extend(after.map(|text| (name.clone(), text)));
+            display_values[1].extend(after.map(|text| (name.clone(), text)));
         }
         change_record(
             format!("parameters of {}", self.pipeline.name),
-            &format_settings(&texts[0]),
-            &format_settings(&texts[1]),
+            &format_settings(&display_values[0]),
+            &format_settings(&display_values[1]),
         )
     }
 
@@ -221,22 +244,23 @@ impl<'a> Reconciler<'a> {
 
     pub(crate) fn diff(&self, out: &mut Out) -> cli::Result {
         let (plan, live_state) = (self.build_plan(SecretSelection::None)?, self.live_state());
-        let (mut desired, mut live) = (live_state.settings_of(Some(&plan.flow)), live_state.settings);
+        let (mut desired_settings, mut live_settings) =
+            (live_state.settings_of(Some(&plan.flow)), live_state.settings);
         for (name, update) in &plan.parameters {
-            let line = |parameter: Option<&Value>| {
+            let to_setting = |parameter: Option<&Value>| {
                 parameters::display_value(parameter).map(|text| (format!("parameters.{name}"), text))
             };
-            desired.extend(line(update.after.as_ref()));
-            live.extend(line(update.before.as_ref()));
+            desired_settings.extend(to_setting(update.after.as_ref()));
+            live_settings.extend(to_setting(update.before.as_ref()));
         }
-        let mut paths: Vec<_> = desired.keys().chain(live.keys()).collect();
+        let mut paths: Vec<_> = desired_settings.keys().chain(live_settings.keys()).collect();
         paths.sort();
         paths.dedup();
         let mut is_equal =
             out.emit_findings(plan.findings.iter().filter(|finding| finding.is_failing()))? == Answer::Yes;
-        for path in paths.into_iter().filter(|path| desired.get(*path) != live.get(*path)) {
+        for path in paths.into_iter().filter(|path| desired_settings.get(*path) != live_settings.get(*path)) {
             is_equal = false;
-            let (before, after) = (desired.get(path).cloned(), live.get(path).cloned());
+            let (before, after) = (desired_settings.get(path).cloned(), live_settings.get(path).cloned());
             out.emit(&Difference { path: path.clone(), before, after })?;
         }
         Ok(Answer::from(is_equal))
@@ -255,41 +279,43 @@ impl<'a> Reconciler<'a> {
         let changes = self.changes(&plan);
         let journal = Journal::new(journal_dir, &self.pipeline.name, &self.parent_id);
         let url = self.server.url()?;
-        let unfinished = journal.unfinished(&self.live_state()).filter(|entry| entry.is_for(&url));
-        if changes.is_empty() && unfinished.is_none() {
+        let unfinished_apply = journal.unfinished(&self.live_state()).filter(|entry| entry.is_for(&url));
+        if changes.is_empty() && unfinished_apply.is_none() {
             return Ok(Answer::Yes);
         }
-        let mut entry = unfinished.unwrap_or_else(|| JournalEntry {
+        let mut entry = unfinished_apply.unwrap_or_else(|| JournalEntry {
             before: self.group.as_ref().map(|(_, live)| nifi::rendered_part(live)),
-            had_parameters: self.context.is_some(),
+            had_parameters: self.parameter_context.is_some(),
             url: Some(url),
             ..JournalEntry::default()
         });
         if !changes.is_empty() {
             entry.record_changes(&plan.flow, &plan.parameters);
             journal.begin(&entry)?;
-            let desired = self.desired.clone();
-            self.converge(&desired, &plan.parameters)?;
+            let desired_flow = self.desired_flow.clone();
+            self.converge(&desired_flow, &plan.parameters)?;
         }
         (entry.after, entry.pending_flow) = (self.live_state().settings, None);
         journal.finish(&entry)?;
         changes.iter().try_for_each(|change| out.emit(change))?;
-        let remaining = self.changes(&self.build_plan(SecretSelection::Missing)?);
-        out.emit_findings(remaining.iter().map(|change| INEFFECTIVE.pass_if(&change.target, false)))
+        let remaining_changes = self.changes(&self.build_plan(SecretSelection::Missing)?);
+        out.emit_findings(
+            remaining_changes.iter().map(|change| INEFFECTIVE_CHANGE_RULE.pass_if(&change.target, false)),
+        )
     }
 
     /// Writes a flow and its parameters, and reads them back. Parameters exist before the flow that uses
     /// them, and are deleted after it.
     fn converge(&mut self, flow: &Value, updates: &Updates) -> cli::Result<()> {
         let context = format!("changing {}", self.pipeline.name);
-        let had_context = self.context.is_some();
+        let had_context = self.parameter_context.is_some();
         self.write_parameters(updates, |update| update.after.is_some())?;
         let group = if let Some(group) = self.group_id() {
-            let merged =
+            let merged_flow =
                 self.with_manual_changes(flow).map_err(|finding| Error::invalid(&context, finding.why))?;
             let live_state = self.live_state();
-            if live_state.settings_of(Some(&merged)) != live_state.settings {
-                self.api.replace_group(&group, &merged).context(&context)?;
+            if live_state.settings_of(Some(&merged_flow)) != live_state.settings {
+                self.api.replace_group(&group, &merged_flow).context(&context)?;
             }
             group
         } else {
@@ -304,10 +330,13 @@ impl<'a> Reconciler<'a> {
         updates: &Updates,
         should_write: impl Fn(&Update) -> bool,
     ) -> cli::Result<()> {
-        let selected = updates.iter().filter(|(_, update)| should_write(update));
-        let requests: Vec<_> =
-            selected.map(|(name, update)| parameters::request(name, update.after.as_ref())).collect();
-        let Some(context) = self.context.as_ref().filter(|_| !requests.is_empty()) else { return Ok(()) };
+        let selected_updates = updates.iter().filter(|(_, update)| should_write(update));
+        let requests: Vec<_> = selected_updates
+            .map(|(name, update)| parameters::update_request(name, update.after.as_ref()))
+            .collect();
+        let Some(context) = self.parameter_context.as_ref().filter(|_| !requests.is_empty()) else {
+            return Ok(());
+        };
         self.api
             .set_parameters(&context.id, &requests)
             .context(format!("changing {}", self.pipeline.name))?;
@@ -342,15 +371,17 @@ impl<'a> Reconciler<'a> {
             let reason = format!("the last apply changed {}", entry.url.unwrap_or_default());
             return refuse("other-target", &reason, options_hint);
         }
-        let added = match (&entry.before, &self.group) {
+        let added_components = match (&entry.before, &self.group) {
             (Some(before), _) => self.with_manual_changes(before).err().and_then(|finding| finding.current),
             (None, Some((_, live))) => Some(nifi::added_components(&live["flowContents"]).join(", ")),
             (None, None) => None,
         };
-        if let Some(added) = added.filter(|added| !added.is_empty()) {
+        if let Some(added_components) =
+            added_components.filter(|added_components| !added_components.is_empty())
+        {
             return refuse(
                 "changed_since",
-                &format!("a user has added {added}"),
+                &format!("a user has added {added_components}"),
                 "move or delete that in NiFi",
             );
         }
@@ -367,23 +398,26 @@ impl<'a> Reconciler<'a> {
                 }
                 self.converge(&before, &reverts)?;
             }
-            None => self.remove(entry.had_parameters, &reverts)?,
+            None => self.remove_group(entry.had_parameters, &reverts)?,
         }
         let live_state = self.live_state();
-        let flow = change_record(
+        let flow_change = change_record(
             name.clone(),
             &format_settings(&settings_before),
             &format_settings(&live_state.settings),
         );
-        flow.into_iter().chain(self.parameter_change(&reverts)).try_for_each(|change| out.emit(&change))?;
-        let restored = entry
+        flow_change
+            .into_iter()
+            .chain(self.parameter_change(&reverts))
+            .try_for_each(|change| out.emit(&change))?;
+        let restored_flow = entry
             .before
             .as_ref()
             .map(|before| self.with_manual_changes(before).unwrap_or_else(|_| before.clone()));
-        if live_state.settings_of(restored.as_ref()) != live_state.settings
+        if live_state.settings_of(restored_flow.as_ref()) != live_state.settings
             || !is_shared && !entry.reverts(&live_state).is_empty()
         {
-            return out.emit_findings([INEFFECTIVE.pass_if(&name, false)]);
+            return out.emit_findings([INEFFECTIVE_CHANGE_RULE.pass_if(&name, false)]);
         }
         journal.discard(&entry)?;
         Ok(Answer::Yes)
@@ -391,13 +425,15 @@ impl<'a> Reconciler<'a> {
 
     /// Deletes the group. Its parameter context is deleted too, unless it existed before the apply, has
     /// parameters that a user added, or is used by another group.
-    fn remove(&mut self, had_context: bool, reverts: &Updates) -> cli::Result<()> {
+    fn remove_group(&mut self, had_context: bool, reverts: &Updates) -> cli::Result<()> {
         let error_context = format!("undoing the change of {}", self.pipeline.name);
         if let Some(group) = self.group_id() {
             self.api.delete_group(&group).context(&error_context)?;
             self.reload(None)?;
         }
-        let Some(context) = self.context.as_ref().filter(|_| self.other_users_of_context().is_empty()) else {
+        let Some(context) =
+            self.parameter_context.as_ref().filter(|_| self.other_users_of_context().is_empty())
+        else {
             return Ok(());
         };
         if had_context || !context.parameters.values().all(parameters::is_rendered) {

@@ -68,11 +68,11 @@ impl ServerArgs {
     pub(crate) fn connect_to_group(&self, name: &str) -> cli::Result<(Api, String)> {
         let api = self.connect()?;
         let (_, group) = api.find_group(self.parent_group.as_deref(), name).context(self.error_context())?;
-        let missing = || {
+        let missing_group_error = || {
             Error::invalid(self.error_context(), format!("it has no group {name}"))
                 .hint("nifi-flow apply creates it")
         };
-        Ok((api, group.ok_or_else(missing)?))
+        Ok((api, group.ok_or_else(missing_group_error)?))
     }
 
     pub(crate) fn error_context(&self) -> String {

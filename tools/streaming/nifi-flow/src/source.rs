@@ -30,7 +30,7 @@ const RUN_ONCE_INTERVAL_MS: u64 = 1000 * 86_400_000;
 struct ProcessorChain<'a> {
     group: &'a mut ProcessGroup,
     next_y: i32,
-    last: Option<(Connectable, &'static str)>,
+    last_output: Option<(Connectable, &'static str)>,
     /// The funnel in front of which failed `FlowFile`s queue up.
     failure_funnel: Connectable,
     /// Relationships that lead to rejected rows.
@@ -69,13 +69,13 @@ impl ProcessorChain<'_> {
         processor.retried_relationships = failures;
         self.next_y += ROW_SPACING;
         let node = self.group.add_processor(processor);
-        if let Some((last, relationship)) = &self.last {
+        if let Some((last, relationship)) = &self.last_output {
             self.group.connect(last, &[relationship], &node);
         }
         if !failures.is_empty() {
             self.group.connect(&node, failures, &self.failure_funnel);
         }
-        self.last = Some((node.clone(), output));
+        self.last_output = Some((node.clone(), output));
         node
     }
 }
@@ -91,7 +91,7 @@ pub(crate) fn add_processors(
 ) -> Result<(), Vec<String>> {
     let db_kind = crate::flow::database_kind(pipeline, source).map_err(|reason| vec![reason])?;
     let failure_funnel = group.add_funnel("stuck", (-COLUMN_SPACING / 2, ROW_SPACING));
-    let mut chain = ProcessorChain { group, next_y: 0, last: None, failure_funnel, rejects: vec![] };
+    let mut chain = ProcessorChain { group, next_y: 0, last_output: None, failure_funnel, rejects: vec![] };
     let mut errors = Vec::new();
     let reader = match source.mode {
         Mode::Cdc => binlog_reader(source, db_kind),
@@ -150,9 +150,9 @@ fn table_reader(
         errors.push("overlap: NiFi continues strictly after the last row; leave it out, or accept that with --first-column".to_owned());
     }
     let mut quote_all = |names: Vec<&str>, separator: &str| {
-        let quoted: Result<Vec<_>, _> =
+        let quoted_names: Result<Vec<_>, _> =
             names.into_iter().map(|name| db_kind.quote_identifier(name)).collect();
-        quoted.map_or_else(
+        quoted_names.map_or_else(
             |reason| {
                 errors.push(reason);
                 String::new()
@@ -180,8 +180,8 @@ fn table_reader(
         properties
             .push(("Columns to Return", quote_all(source.columns.iter().map(String::as_str).collect(), ",")));
     }
-    if let Some(first) = source.cursor.first() {
-        properties.push(("Maximum-value Columns", quote_all(vec![first], ",")));
+    if let Some(first_column) = source.cursor.first() {
+        properties.push(("Maximum-value Columns", quote_all(vec![first_column], ",")));
     }
     if db_kind == DatabaseKind::Postgres {
         // With auto-commit, the PostgreSQL driver holds the whole table in memory.
@@ -215,12 +215,12 @@ fn binlog_reader(source: &Source, db_kind: DatabaseKind) -> Result<Processor<'st
         return Err(vec!["clean: NiFi writes changes in its own format, not as rows".to_owned()]);
     }
     let (schema, table) = source.table.split_once('.').unwrap_or(("", &source.table));
-    let name = &source.from;
+    let database_name = &source.from;
     let mut properties = vec![
-        ("MySQL Nodes", format!("#{{{name}.nodes}}")),
+        ("MySQL Nodes", format!("#{{{database_name}.nodes}}")),
         ("MySQL Driver Class Name", db_kind.driver_class().to_owned()),
         ("MySQL Driver Locations", "#{drivers}".to_owned()),
-        ("Username", format!("#{{{name}.user}}")),
+        ("Username", format!("#{{{database_name}.user}}")),
         ("Table Name Pattern", nifi::escape_regex(table)),
     ];
     if !schema.is_empty() {
@@ -269,7 +269,7 @@ fn route_text_properties(strategy: &str) -> Vec<(&'static str, String)> {
 }
 
 fn add_line_operation(chain: &mut ProcessorChain, name: &str, reason: String, operation: LineOperation) {
-    let route = |regex: String, terminated: &'static [&'static str]| Processor {
+    let route_processor = |regex: String, terminated: &'static [&'static str]| Processor {
         dynamic_properties: vec![(reason.clone(), regex)],
         auto_terminated: terminated,
         ..new_processor(
@@ -280,12 +280,12 @@ fn add_line_operation(chain: &mut ProcessorChain, name: &str, reason: String, op
     };
     match operation {
         LineOperation::Reject(regex) => {
-            let node = chain.push(route(regex, &["original"]), "unmatched", &[]);
+            let node = chain.push(route_processor(regex, &["original"]), "unmatched", &[]);
             chain.rejects.push((node, reason));
         }
         LineOperation::Discard(regex) => {
             let terminated = ["original", reason.as_str()];
-            let processor = Processor { auto_terminated: &terminated, ..route(regex, &[]) };
+            let processor = Processor { auto_terminated: &terminated, ..route_processor(regex, &[]) };
             chain.push(processor, "unmatched", &[]);
         }
         LineOperation::Replace(regex, replacement) => {
@@ -327,21 +327,21 @@ fn add_record_clean(
             ("Command Arguments Strategy", "Dynamic Property Arguments".to_owned()),
         ]
     };
-    let clean = Processor {
+    let clean_processor = Processor {
         dynamic_properties: shell_arguments("exec \"$@\" --reject /dev/null"),
         ..new_processor(&component_type::EXECUTE_STREAM_COMMAND, "Clean", properties())
     };
-    let clean = chain.push(clean, "output stream", &["nonzero status"]);
-    let rejected = Processor {
+    let clean_processor = chain.push(clean_processor, "output stream", &["nonzero status"]);
+    let reject_processor = Processor {
         dynamic_properties: shell_arguments("exec \"$@\" --reject /dev/fd/3 3>&1 >/dev/null"),
         auto_terminated: &["original"],
         position: (COLUMN_SPACING, chain.next_y - ROW_SPACING),
         retried_relationships: &["nonzero status"],
         ..new_processor(&component_type::EXECUTE_STREAM_COMMAND, "Find rejected rows", properties())
     };
-    let rejected = chain.group.add_processor(rejected);
-    chain.group.connect(&clean, &["original"], &rejected);
-    chain.group.connect(&rejected, &["nonzero status"], &chain.failure_funnel);
+    let reject_processor = chain.group.add_processor(reject_processor);
+    chain.group.connect(&clean_processor, &["original"], &reject_processor);
+    chain.group.connect(&reject_processor, &["nonzero status"], &chain.failure_funnel);
     // Filter out empty `FlowFile`s, so that they are not published as messages.
     let non_empty_filter = |name, relationship: &str, position| Processor {
         dynamic_properties: vec![(relationship.to_owned(), "{".to_owned())],
@@ -351,19 +351,19 @@ fn add_record_clean(
     };
     chain.push(non_empty_filter("Clean rows", "rows", (0, 0)), "rows", &[]);
     if needs_single_flow_file(source, options) {
-        let split = new_processor(
+        let split_processor = new_processor(
             &component_type::SPLIT_TEXT,
             "Parts",
             vec![("Line Split Count", ROWS_PER_FLOW_FILE.to_owned())],
         );
-        chain.push(Processor { auto_terminated: &["original"], ..split }, "splits", &["failure"]);
+        chain.push(Processor { auto_terminated: &["original"], ..split_processor }, "splits", &["failure"]);
     }
     let rejected_rows = chain.group.add_processor(non_empty_filter(
         "Rejected rows",
         "record-clean",
         (COLUMN_SPACING, chain.next_y - ROW_SPACING),
     ));
-    chain.group.connect(&rejected, &["output stream"], &rejected_rows);
+    chain.group.connect(&reject_processor, &["output stream"], &rejected_rows);
     chain.rejects.push((rejected_rows, "record-clean".to_owned()));
 }
 
@@ -378,18 +378,22 @@ fn add_publisher(
     match key {
         // The message key is a `FlowFile` attribute, so each keyed message needs its own `FlowFile`.
         Some(key) => {
-            let split = new_processor(
+            let split_processor = new_processor(
                 &component_type::SPLIT_TEXT,
                 "Split",
                 vec![("Line Split Count", "1".to_owned())],
             );
-            chain.push(Processor { auto_terminated: &["original"], ..split }, "splits", &["failure"]);
-            let path: String = key
+            chain.push(
+                Processor { auto_terminated: &["original"], ..split_processor },
+                "splits",
+                &["failure"],
+            );
+            let escaped_key: String = key
                 .chars()
                 .flat_map(|c| if matches!(c, '\'' | '\\') { vec!['\\', c] } else { vec![c] })
                 .collect();
             let extract_key = Processor {
-                dynamic_properties: vec![("kafka.key".to_owned(), format!("$['{path}']"))],
+                dynamic_properties: vec![("kafka.key".to_owned(), format!("$['{escaped_key}']"))],
                 ..new_processor(
                     &component_type::EVALUATE_JSON_PATH,
                     "Key",
@@ -442,15 +446,15 @@ fn add_reject_publisher(chain: ProcessorChain, services: &Services, topic: &str,
     let mut properties = publisher_properties(services, &format!("{topic}.reject"), txn_prefix);
     properties.push(("Message Demarcator", "\n".to_owned()));
     properties.push(("FlowFile Attribute Header Pattern", "error".to_owned()));
-    let publish = Processor {
+    let reject_publisher = Processor {
         position: (COLUMN_SPACING, 4 * ROW_SPACING),
         auto_terminated: &["success"],
         retried_relationships: &["failure"],
         ..new_processor(&component_type::PUBLISH_KAFKA, "Publish rejected rows", properties)
     };
-    let publish = group.add_processor(publish);
-    group.connect(&set_reason, &["success"], &publish);
-    group.connect(&publish, &["failure"], &failure_funnel);
+    let reject_publisher = group.add_processor(reject_publisher);
+    group.connect(&set_reason, &["success"], &reject_publisher);
+    group.connect(&reject_publisher, &["failure"], &failure_funnel);
 }
 
 #[cfg(test)]
@@ -461,8 +465,13 @@ mod tests {
     fn sets_defaults_explicitly_where_nifi_misreads_null() {
         let mut group = ProcessGroup::new(&"2.3.0".parse().unwrap(), "shop", "");
         let failure_funnel = group.add_funnel("stuck", (0, 0));
-        let mut chain =
-            ProcessorChain { group: &mut group, next_y: 0, last: None, failure_funnel, rejects: vec![] };
+        let mut chain = ProcessorChain {
+            group: &mut group,
+            next_y: 0,
+            last_output: None,
+            failure_funnel,
+            rejects: vec![],
+        };
         add_line_operation(
             &mut chain,
             "Clean",
