@@ -36,15 +36,15 @@ impl SinkConfig {
             return Err(Error::invalid("reading arguments", "cannot tell which of two rows is newer")
                 .hint("use --version-field FIELD, or --messages, which uses offsets"));
         }
-        if let Some(text) = config.url.take() {
-            config.url = Some(match text.split_once(':') {
+        if let Some(url_text) = config.url.take() {
+            config.url = Some(match url_text.split_once(':') {
                 Some(("env" | "file", _)) => {
-                    let secret: SecretRef = text
+                    let secret: SecretRef = url_text
                         .parse()
                         .map_err(|reason: String| Error::invalid("reading the store's URL", reason))?;
                     cli::read_secret(&secret)?.trim().to_owned()
                 }
-                _ => text,
+                _ => url_text,
             });
         }
         if let Some(secret) = &args.password {

@@ -81,11 +81,12 @@ enum CallError {
 impl Dynamo {
     pub(crate) fn open(
         config: &SinkConfig,
-        access: AwsConnection,
+        aws_connection: AwsConnection,
         stop: &Arc<StopSignal>,
     ) -> cli::Result<Self> {
         let context = format!("writing to DynamoDB's {}", config.table);
-        let AwsConnection { credentials, region, endpoint, trust, request_timeout, max_attempts } = access;
+        let AwsConnection { credentials, region, endpoint, trust, request_timeout, max_attempts } =
+            aws_connection;
         let endpoint = config.url.clone().or(endpoint);
         let service =
             Service::new(DYNAMODB, Options { credentials, region, endpoint, trust, request_timeout })
@@ -101,9 +102,9 @@ impl Dynamo {
             concurrency: MAX_CONCURRENCY,
             backoff,
         };
-        let table = dynamo.describe_table()?;
-        (dynamo.partition_key, dynamo.sort_key) =
-            parse_key_schema(&table, config).map_err(|reason| Error::invalid(&dynamo.context, reason))?;
+        let table_description = dynamo.describe_table()?;
+        (dynamo.partition_key, dynamo.sort_key) = parse_key_schema(&table_description, config)
+            .map_err(|reason| Error::invalid(&dynamo.context, reason))?;
         Ok(dynamo)
     }
 
@@ -149,9 +150,9 @@ impl Dynamo {
 
     /// Converts an item to its `DynamoDB` attributes, including the key and the version.
     fn attributes(&self, item: &Item) -> Result<Map<String, Value>, RowError> {
-        let mut size = 0;
+        let mut size_bytes = 0;
         let mut attributes = match &item.row {
-            Some(row) => encode_row(row, &mut size)?,
+            Some(row) => encode_row(row, &mut size_bytes)?,
             None => Map::from_iter([(DELETED_ATTRIBUTE.to_owned(), json!({"BOOL": true}))]),
         };
         let key_parts =
@@ -159,18 +160,18 @@ impl Dynamo {
         for (key_attribute, key) in
             key_parts.into_iter().filter_map(|(key_attribute, key)| key_attribute.zip(key))
         {
-            let value = key_attribute.encode(key)?;
+            let key_value = key_attribute.encode(key)?;
             if key_attribute.field != key_attribute.name
-                && attributes.get(&key_attribute.name).is_some_and(|existing| *existing != value)
+                && attributes.get(&key_attribute.name).is_some_and(|existing| *existing != key_value)
             {
                 let reason = format!("the table's key has this name, and is {}", key_attribute.field);
                 return Err(RowError::field(&key_attribute.name, "name", reason));
             }
-            size += key_attribute.name.len() + key.text().len();
-            attributes.insert(key_attribute.name.clone(), value);
+            size_bytes += key_attribute.name.len() + key.text().len();
+            attributes.insert(key_attribute.name.clone(), key_value);
         }
         attributes.insert(VERSION_ATTRIBUTE.to_owned(), json!({"N": item.version.to_string()}));
-        if size > MAX_ITEM_BYTES {
+        if size_bytes > MAX_ITEM_BYTES {
             return Err(RowError { rule: Some("size"), ..RowError::whole_row("larger than 400 KB") });
         }
         Ok(attributes)
@@ -257,15 +258,15 @@ impl Store for Dynamo {
 impl Dynamo {
     /// Puts items with distinct keys, retrying until each is written, superseded or rejected.
     fn put_with_retries(&mut self, items: Vec<Item>, outcomes: &mut PutOutcomes) -> cli::Result<()> {
-        let mut pending = items;
-        while !pending.is_empty() {
+        let mut pending_items = items;
+        while !pending_items.is_empty() {
             self.backoff.check_stop(&self.context)?;
-            let results = self.put_concurrently(&pending);
-            let (mut to_retry, mut transient_error, mut fatal_error) = (Vec::new(), None, None);
-            let pending_count = pending.len();
-            for (item, outcome) in pending.into_iter().zip(results) {
+            let put_outcomes = self.put_concurrently(&pending_items);
+            let (mut retry_items, mut transient_error, mut fatal_error) = (Vec::new(), None, None);
+            let pending_count = pending_items.len();
+            for (item, outcome) in pending_items.into_iter().zip(put_outcomes) {
                 match outcome {
-                    None => to_retry.push(item),
+                    None => retry_items.push(item),
                     Some(PutOutcome::Written) if item.row.is_some() => outcomes.written += 1,
                     Some(PutOutcome::Written) => outcomes.deleted += 1,
                     Some(PutOutcome::Unchanged) => outcomes.unchanged += 1,
@@ -273,7 +274,7 @@ impl Dynamo {
                     Some(PutOutcome::Rejected(bad)) => outcomes.rejected.push((item, bad)),
                     Some(PutOutcome::Retry(code, reason, retry_after)) => {
                         transient_error = Some((code, reason, retry_after));
-                        to_retry.push(item);
+                        retry_items.push(item);
                     }
                     Some(PutOutcome::Failed(error)) => fatal_error = Some(error),
                 }
@@ -281,7 +282,7 @@ impl Dynamo {
             if let Some(error) = fatal_error {
                 return Err(error);
             }
-            if to_retry.len() < pending_count {
+            if retry_items.len() < pending_count {
                 self.backoff.reset();
             }
             if let Some((code, reason, retry_after)) = transient_error {
@@ -292,7 +293,7 @@ impl Dynamo {
             } else {
                 self.concurrency = (self.concurrency * 2).min(MAX_CONCURRENCY);
             }
-            pending = to_retry;
+            pending_items = retry_items;
         }
         Ok(())
     }
@@ -318,11 +319,11 @@ fn parse_key_schema(
     table: &Value,
     config: &SinkConfig,
 ) -> Result<(KeyAttribute, Option<KeyAttribute>), String> {
-    let list = |name: &str| table[name].as_array().cloned().unwrap_or_default();
+    let array_field = |name: &str| table[name].as_array().cloned().unwrap_or_default();
     let find_key = |key_type: &str, field: &str, max_bytes| {
-        let key = list("KeySchema").into_iter().find(|key| key["KeyType"] == key_type)?;
+        let key = array_field("KeySchema").into_iter().find(|key| key["KeyType"] == key_type)?;
         let name = key["AttributeName"].as_str()?.to_owned();
-        let definition = list("AttributeDefinitions")
+        let definition = array_field("AttributeDefinitions")
             .into_iter()
             .find(|definition| definition["AttributeName"] == *name)?;
         let attribute_type = definition["AttributeType"].as_str()?.to_owned();
@@ -348,10 +349,10 @@ fn parse_key_schema(
 
 /// Converts the fields of a row to attributes, and adds their size to `size`.
 fn encode_row(row: &[u8], size: &mut usize) -> Result<Map<String, Value>, RowError> {
-    let fields: BTreeMap<String, &RawValue> =
+    let row_fields: BTreeMap<String, &RawValue> =
         serde_json::from_slice(row).map_err(|error| RowError::whole_row(error.to_string()))?;
     let mut attributes = Map::new();
-    for (name, value) in fields {
+    for (name, value) in row_fields {
         if [VERSION_ATTRIBUTE, DELETED_ATTRIBUTE].contains(&&*name) {
             return Err(RowError::field(&name, "name", "this field name is reserved"));
         }
@@ -365,15 +366,16 @@ fn encode_row(row: &[u8], size: &mut usize) -> Result<Map<String, Value>, RowErr
 
 /// Converts a JSON value to an attribute value, and adds a lower bound of its size to `size`.
 fn encode_value(raw: &RawValue, depth: usize, size: &mut usize) -> Result<Value, RowError> {
-    let text = raw.get();
+    let json_text = raw.get();
     let invalid_json = |error: serde_json::Error| RowError::whole_row(error.to_string());
     if depth > MAX_NESTING_DEPTH {
         return Err(RowError { rule: Some("size"), ..RowError::whole_row("nested deeper than 32 levels") });
     }
     *size += 1;
-    Ok(match text.as_bytes().first() {
+    Ok(match json_text.as_bytes().first() {
         Some(b'{') => {
-            let fields: BTreeMap<String, &RawValue> = serde_json::from_str(text).map_err(invalid_json)?;
+            let fields: BTreeMap<String, &RawValue> =
+                serde_json::from_str(json_text).map_err(invalid_json)?;
             let mut attributes = Map::new();
             for (name, value) in fields {
                 *size += name.len();
@@ -383,19 +385,19 @@ fn encode_value(raw: &RawValue, depth: usize, size: &mut usize) -> Result<Value,
             json!({"M": attributes})
         }
         Some(b'[') => {
-            let values: Vec<&RawValue> = serde_json::from_str(text).map_err(invalid_json)?;
+            let values: Vec<&RawValue> = serde_json::from_str(json_text).map_err(invalid_json)?;
             let values = values.into_iter().map(|value| encode_value(value, depth + 1, size));
             json!({"L": values.collect::<Result<Vec<_>, _>>()?})
         }
         Some(b'"') => {
-            let text: String = serde_json::from_str(text).map_err(invalid_json)?;
-            *size += text.len().saturating_sub(1);
-            json!({"S": text})
+            let string_value: String = serde_json::from_str(json_text).map_err(invalid_json)?;
+            *size += string_value.len().saturating_sub(1);
+            json!({"S": string_value})
         }
         Some(b'n') => json!({"NULL": true}),
         Some(b't') => json!({"BOOL": true}),
         Some(b'f') => json!({"BOOL": false}),
-        _ => encode_number(text)?,
+        _ => encode_number(json_text)?,
     })
 }
 
@@ -407,14 +409,14 @@ fn encode_number(text: &str) -> Result<Value, RowError> {
     let exponent: i64 = exponent.parse().map_err(|_| invalid_number("its exponent is too large"))?;
     let (integer, fraction) = digits.split_once('.').unwrap_or((digits, ""));
     let all_digits: String = [integer.trim_start_matches('-'), fraction].concat();
-    let significant = all_digits.trim_start_matches('0');
+    let significant_digits = all_digits.trim_start_matches('0');
     // `magnitude` is the power of ten of the first significant digit, before the exponent is applied.
     let length = |text: &str| i64::try_from(text.len()).unwrap_or(i64::MAX);
-    let magnitude = length(significant) - 1 - length(fraction);
-    if significant.trim_end_matches('0').len() > 38 {
+    let magnitude = length(significant_digits) - 1 - length(fraction);
+    if significant_digits.trim_end_matches('0').len() > 38 {
         return Err(invalid_number("more than 38 digits"));
     }
-    let is_zero = significant.is_empty();
+    let is_zero = significant_digits.is_empty();
     if !is_zero && !(-130..=125).contains(&magnitude.saturating_add(exponent)) {
         return Err(invalid_number("not between 1e-130 and 1e126"));
     }
@@ -445,13 +447,13 @@ mod tests {
 
     #[test]
     fn reports_the_field_that_dynamodb_cannot_store() {
-        let deep = format!("{{\"d\":{}1{}}}", "[".repeat(33), "]".repeat(33));
+        let deeply_nested_row = format!("{{\"d\":{}1{}}}", "[".repeat(33), "]".repeat(33));
         for (row, field, rule) in [
             (r#"{"_v":1}"#, "_v", "name"),
             (r#"{"x":1e126}"#, "x", "number"),
             (r#"{"x":[0.1e-130]}"#, "x", "number"),
             (r#"{"x":123456789012345678901234567890123456789}"#, "x", "number"),
-            (&*deep, "d", "size"),
+            (&*deeply_nested_row, "d", "size"),
         ] {
             let error = encode(row).unwrap_err();
             assert_eq!((error.0.as_deref(), error.1), (Some(field), Some(rule)), "{row}");

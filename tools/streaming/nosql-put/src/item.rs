@@ -12,7 +12,7 @@ use values::{number, time};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Item {
     /// The line number in the input, starting at 1.
-    pub(crate) line: u64,
+    pub(crate) line_number: u64,
     pub(crate) pk: Key,
     pub(crate) sk: Option<Key>,
     pub(crate) version: u64,
@@ -56,8 +56,9 @@ impl Key {
 /// Extracts the key and the version from rows.
 #[derive(Debug)]
 pub(crate) struct ItemParser {
-    fields: FieldSelector,
-    /// The path of the partition key, and its index in `fields`. `sk` and `version` have the same form.
+    field_selector: FieldSelector,
+    /// The path of the partition key, and its slot in `field_selector`. `sk` and `version` have the same
+    /// form.
     pk: (String, usize),
     sk: Option<(String, usize)>,
     /// `None` if the message's offset is the version.
@@ -73,31 +74,33 @@ impl ItemParser {
     pub(crate) fn new(pk: &str, sk: Option<&str>, version: Option<&str>) -> Result<Self, ndjson::PathError> {
         let mut plain_fields = PlainRowGuard::default();
         [Some(pk), sk, version].into_iter().flatten().try_for_each(|path| plain_fields.add_path(path))?;
-        let mut fields = FieldSelector::new();
-        let mut register = |path: &str| Ok((path.to_owned(), fields.select(path)?));
+        let mut field_selector = FieldSelector::new();
+        let mut register = |path: &str| Ok((path.to_owned(), field_selector.select(path)?));
         let pk = register(pk)?;
         let sk = sk.map(&mut register).transpose()?;
         let version = version.map(&mut register).transpose()?;
-        Ok(Self { fields, pk, sk, version, plain_fields })
+        Ok(Self { field_selector, pk, sk, version, plain_fields })
     }
 
     /// Returns the required fields with the options that name them, for the warning about missing fields.
     pub(crate) fn required_fields(&self, in_messages: bool) -> FieldNameChecker {
-        let mut named = FieldNameChecker::new();
-        let fields = [
+        let mut name_checker = FieldNameChecker::new();
+        let option_fields = [
             ("--pk", Some(&self.pk)),
             ("--sk", self.sk.as_ref()),
             ("--version-field", self.version.as_ref()),
         ];
-        for (option, (path, _)) in fields.into_iter().filter_map(|(option, field)| Some((option, field?))) {
+        for (option, (path, _)) in
+            option_fields.into_iter().filter_map(|(option, field)| Some((option, field?)))
+        {
             // `new` has already validated the path.
             let _ = if in_messages {
-                named.add_nested_field(option, "value", path)
+                name_checker.add_nested_field(option, "value", path)
             } else {
-                named.add_field(option, path)
+                name_checker.add_field(option, path)
             };
         }
-        named
+        name_checker
     }
 
     /// Fails for a change record that has a key or the version inside its row.
@@ -128,7 +131,7 @@ impl ItemParser {
     }
 
     /// Parses a tombstone. It has no row, so the key fields come from the message's key.
-    fn parse_tombstone(&self, line: u64, key: &[u8], offset: u64) -> Result<Item, RowError> {
+    fn parse_tombstone(&self, line_number: u64, key: &[u8], offset: u64) -> Result<Item, RowError> {
         let invalid_key = |reason: &str| RowError::field("key", "key", reason);
         if self.version.is_some() {
             return Err(invalid_key("a tombstone has no field to take the version from"));
@@ -136,7 +139,7 @@ impl ItemParser {
         let key = std::str::from_utf8(key).map_err(|_| invalid_key("not text"))?;
         if key.starts_with('{') {
             let item = self
-                .parse_item(line, key.as_bytes(), Some(offset))
+                .parse_item(line_number, key.as_bytes(), Some(offset))
                 .map_err(|error| invalid_key(&error.message))?;
             return Ok(Item { row: None, ..item });
         }
@@ -156,22 +159,23 @@ impl ItemParser {
         if pk.text().is_empty() {
             return Err(invalid_key("empty"));
         }
-        Ok(Item { line, pk, sk, version: offset, row: None, message: None })
+        Ok(Item { line_number, pk, sk, version: offset, row: None, message: None })
     }
 
-    fn parse_item(&self, line: u64, row: &[u8], offset: Option<u64>) -> Result<Item, RowError> {
-        let mut values = self.fields.empty_slots();
-        self.fields.extract(row, &mut values).map_err(|error| RowError::whole_row(error.to_string()))?;
-        let pk = parse_key(&self.pk.0, values[self.pk.1])?;
-        let sk = self.sk.as_ref().map(|(name, index)| parse_key(name, values[*index])).transpose()?;
+    fn parse_item(&self, line_number: u64, row: &[u8], offset: Option<u64>) -> Result<Item, RowError> {
+        let mut field_values = self.field_selector.empty_slots();
+        self.field_selector
+            .extract(row, &mut field_values)
+            .map_err(|error| RowError::whole_row(error.to_string()))?;
+        let pk = parse_key(&self.pk.0, field_values[self.pk.1])?;
+        let sk = self.sk.as_ref().map(|(name, index)| parse_key(name, field_values[*index])).transpose()?;
         let version = match (&self.version, offset) {
-            (Some((name, index)), _) => {
-                parse_version(values[*index]).map_err(|reason| RowError::field(name, "version", reason))?
-            }
+            (Some((name, index)), _) => parse_version(field_values[*index])
+                .map_err(|reason| RowError::field(name, "version", reason))?,
             (None, Some(offset)) => offset,
             (None, None) => return Err(RowError::whole_row("no version")),
         };
-        Ok(Item { line, pk, sk, version, row: Some(row.into()), message: None })
+        Ok(Item { line_number, pk, sk, version, row: Some(row.into()), message: None })
     }
 }
 
@@ -203,15 +207,16 @@ fn parse_composite_key(key: &str) -> Option<(Key, Key)> {
 
 /// Parses a version: a non-negative integer, or a timestamp as microseconds since 1970.
 fn parse_version(value: Value) -> Result<u64, String> {
-    let text = match value {
-        Value::Number(text) => Cow::Borrowed(text),
-        Value::Text(text) => text.decode(),
+    let version_text = match value {
+        Value::Number(version_text) => Cow::Borrowed(version_text),
+        Value::Text(version_text) => version_text.decode(),
         other => return Err(format!("a version is a whole number or a time, this is {}", other.type_name())),
     };
-    let time = || time::parse_micros(&text).and_then(|micros| u64::try_from(micros).ok());
-    let integer = || number::parse_integer(&text).and_then(|integer| u64::try_from(integer).ok());
-    integer()
-        .or_else(time)
+    let parse_time = || time::parse_micros(&version_text).and_then(|micros| u64::try_from(micros).ok());
+    let parse_integer =
+        || number::parse_integer(&version_text).and_then(|parse_integer| u64::try_from(parse_integer).ok());
+    parse_integer()
+        .or_else(parse_time)
         .ok_or_else(|| "neither a whole number up to 2^64 nor a time since 1970".to_owned())
 }
 
@@ -264,37 +269,38 @@ mod tests {
     #[test]
     fn uses_the_offset_as_version_and_a_null_value_as_tombstone() {
         let parser = ItemParser::new("id", None, None).unwrap();
-        let read = |text: &str| parser.parse_message(1, text.as_bytes());
-        let put =
-            read(r#"{"record":"message","topic":"P","partition":0,"offset":12,"value":{"id":"x"}}"#).unwrap();
-        assert_eq!((put.version, put.row.as_deref()), (12, Some(&br#"{"id":"x"}"#[..])));
+        let parse_message = |text: &str| parser.parse_message(1, text.as_bytes());
+        let put_item =
+            parse_message(r#"{"record":"message","topic":"P","partition":0,"offset":12,"value":{"id":"x"}}"#)
+                .unwrap();
+        assert_eq!((put_item.version, put_item.row.as_deref()), (12, Some(&br#"{"id":"x"}"#[..])));
         assert!(
-            put.source_line().starts_with(b"{\"record\":\"message\","),
+            put_item.source_line().starts_with(b"{\"record\":\"message\","),
             "the complete message is kept for the reject file"
         );
         for key in [r#""x""#, r#""\"x\"""#, r#""{\"id\":\"x\"}""#] {
-            let text = format!(
+            let message_json = format!(
                 r#"{{"record":"message","topic":"P","partition":0,"offset":13,"key":{key},"value":null}}"#
             );
-            let tombstone = read(&text).unwrap();
-            assert_eq!(tombstone.source_line(), text.as_bytes());
+            let tombstone = parse_message(&message_json).unwrap();
+            assert_eq!(tombstone.source_line(), message_json.as_bytes());
             assert_eq!(
                 (tombstone.pk, tombstone.version, tombstone.row),
                 (Key::Text("x".into()), 13, None),
                 "{key}"
             );
         }
-        assert!(read(r#"{"record":"message","value":{"id":"x"}}"#).is_err());
-        assert!(read(r#"{"record":"message","offset":1,"value":null}"#).is_err());
+        assert!(parse_message(r#"{"record":"message","value":{"id":"x"}}"#).is_err());
+        assert!(parse_message(r#"{"record":"message","offset":1,"value":null}"#).is_err());
     }
 
     #[test]
     fn parses_tombstone_keys_as_kafka_relay_writes_them() {
         let tombstone = |sk: Option<&str>, key: &str| {
             let parser = ItemParser::new("id", sk, None).unwrap();
-            let text = format!(r#"{{"record":"message","offset":7,"key":{key},"value":null}}"#);
+            let message_json = format!(r#"{{"record":"message","offset":7,"key":{key},"value":null}}"#);
             parser
-                .parse_message(1, text.as_bytes())
+                .parse_message(1, message_json.as_bytes())
                 .map(|item| (item.pk, item.sk))
                 .map_err(|error| error.message)
         };

@@ -20,24 +20,24 @@ const MAX_BATCH_BYTES: usize = 4 << 20;
 /// The row counts of a run.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Counts {
-    pub(crate) read: u64,
-    pub(crate) rejected: u64,
+    pub(crate) read_rows: u64,
+    pub(crate) rejected_rows: u64,
     pub(crate) outcomes: PutOutcomes,
 }
 
 impl Counts {
     /// Returns the counts for a failed run. Unconfirmed rows do not count as read, because the next run reads
     /// them again.
-    pub(crate) fn confirmed(self) -> Self {
+    pub(crate) fn confirmed_only(self) -> Self {
         let PutOutcomes { written, deleted, unchanged, stale, .. } = &self.outcomes;
-        Self { read: written + deleted + unchanged + stale + self.rejected, ..self }
+        Self { read_rows: written + deleted + unchanged + stale + self.rejected_rows, ..self }
     }
 
     pub(crate) fn log(&self) {
         let PutOutcomes { written, deleted, unchanged, stale, .. } = &self.outcomes;
-        let Self { read, rejected, .. } = self;
+        let Self { read_rows, rejected_rows, .. } = self;
         cli::verbose(format!(
-            "{read} in = {written} put + {deleted} deleted + {unchanged} there already + {stale} older + {rejected} rejected"
+            "{read_rows} in = {written} put + {deleted} deleted + {unchanged} there already + {stale} older + {rejected_rows} rejected"
         ));
     }
 
@@ -45,12 +45,12 @@ impl Counts {
     pub(crate) fn metrics(&self) -> [(&'static str, &'static str, f64); 6] {
         let PutOutcomes { written, deleted, unchanged, stale, .. } = &self.outcomes;
         [
-            ("nosql_put_in_total", "Rows read.", self.read as f64),
+            ("nosql_put_in_total", "Rows read.", self.read_rows as f64),
             ("nosql_put_written_total", "Rows put.", *written as f64),
             ("nosql_put_deleted_total", "Keys deleted.", *deleted as f64),
             ("nosql_put_unchanged_total", "Rows that were there already.", *unchanged as f64),
             ("nosql_put_stale_total", "Rows older than what is there.", *stale as f64),
-            ("nosql_put_rejected_total", "Rows put aside.", self.rejected as f64),
+            ("nosql_put_rejected_total", "Rows put aside.", self.rejected_rows as f64),
         ]
     }
 }
@@ -59,7 +59,7 @@ impl Counts {
 pub(crate) struct Loader<'a> {
     pub(crate) context: String,
     pub(crate) parser: ItemParser,
-    pub(crate) reads_messages: bool,
+    pub(crate) has_message_input: bool,
     pub(crate) store: &'a mut dyn Store,
     pub(crate) rejects: Option<RejectWriter>,
     pub(crate) batch: Vec<Item>,
@@ -72,7 +72,7 @@ impl Loader<'_> {
     /// Writes all rows of an input, and waits until the store has confirmed them.
     pub(crate) fn load_all(&mut self, input: &Input, stop: &Arc<StopSignal>) -> cli::Result<()> {
         let mut lines = LineReader::new(input.rows(stop)?, MAX_LINE_BYTES)
-            .with_name_checker(self.parser.required_fields(self.reads_messages));
+            .with_name_checker(self.parser.required_fields(self.has_message_input));
         loop {
             while let Some(line) = lines.next_line() {
                 self.process_line(&line)?;
@@ -97,10 +97,10 @@ impl Loader<'_> {
         if line.bytes.trim_ascii().is_empty() && !line.is_too_long() {
             return Ok(());
         }
-        self.counts.read += 1;
+        self.counts.read_rows += 1;
         let item = if line.is_too_long() {
             Err(RowError::whole_row("longer than 16 MiB"))
-        } else if self.reads_messages {
+        } else if self.has_message_input {
             self.parser.parse_message(line.number, line.bytes)
         } else {
             self.parser.parse_row(line.number, line.bytes)
@@ -149,14 +149,14 @@ impl Loader<'_> {
     fn drain_rejected(&mut self) -> cli::Result<()> {
         for (item, error) in std::mem::take(&mut self.counts.outcomes.rejected) {
             let bytes = item.source_line();
-            let line = Line { bytes, number: item.line, offset: 0, length_bytes: bytes.len() as u64 };
+            let line = Line { bytes, number: item.line_number, offset: 0, length_bytes: bytes.len() as u64 };
             self.reject(&line, error)?;
         }
         Ok(())
     }
 
     fn reject(&mut self, line: &Line, error: RowError) -> cli::Result<()> {
-        self.counts.rejected += 1;
+        self.counts.rejected_rows += 1;
         if let Some(rejects) = &mut self.rejects {
             return rejects.write(&error.into_reject(line.number, line.bytes, line.length_bytes));
         }
@@ -188,8 +188,8 @@ mod tests {
     fn counts_of_a_run_that_failed_add_up() {
         let outcomes =
             PutOutcomes { written: 4, deleted: 1, unchanged: 2, stale: 1, ..PutOutcomes::default() };
-        let counts = Counts { read: 300, rejected: 1, outcomes }.confirmed();
-        assert_eq!((counts.read, counts.outcomes.written), (9, 4));
+        let counts = Counts { read_rows: 300, rejected_rows: 1, outcomes }.confirmed_only();
+        assert_eq!((counts.read_rows, counts.outcomes.written), (9, 4));
     }
 
     #[test]
@@ -198,7 +198,7 @@ mod tests {
         let mut loader = Loader {
             context: String::new(),
             parser: ItemParser::new("id", None, Some("v")).unwrap(),
-            reads_messages: false,
+            has_message_input: false,
             store: &mut store,
             rejects: None,
             batch: Vec::new(),

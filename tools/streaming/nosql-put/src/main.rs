@@ -181,7 +181,7 @@ fn run(args: &Args, _: &mut Out) -> cli::Result {
     let mut loader = Loader {
         context: format!("reading {}", args.input),
         parser,
-        reads_messages: args.messages,
+        has_message_input: args.messages,
         store: &mut *store,
         rejects: args.rejects.open()?,
         batch: Vec::new(),
@@ -189,29 +189,30 @@ fn run(args: &Args, _: &mut Out) -> cli::Result {
         linger: Linger::default(),
         counts: Counts::default(),
     };
-    let loaded = loader.load_all(&args.input, &stop);
-    let counts = if loaded.is_err() { loader.counts.confirmed() } else { loader.counts };
+    let load_result = loader.load_all(&args.input, &stop);
+    let counts = if load_result.is_err() { loader.counts.confirmed_only() } else { loader.counts };
     counts.log();
-    let reported = args.metrics.write(&counts.metrics());
-    loaded.and(reported).map(|()| args.rejects.answer(counts.rejected))
+    let metrics_result = args.metrics.write(&counts.metrics());
+    load_result.and(metrics_result).map(|()| args.rejects.answer(counts.rejected_rows))
 }
 
 fn open_store(config: &SinkConfig, args: &Args, stop: &Arc<StopSignal>) -> cli::Result<Box<dyn Store>> {
     let context = "reading the store's URL";
-    let url = |store_name: &str, example: &str| {
-        let missing =
+    let require_url = |store_name: &str, example: &str| {
+        let missing_url_error =
             || Error::invalid(context, format!("{store_name} URL missing")).hint(format!("--url {example}"));
-        config.url.as_deref().ok_or_else(missing)
+        config.url.as_deref().ok_or_else(missing_url_error)
     };
     match config.kind {
         StoreKind::Dynamodb => Ok(Box::new(Dynamo::open(config, args.aws.connection("DYNAMODB")?, stop)?)),
         StoreKind::Mongo => {
-            let endpoint = url("MongoDB", "mongodb://127.0.0.1/shop")?.parse();
+            let endpoint = require_url("MongoDB", "mongodb://127.0.0.1/shop")?.parse();
             let endpoint = endpoint.map_err(|reason: String| Error::invalid(context, reason))?;
             Ok(Box::new(Mongo::open(config, endpoint, stop)?))
         }
         StoreKind::Redis => {
-            let endpoint = Endpoint::parse(url("Redis", "redis://127.0.0.1")?, config.password.clone());
+            let endpoint =
+                Endpoint::parse(require_url("Redis", "redis://127.0.0.1")?, config.password.clone());
             let endpoint = endpoint.map_err(|reason| Error::invalid(context, reason))?;
             Ok(Box::new(Redis::open(endpoint, &config.table, stop)?))
         }

@@ -51,7 +51,7 @@ struct EncodedItem {
     /// `{_id: KEY}`.
     id: Document,
     /// The canonical form of the key, to match it with the documents in a response.
-    key: String,
+    canonical_key: String,
     document: Document,
 }
 
@@ -97,7 +97,7 @@ impl Mongo {
         match self.encode(&item) {
             Ok((id, document)) => {
                 let key = decode(&id.to_bytes()).map(|id| canonical_key(&id["_id"])).unwrap_or_default();
-                Some(EncodedItem { item, id, key, document })
+                Some(EncodedItem { item, id, canonical_key: key, document })
             }
             Err(error) => {
                 outcomes.rejected.push((item, error));
@@ -111,19 +111,19 @@ impl Mongo {
         let id = match &item.sk {
             None => append_key(Document::new(), "_id", &item.pk)?,
             Some(sk) => {
-                let composite = append_key(append_key(Document::new(), "pk", &item.pk)?, "sk", sk)?;
-                Document::new().document("_id", &composite)
+                let composite_id = append_key(append_key(Document::new(), "pk", &item.pk)?, "sk", sk)?;
+                Document::new().document("_id", &composite_id)
             }
         };
         let version = i64::try_from(item.version)
             .map_err(|_| RowError { rule: Some("version"), ..RowError::whole_row("a version above 2^63") })?;
-        let reserved = if self.is_keyed_by_id {
+        let reserved_fields = if self.is_keyed_by_id {
             &[VERSION_FIELD, DELETED_FIELD][..]
         } else {
             &[VERSION_FIELD, DELETED_FIELD, "_id"]
         };
         let row = match &item.row {
-            Some(row) => Document::from_json_with_reserved(row, reserved).map_err(to_bad_row)?,
+            Some(row) => Document::from_json_with_reserved(row, reserved_fields).map_err(to_bad_row)?,
             None => Document::new().bool(DELETED_FIELD, true),
         };
         let document = match &item.row {
@@ -200,16 +200,16 @@ impl Mongo {
             Ok(response) => return Ok(vec![WriteResponse { body: response, items }]),
             Err(reason) => reason,
         };
-        let mut first = items;
-        if first.len() < 2 {
-            outcomes
-                .rejected
-                .extend(first.into_iter().map(|encoded| (encoded.item, RowError::whole_row(reason.clone()))));
+        let mut first_half = items;
+        if first_half.len() < 2 {
+            outcomes.rejected.extend(
+                first_half.into_iter().map(|encoded| (encoded.item, RowError::whole_row(reason.clone()))),
+            );
             return Ok(Vec::new());
         }
-        let second = first.split_off(first.len() / 2);
-        let mut responses = self.bulk_write(command, sequence_name, first, to_document, outcomes)?;
-        responses.extend(self.bulk_write(command, sequence_name, second, to_document, outcomes)?);
+        let second_half = first_half.split_off(first_half.len() / 2);
+        let mut responses = self.bulk_write(command, sequence_name, first_half, to_document, outcomes)?;
+        responses.extend(self.bulk_write(command, sequence_name, second_half, to_document, outcomes)?);
         Ok(responses)
     }
 
@@ -233,7 +233,7 @@ impl Mongo {
         items: Vec<EncodedItem>,
         outcomes: &mut PutOutcomes,
     ) -> cli::Result<Vec<EncodedItem>> {
-        let (count, mut remaining, mut transient) = (items.len(), Vec::new(), Vec::new());
+        let (item_count, mut remaining_items, mut transient_failures) = (items.len(), Vec::new(), Vec::new());
         let command = with_write_options(Document::new().string("insert", &self.collection));
         for WriteResponse { body, items } in
             self.bulk_write(&command, "documents", items, &|encoded| encoded.document.clone(), outcomes)?
@@ -242,17 +242,17 @@ impl Mongo {
             for (index, encoded) in items.into_iter().enumerate() {
                 match errors.remove(&index) {
                     None => count_put(&encoded.item, outcomes),
-                    Some((WriteErrorKind::DuplicateId, _)) => remaining.push(encoded),
-                    Some((WriteErrorKind::Transient, reason)) => transient.push((encoded, reason)),
+                    Some((WriteErrorKind::DuplicateId, _)) => remaining_items.push(encoded),
+                    Some((WriteErrorKind::Transient, reason)) => transient_failures.push((encoded, reason)),
                     Some((WriteErrorKind::InvalidDocument, reason)) => {
                         outcomes.rejected.push((encoded.item, RowError::whole_row(reason)));
                     }
                 }
             }
         }
-        self.most_keys_existed = remaining.len() * 2 > count;
-        self.queue_retries(transient, &mut remaining)?;
-        Ok(remaining)
+        self.most_keys_existed = remaining_items.len() * 2 > item_count;
+        self.queue_retries(transient_failures, &mut remaining_items)?;
+        Ok(remaining_items)
     }
 
     /// Reads the stored versions and replaces older documents. Returns the items to try again: those whose
@@ -263,56 +263,59 @@ impl Mongo {
         outcomes: &mut PutOutcomes,
     ) -> cli::Result<Vec<EncodedItem>> {
         let versions = self.fetch_versions(&items)?;
-        let (mut to_retry, mut newer) = (Vec::new(), Vec::new());
+        let (mut retry_items, mut newer_items) = (Vec::new(), Vec::new());
         for encoded in items {
-            match versions.get(&encoded.key) {
-                None => to_retry.push(encoded),
+            match versions.get(&encoded.canonical_key) {
+                None => retry_items.push(encoded),
                 Some(None) => {
                     let reason = format!("foreign: {} was not written by nosql-put", encoded.item.pk.text());
                     return Err(Error::invalid(&self.context, reason).hint(format!(
                         "a document without {VERSION_FIELD} already has a key of these rows"
                     )));
                 }
-                Some(Some(stored)) if *stored < encoded.item.version => newer.push(encoded),
+                Some(Some(stored)) if *stored < encoded.item.version => newer_items.push(encoded),
                 Some(Some(stored)) if *stored == encoded.item.version => outcomes.unchanged += 1,
                 Some(Some(_)) => outcomes.stale += 1,
             }
         }
-        if newer.is_empty() {
-            return Ok(to_retry);
+        if newer_items.is_empty() {
+            return Ok(retry_items);
         }
         let command = with_write_options(Document::new().string("update", &self.collection));
-        let update = |encoded: &EncodedItem| {
+        let to_update_statement = |encoded: &EncodedItem| {
             let version = i64::try_from(encoded.item.version).unwrap_or(i64::MAX);
-            let older = Document::new().int64("$lt", version);
-            let filter = encoded.id.clone().document(VERSION_FIELD, &older);
+            let older_version_filter = Document::new().int64("$lt", version);
+            let filter = encoded.id.clone().document(VERSION_FIELD, &older_version_filter);
             Document::new().document("q", &filter).document("u", &encoded.document)
         };
-        let mut transient = Vec::new();
-        for WriteResponse { body, items } in self.bulk_write(&command, "updates", newer, &update, outcomes)? {
+        let mut transient_failures = Vec::new();
+        for WriteResponse { body, items } in
+            self.bulk_write(&command, "updates", newer_items, &to_update_statement, outcomes)?
+        {
             let mut errors = write_errors(&body);
-            let replaced = body["n"].as_u64().unwrap_or_default();
-            let all_matched = replaced + errors.len() as u64 == items.len() as u64;
+            let replaced_count = body["n"].as_u64().unwrap_or_default();
+            let all_matched = replaced_count + errors.len() as u64 == items.len() as u64;
             for (index, encoded) in items.into_iter().enumerate() {
                 match errors.remove(&index) {
-                    Some((WriteErrorKind::Transient, reason)) => transient.push((encoded, reason)),
+                    Some((WriteErrorKind::Transient, reason)) => transient_failures.push((encoded, reason)),
                     Some((_, reason)) => outcomes.rejected.push((encoded.item, RowError::whole_row(reason))),
                     None if all_matched => count_put(&encoded.item, outcomes),
                     // The response does not say which updates matched, so the versions are read again.
-                    None => to_retry.push(encoded),
+                    None => retry_items.push(encoded),
                 }
             }
         }
-        self.queue_retries(transient, &mut to_retry)?;
-        Ok(to_retry)
+        self.queue_retries(transient_failures, &mut retry_items)?;
+        Ok(retry_items)
     }
 
     /// Returns the stored version of each existing key; `None` for a document that nosql-put did not write.
     fn fetch_versions(&mut self, items: &[EncodedItem]) -> cli::Result<HashMap<String, Option<u64>>> {
-        let keys = items.iter().enumerate();
-        let keys = keys
-            .fold(Document::new(), |keys, (index, encoded)| keys.document(&index.to_string(), &encoded.id));
-        let filter = Document::new().array("$or", &keys);
+        let id_filters = items.iter().enumerate();
+        let id_filters = id_filters.fold(Document::new(), |id_filters, (index, encoded)| {
+            id_filters.document(&index.to_string(), &encoded.id)
+        });
+        let filter = Document::new().array("$or", &id_filters);
         let command = Document::new()
             .string("find", &self.collection)
             .document("filter", &filter)
@@ -336,26 +339,26 @@ impl Mongo {
         // again.
         self.batch_count += 1;
         let mut should_replace = self.most_keys_existed && !self.batch_count.is_multiple_of(16);
-        let (mut pending, mut bytes) = (Vec::new(), 0);
-        let mut remaining = items.into_iter().peekable();
-        while let Some(item) = remaining.next() {
+        let (mut pending_items, mut pending_bytes) = (Vec::new(), 0);
+        let mut remaining_items = items.into_iter().peekable();
+        while let Some(item) = remaining_items.next() {
             if let Some(encoded) = self.encode_or_reject(item, outcomes) {
-                bytes += encoded.document.encoded_len();
-                pending.push(encoded);
+                pending_bytes += encoded.document.encoded_len();
+                pending_items.push(encoded);
             }
-            if bytes < MAX_BATCH_BYTES && remaining.peek().is_some() {
+            if pending_bytes < MAX_BATCH_BYTES && remaining_items.peek().is_some() {
                 continue;
             }
-            while !pending.is_empty() {
+            while !pending_items.is_empty() {
                 self.backoff.check_stop(&self.context)?;
-                pending = if should_replace {
-                    self.replace(pending, outcomes)?
+                pending_items = if should_replace {
+                    self.replace(pending_items, outcomes)?
                 } else {
-                    self.insert(pending, outcomes)?
+                    self.insert(pending_items, outcomes)?
                 };
                 should_replace = !should_replace;
             }
-            bytes = 0;
+            pending_bytes = 0;
         }
         Ok(())
     }

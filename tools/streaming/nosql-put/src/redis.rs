@@ -80,14 +80,14 @@ impl Redis {
     fn send_batch(&mut self, mode: WriteMode, items: Vec<Item>) -> cli::Result<()> {
         let out = &mut self.commands;
         out.clear();
-        let mut key = Vec::new();
+        let mut key_buffer = Vec::new();
         match mode {
             WriteMode::SetIfAbsent => {
                 for item in &items {
                     resp::write_array_header(4, out);
                     resp::write_bulk(b"SET", out);
-                    layout::encode_key(&self.table, item, &mut key);
-                    resp::write_bulk(&key, out);
+                    layout::encode_key(&self.table, item, &mut key_buffer);
+                    resp::write_bulk(&key_buffer, out);
                     layout::write_value(item, out);
                     resp::write_bulk(b"NX", out);
                 }
@@ -98,8 +98,8 @@ impl Redis {
                     resp::write_bulk(arg.as_bytes(), out);
                 }
                 for item in &items {
-                    layout::encode_key(&self.table, item, &mut key);
-                    resp::write_bulk(&key, out);
+                    layout::encode_key(&self.table, item, &mut key_buffer);
+                    resp::write_bulk(&key_buffer, out);
                 }
                 items.iter().for_each(|item| layout::write_value(item, out));
             }
@@ -154,7 +154,7 @@ impl Redis {
 
     fn read_set_replies(&mut self, items: Vec<Item>, outcomes: &mut PutOutcomes) -> cli::Result<Retry> {
         let mut retry = Retry::default();
-        let count = items.len();
+        let item_count = items.len();
         for item in items {
             match self.connection.read_reply()? {
                 Reply::Text(Some(_)) if item.row.is_some() => outcomes.written += 1,
@@ -171,7 +171,7 @@ impl Redis {
             self.connection.backoff.reset();
         }
         self.preferred_mode =
-            if retry.items.len() * 2 > count { WriteMode::SetIfNewer } else { WriteMode::SetIfAbsent };
+            if retry.items.len() * 2 > item_count { WriteMode::SetIfNewer } else { WriteMode::SetIfAbsent };
         Ok(retry)
     }
 
@@ -181,11 +181,11 @@ impl Redis {
             Reply::Error(text) => return Ok(Retry { items, error: Some(text) }),
             reply => return Err(self.connection.unexpected_reply(&reply)),
         };
-        let count = |index: usize| match counts.get(index) {
+        let count_at = |index: usize| match counts.get(index) {
             Some(Reply::Number(count)) => u64::try_from(*count).unwrap_or_default(),
             _ => 0,
         };
-        let (written, deleted, unchanged, stale) = (count(0), count(1), count(2), count(3));
+        let (written, deleted, unchanged, stale) = (count_at(0), count_at(1), count_at(2), count_at(3));
         if written + deleted + unchanged + stale != items.len() as u64 {
             return Err(Error::invalid(
                 &self.connection.context,

@@ -46,35 +46,36 @@ pub(crate) fn put_newest_first(
     outcomes: &mut PutOutcomes,
     put: &mut dyn FnMut(Vec<Item>, &mut PutOutcomes) -> cli::Result<()>,
 ) -> cli::Result<()> {
-    let (newest, mut superseded) = split_newest(items);
-    put(newest, outcomes)?;
+    let (newest_items, mut superseded_items) = split_newest(items);
+    put(newest_items, outcomes)?;
     let rejected_keys: Vec<_> = outcomes.rejected.iter().map(|(item, _)| (&item.pk, &item.sk)).collect();
-    let to_retry = superseded.extract_if(.., |(item, _)| rejected_keys.contains(&(&item.pk, &item.sk)));
-    let to_retry: Vec<_> = to_retry.map(|(item, _)| item).collect();
-    let equal = superseded.iter().filter(|(_, equal)| *equal).count() as u64;
+    let retry_items =
+        superseded_items.extract_if(.., |(item, _)| rejected_keys.contains(&(&item.pk, &item.sk)));
+    let retry_items: Vec<_> = retry_items.map(|(item, _)| item).collect();
+    let equal = superseded_items.iter().filter(|(_, equal)| *equal).count() as u64;
     outcomes.unchanged += equal;
-    outcomes.stale += superseded.len() as u64 - equal;
-    if to_retry.is_empty() { Ok(()) } else { put_newest_first(to_retry, outcomes, put) }
+    outcomes.stale += superseded_items.len() as u64 - equal;
+    if retry_items.is_empty() { Ok(()) } else { put_newest_first(retry_items, outcomes, put) }
 }
 
 /// Splits items into the newest of each key and the others. Each of the others comes with whether its version
 /// equaled the newest so far.
 fn split_newest(items: Vec<Item>) -> (Vec<Item>, Vec<(Item, bool)>) {
-    let mut newest: BTreeMap<_, Item> = BTreeMap::new();
-    let mut superseded = Vec::new();
+    let mut newest_by_key: BTreeMap<_, Item> = BTreeMap::new();
+    let mut superseded_items = Vec::new();
     for item in items {
-        match newest.entry((item.pk.clone(), item.sk.clone())) {
+        match newest_by_key.entry((item.pk.clone(), item.sk.clone())) {
             Entry::Vacant(entry) => _ = entry.insert(item),
             Entry::Occupied(mut entry) if entry.get().version < item.version => {
-                superseded.push((entry.insert(item), false));
+                superseded_items.push((entry.insert(item), false));
             }
             Entry::Occupied(entry) => {
                 let is_same_version = entry.get().version == item.version;
-                superseded.push((item, is_same_version));
+                superseded_items.push((item, is_same_version));
             }
         }
     }
-    (newest.into_values().collect(), superseded)
+    (newest_by_key.into_values().collect(), superseded_items)
 }
 
 #[cfg(test)]
@@ -85,25 +86,25 @@ mod tests {
     #[test]
     fn keeps_the_newest_item_per_key_and_the_first_on_a_tie() {
         let item = |line, pk: &str, version| Item {
-            line,
+            line_number: line,
             pk: Key::Text(pk.into()),
             sk: None,
             version,
             row: None,
             message: None,
         };
-        let (newest, superseded) = split_newest(vec![
+        let (newest_items, superseded_items) = split_newest(vec![
             item(1, "a", 1),
             item(2, "b", 5),
             item(3, "a", 3),
             item(4, "a", 3),
             item(5, "b", 4),
         ]);
-        assert_eq!(newest.iter().map(|item| item.line).collect::<Vec<_>>(), [3, 2]);
+        assert_eq!(newest_items.iter().map(|item| item.line_number).collect::<Vec<_>>(), [3, 2]);
         assert_eq!(
-            superseded
+            superseded_items
                 .iter()
-                .map(|(item, is_same_version)| (item.line, *is_same_version))
+                .map(|(item, is_same_version)| (item.line_number, *is_same_version))
                 .collect::<Vec<_>>(),
             [(1, false), (4, true), (5, false)]
         );

@@ -26,9 +26,9 @@ impl Endpoint {
         if let Some(path) = url.strip_prefix("unix:").filter(|path| path.starts_with('/')) {
             return Ok(Self { address: Address::Unix(path.to_owned()), user: None, password, database: 0 });
         }
-        let rest = url.strip_prefix("redis://").ok_or_else(syntax_error)?;
-        let (authority, rest) = rest.split_once('/').unwrap_or((rest, ""));
-        let (database, query) = rest.split_once('?').unwrap_or((rest, ""));
+        let after_scheme = url.strip_prefix("redis://").ok_or_else(syntax_error)?;
+        let (authority, path_and_query) = after_scheme.split_once('/').unwrap_or((after_scheme, ""));
+        let (database, query) = path_and_query.split_once('?').unwrap_or((path_and_query, ""));
         let (user, host_port) = match authority.rsplit_once('@') {
             Some((user, _)) if user.contains(':') => {
                 return Err("no password in the URL; use --password file:PATH or env:NAME".to_owned());
@@ -37,7 +37,7 @@ impl Endpoint {
             None => (None, authority),
         };
         let (host, port) = match host_port.strip_prefix('[').and_then(|inner| inner.split_once(']')) {
-            Some((host, rest)) => (host, rest.strip_prefix(':')),
+            Some((host, after_host)) => (host, after_host.strip_prefix(':')),
             None => host_port.split_once(':').map_or((host_port, None), |(host, port)| (host, Some(port))),
         };
         let port = port.map_or(Ok(6379), str::parse).map_err(|_| syntax_error())?;

@@ -6,8 +6,9 @@ use crate::item::{Item, Key};
 /// The start of every value. The version follows, padded to 20 digits so that versions compare as text.
 const VALUE_PREFIX: &[u8] = b"{\"v\":\"";
 
-/// Sets each key whose stored version is older, and returns the counts of written, deleted, equal and older
-/// items. A value of 28 bytes has no row: it is a tombstone.
+/// A Lua script that sets each key whose stored version is older, and returns the counts of written, deleted,
+/// equal and older items. It recognizes a tombstone by its length: `{"v":"VERSION"}` without a `row` field is
+/// exactly 28 bytes.
 pub(super) const SET_IF_NEWER_SCRIPT: &str = "local put,gone,same,older=0,0,0,0
 for i=1,#KEYS do
  local k,new=KEYS[i],ARGV[i]
@@ -60,14 +61,14 @@ mod tests {
     #[test]
     fn a_value_is_json_with_the_version_at_the_offset_that_the_script_reads() {
         let item = |row: Option<&str>| Item {
-            line: 1,
+            line_number: 1,
             pk: Key::Number("1".into()),
             sk: None,
             version: u64::MAX,
             row: row.map(|row| row.as_bytes().into()),
             message: None,
         };
-        let written = |row| {
+        let encoded_value = |row| {
             let mut out = Vec::new();
             write_value(&item(row), &mut out);
             match read_reply(&mut &out[..]).unwrap() {
@@ -75,9 +76,9 @@ mod tests {
                 other => panic!("{other:?}"),
             }
         };
-        let put = written(Some(r#"{"a":1}"#));
-        assert_eq!(put, r#"{"v":"18446744073709551615","row":{"a":1}}"#);
-        assert_eq!((&put[..6], &put[6..26]), (r#"{"v":""#, "18446744073709551615"));
-        assert_eq!(written(None).len(), 28);
+        let row_value = encoded_value(Some(r#"{"a":1}"#));
+        assert_eq!(row_value, r#"{"v":"18446744073709551615","row":{"a":1}}"#);
+        assert_eq!((&row_value[..6], &row_value[6..26]), (r#"{"v":""#, "18446744073709551615"));
+        assert_eq!(encoded_value(None).len(), 28);
     }
 }
