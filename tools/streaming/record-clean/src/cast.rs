@@ -16,16 +16,16 @@ pub(crate) fn cast(json: &str, target: &Cast) -> Result<Option<String>, String> 
     if kind == JsonKind::Nested && *target != Cast::Text {
         return Err(format!("{} is not {target}", kind.description()));
     }
-    let raw = unquote(json).ok_or("an invalid escape in its text")?;
+    let unquoted_text = unquote(json).ok_or("an invalid escape in its text")?;
     match target {
-        Cast::Int => cast_int(json, kind, &raw),
-        Cast::Decimal(digits) => cast_decimal(json, kind, &raw, *digits),
-        Cast::Bool => cast_bool(kind, &raw),
+        Cast::Int => cast_int(json, kind, &unquoted_text),
+        Cast::Decimal(digits) => cast_decimal(json, kind, &unquoted_text, *digits),
+        Cast::Bool => cast_bool(kind, &unquoted_text),
         Cast::Text => Ok((kind != JsonKind::Text).then(|| quoted(json))),
         Cast::Timestamp(formats) => {
-            let time = parse_timestamp(kind, &raw, formats)?;
-            let converted = format!("\"{time}Z\"");
-            Ok((converted != json).then_some(converted))
+            let time = parse_timestamp(kind, &unquoted_text, formats)?;
+            let converted_json = format!("\"{time}Z\"");
+            Ok((converted_json != json).then_some(converted_json))
         }
     }
 }
@@ -62,8 +62,8 @@ fn cast_int(json: &str, kind: JsonKind, raw: &str) -> Result<Option<String>, Str
             .map_err(|_| format!("`{}` does not fit into 64 bits", abbreviate(raw)))?,
         None => return Err(not_an_integer()),
     };
-    let converted = number.to_string();
-    Ok((converted != json).then_some(converted))
+    let converted_json = number.to_string();
+    Ok((converted_json != json).then_some(converted_json))
 }
 
 fn cast_decimal(
@@ -93,16 +93,16 @@ fn cast_decimal(
             .with_scale(usize::from(scale))
             .ok_or_else(|| format!("`{}` has more than {scale} digits after the point", abbreviate(raw)))?;
     }
-    let converted = number.to_string();
-    Ok((converted != json).then_some(converted))
+    let converted_json = number.to_string();
+    Ok((converted_json != json).then_some(converted_json))
 }
 
 fn cast_bool(kind: JsonKind, raw: &str) -> Result<Option<String>, String> {
     if kind == JsonKind::Bool {
         return Ok(None);
     }
-    let converted = values::parse_boolean(raw).map(|converted| Some(converted.to_string()));
-    converted.ok_or_else(|| format!("`{}` is neither true nor false", abbreviate(raw)))
+    let converted_json = values::parse_boolean(raw).map(|converted_json| Some(converted_json.to_string()));
+    converted_json.ok_or_else(|| format!("`{}` is neither true nor false", abbreviate(raw)))
 }
 
 /// Parses a time as UTC, with the first format that fits. Returns a `DateTime`, because the range of
@@ -119,8 +119,8 @@ fn parse_timestamp(kind: JsonKind, raw: &str, formats: &[String]) -> Result<Date
         [] => parse_as("rfc3339"),
         formats => formats.iter().find_map(|format| parse_as(format)),
     };
-    let expected = || if formats.is_empty() { "RFC 3339".to_owned() } else { formats.join(" or ") };
-    time.ok_or_else(|| format!("`{}` is not a time: expected {}", abbreviate(raw), expected()))
+    let expected_formats = || if formats.is_empty() { "RFC 3339".to_owned() } else { formats.join(" or ") };
+    time.ok_or_else(|| format!("`{}` is not a time: expected {}", abbreviate(raw), expected_formats()))
 }
 
 /// Parses an RFC 3339 time, leniently. A time without an offset is UTC.
@@ -131,13 +131,14 @@ pub(crate) fn parse_rfc3339(raw: &str) -> Option<DateTime> {
 
 fn parse_with_format(format: &str, raw: &str) -> Option<DateTime> {
     // In strptime(3), `%z` also accepts an offset with a colon.
-    let parsed = strtime::parse(format, raw).or_else(|_| strtime::parse(format.replace("%z", "%:z"), raw));
-    let parsed = parsed.ok()?;
-    if let Some(time) = parsed.to_timestamp().ok().filter(|_| format.contains("%s")) {
+    let parsed_time =
+        strtime::parse(format, raw).or_else(|_| strtime::parse(format.replace("%z", "%:z"), raw));
+    let parsed_time = parsed_time.ok()?;
+    if let Some(time) = parsed_time.to_timestamp().ok().filter(|_| format.contains("%s")) {
         return convert_to_utc(Offset::UTC.to_datetime(time), None);
     }
-    let date = parsed.to_date().ok()?;
-    convert_to_utc(parsed.to_datetime().unwrap_or_else(|_| date.at(0, 0, 0, 0)), parsed.offset())
+    let date = parsed_time.to_date().ok()?;
+    convert_to_utc(parsed_time.to_datetime().unwrap_or_else(|_| date.at(0, 0, 0, 0)), parsed_time.offset())
 }
 
 fn convert_to_utc(time: DateTime, offset: Option<Offset>) -> Option<DateTime> {

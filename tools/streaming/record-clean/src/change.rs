@@ -1,4 +1,5 @@
-//! Extracts the `before` and `after` rows from the envelope of a change record, and writes them back.
+//! Extracts the `before` and `after` rows from the envelope of a change record (the Debezium or `row_change`
+//! object that holds them and `op`), and writes them back.
 
 use std::collections::HashSet;
 
@@ -13,25 +14,27 @@ use crate::step::Step;
 
 /// Debezium's placeholder for a long value that an update did not change. While the rules run, it also
 /// stands for the columns in `unchanged` of a `row_change`.
-pub(crate) const UNAVAILABLE: &str = "\"__debezium_unavailable_value\"";
+pub(crate) const UNAVAILABLE_VALUE: &str = "\"__debezium_unavailable_value\"";
 
-/// Whether a value is the [`UNAVAILABLE`] placeholder, as a string, in an array, or as Base64 bytes.
+/// Whether a value is Debezium's [`UNAVAILABLE_VALUE`] placeholder, as a string, in an array, or as Base64
+/// bytes.
 pub(crate) fn is_unavailable(json: &str) -> bool {
-    json.trim_start_matches('[').trim_end_matches(']') == UNAVAILABLE
+    json.trim_start_matches('[').trim_end_matches(']') == UNAVAILABLE_VALUE
         || json == "\"X19kZWJleml1bV91bmF2YWlsYWJsZV92YWx1ZQ==\""
 }
 
-/// Field names of the envelope that columns rarely have.
+/// Top-level field names of a Debezium or `row_change` envelope that table columns rarely have.
 const ENVELOPE_FIELDS: [&str; 6] = ["record", "op", "before", "after", "unchanged", "src"];
 
-/// The operation and format of a change record, and the location of its envelope.
+/// The operation and format of a change record, and the location of its Debezium or `row_change` envelope.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ChangeFormat {
     pub(crate) op: Op,
     /// True for a `row_change` of db-extract, false for Debezium's format.
     pub(crate) is_native: bool,
-    /// The field names that lead to the envelope; `None` for a tombstone, a message without a value.
-    path: Option<&'static [&'static str]>,
+    /// The field names that lead to the object with `op`, `before` and `after`; `None` for a tombstone, a
+    /// message without a value.
+    envelope_path: Option<&'static [&'static str]>,
 }
 
 impl ChangeFormat {
@@ -41,67 +44,73 @@ impl ChangeFormat {
             return None;
         }
         if record.is_message() && record.field("value") == Some("null") {
-            return Some(Self { op: Op::Delete, is_native: false, path: None });
+            return Some(Self { op: Op::Delete, is_native: false, envelope_path: None });
         }
         let json = record.json();
         let change = change::read(json.as_bytes())?;
-        Some(Self { op: change.op, is_native: change.is_native, path: Some(change.path) })
+        Some(Self { op: change.op, is_native: change.is_native, envelope_path: Some(change.path) })
     }
 
     pub(crate) fn is_tombstone(self) -> bool {
-        self.path.is_none()
+        self.envelope_path.is_none()
     }
 }
 
-/// A change record whose rows have been parsed out of the envelope.
+/// A change record whose `before` and `after` rows have been parsed out of its Debezium or `row_change`
+/// envelope.
 #[derive(Debug)]
 pub(crate) struct Change {
     pub(crate) format: ChangeFormat,
-    /// The nested objects from the record down to the envelope. Empty if the record itself is the envelope.
+    /// The nested objects from the record down to the one with `op`, `before` and `after`. Empty if the
+    /// record itself has these fields.
     layers: Vec<Row<'static>>,
     pub(crate) before: Option<Row<'static>>,
     pub(crate) after: Option<Row<'static>>,
     pub(crate) message_parts: Vec<MessagePart>,
     /// Set if `before` or `after` is present but is not an object. Debezium for `MongoDB` sends them as
     /// strings.
-    pub(crate) unreadable: Option<Violation>,
+    pub(crate) parse_error: Option<Violation>,
 }
 
 impl Change {
-    /// Parses the rows of a record. Returns `None` if an earlier rule has removed them from the envelope.
+    /// Parses the `before` and `after` rows of a change record. Returns `None` if an earlier rule has removed
+    /// them.
     pub(crate) fn unwrap_envelope(record: &Row, format: ChangeFormat) -> Option<Self> {
         let mut layers: Vec<Row> = Vec::new();
-        for name in format.path.unwrap_or_default() {
+        for name in format.envelope_path.unwrap_or_default() {
             let layer =
                 Row::parse(layers.last().unwrap_or(record).field(name)?.as_bytes()).ok()?.into_owned();
             layers.push(layer);
         }
         let envelope = layers.last().unwrap_or(record);
-        let images = ["before", "after"].map(|name| envelope.field(name));
-        if images == [None, None]
+        let row_images = ["before", "after"].map(|name| envelope.field(name));
+        if row_images == [None, None]
             && !format.is_tombstone()
             && !matches!(format.op, Op::Truncate | Op::Message)
         {
             return None;
         }
-        let mut unreadable = None;
-        let [before, mut after] = images.map(|json| {
+        let mut parse_error = None;
+        let [before, mut after] = row_images.map(|json| {
             let row = Row::parse(json.filter(|json| *json != "null")?.as_bytes()).map(Row::into_owned);
             if row.is_err() {
-                unreadable =
+                parse_error =
                     Some(Violation::in_row("before or after is not a JSON object with unique names"));
             }
             row.ok()
         });
         if let Some(after) = after.as_mut().filter(|_| format.is_native) {
-            let names =
+            let unchanged_columns =
                 envelope.field("unchanged").and_then(|json| serde_json::from_str::<Vec<String>>(json).ok());
-            names.iter().flatten().for_each(|name| after.set_field(name, UNAVAILABLE.to_owned()));
+            unchanged_columns
+                .iter()
+                .flatten()
+                .for_each(|name| after.set_field(name, UNAVAILABLE_VALUE.to_owned()));
         }
         let rows: Vec<_> = after.iter().chain(&before).collect();
         let message_parts =
             if record.is_message() { MessagePart::find_all(record, &rows) } else { Vec::new() };
-        Some(Self { format, layers, before, after, message_parts, unreadable })
+        Some(Self { format, layers, before, after, message_parts, parse_error })
     }
 
     /// Turns an update into the delete of its row.
@@ -112,10 +121,10 @@ impl Change {
         self.before.iter_mut().for_each(|row| row.fields.retain(|field| !is_unavailable(&field.json)));
     }
 
-    /// Writes the rows back into the record's envelope.
+    /// Writes the `before` and `after` rows, the message key and the headers back into the change record.
     pub(crate) fn write_back<'a>(mut self, record: &mut Row<'a>) {
         self.message_parts.drain(..).for_each(|part| part.write_back(record));
-        let Some(path) = self.format.path else { return };
+        let Some(path) = self.format.envelope_path else { return };
         let mut layers: Vec<Row<'a>> = std::mem::take(&mut self.layers);
         self.fill_envelope(layers.last_mut().unwrap_or(record));
         for name in path.iter().rev() {
@@ -139,17 +148,18 @@ impl Change {
             return;
         };
         if self.format.is_native {
-            let unchanged = after.fields.extract_if(.., |field| field.json == UNAVAILABLE);
-            let names: Vec<_> = unchanged.map(|field| quoted(&field.name)).collect();
-            if !names.is_empty() || envelope.field("unchanged").is_some() {
-                envelope.set_field("unchanged", format!("[{}]", names.join(",")));
+            let unchanged_fields = after.fields.extract_if(.., |field| field.json == UNAVAILABLE_VALUE);
+            let unchanged_names: Vec<_> = unchanged_fields.map(|field| quoted(&field.name)).collect();
+            if !unchanged_names.is_empty() || envelope.field("unchanged").is_some() {
+                envelope.set_field("unchanged", format!("[{}]", unchanged_names.join(",")));
             }
         }
         envelope.set_field("after", after.json());
     }
 }
 
-/// The column names seen in change records so far, which distinguish columns from fields of the envelope.
+/// The column names seen in change records so far, which distinguish columns from the change record's own
+/// fields, such as `op`.
 #[derive(Debug, Default)]
 pub(crate) struct KnownColumns {
     names: HashSet<String>,
@@ -169,7 +179,8 @@ impl KnownColumns {
         }
     }
 
-    /// Whether a rule names the envelope, as in `after.card` or `op`, and not columns.
+    /// Whether a rule names fields of the change record itself, as in `after.card` or `op`, and not table
+    /// columns.
     pub(crate) fn is_for_envelope(&self, step: &Step, record: &Row, change: &Change) -> bool {
         let in_envelope = |path: &FieldPath| self.is_in_envelope(path, &step.rule, record, change);
         match step.rule {
@@ -186,7 +197,7 @@ impl KnownColumns {
         }
         if record.field(name).is_none() {
             // Debezium's truncate has no rows, and few updates have `unchanged`.
-            let is_outermost = change.format.path.is_some_and(<[_]>::is_empty);
+            let is_outermost = change.format.envelope_path.is_some_and(<[_]>::is_empty);
             return is_outermost && matches!(name, "before" | "after" | "unchanged");
         }
         if !path.nested_names().is_empty() {

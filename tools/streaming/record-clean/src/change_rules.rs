@@ -5,14 +5,14 @@ use message::change::Op;
 use pipeline::clean::{FieldPath, Rule};
 
 use crate::Violation;
-use crate::change::{Change, UNAVAILABLE, is_unavailable};
+use crate::change::{Change, UNAVAILABLE_VALUE, is_unavailable};
 use crate::mask_guard::ColumnEvidence;
 use crate::row::Row;
 use crate::step::{Step, Verdict};
 
 /// Applies a rule to `after`, `before`, and the columns that are repeated in the message's key and headers.
 pub(crate) fn apply(step: &mut Step, change: &mut Change, now: DateTime) -> Result<Verdict, Violation> {
-    if let Some(error) = &change.unreadable {
+    if let Some(error) = &change.parse_error {
         return Err(error.clone());
     }
     let op = change.format.op;
@@ -51,17 +51,17 @@ fn has_unavailable_value(row: &Row, path: &FieldPath) -> bool {
 /// Applies a rule to `after`. A long value that the update did not change passes every check, and fields
 /// derived from it are marked as unchanged too.
 fn apply_to_after(step: &mut Step, row: &mut Row<'static>, now: DateTime) -> Result<Verdict, Violation> {
-    let unknown = row.fields.iter().filter(|field| is_unavailable(&field.json));
-    let unknown: Vec<String> = unknown.map(|field| field.name.to_string()).collect();
+    let unavailable_columns = row.fields.iter().filter(|field| is_unavailable(&field.json));
+    let unavailable_columns: Vec<String> = unavailable_columns.map(|field| field.name.to_string()).collect();
     let uses_unavailable_value = step.paths.iter().any(|path| has_unavailable_value(row, path));
-    if let Some(schema) = step.schema.as_ref().filter(|_| !unknown.is_empty()) {
-        return schema.validate(row.json().as_bytes(), &unknown).map(|()| Verdict::Passed);
+    if let Some(schema) = step.schema.as_ref().filter(|_| !unavailable_columns.is_empty()) {
+        return schema.validate(row.json().as_bytes(), &unavailable_columns).map(|()| Verdict::Passed);
     }
     if !uses_unavailable_value {
         step.inspect(row, ColumnEvidence::Complete)?;
         return step.apply(row, now);
     }
-    let needs_value = |path: &FieldPath| {
+    let missing_value_error = |path: &FieldPath| {
         Err(Violation::in_field(
             path,
             "the update does not repeat this long value; use REPLICA IDENTITY FULL",
@@ -79,33 +79,40 @@ fn apply_to_after(step: &mut Step, row: &mut Row<'static>, now: DateTime) -> Res
         Rule::Rename(names) | Rule::Copy(names) => {
             let is_copy = matches!(step.rule, Rule::Copy(_));
             for (left, right) in names {
-                let (old, new) = if is_copy { (right, left) } else { (left, right) };
-                if has_unavailable_value(row, old)
-                    && !(old.nested_names().is_empty() && new.nested_names().is_empty())
+                let (source_path, target_path) = if is_copy { (right, left) } else { (left, right) };
+                if has_unavailable_value(row, source_path)
+                    && !(source_path.nested_names().is_empty() && target_path.nested_names().is_empty())
                 {
-                    return needs_value(old);
+                    return missing_value_error(source_path);
                 }
             }
             return step.apply(row, now);
         }
         Rule::Format(templates) => {
-            let dependent = templates
+            let dependent_fields = templates
                 .iter()
                 .filter(|(_, text)| text.fields().any(|path| has_unavailable_value(row, path)));
-            let dependent: Vec<_> = dependent.map(|(new, _)| new.clone()).collect();
+            let dependent_fields: Vec<_> =
+                dependent_fields.map(|(target_path, _)| target_path.clone()).collect();
             if let Some(path) = step.paths.iter().find(|path| !has_unavailable_value(row, path)) {
                 // The formatted text would go stale if another column in its template has changed.
-                let is_mixed =
-                    |new| templates.get(new).is_some_and(|text| text.fields().any(|field| field == path));
-                if let Some(new) = dependent.iter().find(|new| is_mixed(*new)) {
-                    return needs_value(new);
+                let is_mixed = |target_path| {
+                    templates.get(target_path).is_some_and(|text| text.fields().any(|field| field == path))
+                };
+                if let Some(target_path) = dependent_fields.iter().find(|target_path| is_mixed(*target_path))
+                {
+                    return missing_value_error(target_path);
                 }
             }
-            if let Some(new) = dependent.iter().find(|new| !new.nested_names().is_empty()) {
-                return needs_value(new);
+            if let Some(target_path) =
+                dependent_fields.iter().find(|target_path| !target_path.nested_names().is_empty())
+            {
+                return missing_value_error(target_path);
             }
             step.apply(row, now)?;
-            dependent.iter().for_each(|new| row.set_field(new.top_level_name(), UNAVAILABLE.to_owned()));
+            dependent_fields.iter().for_each(|target_path| {
+                row.set_field(target_path.top_level_name(), UNAVAILABLE_VALUE.to_owned());
+            });
         }
         Rule::Jq(_) => {
             let Some(expression) = &step.expression else { return Ok(Verdict::Passed) };
@@ -114,10 +121,10 @@ fn apply_to_after(step: &mut Step, row: &mut Row<'static>, now: DateTime) -> Res
             if can_filter && expression.filter.apply(row.json().as_bytes()) == Ok(None) {
                 return Ok(Verdict::Filtered);
             }
-            let unknown: Vec<_> = unknown.iter().map(String::as_str).collect();
-            let (independent, dependent) = expression.apply_partial(row, &unknown)?;
-            *row = independent;
-            dependent.iter().for_each(|name| row.set_field(name, UNAVAILABLE.to_owned()));
+            let unavailable_columns: Vec<_> = unavailable_columns.iter().map(String::as_str).collect();
+            let (independent_row, dependent_fields) = expression.apply_partial(row, &unavailable_columns)?;
+            *row = independent_row;
+            dependent_fields.iter().for_each(|name| row.set_field(name, UNAVAILABLE_VALUE.to_owned()));
         }
         _ => {}
     }
@@ -148,11 +155,12 @@ pub(crate) fn apply_to_message_parts(
             apply_to_partial(step, row, now)?;
             continue;
         }
-        let old = row.clone();
+        let original_row = row.clone();
         apply_to_partial(step, row, now)?;
-        let moved = old.fields.iter().filter(|field| row.field(&field.name).is_none());
-        let moved: Vec<_> = moved.map(|field| &field.json).collect();
-        row.fields.retain(|field| old.field(&field.name).is_some() || moved.contains(&&field.json));
+        let moved_values = original_row.fields.iter().filter(|field| row.field(&field.name).is_none());
+        let moved_values: Vec<_> = moved_values.map(|field| &field.json).collect();
+        row.fields
+            .retain(|field| original_row.field(&field.name).is_some() || moved_values.contains(&&field.json));
     }
     Ok(())
 }
@@ -183,9 +191,10 @@ fn apply_to_partial(step: &mut Step, row: &mut Row<'static>, now: DateTime) -> R
         }
         Rule::Jq(_) => {
             let Some(expression) = &step.expression else { return Ok(()) };
-            let names = step.paths.iter().map(FieldPath::top_level_name);
-            let unknown: Vec<_> = names.filter(|name| row.field(name).is_none_or(is_unavailable)).collect();
-            *row = expression.apply_partial(row, &unknown)?.0;
+            let field_names = step.paths.iter().map(FieldPath::top_level_name);
+            let unavailable_columns: Vec<_> =
+                field_names.filter(|name| row.field(name).is_none_or(is_unavailable)).collect();
+            *row = expression.apply_partial(row, &unavailable_columns)?.0;
         }
         _ => {}
     }

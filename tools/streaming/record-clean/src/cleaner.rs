@@ -19,15 +19,15 @@ pub(crate) struct Cleaner {
     steps: Vec<Step>,
     /// For each step that hides `after.COLUMN`, a step that hides the same column in `before`, the key and
     /// the headers.
-    mirrors: Vec<Option<MirrorStep>>,
+    mirror_steps: Vec<Option<MirrorStep>>,
     now: DateTime,
-    pub(crate) hidden: HiddenFields,
-    columns: KnownColumns,
+    pub(crate) hidden_fields: HiddenFields,
+    known_columns: KnownColumns,
     /// True if the last record was a plain row. A tombstone is then treated as a plain row too.
     is_plain_stream: bool,
     /// The key of the last change message, before and after cleaning.
     last_key: Option<(String, String)>,
-    /// Whether a rule has named the envelope of a change.
+    /// Whether a rule has named a field of a change record itself, such as `op` or `after.card`.
     pub(crate) has_used_envelope: bool,
 }
 
@@ -53,26 +53,26 @@ impl Cleaner {
                 steps.push(Step::new(rule, hmac_key.clone())?);
             }
         }
-        let hidden = HiddenFields::trace(steps.iter());
-        let origins = |index: usize| {
-            let earlier = steps[..index].iter().filter(|step| !hides_fields(step));
-            HiddenFields::trace(earlier.chain(&steps[index..=index])).paths()
+        let hidden_fields = HiddenFields::trace(steps.iter());
+        let origins_of = |index: usize| {
+            let earlier_steps = steps[..index].iter().filter(|step| !hides_fields(step));
+            HiddenFields::trace(earlier_steps.chain(&steps[index..=index])).paths()
         };
-        let origins: Vec<_> = (0..steps.len()).map(origins).collect();
-        for (step, origins) in steps.iter_mut().zip(origins) {
-            step.is_sensitive = step.paths.iter().any(|path| hidden.contains(path))
-                || hidden.has_masks && matches!(step.rule, Rule::Jq(_));
+        let origin_paths: Vec<_> = (0..steps.len()).map(origins_of).collect();
+        for (step, origin_paths) in steps.iter_mut().zip(origin_paths) {
+            step.is_sensitive = step.paths.iter().any(|path| hidden_fields.contains(path))
+                || hidden_fields.has_masks && matches!(step.rule, Rule::Jq(_));
             if let (Rule::Mask(_) | Rule::Hash(_), [path]) = (&step.rule, &step.paths[..]) {
-                step.guard = Some(MaskGuard::new(path.clone(), hidden.paths(), origins));
+                step.guard = Some(MaskGuard::new(path.clone(), hidden_fields.paths(), origin_paths));
             }
         }
-        let mirrors = steps.iter().map(|step| mirror_step(step, &steps)).collect::<cli::Result<_>>()?;
+        let mirror_steps = steps.iter().map(|step| mirror_step(step, &steps)).collect::<cli::Result<_>>()?;
         Ok(Self {
             steps,
-            mirrors,
+            mirror_steps,
             now,
-            hidden,
-            columns: KnownColumns::default(),
+            hidden_fields,
+            known_columns: KnownColumns::default(),
             is_plain_stream: false,
             last_key: None,
             has_used_envelope: false,
@@ -81,7 +81,7 @@ impl Cleaner {
 
     /// Returns a cleaner that only removes the fields that this one masks, hashes or drops.
     pub(crate) fn redactor(&self) -> cli::Result<Self> {
-        Self::new(self.hidden.redaction_rules(), self.now, |_| {
+        Self::new(self.hidden_fields.redaction_rules(), self.now, |_| {
             Err(cli::Error::invalid("reading rules", "no key"))
         })
     }
@@ -99,16 +99,16 @@ impl Cleaner {
             let guards = self.steps.iter_mut().filter_map(|step| step.guard.as_mut());
             guards.for_each(|guard| guard.inspect_rejected(record, after));
         }
-        let paths = self.hidden.paths();
+        let hidden_paths = self.hidden_fields.paths();
         let is_reachable = |row: &Row| {
-            paths.iter().all(|path| {
-                MaskGuard::new(path.clone(), paths.clone(), Vec::new())
+            hidden_paths.iter().all(|path| {
+                MaskGuard::new(path.clone(), hidden_paths.clone(), Vec::new())
                     .inspect(row, ColumnEvidence::None)
                     .is_ok()
             })
         };
         let rows: Vec<_> = change.after.iter().chain(&change.before).collect();
-        change.unreadable.is_none() && !rows.is_empty() && rows.into_iter().all(is_reachable)
+        change.parse_error.is_none() && !rows.is_empty() && rows.into_iter().all(is_reachable)
     }
 
     /// Whether a `dedupe` rule had to evict keys before their time window ended.
@@ -138,14 +138,16 @@ impl Cleaner {
     }
 
     fn clean_change(&mut self, record: &mut Row, change: Change) -> Result<Verdict, Violation> {
-        self.columns.record_names(&change);
-        let key =
+        self.known_columns.record_names(&change);
+        let message_key =
             record.field("key").filter(|_| change.message_parts.iter().any(MessagePart::is_unnamed_key));
-        let Some(key) = key.map(str::to_owned) else { return self.apply_steps(record, Some(change)) };
+        let Some(message_key) = message_key.map(str::to_owned) else {
+            return self.apply_steps(record, Some(change));
+        };
         if !change.format.is_tombstone() {
             let verdict = self.apply_steps(record, Some(change))?;
             if verdict == Verdict::Passed {
-                self.last_key = record.field("key").map(|cleaned| (key, cleaned.to_owned()));
+                self.last_key = record.field("key").map(|cleaned| (message_key, cleaned.to_owned()));
             }
             return Ok(verdict);
         }
@@ -155,9 +157,9 @@ impl Cleaner {
             step.guard.is_some()
                 && step.paths.iter().all(|path| record.field(path.top_level_name()).is_none())
         });
-        let cleaned = match &self.last_key {
+        let cleaned_key = match &self.last_key {
             Some((old, new)) if old == new => None,
-            Some((old, new)) if *old == key => Some(new.clone()),
+            Some((old, new)) if *old == message_key => Some(new.clone()),
             _ if masks_a_column => {
                 return Err(Violation::in_row(
                     "the key of this tombstone names no columns, and may be a masked value",
@@ -166,18 +168,18 @@ impl Cleaner {
             _ => None,
         };
         let verdict = self.apply_steps(record, Some(change))?;
-        if let Some(cleaned) = cleaned.filter(|_| record.field("key") == Some(&key)) {
-            record.set_field("key", cleaned);
+        if let Some(cleaned_key) = cleaned_key.filter(|_| record.field("key") == Some(&message_key)) {
+            record.set_field("key", cleaned_key);
         }
         Ok(verdict)
     }
 
     fn apply_steps(&mut self, record: &mut Row, mut change: Option<Change>) -> Result<Verdict, Violation> {
         let now = self.now;
-        for (step, mirror) in self.steps.iter_mut().zip(&mut self.mirrors) {
+        for (step, mirror) in self.steps.iter_mut().zip(&mut self.mirror_steps) {
             let verdict = match &mut change {
                 None => step.inspect(record, ColumnEvidence::Complete).and_then(|()| step.apply(record, now)),
-                Some(unwrapped) if self.columns.is_for_envelope(step, record, unwrapped) => {
+                Some(unwrapped) if self.known_columns.is_for_envelope(step, record, unwrapped) => {
                     self.has_used_envelope = true;
                     apply_to_envelope(step, mirror.as_mut(), record, &mut change, now)
                 }
@@ -204,23 +206,24 @@ fn apply_to_envelope(
     change: &mut Option<Change>,
     now: DateTime,
 ) -> Result<Verdict, Violation> {
-    let Some(mut unwrapped) = change.take() else { return Ok(Verdict::Passed) };
+    let Some(mut unwrapped_change) = change.take() else { return Ok(Verdict::Passed) };
     if let Some(mirror) = mirror {
-        change_rules::apply_to_message_parts(&mut mirror.step, &mut unwrapped, now)?;
+        change_rules::apply_to_message_parts(&mut mirror.step, &mut unwrapped_change, now)?;
         if mirror.covers_before {
-            change_rules::apply_to_before(&mut mirror.step, &mut unwrapped, now)?;
+            change_rules::apply_to_before(&mut mirror.step, &mut unwrapped_change, now)?;
         }
     }
-    let format = unwrapped.format;
-    unwrapped.write_back(record);
+    let format = unwrapped_change.format;
+    unwrapped_change.write_back(record);
     step.inspect(
         record,
         if format.op == Op::Insert { ColumnEvidence::Complete } else { ColumnEvidence::None },
     )?;
     let verdict = step.apply(record, now)?;
-    let remaining = Some(format).filter(|format| !format.is_tombstone());
-    *change =
-        ChangeFormat::detect(record).or(remaining).and_then(|format| Change::unwrap_envelope(record, format));
+    let previous_format = Some(format).filter(|format| !format.is_tombstone());
+    *change = ChangeFormat::detect(record)
+        .or(previous_format)
+        .and_then(|format| Change::unwrap_envelope(record, format));
     Ok(verdict)
 }
 
@@ -236,9 +239,9 @@ fn column_in(image: &str, path: &FieldPath) -> Option<FieldPath> {
 
 fn mirror_step(step: &Step, steps: &[Step]) -> cli::Result<Option<MirrorStep>> {
     let Some(column) = step.paths.first().and_then(|path| column_in("after", path)) else { return Ok(None) };
-    let mut hiding = steps.iter().filter(|step| hides_fields(step));
-    let covers_before =
-        !hiding.any(|step| step.paths.iter().any(|path| column_in("before", path).as_ref() == Some(&column)));
+    let mut hiding_steps = steps.iter().filter(|step| hides_fields(step));
+    let covers_before = !hiding_steps
+        .any(|step| step.paths.iter().any(|path| column_in("before", path).as_ref() == Some(&column)));
     let rule = match &step.rule {
         Rule::Mask(ends) => Rule::Mask(ends.values().map(|end| (column.clone(), *end)).collect()),
         Rule::Hash(hash) => Rule::Hash(Hash { fields: vec![column], key: hash.key.clone() }),

@@ -16,9 +16,9 @@ use crate::step;
 pub(crate) struct DedupeState {
     /// The maximum number of keys that are remembered.
     max_keys: usize,
-    keys: KeyWindow,
+    key_window: KeyWindow,
     /// The key and time of the current row, until the row is written or dropped.
-    pending: Option<(String, Option<DateTime>)>,
+    pending_key: Option<(String, Option<DateTime>)>,
     /// Whether a key had to be evicted before its time window ended.
     pub(crate) has_overflowed: bool,
 }
@@ -34,34 +34,34 @@ enum KeyWindow {
 impl DedupeState {
     /// Creates the empty state for a rule.
     pub(crate) fn new(rule: &Dedupe) -> Self {
-        let keys = match rule.within {
+        let key_window = match rule.within {
             None => KeyWindow::Last(HashSet::new(), VecDeque::new()),
             Some(span) => {
                 let span = SignedDuration::from_millis(span.ms.cast_signed());
                 KeyWindow::Within(span, HashMap::new(), BTreeSet::new())
             }
         };
-        Self { max_keys: rule.last as usize, keys, pending: None, has_overflowed: false }
+        Self { max_keys: rule.last as usize, key_window, pending_key: None, has_overflowed: false }
     }
 
     /// Returns whether a key is new. A new key stays pending until `commit_pending` or `discard_pending`.
     pub(crate) fn check_key(&mut self, key: String, time: Option<DateTime>) -> bool {
-        let is_new = match (&self.keys, time) {
+        let is_new = match (&self.key_window, time) {
             (KeyWindow::Last(keys, _), _) => !keys.contains(key.as_str()),
             (KeyWindow::Within(span, keys, _), Some(time)) => {
                 keys.get(key.as_str()).is_none_or(|seen_at| time.duration_since(*seen_at).abs() > *span)
             }
             (KeyWindow::Within(..), None) => true,
         };
-        self.pending = is_new.then_some((key, time));
+        self.pending_key = is_new.then_some((key, time));
         is_new
     }
 
     /// Remembers the pending key, because its row was written.
     pub(crate) fn commit_pending(&mut self) {
-        let Some((key, time)) = self.pending.take() else { return };
+        let Some((key, time)) = self.pending_key.take() else { return };
         let key: Rc<str> = key.into();
-        match (&mut self.keys, time) {
+        match (&mut self.key_window, time) {
             (KeyWindow::Last(keys, order), _) => {
                 if order.len() == self.max_keys
                     && let Some(oldest) = order.pop_front()
@@ -81,13 +81,13 @@ impl DedupeState {
                 }
                 keys.insert(Rc::clone(&key), time);
                 order.insert((time, key));
-                let newest = order.last().map_or(time, |(newest, _)| *newest);
+                let newest_time = order.last().map_or(time, |(newest_time, _)| *newest_time);
                 while let Some((oldest, key)) = order.first() {
                     let is_full = order.len() > self.max_keys;
-                    if !is_full && newest.duration_since(*oldest) <= *span {
+                    if !is_full && newest_time.duration_since(*oldest) <= *span {
                         break;
                     }
-                    self.has_overflowed |= is_full && newest.duration_since(*oldest) <= *span;
+                    self.has_overflowed |= is_full && newest_time.duration_since(*oldest) <= *span;
                     keys.remove(key);
                     order.pop_first();
                 }
@@ -99,8 +99,9 @@ impl DedupeState {
     /// Forgets the key that an update, delete or truncate frees, so that its next insert passes. Forgets all
     /// keys if the change does not identify that key.
     pub(crate) fn invalidate(&mut self, paths: &[FieldPath], change: &Change) {
-        let key = |row: &Option<Row>| row.as_ref().and_then(|row| step::dedupe_key(row, paths).ok()?);
-        match (key(&change.before), key(&change.after), &mut self.keys) {
+        let dedupe_key_of =
+            |row: &Option<Row>| row.as_ref().and_then(|row| step::dedupe_key(row, paths).ok()?);
+        match (dedupe_key_of(&change.before), dedupe_key_of(&change.after), &mut self.key_window) {
             (Some(before), Some(after), _) if before == after => {}
             (Some(before), _, KeyWindow::Last(keys, _)) => drop(keys.remove(before.as_str())),
             (Some(before), _, KeyWindow::Within(_, keys, order)) => {
@@ -117,7 +118,7 @@ impl DedupeState {
 
     /// Drops the pending key, because its row was filtered or rejected.
     pub(crate) fn discard_pending(&mut self) {
-        self.pending = None;
+        self.pending_key = None;
     }
 }
 
@@ -161,7 +162,7 @@ mod tests {
             let time = format!("2026-01-01T00:00:0{n}").parse().unwrap();
             assert!(state.check_key(n.to_string(), Some(time)));
             state.commit_pending();
-            let KeyWindow::Within(_, keys, order) = &state.keys else { panic!() };
+            let KeyWindow::Within(_, keys, order) = &state.key_window else { panic!() };
             assert_eq!((keys.len(), order.len()), (order.len(), keys.len()));
             assert!(keys.len() <= 2);
             assert_eq!(state.has_overflowed, n > 1);

@@ -15,7 +15,7 @@ const PROBE_VALUES: [&str; 5] = ["null", "\"1\"", "\"22\"", "1", "22"];
 pub(crate) struct JqExpression {
     pub(crate) filter: jq::Filter,
     /// The filter without its `select` stages, and with assignments that remove their field if they fail.
-    unfiltered: jq::Filter,
+    non_filtering: jq::Filter,
     /// The fields that the expression appears to read, found by scanning its text.
     pub(crate) paths: Vec<FieldPath>,
     /// The fields that the `select` stages read.
@@ -26,11 +26,12 @@ impl JqExpression {
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
         let filter = jq::Filter::parse(text)?;
         let stages = split_stages(text);
-        let rewritten: Vec<_> = stages.iter().copied().map(without_filtering).collect();
-        let unfiltered = jq::Filter::parse(&rewritten.join(" | ")).or_else(|_| jq::Filter::parse(text))?;
+        let rewritten_stages: Vec<_> = stages.iter().copied().map(without_filtering).collect();
+        let non_filtering =
+            jq::Filter::parse(&rewritten_stages.join(" | ")).or_else(|_| jq::Filter::parse(text))?;
         let select_paths =
             stages.into_iter().filter(|stage| is_select(stage)).flat_map(find_read_paths).collect();
-        Ok(Self { filter, unfiltered, paths: find_read_paths(text), select_paths })
+        Ok(Self { filter, non_filtering, paths: find_read_paths(text), select_paths })
     }
 
     /// Transforms a row in which the `unknown` columns have no value. Returns the result fields that do not
@@ -40,30 +41,31 @@ impl JqExpression {
         row: &Row,
         unknown: &[&str],
     ) -> Result<(Row<'static>, Vec<String>), Violation> {
-        let (mut results, mut text) = (Vec::new(), Vec::new());
+        let (mut probe_results, mut row_json) = (Vec::new(), Vec::new());
         for probe in if unknown.is_empty() { &PROBE_VALUES[..1] } else { &PROBE_VALUES[..] } {
-            let mut filled = row.clone();
-            unknown.iter().for_each(|name| filled.set_field(name, (*probe).to_owned()));
-            text.clear();
-            filled.write(&mut text);
-            if let Ok(Some(result)) = self.unfiltered.apply(&text) {
-                results.push(Row::parse(&result)?.into_owned());
+            let mut probe_row = row.clone();
+            unknown.iter().for_each(|name| probe_row.set_field(name, (*probe).to_owned()));
+            row_json.clear();
+            probe_row.write(&mut row_json);
+            if let Ok(Some(result)) = self.non_filtering.apply(&row_json) {
+                probe_results.push(Row::parse(&result)?.into_owned());
             }
         }
-        let Some(mut independent) = results.first().cloned() else {
+        let Some(mut independent_row) = probe_results.first().cloned() else {
             return Err(Violation::in_row(
                 "no result for the row or key of this change, which may lack columns",
             ));
         };
-        let mut dependent = Vec::new();
-        for field in results.iter().flat_map(|result| &result.fields) {
-            let is_constant = results.iter().all(|result| result.field(&field.name) == Some(&*field.json));
-            if !is_constant && !dependent.iter().any(|name| *name == field.name) {
-                dependent.push(field.name.to_string());
+        let mut dependent_fields = Vec::new();
+        for field in probe_results.iter().flat_map(|result| &result.fields) {
+            let is_constant =
+                probe_results.iter().all(|result| result.field(&field.name) == Some(&*field.json));
+            if !is_constant && !dependent_fields.iter().any(|name| *name == field.name) {
+                dependent_fields.push(field.name.to_string());
             }
         }
-        dependent.iter().for_each(|name| independent.remove(name));
-        Ok((independent, dependent))
+        dependent_fields.iter().for_each(|name| independent_row.remove(name));
+        Ok((independent_row, dependent_fields))
     }
 }
 
@@ -73,7 +75,7 @@ fn is_identifier_char(c: char) -> bool {
 
 /// Returns the characters outside of strings, brackets and `if … end`, with their positions.
 fn top_level_chars(text: &str) -> Vec<(usize, char)> {
-    let (mut found, mut open_delimiters) = (Vec::new(), Vec::new());
+    let (mut positions, mut open_delimiters) = (Vec::new(), Vec::new());
     let mut chars = text.char_indices();
     while let Some((index, c)) = chars.next() {
         if open_delimiters.last() == Some(&'"') {
@@ -93,21 +95,22 @@ fn top_level_chars(text: &str) -> Vec<(usize, char)> {
         } else if matches!(c, ')' | ']' | '}') || open_delimiters.last() == Some(&'i') && is_keyword("end") {
             open_delimiters.pop();
         } else if open_delimiters.is_empty() {
-            found.push((index, c));
+            positions.push((index, c));
         }
     }
-    found
+    positions
 }
 
 /// Splits an expression at its outermost pipes.
 fn split_stages(text: &str) -> Vec<&str> {
-    let outside = top_level_chars(text);
+    let outer_chars = top_level_chars(text);
     // A pipe inside a definition or a comment does not end a stage, so such expressions are not split.
-    if outside.iter().any(|(_, c)| matches!(c, ';' | '#')) {
+    if outer_chars.iter().any(|(_, c)| matches!(c, ';' | '#')) {
         return vec![text];
     }
     let (mut stages, mut start) = (Vec::new(), 0);
-    for (index, _) in outside.into_iter().filter(|(index, c)| *c == '|' && !text[*index..].starts_with("|="))
+    for (index, _) in
+        outer_chars.into_iter().filter(|(index, c)| *c == '|' && !text[*index..].starts_with("|="))
     {
         stages.push(text[start..index].trim());
         start = index + 1;
@@ -132,8 +135,8 @@ fn without_filtering(stage: &str) -> String {
         return ".".to_owned();
     }
     let end = stage.find(|c| !is_identifier_char(c) && c != '.').unwrap_or(stage.len());
-    let (target, rest) = stage.split_at(end);
-    let operator = rest.trim_start().trim_start_matches(['|', '+', '-', '*', '/', '%']);
+    let (target, after_target) = stage.split_at(end);
+    let operator = after_target.trim_start().trim_start_matches(['|', '+', '-', '*', '/', '%']);
     if target.len() > 1 && target.starts_with('.') && operator.starts_with('=') && !operator.starts_with("==")
     {
         return format!("(. as $__row | try ({stage}) catch ($__row | del({target})))");
@@ -143,26 +146,30 @@ fn without_filtering(stage: &str) -> String {
 
 /// Finds the fields that an expression reads: `.a.b`, `."a"`, `.["a"]`, `has("a")` and `{a}`.
 fn find_read_paths(text: &str) -> Vec<FieldPath> {
-    let mut found = Vec::new();
+    let mut read_paths = Vec::new();
     for (index, _) in text.match_indices(is_identifier_char) {
-        let (before, rest) = text.split_at(index);
-        if before.ends_with(is_identifier_char) || rest.starts_with(|c: char| c.is_ascii_digit()) {
+        let (preceding_text, remaining_text) = text.split_at(index);
+        if preceding_text.ends_with(is_identifier_char)
+            || remaining_text.starts_with(|c: char| c.is_ascii_digit())
+        {
             continue;
         }
-        let end = rest.find(|c| !is_identifier_char(c) && c != '.').unwrap_or(rest.len());
-        let (path, after) = (rest[..end].trim_end_matches('.'), rest[end..].trim_start());
-        let dot = [".", ".\"", ".[\""].iter().find_map(|opening| before.strip_suffix(opening));
-        let is_assigned = !path.contains('.') && after.starts_with('=') && !after.starts_with("==");
-        let is_read = dot
+        let end = remaining_text.find(|c| !is_identifier_char(c) && c != '.').unwrap_or(remaining_text.len());
+        let (path, following_text) =
+            (remaining_text[..end].trim_end_matches('.'), remaining_text[end..].trim_start());
+        let before_dot = [".", ".\"", ".[\""].iter().find_map(|opening| preceding_text.strip_suffix(opening));
+        let is_assigned =
+            !path.contains('.') && following_text.starts_with('=') && !following_text.starts_with("==");
+        let is_read = before_dot
             .is_some_and(|start| !start.ends_with(|c| is_identifier_char(c) || matches!(c, ']' | ')' | '?')))
-            || before.ends_with("has(\"")
-            || before.trim_end().ends_with(['{', ',']) && after.starts_with([',', '}']);
+            || preceding_text.ends_with("has(\"")
+            || preceding_text.trim_end().ends_with(['{', ',']) && following_text.starts_with([',', '}']);
         let is_entry = matches!(path, "key" | "value") && text.contains("_entries");
         if is_read && !is_assigned && !is_entry {
-            found.extend(path.parse::<FieldPath>());
+            read_paths.extend(path.parse::<FieldPath>());
         }
     }
-    found
+    read_paths
 }
 
 #[cfg(test)]
@@ -171,7 +178,7 @@ mod tests {
 
     use super::*;
 
-    fn partial(expression: &str, row: &str, unknown: &[&str]) -> (String, Vec<String>) {
+    fn apply_partial(expression: &str, row: &str, unknown: &[&str]) -> (String, Vec<String>) {
         let row = Row::parse(row.as_bytes()).unwrap();
         let (independent, dependent) =
             JqExpression::parse(expression).unwrap().apply_partial(&row, unknown).unwrap();
@@ -180,10 +187,11 @@ mod tests {
 
     #[test]
     fn finds_the_fields_that_an_expression_reads() {
-        let read = |text: &str| find_read_paths(text).iter().map(ToString::to_string).collect::<Vec<_>>();
-        assert_eq!(read(r#"select(.op != "after") | .after.id"#), ["op", "after.id"]);
-        assert_eq!(read(r#"{a, b: .["c"], d} | .e = 1.5 | has("f")"#), ["a", "c", "d", "f"]);
-        assert!(read("with_entries(select(.value))").is_empty());
+        let read_paths =
+            |text: &str| find_read_paths(text).iter().map(ToString::to_string).collect::<Vec<_>>();
+        assert_eq!(read_paths(r#"select(.op != "after") | .after.id"#), ["op", "after.id"]);
+        assert_eq!(read_paths(r#"{a, b: .["c"], d} | .e = 1.5 | has("f")"#), ["a", "c", "d", "f"]);
+        assert!(read_paths("with_entries(select(.value))").is_empty());
     }
 
     #[test]
@@ -197,14 +205,18 @@ mod tests {
 
     #[test]
     fn a_result_that_depends_on_an_unknown_column_is_unknown() {
-        let key = r#"{"id":7}"#;
-        assert_eq!(partial("select(.n > 5) | .total = .n * 2", key, &["n"]).0, key);
+        let key_row = r#"{"id":7}"#;
+        assert_eq!(apply_partial("select(.n > 5) | .total = .n * 2", key_row, &["n"]).0, key_row);
         assert_eq!(
-            partial("{key: .id, name: (.name | ascii_downcase), n: (.name | length)}", key, &["name"]),
+            apply_partial(
+                "{key: .id, name: (.name | ascii_downcase), n: (.name | length)}",
+                key_row,
+                &["name"]
+            ),
             (r#"{"key":7}"#.to_owned(), vec!["name".to_owned(), "n".to_owned()])
         );
         let without_card = r#"select(.live) | with_entries(select(.key != "card"))"#;
-        assert_eq!(partial(without_card, r#"{"id":7,"card":"1"}"#, &["live"]).0, key);
+        assert_eq!(apply_partial(without_card, r#"{"id":7,"card":"1"}"#, &["live"]).0, key_row);
     }
 
     proptest! {

@@ -20,26 +20,26 @@ pub(crate) struct HiddenFields {
 impl HiddenFields {
     /// Traces the hidden fields backwards through the rules that moved their values.
     pub(crate) fn trace<'a>(steps: impl DoubleEndedIterator<Item = &'a Step>) -> Self {
-        let mut hidden = Self::default();
+        let mut hidden_fields = Self::default();
         for step in steps.rev() {
             let sources: Vec<&FieldPath> = match &step.rule {
                 Rule::Mask(_) | Rule::Hash(_) | Rule::Drop(_) => step.paths.iter().collect(),
                 Rule::Rename(names) => {
-                    names.iter().filter(|(_, new)| hidden.contains(new)).map(|(old, _)| old).collect()
+                    names.iter().filter(|(_, new)| hidden_fields.contains(new)).map(|(old, _)| old).collect()
                 }
                 Rule::Copy(names) => {
-                    names.iter().filter(|(new, _)| hidden.contains(new)).map(|(_, old)| old).collect()
+                    names.iter().filter(|(new, _)| hidden_fields.contains(new)).map(|(_, old)| old).collect()
                 }
-                Rule::Format(templates) if templates.keys().any(|new| hidden.contains(new)) => {
+                Rule::Format(templates) if templates.keys().any(|new| hidden_fields.contains(new)) => {
                     step.paths.iter().collect()
                 }
-                Rule::Jq(_) if hidden.has_masks => step.paths.iter().collect(),
+                Rule::Jq(_) if hidden_fields.has_masks => step.paths.iter().collect(),
                 _ => Vec::new(),
             };
-            hidden.paths.extend(sources.into_iter().cloned());
-            hidden.has_masks |= matches!(step.rule, Rule::Mask(_) | Rule::Hash(_));
+            hidden_fields.paths.extend(sources.into_iter().cloned());
+            hidden_fields.has_masks |= matches!(step.rule, Rule::Mask(_) | Rule::Hash(_));
         }
-        hidden
+        hidden_fields
     }
 
     /// Whether a field is hidden, is nested in a hidden field, or contains one.
@@ -61,7 +61,7 @@ impl HiddenFields {
 pub(crate) fn redact_error(error: String, row: &Row, path: &FieldPath) -> String {
     let Ok(Some(json)) = row.get(path) else { return error };
     let unquoted = unquote(json).unwrap_or_default();
-    let quoted = [format!("`{}` ", abbreviate(&unquoted)), format!("{} ", abbreviate(json))];
-    let rest = quoted.iter().find_map(|value| error.strip_prefix(value));
-    rest.map(|rest| format!("the value {rest}")).unwrap_or(error)
+    let value_prefixes = [format!("`{}` ", abbreviate(&unquoted)), format!("{} ", abbreviate(json))];
+    let message_tail = value_prefixes.iter().find_map(|value| error.strip_prefix(value));
+    message_tail.map(|message_tail| format!("the value {message_tail}")).unwrap_or(error)
 }

@@ -16,8 +16,8 @@ const MIN_SUBSTRING_BYTES: usize = 4;
 #[derive(Debug)]
 pub(crate) struct MessagePart {
     /// The index of the header; `None` for the key.
-    header: Option<usize>,
-    text: String,
+    header_index: Option<usize>,
+    original_text: String,
     content: PartContent,
 }
 
@@ -41,17 +41,18 @@ impl MessagePart {
     /// Returns the key and the headers of a message, each with the columns of `rows` that it repeats.
     pub(crate) fn find_all(message: &Row, rows: &[&Row]) -> Vec<Self> {
         let key = message.field("key").filter(|json| json_kind(json) == JsonKind::Text).and_then(unquote);
-        let mut found: Vec<_> = key.map(|key| Self::new(None, &key, true, rows)).into_iter().collect();
+        let mut message_parts: Vec<_> =
+            key.map(|key| Self::new(None, &key, true, rows)).into_iter().collect();
         for (index, header) in headers(message).iter().enumerate() {
             if let Some(value) = header[1].as_str() {
                 let is_key = header[0].as_str().is_some_and(|name| KEY_HEADERS.contains(&name));
-                found.push(Self::new(Some(index), value, is_key, rows));
+                message_parts.push(Self::new(Some(index), value, is_key, rows));
             }
         }
-        found
+        message_parts
     }
 
-    fn new(header: Option<usize>, text: &str, is_key: bool, rows: &[&Row]) -> Self {
+    fn new(header_index: Option<usize>, text: &str, is_key: bool, rows: &[&Row]) -> Self {
         let content = if let Some(object) = Row::parse(text.as_bytes()).ok().filter(|_| is_key) {
             let is_wrapper = object.fields.iter().all(|field| matches!(&*field.name, "schema" | "payload"));
             let payload = object.field("payload").filter(|_| is_wrapper);
@@ -62,15 +63,17 @@ impl MessagePart {
             PartContent::Object { wrapper, original: columns.json(), columns }
         } else {
             let occurrence = |(names, value): (Vec<String>, String)| {
-                let unquoted = self::unquote(&value)?.into_owned();
+                let value_text = self::unquote(&value)?.into_owned();
                 let row = nested_json::nest(&names, &value);
                 let column =
-                    contains_value(text, &unquoted).then(|| Row::parse(row.as_bytes()).ok())??.into_owned();
-                Some(Occurrence { value: unquoted, column })
+                    contains_value(text, &value_text).then(|| Row::parse(row.as_bytes()).ok())??.into_owned();
+                Some(Occurrence { value: value_text, column })
             };
-            PartContent::Values(rows.iter().flat_map(|row| leaves(row)).filter_map(occurrence).collect())
+            PartContent::Values(
+                rows.iter().flat_map(|row| scalar_leaves(row)).filter_map(occurrence).collect(),
+            )
         };
-        Self { header, text: text.to_owned(), content }
+        Self { header_index, original_text: text.to_owned(), content }
     }
 
     /// Returns the rows that the rules have to clean.
@@ -85,12 +88,12 @@ impl MessagePart {
 
     /// Whether this is a key whose columns are identified only by their values.
     pub(crate) fn is_unnamed_key(&self) -> bool {
-        self.header.is_none() && matches!(self.content, PartContent::Values(_))
+        self.header_index.is_none() && matches!(self.content, PartContent::Values(_))
     }
 
     /// Writes the cleaned columns into the message.
     pub(crate) fn write_back(self, message: &mut Row) {
-        let cleaned = match self.content {
+        let cleaned_text = match self.content {
             PartContent::Object { columns, original, .. } if columns.json() == original => return,
             PartContent::Object { columns, .. } if columns.fields.is_empty() => None,
             PartContent::Object { wrapper: None, columns, .. } => Some(columns.json()),
@@ -98,17 +101,18 @@ impl MessagePart {
                 wrapper.set_field("payload", columns.json());
                 Some(wrapper.json())
             }
-            PartContent::Values(occurrences) => replace_all(&self.text, &occurrences),
+            PartContent::Values(occurrences) => replace_all(&self.original_text, &occurrences),
         };
-        if cleaned.as_ref() == Some(&self.text) {
+        if cleaned_text.as_ref() == Some(&self.original_text) {
             return;
         }
-        let Some(index) = self.header else {
-            return message.set_field("key", cleaned.map_or_else(|| "null".to_owned(), |key| quoted(&key)));
+        let Some(index) = self.header_index else {
+            return message
+                .set_field("key", cleaned_text.map_or_else(|| "null".to_owned(), |key| quoted(&key)));
         };
         let mut headers = headers(message);
         if let Some(value) = headers.get_mut(index).and_then(|header| header.get_mut(1)) {
-            *value = cleaned.into();
+            *value = cleaned_text.into();
         }
         message.set_field("headers", Value::from(headers).to_string());
     }
@@ -119,25 +123,25 @@ fn headers(message: &Row) -> Vec<Value> {
 }
 
 /// Returns the strings and numbers of a row at any depth, as JSON, each with its path.
-fn leaves(row: &Row) -> Vec<(Vec<String>, String)> {
+fn scalar_leaves(row: &Row) -> Vec<(Vec<String>, String)> {
     const MAX_DEPTH: usize = 16;
-    fn collect(fields: &[Field], parents: &[String], found: &mut Vec<(Vec<String>, String)>) {
+    fn collect_leaves(fields: &[Field], parents: &[String], leaves: &mut Vec<(Vec<String>, String)>) {
         for field in fields {
             let names = [parents, &[field.name.to_string()]].concat();
             match json_kind(&field.json) {
-                JsonKind::Text | JsonKind::Number => found.push((names, field.json.to_string())),
+                JsonKind::Text | JsonKind::Number => leaves.push((names, field.json.to_string())),
                 JsonKind::Nested if names.len() < MAX_DEPTH => {
                     if let Ok(inner) = Row::parse(field.json.as_bytes()) {
-                        collect(&inner.fields, &names, found);
+                        collect_leaves(&inner.fields, &names, leaves);
                     }
                 }
                 _ => {}
             }
         }
     }
-    let mut found = Vec::new();
-    collect(&row.fields, &[], &mut found);
-    found
+    let mut leaves = Vec::new();
+    collect_leaves(&row.fields, &[], &mut leaves);
+    leaves
 }
 
 /// Splits a composite key, which kafka-relay writes as a JSON array.
@@ -157,28 +161,29 @@ fn contains_value(haystack: &str, value: &str) -> bool {
 /// Replaces each value that the rules changed in all of its columns. Returns `None` if the entire text was a
 /// dropped value.
 fn replace_all(original: &str, occurrences: &[Occurrence]) -> Option<String> {
-    let mut replaced = original.to_owned();
+    let mut replaced_text = original.to_owned();
     // Longer values go first, because a shorter value may be a substring of a longer one.
     let mut values: Vec<_> = occurrences.iter().map(|occurrence| occurrence.value.as_str()).collect();
     values.sort_by_key(|value| (std::cmp::Reverse(value.len()), *value));
     values.dedup();
     for value in values {
         let columns = occurrences.iter().filter(|occurrence| occurrence.value == value);
-        let cleaned: Vec<_> = columns.flat_map(|occurrence| leaves(&occurrence.column)).collect();
-        if cleaned.iter().any(|(_, json)| unquote(json).as_deref() == Some(value)) {
+        let cleaned_leaves: Vec<_> =
+            columns.flat_map(|occurrence| scalar_leaves(&occurrence.column)).collect();
+        if cleaned_leaves.iter().any(|(_, json)| unquote(json).as_deref() == Some(value)) {
             continue;
         }
-        let json = cleaned.first().map(|(_, json)| json.as_str());
-        replaced = if let Some(items) = composite_key_items(&replaced) {
+        let json = cleaned_leaves.first().map(|(_, json)| json.as_str());
+        replaced_text = if let Some(items) = composite_key_items(&replaced_text) {
             let is_value = |item: &str| unquote(item).as_deref() == Some(value);
             let items =
                 items.into_iter().map(|item| if is_value(item) { json.unwrap_or("null") } else { item });
             format!("[{}]", items.collect::<Vec<_>>().join(","))
-        } else if replaced == value {
+        } else if replaced_text == value {
             unquote(json?)?.into_owned()
         } else {
-            replaced.replace(value, &json.and_then(unquote).unwrap_or_default())
+            replaced_text.replace(value, &json.and_then(unquote).unwrap_or_default())
         };
     }
-    Some(replaced)
+    Some(replaced_text)
 }

@@ -189,10 +189,10 @@ impl FromStr for RejectLimit {
 impl RejectLimit {
     fn allows(self, counts: &Counts) -> bool {
         match self {
-            Self::Rows(max) => counts.rejected <= max,
+            Self::Rows(max) => counts.rejected_rows <= max,
             // The counts convert to `f64` exactly up to 2^53 rows.
             #[expect(clippy::cast_precision_loss, reason = "2^53 rows are enough")]
-            Self::Percent(max) => counts.rejected as f64 * 100.0 <= max * counts.rows as f64,
+            Self::Percent(max) => counts.rejected_rows as f64 * 100.0 <= max * counts.rows_read as f64,
         }
     }
 }
@@ -216,24 +216,27 @@ fn clean_input(args: &Args, rules: Vec<Rule>, out: &mut Out) -> cli::Result {
     let cleaner = Cleaner::new(rules, now, |hash| load_hash_key(args, hash))?;
     let rejects = args.reject.as_deref().map(cli::RejectWriter::create).transpose()?;
     let mut runner = Runner::new(&args.rows, cleaner, expected_fields, rejects, out)?;
-    let result = runner.clean_all(&args.rows);
+    let clean_result = runner.clean_all(&args.rows);
     let counts = runner.counts;
     if runner.cleaner.has_dedupe_overflowed() {
         cli::warn("dedupe: more keys than `last` allows within the time: the oldest were dropped");
     }
-    if counts.out == counts.rows {
+    if counts.rows_written == counts.rows_read {
         cli::verbose(counts.to_string());
     } else {
         cli::info(counts.to_string());
     }
     write_metrics(&args.metrics, &counts)?;
-    result?;
+    clean_result?;
     let Some(limit) = args.max_reject.filter(|limit| !limit.allows(&counts)) else { return Ok(Answer::Yes) };
     let max = match limit {
         RejectLimit::Rows(max) => max.to_string(),
         RejectLimit::Percent(max) => format!("{max}%"),
     };
-    cli::warn(format!("{} of {} rows were rejected, more than {max}", counts.rejected, counts.rows));
+    cli::warn(format!(
+        "{} of {} rows were rejected, more than {max}",
+        counts.rejected_rows, counts.rows_read
+    ));
     Ok(Answer::No)
 }
 
@@ -243,19 +246,20 @@ fn load_rules(args: &Args) -> cli::Result<Vec<Rule>> {
     let mut schema = None;
     if let (Some(document), Some(step)) = (&args.pipeline, &args.step) {
         let pipeline = document.parse_document(pipeline::parse)?;
-        let names: Vec<_> = pipeline.sources.iter().map(|source| source.name.clone()).collect();
+        let source_names: Vec<_> = pipeline.sources.iter().map(|source| source.name.clone()).collect();
         let source = pipeline.sources.into_iter().find(|source| source.name == *step);
         let source = source.ok_or_else(|| {
             Error::invalid(format!("reading {document}"), format!("no source named {step}"))
-                .hint(format!("there are: {}", names.join(", ")))
+                .hint(format!("there are: {}", source_names.join(", ")))
         })?;
         rules = source.clean;
         schema = pipeline.topics.get(&source.to).and_then(|topic| topic.schema.clone());
     }
-    for text in &args.rules {
-        let parsed = pipeline::clean::parse(text);
+    for rule_text in &args.rules {
+        let parsed_rules = pipeline::clean::parse(rule_text);
         rules.extend(
-            parsed.map_err(|problems| Error::invalid_all(format!("reading --rule '{text}'"), problems))?,
+            parsed_rules
+                .map_err(|problems| Error::invalid_all(format!("reading --rule '{rule_text}'"), problems))?,
         );
     }
     rules.extend(schema.into_iter().chain(args.json_schema.clone()).map(Rule::Schema));
@@ -267,37 +271,37 @@ const MIN_KEY_BYTES: usize = 16;
 
 /// Reads the HMAC key of a `hash` rule.
 fn load_hash_key(args: &Args, hash: &Hash) -> cli::Result<hmac::Key> {
-    let file = args.key_file.as_ref().map(|path| SecretRef::File(path.display().to_string()));
-    let Some(secret) = hash.key.clone().or(file) else {
+    let key_file = args.key_file.as_ref().map(|path| SecretRef::File(path.display().to_string()));
+    let Some(secret) = hash.key.clone().or(key_file) else {
         return Err(Error::invalid("reading rules", "hashing needs a key").hint("--key-file FILE"));
     };
     let context = format!("reading the key {secret}");
-    let mut bytes = match &secret {
+    let mut key_bytes = match &secret {
         SecretRef::File(path) => files::read(path.as_ref(), 1 << 20).context(&context)?,
         SecretRef::Env(name) => std::env::var(name).invalid(&context)?.into_bytes(),
     };
-    while bytes.last().is_some_and(|byte| matches!(byte, b'\n' | b'\r')) {
-        bytes.pop();
+    while key_bytes.last().is_some_and(|byte| matches!(byte, b'\n' | b'\r')) {
+        key_bytes.pop();
     }
-    if bytes.len() < MIN_KEY_BYTES {
+    if key_bytes.len() < MIN_KEY_BYTES {
         return Err(Error::invalid(context, format!("shorter than {MIN_KEY_BYTES} bytes"))
             .hint("create one with openssl rand -base64 32"));
     }
-    Ok(hmac::Key::new(hmac::HMAC_SHA256, &bytes))
+    Ok(hmac::Key::new(hmac::HMAC_SHA256, &key_bytes))
 }
 
 fn write_metrics(metrics: &MetricsArgs, counts: &Counts) -> cli::Result<()> {
     #[expect(clippy::cast_precision_loss, reason = "2^53 rows are enough")]
-    let number = |count: u64| count as f64;
+    let to_f64 = |count: u64| count as f64;
     metrics.write(&[
-        ("record_clean_in_total", "Rows read.", number(counts.rows)),
-        ("record_clean_out_total", "Rows printed.", number(counts.out)),
+        ("record_clean_in_total", "Rows read.", to_f64(counts.rows_read)),
+        ("record_clean_out_total", "Rows printed.", to_f64(counts.rows_written)),
         (
             "record_clean_filtered_total",
             "Rows taken out by discard, purge, dedupe, jq.",
-            number(counts.filtered),
+            to_f64(counts.filtered_rows),
         ),
-        ("record_clean_rejected_total", "Rows that broke a rule.", number(counts.rejected)),
+        ("record_clean_rejected_total", "Rows that broke a rule.", to_f64(counts.rejected_rows)),
     ])
 }
 
@@ -307,7 +311,7 @@ mod tests {
 
     #[test]
     fn parses_a_reject_limit_as_count_or_percentage() {
-        let counts = Counts { rows: 200, out: 198, filtered: 0, rejected: 2 };
+        let counts = Counts { rows_read: 200, rows_written: 198, filtered_rows: 0, rejected_rows: 2 };
         for (limit, is_allowed) in [("2", true), ("1", false), ("1%", true), ("0.99%", false), ("100%", true)]
         {
             assert_eq!(limit.parse::<RejectLimit>().unwrap().allows(&counts), is_allowed, "{limit}");

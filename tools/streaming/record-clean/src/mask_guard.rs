@@ -22,7 +22,7 @@ pub(crate) enum ColumnEvidence {
 pub(crate) struct MaskGuard {
     path: FieldPath,
     /// The fields that any rule hides.
-    hidden: Vec<FieldPath>,
+    hidden_paths: Vec<FieldPath>,
     /// The field itself, and the fields from which earlier rules derive it.
     origins: Vec<FieldPath>,
     has_matched: bool,
@@ -33,10 +33,10 @@ pub(crate) struct MaskGuard {
 }
 
 impl MaskGuard {
-    pub(crate) fn new(path: FieldPath, hidden: Vec<FieldPath>, origins: Vec<FieldPath>) -> Self {
+    pub(crate) fn new(path: FieldPath, hidden_paths: Vec<FieldPath>, origins: Vec<FieldPath>) -> Self {
         Self {
             path,
-            hidden,
+            hidden_paths,
             origins,
             has_matched: false,
             is_missing_in_row: false,
@@ -74,14 +74,14 @@ impl MaskGuard {
     /// Whether the field at `names` is absent. Returns `false` if its parent is null, since there is nothing
     /// to hide.
     fn is_absent(&mut self, row: &Row, names: &[&str]) -> Result<bool, String> {
-        let Some((name, below)) = names.split_first() else { return Ok(false) };
+        let Some((name, subpath)) = names.split_first() else { return Ok(false) };
         let Some(json) = row.field(name) else {
             if row.is_message() {
                 self.suggested_name = Some(format!("value.{}", self.path));
                 return Err("the value of this message is not a change record".to_owned());
             }
             let is_hidden =
-                |other: &str| self.hidden.iter().any(|path| path.names().any(|name| name == other));
+                |other: &str| self.hidden_paths.iter().any(|path| path.names().any(|name| name == other));
             let is_variant = |field: &&Field| {
                 normalize_name(&field.name).eq(normalize_name(name)) && !is_hidden(&field.name)
             };
@@ -96,9 +96,9 @@ impl MaskGuard {
         match json_kind(json) {
             JsonKind::Null => Ok(false),
             JsonKind::Nested if json.starts_with('{') => {
-                self.is_absent(&Row::parse(json.as_bytes()).map_err(|violation| violation.error)?, below)
+                self.is_absent(&Row::parse(json.as_bytes()).map_err(|violation| violation.error)?, subpath)
             }
-            _ if below.last().is_some_and(|last| has_member(json, last)) => {
+            _ if subpath.last().is_some_and(|last| has_member(json, last)) => {
                 Err(format!("{name} is a list or a text, and rules cannot reach into it"))
             }
             _ => Ok(json != "[]"),
@@ -124,10 +124,10 @@ impl MaskGuard {
 
     pub(crate) fn unmatched_error(&self, context: &str, rule: &str) -> cli::Error {
         let path = &self.path;
-        let guess =
+        let suggestion =
             self.suggested_name.as_ref().map(|name| format!("did you mean {name}? ")).unwrap_or_default();
         cli::Error::invalid(context, format!("{rule}: the rows have no field {path}"))
-            .hint(format!("{guess}if {path} is just rare, use {}", path.pointer()))
+            .hint(format!("{suggestion}if {path} is just rare, use {}", path.pointer()))
     }
 }
 
@@ -143,16 +143,16 @@ fn normalize_name(name: &str) -> impl Iterator<Item = char> {
 
 /// Finds a field that the rule may have meant: a near miss of the name, or `card_number` for `card`.
 fn find_similar_field(row: &Row, path: &FieldPath) -> Option<String> {
-    let mut expected = FieldNameChecker::new();
-    expected.add_field("", &path.to_string()).ok()?;
-    if let Err(misspelling) = expected.check_lines(row.json().as_bytes(), true) {
+    let mut name_checker = FieldNameChecker::new();
+    name_checker.add_field("", &path.to_string()).ok()?;
+    if let Err(misspelling) = name_checker.check_lines(row.json().as_bytes(), true) {
         return Some(misspelling.suggestion);
     }
-    let target: String = normalize_name(path.top_level_name()).collect();
+    let target_name: String = normalize_name(path.top_level_name()).collect();
     let overlaps = |field: &&Field| {
         let name: String = normalize_name(&field.name).collect();
-        let is_long = name.len().min(target.len()) >= 4;
-        is_long && name != target && (name.contains(&target) || target.contains(&name))
+        let is_long = name.len().min(target_name.len()) >= 4;
+        is_long && name != target_name && (name.contains(&target_name) || target_name.contains(&name))
     };
     row.fields.iter().filter(|field| !may_be_key(field)).find(overlaps).map(|field| field.name.to_string())
 }
@@ -180,6 +180,7 @@ pub(crate) fn has_more_than_a_key(row: &Row) -> bool {
         let has_many_digits = json.bytes().filter(u8::is_ascii_digit).count() >= 9;
         json.contains('@') || json.starts_with('"') && has_many_digits && !json.contains(':')
     };
-    let others: Vec<_> = row.fields.iter().filter(|field| !may_be_key(field)).collect();
-    others.len() > 1 || row.fields.len() > 1 && others.iter().any(|field| is_personal(&field.json))
+    let non_key_fields: Vec<_> = row.fields.iter().filter(|field| !may_be_key(field)).collect();
+    non_key_fields.len() > 1
+        || row.fields.len() > 1 && non_key_fields.iter().any(|field| is_personal(&field.json))
 }

@@ -45,12 +45,12 @@ pub(crate) fn set(json: &str, names: &[String], value: &str) -> Result<String, T
         return Err(TraversalError::NotAnObject);
     }
     if let Some(Member { value: range, .. }) = find_member(json, name)? {
-        let inner = set(&json[range.clone()], subpath, value)?;
-        return Ok(format!("{}{inner}{}", &json[..range.start], &json[range.end..]));
+        let updated_child = set(&json[range.clone()], subpath, value)?;
+        return Ok(format!("{}{updated_child}{}", &json[..range.start], &json[range.end..]));
     }
-    let unclosed = json[..json.len() - 1].trim_end();
-    let comma = if unclosed.len() > 1 { "," } else { "" };
-    Ok(format!("{unclosed}{comma}{}:{}}}", quoted(name), nest(subpath, value)))
+    let unclosed_object = json[..json.len() - 1].trim_end();
+    let comma = if unclosed_object.len() > 1 { "," } else { "" };
+    Ok(format!("{unclosed_object}{comma}{}:{}}}", quoted(name), nest(subpath, value)))
 }
 
 /// Wraps `value` in one object for each of `names`.
@@ -63,16 +63,17 @@ pub(crate) fn remove(json: &str, names: &[String]) -> Result<Option<String>, Tra
     let Some((name, subpath)) = names.split_first() else { return Ok(None) };
     let Some(Member { name: start, value, comma_before }) = find_member(json, name)? else { return Ok(None) };
     if !subpath.is_empty() {
-        let inner = remove(&json[value.clone()], subpath)?;
-        return Ok(inner.map(|inner| format!("{}{inner}{}", &json[..value.start], &json[value.end..])));
+        let updated_child = remove(&json[value.clone()], subpath)?;
+        return Ok(updated_child
+            .map(|updated_child| format!("{}{updated_child}{}", &json[..value.start], &json[value.end..])));
     }
     // Also remove the preceding comma or, for the first member, the following one.
-    let (from, to) = match (comma_before, json[value.end..].trim_start().strip_prefix(',')) {
+    let (cut_start, cut_end) = match (comma_before, json[value.end..].trim_start().strip_prefix(',')) {
         (Some(comma), _) => (comma, value.end),
         (None, Some(rest)) => (start.start, json.len() - rest.trim_start().len()),
         (None, None) => (start.start, value.end),
     };
-    Ok(Some(format!("{}{}", &json[..from], &json[to..])))
+    Ok(Some(format!("{}{}", &json[..cut_start], &json[cut_end..])))
 }
 
 /// Returns the object with only the values at `paths`, or `None` if nothing remains. An empty path keeps
@@ -92,13 +93,13 @@ pub(crate) fn retain(json: &str, paths: &[&[String]]) -> Option<String> {
         if subpaths.is_empty() {
             continue;
         }
-        if let Some(inner) = retain(&json[value], &subpaths) {
+        if let Some(retained_child) = retain(&json[value], &subpaths) {
             if out.len() > 1 {
                 out.push(',');
             }
             out.push_str(&json[name]);
             out.push(':');
-            out.push_str(&inner);
+            out.push_str(&retained_child);
         }
     }
     out.push('}');
@@ -116,16 +117,20 @@ struct Member {
 
 /// Finds the member with this name. Fails if there are several.
 fn find_member(json: &str, name: &str) -> Result<Option<Member>, TraversalError> {
-    let mut found = members(json).filter(|member| {
-        let raw = &json[member.name.start + 1..member.name.end - 1];
-        if raw.contains('\\') {
+    let mut matching_members = members(json).filter(|member| {
+        let raw_name = &json[member.name.start + 1..member.name.end - 1];
+        if raw_name.contains('\\') {
             unquote(&json[member.name.clone()]).is_some_and(|text| text == name)
         } else {
-            raw == name
+            raw_name == name
         }
     });
-    let first = found.next();
-    if first.is_some() && found.next().is_some() { Err(TraversalError::DuplicateName) } else { Ok(first) }
+    let first_match = matching_members.next();
+    if first_match.is_some() && matching_members.next().is_some() {
+        Err(TraversalError::DuplicateName)
+    } else {
+        Ok(first_match)
+    }
 }
 
 /// Iterates over the members of an object. Any other value has none.
@@ -140,16 +145,16 @@ fn members(json: &str) -> impl Iterator<Item = Member> {
         let name = pos..string_end(bytes, pos);
         let start = skip_whitespace(bytes, skip_whitespace(bytes, name.end) + 1);
         let member = Member { name, value: start..value_end(bytes, start), comma_before };
-        let next = skip_whitespace(bytes, member.value.end);
-        comma_before = Some(next);
-        pos = skip_whitespace(bytes, next + 1);
+        let separator_pos = skip_whitespace(bytes, member.value.end);
+        comma_before = Some(separator_pos);
+        pos = skip_whitespace(bytes, separator_pos + 1);
         Some(member)
     })
 }
 
 fn skip_whitespace(bytes: &[u8], pos: usize) -> usize {
-    let rest = bytes.get(pos..).unwrap_or_default();
-    pos + rest.iter().take_while(|byte| byte.is_ascii_whitespace()).count()
+    let remaining_bytes = bytes.get(pos..).unwrap_or_default();
+    pos + remaining_bytes.iter().take_while(|byte| byte.is_ascii_whitespace()).count()
 }
 
 /// Returns the end offset of the string that starts at `pos`.

@@ -61,12 +61,12 @@ impl<'a> Row<'a> {
     pub(crate) fn parse(line: &'a [u8]) -> Result<Self, Violation> {
         let row: Self = serde_json::from_slice(line).map_err(|error| {
             // The input is a single line, so the parser's "line 1" would mislead.
-            let text = error.to_string();
-            let text = text.replacen(" at line 1 column ", " at byte ", 1);
+            let error_message = error.to_string();
+            let error_message = error_message.replacen(" at line 1 column ", " at byte ", 1);
             Violation::in_row(if line.trim_ascii_start().starts_with(b"{") {
-                text
+                error_message
             } else {
-                format!("not a JSON object: {text}")
+                format!("not a JSON object: {error_message}")
             })
         })?;
         Ok(row)
@@ -125,8 +125,8 @@ impl<'a> Row<'a> {
         match self.fields.iter_mut().find(|field| field.name == path.top_level_name()) {
             Some(field) if subpath.is_empty() => field.json = json,
             Some(field) => {
-                let updated = nested_json::set(&field.json, subpath, &json);
-                field.json = Cow::Owned(updated.map_err(|error| traversal_violation(path, error))?);
+                let updated_json = nested_json::set(&field.json, subpath, &json);
+                field.json = Cow::Owned(updated_json.map_err(|error| traversal_violation(path, error))?);
             }
             None => {
                 let json =
@@ -139,32 +139,34 @@ impl<'a> Row<'a> {
 
     /// Removes the value at `path` and returns it.
     pub(crate) fn take(&mut self, path: &FieldPath) -> Result<Option<Cow<'a, str>>, Violation> {
-        let Some(n) = self.fields.iter().position(|field| field.name == path.top_level_name()) else {
+        let Some(field_index) = self.fields.iter().position(|field| field.name == path.top_level_name())
+        else {
             return Ok(None);
         };
         if path.nested_names().is_empty() {
-            return Ok(Some(self.fields.remove(n).json));
+            return Ok(Some(self.fields.remove(field_index).json));
         }
-        let removed = self.get(path)?.map(|json| Cow::Owned(json.to_owned()));
-        let field = &mut self.fields[n];
-        let remaining = nested_json::remove(&field.json, path.nested_names())
+        let removed_json = self.get(path)?.map(|json| Cow::Owned(json.to_owned()));
+        let field = &mut self.fields[field_index];
+        let remaining_json = nested_json::remove(&field.json, path.nested_names())
             .map_err(|error| traversal_violation(path, error))?;
-        if let Some(remaining) = remaining {
-            field.json = Cow::Owned(remaining);
+        if let Some(remaining_json) = remaining_json {
+            field.json = Cow::Owned(remaining_json);
         }
-        Ok(removed)
+        Ok(removed_json)
     }
 
     /// Keeps only the fields at `paths`. An object in which nothing is kept is removed too.
     pub(crate) fn keep(&mut self, paths: &[FieldPath]) {
         self.fields.retain_mut(|field| {
-            let mut matching = paths.iter().filter(|path| path.top_level_name() == field.name).peekable();
-            if matching.peek().is_none_or(|path| path.nested_names().is_empty()) {
-                return matching.peek().is_some();
+            let mut matching_paths =
+                paths.iter().filter(|path| path.top_level_name() == field.name).peekable();
+            if matching_paths.peek().is_none_or(|path| path.nested_names().is_empty()) {
+                return matching_paths.peek().is_some();
             }
-            let subpaths: Vec<_> = matching.map(FieldPath::nested_names).collect();
-            let remaining = nested_json::retain(&field.json, &subpaths);
-            remaining.map(|remaining| field.json = Cow::Owned(remaining)).is_some()
+            let subpaths: Vec<_> = matching_paths.map(FieldPath::nested_names).collect();
+            let remaining_json = nested_json::retain(&field.json, &subpaths);
+            remaining_json.map(|remaining_json| field.json = Cow::Owned(remaining_json)).is_some()
         });
     }
 
@@ -291,15 +293,15 @@ impl<'de: 'a, 'a> Deserialize<'de> for Row<'a> {
 
             fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Row<'de>, A::Error> {
                 let mut row = Row { fields: Vec::with_capacity(16) };
-                let mut names = HashSet::new();
+                let mut seen_names = HashSet::new();
                 while let Some((Name(name), value)) = map.next_entry::<Name, &RawValue>()? {
                     let is_duplicate = if row.fields.len() < LINEAR_SCAN_FIELDS {
                         row.find_field(&name).is_some()
                     } else {
-                        if names.is_empty() {
-                            names.extend(row.fields.iter().map(|field| field.name.clone()));
+                        if seen_names.is_empty() {
+                            seen_names.extend(row.fields.iter().map(|field| field.name.clone()));
                         }
-                        !names.insert(name.clone())
+                        !seen_names.insert(name.clone())
                     };
                     if is_duplicate {
                         return Err(A::Error::custom(format!("the field `{name}` occurs twice")));

@@ -20,19 +20,19 @@ const MAX_LINE_BYTES: usize = 16 << 20;
 const MAX_HELD_BYTES: usize = 64 << 20;
 const HOLD_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The row counts of a run. `rows` is the sum of the other three.
+/// The row counts of a run. `read_rows` is the sum of the other three.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Counts {
-    pub(crate) rows: u64,
-    pub(crate) out: u64,
-    pub(crate) filtered: u64,
-    pub(crate) rejected: u64,
+    pub(crate) rows_read: u64,
+    pub(crate) rows_written: u64,
+    pub(crate) filtered_rows: u64,
+    pub(crate) rejected_rows: u64,
 }
 
 impl std::fmt::Display for Counts {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Self { rows, out, filtered, rejected } = self;
-        write!(f, "{rows} in = {out} out + {filtered} filtered + {rejected} rejected")
+        let Self { rows_read, rows_written, filtered_rows, rejected_rows } = self;
+        write!(f, "{rows_read} in = {rows_written} out + {filtered_rows} filtered + {rejected_rows} rejected")
     }
 }
 
@@ -56,7 +56,7 @@ pub(crate) struct Runner<'a> {
     pub(crate) counts: Counts,
     counts_with_held: Counts,
     out: &'a mut Out,
-    held: HeldOutput,
+    held_output: HeldOutput,
     redactor: Cleaner,
     expected_fields: FieldNameChecker,
     /// The first rows, buffered until their fields are compared with `expected_fields`.
@@ -79,7 +79,7 @@ impl<'a> Runner<'a> {
             counts: Counts::default(),
             counts_with_held: Counts::default(),
             out,
-            held: HeldOutput::default(),
+            held_output: HeldOutput::default(),
             expected_fields,
             first_rows: Some(Vec::new()),
         })
@@ -92,16 +92,18 @@ impl<'a> Runner<'a> {
     /// Fails if a mask matches nothing, at the first bad row without `--reject`, on a signal, or if reading
     /// or writing fails.
     pub(crate) fn clean_all(&mut self, input: &Input) -> cli::Result<()> {
-        let result = self.read_lines(input);
+        let read_result = self.read_lines(input);
         // The rows before a failure are still written, unless a mask is unmatched.
         self.release_held()?;
-        if let Err(unmatched) = self.require_matches() {
-            if let Some(error) = result.err().filter(|error| error.to_string() != unmatched.to_string()) {
+        if let Err(unmatched_error) = self.require_masks_matched() {
+            if let Some(error) =
+                read_result.err().filter(|error| error.to_string() != unmatched_error.to_string())
+            {
                 cli::warn(error.to_string());
             }
-            return Err(unmatched);
+            return Err(unmatched_error);
         }
-        result?;
+        read_result?;
         cli::warn_missing_fields(&self.expected_fields);
         Ok(())
     }
@@ -117,10 +119,11 @@ impl<'a> Runner<'a> {
             if self.out.is_closed() {
                 return Ok(());
             }
-            if let Some(since) = self.held.unmatched_since {
+            if let Some(since) = self.held_output.unmatched_since {
                 let remaining = HOLD_TIMEOUT.saturating_sub(since.elapsed());
-                if self.held.input_bytes > MAX_HELD_BYTES || !lines.input().is_ready_within(remaining) {
-                    return self.require_matches();
+                if self.held_output.input_bytes > MAX_HELD_BYTES || !lines.input().is_ready_within(remaining)
+                {
+                    return self.require_masks_matched();
                 }
             }
             match lines.fill() {
@@ -136,7 +139,7 @@ impl<'a> Runner<'a> {
         lines.unterminated_line().map_or(Ok(()), |line| self.process_line(&line))
     }
 
-    fn require_matches(&self) -> cli::Result<()> {
+    fn require_masks_matched(&self) -> cli::Result<()> {
         self.cleaner
             .unmatched_mask()
             .map_or(Ok(()), |(rule, guard)| Err(guard.unmatched_error(&self.context, rule)))
@@ -151,41 +154,41 @@ impl<'a> Runner<'a> {
             (self.expected_fields, self.first_rows) = (expected_fields, None);
         }
         if self.cleaner.unmatched_mask().is_some() {
-            self.held.unmatched_since.get_or_insert_with(Instant::now);
+            self.held_output.unmatched_since.get_or_insert_with(Instant::now);
             return Ok(());
         }
         self.counts = self.counts_with_held;
-        (self.held.input_bytes, self.held.unmatched_since) = (0, None);
-        let written = self.out.write(&self.held.rows);
-        self.held.rows.clear();
+        (self.held_output.input_bytes, self.held_output.unmatched_since) = (0, None);
+        let write_result = self.out.write(&self.held_output.rows);
+        self.held_output.rows.clear();
         if let Some(rejects) = &mut self.rejects {
-            self.held.rejects.drain(..).try_for_each(|reject| rejects.write(&reject))?;
+            self.held_output.rejects.drain(..).try_for_each(|reject| rejects.write(&reject))?;
             rejects.flush()?;
         }
-        written.and_then(|()| self.out.flush())
+        write_result.and_then(|()| self.out.flush())
     }
 
     fn process_line(&mut self, line: &Line) -> cli::Result<()> {
         if line.bytes.trim_ascii().is_empty() && !line.is_too_long() {
             return Ok(());
         }
-        self.counts_with_held.rows += 1;
-        self.held.input_bytes += line.bytes.len();
+        self.counts_with_held.rows_read += 1;
+        self.held_output.input_bytes += line.bytes.len();
         let verdict = if line.is_too_long() {
             Err(Violation::in_row("longer than 16 MiB"))
         } else {
             Row::parse(line.bytes).and_then(|mut row| {
                 let verdict = self.cleaner.clean(&mut row)?;
                 if verdict == Verdict::Passed {
-                    row.write(&mut self.held.rows);
+                    row.write(&mut self.held_output.rows);
                 }
                 Ok(verdict)
             })
         };
         self.observe_fields(line.bytes);
         match verdict {
-            Ok(Verdict::Passed) => self.counts_with_held.out += 1,
-            Ok(Verdict::Filtered) => self.counts_with_held.filtered += 1,
+            Ok(Verdict::Passed) => self.counts_with_held.rows_written += 1,
+            Ok(Verdict::Filtered) => self.counts_with_held.filtered_rows += 1,
             Err(violation) => return self.reject(line, violation),
         }
         Ok(())
@@ -194,30 +197,30 @@ impl<'a> Runner<'a> {
     /// Records which fields a row has, or the row inside a change record, to detect misspelt field names.
     fn observe_fields(&mut self, line: &[u8]) {
         let Some(first_rows) = &mut self.first_rows else { return self.expected_fields.observe_row(line) };
-        let mut add = |row: &[u8]| {
+        let mut buffer_row = |row: &[u8]| {
             first_rows.extend_from_slice(row);
             first_rows.push(b'\n');
         };
         let Some(change) = message::change::read(line) else {
             let is_tombstone = message::read(line).is_ok_and(|message| message.value.is_none());
             if !is_tombstone && Row::parse(line).is_ok() {
-                add(line);
+                buffer_row(line);
             }
             return;
         };
         let is_complete =
             |json: &&str| Row::parse(json.as_bytes()).is_ok_and(|row| has_more_than_a_key(&row));
         if let Some(row) = change.after.or(change.before.filter(is_complete)) {
-            add(row.as_bytes());
+            buffer_row(row.as_bytes());
         }
         if self.cleaner.has_used_envelope {
-            add(line);
+            buffer_row(line);
         }
     }
 
     fn reject(&mut self, line: &Line, mut violation: Violation) -> cli::Result<()> {
-        self.counts_with_held.rejected += 1;
-        if self.cleaner.hidden.has_masks && violation.error.starts_with("not a JSON object") {
+        self.counts_with_held.rejected_rows += 1;
+        if self.cleaner.hidden_fields.has_masks && violation.error.starts_with("not a JSON object") {
             // The parser's message quotes the input, which may be a value that should be masked.
             "not a JSON object".clone_into(&mut violation.error);
         }
@@ -235,32 +238,34 @@ impl<'a> Runner<'a> {
             error: violation.error,
             ..row
         };
-        self.held.rejects.push(reject);
+        self.held_output.rejects.push(reject);
         Ok(())
     }
 
     /// Builds the reject record: with a plain row unchanged, or with a change record without its hidden
     /// columns.
     fn rejected_row(&mut self, line: &Line) -> Reject {
-        let unredacted = Reject::new(line.number, line.bytes, line.length_bytes);
-        if !self.cleaner.hidden.has_masks {
-            return unredacted;
+        let unredacted_reject = Reject::new(line.number, line.bytes, line.length_bytes);
+        if !self.cleaner.hidden_fields.has_masks {
+            return unredacted_reject;
         }
-        let redacted = match Row::parse(line.bytes) {
-            Ok(row) if !row.is_message() && message::change::read(line.bytes).is_none() => return unredacted,
-            Err(_) if !may_be_change(line.bytes) => return unredacted,
+        let redacted_json = match Row::parse(line.bytes) {
+            Ok(row) if !row.is_message() && message::change::read(line.bytes).is_none() => {
+                return unredacted_reject;
+            }
+            Err(_) if !may_be_change(line.bytes) => return unredacted_reject,
             Ok(mut row) if self.cleaner.prepare_redaction(&row) => {
                 self.redactor.clean(&mut row).ok().map(|_| row.json())
             }
             _ => None,
         };
-        let row = redacted.and_then(|json| serde_json::value::RawValue::from_string(json).ok());
-        Reject { row, row_text: None, row_b64: None, ..unredacted }
+        let row = redacted_json.and_then(|json| serde_json::value::RawValue::from_string(json).ok());
+        Reject { row, row_text: None, row_b64: None, ..unredacted_reject }
     }
 }
 
 /// Whether an invalid or truncated line contains a field name of a change record.
 fn may_be_change(line: &[u8]) -> bool {
-    let text = String::from_utf8_lossy(line);
-    ["\"before", "\"after", "\"row_change"].iter().any(|name| text.contains(name))
+    let line_text = String::from_utf8_lossy(line);
+    ["\"before", "\"after", "\"row_change"].iter().any(|name| line_text.contains(name))
 }

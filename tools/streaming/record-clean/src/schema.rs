@@ -14,7 +14,8 @@ use crate::cast::abbreviate;
 #[derive(Debug)]
 pub(crate) struct Schema {
     validator: Validator,
-    /// The envelope fields that the schema describes, if it is the schema of a change record.
+    /// The top-level fields of a change record, such as `op` and `after`, that the schema describes; empty
+    /// for a schema of plain rows.
     pub(crate) envelope_fields: Vec<FieldPath>,
 }
 
@@ -31,12 +32,12 @@ impl Schema {
             .should_validate_formats(true)
             .with_retriever(NoExternalRefs);
         let is_described = |name: &&str| {
-            let required = schema["required"].as_array();
+            let required_names = schema["required"].as_array();
             schema["properties"].get(name).is_some()
-                || required.is_some_and(|names| names.iter().any(|required_name| required_name == name))
+                || required_names.is_some_and(|names| names.iter().any(|required_name| required_name == name))
         };
-        let names = ["op", "before", "after", "payload", "value"].into_iter().filter(is_described);
-        let envelope_fields = names.filter_map(|name| name.parse().ok()).collect();
+        let described_names = ["op", "before", "after", "payload", "value"].into_iter().filter(is_described);
+        let envelope_fields = described_names.filter_map(|name| name.parse().ok()).collect();
         options.build(&schema).map(|validator| Self { validator, envelope_fields }).map_err(|error| {
             let location = error.instance_path().to_string();
             let location = if location.is_empty() { String::new() } else { format!("{location}: ") };

@@ -163,10 +163,12 @@ impl Step {
                 copies.into_iter().flatten().try_for_each(|(new, json)| row.set(new, json.into()))?;
             }
             Rule::Format(templates) => {
-                let formatted =
+                let formatted_fields =
                     templates.iter().map(|(new, template)| Ok((new, render_template(row, template)?)));
-                let formatted: Vec<_> = formatted.collect::<Result<_, Violation>>()?;
-                formatted.into_iter().try_for_each(|(new, text)| row.set(new, quoted(&text).into()))?;
+                let formatted_fields: Vec<_> = formatted_fields.collect::<Result<_, Violation>>()?;
+                formatted_fields
+                    .into_iter()
+                    .try_for_each(|(new, text)| row.set(new, quoted(&text).into()))?;
             }
             Rule::Cast(casts) => update_fields(row, casts, cast::cast)?,
             Rule::Default(values) => {
@@ -187,8 +189,8 @@ impl Step {
                 let Some(key) = &self.hmac_key else { return Ok(Verdict::Passed) };
                 for path in &hash.fields {
                     row.update(path, |json| {
-                        let code = hmac::sign(key, try_unquote(json)?.as_bytes());
-                        Ok(Some(quoted(&data_encoding::HEXLOWER.encode(code.as_ref()))))
+                        let hmac_tag = hmac::sign(key, try_unquote(json)?.as_bytes());
+                        Ok(Some(quoted(&data_encoding::HEXLOWER.encode(hmac_tag.as_ref()))))
                     })?;
                 }
             }
@@ -289,9 +291,9 @@ fn rename(row: &mut Row, names: &BTreeMap<FieldPath, FieldPath>) -> Result<(), V
         old.nested_names().is_empty() && new.nested_names().is_empty()
     };
     let top_level_renames = || names.iter().filter(is_top_level);
-    let mut moved = Vec::new();
+    let mut moved_values = Vec::new();
     for (old, new) in names.iter().filter(|name| !is_top_level(name)) {
-        moved.extend(row.take(old)?.map(|json| (new, json)));
+        moved_values.extend(row.take(old)?.map(|json| (new, json)));
     }
     for field in &mut row.fields {
         if let Some((_, new)) = top_level_renames().find(|(old, _)| old.top_level_name() == field.name) {
@@ -303,7 +305,7 @@ fn rename(row: &mut Row, names: &BTreeMap<FieldPath, FieldPath>) -> Result<(), V
     if let Some((_, new)) = top_level_renames().find(|(_, new)| is_duplicate(new)) {
         return Err(name_conflict(new));
     }
-    for (new, json) in moved {
+    for (new, json) in moved_values {
         if row.get(new)?.is_some() {
             return Err(name_conflict(new));
         }
@@ -313,18 +315,19 @@ fn rename(row: &mut Row, names: &BTreeMap<FieldPath, FieldPath>) -> Result<(), V
 }
 
 fn render_template(row: &Row, template: &Template) -> Result<String, Violation> {
-    let mut rendered = String::new();
+    let mut rendered_text = String::new();
     for part in &template.0 {
         match part {
-            Segment::Text(text) => rendered.push_str(text),
+            Segment::Text(text) => rendered_text.push_str(text),
             Segment::Field(path) => {
                 if let Some(json) = row.get_non_null(path)? {
-                    rendered.push_str(&try_unquote(json).map_err(|error| Violation::in_field(path, error))?);
+                    rendered_text
+                        .push_str(&try_unquote(json).map_err(|error| Violation::in_field(path, error))?);
                 }
             }
         }
     }
-    Ok(rendered)
+    Ok(rendered_text)
 }
 
 fn update_strings(
@@ -338,8 +341,8 @@ fn update_strings(
                 return Ok(None);
             }
             let text = try_unquote(json)?;
-            let changed = change(&text);
-            Ok((changed != text).then(|| quoted(&changed)))
+            let changed_text = change(&text);
+            Ok((changed_text != text).then(|| quoted(&changed_text)))
         })
     })
 }
@@ -413,30 +416,30 @@ fn mask(json: &str, visible_chars: usize) -> Result<String, String> {
         return Err("a list or an object cannot be masked".to_owned());
     }
     let text = try_unquote(json)?;
-    let length = text.chars().count();
-    let suffix_len = if length > visible_chars { visible_chars } else { 0 };
-    let mut masked = "*".repeat(length - suffix_len);
-    masked.extend(text.chars().skip(length - suffix_len));
-    Ok(quoted(&masked))
+    let char_count = text.chars().count();
+    let suffix_len = if char_count > visible_chars { visible_chars } else { 0 };
+    let mut masked_text = "*".repeat(char_count - suffix_len);
+    masked_text.extend(text.chars().skip(char_count - suffix_len));
+    Ok(quoted(&masked_text))
 }
 
 /// Builds the deduplication key from the given fields, normalizing the notation of numbers and string
 /// escapes. Returns `None` if a field is missing or null: as in SQL, null is equal to nothing.
 pub(crate) fn dedupe_key(row: &Row, paths: &[FieldPath]) -> Result<Option<String>, Violation> {
-    let mut key = String::new();
+    let mut key_text = String::new();
     for path in paths {
         let Some(json) = row.get_non_null(path)? else { return Ok(None) };
         match unquote(json).filter(|_| json.contains('\\')) {
             None if json_kind(json) == JsonKind::Number => {
-                key.push_str(&values::number::canonical(json));
+                key_text.push_str(&values::number::canonical(json));
             }
-            Some(unescaped) => key.push_str(&quoted(&unescaped)),
-            None => key.push_str(json),
+            Some(unescaped) => key_text.push_str(&quoted(&unescaped)),
+            None => key_text.push_str(json),
         }
         // A line feed separates the values: no scalar contains an unescaped one.
-        let _ = writeln!(key);
+        let _ = writeln!(key_text);
     }
-    Ok(Some(key))
+    Ok(Some(key_text))
 }
 
 #[cfg(test)]
@@ -448,8 +451,8 @@ pub(crate) mod tests {
 
     pub(crate) fn cleaner(rules: &str) -> Cleaner {
         let rules = pipeline::clean::parse(rules).unwrap_or_else(|problems| panic!("{problems:?}"));
-        let key = |_: &pipeline::clean::Hash| Ok(hmac::Key::new(hmac::HMAC_SHA256, b"key"));
-        Cleaner::new(rules, NOW.parse().unwrap(), key).unwrap()
+        let load_key = |_: &pipeline::clean::Hash| Ok(hmac::Key::new(hmac::HMAC_SHA256, b"key"));
+        Cleaner::new(rules, NOW.parse().unwrap(), load_key).unwrap()
     }
 
     /// Cleans a line. Returns the resulting row, `filtered`, or the reason for its rejection.
@@ -492,9 +495,9 @@ pub(crate) mod tests {
     fn copies_formats_and_defaults_fields() {
         assert_eq!(apply_rules("copy: {b: a, a: b}", r#"{"a":1.0,"b":[2]}"#), r#"{"a":[2],"b":1.0}"#);
         assert_eq!(apply_rules("copy: {b: x}", r#"{"a":1}"#), r#"{"a":1}"#);
-        let names = r#"format: {n: "{first} {{{last}}}"}"#;
+        let format_rule = r#"format: {n: "{first} {{{last}}}"}"#;
         assert_eq!(
-            apply_rules(names, r#"{"first":"A\"","last":null}"#),
+            apply_rules(format_rule, r#"{"first":"A\"","last":null}"#),
             r#"{"first":"A\"","last":null,"n":"A\" {}"}"#
         );
         assert_eq!(apply_rules("default: {a: x, b: 1}", r#"{"a":null}"#), r#"{"a":"x","b":1}"#);
@@ -538,11 +541,11 @@ pub(crate) mod tests {
         assert_eq!(apply_rules("mask: {a: 4}", r#"{"a":"123"}"#), r#"{"a":"***"}"#);
         assert_eq!(apply_rules("mask: {a: 2}", r#"{"a":12345}"#), r#"{"a":"***45"}"#);
         // The test vector from Wikipedia's article on HMAC.
-        let hashed =
+        let hashed_row =
             apply_rules("hash: {fields: [a]}", r#"{"a":"The quick brown fox jumps over the lazy dog"}"#);
         assert!(
-            hashed.contains("f7bc83f430538424b13298e6aa6fb143ef4d59a14946175997479dbc2d1a3cd8"),
-            "{hashed}"
+            hashed_row.contains("f7bc83f430538424b13298e6aa6fb143ef4d59a14946175997479dbc2d1a3cd8"),
+            "{hashed_row}"
         );
     }
 
@@ -581,16 +584,16 @@ pub(crate) mod tests {
         for row in [r#"{"shop":"N","n":1}"#, r#"{"shop":"N","voucher":null,"n":1}"#, r#"{"n":1}"#] {
             assert_eq!([row; 2].map(|row| clean_line(&mut cleaner, row)), [row; 2]);
         }
-        let complete = r#"{"shop":"N","voucher":"v"}"#;
-        assert_eq!([complete; 2].map(|row| clean_line(&mut cleaner, row)), [complete, "filtered"]);
+        let complete_row = r#"{"shop":"N","voucher":"v"}"#;
+        assert_eq!([complete_row; 2].map(|row| clean_line(&mut cleaner, row)), [complete_row, "filtered"]);
     }
 
     #[test]
     fn every_rule_supports_nested_fields() {
         let row = r#"{"id":1,"m":{"a":" X ","b":{"c":"1234567"},"t":"2026-04-01T00:00:00Z"}}"#;
         let assert_nested = |rule: &str, expected: &str| {
-            let cleaned = apply_rules(rule, row);
-            assert_eq!(cleaned, format!(r#"{{"id":1,"m":{expected}}}"#), "{rule}");
+            let cleaned_row = apply_rules(rule, row);
+            assert_eq!(cleaned_row, format!(r#"{{"id":1,"m":{expected}}}"#), "{rule}");
         };
         assert_eq!(apply_rules("require: [m.b.c, /m/a]", row), row);
         assert_eq!(apply_rules("require: [m.x.y]", row), "require: m.x.y: missing");
@@ -675,7 +678,7 @@ pub(crate) mod tests {
     #[test]
     fn rejects_an_invalid_time_format_at_startup() {
         let rules = pipeline::clean::parse("cast: {a: 'timestamp:dd.mm.yyyy'}").unwrap();
-        let key = |_: &pipeline::clean::Hash| unreachable!();
-        assert_eq!(Cleaner::new(rules, NOW.parse().unwrap(), key).unwrap_err().status(), 2);
+        let load_key = |_: &pipeline::clean::Hash| unreachable!();
+        assert_eq!(Cleaner::new(rules, NOW.parse().unwrap(), load_key).unwrap_err().status(), 2);
     }
 }

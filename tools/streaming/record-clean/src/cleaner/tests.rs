@@ -4,9 +4,9 @@ use serde_json::{Value, json};
 use crate::step::tests::{apply_rules, clean_line, cleaner};
 
 const IBAN: &str = "DE02120300000000202051";
-const MASKED: &str = "********************51";
+const MASKED_IBAN: &str = "********************51";
 
-fn native(op: &str, before: &Value, after: &Value) -> Value {
+fn row_change(op: &str, before: &Value, after: &Value) -> Value {
     json!({"record": "row_change", "op": op, "before": before, "after": after, "src": {"table": "t", "seq": 1}})
 }
 
@@ -19,11 +19,11 @@ fn message(key: &str, value: &Value) -> Value {
 }
 
 fn insert(row: &Value) -> Value {
-    native("c", &Value::Null, row)
+    row_change("c", &Value::Null, row)
 }
 
 fn delete(row: &Value) -> Value {
-    native("d", row, &Value::Null)
+    row_change("d", row, &Value::Null)
 }
 
 /// Returns the cleaned records. A filtered or rejected record becomes a string with the outcome.
@@ -46,22 +46,23 @@ fn is_unmatched(rules: &str, records: &[Value]) -> bool {
 #[test]
 fn both_rows_are_cleaned_in_every_envelope() {
     let rules = "[rename: {konto: iban}, mask: {iban: 2}, drop: [name], cast: {id: int}]";
-    let (raw, cleaned) = (json!({"id": "1", "konto": IBAN, "name": "Eva"}), json!({"id": 1, "iban": MASKED}));
+    let (raw_row, cleaned_row) =
+        (json!({"id": "1", "konto": IBAN, "name": "Eva"}), json!({"id": 1, "iban": MASKED_IBAN}));
     let wrappers: [fn(&Value) -> Value; 5] = [
-        |row| native("u", row, row),
+        |row| row_change("u", row, row),
         |row| debezium("u", row, row),
         |row| json!({"schema": {"type": "struct"}, "payload": debezium("u", row, row)}),
-        |row| message("1", &native("u", row, row)),
+        |row| message("1", &row_change("u", row, row)),
         |row| message("1", &json!({"schema": null, "payload": debezium("u", row, row)})),
     ];
     for wrap in wrappers {
-        assert_eq!(clean(rules, &wrap(&raw)), wrap(&cleaned));
+        assert_eq!(clean(rules, &wrap(&raw_row)), wrap(&cleaned_row));
     }
 }
 
 #[test]
 fn no_rule_loses_a_delete_or_a_truncate_or_invents_a_column() {
-    let filled = json!({"id": 1, "name": "", "n": 0, "at": null});
+    let placeholder_row = json!({"id": 1, "name": "", "n": 0, "at": null});
     for rule in [
         "require: [name]",
         "range: {id: '5..'}",
@@ -83,10 +84,10 @@ fn no_rule_loses_a_delete_or_a_truncate_or_invents_a_column() {
         let records = [
             delete(&json!({"id": 1})),
             delete(&json!({"id": 1})),
-            message("1", &debezium("d", &filled, &Value::Null)),
-            debezium("d", &filled, &Value::Null),
+            message("1", &debezium("d", &placeholder_row, &Value::Null)),
+            debezium("d", &placeholder_row, &Value::Null),
             message(r#"{"id":1}"#, &Value::Null),
-            native("t", &Value::Null, &Value::Null),
+            row_change("t", &Value::Null, &Value::Null),
             json!({"source": {}, "op": "t"}),
         ];
         assert_eq!(clean_all(rule, &records), records, "{rule}");
@@ -98,14 +99,17 @@ fn an_update_that_leaves_a_filter_becomes_a_delete() {
     let row = |state: &str, iban: &str| json!({"id": 1, "state": state, "iban": iban});
     for filter in ["discard: {state: [test]}", "jq: 'select(.state != \"test\")'"] {
         let rules = format!("[{filter}, mask: {{iban: 2}}]");
-        let (live, test) = (row("live", IBAN), row("test", IBAN));
-        assert_eq!(clean(&rules, &insert(&test)), "filtered");
-        assert_eq!(clean(&rules, &native("u", &test, &test)), "filtered");
-        assert_eq!(clean(&rules, &native("u", &live, &test)), delete(&row("live", MASKED)));
-        assert_eq!(clean(&rules, &native("u", &Value::Null, &test)), delete(&row("test", MASKED)));
+        let (live_row, test_row) = (row("live", IBAN), row("test", IBAN));
+        assert_eq!(clean(&rules, &insert(&test_row)), "filtered");
+        assert_eq!(clean(&rules, &row_change("u", &test_row, &test_row)), "filtered");
+        assert_eq!(clean(&rules, &row_change("u", &live_row, &test_row)), delete(&row("live", MASKED_IBAN)));
         assert_eq!(
-            clean(&rules, &native("u", &test, &live)),
-            native("u", &row("test", MASKED), &row("live", MASKED))
+            clean(&rules, &row_change("u", &Value::Null, &test_row)),
+            delete(&row("test", MASKED_IBAN))
+        );
+        assert_eq!(
+            clean(&rules, &row_change("u", &test_row, &live_row)),
+            row_change("u", &row("test", MASKED_IBAN), &row("live", MASKED_IBAN))
         );
     }
 }
@@ -113,8 +117,8 @@ fn an_update_that_leaves_a_filter_becomes_a_delete() {
 #[test]
 fn dedupe_removes_only_repeated_inserts() {
     let (a, b) = (json!({"id": 1}), json!({"id": 2}));
-    let truncate = native("t", &Value::Null, &Value::Null);
-    let update = native("u", &Value::Null, &a);
+    let truncate = row_change("t", &Value::Null, &Value::Null);
+    let update = row_change("u", &Value::Null, &a);
     let records = [
         insert(&a),
         insert(&b),
@@ -127,18 +131,18 @@ fn dedupe_removes_only_repeated_inserts() {
         insert(&b),
     ];
     let results = clean_all("dedupe: {key: [id], last: 9}", &records);
-    let filtered: Vec<_> = (0..results.len()).filter(|index| results[*index] == "filtered").collect();
-    assert_eq!(filtered, [3, 6]);
+    let filtered_indices: Vec<_> = (0..results.len()).filter(|index| results[*index] == "filtered").collect();
+    assert_eq!(filtered_indices, [3, 6]);
 }
 
 #[test]
 fn an_unchanged_long_value_stays_unchanged() {
     let update = |after: Value, unchanged: &[&str]| {
-        let mut change = native("u", &Value::Null, &after);
+        let mut change = row_change("u", &Value::Null, &after);
         change["unchanged"] = json!(unchanged);
         change
     };
-    let raw = update(json!({"id": 1}), &["body"]);
+    let raw_update = update(json!({"id": 1}), &["body"]);
     for (rule, unchanged) in [
         ("require: [body]", &["body"][..]),
         ("default: {body: x}", &["body"]),
@@ -152,9 +156,14 @@ fn an_unchanged_long_value_stays_unchanged() {
         ("format: {text: '<{body}>'}", &["body", "text"]),
         ("jq: '{id, size: (.body | length)}'", &["size"]),
     ] {
-        assert_eq!(clean(rule, &raw), update(json!({"id": 1}), unchanged), "{rule}");
+        assert_eq!(clean(rule, &raw_update), update(json!({"id": 1}), unchanged), "{rule}");
     }
-    assert!(clean("format: {text: '{id}{body}'}", &raw).as_str().unwrap().contains("REPLICA IDENTITY FULL"));
+    assert!(
+        clean("format: {text: '{id}{body}'}", &raw_update)
+            .as_str()
+            .unwrap()
+            .contains("REPLICA IDENTITY FULL")
+    );
     let placeholder = debezium("u", &Value::Null, &json!({"body": "__debezium_unavailable_value"}));
     assert_eq!(clean("[upper: [body], hash: {fields: [body]}]", &placeholder), placeholder);
 }
@@ -168,7 +177,7 @@ fn keys_and_headers_that_repeat_a_masked_column_are_masked() {
     };
     for key in ["@", "1", r#"[1,"@"]"#, r#"{"iban":"@"}"#, r#"{"payload":{"iban":"@"}}"#, "Struct{iban=@}"] {
         for rule in ["mask: {iban: 2}", "mask: {value.after.iban: 2}"] {
-            assert_eq!(clean(rule, &record(key, IBAN)), record(key, MASKED), "{rule} {key}");
+            assert_eq!(clean(rule, &record(key, IBAN)), record(key, MASKED_IBAN), "{rule} {key}");
         }
     }
     assert_eq!(clean("drop: [iban]", &record("@", IBAN))["key"], Value::Null);
@@ -179,9 +188,9 @@ fn keys_and_headers_that_repeat_a_masked_column_are_masked() {
 #[test]
 fn a_tombstone_gets_the_key_of_its_delete() {
     let records = |iban: &str| [message(iban, &delete(&json!({"iban": iban}))), message(iban, &Value::Null)];
-    assert_eq!(clean_all("mask: {iban: 2}", &records(IBAN)), records(MASKED));
-    let named = |iban: &str| message(&json!({"iban": iban}).to_string(), &Value::Null);
-    assert_eq!(clean("mask: {iban: 2}", &named(IBAN)), named(MASKED));
+    assert_eq!(clean_all("mask: {iban: 2}", &records(IBAN)), records(MASKED_IBAN));
+    let named_key_tombstone = |iban: &str| message(&json!({"iban": iban}).to_string(), &Value::Null);
+    assert_eq!(clean("mask: {iban: 2}", &named_key_tombstone(IBAN)), named_key_tombstone(MASKED_IBAN));
     assert!(clean("mask: {iban: 2}", &message(IBAN, &Value::Null)).as_str().unwrap().contains("tombstone"));
     let by_id = [message("1", &insert(&json!({"id": 1, "iban": null}))), message("2", &Value::Null)];
     assert_eq!(clean_all("mask: {iban: 2}", &by_id), by_id);
@@ -189,17 +198,17 @@ fn a_tombstone_gets_the_key_of_its_delete() {
 
 #[test]
 fn rules_that_name_the_envelope_apply_to_it() {
-    let (raw, masked) = (json!({"iban": IBAN}), json!({"iban": MASKED}));
-    let update = native("u", &raw, &raw);
-    assert_eq!(clean("mask: {after.iban: 2}", &update), native("u", &masked, &masked));
+    let (raw_row, masked_row) = (json!({"iban": IBAN}), json!({"iban": MASKED_IBAN}));
+    let update = row_change("u", &raw_row, &raw_row);
+    assert_eq!(clean("mask: {after.iban: 2}", &update), row_change("u", &masked_row, &masked_row));
     assert_eq!(
         clean("hash: {fields: [before.iban, after.iban]}", &update),
         clean("hash: {fields: [iban]}", &update)
     );
-    assert_eq!(clean("[jq: '.after', mask: {iban: 2}]", &update), masked);
-    assert_eq!(clean("[keep: [after], mask: {iban: 2}]", &update), json!({"after": masked}));
-    assert_eq!(clean("discard: {op: [d]}", &delete(&raw)), "filtered");
-    assert_eq!(clean("jq: '.value.after'", &message("k", &update)), raw);
+    assert_eq!(clean("[jq: '.after', mask: {iban: 2}]", &update), masked_row);
+    assert_eq!(clean("[keep: [after], mask: {iban: 2}]", &update), json!({"after": masked_row}));
+    assert_eq!(clean("discard: {op: [d]}", &delete(&raw_row)), "filtered");
+    assert_eq!(clean("jq: '.value.after'", &message("k", &update)), raw_row);
     assert_eq!(clean_all("dedupe: {key: [src.seq], last: 9}", &[update.clone(), update])[1], "filtered");
 }
 
