@@ -23,9 +23,9 @@ pub(crate) struct SampleResults {
     /// The remaining fields of each output row, by its window and keys.
     rows: BTreeMap<String, Vec<(String, String)>>,
     /// The line numbers of late rows.
-    late: BTreeSet<u64>,
+    late_lines: BTreeSet<u64>,
     /// The line numbers of invalid rows.
-    rejected: BTreeSet<u64>,
+    rejected_lines: BTreeSet<u64>,
 }
 
 /// A line that the Spark job prints in sample mode.
@@ -55,13 +55,13 @@ pub(crate) fn run_spark(
     timeout: Duration,
 ) -> cli::Result<SampleResults> {
     let dir = tempfile::tempdir().context("creating a folder")?;
-    let file = dir.path().join("job.py");
-    std::fs::write(&file, job).context(format!("writing {}", file.display()))?;
+    let job_path = dir.path().join("job.py");
+    std::fs::write(&job_path, job).context(format!("writing {}", job_path.display()))?;
     let context = format!("running the job with {}", python.display());
     let mut command = Command::new(python);
-    command.arg(&file).arg("--sample").arg(sample).env("PYSPARK_PYTHON", python);
-    let limits = RunOptions { max_output_bytes: MAX_OUTPUT_BYTES, ..RunOptions::with_timeout(timeout) };
-    let output = process::run(&mut command, &limits).context(&context)?;
+    command.arg(&job_path).arg("--sample").arg(sample).env("PYSPARK_PYTHON", python);
+    let run_options = RunOptions { max_output_bytes: MAX_OUTPUT_BYTES, ..RunOptions::with_timeout(timeout) };
+    let output = process::run(&mut command, &run_options).context(&context)?;
     let stderr = String::from_utf8_lossy(&output.stderr);
     match output.exit {
         ProcessExit::Code(0) if !output.is_truncated => {}
@@ -85,8 +85,8 @@ pub(crate) fn run_spark(
     for line in output.stdout.split(|byte| *byte == b'\n').filter(|line| !line.is_empty()) {
         let record: JobOutputLine = serde_json::from_slice(line).invalid(&context)?;
         match (record.kind.as_str(), record.line, record.row) {
-            ("late", Some(line), _) => drop(results.late.insert(line)),
-            ("reject", Some(line), _) => drop(results.rejected.insert(line)),
+            ("late", Some(line), _) => drop(results.late_lines.insert(line)),
+            ("reject", Some(line), _) => drop(results.rejected_lines.insert(line)),
             (_, _, Some(row)) => results.insert_row(step, &row).invalid(&context)?,
             _ => return Err(Error::invalid(context, "its output is not an answer")),
         }
@@ -96,14 +96,16 @@ pub(crate) fn run_spark(
 
 impl SampleResults {
     fn insert_row(&mut self, step: &Step, row: &str) -> Result<(), ndjson::ScanError> {
-        let mut fields = Vec::new();
+        let mut row_fields = Vec::new();
         ndjson::for_each_field(row.as_bytes(), |name, value| {
-            fields.push((name.decode().into_owned(), to_json(&value)));
+            row_fields.push((name.decode().into_owned(), to_json(&value)));
         })?;
-        let rest = fields.split_off((2 + step.keys.len()).min(fields.len()));
-        let identity: Vec<_> =
-            fields.iter().map(|(name, value)| format!("{}:{value}", quoting::yaml_string(name))).collect();
-        self.rows.insert(format!("{{{}}}", identity.join(",")), rest);
+        let value_fields = row_fields.split_off((2 + step.key_names.len()).min(row_fields.len()));
+        let identity_fields: Vec<_> = row_fields
+            .iter()
+            .map(|(name, value)| format!("{}:{value}", quoting::yaml_string(name)))
+            .collect();
+        self.rows.insert(format!("{{{}}}", identity_fields.join(",")), value_fields);
         Ok(())
     }
 }
@@ -130,15 +132,15 @@ pub(crate) fn run_native(step: &Step, unit: Option<TimeUnit>, sample: &Path) -> 
         if line.trim_ascii().is_empty() {
             continue;
         }
-        let parsed = if line.len() > MAX_LINE_BYTES { None } else { reader.parse_row(line) };
-        let Some((time_us, key, values)) = parsed else {
-            results.rejected.insert(number);
+        let parsed_row = if line.len() > MAX_LINE_BYTES { None } else { reader.parse_row(line) };
+        let Some((time_us, key, values)) = parsed_row else {
+            results.rejected_lines.insert(number);
             continue;
         };
         let inputs: Vec<_> = values.iter().map(OwnedInput::as_input).collect();
         let emit = &mut |emit: &event_windows::Row| rows.push(format_row(step, emit));
         if engine.push(0, time_us, key.as_bytes(), &inputs, emit) == EventOutcome::Late {
-            results.late.insert(number);
+            results.late_lines.insert(number);
         }
     }
     engine.finish(&mut |emit| rows.push(format_row(step, emit)));
@@ -148,18 +150,18 @@ pub(crate) fn run_native(step: &Step, unit: Option<TimeUnit>, sample: &Path) -> 
 
 /// Formats an output row as stream-agg writes it.
 fn format_row(step: &Step, row: &event_windows::Row) -> String {
-    let mut text = String::from("{\"window_start\":\"");
-    values::time::write_rfc3339(row.start_us, &mut text);
-    text.push_str("\",\"window_end\":\"");
-    values::time::write_rfc3339(row.end_us, &mut text);
-    text.push('"');
-    let key = String::from_utf8_lossy(row.key);
-    let keys = step.keys.iter().zip(key.split(KEY_SEPARATOR).map(str::to_owned));
-    let names = step.windows.aggregates.keys();
-    for (name, value) in keys.chain(names.zip(row.values())) {
-        text += &format!(",{}:{value}", serde_json::Value::from(name.as_str()));
+    let mut row_json = String::from("{\"window_start\":\"");
+    values::time::write_rfc3339(row.start_us, &mut row_json);
+    row_json.push_str("\",\"window_end\":\"");
+    values::time::write_rfc3339(row.end_us, &mut row_json);
+    row_json.push('"');
+    let joined_keys = String::from_utf8_lossy(row.key);
+    let keys = step.key_names.iter().zip(joined_keys.split(KEY_SEPARATOR).map(str::to_owned));
+    let aggregate_names = step.windows.aggregates.keys();
+    for (name, value) in keys.chain(aggregate_names.zip(row.values())) {
+        row_json += &format!(",{}:{value}", serde_json::Value::from(name.as_str()));
     }
-    text + ",\"rev\":0,\"final\":true}"
+    row_json + ",\"rev\":0,\"final\":true}"
 }
 
 fn plan(windows: &Windows) -> Plan {
@@ -176,7 +178,7 @@ const KEY_SEPARATOR: char = '\u{1e}';
 
 /// Extracts the event time, the keys and the aggregate inputs from a line.
 struct RowReader {
-    fields: FieldSelector,
+    field_selector: FieldSelector,
     unit: Option<TimeUnit>,
     time_slot: usize,
     key_slots: Vec<usize>,
@@ -205,23 +207,25 @@ impl OwnedInput {
 
 impl RowReader {
     fn new(windows: &Windows, unit: Option<TimeUnit>) -> Result<Self, ndjson::PathError> {
-        let mut fields = FieldSelector::new();
-        let time_slot = fields.select(&windows.time.field)?;
-        let key_slots = windows.by.iter().map(|path| fields.select(path)).collect::<Result<_, _>>()?;
+        let mut field_selector = FieldSelector::new();
+        let time_slot = field_selector.select(&windows.time.field)?;
+        let key_slots =
+            windows.by.iter().map(|path| field_selector.select(path)).collect::<Result<_, _>>()?;
         let mut value_slot = |aggregate: &Aggregate| match aggregate {
             Aggregate::Count => Ok(None),
-            Aggregate::Quantile { field, .. } | Aggregate::Field(_, field) => {
-                Ok(Some((fields.select(field)?, event_windows::Aggregate::from(aggregate).needs_numbers())))
-            }
+            Aggregate::Quantile { field, .. } | Aggregate::Field(_, field) => Ok(Some((
+                field_selector.select(field)?,
+                event_windows::Aggregate::from(aggregate).needs_numbers(),
+            ))),
         };
         let value_slots = windows.aggregates.values().map(&mut value_slot).collect::<Result<_, _>>()?;
-        Ok(Self { fields, unit, time_slot, key_slots, value_slots })
+        Ok(Self { field_selector, unit, time_slot, key_slots, value_slots })
     }
 
     /// Returns the event time, key and aggregate inputs of a line; `None` if it is not a valid row.
     fn parse_row(&mut self, line: &[u8]) -> Option<(i64, String, Vec<OwnedInput>)> {
-        let mut slots = self.fields.empty_slots();
-        self.fields.extract(line, &mut slots).ok()?;
+        let mut slots = self.field_selector.empty_slots();
+        self.field_selector.extract(line, &mut slots).ok()?;
         let time_us = match (&slots[self.time_slot], self.unit) {
             (Value::Text(text), _) => values::time::parse_micros(&text.decode()),
             (Value::Number(text), Some(unit)) => {
@@ -231,13 +235,13 @@ impl RowReader {
             _ => None,
         };
         let time_us = time_us.filter(|us| (0..MAX_TIME_US).contains(us))?;
-        let key = |slot: &usize| match &slots[*slot] {
+        let key_text = |slot: &usize| match &slots[*slot] {
             Value::Array(_) | Value::Object(_) => None,
             Value::Number(text) => Some(values::number::canonical(text).into_owned()),
             value => Some(to_json(value)),
         };
-        let keys = self.key_slots.iter().map(key).collect::<Option<Vec<_>>>()?;
-        let value = |value_slot: &Option<(usize, bool)>| {
+        let keys = self.key_slots.iter().map(key_text).collect::<Option<Vec<_>>>()?;
+        let parse_input = |value_slot: &Option<(usize, bool)>| {
             let Some((slot, is_number)) = value_slot else { return Some(OwnedInput::Present) };
             match (&slots[*slot], is_number) {
                 (Value::Missing | Value::Null, _) => Some(OwnedInput::Missing),
@@ -248,8 +252,8 @@ impl RowReader {
                 (value, false) => Some(OwnedInput::Json(to_json(value))),
             }
         };
-        let values = self.value_slots.iter().map(value).collect::<Option<_>>()?;
-        Some((time_us, keys.join(&KEY_SEPARATOR.to_string()), values))
+        let aggregate_inputs = self.value_slots.iter().map(parse_input).collect::<Option<_>>()?;
+        Some((time_us, keys.join(&KEY_SEPARATOR.to_string()), aggregate_inputs))
     }
 }
 
@@ -285,9 +289,10 @@ pub(crate) fn differences(step: &Step, native: &SampleResults, spark: &SampleRes
             }
         }
     }
-    for (label, native, spark) in
-        [("late", &native.late, &spark.late), ("rejected", &native.rejected, &spark.rejected)]
-    {
+    for (label, native, spark) in [
+        ("late", &native.late_lines, &spark.late_lines),
+        ("rejected", &native.rejected_lines, &spark.rejected_lines),
+    ] {
         for line in native.symmetric_difference(spark) {
             let label_if_in = |lines: &BTreeSet<u64>| lines.contains(line).then(|| label.to_owned());
             report(format!("line {line}"), label_if_in(native), label_if_in(spark));
@@ -347,26 +352,28 @@ windows:
             )
         };
         let mut expected = results_of(&step, &[&row(0, "\"DE\"", "0.1", 1), &row(1, "null", "2", 1)]);
-        (expected.late, expected.rejected) = ([4].into(), [5, 6].into());
+        (expected.late_lines, expected.rejected_lines) = ([4].into(), [5, 6].into());
         assert_eq!(actual, expected);
     }
 
     #[test]
     fn reports_differences_by_row_field_and_line() {
         let step = step();
-        let head = "{\"window_start\":\"s\",\"window_end\":\"e\",\"c\"";
+        let row_prefix = "{\"window_start\":\"s\",\"window_end\":\"e\",\"c\"";
         let native = results_of(
             &step,
-            &[&format!("{head}:1,\"d\":300,\"n\":2,\"sum\":3}}"), &format!("{head}:2,\"n\":1}}")],
+            &[&format!("{row_prefix}:1,\"d\":300,\"n\":2,\"sum\":3}}"), &format!("{row_prefix}:2,\"n\":1}}")],
         );
-        let mut spark = results_of(&step, &[&format!("{head}:1,\"d\":310,\"n\":2,\"sum\":3.0}}")]);
-        spark.late.insert(7);
-        let reported = differences(&step, &native, &spark);
-        let reported: Vec<_> =
-            reported.iter().map(|d| (d.path.as_str(), d.before.as_deref(), d.after.as_deref())).collect();
+        let mut spark = results_of(&step, &[&format!("{row_prefix}:1,\"d\":310,\"n\":2,\"sum\":3.0}}")]);
+        spark.late_lines.insert(7);
+        let reported_differences = differences(&step, &native, &spark);
+        let reported_differences: Vec<_> = reported_differences
+            .iter()
+            .map(|d| (d.path.as_str(), d.before.as_deref(), d.after.as_deref()))
+            .collect();
         let row = |c| format!("P{{\"window_start\":\"s\",\"window_end\":\"e\",\"c\":{c}}}");
         assert_eq!(
-            reported,
+            reported_differences,
             [
                 (&*format!("{}.sum", row(1)), Some("3"), Some("3.0")),
                 (&*row(2), Some("n=1"), None),

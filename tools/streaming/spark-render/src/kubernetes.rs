@@ -20,7 +20,7 @@ pub(crate) fn object_name(step: &Step) -> String {
 /// Renders the arguments of spark-submit as YAML list items.
 fn submit_args(step: &Step, options: &SubmitOptions) -> String {
     let name = object_name(step);
-    let conf = [
+    let spark_conf = [
         "spark.kubernetes.namespace=$(NAMESPACE)".to_owned(),
         "spark.kubernetes.driver.pod.name=$(POD)".to_owned(),
         format!("spark.kubernetes.container.image={}", options.image),
@@ -36,11 +36,11 @@ fn submit_args(step: &Step, options: &SubmitOptions) -> String {
     let mut args = vec!["--master".to_owned(), "k8s://https://kubernetes.default.svc".to_owned()];
     args.extend(["--deploy-mode", "client", "--name"].map(str::to_owned));
     args.extend([name.clone(), "--packages".to_owned(), packages(options)]);
-    args.extend(conf.into_iter().flat_map(|setting| ["--conf".to_owned(), setting]));
+    args.extend(spark_conf.into_iter().flat_map(|setting| ["--conf".to_owned(), setting]));
     // Escape `$(`, so that Kubernetes does not expand `$(NAME)` in a user's value.
     let escape = |arg: &str| arg.replace("$(", "$$(");
     args.extend(["/opt/bareplane/job.py".to_owned(), "--checkpoint".to_owned(), escape(options.checkpoint)]);
-    if options.once {
+    if options.should_run_once {
         args.push("--once".to_owned());
     }
     args.iter().map(|arg| format!("            - {}\n", quoting::yaml_string(arg))).collect()
@@ -79,12 +79,12 @@ pub(crate) fn manifest(step: &Step, options: &SubmitOptions) -> String {
     let name = object_name(step);
     let quote = quoting::yaml_string;
     let labels = format!("{{app.kubernetes.io/name: {name}, app.kubernetes.io/managed-by: bareplane}}");
-    let job: String = job(step)
+    let indented_job: String = job(step)
         .lines()
         .map(|line| if line.is_empty() { "\n".into() } else { format!("    {line}\n") })
         .collect();
     let args = submit_args(step, options);
-    let (kind, version, workload_spec) = if options.once {
+    let (kind, api_version, workload_spec) = if options.should_run_once {
         ("Job", "batch/v1", "  backoffLimit: 3\n".to_owned())
     } else {
         // Use `Recreate`, because two drivers must not write the same checkpoint.
@@ -95,7 +95,7 @@ pub(crate) fn manifest(step: &Step, options: &SubmitOptions) -> String {
             format!("  replicas: 1\n  strategy: {{type: Recreate}}\n  selector: {selector}\n"),
         )
     };
-    let restart = if options.once { "OnFailure" } else { "Always" };
+    let restart_policy = if options.should_run_once { "OnFailure" } else { "Always" };
     let [env, mounts, volumes] = secret_entries(step);
     let image = quote(options.image);
     let step_name = &step.name;
@@ -133,8 +133,8 @@ kind: ConfigMap
 metadata: {{name: {name}, labels: {labels}}}
 data:
   job.py: |
-{job}---
-apiVersion: {version}
+{indented_job}---
+apiVersion: {api_version}
 kind: {kind}
 metadata: {{name: {name}, labels: {labels}}}
 spec:
@@ -142,7 +142,7 @@ spec:
     metadata: {{labels: {labels}}}
     spec:
       serviceAccountName: {name}
-      restartPolicy: {restart}
+      restartPolicy: {restart_policy}
       securityContext: {{runAsNonRoot: true, runAsUser: 185, fsGroup: 185, seccompProfile: {{type: RuntimeDefault}}}}
       containers:
         - name: driver

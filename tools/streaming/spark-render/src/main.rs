@@ -222,9 +222,10 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let step =
         Step::new(&document, &args.step, args.late, args.time_unit, &format!("reading {}", args.pipeline))?;
     if let Some(sample) = &args.check_run {
-        let native = check::run_native(&step, args.time_unit, sample)?;
-        let spark = check::run_spark(&step, &render::job(&step), &args.python, sample, *args.timeout)?;
-        let differences = check::differences(&step, &native, &spark);
+        let native_results = check::run_native(&step, args.time_unit, sample)?;
+        let spark_results =
+            check::run_spark(&step, &render::job(&step), &args.python, sample, *args.timeout)?;
+        let differences = check::differences(&step, &native_results, &spark_results);
         differences.iter().try_for_each(|difference| out.emit(difference))?;
         return Ok(Answer::from(differences.is_empty()));
     }
@@ -235,7 +236,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         checkpoint: args.checkpoint.as_deref().unwrap_or(&default_checkpoint),
         image: args.image.as_deref().unwrap_or(&default_image),
         executors: args.executors,
-        once: args.once,
+        should_run_once: args.once,
     };
     let render_file = |kind: FileKind| match kind {
         FileKind::Job => ("py", "0755", render::job(&step)),
@@ -248,14 +249,14 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     }
     for (extension, mode, content) in [FileKind::Job, FileKind::Submit, FileKind::Kubernetes].map(render_file)
     {
-        let name = format!("{}.{extension}", step.name);
+        let file_name = format!("{}.{extension}", step.name);
         let Some(dir) = &args.out else {
             let sha256 = files::sha256_hex(content.as_bytes());
-            let path = format!("/etc/bareplane/spark/{name}");
+            let path = format!("/etc/bareplane/spark/{file_name}");
             out.emit(&FileRecord { node: None, path, mode: mode.to_owned(), sha256, content })?;
             continue;
         };
-        let path = dir.join(name);
+        let path = dir.join(file_name);
         let context = format!("writing {}", path.display());
         std::fs::create_dir_all(dir).context(&context)?;
         let mode = u32::from_str_radix(mode, 8).unwrap_or(0o644);

@@ -7,27 +7,27 @@ const JOB_TEMPLATE: &str = include_str!("../templates/job.py");
 
 /// The deployment settings of a job, which come from the command line.
 pub(crate) struct SubmitOptions<'a> {
-    /// The version of Spark.
+    /// The Spark version, which selects the matching Kafka connector package.
     pub(crate) spark_version: &'a str,
     /// The checkpoint location, which all executors must be able to write to.
     pub(crate) checkpoint: &'a str,
     /// The container image of the driver and the executors.
     pub(crate) image: &'a str,
-    /// The number of executors.
+    /// The number of executor pods that the driver starts on Kubernetes.
     pub(crate) executors: u32,
     /// Whether the job exits at the end of its input topics.
-    pub(crate) once: bool,
+    pub(crate) should_run_once: bool,
 }
 
 /// Renders the Python file of the job.
 pub(crate) fn job(step: &Step) -> String {
     let name = &step.name;
-    let value = quoting::python_literal(&step.config, 0);
+    let config_literal = quoting::python_literal(&step.config, 0);
     format!(
         "#!/usr/bin/env python3\n\"\"\"Windows of event time: {name}, as stream-agg(1) computes them.\n\n\
          Rendered by spark-render: change the document, not this file. What the document says stands in\n\
          STEP alone; below it all jobs are the same.\n\"\"\"\n\n\
-         STEP = {value}\n\n{JOB_TEMPLATE}"
+         STEP = {config_literal}\n\n{JOB_TEMPLATE}"
     )
 }
 
@@ -40,11 +40,11 @@ pub(crate) fn submit_script(step: &Step, options: &SubmitOptions) -> String {
     let name = &step.name;
     let (packages, checkpoint) =
         (quoting::shell_word(&packages(options)), quoting::shell_word(options.checkpoint));
-    let once = if options.once { " --once" } else { "" };
+    let once_flag = if options.should_run_once { " --once" } else { "" };
     format!(
         "#!/bin/sh\n# Starts {name}; rendered by spark-render. Arguments go to the job; SPARK_SUBMIT is spark-submit.\n\
          exec \"${{SPARK_SUBMIT:-spark-submit}}\" --name {name} --packages {packages} \\\n  \
          --conf spark.sql.session.timeZone=UTC \\\n  \
-         \"$(dirname \"$0\")/{name}.py\" --checkpoint {checkpoint}{once} \"$@\"\n"
+         \"$(dirname \"$0\")/{name}.py\" --checkpoint {checkpoint}{once_flag} \"$@\"\n"
     )
 }

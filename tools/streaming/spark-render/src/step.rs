@@ -15,7 +15,7 @@ pub(crate) struct Step {
     /// The step as the document defines it.
     pub(crate) windows: Windows,
     /// The names of the key fields in the output.
-    pub(crate) keys: Vec<String>,
+    pub(crate) key_names: Vec<String>,
     /// The source of the Kafka client's security settings, if there are any.
     pub(crate) security: Option<pipeline::SecretRef>,
     /// The job's configuration, rendered as its `STEP` variable.
@@ -34,9 +34,9 @@ impl Step {
         context: &str,
     ) -> cli::Result<Self> {
         let Some(windows) = document.windows.iter().find(|windows| windows.name == step) else {
-            let names: Vec<_> = document.windows.iter().map(|windows| windows.name.as_str()).collect();
+            let step_names: Vec<_> = document.windows.iter().map(|windows| windows.name.as_str()).collect();
             let error = Error::invalid(context, format!("no window step named {step}"));
-            return Err(error.hint(format!("there are: {}", names.join(", "))));
+            return Err(error.hint(format!("there are: {}", step_names.join(", "))));
         };
         let mut conflicts = document.change_conflicts().into_iter();
         if let Some(conflict) = conflicts.find(|conflict| conflict.steps.contains(&windows.name)) {
@@ -52,7 +52,7 @@ impl Step {
         Ok(Self {
             name: format!("{}.{}", document.name, windows.name),
             windows: windows.clone(),
-            keys: keys.into_iter().map(|(name, _)| name).collect(),
+            key_names: keys.into_iter().map(|(name, _)| name).collect(),
             security: document.kafka.as_ref().and_then(|kafka| kafka.security.clone()),
             config,
         })
@@ -72,9 +72,9 @@ fn validate(windows: &Windows, keys: &[(String, String)]) -> Vec<String> {
     if windows.emit != Emit::Final && windows.time.lateness.ms > 0 {
         errors.push(format!("{name}.emit: the Spark job only sends final windows"));
     }
-    let names = keys.iter().map(|(name, _)| name).chain(windows.aggregates.keys());
+    let output_names = keys.iter().map(|(name, _)| name).chain(windows.aggregates.keys());
     let mut used_names: BTreeSet<&str> = RESERVED_FIELDS.into();
-    for field in names {
+    for field in output_names {
         if !used_names.insert(field) {
             errors.push(format!("{name}: two output fields are named {field}"));
         }
@@ -90,7 +90,7 @@ fn job_config(
     unit: Option<TimeUnit>,
     context: &str,
 ) -> cli::Result<Value> {
-    let path = |field: &str| ndjson::path_segments(field).invalid(context);
+    let path_segments = |field: &str| ndjson::path_segments(field).invalid(context);
     let mut inputs: Vec<(&str, bool)> = Vec::new();
     let mut input_index = |field, is_number| {
         inputs.iter().position(|existing| *existing == (field, is_number)).unwrap_or_else(|| {
@@ -114,22 +114,27 @@ fn job_config(
     }
     let inputs = inputs
         .iter()
-        .map(|(field, is_number)| Ok(json!({"field": field, "path": path(field)?, "number": is_number})))
+        .map(|(field, is_number)| {
+            Ok(json!({"field": field, "path": path_segments(field)?, "number": is_number}))
+        })
         .collect::<cli::Result<Vec<_>>>()?;
     let keys = keys
         .iter()
-        .map(|(name, field)| Ok(json!({"name": name, "field": field, "path": path(field)?})))
+        .map(|(name, field)| Ok(json!({"name": name, "field": field, "path": path_segments(field)?})))
         .collect::<cli::Result<Vec<_>>>()?;
-    let partitions = |topic: &String| document.topics.get(topic).map_or(1, |topic| topic.partitions);
-    let topics: Vec<_> =
-        windows.from.iter().map(|topic| json!({"name": topic, "partitions": partitions(topic)})).collect();
+    let partition_count = |topic: &String| document.topics.get(topic).map_or(1, |topic| topic.partitions);
+    let topics: Vec<_> = windows
+        .from
+        .iter()
+        .map(|topic| json!({"name": topic, "partitions": partition_count(topic)}))
+        .collect();
     let (size, every, gap) = match windows.window {
         Shape::Tumbling(size) => (Some(size), Some(size), None),
         Shape::Hop { size, every } => (Some(size), Some(every), None),
         Shape::Session(gap) => (None, None, Some(gap)),
         Shape::Day { .. } | Shape::Week { .. } => (None, None, None),
     };
-    let days = match windows.window {
+    let calendar_days = match windows.window {
         Shape::Day { timezone } => Some(json!({"count": 1, "first": 0, "zone": timezone})),
         Shape::Week { timezone, begins: first_day } => {
             Some(json!({"count": 7, "first": first_day.days_from_epoch(), "zone": timezone}))
@@ -146,7 +151,7 @@ fn job_config(
         "late": windows.time.late,
         "sample": false,
         "judge": late_rule.as_str(),
-        "time": {"field": windows.time.field, "path": path(&windows.time.field)?},
+        "time": {"field": windows.time.field, "path": path_segments(&windows.time.field)?},
         "unit": unit.map(TimeUnit::as_str),
         "bound_us": to_micros(windows.time.watermark),
         "lateness_us": to_micros(windows.time.lateness),
@@ -162,8 +167,8 @@ fn job_config(
         "config": kafka.map(|kafka| &kafka.config),
     });
     // `days` is added only if it is set, so that other jobs render byte for byte as before.
-    if let (Some(days), Some(config)) = (days, config.as_object_mut()) {
-        config.insert("days".to_owned(), days);
+    if let (Some(calendar_days), Some(config)) = (calendar_days, config.as_object_mut()) {
+        config.insert("days".to_owned(), calendar_days);
     }
     Ok(config)
 }
