@@ -50,21 +50,24 @@ impl Checkpoint {
     /// Locks the checkpoint, and returns its content if it exists.
     pub(crate) fn open(path: &Path, batch: Option<&BatchId>) -> cli::Result<(Self, Option<SavedState>)> {
         let context = format!("reading {}", path.display());
-        let (checkpoint, sealed) = if let Some(batch) = batch {
-            let (store, sealed) = BatchState::open(path, batch)?;
-            (Self::Batches(store), sealed)
+        let (checkpoint, sealed_bytes) = if let Some(batch) = batch {
+            let (store, sealed_bytes) = BatchState::open(path, batch)?;
+            (Self::Batches(store), sealed_bytes)
         } else {
             let lock = files::Lock::acquire(&with_suffix(path, ".lock")).context("locking the checkpoint")?;
             let exists = path.try_exists().context(&context)?;
-            let sealed = exists.then(|| files::read(path, MAX_CHECKPOINT_BYTES)).transpose();
-            (Self::File { path: path.to_owned(), _lock: lock }, sealed.context("reading the checkpoint")?)
+            let sealed_bytes = exists.then(|| files::read(path, MAX_CHECKPOINT_BYTES)).transpose();
+            (
+                Self::File { path: path.to_owned(), _lock: lock },
+                sealed_bytes.context("reading the checkpoint")?,
+            )
         };
-        let Some(sealed) = sealed else { return Ok((checkpoint, None)) };
-        let bytes = event_windows::open_checkpoint(&sealed).context(&context)?;
-        let corrupt = || Error::invalid(&context, "not a checkpoint of stream-agg");
-        let (length, rest) = bytes.split_first_chunk::<8>().ok_or_else(corrupt)?;
-        let length = usize::try_from(u64::from_le_bytes(*length)).map_err(|_| corrupt())?;
-        let (header, state) = rest.split_at_checked(length).ok_or_else(corrupt)?;
+        let Some(sealed_bytes) = sealed_bytes else { return Ok((checkpoint, None)) };
+        let payload = event_windows::open_checkpoint(&sealed_bytes).context(&context)?;
+        let corrupt_error = || Error::invalid(&context, "not a checkpoint of stream-agg");
+        let (header_len, header_and_state) = payload.split_first_chunk::<8>().ok_or_else(corrupt_error)?;
+        let header_len = usize::try_from(u64::from_le_bytes(*header_len)).map_err(|_| corrupt_error())?;
+        let (header, state) = header_and_state.split_at_checked(header_len).ok_or_else(corrupt_error)?;
         let header = serde_json::from_slice(header).invalid(&context)?;
         Ok((checkpoint, Some((header, state.to_vec()))))
     }
@@ -72,13 +75,13 @@ impl Checkpoint {
     pub(crate) fn write(&self, header: &Header, state: &[u8]) -> cli::Result<()> {
         let context = "writing the checkpoint";
         let header = serde_json::to_vec(header).invalid(context)?;
-        let bytes = [&(header.len() as u64).to_le_bytes(), &header[..], state].concat();
-        let sealed = event_windows::seal_checkpoint(&bytes);
+        let payload = [&(header.len() as u64).to_le_bytes(), &header[..], state].concat();
+        let sealed_bytes = event_windows::seal_checkpoint(&payload);
         match self {
             Self::File { path, .. } => {
-                files::replace(path, &sealed, &files::Attributes::mode(0o600)).context(context)
+                files::replace(path, &sealed_bytes, &files::Attributes::mode(0o600)).context(context)
             }
-            Self::Batches(store) => store.save(&sealed),
+            Self::Batches(store) => store.save(&sealed_bytes),
         }
     }
 }
@@ -96,8 +99,8 @@ fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
 
 /// Returns the SHA-256 of the last 4096 (or fewer) bytes before `offset`.
 pub(crate) fn sha256_before(file: &File, offset: u64) -> std::io::Result<String> {
-    let length = offset.min(4096);
-    let mut bytes = vec![0; usize::try_from(length).unwrap_or_default()];
-    file.read_exact_at(&mut bytes, offset - length)?;
-    Ok(files::sha256_hex(&bytes))
+    let tail_len = offset.min(4096);
+    let mut tail_bytes = vec![0; usize::try_from(tail_len).unwrap_or_default()];
+    file.read_exact_at(&mut tail_bytes, offset - tail_len)?;
+    Ok(files::sha256_hex(&tail_bytes))
 }

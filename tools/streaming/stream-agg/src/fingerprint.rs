@@ -19,8 +19,8 @@ pub(crate) struct DisplayOption<'a, T>(pub(crate) Option<&'a T>);
 
 impl<T: Display> Display for DisplayList<'_, T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let items: Vec<_> = self.0.iter().map(ToString::to_string).collect();
-        write!(f, "[{}]", items.join(", "))
+        let item_texts: Vec<_> = self.0.iter().map(ToString::to_string).collect();
+        write!(f, "[{}]", item_texts.join(", "))
     }
 }
 
@@ -67,8 +67,10 @@ pub(crate) fn group_fingerprint(job: &Job, partitions: &[TopicPartition]) -> Str
     let render = |TopicPartition { topic, partition }: &TopicPartition| {
         format!("Place {{ topic: {topic:?}, partition: {partition} }}")
     };
-    let rendered: Vec<_> = partitions.iter().map(render).collect();
-    files::sha256_hex(format!("{} {} {}", job.plan, job.fingerprint, DisplayList(&rendered)).as_bytes())[..16]
+    let partition_texts: Vec<_> = partitions.iter().map(render).collect();
+    files::sha256_hex(
+        format!("{} {} {}", job.plan, job.fingerprint, DisplayList(&partition_texts)).as_bytes(),
+    )[..16]
         .to_owned()
 }
 

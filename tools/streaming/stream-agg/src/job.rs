@@ -20,17 +20,17 @@ pub(crate) struct Job {
     pub(crate) parser: RowParser,
     /// The fields that rows are expected to have, each with the option that refers to it.
     pub(crate) expected_fields: ndjson::FieldNameChecker,
-    /// The same fields, to refuse change records.
+    /// Refuses a change record that has one of the `expected_fields` only inside its `before` or `after` row.
     plain_fields: PlainRowGuard,
-    /// The output names of the keys, as JSON strings. `aggregates` holds those of the aggregates.
-    pub(crate) keys: Vec<String>,
-    pub(crate) aggregates: Vec<String>,
+    /// The output names of the keys, as JSON strings. `aggregate_names` holds those of the aggregates.
+    pub(crate) key_names: Vec<String>,
+    pub(crate) aggregate_names: Vec<String>,
     /// The time within which rows with the same dedupe key are duplicates; `None` without `--dedupe`.
     pub(crate) dedupe_within_us: Option<i64>,
     /// The maximum time between two joined rows; `None` without `--join`.
     pub(crate) join_within_us: Option<i64>,
     /// The number of partitions of each topic with `--envelope`; 0 if unknown.
-    pub(crate) partitions: i32,
+    pub(crate) partition_count: i32,
     /// The options as text. A run resumes only from a checkpoint with the same fingerprint.
     pub(crate) fingerprint: String,
 }
@@ -50,7 +50,8 @@ pub(crate) struct WindowArg(Windows);
 const RESERVED_FIELDS: [&str; 4] = ["window_start", "window_end", "rev", "final"];
 
 impl Job {
-    /// Fails for a change record that has one of the fields inside its row.
+    /// Fails for a change record that has a time, key or aggregate field only inside its `before` or `after`
+    /// row.
     pub(crate) fn require_plain(&self, row: &[u8], context: impl FnOnce() -> String) -> cli::Result<()> {
         self.plain_fields
             .check(row)
@@ -75,7 +76,7 @@ impl Job {
 /// The settings that either the arguments or the pipeline document provide.
 struct JobSpec {
     windows: Windows,
-    time: String,
+    time_field: String,
     keys: Vec<OutputField<String>>,
     aggregates: Vec<OutputField<Aggregate>>,
     watermark: Span,
@@ -83,7 +84,7 @@ struct JobSpec {
     emit: Emit,
     dedupe: Option<Dedupe>,
     join: Option<Join>,
-    envelope: bool,
+    has_message_input: bool,
 }
 
 /// The value of `--dedupe`: `FIELD[+FIELD]:TIME`.
@@ -103,15 +104,16 @@ pub(crate) struct Join {
 
 impl JobSpec {
     fn from_args(args: &Args) -> cli::Result<Self> {
-        let missing = || Error::invalid("reading arguments", "--window, --time and --watermark are needed");
+        let missing_options_error =
+            || Error::invalid("reading arguments", "--window, --time and --watermark are needed");
         let (Some(WindowArg(windows)), Some(time), Some(watermark)) =
             (args.window, args.time.clone(), args.watermark)
         else {
-            return Err(missing());
+            return Err(missing_options_error());
         };
         Ok(Self {
             windows,
-            time,
+            time_field: time,
             keys: args.keys.clone(),
             aggregates: args.aggregates.clone(),
             watermark,
@@ -119,7 +121,7 @@ impl JobSpec {
             emit: args.emit,
             dedupe: args.dedupe.clone(),
             join: args.join.clone(),
-            envelope: args.envelope,
+            has_message_input: args.envelope,
         })
     }
 
@@ -137,7 +139,7 @@ impl JobSpec {
         };
         Ok(Self {
             windows: (&window_step.window).into(),
-            time: window_step.time.field,
+            time_field: window_step.time.field,
             keys: window_step
                 .by
                 .into_iter()
@@ -157,19 +159,21 @@ impl JobSpec {
             },
             dedupe: window_step.dedupe.map(|dedupe| Dedupe { key: dedupe.key, within: dedupe.within }),
             join: window_step.join.map(|join| Join { topic: join.topic, on: join.on, within: join.within }),
-            envelope: args.envelope,
+            has_message_input: args.envelope,
         })
     }
 
     #[expect(clippy::too_many_lines, reason = "validates each option in turn")]
     fn into_job(self, args: &Args) -> cli::Result<Job> {
         let context = "reading arguments";
-        let names = self.keys.iter().map(|key| &*key.name);
-        let names =
-            RESERVED_FIELDS.into_iter().chain(names).chain(self.aggregates.iter().map(|agg| &*agg.name));
-        let mut seen = HashSet::new();
-        for name in names {
-            if !seen.insert(name) {
+        let output_names = self.keys.iter().map(|key| &*key.name);
+        let output_names = RESERVED_FIELDS
+            .into_iter()
+            .chain(output_names)
+            .chain(self.aggregates.iter().map(|agg| &*agg.name));
+        let mut seen_names = HashSet::new();
+        for name in output_names {
+            if !seen_names.insert(name) {
                 return Err(Error::invalid(context, format!("two output fields are named {name}"))
                     .hint("rename one of them: NAME=…"));
             }
@@ -193,25 +197,25 @@ impl JobSpec {
             );
         }
         let uses_topics = !args.from.is_empty() || args.kafka;
-        if self.join.is_some() && !self.envelope && !uses_topics {
+        if self.join.is_some() && !self.has_message_input && !uses_topics {
             return Err(Error::invalid(context, "rows of two topics cannot be told apart")
                 .hint("--envelope reads messages as kafka-relay writes them"));
         }
         let joined_topic = self.join.as_ref().map(|join| join.topic.clone());
         let mut registry = FieldRegistry {
             joined_topic: joined_topic.clone(),
-            envelope: self.envelope,
+            has_message_input: self.has_message_input,
             option: "time",
             ..FieldRegistry::default()
         };
-        let time = registry.register_on_side(0, &self.time)?;
-        let time = [time, registry.register_on_side(1, &self.time)?];
+        let time_fields = registry.register_on_side(0, &self.time_field)?;
+        let time_fields = [time_fields, registry.register_on_side(1, &self.time_field)?];
         registry.option = "key";
-        let keys = registry.register_all(self.keys.iter().map(|key| &key.source))?;
+        let key_fields = registry.register_all(self.keys.iter().map(|key| &key.source))?;
         registry.option = "agg";
         let mut inputs: Vec<AggregateInput> = Vec::new();
         for (agg, function) in self.aggregates.iter().zip(&plan.aggregates) {
-            let input = match &agg.source {
+            let aggregate_input = match &agg.source {
                 Aggregate::Count => {
                     inputs.push(AggregateInput::Row);
                     continue;
@@ -225,50 +229,51 @@ impl JobSpec {
                     }
                 }
             };
-            let earlier = inputs.iter().position(|other| *other == input);
-            inputs.push(earlier.map_or(input, AggregateInput::SameAs));
+            let earlier_index = inputs.iter().position(|other| *other == aggregate_input);
+            inputs.push(earlier_index.map_or(aggregate_input, AggregateInput::SameAs));
         }
         registry.option = "dedupe";
-        let identity = registry.register_all(self.dedupe.iter().flat_map(|dedupe| &dedupe.key))?;
-        let on = self.join.iter().flat_map(|join| &join.on);
+        let dedupe_key = registry.register_all(self.dedupe.iter().flat_map(|dedupe| &dedupe.key))?;
+        let join_keys = self.join.iter().flat_map(|join| &join.on);
         registry.option = "join";
-        let on = [
-            on.clone().map(|path| registry.register_on_side(0, path)).collect::<cli::Result<_>>()?,
-            on.map(|path| registry.register_on_side(1, path)).collect::<cli::Result<_>>()?,
+        let join_keys = [
+            join_keys.clone().map(|path| registry.register_on_side(0, path)).collect::<cli::Result<_>>()?,
+            join_keys.map(|path| registry.register_on_side(1, path)).collect::<cli::Result<_>>()?,
         ];
-        let envelope = if self.envelope {
+        let envelope = if self.has_message_input {
             Some([registry.register_envelope("topic")?, registry.register_envelope("partition")?])
         } else {
             None
         };
-        let aggregates: Vec<_> =
+        let aggregate_texts: Vec<_> =
             self.aggregates.iter().map(|agg| format!("{}={}", agg.name, agg.source)).collect();
         let unit = DisplayOption(args.time_unit.as_ref());
-        let mut fingerprint = format!("{} {unit} {} {aggregates:?}", self.time, DisplayList(&self.keys));
-        if self.dedupe.is_some() || self.join.is_some() || self.envelope {
+        let mut fingerprint =
+            format!("{} {unit} {} {aggregate_texts:?}", self.time_field, DisplayList(&self.keys));
+        if self.dedupe.is_some() || self.join.is_some() || self.has_message_input {
             let (dedupe, join) = (DisplayOption(self.dedupe.as_ref()), DisplayOption(self.join.as_ref()));
-            fingerprint += &format!(" {dedupe} {join} {}", self.envelope);
+            fingerprint += &format!(" {dedupe} {join} {}", self.has_message_input);
         }
         Ok(Job {
             plan,
             parser: RowParser {
-                fields: registry.fields,
-                time,
+                field_selectors: registry.field_selectors,
+                time_fields,
                 unit: args.time_unit,
-                keys,
+                key_fields,
                 inputs,
-                dedupe_key: identity,
-                join_keys: on,
+                dedupe_key,
+                join_keys,
                 envelope,
                 joined_topic,
             },
             expected_fields: registry.expected_fields,
             plain_fields: registry.plain_fields,
-            keys: self.keys.iter().map(|key| json_string(&key.name)).collect(),
-            aggregates: self.aggregates.iter().map(|agg| json_string(&agg.name)).collect(),
+            key_names: self.keys.iter().map(|key| json_string(&key.name)).collect(),
+            aggregate_names: self.aggregates.iter().map(|agg| json_string(&agg.name)).collect(),
             dedupe_within_us: self.dedupe.map(|dedupe| dedupe.within.as_micros()),
             join_within_us: self.join.map(|join| join.within.as_micros()),
-            partitions: if args.envelope { args.partitions } else { 0 },
+            partition_count: if args.envelope { args.partitions } else { 0 },
             fingerprint,
         })
     }
@@ -277,9 +282,9 @@ impl JobSpec {
 /// Registers the fields to extract from a row and from its join partner.
 #[derive(Default)]
 struct FieldRegistry {
-    fields: [ndjson::FieldSelector; 2],
+    field_selectors: [ndjson::FieldSelector; 2],
     joined_topic: Option<String>,
-    envelope: bool,
+    has_message_input: bool,
     /// The option that refers to the fields registered next.
     option: &'static str,
     expected_fields: ndjson::FieldNameChecker,
@@ -306,12 +311,12 @@ impl FieldRegistry {
     }
 
     fn register_on_side(&mut self, side: usize, path: &str) -> cli::Result<FieldRef> {
-        let full_path = match (self.envelope, path.starts_with('/')) {
+        let full_path = match (self.has_message_input, path.starts_with('/')) {
             (false, _) => path.to_owned(),
             (true, true) => format!("/value{path}"),
             (true, false) => format!("value.{path}"),
         };
-        let slot = self.fields[side].select(&full_path).invalid("reading arguments")?;
+        let slot = self.field_selectors[side].select(&full_path).invalid("reading arguments")?;
         self.plain_fields.add_path(path).invalid("reading arguments")?;
         if side == 0 {
             self.expected_fields.add_field(self.option, &full_path).invalid("reading arguments")?;
@@ -319,9 +324,9 @@ impl FieldRegistry {
         Ok(FieldRef { side, slot, path: path.to_owned() })
     }
 
-    /// Registers a field of the message envelope, outside its value.
+    /// Registers a field of the Kafka message record itself, such as `topic`, outside its value.
     fn register_envelope(&mut self, path: &str) -> cli::Result<FieldRef> {
-        let slot = self.fields[0].select(path).invalid("reading arguments")?;
+        let slot = self.field_selectors[0].select(path).invalid("reading arguments")?;
         Ok(FieldRef { side: 0, slot, path: path.to_owned() })
     }
 }
@@ -329,9 +334,9 @@ impl FieldRegistry {
 /// Parses `A+B:TIME` into the fields and the time after the last colon.
 fn fields_and_time(text: &str) -> Option<(Vec<String>, Span)> {
     let (fields, within) = text.rsplit_once(':')?;
-    let fields: Vec<_> = fields.split('+').map(str::to_owned).collect();
-    let are_valid = fields.iter().all(|path| ndjson::FieldSelector::new().select(path).is_ok());
-    Some((fields, within.parse().ok()?)).filter(|_| are_valid)
+    let field_paths: Vec<_> = fields.split('+').map(str::to_owned).collect();
+    let are_valid = field_paths.iter().all(|path| ndjson::FieldSelector::new().select(path).is_ok());
+    Some((field_paths, within.parse().ok()?)).filter(|_| are_valid)
 }
 
 impl FromStr for Dedupe {
@@ -362,8 +367,8 @@ fn json_string(text: &str) -> String {
 
 /// Returns the last segment of a path: `country` for both `meta.country` and `/meta/country`.
 fn last_segment(path: &str) -> String {
-    let last = ndjson::path_segments(path).ok().and_then(|mut names| names.pop());
-    last.filter(|name| !name.is_empty()).unwrap_or_else(|| path.to_owned())
+    let final_segment = ndjson::path_segments(path).ok().and_then(|mut names| names.pop());
+    final_segment.filter(|name| !name.is_empty()).unwrap_or_else(|| path.to_owned())
 }
 
 /// Splits the optional `NAME=` prefix off an argument.
@@ -388,16 +393,17 @@ impl FromStr for OutputField<Aggregate> {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let invalid = || {
+        let invalid_aggregate = || {
             format!(
                 "`{text}` is not an aggregate such as count, sum:amount, n=count, p99:amount; there are: count, sum, min, max, avg, first, last, distinct, p50, p99, p999"
             )
         };
-        let (name, rest) = split_name(text);
-        let Some((function, field)) = rest.split_once(':') else {
-            let source = rest.parse::<Aggregate>().ok().filter(|source| *source == Aggregate::Count);
+        let (name, aggregate_text) = split_name(text);
+        let Some((function, field)) = aggregate_text.split_once(':') else {
+            let source =
+                aggregate_text.parse::<Aggregate>().ok().filter(|source| *source == Aggregate::Count);
             let name = name.unwrap_or("count").to_owned();
-            return source.map(|source| Self { name, source }).ok_or_else(invalid);
+            return source.map(|source| Self { name, source }).ok_or_else(invalid_aggregate);
         };
         ndjson::FieldSelector::new().select(field).map_err(|error| error.to_string())?;
         let quantile = function.strip_prefix('p').filter(|digits| digits.parse::<u16>().is_ok());
@@ -405,7 +411,7 @@ impl FromStr for OutputField<Aggregate> {
             Some(digits) => format!("quantile({field},0.{digits})"),
             None => format!("{function}({field})"),
         };
-        let source = expression.parse().map_err(|_| invalid())?;
+        let source = expression.parse().map_err(|_| invalid_aggregate())?;
         let name = name.map_or_else(|| format!("{function}_{}", last_segment(field)), str::to_owned);
         Ok(Self { name, source })
     }
@@ -415,13 +421,13 @@ impl FromStr for WindowArg {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let invalid = |detail: &dyn Display| {
+        let invalid_window = |detail: &dyn Display| {
             format!(
                 "`{text}` is not a window such as tumbling:1m, hop:10m,1m, session:15m, day:Europe/Berlin, week{detail}"
             )
         };
-        let length = |text: &str| {
-            text.parse::<Span>().map(Span::as_micros).map_err(|error| invalid(&format!(": {error}")))
+        let parse_length_us = |text: &str| {
+            text.parse::<Span>().map(Span::as_micros).map_err(|error| invalid_window(&format!(": {error}")))
         };
         let (kind, lengths) = text.split_once(':').unwrap_or((text, ""));
         if matches!(kind, "day" | "week") {
@@ -433,19 +439,19 @@ impl FromStr for WindowArg {
             return match (kind, lengths.contains(',')) {
                 ("day", false) => Ok(Self(Windows::Days { count: 1, anchor_day: 0, zone })),
                 ("week", _) => {
-                    let first = weekday.parse::<Weekday>()?.days_from_epoch();
-                    Ok(Self(Windows::Days { count: 7, anchor_day: first, zone }))
+                    let anchor_day = weekday.parse::<Weekday>()?.days_from_epoch();
+                    Ok(Self(Windows::Days { count: 7, anchor_day, zone }))
                 }
-                _ => Err(invalid(&"")),
+                _ => Err(invalid_window(&"")),
             };
         }
         Ok(Self(match (kind, lengths.split_once(',')) {
-            ("tumbling", None) => Windows::Tumbling { size_us: length(lengths)? },
-            ("session", None) => Windows::Session { gap_us: length(lengths)? },
+            ("tumbling", None) => Windows::Tumbling { size_us: parse_length_us(lengths)? },
+            ("session", None) => Windows::Session { gap_us: parse_length_us(lengths)? },
             ("hop", Some((size, every))) => {
-                Windows::Hopping { size_us: length(size)?, hop_us: length(every)? }
+                Windows::Hopping { size_us: parse_length_us(size)?, hop_us: parse_length_us(every)? }
             }
-            _ => return Err(invalid(&"")),
+            _ => return Err(invalid_window(&"")),
         }))
     }
 }
@@ -456,15 +462,15 @@ mod tests {
 
     #[test]
     fn aggregates_get_the_given_or_a_default_name() {
-        let name = |text: &str| {
+        let describe_aggregate = |text: &str| {
             text.parse::<OutputField<Aggregate>>().map(|agg| format!("{}: {}", agg.name, agg.source))
         };
-        assert_eq!(name("count").as_deref(), Ok("count: count"));
-        assert_eq!(name("n=count").as_deref(), Ok("n: count"));
-        assert_eq!(name("sum:meta.amount").as_deref(), Ok("sum_amount: sum(meta.amount)"));
-        assert_eq!(name("p999:a").as_deref(), Ok("p999_a: quantile(a,0.999)"));
+        assert_eq!(describe_aggregate("count").as_deref(), Ok("count: count"));
+        assert_eq!(describe_aggregate("n=count").as_deref(), Ok("n: count"));
+        assert_eq!(describe_aggregate("sum:meta.amount").as_deref(), Ok("sum_amount: sum(meta.amount)"));
+        assert_eq!(describe_aggregate("p999:a").as_deref(), Ok("p999_a: quantile(a,0.999)"));
         for bad in ["", "sum", "count:a", "total:a", "sum:", "sum:a..b", "p0:a", "p1000000:a", "=count"] {
-            assert!(name(bad).is_err(), "{bad}");
+            assert!(describe_aggregate(bad).is_err(), "{bad}");
         }
     }
 
@@ -488,9 +494,9 @@ mod tests {
 
     #[test]
     fn key_is_named_after_its_last_path_segment() {
-        let name = |text: &str| text.parse::<OutputField<String>>().unwrap().name;
-        assert_eq!(name("meta.country"), "country");
-        assert_eq!(name("/meta/a~1b"), "a/b");
-        assert_eq!(name("c=meta.country"), "c");
+        let output_name = |text: &str| text.parse::<OutputField<String>>().unwrap().name;
+        assert_eq!(output_name("meta.country"), "country");
+        assert_eq!(output_name("/meta/a~1b"), "a/b");
+        assert_eq!(output_name("c=meta.country"), "c");
     }
 }

@@ -49,7 +49,8 @@ struct Processor<'a> {
     /// origin.
     last_origin: Option<((usize, i32), (usize, usize))>,
     mergers: BTreeMap<i32, Merger>,
-    /// The partitions of the parts topic that have had no message since their last end-of-partition event.
+    /// The partitions of the `GROUP.parts` topic that have had no message since their last end-of-partition
+    /// event.
     parts_at_eof: BTreeSet<i32>,
     /// Whether some partitions are assigned neither to this member nor to any other.
     is_assignment_incomplete: bool,
@@ -80,28 +81,29 @@ pub(crate) fn run(job: &Job, topics: &Topics, connection: &Connection, counts: &
         .and_then(|stop| stop.with_deadline(topics.deadline))
         .context("catching signals")?;
     let stop = Arc::new(stop);
-    let cancel = Arc::clone(&stop);
-    let connection = &connection.clone().with_stop_check(move || cancel.is_requested());
+    let stop_signal = Arc::clone(&stop);
+    let connection = &connection.clone().with_stop_check(move || stop_signal.is_requested());
     let cluster = connection.cluster().context("asking the brokers")?;
     let input_partitions = partitions::list_inputs(&cluster, job, topics)?;
     let parts_topic = format!("{}.parts", topics.group);
     let parts_partition_count =
         partitions::ensure_parts_topic(connection, &cluster, &parts_topic, &input_partitions)?;
-    let mut names: Vec<_> = topics.from.iter().chain(&job.parser.joined_topic).map(|name| &**name).collect();
-    let rejects = names.iter().filter_map(|name| topics.reject.topic_for(name));
-    for name in [topics.to.clone()].into_iter().chain(topics.late.clone()).chain(rejects) {
+    let mut topic_names: Vec<_> =
+        topics.from.iter().chain(&job.parser.joined_topic).map(|name| &**name).collect();
+    let reject_topics = topic_names.iter().filter_map(|name| topics.reject.topic_for(name));
+    for name in [topics.to.clone()].into_iter().chain(topics.late.clone()).chain(reject_topics) {
         cluster.wait_for_topic(&name).context(format!("looking for topic {name}"))?;
     }
     let initial_end_offsets = cluster.end_offsets(&input_partitions).context("asking the brokers")?;
     let sender = Sender::open(connection, job, topics)?;
-    names.push(&parts_topic);
+    topic_names.push(&parts_topic);
     // Static membership: a member that restarts with the same ID gets its partitions back at once.
-    let instance = topics.has_stable_id.then_some(&*topics.transactional_id);
-    let join = || {
-        Consumer::subscribed(connection, &topics.group, instance, Isolation::Committed, &names)
+    let instance_id = topics.has_stable_id.then_some(&*topics.transactional_id);
+    let join_group = || {
+        Consumer::subscribed(connection, &topics.group, instance_id, Isolation::Committed, &topic_names)
             .context("joining the group")
     };
-    let mut consumer = join()?;
+    let mut consumer = join_group()?;
     let mut processor = Processor {
         job,
         topics,
@@ -128,39 +130,39 @@ pub(crate) fn run(job: &Job, topics: &Topics, connection: &Connection, counts: &
         last_group_check_at: Instant::now(),
         started_at: Some(Instant::now()),
     };
-    let result = processor.run_loop(&mut consumer, join, &stop);
+    let loop_result = processor.run_loop(&mut consumer, join_group, &stop);
     *counts = processor.committed_counts;
     cli::warn_missing_fields(&processor.expected_fields);
-    if topics.until_end && matches!(result, Ok(Answer::Yes)) {
+    if topics.until_end && matches!(loop_result, Ok(Answer::Yes)) {
         processor.wait_until_visible()?;
     }
-    if result.is_err() {
+    if loop_result.is_err() {
         // Abort the open transaction. If the broker is unreachable, it aborts the transaction itself.
         let _ = processor.sender.producer.abort();
     }
-    result
+    loop_result
 }
 
 impl Processor<'_> {
     fn run_loop(
         &mut self,
         consumer: &mut Consumer,
-        join: impl Fn() -> cli::Result<Consumer>,
+        join_group: impl Fn() -> cli::Result<Consumer>,
         stop: &StopSignal,
     ) -> cli::Result<Answer> {
         loop {
-            let result = match self.poll_and_commit(consumer, stop) {
+            let poll_result = match self.poll_and_commit(consumer, stop) {
                 // The partitions were reassigned, and their new owners redo the uncommitted work.
                 Err(Failure::Kafka(kafka::Error::Rebalanced)) => self.abort().map(|()| None),
-                result => result,
+                poll_result => poll_result,
             };
-            match result {
+            match poll_result {
                 Ok(None) => {}
                 Ok(Some(answer)) => return Ok(answer),
                 Err(Failure::Kafka(kafka::Error::Fenced)) if !self.is_replaced(consumer)? => {
                     cli::warn(format!("reading: {}", kafka::REJOIN_MESSAGE));
                     self.discard_uncommitted();
-                    *consumer = join()?;
+                    *consumer = join_group()?;
                 }
                 Err(Failure::Kafka(kafka::Error::Fenced)) => {
                     cli::warn_with_hint(
@@ -209,7 +211,7 @@ impl Processor<'_> {
             || self.last_commit_at.elapsed() >= self.topics.commit_every;
         let has_reached_end = self.has_reached_end();
         if is_commit_due || has_reached_end {
-            let blocking = if has_reached_end
+            let blocking_partitions = if has_reached_end
                 || self.started_at.is_some_and(|started_at| started_at.elapsed() > SILENCE_WARNING_DELAY)
             {
                 self.blocking_partitions()
@@ -217,7 +219,7 @@ impl Processor<'_> {
                 Vec::new()
             };
             self.commit(consumer)?;
-            self.warn_of_blocking(&blocking);
+            self.warn_of_blocking(&blocking_partitions);
         }
         Ok((has_reached_end && self.is_done() && self.are_others_done(consumer)?).then_some(Answer::Yes))
     }
@@ -249,9 +251,9 @@ impl Processor<'_> {
     /// Handles a message of an input topic or of the parts topic.
     fn handle_message(&mut self, message: &Message) -> ProcessResult<()> {
         let origin = message.partition_handle();
-        let cached = self.last_origin.filter(|(last, _)| *last == origin).map(|(_, indexes)| indexes);
+        let cached_indexes = self.last_origin.filter(|(last, _)| *last == origin).map(|(_, indexes)| indexes);
         let Some((task_index, source_index)) =
-            cached.or_else(|| self.find_source(message.topic(), message.partition()))
+            cached_indexes.or_else(|| self.find_source(message.topic(), message.partition()))
         else {
             return if message.topic() == self.parts_topic {
                 self.handle_parts_message(message)
@@ -262,22 +264,22 @@ impl Processor<'_> {
         self.last_origin = Some((origin, (task_index, source_index)));
         let Task { stage, sources } = &mut self.tasks[task_index];
         let source = &mut sources[source_index];
-        let value = message.value().unwrap_or_default();
-        self.job.require_plain(value, || format!("reading {} {}", source.id, message.offset()))?;
+        let message_value = message.value().unwrap_or_default();
+        self.job.require_plain(message_value, || format!("reading {} {}", source.id, message.offset()))?;
         source.next_offset = message.offset() + 1;
         source.is_at_eof = false;
         source.has_new_messages = true;
         self.uncommitted_messages += 1;
         let is_joined = self.job.parser.joined_topic.as_ref() == Some(&source.id.topic);
         if !is_joined {
-            self.expected_fields.observe_row(value);
+            self.expected_fields.observe_row(message_value);
         }
         let outcome = process_value(
             self.job,
             stage,
             source.stage_index,
             is_joined,
-            value,
+            message_value,
             &mut self.scratch,
             &mut self.batch,
             &mut |_| {},
@@ -318,18 +320,19 @@ impl Processor<'_> {
         Ok(())
     }
 
-    /// Handles a message of the parts topic.
+    /// Handles a message of the `GROUP.parts` topic: a partial aggregate, a watermark update or a snapshot
+    /// chunk.
     fn handle_parts_message(&mut self, message: &Message) -> ProcessResult<()> {
         let Some(merger) = self.mergers.get_mut(&message.partition()) else { return Ok(()) };
         self.parts_at_eof.remove(&message.partition());
         self.uncommitted_messages += 1;
         let partition = TopicPartition::new(&self.parts_topic, message.partition());
-        let bytes = message.value().unwrap_or_default();
+        let message_value = message.value().unwrap_or_default();
         let sender = std::cell::RefCell::new(&mut self.sender);
         merger.process(
             &partition,
             message.offset(),
-            bytes,
+            message_value,
             &mut |row| sender.borrow_mut().send_row(row, false),
             &mut |row| sender.borrow_mut().send_row(row, true),
         )?;
@@ -361,7 +364,7 @@ impl Processor<'_> {
     fn discard_uncommitted(&mut self) {
         (self.tasks, self.mergers, self.parts_at_eof) = (Vec::new(), BTreeMap::new(), BTreeSet::new());
         self.last_origin = None;
-        (self.counts, self.sender.rows, self.sender.late_rows) = (self.committed_counts, 0, 0);
+        (self.counts, self.sender.row_count, self.sender.late_row_count) = (self.committed_counts, 0, 0);
         self.sender.first_error = None;
     }
 
@@ -382,38 +385,39 @@ impl Processor<'_> {
     fn restart_producer(&mut self, consumer: &Consumer) -> cli::Result<()> {
         cli::verbose("committing: no group coordinator within the time limit: starting again");
         let sources = self.tasks.iter().flat_map(|task| &task.sources).map(|source| source.id.clone());
-        let parts = self.mergers.keys().map(|number| TopicPartition::new(&self.parts_topic, *number));
-        let assigned: Vec<_> = sources.chain(parts).collect();
+        let parts_partitions =
+            self.mergers.keys().map(|number| TopicPartition::new(&self.parts_topic, *number));
+        let assigned_partitions: Vec<_> = sources.chain(parts_partitions).collect();
         self.sender.producer = sender::open_producer(self.connection, self.topics)?;
         self.discard_uncommitted();
-        self.assign(consumer, &assigned)
+        self.assign(consumer, &assigned_partitions)
     }
 
-    /// Commits the accumulated parts, the watermarks and the offsets in one transaction.
+    /// Commits the accumulated partial aggregates, the watermarks and the offsets in one transaction.
     fn commit(&mut self, consumer: &Consumer) -> ProcessResult<()> {
         self.expected_fields.check_sample().context("reading")?;
         self.last_commit_at = Instant::now();
         self.uncommitted_messages = 0;
         let mut offsets = BTreeMap::new();
-        let flush = self.topics.flush;
-        let everything_read = self.are_inputs_read();
-        // Send all parts before any watermark, so that no window closes before the parts read with that
-        // watermark arrive.
-        let (sender, parts) = (&mut self.sender, &self.parts_topic);
+        let should_flush = self.topics.should_flush;
+        let are_inputs_read = self.are_inputs_read();
+        // Send all partial aggregates before any watermark, so that no window closes before those read with
+        // that watermark arrive.
+        let (sender, parts_topic) = (&mut self.sender, &self.parts_topic);
         for Task { stage, .. } in &mut self.tasks {
             stage.expire();
             stage.warn_of_future_rows();
             stage.engine.drain_partials(&mut |key, part| {
-                sender.send(parts, None, Some(key), &PartsMessage::Part(&part).encode());
+                sender.send(parts_topic, None, Some(key), &PartsMessage::Part(&part).encode());
             });
         }
         for Task { stage, sources } in &mut self.tasks {
             for source in sources {
                 let latest_us = stage.engine.latest_us(source.stage_index);
-                if flush && everything_read {
+                if should_flush && are_inputs_read {
                     source.is_finished = true;
                 }
-                let status = source.status_messages(latest_us, self.topics.idle);
+                let status = source.status_messages(latest_us, self.topics.idle_timeout);
                 if status != source.last_status {
                     for message in &status {
                         for partition in 0..self.parts_partition_count {
@@ -433,8 +437,8 @@ impl Processor<'_> {
         let mut delete_before = BTreeMap::new();
         for (number, merger) in &mut self.mergers {
             let partition = TopicPartition::new(&self.parts_topic, *number);
-            if let Some(saved) = merger.snapshot_if_due() {
-                for chunk in PartsMessage::snapshot_chunks(merger.metadata.replay_from, &saved) {
+            if let Some(snapshot) = merger.snapshot_if_due() {
+                for chunk in PartsMessage::snapshot_chunks(merger.metadata.replay_from, &snapshot) {
                     self.sender.send(&self.parts_topic, Some(*number), None, &chunk.encode());
                 }
                 delete_before.insert(partition.clone(), merger.metadata.replay_from);
@@ -446,8 +450,8 @@ impl Processor<'_> {
             }
         }
         self.sender.check()?;
-        self.counts.rows += std::mem::take(&mut self.sender.rows);
-        self.counts.late_rows += std::mem::take(&mut self.sender.late_rows);
+        self.counts.rows += std::mem::take(&mut self.sender.row_count);
+        self.counts.late_rows += std::mem::take(&mut self.sender.late_row_count);
         if offsets.is_empty() && !self.sender.producer.in_transaction() {
             return Ok(());
         }
@@ -458,8 +462,9 @@ impl Processor<'_> {
         self.committed_counts = self.counts;
         if !delete_before.is_empty() {
             // The messages before a snapshot are never replayed. They remain if deleting is not permitted.
-            let deleted = self.connection.admin().and_then(|admin| admin.delete_records(&delete_before));
-            if let Err(error) = deleted {
+            let delete_result =
+                self.connection.admin().and_then(|admin| admin.delete_records(&delete_before));
+            if let Err(error) = delete_result {
                 cli::verbose(format!("finished parts remain in {}: {error}", self.parts_topic));
             }
         }

@@ -322,13 +322,13 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let job = job::Job::from_args(args)?;
     let topics = topics::Topics::from_args(args)?;
     let mut counts = run::Counts::default();
-    let result = match &topics {
+    let run_result = match &topics {
         Some((topics, connection)) => kafka_run::run(&job, topics, connection, &mut counts),
         None => run::run(&job, args, out, &mut counts).map(|()| Answer::Yes),
     };
     counts.log_summary(args.late.is_some() || topics.is_some_and(|(topics, _)| topics.late.is_some()));
     let metrics_written = args.metrics.write(&counts.metrics());
-    if result.and_then(|answer| metrics_written.map(|()| answer))? == Answer::No {
+    if run_result.and_then(|answer| metrics_written.map(|()| answer))? == Answer::No {
         return Ok(Answer::No);
     }
     let exceeds = |count: u64, limit: Option<u64>| limit.is_some_and(|limit| count > limit);
@@ -342,20 +342,20 @@ mod tests {
     #[test]
     fn rejects_files_combined_with_topics() {
         let command_line = "stream-agg --window tumbling:1m --time ts --agg count --watermark 1s --from topic:V --to topic:P --group g";
-        let parsed =
+        let parse_with =
             |extra: &str| Args::try_parse_from(command_line.split(' ').chain(extra.split_whitespace()));
-        assert!(parsed("").is_ok());
-        assert!(parsed("--out rows").is_err() && parsed("rows").is_err());
+        assert!(parse_with("").is_ok());
+        assert!(parse_with("--out rows").is_err() && parse_with("rows").is_err());
     }
 
     #[test]
     fn rejects_kafka_options_without_topics() {
         let command_line = "stream-agg --window tumbling:1m --time ts --agg count --watermark 1s";
-        let parsed =
+        let parse_with =
             |extra: &str| Args::try_parse_from(command_line.split(' ').chain(extra.split_whitespace()));
-        assert!(parsed("").is_ok());
+        assert!(parse_with("").is_ok());
         for extra in ["--idle 30s", "--until end", "--group g", "--txn-id t"] {
-            assert!(parsed(extra).is_err(), "{extra}");
+            assert!(parse_with(extra).is_err(), "{extra}");
         }
     }
 }

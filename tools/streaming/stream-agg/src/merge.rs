@@ -12,7 +12,8 @@ use event_windows::{Engine, Plan, Row};
 use kafka::{Connection, Consumer, Event, Isolation, TopicPartition};
 use serde::{Deserialize, Serialize};
 
-/// A message of the parts topic.
+/// A message of the `GROUP.parts` topic, through which group members exchange partial aggregates and
+/// watermarks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum PartsMessage<'a> {
     /// A partial aggregate of one window and key.
@@ -32,13 +33,13 @@ const SNAPSHOT_CHUNK_BYTES: usize = 512 << 10;
 impl<'a> PartsMessage<'a> {
     /// Encodes the message as a tag byte followed by little-endian fields.
     pub(crate) fn encode(&self) -> Vec<u8> {
-        let source = |index: usize| u32::try_from(index).unwrap_or(u32::MAX).to_le_bytes();
+        let encode_source = |index: usize| u32::try_from(index).unwrap_or(u32::MAX).to_le_bytes();
         match self {
             Self::Part(part) => [&[1], *part].concat(),
             Self::EventTime(index, latest_us) => {
-                [&[2][..], &source(*index), &latest_us.to_le_bytes()].concat()
+                [&[2][..], &encode_source(*index), &latest_us.to_le_bytes()].concat()
             }
-            Self::Idle(index) => [&[3][..], &source(*index)].concat(),
+            Self::Idle(index) => [&[3][..], &encode_source(*index)].concat(),
             Self::Snapshot { upto, chunk_index, chunk_count, bytes } => {
                 [&[4][..], &upto.to_le_bytes(), &chunk_index.to_le_bytes(), &chunk_count.to_le_bytes(), bytes]
                     .concat()
@@ -48,19 +49,19 @@ impl<'a> PartsMessage<'a> {
 
     /// Decodes a message. Returns `None` if stream-agg did not write it.
     pub(crate) fn decode(bytes: &'a [u8]) -> Option<Self> {
-        let (kind, rest) = bytes.split_first()?;
-        let source = |bytes: &[u8; 4]| usize::try_from(u32::from_le_bytes(*bytes)).ok();
-        Some(match kind {
-            1 => Self::Part(rest),
+        let (tag, payload) = bytes.split_first()?;
+        let decode_source = |bytes: &[u8; 4]| usize::try_from(u32::from_le_bytes(*bytes)).ok();
+        Some(match tag {
+            1 => Self::Part(payload),
             2 => {
-                let (index, latest) = rest.split_first_chunk()?;
-                Self::EventTime(source(index)?, i64::from_le_bytes(latest.try_into().ok()?))
+                let (index, latest) = payload.split_first_chunk()?;
+                Self::EventTime(decode_source(index)?, i64::from_le_bytes(latest.try_into().ok()?))
             }
-            3 => Self::Idle(source(rest.try_into().ok()?)?),
+            3 => Self::Idle(decode_source(payload.try_into().ok()?)?),
             4 => {
-                let (upto, rest) = rest.split_first_chunk()?;
-                let (chunk_index, rest) = rest.split_first_chunk()?;
-                let (chunk_count, bytes) = rest.split_first_chunk()?;
+                let (upto, payload) = payload.split_first_chunk()?;
+                let (chunk_index, payload) = payload.split_first_chunk()?;
+                let (chunk_count, bytes) = payload.split_first_chunk()?;
                 Self::Snapshot {
                     upto: i64::from_le_bytes(*upto),
                     chunk_index: u32::from_le_bytes(*chunk_index),
@@ -96,7 +97,7 @@ pub(crate) struct MergerMetadata {
     pub(crate) snapshot: bool,
 }
 
-/// Merges the parts in one partition of the parts topic.
+/// Merges the partial aggregates in one partition of the `GROUP.parts` topic into result rows.
 pub(crate) struct Merger {
     pub(crate) engine: Engine,
     pub(crate) metadata: MergerMetadata,
@@ -153,22 +154,22 @@ impl Merger {
         let replay_from = metadata.replay_from;
         let mut merger = Self::new(plan, source_count, metadata, replay_from)?;
         if merger.metadata.snapshot {
-            let mut saved = Vec::new();
+            let mut snapshot_state = Vec::new();
             replay(connection, partition, replay_from, i64::MAX, &mut |offset, bytes| {
                 match PartsMessage::decode(bytes).ok_or_else(|| foreign_message_error(partition, offset))? {
                     PartsMessage::Snapshot { upto: snapshot_offset, chunk_index, chunk_count, bytes }
                         if snapshot_offset == replay_from =>
                     {
-                        saved.extend_from_slice(bytes);
+                        snapshot_state.extend_from_slice(bytes);
                         Ok(chunk_index + 1 == chunk_count)
                     }
                     _ => Ok(false),
                 }
             })?;
             merger.engine =
-                Engine::restore(plan.clone(), &saved).invalid(format!("restoring {partition}"))?;
+                Engine::restore(plan.clone(), &snapshot_state).invalid(format!("restoring {partition}"))?;
             (0..source_count).for_each(|source| merger.engine.register_partition(source));
-            merger.snapshot_bytes = saved.len();
+            merger.snapshot_bytes = snapshot_state.len();
         }
         replay(connection, partition, replay_from, next_offset, &mut |offset, bytes| {
             merger.process(partition, offset, bytes, &mut |_| {}, &mut |_| {})?;
@@ -192,12 +193,12 @@ impl Merger {
         self.bytes_since_snapshot += bytes.len();
         match PartsMessage::decode(bytes).ok_or_else(|| foreign_message_error(partition, offset))? {
             PartsMessage::Part(part) => {
-                let absorbed = if self.engine.is_closed(part) {
+                let merge_result = if self.engine.is_closed(part) {
                     self.engine.merge_partial(part, late)
                 } else {
                     self.engine.merge_partial(part, sink)
                 };
-                absorbed.map_err(|_| foreign_message_error(partition, offset))?;
+                merge_result.map_err(|_| foreign_message_error(partition, offset))?;
             }
             PartsMessage::EventTime(source, latest_us) => self.engine.observe_time(source, latest_us, sink),
             PartsMessage::Idle(source) => self.engine.mark_idle(source, sink),
@@ -218,11 +219,11 @@ impl Merger {
         if self.bytes_since_snapshot < MAX_REPLAY_BYTES.max(4 * self.snapshot_bytes) {
             return None;
         }
-        let saved = self.engine.save();
-        (self.bytes_since_snapshot, self.snapshot_bytes) = (0, saved.len());
+        let snapshot_state = self.engine.save();
+        (self.bytes_since_snapshot, self.snapshot_bytes) = (0, snapshot_state.len());
         self.metadata.replay_from = self.next_offset;
         self.metadata.snapshot = true;
-        Some(saved)
+        Some(snapshot_state)
     }
 }
 
@@ -275,8 +276,8 @@ mod tests {
         let connection = Connection::new(&["127.0.0.1:1".to_owned()]).timeout(Duration::from_secs(2));
         let connection = connection.set("test.mock.num.brokers", "1").unwrap();
         let connection = connection.set("allow.auto.create.topics", "true").unwrap();
-        let result = replay(&connection, &TopicPartition::new("V", 0), 0, 5, &mut |_, _| Ok(false));
-        assert_eq!(result.unwrap_err().status(), 3);
+        let replay_result = replay(&connection, &TopicPartition::new("V", 0), 0, 5, &mut |_, _| Ok(false));
+        assert_eq!(replay_result.unwrap_err().status(), 3);
     }
 
     #[test]
@@ -290,11 +291,11 @@ mod tests {
         ] {
             assert_eq!(PartsMessage::decode(&message.encode()), Some(message));
         }
-        for foreign in [&b""[..], b"{}", b"\x02", b"\x03\x00\x00\x00", b"\x04\x00"] {
-            assert_eq!(PartsMessage::decode(foreign), None);
+        for foreign_bytes in [&b""[..], b"{}", b"\x02", b"\x03\x00\x00\x00", b"\x04\x00"] {
+            assert_eq!(PartsMessage::decode(foreign_bytes), None);
         }
-        let saved = vec![7; SNAPSHOT_CHUNK_BYTES + 1];
-        let chunks: Vec<_> = PartsMessage::snapshot_chunks(5, &saved).collect();
+        let snapshot_state = vec![7; SNAPSHOT_CHUNK_BYTES + 1];
+        let chunks: Vec<_> = PartsMessage::snapshot_chunks(5, &snapshot_state).collect();
         assert!(matches!(
             chunks[..],
             [

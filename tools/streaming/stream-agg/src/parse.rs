@@ -16,18 +16,18 @@ pub(crate) const KEY_SEPARATOR: u8 = 0x1e;
 #[derive(Clone, Debug)]
 pub(crate) struct RowParser {
     /// The fields to extract from a row and from its join partner.
-    pub(crate) fields: [FieldSelector; 2],
+    pub(crate) field_selectors: [FieldSelector; 2],
     /// The time field on each side of a join.
-    pub(crate) time: [FieldRef; 2],
+    pub(crate) time_fields: [FieldRef; 2],
     pub(crate) unit: Option<Unit>,
-    pub(crate) keys: Vec<FieldRef>,
+    pub(crate) key_fields: Vec<FieldRef>,
     /// The input of each aggregate.
     pub(crate) inputs: Vec<AggregateInput>,
     /// The fields that identify duplicates; empty without `--dedupe`.
     pub(crate) dedupe_key: Vec<FieldRef>,
     /// The join key fields on each side.
     pub(crate) join_keys: [Vec<FieldRef>; 2],
-    /// The topic and partition fields, if lines are message envelopes.
+    /// The topic and partition fields, if lines are Kafka message records (`--envelope`).
     pub(crate) envelope: Option<[FieldRef; 2]>,
     /// The topic on the right side of the join.
     pub(crate) joined_topic: Option<String>,
@@ -80,7 +80,7 @@ pub(crate) struct Batch {
     /// The number of lines parsed.
     pub(crate) line_count: usize,
     /// The text that the events' spans point into.
-    text: String,
+    span_text: String,
     values: Vec<StoredValue>,
     numbers: Vec<Decimal>,
 }
@@ -131,29 +131,29 @@ enum StoredValue {
 #[derive(Debug)]
 pub(crate) struct Scratch {
     values: [Vec<Value<'static>>; 2],
-    clock: TimestampParser,
-    layout: ShapeCache,
+    timestamp_parser: TimestampParser,
+    shape_cache: ShapeCache,
 }
 
 impl Batch {
     pub(crate) fn clear(&mut self) {
         self.events.clear();
         self.line_count = 0;
-        self.text.clear();
+        self.span_text.clear();
         self.values.clear();
         self.numbers.clear();
     }
 
     pub(crate) fn key(&self, event: &RowEvent) -> &[u8] {
-        &self.text.as_bytes()[event.key.0..event.key.1]
+        &self.span_text.as_bytes()[event.key.0..event.key.1]
     }
 
     pub(crate) fn dedupe_key(&self, event: &RowEvent) -> &[u8] {
-        &self.text.as_bytes()[event.dedupe_key.0..event.dedupe_key.1]
+        &self.span_text.as_bytes()[event.dedupe_key.0..event.dedupe_key.1]
     }
 
     pub(crate) fn topic(&self, event: &RowEvent) -> &str {
-        &self.text[event.topic.0..event.topic.1]
+        &self.span_text[event.topic.0..event.topic.1]
     }
 
     /// Replaces the contents of `values` with the event's input for each aggregate.
@@ -165,7 +165,7 @@ impl Batch {
                 StoredValue::Missing => Input::Nothing,
                 StoredValue::Present => Input::Present,
                 StoredValue::Number(index) => Input::Number(self.numbers[index]),
-                StoredValue::Json((from, to)) => Input::Json(&self.text[from..to]),
+                StoredValue::Json((from, to)) => Input::Json(&self.span_text[from..to]),
             }
         }));
     }
@@ -183,43 +183,46 @@ impl Batch {
     }
 
     fn span_from(&mut self, from: usize) -> Span {
-        (from, self.text.len())
+        (from, self.span_text.len())
     }
 }
 
 impl RowParser {
     pub(crate) fn new_scratch(&self) -> Scratch {
-        let values = [self.fields[0].empty_slots(), self.fields[1].empty_slots()];
-        Scratch { values, clock: TimestampParser::default(), layout: ShapeCache::default() }
+        let values = [self.field_selectors[0].empty_slots(), self.field_selectors[1].empty_slots()];
+        Scratch { values, timestamp_parser: TimestampParser::default(), shape_cache: ShapeCache::default() }
     }
 
     /// Parses the lines of a block into `batch`, skipping blank lines.
     pub(crate) fn parse_block(&self, block: &LineBlock, batch: &mut Batch) {
         batch.clear();
-        let (mut scratch, mut layout) = (self.new_scratch(), ShapeCache::default());
-        let Some(text) = block.text() else {
+        let (mut scratch, mut shape_cache) = (self.new_scratch(), ShapeCache::default());
+        let Some(block_text) = block.text() else {
             let mut start = 0;
             for line in block.lines() {
                 let length = usize::try_from(line.length_bytes).unwrap_or(usize::MAX);
-                let result = self.parse_line(&line, &mut scratch, batch);
-                batch.push_line(start, length, result);
+                let parse_result = self.parse_line(&line, &mut scratch, batch);
+                batch.push_line(start, length, parse_result);
                 start += length + 1;
             }
             return;
         };
-        let (mut start, mut values) = (0, self.fields[0].empty_slots());
-        while start < text.len() {
-            let (length, scanned) =
-                self.fields[0].extract_first_line(&text[start..], &mut layout, &mut values);
-            let line = block.line(batch.line_count, start, length);
-            let result = match scanned {
+        let (mut start, mut values) = (0, self.field_selectors[0].empty_slots());
+        while start < block_text.len() {
+            let (line_len, scan_result) = self.field_selectors[0].extract_first_line(
+                &block_text[start..],
+                &mut shape_cache,
+                &mut values,
+            );
+            let line = block.line(batch.line_count, start, line_len);
+            let parse_result = match scan_result {
                 Ok(()) if !line.is_too_long() => {
                     Some(self.build_event(&values, line.bytes, &mut scratch, batch))
                 }
                 _ => self.parse_line(&line, &mut scratch, batch),
             };
-            batch.push_line(start, length, result);
-            start += length + 1;
+            batch.push_line(start, line_len, parse_result);
+            start += line_len + 1;
         }
     }
 
@@ -242,21 +245,22 @@ impl RowParser {
         scratch: &mut Scratch,
         batch: &mut Batch,
     ) -> Result<RowEvent, RowError> {
-        let mut values = ndjson::recycle_slots(std::mem::take(&mut scratch.values[0]));
+        let mut field_values = ndjson::recycle_slots(std::mem::take(&mut scratch.values[0]));
         // Try the fast path for rows with the same layout as earlier ones. It stops at a line feed, which a
         // message's value may contain.
         let is_scanned = std::str::from_utf8(line).is_ok_and(|text| {
-            let (length, result) = self.fields[0].extract_first_line(text, &mut scratch.layout, &mut values);
+            let (length, result) =
+                self.field_selectors[0].extract_first_line(text, &mut scratch.shape_cache, &mut field_values);
             result.is_ok() && length == line.len()
         });
-        let result = if is_scanned {
+        let parse_result = if is_scanned {
             Ok(())
         } else {
-            self.fields[0].extract(line, &mut values).map_err(RowError::from)
+            self.field_selectors[0].extract(line, &mut field_values).map_err(RowError::from)
         };
-        let result = result.and_then(|()| self.build_event(&values, line, scratch, batch));
-        scratch.values[0] = ndjson::recycle_slots(values);
-        result
+        let parse_result = parse_result.and_then(|()| self.build_event(&field_values, line, scratch, batch));
+        scratch.values[0] = ndjson::recycle_slots(field_values);
+        parse_result
     }
 
     /// Builds the event of a row from its extracted fields.
@@ -270,7 +274,7 @@ impl RowParser {
     ) -> Result<RowEvent, RowError> {
         let (topic, partition, side) = self.parse_envelope(values, batch)?;
         let mut event = match side {
-            Side::Left => self.left_event(values, &mut scratch.clock, batch)?,
+            Side::Left => self.left_event(values, &mut scratch.timestamp_parser, batch)?,
             Side::Right => self.parse_joined_row(line, scratch, batch)?,
         };
         (event.topic, event.partition) = (topic, partition);
@@ -284,21 +288,22 @@ impl RowParser {
         scratch: &mut Scratch,
         batch: &mut Batch,
     ) -> Result<RowEvent, RowError> {
-        let mut values = ndjson::recycle_slots(std::mem::take(&mut scratch.values[1]));
-        let result = self.fields[1].extract(line, &mut values).map_err(RowError::from);
-        let result = result.and_then(|()| self.right_event(&values, &mut scratch.clock, batch));
-        scratch.values[1] = ndjson::recycle_slots(values);
-        result
+        let mut field_values = ndjson::recycle_slots(std::mem::take(&mut scratch.values[1]));
+        let parse_result = self.field_selectors[1].extract(line, &mut field_values).map_err(RowError::from);
+        let parse_result =
+            parse_result.and_then(|()| self.right_event(&field_values, &mut scratch.timestamp_parser, batch));
+        scratch.values[1] = ndjson::recycle_slots(field_values);
+        parse_result
     }
 
     /// Builds the event of a joined pair of rows.
     pub(crate) fn parse_pair(&self, rows: [&[u8]; 2], batch: &mut Batch) -> Result<RowEvent, RowError> {
-        let mut values = [self.fields[0].empty_slots(), self.fields[1].empty_slots()];
-        for ((fields, row), values) in self.fields.iter().zip(rows).zip(&mut values) {
+        let mut values = [self.field_selectors[0].empty_slots(), self.field_selectors[1].empty_slots()];
+        for ((fields, row), values) in self.field_selectors.iter().zip(rows).zip(&mut values) {
             fields.extract(row, values)?;
         }
         let values = [&values[0][..], &values[1][..]];
-        let key = store_key(&self.keys, values, batch)?;
+        let key = store_key(&self.key_fields, values, batch)?;
         let first_value = self.store_values(values, batch)?;
         Ok(RowEvent {
             time_us: 0,
@@ -311,41 +316,42 @@ impl RowParser {
         })
     }
 
-    /// Returns the topic, partition and join side of a message envelope. Plain rows have an empty topic.
+    /// Returns the topic, partition and join side of a Kafka message record (`--envelope`). Plain rows have
+    /// an empty topic.
     #[inline]
     fn parse_envelope(&self, values: &[Value], batch: &mut Batch) -> Result<(Span, i32, Side), RowError> {
         let Some([topic, partition]) = &self.envelope else { return Ok(((0, 0), 0, Side::Left)) };
-        let number = match values[partition.slot] {
-            Value::Number(number) => number.parse().ok(),
+        let partition_number = match values[partition.slot] {
+            Value::Number(partition_number) => partition_number.parse().ok(),
             _ => None,
         };
-        let number =
-            number.ok_or_else(|| RowError::field(partition, "expected the number of a partition"))?;
-        let name = values[topic.slot]
+        let partition_number = partition_number
+            .ok_or_else(|| RowError::field(partition, "expected the number of a partition"))?;
+        let topic_name = values[topic.slot]
             .text()
             .ok_or_else(|| RowError::field(topic, "expected the name of a topic"))?;
-        let from = batch.text.len();
-        batch.text.push_str(&name);
-        let side = if self.joined_topic.as_deref() == Some(&*name) { Side::Right } else { Side::Left };
-        Ok((batch.span_from(from), number, side))
+        let span_start = batch.span_text.len();
+        batch.span_text.push_str(&topic_name);
+        let side = if self.joined_topic.as_deref() == Some(&*topic_name) { Side::Right } else { Side::Left };
+        Ok((batch.span_from(span_start), partition_number, side))
     }
 
     #[inline]
     fn left_event(
         &self,
         values: &[Value],
-        clock: &mut TimestampParser,
+        timestamp_parser: &mut TimestampParser,
         batch: &mut Batch,
     ) -> Result<RowEvent, RowError> {
-        let time_us = self.parse_time(&self.time[0], values, clock)?;
+        let time_us = self.parse_time(&self.time_fields[0], values, timestamp_parser)?;
         let is_join = self.joined_topic.is_some();
         let sides = [values, &[]];
-        let key = store_key(if is_join { &self.join_keys[0] } else { &self.keys }, sides, batch)?;
+        let key = store_key(if is_join { &self.join_keys[0] } else { &self.key_fields }, sides, batch)?;
         let dedupe_key = store_key(&self.dedupe_key, sides, batch)?;
         // A joined row is parsed again for each pair; here its values are only validated.
         let first_value = self.store_values(sides, batch)?;
         if is_join {
-            store_key(&self.keys, sides, batch)?;
+            store_key(&self.key_fields, sides, batch)?;
         }
         Ok(RowEvent { time_us, key, first_value, dedupe_key, topic: (0, 0), partition: 0, side: Side::Left })
     }
@@ -353,14 +359,14 @@ impl RowParser {
     fn right_event(
         &self,
         values: &[Value],
-        clock: &mut TimestampParser,
+        timestamp_parser: &mut TimestampParser,
         batch: &mut Batch,
     ) -> Result<RowEvent, RowError> {
-        let time_us = self.parse_time(&self.time[1], values, clock)?;
+        let time_us = self.parse_time(&self.time_fields[1], values, timestamp_parser)?;
         let sides = [&[], values];
         let key = store_key(&self.join_keys[1], sides, batch)?;
         let first_value = self.store_values(sides, batch)?;
-        store_key(&self.keys, sides, batch)?;
+        store_key(&self.key_fields, sides, batch)?;
         Ok(RowEvent {
             time_us,
             key,
@@ -377,12 +383,12 @@ impl RowParser {
         &self,
         field: &FieldRef,
         values: &[Value],
-        clock: &mut TimestampParser,
+        timestamp_parser: &mut TimestampParser,
     ) -> Result<i64, RowError> {
-        let time = match (values[field.slot], self.unit) {
+        let time_us = match (values[field.slot], self.unit) {
             (Value::Text(text), unit) => match text.as_plain_str() {
-                Some(text) => clock.parse(text),
-                None => clock.parse(&text.decode()),
+                Some(text) => timestamp_parser.parse(text),
+                None => timestamp_parser.parse(&text.decode()),
             }
             // A numeric timestamp may also be given as a string.
             .or_else(|| time::parse_number(&text.decode(), unit?))
@@ -397,8 +403,8 @@ impl RowParser {
                 return Err(RowError::field(field, format!("expected a time, found {}", other.type_name())));
             }
         };
-        if time::is_in_range(time) {
-            Ok(time)
+        if time::is_in_range(time_us) {
+            Ok(time_us)
         } else {
             Err(RowError::field(field, "not between 1970 and 2199"))
         }
@@ -407,19 +413,19 @@ impl RowParser {
     /// Stores a row's input for each aggregate, and returns the index of the first.
     #[inline]
     fn store_values(&self, values: [&[Value]; 2], batch: &mut Batch) -> Result<usize, RowError> {
-        let first = batch.values.len();
+        let first_index = batch.values.len();
         for input in &self.inputs {
-            let stored = match input {
+            let stored_value = match input {
                 AggregateInput::Row => StoredValue::Present,
-                AggregateInput::SameAs(index) => batch.values[first + index],
+                AggregateInput::SameAs(index) => batch.values[first_index + index],
                 AggregateInput::Number(field) => match field_value(field, values) {
                     Value::Missing | Value::Null => StoredValue::Missing,
                     Value::Number(text) => {
                         let number = text.parse();
-                        let inexact = |error| {
+                        let to_row_error = |error| {
                             RowError::field(field, event_windows::ParseDecimalError::to_string(&error))
                         };
-                        batch.numbers.push(number.map_err(inexact)?);
+                        batch.numbers.push(number.map_err(to_row_error)?);
                         StoredValue::Number(batch.numbers.len() - 1)
                     }
                     // Some producers write numbers as strings to preserve their digits.
@@ -433,60 +439,60 @@ impl RowParser {
                     }
                 },
                 AggregateInput::Any(field) => {
-                    let from = batch.text.len();
+                    let span_start = batch.span_text.len();
                     match field_value(field, values) {
                         Value::Missing | Value::Null => {}
                         Value::Text(text) => match text.as_plain_str() {
-                            Some(_) => batch.text.push_str(text.quoted()),
-                            None => batch.text.push_str(&canonical(&text)),
+                            Some(_) => batch.span_text.push_str(text.quoted()),
+                            None => batch.span_text.push_str(&canonical_string(&text)),
                         },
                         Value::Number(text) | Value::Array(text) | Value::Object(text) => {
-                            batch.text.push_str(text);
+                            batch.span_text.push_str(text);
                         }
-                        Value::Bool(flag) => batch.text.push_str(if flag { "true" } else { "false" }),
+                        Value::Bool(flag) => batch.span_text.push_str(if flag { "true" } else { "false" }),
                     }
-                    match batch.span_from(from) {
-                        (from, to) if from == to => StoredValue::Missing,
+                    match batch.span_from(span_start) {
+                        (span_start, to) if span_start == to => StoredValue::Missing,
                         span => StoredValue::Json(span),
                     }
                 }
             };
-            batch.values.push(stored);
+            batch.values.push(stored_value);
         }
-        Ok(first)
+        Ok(first_index)
     }
 }
 
 /// Appends the fields' values to the batch as JSON, separated by [`KEY_SEPARATOR`].
 #[inline]
 fn store_key(fields: &[FieldRef], values: [&[Value]; 2], batch: &mut Batch) -> Result<Span, RowError> {
-    let from = batch.text.len();
+    let span_start = batch.span_text.len();
     // Fast path: most keys are a single string without escapes.
     if let [field] = fields
         && let Value::Text(text) = field_value(field, values)
         && text.as_plain_str().is_some()
     {
-        batch.text.push_str(text.quoted());
-        return Ok(batch.span_from(from));
+        batch.span_text.push_str(text.quoted());
+        return Ok(batch.span_from(span_start));
     }
     for (index, field) in fields.iter().enumerate() {
         if index > 0 {
-            batch.text.push(char::from(KEY_SEPARATOR));
+            batch.span_text.push(char::from(KEY_SEPARATOR));
         }
         match field_value(field, values) {
-            Value::Missing | Value::Null => batch.text.push_str("null"),
-            Value::Bool(flag) => batch.text.push_str(if flag { "true" } else { "false" }),
-            Value::Number(text) => batch.text.push_str(&values::number::canonical(text)),
+            Value::Missing | Value::Null => batch.span_text.push_str("null"),
+            Value::Bool(flag) => batch.span_text.push_str(if flag { "true" } else { "false" }),
+            Value::Number(text) => batch.span_text.push_str(&values::number::canonical(text)),
             Value::Text(text) => match text.as_plain_str() {
-                Some(_) => batch.text.push_str(text.quoted()),
-                None => batch.text.push_str(&canonical(&text)),
+                Some(_) => batch.span_text.push_str(text.quoted()),
+                None => batch.span_text.push_str(&canonical_string(&text)),
             },
             other @ (Value::Array(_) | Value::Object(_)) => {
                 return Err(RowError::field(field, format!("{} cannot be a key", other.type_name())));
             }
         }
     }
-    Ok(batch.span_from(from))
+    Ok(batch.span_from(span_start))
 }
 
 /// Returns a field's value, or `Missing` if its side of the join is absent.
@@ -496,7 +502,7 @@ fn field_value<'a>(field: &FieldRef, values: [&[Value<'a>]; 2]) -> Value<'a> {
 }
 
 /// Returns a JSON string with only the necessary escapes.
-fn canonical(text: &ndjson::RawString) -> String {
+fn canonical_string(text: &ndjson::RawString) -> String {
     serde_json::Value::from(text.decode()).to_string()
 }
 
@@ -528,10 +534,10 @@ mod tests {
             numbers.iter().map(|path| AggregateInput::Number(field_ref(&mut fields, path))).collect();
         inputs.extend(other.iter().map(|path| AggregateInput::Any(field_ref(&mut fields, path))));
         RowParser {
-            fields: [fields, FieldSelector::new()],
-            time: [time.clone(), time],
+            field_selectors: [fields, FieldSelector::new()],
+            time_fields: [time.clone(), time],
             unit: None,
-            keys,
+            key_fields: keys,
             inputs,
             dedupe_key: Vec::new(),
             join_keys: [Vec::new(), Vec::new()],

@@ -1,4 +1,4 @@
-//! Lists the input partitions, and creates the parts topic.
+//! Lists the input partitions, and creates the `GROUP.parts` topic for partial aggregates.
 
 use std::time::{Duration, Instant};
 
@@ -11,16 +11,18 @@ use crate::topics::Topics;
 /// Returns the partitions of all input topics, ordered by partition number.
 pub(crate) fn list_inputs(cluster: &Cluster, job: &Job, topics: &Topics) -> cli::Result<Vec<TopicPartition>> {
     let is_join = job.parser.joined_topic.is_some();
-    let mut inputs = Vec::new();
+    let mut input_topics = Vec::new();
     for name in topics.from.iter().chain(&job.parser.joined_topic) {
-        inputs.push(cluster.wait_for_topic(name).context(format!("looking for topic {name}"))?);
+        input_topics.push(cluster.wait_for_topic(name).context(format!("looking for topic {name}"))?);
     }
-    let max_count = inputs.iter().map(|topic| topic.partitions.len()).max().unwrap_or_default();
-    if is_join && let Some(smaller) = inputs.iter().find(|topic| topic.partitions.len() != max_count) {
+    let max_count = input_topics.iter().map(|topic| topic.partitions.len()).max().unwrap_or_default();
+    if is_join
+        && let Some(smaller_topic) = input_topics.iter().find(|topic| topic.partitions.len() != max_count)
+    {
         let reason = format!(
             "{} has {} partitions, another topic has {max_count}",
-            smaller.name,
-            smaller.partitions.len()
+            smaller_topic.name,
+            smaller_topic.partitions.len()
         );
         return Err(
             Error::invalid("joining topics", reason).hint("joined topics need the same number of partitions")
@@ -28,14 +30,15 @@ pub(crate) fn list_inputs(cluster: &Cluster, job: &Job, topics: &Topics) -> cli:
     }
     let mut partitions = Vec::new();
     for number in 0..i32::try_from(max_count).unwrap_or(i32::MAX) {
-        let with_partition =
-            inputs.iter().filter(|topic| topic.partitions.iter().any(|partition| partition.id == number));
+        let with_partition = input_topics
+            .iter()
+            .filter(|topic| topic.partitions.iter().any(|partition| partition.id == number));
         partitions.extend(with_partition.map(|topic| TopicPartition::new(&topic.name, number)));
     }
     Ok(partitions)
 }
 
-/// Creates the parts topic if it is missing, and returns its partition count.
+/// Creates the `GROUP.parts` topic if it is missing, and returns its partition count.
 pub(crate) fn ensure_parts_topic(
     connection: &Connection,
     cluster: &Cluster,
@@ -43,27 +46,28 @@ pub(crate) fn ensure_parts_topic(
     inputs: &[TopicPartition],
 ) -> cli::Result<i32> {
     // Metadata about a new topic and its leaders reaches the brokers one after the other.
-    let count = |topic: &kafka::Topic| {
+    let ready_partition_count = |topic: &kafka::Topic| {
         let has_leaders = !topic.partitions.is_empty()
             && topic.partitions.iter().all(|partition| partition.leader.is_some());
         has_leaders.then(|| i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX))
     };
-    let missing = match cluster.topic(name) {
+    let is_missing = match cluster.topic(name) {
         Ok(_) => false,
         Err(kafka::Error::NoSuchTopic(_)) => true,
         Err(error) => return Err(error).context(format!("looking for topic {name}")),
     };
-    if missing {
+    if is_missing {
         create_parts_topic(connection, cluster, name, inputs)?;
     }
     let deadline = Instant::now() + connection.request_timeout();
     loop {
-        let result = cluster.topic(name);
-        match result.as_ref().ok().and_then(count) {
+        let topic_result = cluster.topic(name);
+        match topic_result.as_ref().ok().and_then(ready_partition_count) {
             Some(count) => return Ok(count),
             None if Instant::now() < deadline => std::thread::sleep(Duration::from_millis(50)),
             None => {
-                let error = result.err().unwrap_or(kafka::Error::NoLeader("it has no leader".to_owned()));
+                let error =
+                    topic_result.err().unwrap_or(kafka::Error::NoLeader("it has no leader".to_owned()));
                 return Err(error).context(format!("looking for topic {name}"));
             }
         }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use cli::{BatchId as Given, Context, Error, Input, Out, ResumableFile};
+use cli::{BatchId, Context, Error, Input, Out, ResumableFile};
 use event_windows::{Engine, Row};
 use ndjson::{Line, LineBlock, LineReader};
 use process::{InterruptibleReader, StopSignal};
@@ -79,23 +79,23 @@ pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) ->
     let stop = StopSignal::on_signals()
         .and_then(|stop| stop.with_deadline(args.brokers.deadline()))
         .context("catching signals")?;
-    let batch = if args.input == Input::Stdin { Given::current()? } else { None };
+    let batch = if args.input == Input::Stdin { BatchId::current()? } else { None };
     validate_checkpoint_args(args, batch.is_some())?;
-    let (checkpoint, saved) = match &args.checkpoint {
+    let (checkpoint, saved_state) = match &args.checkpoint {
         Some(path) => {
-            let (checkpoint, saved) = Checkpoint::open(path, batch.as_ref())?;
-            (Some(checkpoint), saved)
+            let (checkpoint, saved_state) = Checkpoint::open(path, batch.as_ref())?;
+            (Some(checkpoint), saved_state)
         }
         None => (None, None),
     };
     let stop = Arc::new(stop);
     let context = format!("reading {}", args.input);
-    let input = args.input.open().context(&context)?;
-    if checkpoint.is_some() && batch.is_none() && !input.metadata().context(&context)?.is_file() {
+    let input_file = args.input.open().context(&context)?;
+    if checkpoint.is_some() && batch.is_none() && !input_file.metadata().context(&context)?.is_file() {
         return Err(Error::invalid(context, "a pipe cannot be read again")
             .hint("--checkpoint needs a file: stream-agg … < FILE"));
     }
-    let (mut header, stage) = match saved {
+    let (mut header, stage) = match saved_state {
         None => {
             let engine = Engine::new(job.plan.clone()).invalid("reading arguments")?;
             (Header { fingerprint: job.fingerprint.clone(), ..Header::default() }, Stage::new(job, engine))
@@ -113,47 +113,47 @@ pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) ->
     if batch.is_some() {
         // Each batch is a separate input.
         (header.offset_bytes, header.lines) = (0, 0);
-    } else if checkpoint.is_some() && resume(&input, &header, &context)? {
+    } else if checkpoint.is_some() && resume(&input_file, &header, &context)? {
         return Ok(());
     }
     let open_output =
         |path: Option<&PathBuf>, bytes| path.map(|path| ResumableFile::open(path, bytes)).transpose();
-    let mut run = Aggregator {
+    let mut aggregator = Aggregator {
         job,
         stage,
         spill: open_spill(args, job, batch.is_some(), header.spilled)?,
         out,
-        file: open_output(args.out.as_ref(), header.out_bytes)?,
-        late: open_output(SideOutput::file(args.late.as_ref()), header.late_bytes)?,
-        reject: open_output(SideOutput::file(args.reject.as_ref()), header.reject_bytes)?,
-        input: input.try_clone().context(&context)?,
+        out_file: open_output(args.out.as_ref(), header.out_bytes)?,
+        late_file: open_output(SideOutput::file(args.late.as_ref()), header.late_bytes)?,
+        reject_file: open_output(SideOutput::file(args.reject.as_ref()), header.reject_bytes)?,
+        input_file: input_file.try_clone().context(&context)?,
         stop: Arc::clone(&stop),
         context,
         counts: header.counts,
-        rows: String::new(),
+        output_buffer: String::new(),
         position: (header.offset_bytes, header.lines),
         in_batch: batch.is_some(),
     };
-    let input = InterruptibleReader::new(input, &stop);
+    let input_reader = InterruptibleReader::new(input_file, &stop);
     // With a checkpoint, the input must be addressable by byte offset to be read again after a crash.
-    let input = match checkpoint {
-        Some(_) => InputReader::resumable_records(input, header.offset_bytes),
-        None => InputReader::records(input),
+    let input_reader = match checkpoint {
+        Some(_) => InputReader::resumable_records(input_reader, header.offset_bytes),
+        None => InputReader::records(input_reader),
     };
-    let lines = LineReader::resume_at(input, MAX_LINE_BYTES, header.offset_bytes, header.lines);
+    let lines = LineReader::resume_at(input_reader, MAX_LINE_BYTES, header.offset_bytes, header.lines);
     // A resumed run has already checked the first rows for the expected fields.
     let lines = if header.lines == 0 { lines.with_name_checker(job.expected_fields.clone()) } else { lines };
     let pool = WorkerPool::new();
     let parse = |task| parse_task(job, task);
-    let result = thread::scope(|scope| {
+    let process_result = thread::scope(|scope| {
         let _guard = ShutdownGuard(&pool);
         (1..args.threads.get()).for_each(|_| drop(scope.spawn(|| pool.run_worker(&parse))));
-        run.process_all(lines, args, checkpoint.as_ref(), &pool, &parse)
+        aggregator.process_all(lines, args, checkpoint.as_ref(), &pool, &parse)
     });
     // Write the rows produced before a failure ahead of its error message.
-    let flushed = run.flush();
-    *counts = run.counts;
-    result.and(flushed)
+    let flush_result = aggregator.flush();
+    *counts = aggregator.counts;
+    process_result.and(flush_result)
 }
 
 /// Rejects options with which open windows or written rows could not be recovered.
@@ -214,16 +214,16 @@ struct Aggregator<'a> {
     stage: Stage<'a>,
     spill: Option<Spill>,
     out: &'a mut Out,
-    file: Option<ResumableFile>,
-    late: Option<ResumableFile>,
-    reject: Option<ResumableFile>,
+    out_file: Option<ResumableFile>,
+    late_file: Option<ResumableFile>,
+    reject_file: Option<ResumableFile>,
     /// A second handle of the input, to hash the bytes before a checkpoint's offset.
-    input: File,
+    input_file: File,
     stop: Arc<StopSignal>,
     context: String,
     counts: Counts,
     /// The buffered output rows.
-    rows: String,
+    output_buffer: String,
     /// The bytes and lines of input that have been processed.
     position: (u64, u64),
     /// Whether the input is an `--into` batch. The checkpoint is then written only at its end.
@@ -314,11 +314,11 @@ impl Aggregator<'_> {
             if let Some(spill) = &mut self.spill {
                 spill.spill_if_needed(&mut self.stage.engine, true)?;
             }
-            let (rows, job, written) = (&mut self.rows, self.job, &mut self.counts.rows);
+            let (rows, job, row_count) = (&mut self.output_buffer, self.job, &mut self.counts.rows);
             let spill = &mut self.spill;
             self.stage.engine.finish(&mut |row| {
                 if !spill.as_mut().is_some_and(|spill| spill.hold_if_spilled(row)) {
-                    write_row(row, job, rows, written);
+                    write_row(row, job, rows, row_count);
                 }
             });
             self.emit_spilled(i64::MAX)?;
@@ -359,15 +359,15 @@ impl Aggregator<'_> {
     /// Emits the spilled windows that the watermark has closed.
     fn emit_spilled(&mut self, watermark_us: i64) -> cli::Result<()> {
         let Some(mut spill) = self.spill.take() else { return Ok(()) };
-        let (job, mut written) = (self.job, Ok(()));
-        let merged = spill.close_windows(&job.plan, watermark_us, &mut |row| {
-            write_row(row, job, &mut self.rows, &mut self.counts.rows);
-            if self.rows.len() > 64 << 10 && written.is_ok() {
-                written = self.write();
+        let (job, mut write_result) = (self.job, Ok(()));
+        let merge_result = spill.close_windows(&job.plan, watermark_us, &mut |row| {
+            write_row(row, job, &mut self.output_buffer, &mut self.counts.rows);
+            if self.output_buffer.len() > 64 << 10 && write_result.is_ok() {
+                write_result = self.write_buffered_rows();
             }
         });
         self.spill = Some(spill);
-        merged.and(written)
+        merge_result.and(write_result)
     }
 
     #[inline]
@@ -378,11 +378,11 @@ impl Aggregator<'_> {
         line: &Line,
     ) -> cli::Result<()> {
         self.counts.read += 1;
-        let (rows, job, written) = (&mut self.rows, self.job, &mut self.counts.rows);
+        let (rows, job, row_count) = (&mut self.output_buffer, self.job, &mut self.counts.rows);
         let spill = &mut self.spill;
         let mut sink = |row: &Row| {
             if !spill.as_mut().is_some_and(|spill| spill.hold_if_spilled(row)) {
-                write_row(row, job, rows, written);
+                write_row(row, job, rows, row_count);
             }
         };
         let outcome = event.map(|event| {
@@ -394,7 +394,7 @@ impl Aggregator<'_> {
             Ok(Ok(Outcome::Duplicate)) => self.counts.duplicate += 1,
             Ok(Ok(Outcome::Late)) => {
                 self.counts.late += 1;
-                if let Some(late) = &mut self.late {
+                if let Some(late) = &mut self.late_file {
                     late.write(line.bytes)?;
                     late.write(b"\n")?;
                 }
@@ -406,7 +406,7 @@ impl Aggregator<'_> {
         if self.spill.as_ref().is_some_and(|spill| spill.has_closed_window(watermark_us)) {
             self.emit_spilled(watermark_us)?;
         }
-        if self.rows.len() > 64 << 10 { self.write() } else { Ok(()) }
+        if self.output_buffer.len() > 64 << 10 { self.write_buffered_rows() } else { Ok(()) }
     }
 
     fn require_plain(&self, line: &Line) -> cli::Result<()> {
@@ -417,7 +417,7 @@ impl Aggregator<'_> {
     fn reject_line(&mut self, line: &Line, error: &RowError) -> cli::Result<()> {
         self.require_plain(line)?;
         self.counts.rejected += 1;
-        let Some(reject) = &mut self.reject else {
+        let Some(reject) = &mut self.reject_file else {
             let context = format!("{} line {}", self.context, line.number);
             return Err(Error::invalid(context, error).hint("--reject FILE keeps bad rows and continues"));
         };
@@ -428,18 +428,18 @@ impl Aggregator<'_> {
     }
 
     /// Writes the buffered rows to the output.
-    fn write(&mut self) -> cli::Result<()> {
-        match &mut self.file {
-            Some(file) => file.write(self.rows.as_bytes())?,
-            None => self.out.write(self.rows.as_bytes())?,
+    fn write_buffered_rows(&mut self) -> cli::Result<()> {
+        match &mut self.out_file {
+            Some(file) => file.write(self.output_buffer.as_bytes())?,
+            None => self.out.write(self.output_buffer.as_bytes())?,
         }
-        self.rows.clear();
+        self.output_buffer.clear();
         Ok(())
     }
 
     fn flush(&mut self) -> cli::Result<()> {
-        self.write()?;
-        for file in [&mut self.file, &mut self.late, &mut self.reject].into_iter().flatten() {
+        self.write_buffered_rows()?;
+        for file in [&mut self.out_file, &mut self.late_file, &mut self.reject_file].into_iter().flatten() {
             file.flush()?;
         }
         self.out.flush()
@@ -447,18 +447,18 @@ impl Aggregator<'_> {
 
     /// Syncs the outputs, and then writes the checkpoint that records their lengths.
     fn write_checkpoint(&mut self, checkpoint: &Checkpoint, done: bool) -> cli::Result<()> {
-        self.write()?;
+        self.write_buffered_rows()?;
         let sync = |file: &mut Option<ResumableFile>| file.as_mut().map_or(Ok(0), ResumableFile::sync);
         let (out_bytes, late_bytes, reject_bytes) =
-            (sync(&mut self.file)?, sync(&mut self.late)?, sync(&mut self.reject)?);
+            (sync(&mut self.out_file)?, sync(&mut self.late_file)?, sync(&mut self.reject_file)?);
         let (offset_bytes, lines) = self.position;
         let engine = &mut self.stage.engine;
-        let spilled =
+        let spill_index =
             self.spill.as_mut().map(|spill| spill.checkpoint(engine)).transpose()?.unwrap_or_default();
         let before_sha256 = if self.in_batch {
             String::new()
         } else {
-            checkpoint::sha256_before(&self.input, offset_bytes).context(&self.context)?
+            checkpoint::sha256_before(&self.input_file, offset_bytes).context(&self.context)?
         };
         let header = Header {
             fingerprint: self.job.fingerprint.clone(),
@@ -470,7 +470,7 @@ impl Aggregator<'_> {
             reject_bytes,
             counts: self.counts,
             done,
-            spilled,
+            spilled: spill_index,
         };
         checkpoint.write(&header, &self.stage.save())?;
         // The state from before a batch needs its ranges of the spill file until the next batch arrives.
@@ -483,26 +483,26 @@ pub(crate) fn write_row_key(row: &Row, job: &Job, key: &mut String) {
     key.push_str("{\"window_start\":\"");
     time::write_rfc3339(row.start_us, key);
     key.push('"');
-    let parts = row.key.split(|byte| *byte == KEY_SEPARATOR);
-    for (name, value) in job.keys.iter().zip(parts) {
+    let key_values = row.key.split(|byte| *byte == KEY_SEPARATOR);
+    for (name, value) in job.key_names.iter().zip(key_values) {
         write_field(key, name, &String::from_utf8_lossy(value));
     }
     key.push('}');
 }
 
-/// Appends a result row as a line of JSON, and increments `written`.
-pub(crate) fn write_row(row: &Row, job: &Job, rows: &mut String, written: &mut u64) {
-    *written += 1;
+/// Appends a result row as a line of JSON, and increments `row_count`.
+pub(crate) fn write_row(row: &Row, job: &Job, rows: &mut String, row_count: &mut u64) {
+    *row_count += 1;
     rows.push_str("{\"window_start\":\"");
     time::write_rfc3339(row.start_us, rows);
     rows.push_str("\",\"window_end\":\"");
     time::write_rfc3339(row.end_us, rows);
     rows.push('"');
-    let parts = row.key.split(|byte| *byte == KEY_SEPARATOR);
-    for (name, value) in job.keys.iter().zip(parts) {
+    let key_values = row.key.split(|byte| *byte == KEY_SEPARATOR);
+    for (name, value) in job.key_names.iter().zip(key_values) {
         write_field(rows, name, &String::from_utf8_lossy(value));
     }
-    for (name, value) in job.aggregates.iter().zip(row.values()) {
+    for (name, value) in job.aggregate_names.iter().zip(row.values()) {
         write_field(rows, name, &value);
     }
     write_field(rows, "\"rev\"", &row.revision.to_string());
@@ -521,16 +521,16 @@ fn write_field(rows: &mut String, name: &str, value: &str) {
 /// complete.
 fn resume(mut input: &File, header: &Header, context: &str) -> cli::Result<bool> {
     let restart_hint = "remove the checkpoint to start over";
-    let length = input.metadata().context(context)?.len();
+    let input_len = input.metadata().context(context)?.len();
     let offset = header.offset_bytes;
-    if length < offset
+    if input_len < offset
         || (offset > 0 && checkpoint::sha256_before(input, offset).context(context)? != header.before_sha256)
     {
         return Err(
             Error::invalid(context, "not the input that the checkpoint belongs to").hint(restart_hint)
         );
     }
-    if header.done && length > offset {
+    if header.done && input_len > offset {
         let reason = "new rows came after its windows were closed";
         return Err(Error::invalid(context, reason)
             .hint(format!("{restart_hint}; --at-eof keep leaves windows open")));

@@ -1,4 +1,4 @@
-//! Writes results, parts and rejected rows to Kafka in transactions.
+//! Writes results, partial aggregates and rejected rows to Kafka in transactions.
 
 use cli::{Context, Error};
 use event_windows::Row;
@@ -18,10 +18,10 @@ pub(crate) struct Sender<'a> {
     job: &'a Job,
     topics: &'a Topics,
     pub(crate) first_error: Option<kafka::Error>,
-    row: String,
-    key: String,
-    pub(crate) rows: u64,
-    pub(crate) late_rows: u64,
+    row_buffer: String,
+    key_buffer: String,
+    pub(crate) row_count: u64,
+    pub(crate) late_row_count: u64,
 }
 
 /// An error while processing topics. Kafka errors are kept apart because some, such as a rebalance, are
@@ -41,10 +41,10 @@ impl From<Error> for Failure {
 
 /// Opens a transactional producer, which fences earlier producers with the same ID.
 pub(crate) fn open_producer(connection: &Connection, topics: &Topics) -> cli::Result<Producer> {
-    let id = &topics.transactional_id;
-    let producer = Producer::open(connection, Partitioner::Murmur2, Some(id), MAX_MESSAGE_BYTES)
+    let txn_id = &topics.transactional_id;
+    let producer = Producer::open(connection, Partitioner::Murmur2, Some(txn_id), MAX_MESSAGE_BYTES)
         .context("opening a writer")?;
-    producer.init_transactions().context(format!("starting the transaction id {id}"))?;
+    producer.init_transactions().context(format!("starting the transaction id {txn_id}"))?;
     Ok(producer)
 }
 
@@ -56,10 +56,10 @@ impl<'a> Sender<'a> {
             job,
             topics,
             first_error: None,
-            row: String::new(),
-            key: String::new(),
-            rows: 0,
-            late_rows: 0,
+            row_buffer: String::new(),
+            key_buffer: String::new(),
+            row_count: 0,
+            late_row_count: 0,
         })
     }
 
@@ -72,8 +72,8 @@ impl<'a> Sender<'a> {
 
     pub(crate) fn send_message(&mut self, message: &OutgoingMessage) {
         if self.first_error.is_none() {
-            let sent = self.producer.begin().and_then(|()| self.producer.send(message));
-            self.first_error = sent.err();
+            let send_result = self.producer.begin().and_then(|()| self.producer.send(message));
+            self.first_error = send_result.err();
         }
     }
 
@@ -83,17 +83,18 @@ impl<'a> Sender<'a> {
 
     /// Sends a result row to the output topic or, if `is_late`, to the topic of late rows.
     pub(crate) fn send_row(&mut self, row: &Row, is_late: bool) {
-        let (mut text, mut key) = (std::mem::take(&mut self.row), std::mem::take(&mut self.key));
-        text.clear();
-        key.clear();
-        let written = if is_late { &mut self.late_rows } else { &mut self.rows };
-        write_row(row, self.job, &mut text, written);
-        write_row_key(row, self.job, &mut key);
+        let (mut row_json, mut key_json) =
+            (std::mem::take(&mut self.row_buffer), std::mem::take(&mut self.key_buffer));
+        row_json.clear();
+        key_json.clear();
+        let row_count = if is_late { &mut self.late_row_count } else { &mut self.row_count };
+        write_row(row, self.job, &mut row_json, row_count);
+        write_row_key(row, self.job, &mut key_json);
         let topic = if is_late { self.topics.late.as_deref() } else { Some(&*self.topics.to) };
         if let Some(topic) = topic {
-            self.send(topic, None, Some(key.as_bytes()), text.trim_end().as_bytes());
+            self.send(topic, None, Some(key_json.as_bytes()), row_json.trim_end().as_bytes());
         }
-        (self.row, self.key) = (text, key);
+        (self.row_buffer, self.key_buffer) = (row_json, key_json);
     }
 
     /// Sends a copy of a message with extra headers. An oversized value is truncated.

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::checkpoint;
 
-const CONTEXT: &str = "spilling windows";
+const SPILL_CONTEXT: &str = "spilling windows";
 
 /// The spill file, with an index of the windows in it.
 pub(crate) struct Spill {
@@ -26,13 +26,14 @@ pub(crate) struct Spill {
     max_bytes: usize,
     /// The time for which a window stays open after its start.
     lifetime_us: i64,
-    /// The byte ranges of each window's parts, by window start, oldest run first.
+    /// The byte ranges of each window's partial aggregates in the spill file, by window start, oldest run
+    /// first.
     windows: BTreeMap<i64, Vec<(u64, u64)>>,
-    /// The parts that the engine has emitted for windows that also have spilled parts.
+    /// The partial aggregates that the engine has emitted for windows that also have some in the spill file.
     pending_parts: BTreeMap<i64, Vec<Vec<u8>>>,
-    /// The byte ranges that have been merged but not yet deallocated.
+    /// The byte ranges of the spill file whose windows have been emitted, but which are not yet deallocated.
     obsolete_ranges: Vec<(u64, u64)>,
-    /// Whether a checkpoint may still need the obsolete ranges.
+    /// Whether a checkpoint may still refer to the spill file's byte ranges in `obsolete_ranges`.
     is_checkpointed: bool,
 }
 
@@ -115,14 +116,15 @@ impl Spill {
         Ok(size_us.saturating_add(plan.lateness_us))
     }
 
-    /// Holds a row back for merging if its window has spilled parts, and returns whether it did.
+    /// Holds a row back for merging if its window has partial aggregates in the spill file, and returns
+    /// whether it did.
     #[inline]
     pub(crate) fn hold_if_spilled(&mut self, row: &Row) -> bool {
-        let is_part = self.windows.contains_key(&row.start_us);
-        if is_part {
+        let is_spilled = self.windows.contains_key(&row.start_us);
+        if is_spilled {
             self.pending_parts.entry(row.start_us).or_default().push(row.to_partial());
         }
-        is_part
+        is_spilled
     }
 
     /// Spills the engine's state if it exceeds the limit. At the end of the input, spills all of it if there
@@ -137,18 +139,18 @@ impl Spill {
         if engine.memory_bytes() <= max_bytes {
             return Ok(());
         }
-        self.file.seek(SeekFrom::Start(self.end_offset)).context(CONTEXT)?;
+        self.file.seek(SeekFrom::Start(self.end_offset)).context(SPILL_CONTEXT)?;
         let mut writer = BufWriter::with_capacity(1 << 20, &self.file);
         let (windows, end) = (&mut self.windows, &mut self.end_offset);
-        let mut result = Ok(());
+        let mut write_result = Ok(());
         let mut current_window: Option<i64> = None;
         engine.drain_partials(&mut |_, part| {
-            if result.is_err() {
+            if write_result.is_err() {
                 return;
             }
             let start_us = event_windows::partial_start_and_key(&part).map_or(0, |(start_us, _)| start_us);
-            let length = u32::try_from(part.len()).unwrap_or(u32::MAX);
-            result = writer.write_all(&length.to_le_bytes()).and_then(|()| writer.write_all(&part));
+            let part_len = u32::try_from(part.len()).unwrap_or(u32::MAX);
+            write_result = writer.write_all(&part_len.to_le_bytes()).and_then(|()| writer.write_all(&part));
             let ranges = windows.entry(start_us).or_default();
             if current_window != Some(start_us) {
                 ranges.push((*end, *end));
@@ -159,7 +161,7 @@ impl Spill {
                 *range_end = *end;
             }
         });
-        result.and_then(|()| writer.flush()).context(CONTEXT)
+        write_result.and_then(|()| writer.flush()).context(SPILL_CONTEXT)
     }
 
     /// Merges and emits the windows that the watermark has passed.
@@ -169,15 +171,15 @@ impl Spill {
         watermark_us: i64,
         sink: &mut impl FnMut(&Row),
     ) -> cli::Result<()> {
-        while let Some(first) = self.windows.first_entry() {
-            let start_us = *first.key();
+        while let Some(oldest_window) = self.windows.first_entry() {
+            let start_us = *oldest_window.key();
             if start_us.saturating_add(self.lifetime_us) > watermark_us {
                 return Ok(());
             }
-            let ranges = first.remove();
+            let ranges = oldest_window.remove();
             let rows = self.pending_parts.remove(&start_us).unwrap_or_default();
             let runs = ranges.iter().map(|&(from, to)| SortedRun::from_file(&self.file, from, to));
-            merge(runs.chain([SortedRun::from_memory(rows)]).collect(), plan, sink)?;
+            merge_runs(runs.chain([SortedRun::from_memory(rows)]).collect(), plan, sink)?;
             self.obsolete_ranges.extend(ranges);
             if !self.is_checkpointed {
                 self.deallocate_obsolete()?;
@@ -193,34 +195,35 @@ impl Spill {
         if self.windows.is_empty() {
             return Ok(SpillIndex::default());
         }
-        self.file.sync_data().context(CONTEXT)?;
-        let end_sha256 = checkpoint::sha256_before(&self.file, self.end_offset).context(CONTEXT)?;
+        self.file.sync_data().context(SPILL_CONTEXT)?;
+        let end_sha256 = checkpoint::sha256_before(&self.file, self.end_offset).context(SPILL_CONTEXT)?;
         Ok(SpillIndex { end: self.end_offset, windows: self.windows.clone(), end_sha256 })
     }
 
-    /// Deallocates the ranges that the restored checkpoint does not refer to.
+    /// Deallocates the byte ranges of the spill file that the restored checkpoint does not refer to.
     pub(crate) fn deallocate_unreferenced(&mut self) -> cli::Result<()> {
-        let mut referenced: Vec<_> = self.windows.values().flatten().copied().collect();
-        referenced.sort_unstable();
+        let mut referenced_ranges: Vec<_> = self.windows.values().flatten().copied().collect();
+        referenced_ranges.sort_unstable();
         let mut offset = 0;
-        for (from, to) in referenced {
+        for (from, to) in referenced_ranges {
             self.obsolete_ranges.extend((offset < from).then_some((offset, from)));
             offset = to;
         }
         self.deallocate_obsolete()
     }
 
-    /// Deallocates the obsolete ranges, once no checkpoint needs them.
+    /// Punches holes in the spill file over the byte ranges of emitted windows. Call it once no checkpoint
+    /// refers to them.
     pub(crate) fn deallocate_obsolete(&mut self) -> cli::Result<()> {
         if self.windows.is_empty() && self.end_offset > 0 {
-            self.file.set_len(0).context(CONTEXT)?;
+            self.file.set_len(0).context(SPILL_CONTEXT)?;
             (self.end_offset, self.obsolete_ranges) = (0, Vec::new());
         }
-        let hole = FallocateFlags::FALLOC_FL_PUNCH_HOLE | FallocateFlags::FALLOC_FL_KEEP_SIZE;
+        let punch_hole_flags = FallocateFlags::FALLOC_FL_PUNCH_HOLE | FallocateFlags::FALLOC_FL_KEEP_SIZE;
         for (from, to) in self.obsolete_ranges.drain(..) {
             // If the file system cannot punch holes, the space is freed when all windows are closed.
             if let (Ok(from), Ok(length)) = (i64::try_from(from), i64::try_from(to - from)) {
-                let _best_effort = fallocate(&self.file, hole, from, length);
+                let _best_effort = fallocate(&self.file, punch_hole_flags, from, length);
             }
         }
         Ok(())
@@ -235,7 +238,7 @@ impl Spill {
     }
 }
 
-/// A sequence of parts sorted by key.
+/// A sequence of serialized partial aggregates, sorted by key.
 struct SortedRun<'a> {
     parts: Box<dyn Iterator<Item = std::io::Result<Vec<u8>>> + 'a>,
     head: Option<Vec<u8>>,
@@ -243,12 +246,13 @@ struct SortedRun<'a> {
 
 impl<'a> SortedRun<'a> {
     fn from_file(file: &'a File, from: u64, end: u64) -> Self {
-        let mut bytes = BufReader::with_capacity(256 << 10, RangeReader { file, position: from, end });
-        let mut length = [0; 4];
-        let parts = std::iter::from_fn(move || match bytes.read_exact(&mut length) {
+        let mut reader = BufReader::with_capacity(256 << 10, RangeReader { file, position: from, end });
+        let mut length_prefix = [0; 4];
+        let parts = std::iter::from_fn(move || match reader.read_exact(&mut length_prefix) {
             Ok(()) => {
-                let mut part = vec![0; usize::try_from(u32::from_le_bytes(length)).unwrap_or_default()];
-                Some(bytes.read_exact(&mut part).map(|()| part))
+                let mut part =
+                    vec![0; usize::try_from(u32::from_le_bytes(length_prefix)).unwrap_or_default()];
+                Some(reader.read_exact(&mut part).map(|()| part))
             }
             Err(error) if error.kind() == std::io::ErrorKind::UnexpectedEof => None,
             Err(error) => Some(Err(error)),
@@ -261,7 +265,7 @@ impl<'a> SortedRun<'a> {
     }
 
     fn advance(&mut self) -> cli::Result<()> {
-        self.head = self.parts.next().transpose().context(CONTEXT)?;
+        self.head = self.parts.next().transpose().context(SPILL_CONTEXT)?;
         Ok(())
     }
 
@@ -284,14 +288,14 @@ impl Read for RangeReader<'_> {
     fn read(&mut self, buf: &mut [u8]) -> std::io::Result<usize> {
         let remaining = usize::try_from(self.end - self.position).unwrap_or(usize::MAX);
         let length = buf.len().min(remaining);
-        let read = self.file.read_at(&mut buf[..length], self.position)?;
-        self.position += read as u64;
-        Ok(read)
+        let bytes_read = self.file.read_at(&mut buf[..length], self.position)?;
+        self.position += bytes_read as u64;
+        Ok(bytes_read)
     }
 }
 
-/// Merges sorted runs into one row for each key, combining parts from the oldest run first.
-fn merge(mut runs: Vec<SortedRun>, plan: &Plan, sink: &mut impl FnMut(&Row)) -> cli::Result<()> {
+/// Merges sorted runs into one row for each key, combining partial aggregates from the oldest run first.
+fn merge_runs(mut runs: Vec<SortedRun>, plan: &Plan, sink: &mut impl FnMut(&Row)) -> cli::Result<()> {
     runs.iter_mut().try_for_each(SortedRun::advance)?;
     let mut parts = Vec::new();
     while let Some(min_key) = runs.iter().filter_map(SortedRun::key).min().map(<[u8]>::to_vec) {
@@ -302,7 +306,7 @@ fn merge(mut runs: Vec<SortedRun>, plan: &Plan, sink: &mut impl FnMut(&Row)) -> 
                 run.advance()?;
             }
         }
-        event_windows::merge_partials(plan, &parts, sink).invalid(CONTEXT)?;
+        event_windows::merge_partials(plan, &parts, sink).invalid(SPILL_CONTEXT)?;
     }
     Ok(())
 }

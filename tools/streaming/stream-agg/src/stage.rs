@@ -20,7 +20,7 @@ pub(crate) struct Stage<'a> {
     expired_before_us: i64,
     /// The latest plausible event time. Later rows are counted, but do not advance the watermark.
     horizon_us: i64,
-    /// The number of rows beyond the horizon, and the time of the first.
+    /// The number of rows more than a day ahead of the clock, and the event time of the first.
     pub(crate) future_rows: Option<(u64, i64)>,
     /// A reusable buffer for joined pairs.
     pairs: Batch,
@@ -34,7 +34,7 @@ pub(crate) struct Partition {
     pub(crate) number: i32,
 }
 
-/// The result of processing an event.
+/// Whether an event was added to its windows, or why it was not.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {
     Counted,
@@ -86,12 +86,13 @@ impl<'a> Stage<'a> {
             return index;
         }
         let topics = self.job.parser.joined_topic.iter().map(|name| &**name).chain([topic]);
-        let all = topics.flat_map(|topic| (0..self.job.partitions).map(move |number| (topic, number)));
-        for (topic, number) in all.chain([(topic, number)]) {
-            let new = Partition { topic: topic.to_owned(), number };
-            if !self.partitions.contains(&new) {
+        let known_partitions =
+            topics.flat_map(|topic| (0..self.job.partition_count).map(move |number| (topic, number)));
+        for (topic, number) in known_partitions.chain([(topic, number)]) {
+            let new_partition = Partition { topic: topic.to_owned(), number };
+            if !self.partitions.contains(&new_partition) {
                 self.engine.register_partition(self.partitions.len());
-                self.partitions.push(new);
+                self.partitions.push(new_partition);
             }
         }
         self.partitions.iter().position(is_match).unwrap_or_default()
@@ -164,8 +165,8 @@ impl<'a> Stage<'a> {
         Ok(Outcome::Counted)
     }
 
-    /// Returns the time by which a row beyond the horizon advances its partition: `i64::MIN`, unless the
-    /// refreshed horizon covers the row.
+    /// Returns the time by which a row later than `horizon_us` advances its partition's watermark:
+    /// `i64::MIN`, unless the row is within a day of the current clock.
     #[cold]
     fn check_future_time(&mut self, time_us: i64) -> i64 {
         self.horizon_us = horizon_us();
@@ -177,13 +178,13 @@ impl<'a> Stage<'a> {
         i64::MIN
     }
 
-    /// Warns about the rows beyond the horizon since the last call.
+    /// Warns about the rows more than a day ahead of the clock since the last call.
     pub(crate) fn warn_of_future_rows(&mut self) {
         let Some((count, first_us)) = self.future_rows.take() else { return };
-        let mut first = String::new();
-        crate::time::write_rfc3339(first_us, &mut first);
+        let mut first_time = String::new();
+        crate::time::write_rfc3339(first_us, &mut first_time);
         cli::warn_with_hint(
-            format!("rows more than a day ahead of the clock: {count}, the first of {first}"),
+            format!("rows more than a day ahead of the clock: {count}, the first of {first_time}"),
             "they are counted in their windows and close no others; check the clock of the sender",
         );
     }
@@ -227,23 +228,27 @@ impl<'a> Stage<'a> {
                 .unwrap_or(i64::MIN);
             watermark_us.saturating_sub(self.job.plan.lateness_us)
         };
-        let (all, left, right) = (cutoff_us(None), cutoff_us(Some(Side::Left)), cutoff_us(Some(Side::Right)));
+        let (overall_cutoff_us, left_cutoff_us, right_cutoff_us) =
+            (cutoff_us(None), cutoff_us(Some(Side::Left)), cutoff_us(Some(Side::Right)));
         let mut expired_before_us = i64::MAX;
         if let Some(dedupe) = &mut self.dedupe {
-            let reach = match self.job.plan.windows {
+            let window_length_us = match self.job.plan.windows {
                 Windows::Session { .. } => 0,
                 windows => windows.max_length_us(),
             };
-            dedupe.evict_before(all.saturating_sub(reach));
+            dedupe.evict_before(overall_cutoff_us.saturating_sub(window_length_us));
             // The dedupe state expires in whole time buckets, so allow for twice its interval.
             let within_us = self.job.dedupe_within_us.unwrap_or_default();
-            expired_before_us = all.saturating_sub(reach).saturating_sub(within_us.saturating_mul(2));
+            expired_before_us = overall_cutoff_us
+                .saturating_sub(window_length_us)
+                .saturating_sub(within_us.saturating_mul(2));
         }
         if let Some(join) = &mut self.join {
-            join.evict_before(Side::Left, right);
-            join.evict_before(Side::Right, left);
+            join.evict_before(Side::Left, right_cutoff_us);
+            join.evict_before(Side::Right, left_cutoff_us);
             let within_us = self.job.join_within_us.unwrap_or_default();
-            expired_before_us = expired_before_us.min(left.min(right).saturating_sub(within_us));
+            expired_before_us =
+                expired_before_us.min(left_cutoff_us.min(right_cutoff_us).saturating_sub(within_us));
         }
         self.expired_before_us = expired_before_us;
     }
@@ -254,26 +259,27 @@ impl<'a> Stage<'a> {
 
     /// Serializes the whole state for [`Stage::restore`].
     pub(crate) fn save(&self) -> Vec<u8> {
-        let parts = [
+        let sections = [
             self.engine.save(),
             self.dedupe.as_ref().map(Deduplicator::save).unwrap_or_default(),
             self.join.as_ref().map(IntervalJoin::save).unwrap_or_default(),
             serde_json::to_vec(&self.partitions).unwrap_or_default(),
         ];
-        parts.iter().flat_map(|part| [&(part.len() as u64).to_le_bytes(), &part[..]].concat()).collect()
+        sections.iter().flat_map(|part| [&(part.len() as u64).to_le_bytes(), &part[..]].concat()).collect()
     }
 
     /// Restores a stage from the output of [`Stage::save`].
     pub(crate) fn restore(job: &'a Job, saved: &[u8]) -> Result<Self, RestoreError> {
-        let mut rest = saved;
-        let mut part = || {
-            let (length, after) = rest.split_first_chunk().ok_or(RestoreError::Corrupt)?;
+        let mut remaining_bytes = saved;
+        let mut next_section = || {
+            let (length, after) = remaining_bytes.split_first_chunk().ok_or(RestoreError::Corrupt)?;
             let length = usize::try_from(u64::from_le_bytes(*length)).map_err(|_| RestoreError::Corrupt)?;
-            let (part, after) = after.split_at_checked(length).ok_or(RestoreError::Corrupt)?;
-            rest = after;
-            Ok::<_, RestoreError>(part)
+            let (section, after) = after.split_at_checked(length).ok_or(RestoreError::Corrupt)?;
+            remaining_bytes = after;
+            Ok::<_, RestoreError>(section)
         };
-        let (engine, dedupe, join, partitions) = (part()?, part()?, part()?, part()?);
+        let (engine, dedupe, join, partitions) =
+            (next_section()?, next_section()?, next_section()?, next_section()?);
         let mut stage = Self::new(job, Engine::restore(job.plan.clone(), engine)?);
         stage.dedupe =
             job.dedupe_within_us.map(|within| Deduplicator::restore(within, dedupe)).transpose()?;

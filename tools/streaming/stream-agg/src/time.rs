@@ -15,29 +15,29 @@ pub(crate) enum Unit {
 }
 
 /// The exclusive upper bound of event times: 2200-01-01, in microseconds since the Unix epoch.
-const END_US: i64 = 84_006 * MICROS_PER_DAY;
+const MAX_EVENT_TIME_US: i64 = 84_006 * MICROS_PER_DAY;
 
 /// Parses a numeric timestamp into microseconds, dropping any fraction of a microsecond.
 pub(crate) fn parse_number(text: &str, unit: Unit) -> Option<i64> {
-    let factor = match unit {
+    let micros_per_unit = match unit {
         Unit::S => 1_000_000,
         Unit::Ms => 1000,
         Unit::Us => 1,
     };
     let number: event_windows::Decimal = text.parse().ok()?;
-    number.mul_truncated(factor).and_then(|us| i64::try_from(us).ok())
+    number.mul_truncated(micros_per_unit).and_then(|us| i64::try_from(us).ok())
 }
 
 /// Whether a time is within the years 1970 to 2199.
 pub(crate) fn is_in_range(time_us: i64) -> bool {
-    (0..END_US).contains(&time_us)
+    (0..MAX_EVENT_TIME_US).contains(&time_us)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn formatted(time_us: i64) -> String {
+    fn format_time(time_us: i64) -> String {
         let mut text = String::new();
         write_rfc3339(time_us, &mut text);
         text
@@ -47,7 +47,7 @@ mod tests {
     fn parses_numbers_in_the_given_unit() {
         assert_eq!(parse_number("1.5", Unit::S), Some(1_500_000));
         assert_eq!(
-            parse_number("1767225600123", Unit::Ms).map(formatted).as_deref(),
+            parse_number("1767225600123", Unit::Ms).map(format_time).as_deref(),
             Some("2026-01-01T00:00:00.123Z")
         );
         assert_eq!(parse_number("7", Unit::Us), Some(7));

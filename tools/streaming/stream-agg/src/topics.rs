@@ -22,13 +22,13 @@ pub(crate) struct Topics {
     pub(crate) commit_every: Duration,
     /// The maximum number of messages in a transaction.
     pub(crate) commit_rows: u64,
-    pub(crate) idle: Option<Duration>,
+    pub(crate) idle_timeout: Option<Duration>,
     /// The deadline of the whole run.
     pub(crate) deadline: Option<Instant>,
     /// Whether the run stops at the current end offsets.
     pub(crate) until_end: bool,
     /// Whether all windows are closed at those offsets.
-    pub(crate) flush: bool,
+    pub(crate) should_flush: bool,
 }
 
 /// The destination of rejected rows.
@@ -96,7 +96,7 @@ impl SideOutput {
 impl Topics {
     /// Returns the Kafka settings and the connection, or `None` if the run uses files.
     pub(crate) fn from_args(args: &Args) -> cli::Result<Option<(Self, Connection)>> {
-        let invalid = |reason: &str| Error::invalid("reading arguments", reason);
+        let usage_error = |reason: &str| Error::invalid("reading arguments", reason);
         let document = match (&args.pipeline, args.kafka) {
             (Some(file), true) => Some(file.parse_document(pipeline::parse)?),
             _ => None,
@@ -105,7 +105,7 @@ impl Topics {
         let step = step.into_iter().find(|step| Some(&step.name) == args.step.as_ref());
         let topic_name = |output: &Option<SideOutput>| match output {
             Some(SideOutput::Topic(name)) => Ok(Some(name.clone())),
-            Some(SideOutput::File(path)) => Err(invalid(&format!(
+            Some(SideOutput::File(path)) => Err(usage_error(&format!(
                 "{} is a file; topics can only be combined with topics",
                 path.display()
             ))),
@@ -121,14 +121,14 @@ impl Topics {
         let Some(to) = to.filter(|_: &String| !Vec::is_empty(&from)) else {
             let side_outputs = [&args.late, &args.reject];
             if side_outputs.iter().any(|output| matches!(output, Some(SideOutput::Topic(_)))) {
-                return Err(invalid("a topic for rejected rows needs --from and --to"));
+                return Err(usage_error("a topic for rejected rows needs --from and --to"));
             }
             return Ok(None);
         };
         let late = topic_name(&args.late)?.or_else(|| step.and_then(|step| step.time.late.clone()));
         let step_group =
             document.as_ref().zip(step).map(|(document, step)| format!("{}.{}", document.name, step.name));
-        let group = args.group.clone().or(step_group).ok_or_else(|| invalid("--from needs a --group"))?;
+        let group = args.group.clone().or(step_group).ok_or_else(|| usage_error("--from needs a --group"))?;
         // The default ID is unique to this process. An ID that survives a restart needs `--txn-id`.
         let unique_id = || {
             format!(
@@ -154,13 +154,13 @@ impl Topics {
             transactional_id: args.transactional_id.clone().unwrap_or_else(unique_id),
             commit_every: *args.commit_every,
             commit_rows: args.commit_rows,
-            idle: args
+            idle_timeout: args
                 .idle
                 .map(|span| Duration::from_millis(span.ms))
                 .or_else(|| step.and_then(|step| step.time.idle).map(|span| Duration::from_millis(span.ms))),
             deadline: args.brokers.deadline(),
             until_end: args.until.is_some(),
-            flush: args.at_eof == Some(AtEof::Flush) && args.until.is_some(),
+            should_flush: args.at_eof == Some(AtEof::Flush) && args.until.is_some(),
             from,
             to,
             group,

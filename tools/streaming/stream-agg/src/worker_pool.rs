@@ -6,14 +6,14 @@ use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 /// A queue of numbered tasks, and their results.
 pub(crate) struct WorkerPool<T, R> {
     state: Mutex<State<T, R>>,
-    changed: Condvar,
+    state_changed: Condvar,
 }
 
 struct State<T, R> {
     queue: VecDeque<(u64, T)>,
     results: BTreeMap<u64, R>,
-    submitted: u64,
-    collected: u64,
+    submitted_count: u64,
+    collected_count: u64,
     is_shut_down: bool,
 }
 
@@ -22,34 +22,34 @@ impl<T, R> WorkerPool<T, R> {
         let state = State {
             queue: VecDeque::new(),
             results: BTreeMap::new(),
-            submitted: 0,
-            collected: 0,
+            submitted_count: 0,
+            collected_count: 0,
             is_shut_down: false,
         };
-        Self { state: Mutex::new(state), changed: Condvar::new() }
+        Self { state: Mutex::new(state), state_changed: Condvar::new() }
     }
 
     /// Queues a task.
     pub(crate) fn submit(&self, task: T) {
         let mut state = self.state();
-        let number = state.submitted;
-        state.submitted += 1;
-        state.queue.push_back((number, task));
-        self.changed.notify_all();
+        let task_number = state.submitted_count;
+        state.submitted_count += 1;
+        state.queue.push_back((task_number, task));
+        self.state_changed.notify_all();
     }
 
     /// Returns the number of submitted tasks whose results have not been collected.
     pub(crate) fn in_flight(&self) -> u64 {
         let state = self.state();
-        state.submitted - state.collected
+        state.submitted_count - state.collected_count
     }
 
     /// Returns the next result in submission order, if it is ready.
     pub(crate) fn try_collect(&self) -> Option<R> {
         let mut state = self.state();
-        let number = state.collected;
-        let result = state.results.remove(&number)?;
-        state.collected += 1;
+        let task_number = state.collected_count;
+        let result = state.results.remove(&task_number)?;
+        state.collected_count += 1;
         Some(result)
     }
 
@@ -61,11 +61,11 @@ impl<T, R> WorkerPool<T, R> {
             self.store_result(number, work(task));
         } else {
             let should_wait = |state: &mut State<T, R>| {
-                state.collected < state.submitted
-                    && !state.results.contains_key(&state.collected)
+                state.collected_count < state.submitted_count
+                    && !state.results.contains_key(&state.collected_count)
                     && state.queue.is_empty()
             };
-            drop(self.changed.wait_while(state, should_wait));
+            drop(self.state_changed.wait_while(state, should_wait));
         }
     }
 
@@ -75,7 +75,7 @@ impl<T, R> WorkerPool<T, R> {
             let state = self.state();
             let should_wait = |state: &mut State<T, R>| state.queue.is_empty() && !state.is_shut_down;
             let mut state =
-                self.changed.wait_while(state, should_wait).unwrap_or_else(PoisonError::into_inner);
+                self.state_changed.wait_while(state, should_wait).unwrap_or_else(PoisonError::into_inner);
             let Some((number, task)) = state.queue.pop_front() else { return };
             drop(state);
             self.store_result(number, work(task));
@@ -84,7 +84,7 @@ impl<T, R> WorkerPool<T, R> {
 
     fn store_result(&self, number: u64, result: R) {
         self.state().results.insert(number, result);
-        self.changed.notify_all();
+        self.state_changed.notify_all();
     }
 
     fn state(&self) -> MutexGuard<'_, State<T, R>> {
@@ -100,7 +100,7 @@ impl<T, R> Drop for ShutdownGuard<'_, T, R> {
         let mut state = self.0.state();
         state.is_shut_down = true;
         state.queue.clear();
-        self.0.changed.notify_all();
+        self.0.state_changed.notify_all();
     }
 }
 

@@ -14,23 +14,22 @@ use crate::merge::{self, Merger, MergerMetadata};
 use crate::stage::Stage;
 
 /// The newest format version of offset metadata that this release reads.
-const VERSION: u64 = 1;
+const METADATA_FORMAT_VERSION: u64 = 1;
 
 impl Processor<'_> {
     /// Restores the state of newly assigned partitions, and starts reading them.
     pub(super) fn assign(&mut self, consumer: &Consumer, partitions: &[TopicPartition]) -> cli::Result<()> {
         let context = "resuming partitions";
-        let committed = consumer.committed(partitions).context(context)?;
+        let committed_offsets = consumer.committed(partitions).context(context)?;
         let start_offsets = self.cluster.start_offsets(partitions).context(context)?;
-        if partitions
-            .iter()
-            .any(|partition| partition.topic != self.parts_topic && !committed.contains_key(partition))
-        {
+        if partitions.iter().any(|partition| {
+            partition.topic != self.parts_topic && !committed_offsets.contains_key(partition)
+        }) {
             self.require_new_group(consumer)?;
         }
         // A run with `--until end` may finish before `--idle` elapses, so it needs the end offsets to
         // recognize silent partitions.
-        let end_offsets = if self.topics.until_end && self.topics.idle.is_some() {
+        let end_offsets = if self.topics.until_end && self.topics.idle_timeout.is_some() {
             self.connection
                 .cluster_uncommitted()
                 .and_then(|cluster| cluster.end_offsets(partitions))
@@ -42,35 +41,38 @@ impl Processor<'_> {
         self.last_origin = None;
         for partition in partitions {
             let start_offset = start_offsets.get(partition).copied().unwrap_or_default();
-            let stored = committed.get(partition);
-            let next = stored.map_or(start_offset, |stored| stored.offset);
-            if next < start_offset {
-                let reason =
-                    format!("messages {next} to {} were deleted before they were read", start_offset - 1);
+            let stored_offset = committed_offsets.get(partition);
+            let next_offset = stored_offset.map_or(start_offset, |stored_offset| stored_offset.offset);
+            if next_offset < start_offset {
+                let reason = format!(
+                    "messages {next_offset} to {} were deleted before they were read",
+                    start_offset - 1
+                );
                 return Err(Error::invalid(format!("reading {partition}"), reason).hint(
                     "make the topic's retention.ms longer than the longest pause; another --group starts over",
                 ));
             }
-            positions.insert(partition.clone(), next);
+            positions.insert(partition.clone(), next_offset);
             if partition.topic == self.parts_topic {
-                let metadata = self.parse_metadata(partition, stored)?.unwrap_or(MergerMetadata {
+                let metadata = self.parse_metadata(partition, stored_offset)?.unwrap_or(MergerMetadata {
                     plan: self.fingerprint.clone(),
                     replay_from: start_offset,
                     snapshot: false,
                 });
-                let (plan, sources) = (&self.job.plan, self.input_partitions.len());
-                let merger = Merger::recover(plan, sources, metadata, next, self.connection, partition)?;
+                let (plan, source_count) = (&self.job.plan, self.input_partitions.len());
+                let merger =
+                    Merger::recover(plan, source_count, metadata, next_offset, self.connection, partition)?;
                 self.mergers.insert(partition.partition, merger);
             } else {
                 let mut metadata: SourceMetadata =
-                    self.parse_metadata(partition, stored)?.unwrap_or_default();
+                    self.parse_metadata(partition, stored_offset)?.unwrap_or_default();
                 // Deleted messages cannot be replayed.
                 metadata.replay_from = metadata.replay_from.max(start_offset);
                 // A partition with unread or uncommitted messages is not silent.
-                if end_offsets.get(partition) != Some(&next) {
+                if end_offsets.get(partition) != Some(&next_offset) {
                     metadata.last_message_ms = 0;
                 }
-                self.open_source(partition, next, stored.is_some(), &metadata)?;
+                self.open_source(partition, next_offset, stored_offset.is_some(), &metadata)?;
             }
         }
         // A sole member should get all partitions. If it does not, the group has not discovered one of the
@@ -94,25 +96,25 @@ impl Processor<'_> {
         if !consumer.committed(&self.input_partitions).context(&context)?.is_empty() {
             return Ok(());
         }
-        let parts: Vec<_> = (0..self.parts_partition_count)
+        let parts_partitions: Vec<_> = (0..self.parts_partition_count)
             .map(|number| TopicPartition::new(&self.parts_topic, number))
             .collect();
         let (start_offsets, end_offsets) = (
-            self.cluster.start_offsets(&parts).context(&context)?,
-            self.cluster.end_offsets(&parts).context(&context)?,
+            self.cluster.start_offsets(&parts_partitions).context(&context)?,
+            self.cluster.end_offsets(&parts_partitions).context(&context)?,
         );
-        let mut has_worked = start_offsets.values().any(|start| *start > 0);
-        for partition in &parts {
-            let end = end_offsets.get(partition).copied().unwrap_or_default();
-            if end > 0 && !has_worked {
+        let mut has_earlier_output = start_offsets.values().any(|start| *start > 0);
+        for partition in &parts_partitions {
+            let end_offset = end_offsets.get(partition).copied().unwrap_or_default();
+            if end_offset > 0 && !has_earlier_output {
                 // The consumer skips messages of transactions that were never committed.
-                merge::replay(self.connection, partition, 0, end, &mut |_, _| {
-                    has_worked = true;
+                merge::replay(self.connection, partition, 0, end_offset, &mut |_, _| {
+                    has_earlier_output = true;
                     Ok(true)
                 })?;
             }
         }
-        if !has_worked {
+        if !has_earlier_output {
             return Ok(());
         }
         let reason = "the group is not new, but its offsets are gone: it paused too long (offsets.retention.minutes), or the topics were deleted and created again";
@@ -128,18 +130,20 @@ impl Processor<'_> {
     ) -> cli::Result<Option<T>> {
         let Some(committed) = committed else { return Ok(None) };
         let context = format!("resuming {partition}");
-        let mismatch = || {
+        let mismatch_error = || {
             let reason = "the group has used other windows before, or topics with fewer partitions";
             Error::invalid(&context, reason).hint("another --group starts over")
         };
-        if let Some(version) = files::unsupported_version(committed.metadata.as_bytes(), VERSION) {
+        if let Some(version) =
+            files::unsupported_version(committed.metadata.as_bytes(), METADATA_FORMAT_VERSION)
+        {
             let reason = format!(
-                "the group uses a newer release (version {version}; this one supports up to {VERSION})"
+                "the group uses a newer release (version {version}; this one supports up to {METADATA_FORMAT_VERSION})"
             );
             return Err(Error::invalid(&context, reason).hint("use the newer release"));
         }
-        let metadata: T = serde_json::from_str(&committed.metadata).map_err(|_| mismatch())?;
-        if metadata.fingerprint() == self.fingerprint { Ok(Some(metadata)) } else { Err(mismatch()) }
+        let metadata: T = serde_json::from_str(&committed.metadata).map_err(|_| mismatch_error())?;
+        if metadata.fingerprint() == self.fingerprint { Ok(Some(metadata)) } else { Err(mismatch_error()) }
     }
 
     /// Adds an input partition to a new task or, for a join, to the task with the same partition number.
@@ -150,7 +154,7 @@ impl Processor<'_> {
         has_committed_offset: bool,
         metadata: &SourceMetadata,
     ) -> cli::Result<()> {
-        let Some(number) = self.input_partitions.iter().position(|input| input == partition) else {
+        let Some(global_index) = self.input_partitions.iter().position(|input| input == partition) else {
             return Err(Error::invalid(format!("reading {partition}"), "the topic has more partitions now")
                 .hint("another --group starts over with all of them; joined topics need the same number"));
         };
@@ -180,7 +184,7 @@ impl Processor<'_> {
         };
         let mut source = Source {
             id: partition.clone(),
-            global_index: number,
+            global_index,
             stage_index: partition_index,
             next_offset,
             committed_offset: if has_committed_offset { next_offset } else { -1 },

@@ -47,7 +47,7 @@ impl Processor<'_> {
             newest_us.saturating_sub(plan.windows.max_length_us().saturating_add(plan.watermark_delay_us));
         let is_blocking = |entry: &(&Task, &Source)| {
             let (_, source) = entry;
-            self.topics.idle.is_none()
+            self.topics.idle_timeout.is_none()
                 && !source.is_finished
                 && source.is_at_eof
                 && latest_us(entry).is_none_or(|latest_us| latest_us < threshold_us)
@@ -68,7 +68,8 @@ impl Processor<'_> {
     /// Whether the assigned input partitions have been read up to their end offsets at the start of the run.
     pub(super) fn are_inputs_read(&self) -> bool {
         let mut sources = self.tasks.iter().flat_map(|task| &task.sources);
-        sources.all(|source| source.is_read(self.initial_end_offsets.get(&source.id), self.topics.idle))
+        sources
+            .all(|source| source.is_read(self.initial_end_offsets.get(&source.id), self.topics.idle_timeout))
     }
 
     /// Whether no partitions are assigned yet.
@@ -79,34 +80,39 @@ impl Processor<'_> {
     /// Whether no work remains after a commit.
     pub(super) fn is_done(&self) -> bool {
         let are_windows_closed = || self.mergers.values().all(|merger| merger.is_finished(&self.job.plan));
-        self.are_parts_read() && (!self.topics.flush || are_windows_closed())
+        self.are_parts_read() && (!self.topics.should_flush || are_windows_closed())
     }
 
     /// Whether the other members have read their partitions, and this member has read the parts that they
     /// wrote. If a member dies, the group reassigns its partitions.
     pub(super) fn are_others_done(&mut self, consumer: &Consumer) -> cli::Result<bool> {
         let context = "reading the group's offsets";
-        let sources = self
+        let other_inputs = self
             .input_partitions
             .iter()
             .filter(|partition| self.find_source(&partition.topic, partition.partition).is_none());
-        let mut unassigned: Vec<_> = sources.cloned().collect();
-        let parts: Vec<_> = (0..self.parts_partition_count)
+        let mut unassigned_partitions: Vec<_> = other_inputs.cloned().collect();
+        let parts_partitions: Vec<_> = (0..self.parts_partition_count)
             .map(|number| TopicPartition::new(&self.parts_topic, number))
             .collect();
-        unassigned.extend(
-            parts.iter().filter(|partition| !self.mergers.contains_key(&partition.partition)).cloned(),
+        unassigned_partitions.extend(
+            parts_partitions
+                .iter()
+                .filter(|partition| !self.mergers.contains_key(&partition.partition))
+                .cloned(),
         );
-        if unassigned.is_empty() {
+        if unassigned_partitions.is_empty() {
             return Ok(true);
         }
         if self.last_group_check_at.elapsed() < Duration::from_millis(200) {
             return Ok(false);
         }
         self.last_group_check_at = Instant::now();
-        let mut positions = self.cluster.start_offsets(&unassigned).context(context)?;
-        let committed = consumer.committed(&unassigned).context(context)?;
-        positions.extend(committed.into_iter().map(|(partition, committed)| (partition, committed.offset)));
+        let mut positions = self.cluster.start_offsets(&unassigned_partitions).context(context)?;
+        let committed_offsets = consumer.committed(&unassigned_partitions).context(context)?;
+        positions.extend(
+            committed_offsets.into_iter().map(|(partition, committed)| (partition, committed.offset)),
+        );
         positions.extend(
             self.mergers.iter().map(|(number, merger)| {
                 (TopicPartition::new(&self.parts_topic, *number), merger.next_offset)
@@ -114,30 +120,31 @@ impl Processor<'_> {
         );
         // Messages of open transactions count as well.
         let uncommitted_view = self.connection.cluster_uncommitted().context(context)?;
-        let mut end_offsets = uncommitted_view.end_offsets(&parts).context(context)?;
-        end_offsets
-            .extend(self.initial_end_offsets.iter().map(|(partition, merger)| (partition.clone(), *merger)));
-        Ok(positions
-            .iter()
-            .all(|(partition, position)| end_offsets.get(partition).is_none_or(|merger| position >= merger)))
+        let mut end_offsets = uncommitted_view.end_offsets(&parts_partitions).context(context)?;
+        end_offsets.extend(
+            self.initial_end_offsets.iter().map(|(partition, end_offset)| (partition.clone(), *end_offset)),
+        );
+        Ok(positions.iter().all(|(partition, position)| {
+            end_offsets.get(partition).is_none_or(|end_offset| position >= end_offset)
+        }))
     }
 
     /// Waits until `read_committed` consumers can see the committed messages. Brokers acknowledge a commit
     /// before every partition has its marker.
     pub(super) fn wait_until_visible(&self) -> cli::Result<()> {
-        let written: BTreeMap<_, _> = self
+        let last_written_offsets: BTreeMap<_, _> = self
             .sender
             .producer
             .delivered()
             .ranges()
             .map(|(partition, range)| (partition, range.last))
             .collect();
-        let partitions: Vec<_> = written.keys().cloned().collect();
+        let partitions: Vec<_> = last_written_offsets.keys().cloned().collect();
         let deadline = Instant::now() + self.connection.request_timeout();
         loop {
             let end_offsets =
                 self.cluster.end_offsets(&partitions).context("asking for what is committed")?;
-            if written
+            if last_written_offsets
                 .iter()
                 .all(|(partition, last)| end_offsets.get(partition).is_some_and(|end| end > last))
             {

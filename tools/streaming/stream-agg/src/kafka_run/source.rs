@@ -59,8 +59,8 @@ impl Source {
     /// earlier.
     pub(super) fn is_read(&self, end: Option<&i64>, idle: Option<Duration>) -> bool {
         // The watermark moves on without a silent partition, so it must be known to have no unread messages.
-        let settled = self.is_at_eof || !self.is_silent(idle);
-        self.is_finished || settled && end.is_none_or(|end| self.next_offset >= *end)
+        let is_settled = self.is_at_eof || !self.is_silent(idle);
+        self.is_finished || is_settled && end.is_none_or(|end| self.next_offset >= *end)
     }
 
     /// Whether no message has arrived for `idle`, including the time of earlier runs.
@@ -103,8 +103,8 @@ impl Source {
             };
         }
         // Drop the leading segments whose newest row has expired from the dedupe and join state.
-        if let Some(last) = self.history.back_mut() {
-            last.2 = latest_us.unwrap_or(i64::MIN);
+        if let Some(last_commit) = self.history.back_mut() {
+            last_commit.2 = latest_us.unwrap_or(i64::MIN);
         }
         self.history.push_back((self.next_offset, latest_us, i64::MAX));
         let expired_before_us = stage.expired_before_us();
@@ -158,24 +158,24 @@ mod tests {
     #[test]
     fn partition_silent_before_the_run_is_read_only_at_eof() {
         let idle = Some(Duration::from_secs(30));
-        let silent = Source { last_message_ms: now_ms() - 60_000, ..source(100) };
-        assert!(silent.is_silent(idle) && silent.is_read(Some(&100), idle));
-        assert!(!source(100).is_silent(idle) && !silent.is_silent(None));
-        assert!(!Source { is_at_eof: false, ..silent }.is_read(Some(&100), idle));
+        let silent_source = Source { last_message_ms: now_ms() - 60_000, ..source(100) };
+        assert!(silent_source.is_silent(idle) && silent_source.is_read(Some(&100), idle));
+        assert!(!source(100).is_silent(idle) && !silent_source.is_silent(None));
+        assert!(!Source { is_at_eof: false, ..silent_source }.is_read(Some(&100), idle));
     }
 
     #[test]
     fn idle_source_reports_its_event_time_first() {
         let idle = Some(Duration::from_secs(30));
-        let silent = Source { last_message_ms: now_ms() - 60_000, ..source(100) };
+        let silent_source = Source { last_message_ms: now_ms() - 60_000, ..source(100) };
         assert_eq!(
-            silent.status_messages(Some(9), idle),
+            silent_source.status_messages(Some(9), idle),
             [PartsMessage::EventTime(0, 9), PartsMessage::Idle(0)]
         );
-        assert_eq!(silent.status_messages(None, idle), [PartsMessage::Idle(0)]);
+        assert_eq!(silent_source.status_messages(None, idle), [PartsMessage::Idle(0)]);
         assert_eq!(source(100).status_messages(Some(9), idle), [PartsMessage::EventTime(0, 9)]);
         assert_eq!(
-            Source { is_finished: true, ..silent }.status_messages(Some(9), idle),
+            Source { is_finished: true, ..silent_source }.status_messages(Some(9), idle),
             [PartsMessage::EventTime(0, i64::MAX)]
         );
     }
