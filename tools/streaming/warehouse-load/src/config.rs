@@ -13,7 +13,7 @@ pub(crate) struct LoadConfig {
     pub(crate) warehouse: Warehouse,
     pub(crate) table: String,
     /// The key columns of a merge; empty for an append.
-    pub(crate) key: Vec<String>,
+    pub(crate) key_columns: Vec<String>,
     pub(crate) source: RowSource,
 }
 
@@ -39,7 +39,7 @@ struct RawConfig {
     password: Option<SecretRef>,
     table: String,
     mode: Mode,
-    key: Vec<String>,
+    key_columns: Vec<String>,
     version_field: Option<String>,
     role: Option<String>,
     source: RowSource,
@@ -49,14 +49,14 @@ impl LoadConfig {
     pub(crate) fn from_args(args: &LoadArgs) -> cli::Result<Self> {
         let usage_error = |reason: &str| Error::invalid("reading arguments", reason);
         let explicit_input = args.input.clone().map(RowSource::Input);
-        let raw = match (&args.pipeline, &args.step) {
+        let raw_config = match (&args.pipeline, &args.step) {
             (Some(document), Some(step)) => from_pipeline(document, step, explicit_input)?,
             _ => RawConfig {
                 url: args.url.clone().unwrap_or_default(),
                 password: args.password.clone(),
                 table: args.table.clone().unwrap_or_default(),
                 mode: args.mode,
-                key: args.key.clone(),
+                key_columns: args.key.clone(),
                 version_field: args.version_field.clone(),
                 role: args.role.clone(),
                 source: match &args.lake {
@@ -65,14 +65,14 @@ impl LoadConfig {
                 },
             },
         };
-        match (raw.mode, raw.key.is_empty()) {
+        match (raw_config.mode, raw_config.key_columns.is_empty()) {
             (Mode::Merge, true) => {
                 return Err(usage_error("merging needs key columns").hint("--key id"));
             }
             (Mode::Append, false) => return Err(usage_error("--key only applies to --mode merge")),
             _ => {}
         }
-        let RawConfig { url, password, table, key, version_field, role, source, .. } = raw;
+        let RawConfig { url, password, table, key_columns, version_field, role, source, .. } = raw_config;
         let (url, is_literal) = resolve_url(&url)?;
         let context = "reading the database's URL";
         let warehouse = if url.starts_with("redshift") {
@@ -97,7 +97,7 @@ impl LoadConfig {
             let password = password.map(|secret| cli::read_secret(&secret)).transpose()?;
             Warehouse::Postgres { url, password }
         };
-        Ok(Self { warehouse, table, key, source })
+        Ok(Self { warehouse, table, key_columns, source })
     }
 }
 
@@ -124,7 +124,7 @@ fn from_pipeline(document: &Input, step: &str, explicit_input: Option<RowSource>
             LoadMode::Append => Mode::Append,
             LoadMode::Merge => Mode::Merge,
         },
-        key: warehouse.key,
+        key_columns: warehouse.key,
         version_field: warehouse.version_field,
         role: warehouse.role,
         source: explicit_input.unwrap_or(RowSource::Lake { url, topic }),

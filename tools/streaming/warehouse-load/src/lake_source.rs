@@ -12,15 +12,16 @@ use streaming_records::Load;
 /// Opens the lake at a URL.
 pub(crate) fn open(url: &str, aws: &AwsArgs, stop: &Arc<StopSignal>) -> cli::Result<Lake> {
     let context = format!("opening the lake {url}");
-    let access = url.starts_with("s3://").then(|| aws.connection("S3")).transpose()?;
-    let store = Store::from_url(url, access.map(|access| s3_options(access, stop)));
+    let aws_connection = url.starts_with("s3://").then(|| aws.connection("S3")).transpose()?;
+    let store = Store::from_url(url, aws_connection.map(|aws_connection| s3_options(aws_connection, stop)));
     Lake::open(store.context(&context)?).context(context)
 }
 
-fn s3_options(access: AwsConnection, stop: &Arc<StopSignal>) -> S3Options {
-    let AwsConnection { credentials, region, endpoint, trust, request_timeout, max_attempts } = access;
-    let (spool, stop) = (env::temp_dir(), Arc::clone(stop));
-    S3Options { credentials, region, endpoint, trust, spool_dir: spool, request_timeout, max_attempts, stop }
+fn s3_options(aws_connection: AwsConnection, stop: &Arc<StopSignal>) -> S3Options {
+    let AwsConnection { credentials, region, endpoint, trust, request_timeout, max_attempts } =
+        aws_connection;
+    let (spool_dir, stop) = (env::temp_dir(), Arc::clone(stop));
+    S3Options { credentials, region, endpoint, trust, spool_dir, request_timeout, max_attempts, stop }
 }
 
 /// Returns the requested topic, or else the lake's only topic.

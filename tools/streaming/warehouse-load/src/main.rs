@@ -210,7 +210,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         StopSignal::on_signals().and_then(|stop| stop.with_deadline(deadline)).context("catching signals")?,
     );
     let mut load = Load::default();
-    let result = match &config.warehouse {
+    let load_result = match &config.warehouse {
         Warehouse::Postgres { url, password } => postgres::load(
             &config,
             (url, password.as_deref()),
@@ -225,8 +225,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         }
     };
     log_counts(&load);
-    let reported = load_args.metrics.write(&metrics(&load));
-    result.and_then(|answer| reported.map(|()| answer))
+    let metrics_result = load_args.metrics.write(&metrics(&load));
+    load_result.and_then(|answer| metrics_result.map(|()| answer))
 }
 
 fn log_counts(load: &Load) {

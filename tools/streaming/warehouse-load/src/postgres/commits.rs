@@ -32,14 +32,14 @@ pub(crate) fn load(
             continue;
         }
         let identity = LoadIdentity { source: url.to_owned(), id: Some(commit_load_id(&commit)) };
-        if let Some(recorded) = loader.read_ledger_entry(identity.id.as_deref().unwrap_or_default())? {
+        if let Some(recorded_load) = loader.read_ledger_entry(identity.id.as_deref().unwrap_or_default())? {
             // Hashing one commit per source is enough to tell lakes apart. An S3 lake is not read again while
             // its URL is unchanged.
-            let should_compare = (recorded.source != url || !url.starts_with("s3://"))
-                && compared_sources.insert(recorded.source.clone());
+            let should_compare = (recorded_load.source != url || !url.starts_with("s3://"))
+                && compared_sources.insert(recorded_load.source.clone());
             let sha256 = should_compare.then(|| commit_sha256(lake, &commit)).flatten();
-            require_same_rows(&commit, sha256.as_deref(), &recorded, &context)?;
-            add_counts(total, &recorded);
+            require_same_rows(&commit, sha256.as_deref(), &recorded_load, &context)?;
+            add_counts(total, &recorded_load);
             continue;
         }
         let mut read_rows =
@@ -64,11 +64,11 @@ pub(crate) fn load(
 
 /// Returns the hash that `read_commit` computes for a commit; `None` if its files have expired.
 fn commit_sha256(lake: &Lake, commit: &Commit) -> Option<String> {
-    let mut hash = Sha256::new();
+    let mut hasher = Sha256::new();
     for file in &commit.files {
-        hash.update(lake.open_rows(&commit.topic, file).ok()?.sha256());
+        hasher.update(lake.open_rows(&commit.topic, file).ok()?.sha256());
     }
-    Some(data_encoding::HEXLOWER.encode(&hash.finalize()))
+    Some(data_encoding::HEXLOWER.encode(&hasher.finalize()))
 }
 
 /// Passes each row of a commit's files to `on_line`, and checks the row count of each file. Returns the
@@ -79,19 +79,20 @@ fn read_commit(
     context: &str,
     on_line: &mut dyn FnMut(&Line) -> cli::Result<()>,
 ) -> cli::Result<String> {
-    let (mut hash, mut line, mut number) = (Sha256::new(), Vec::new(), 0);
+    let (mut hasher, mut line, mut line_number) = (Sha256::new(), Vec::new(), 0);
     for file in &commit.files {
         let mut rows = lake.open_rows(&commit.topic, file).context(context)?;
-        hash.update(rows.sha256());
-        let rows_before = number;
+        hasher.update(rows.sha256());
+        let rows_before = line_number;
         while rows.read_row(&mut line).context(context)? {
-            number += 1;
-            on_line(&Line { bytes: &line, number, offset: 0, length_bytes: line.len() as u64 })?;
+            line_number += 1;
+            on_line(&Line { bytes: &line, number: line_number, offset: 0, length_bytes: line.len() as u64 })?;
         }
-        if number - rows_before != file.rows {
-            let reason = format!("{} has {} rows, and not {}", file.file, number - rows_before, file.rows);
+        if line_number - rows_before != file.rows {
+            let reason =
+                format!("{} has {} rows, and not {}", file.file, line_number - rows_before, file.rows);
             return Err(Error::invalid(context, reason));
         }
     }
-    Ok(data_encoding::HEXLOWER.encode(&hash.finalize()))
+    Ok(data_encoding::HEXLOWER.encode(&hasher.finalize()))
 }

@@ -20,7 +20,7 @@ const COPY_CHUNK_BYTES: usize = 256 << 10;
 pub(super) struct RowCopier<'a> {
     session: &'a Session,
     target: &'a Target,
-    key: &'a [String],
+    key_columns: &'a [String],
     ledger: &'a str,
     /// Whether bad rows are rejected instead of ending the run.
     allows_rejects: bool,
@@ -43,15 +43,15 @@ pub(super) struct RowCopier<'a> {
     plain_fields: PlainRowGuard,
 }
 
-/// The result of a completed COPY.
+/// The row counts and statements of a completed COPY, from which the load is verified and merged.
 pub(super) struct CopySummary {
     /// The input fields that were skipped, because their columns are generated.
-    pub(super) computed: Vec<String>,
+    pub(super) skipped_fields: Vec<String>,
     pub(super) sql: Option<Statements>,
     pub(super) is_staged: bool,
     pub(super) rows: u64,
-    pub(super) sent: u64,
-    pub(super) copied: u64,
+    pub(super) sent_rows: u64,
+    pub(super) copied_rows: u64,
     pub(super) rejected: u64,
 }
 
@@ -60,11 +60,11 @@ impl<'a> RowCopier<'a> {
         Self {
             context: format!("loading {} into {}", identity.source, loader.table_name()),
             // A staging table is needed for a merge, and for rows that may turn out to be loaded already.
-            is_staged: !loader.key.is_empty() || identity.id.is_none(),
+            is_staged: !loader.key_columns.is_empty() || identity.id.is_none(),
             plain_fields: loader.target.columns.iter().map(|column| column.name.as_str()).collect(),
             session: &loader.session,
             target: &loader.target,
-            key: loader.key,
+            key_columns: loader.key_columns,
             ledger: loader.ledger,
             allows_rejects: loader.reject_args.is_enabled(),
             rejects: &mut loader.rejects,
@@ -96,7 +96,7 @@ impl<'a> RowCopier<'a> {
             Ok(()) if !self.should_send => self.buffer.truncate(row_start),
             Ok(()) => {
                 self.line_map.record(self.rows - self.rejected, line.number);
-                if !self.key.is_empty() {
+                if !self.key_columns.is_empty() {
                     self.buffer.push(b'\t');
                     self.buffer.extend_from_slice(line.number.to_string().as_bytes());
                     self.buffer.push(b'\t');
@@ -121,34 +121,36 @@ impl<'a> RowCopier<'a> {
     /// first row has it. A merge selects all columns that are not generated, because its rows may have
     /// different fields.
     fn start_copy(&mut self, row: &[u8]) -> cli::Result<Result<(), RowError>> {
-        let mut names = BTreeSet::new();
+        let mut field_names = BTreeSet::new();
         if let Err(parse_error) = ndjson::for_each_field(row, |name, _| {
-            names.insert(name.decode().into_owned());
+            field_names.insert(name.decode().into_owned());
         }) {
             return Ok(Err(RowError::whole_row(parse_error.to_string())));
         }
         let columns = self.target.columns.iter();
         let columns = columns.filter(|column| !column.is_generated);
-        let is_merge = !self.key.is_empty();
+        let is_merge = !self.key_columns.is_empty();
         let columns =
-            columns.filter(|column| is_merge || !column.has_default || names.contains(&column.name));
+            columns.filter(|column| is_merge || !column.has_default || field_names.contains(&column.name));
         let columns: Vec<_> = columns.cloned().collect();
         if columns.is_empty() {
             return Err(Error::invalid(&self.context, "no field of the first row is a column"));
         }
-        if let Some(key) = self.key.iter().find(|key| !columns.iter().any(|column| column.name == **key)) {
+        if let Some(key) =
+            self.key_columns.iter().find(|key| !columns.iter().any(|column| column.name == **key))
+        {
             return Err(Error::invalid(&self.context, format!("key {key}: the database computes it")));
         }
-        let sql = Statements::new(self.target, self.ledger, columns, self.key);
+        let sql = Statements::new(self.target, self.ledger, columns, self.key_columns);
         if self.should_send {
             if self.is_staged {
                 with_db_context(&self.context, self.session.execute(&sql.create_staging()))?;
             }
             self.copy = Some(with_db_context(&self.context, self.session.copy(&sql.copy(self.is_staged)))?);
         }
-        let computed = self.target.columns.iter().filter(|column| column.is_generated);
-        let computed = computed.map(|column| column.name.clone()).collect();
-        self.encoder = Some(RowEncoder::new(sql.columns().to_vec(), computed, self.key));
+        let generated_columns = self.target.columns.iter().filter(|column| column.is_generated);
+        let generated_columns = generated_columns.map(|column| column.name.clone()).collect();
+        self.encoder = Some(RowEncoder::new(sql.columns().to_vec(), generated_columns, self.key_columns));
         self.sql = Some(sql);
         Ok(Ok(()))
     }
@@ -185,15 +187,15 @@ impl<'a> RowCopier<'a> {
         }
         let Some(copy) = &mut self.copy else { return Ok(()) };
         let next_buffer = Vec::with_capacity(COPY_CHUNK_BYTES + (64 << 10));
-        let sent = copy.send(std::mem::replace(&mut self.buffer, next_buffer));
-        sent.map_err(|error| self.copy_error(error))
+        let send_result = copy.send(std::mem::replace(&mut self.buffer, next_buffer));
+        send_result.map_err(|error| self.copy_error(error))
     }
 
     /// Returns the statements of the load, adjusted to the columns that the rows had. Must be called after
     /// the last row.
     pub(super) fn take_statements(&mut self) -> Option<Statements> {
         let mut sql = self.sql.take()?;
-        if let Some(encoder) = self.encoder.as_ref().filter(|_| !self.key.is_empty()) {
+        if let Some(encoder) = self.encoder.as_ref().filter(|_| !self.key_columns.is_empty()) {
             sql.set_column_presence(&encoder.ever_present, &encoder.ever_missing);
         }
         Some(sql)
@@ -203,18 +205,18 @@ impl<'a> RowCopier<'a> {
         if !self.buffer.is_empty() {
             self.send_buffer()?;
         }
-        let copied = match self.copy.take() {
+        let copied_rows = match self.copy.take() {
             Some(copy) => copy.finish().map_err(|error| self.copy_error(error))?,
             None => 0,
         };
-        let computed = self.encoder.as_ref().map(RowEncoder::skipped_fields).unwrap_or_default();
+        let skipped_fields = self.encoder.as_ref().map(RowEncoder::skipped_fields).unwrap_or_default();
         Ok(CopySummary {
-            computed,
+            skipped_fields,
             sql: self.take_statements(),
             is_staged: self.is_staged,
             rows: self.rows,
-            sent: self.rows - self.rejected,
-            copied,
+            sent_rows: self.rows - self.rejected,
+            copied_rows,
             rejected: self.rejected,
         })
     }
@@ -253,19 +255,22 @@ impl LineMap {
 
     /// Returns the input line from which a line of the COPY stream came.
     fn input_line(&self, copy_line: u64) -> u64 {
-        let preceding = self.0.partition_point(|(from, _)| *from <= copy_line);
-        copy_line + preceding.checked_sub(1).map_or(0, |index| self.0[index].1)
+        let preceding_entries = self.0.partition_point(|(from, _)| *from <= copy_line);
+        copy_line + preceding_entries.checked_sub(1).map_or(0, |index| self.0[index].1)
     }
 }
 
 /// Parses the line and column from an error context such as `COPY orders, line 3, column amount: "x"`.
 fn parse_error_position(context: &str) -> Option<(u64, Option<String>)> {
-    let rest = &context[context.find(", line ")? + 7..];
-    let digits = rest.bytes().take_while(u8::is_ascii_digit).count();
-    let line = rest[..digits].parse().ok()?;
-    let column = rest[digits..].strip_prefix(", column ").map(|rest| {
-        let end = rest.rfind(": \"").or_else(|| rest.find(": null input")).unwrap_or(rest.len());
-        rest[..end].to_owned()
+    let after_line_label = &context[context.find(", line ")? + 7..];
+    let digits = after_line_label.bytes().take_while(u8::is_ascii_digit).count();
+    let line = after_line_label[..digits].parse().ok()?;
+    let column = after_line_label[digits..].strip_prefix(", column ").map(|column_text| {
+        let end = column_text
+            .rfind(": \"")
+            .or_else(|| column_text.find(": null input"))
+            .unwrap_or(column_text.len());
+        column_text[..end].to_owned()
     });
     Some((line, column))
 }

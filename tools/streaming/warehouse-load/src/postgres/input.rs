@@ -20,7 +20,7 @@ pub(crate) fn read_lines(
     context: &str,
     on_line: &mut dyn FnMut(&Line) -> cli::Result<()>,
 ) -> cli::Result<String> {
-    let mut lines = LineReader::new(HashingReader { input, hash: Sha256::new() }, MAX_LINE_BYTES);
+    let mut lines = LineReader::new(HashingReader { input, hasher: Sha256::new() }, MAX_LINE_BYTES);
     loop {
         while let Some(line) = lines.next_line() {
             if !line.bytes.trim_ascii().is_empty() {
@@ -36,7 +36,7 @@ pub(crate) fn read_lines(
     {
         on_line(&line)?;
     }
-    Ok(data_encoding::HEXLOWER.encode(&lines.input().hash.finalize_reset()))
+    Ok(data_encoding::HEXLOWER.encode(&lines.input().hasher.finalize_reset()))
 }
 
 /// Returns `actual`, or fails if it differs from the hash that was computed before the load. That hash is the
@@ -57,14 +57,14 @@ pub(crate) fn require_unchanged(
 /// A reader that hashes all bytes that pass through it.
 struct HashingReader<R> {
     input: R,
-    hash: Sha256,
+    hasher: Sha256,
 }
 
 impl<R: Read> Read for HashingReader<R> {
     fn read(&mut self, buffer: &mut [u8]) -> std::io::Result<usize> {
-        let read = self.input.read(buffer)?;
-        self.hash.update(&buffer[..read]);
-        Ok(read)
+        let bytes_read = self.input.read(buffer)?;
+        self.hasher.update(&buffer[..bytes_read]);
+        Ok(bytes_read)
     }
 }
 
@@ -74,13 +74,13 @@ mod tests {
 
     #[test]
     fn skips_empty_lines_but_hashes_every_byte() {
-        let (mut received, text) = (Vec::new(), b"{}\n\n{\"a\":1}");
-        let sha256 = read_lines(&text[..], "reading", &mut |line| {
-            received.push((line.number, line.bytes.to_vec()));
+        let (mut received_lines, input_bytes) = (Vec::new(), b"{}\n\n{\"a\":1}");
+        let sha256 = read_lines(&input_bytes[..], "reading", &mut |line| {
+            received_lines.push((line.number, line.bytes.to_vec()));
             Ok(())
         });
-        assert_eq!(received, [(1, b"{}".to_vec()), (3, b"{\"a\":1}".to_vec())]);
-        assert_eq!(sha256.unwrap(), files::sha256_hex(text));
+        assert_eq!(received_lines, [(1, b"{}".to_vec()), (3, b"{\"a\":1}".to_vec())]);
+        assert_eq!(sha256.unwrap(), files::sha256_hex(input_bytes));
     }
 
     #[test]

@@ -25,7 +25,7 @@ pub(crate) struct LoadIdentity {
 pub(crate) struct Loader<'a> {
     pub(crate) session: Session,
     pub(crate) target: Target,
-    pub(crate) key: &'a [String],
+    pub(crate) key_columns: &'a [String],
     pub(crate) ledger: &'a str,
     pub(crate) rejects: Option<RejectWriter>,
     pub(crate) reject_args: &'a RejectArgs,
@@ -46,23 +46,23 @@ impl Loader<'_> {
     /// Checks that the key columns exist and have a unique index.
     pub(crate) fn check_key(&self) -> cli::Result<()> {
         let context = format!("looking at {}", self.table_name());
-        for name in self.key {
+        for name in self.key_columns {
             if !self.target.columns.iter().any(|column| column.name == *name) {
-                let available: Vec<_> = self.target.columns.iter().map(|column| &*column.name).collect();
+                let column_names: Vec<_> = self.target.columns.iter().map(|column| &*column.name).collect();
                 return Err(Error::invalid(context, format!("no_such_column: there is no column `{name}`"))
-                    .hint(format!("there are: {}", available.join(", "))));
+                    .hint(format!("there are: {}", column_names.join(", "))));
             }
         }
-        if !self.key.is_empty()
+        if !self.key_columns.is_empty()
             && with_db_context(&context, self.session.query(&self.sql(Vec::new()).select_unique_index()))?
                 .is_empty()
         {
-            let key = self.key.join(", ");
+            let key_list = self.key_columns.join(", ");
             return Err(Error::invalid(
                 context,
-                format!("no unique index on ({key}): rows could be duplicated"),
+                format!("no unique index on ({key_list}): rows could be duplicated"),
             )
-            .hint(format!("CREATE UNIQUE INDEX ON {} ({key})", self.table_name())));
+            .hint(format!("CREATE UNIQUE INDEX ON {} ({key_list})", self.table_name())));
         }
         Ok(())
     }
@@ -72,7 +72,7 @@ impl Loader<'_> {
     }
 
     fn sql(&self, columns: Vec<database::load::Column>) -> Statements {
-        Statements::new(&self.target, self.ledger, columns, self.key)
+        Statements::new(&self.target, self.ledger, columns, self.key_columns)
     }
 
     fn ledger_columns(&self) -> cli::Result<Vec<String>> {
@@ -87,17 +87,18 @@ impl Loader<'_> {
     /// another user, it is left unchanged. That is safe, because the missing columns would hold only their
     /// defaults.
     pub(crate) fn upgrade_ledger(&self) -> cli::Result<()> {
-        let existing = self.ledger_columns()?;
-        let Some(alter) = self.sql(Vec::new()).upgrade_ledger(&existing).filter(|_| !existing.is_empty())
+        let existing_columns = self.ledger_columns()?;
+        let Some(alter_statement) =
+            self.sql(Vec::new()).upgrade_ledger(&existing_columns).filter(|_| !existing_columns.is_empty())
         else {
             return Ok(());
         };
         let context = "upgrading the ledger";
         self.execute(context, "BEGIN")?;
-        let result = self
+        let alter_result = self
             .execute(context, "SET LOCAL lock_timeout = '1s'")
-            .and_then(|_| self.execute(context, &alter));
-        self.execute(context, if result.is_ok() { "COMMIT" } else { "ROLLBACK" })?;
+            .and_then(|_| self.execute(context, &alter_statement));
+        self.execute(context, if alter_result.is_ok() { "COMMIT" } else { "ROLLBACK" })?;
         Ok(())
     }
 
@@ -115,9 +116,10 @@ impl Loader<'_> {
         let rows =
             with_db_context(context, self.session.query(&self.sql(Vec::new()).select_ledger_entry(id)))?;
         let Some(row) = rows.first() else { return Ok(None) };
-        let count = |index: usize| row[index].as_ref().and_then(|text| text.parse().ok()).unwrap_or_default();
-        if count(7) > LEDGER_VERSION {
-            return Err(unsupported_version(count(7)));
+        let count_at =
+            |index: usize| row[index].as_ref().and_then(|text| text.parse().ok()).unwrap_or_default();
+        if count_at(7) > LEDGER_VERSION {
+            return Err(unsupported_version(count_at(7)));
         }
         Ok(Some(Load {
             target: self.table_name(),
@@ -125,12 +127,12 @@ impl Loader<'_> {
             source: row[8].clone().unwrap_or_default(),
             sha256: row[0].clone().unwrap_or_default(),
             already: true,
-            rows: count(1),
-            inserted: count(2),
-            updated: count(3),
-            unchanged: count(4),
-            superseded: count(5),
-            rejected: count(6),
+            rows: count_at(1),
+            inserted: count_at(2),
+            updated: count_at(3),
+            unchanged: count_at(4),
+            superseded: count_at(5),
+            rejected: count_at(6),
             computed: Vec::new(),
         }))
     }
@@ -167,42 +169,43 @@ impl Loader<'_> {
         self.execute(&context, "BEGIN")?;
         self.execute(&context, &ledger_sql.lock_table())?;
         if let Some(id) = &identity.id
-            && let Some(recorded) = self.find_load(&identity.source, id)?
+            && let Some(recorded_load) = self.find_load(&identity.source, id)?
         {
             self.execute(&context, "ROLLBACK")?;
-            return Ok((Answer::Yes, recorded));
+            return Ok((Answer::Yes, recorded_load));
         }
         let mut copier = RowCopier::new(self, identity, true);
         let sha256 = read_rows(&mut |line| copier.push_line(line))?;
         let summary = copier.finish()?;
-        let id = identity.id.clone().unwrap_or_else(|| content_load_id(&sha256));
-        let CopySummary { sql, is_staged, rows, sent, copied, rejected, computed } = summary;
+        let load_id = identity.id.clone().unwrap_or_else(|| content_load_id(&sha256));
+        let CopySummary { sql, is_staged, rows, sent_rows, copied_rows, rejected, skipped_fields } = summary;
         if identity.id.is_none()
-            && let Some(recorded) = self.find_load(&identity.source, &id)?
+            && let Some(recorded_load) = self.find_load(&identity.source, &load_id)?
         {
             self.execute(&context, "ROLLBACK")?;
-            return Ok((Answer::Yes, recorded));
+            return Ok((Answer::Yes, recorded_load));
         }
         let mut load = Load {
             target: self.table_name(),
-            load_id: id,
+            load_id,
             source: identity.source.clone(),
             sha256,
             rows,
             rejected,
-            computed,
+            computed: skipped_fields,
             ..Load::default()
         };
         if let Some(sql) = &sql {
-            self.move_to_target(&context, sql, is_staged, copied, &mut load)?;
+            self.move_to_target(&context, sql, is_staged, copied_rows, &mut load)?;
         }
         let Load { inserted, updated, unchanged, superseded, .. } = load;
-        let incomplete = load.rejected - rejected;
-        let (rejected, accounted) = (load.rejected, inserted + updated + unchanged + superseded + incomplete);
-        if copied != sent || accounted != sent {
+        let incomplete_rows = load.rejected - rejected;
+        let (rejected, accounted_rows) =
+            (load.rejected, inserted + updated + unchanged + superseded + incomplete_rows);
+        if copied_rows != sent_rows || accounted_rows != sent_rows {
             self.execute(&context, "ROLLBACK")?;
             cli::warn(format!(
-                "{context}: counts differ: {sent} rows sent, {copied} copied, {accounted} in the table; nothing was loaded"
+                "{context}: counts differ: {sent_rows} rows sent, {copied_rows} copied, {accounted_rows} in the table; nothing was loaded"
             ));
             return Ok((Answer::No, load));
         }
@@ -232,39 +235,39 @@ impl Loader<'_> {
         copied: u64,
         load: &mut Load,
     ) -> cli::Result<()> {
-        if self.key.is_empty() {
+        if self.key_columns.is_empty() {
             load.inserted = if is_staged { self.execute(context, &sql.append())? } else { copied };
             return Ok(());
         }
         self.execute(context, &Statements::analyze_staging())?;
-        let duplicates = sql
+        let duplicate_count = sql
             .count_partial_duplicates()
             .map(|query| self.query_counts::<1>(context, &query))
             .transpose()?;
-        if duplicates.is_some_and(|[duplicates]| duplicates > 0) {
+        if duplicate_count.is_some_and(|[duplicate_count]| duplicate_count > 0) {
             for statement in sql.fill_from_earlier_rows() {
                 self.execute(context, &statement)?;
             }
         }
         load.superseded = self.execute(context, &sql.delete_superseded())?;
-        if let Some(fill) = sql.fill_from_target() {
-            self.execute(context, &fill)?;
+        if let Some(fill_statement) = sql.fill_from_target() {
+            self.execute(context, &fill_statement)?;
         }
-        let incomplete = self.reject_incomplete_rows(context, sql)?;
-        load.rejected += incomplete;
-        let staged_rows = copied.saturating_sub(load.superseded + incomplete);
-        let existing =
+        let incomplete_rows = self.reject_incomplete_rows(context, sql)?;
+        load.rejected += incomplete_rows;
+        let staged_rows = copied.saturating_sub(load.superseded + incomplete_rows);
+        let existing_keys =
             sql.count_existing_keys().map(|query| self.query_counts::<1>(context, &query)).transpose()?;
         let [mut inserted, mut updated] = self.query_counts(context, &sql.merge())?;
-        let [missing] = self.query_counts(context, &sql.count_missing_keys())?;
-        let in_table = staged_rows.saturating_sub(missing);
-        if let Some([existing]) = existing {
-            let affected = inserted;
-            inserted = in_table.saturating_sub(existing).min(affected);
-            updated = affected - inserted;
+        let [missing_keys] = self.query_counts(context, &sql.count_missing_keys())?;
+        let rows_in_table = staged_rows.saturating_sub(missing_keys);
+        if let Some([existing_keys]) = existing_keys {
+            let affected_rows = inserted;
+            inserted = rows_in_table.saturating_sub(existing_keys).min(affected_rows);
+            updated = affected_rows - inserted;
         }
         (load.inserted, load.updated) = (inserted, updated);
-        load.unchanged = in_table.saturating_sub(inserted + updated);
+        load.unchanged = rows_in_table.saturating_sub(inserted + updated);
         Ok(())
     }
 
@@ -282,12 +285,12 @@ impl Loader<'_> {
                 return Err(Error::invalid(format!("{context}: line {line}: {field}"), NOT_NULL_MESSAGE)
                     .hint("--reject FILE keeps such rows and continues"));
             }
-            let bytes = cell(2).as_bytes();
+            let original_row = cell(2).as_bytes();
             if let Some(rejects) = &mut self.rejects {
                 rejects.write(&RowError::field(field, "null", NOT_NULL_MESSAGE).into_reject(
                     line,
-                    bytes,
-                    bytes.len() as u64,
+                    original_row,
+                    original_row.len() as u64,
                 ))?;
             }
         }

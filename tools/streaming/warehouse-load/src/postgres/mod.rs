@@ -35,7 +35,7 @@ pub(crate) fn load(
     let loader = Loader {
         session,
         target,
-        key: &config.key,
+        key_columns: &config.key_columns,
         ledger: &args.ledger,
         rejects: if should_apply { args.reject_args.open()? } else { None },
         reject_args: &args.reject_args,
@@ -51,8 +51,8 @@ pub(crate) fn load(
             // succeeds.
             let batch = if *input == Input::Stdin { BatchId::current()? } else { None };
             let is_batch = batch.is_some() && args.load_id.is_none();
-            let id = args.load_id.clone().or_else(|| batch.map(|batch| format!("batch:{batch}")));
-            let (answer, load) = load_input(loader, input, id, is_batch, should_apply, stop, out)?;
+            let load_id = args.load_id.clone().or_else(|| batch.map(|batch| format!("batch:{batch}")));
+            let (answer, load) = load_input(loader, input, load_id, is_batch, should_apply, stop, out)?;
             *total = load;
             Ok(answer)
         }
@@ -94,25 +94,27 @@ fn load_input(
     };
     let initial_sha256 = if identity.id.is_none() { hash_file()? } else { None };
     identity.id = identity.id.or_else(|| initial_sha256.as_deref().map(input::content_load_id));
-    let recorded = match &identity.id {
+    let recorded_load = match &identity.id {
         Some(id) => loader.find_load(&identity.source, id)?,
         None => None,
     };
-    let (answer, load) = if let Some(load) = recorded {
+    let (answer, load) = if let Some(load) = recorded_load {
         let sha256 = match hash_file()? {
             // A repeated batch is not compared: upstream commands may turn it into different rows.
             None if !is_batch => Some(files::sha256_hex_reader(input.rows(stop)?).context(&context)?),
             sha256 => sha256,
         };
-        if let Some(actual) = sha256.filter(|actual| *actual != load.sha256) {
+        if let Some(actual_sha256) = sha256.filter(|actual_sha256| *actual_sha256 != load.sha256) {
             let reason = format!("load_changed: {} was loaded before with other rows", load.load_id);
-            return Err(Error::invalid(context, reason).hint(format!("then {}, now {actual}", load.sha256)));
+            return Err(
+                Error::invalid(context, reason).hint(format!("then {}, now {actual_sha256}", load.sha256))
+            );
         }
         (Answer::Yes, load)
     } else {
         let mut read_rows = |on_line: &mut dyn FnMut(&ndjson::Line) -> cli::Result<()>| {
-            let actual = input::read_lines(input.rows(stop)?, &context, on_line)?;
-            input::require_unchanged(initial_sha256.as_deref(), actual, &context)
+            let actual_sha256 = input::read_lines(input.rows(stop)?, &context, on_line)?;
+            input::require_unchanged(initial_sha256.as_deref(), actual_sha256, &context)
         };
         if !should_apply {
             let plan = loader.plan(&identity, &mut read_rows)?;

@@ -13,9 +13,9 @@ use values::{number, time};
 pub(crate) struct RowEncoder {
     columns: Vec<Column>,
     /// The generated columns, whose fields are skipped.
-    computed: Vec<String>,
-    /// Whether any row had a field for each of the `computed` columns.
-    computed_seen: Vec<bool>,
+    generated_columns: Vec<String>,
+    /// Whether any row had a field for each of the `generated_columns`.
+    generated_seen: Vec<bool>,
     is_key: Vec<bool>,
     /// True in a merge, where a missing field keeps the value in the table.
     is_merge: bool,
@@ -33,16 +33,16 @@ pub(crate) struct RowEncoder {
 }
 
 /// The representation of null in the text format of COPY.
-const NULL: &[u8] = b"\\N";
+const COPY_NULL: &[u8] = b"\\N";
 
 impl RowEncoder {
-    pub(crate) fn new(columns: Vec<Column>, computed: Vec<String>, key: &[String]) -> Self {
+    pub(crate) fn new(columns: Vec<Column>, generated_columns: Vec<String>, key: &[String]) -> Self {
         let is_key = columns.iter().map(|column| key.contains(&column.name)).collect();
         let all_false = vec![false; columns.len()];
         Self {
             columns,
-            computed_seen: vec![false; computed.len()],
-            computed,
+            generated_seen: vec![false; generated_columns.len()],
+            generated_columns,
             is_key,
             is_merge: !key.is_empty(),
             missing_columns: Vec::new(),
@@ -59,37 +59,39 @@ impl RowEncoder {
         let mut values = ndjson::recycle_slots(std::mem::take(&mut self.values));
         values.clear();
         values.resize(self.columns.len(), Value::Missing);
-        let result = self.collect_values(line, &mut values).and_then(|()| self.write_values(&values, out));
+        let write_result =
+            self.collect_values(line, &mut values).and_then(|()| self.write_values(&values, out));
         self.values = ndjson::recycle_slots(values);
-        result
+        write_result
     }
 
     /// Writes the 1-based numbers of the columns that the last row lacked, as an array, or null if it lacked
     /// none.
     pub(crate) fn write_missing_columns(&self, out: &mut Vec<u8>) {
         if self.missing_columns.is_empty() {
-            return out.extend_from_slice(NULL);
+            return out.extend_from_slice(COPY_NULL);
         }
-        let numbers: Vec<_> = self.missing_columns.iter().map(|index| (index + 1).to_string()).collect();
-        out.extend_from_slice(format!("{{{}}}", numbers.join(",")).as_bytes());
+        let column_numbers: Vec<_> =
+            self.missing_columns.iter().map(|index| (index + 1).to_string()).collect();
+        out.extend_from_slice(format!("{{{}}}", column_numbers.join(",")).as_bytes());
     }
 
     /// Writes the original row if it lacks a `NOT NULL` column and so may be rejected later. Otherwise writes
     /// null.
     pub(crate) fn write_original(&self, line: &[u8], out: &mut Vec<u8>) {
         let start = out.len();
-        let text = std::str::from_utf8(line).ok().filter(|_| self.is_missing_required);
-        if text.is_none_or(|text| escape(text, out).is_err()) {
+        let row_text = std::str::from_utf8(line).ok().filter(|_| self.is_missing_required);
+        if row_text.is_none_or(|row_text| escape(row_text, out).is_err()) {
             out.truncate(start);
-            out.extend_from_slice(NULL);
+            out.extend_from_slice(COPY_NULL);
         }
     }
 
     /// Returns the generated columns for which the input had fields.
     pub(crate) fn skipped_fields(&self) -> Vec<String> {
-        self.computed
+        self.generated_columns
             .iter()
-            .zip(&self.computed_seen)
+            .zip(&self.generated_seen)
             .filter(|(_, is_seen)| **is_seen)
             .map(|(name, _)| name.clone())
             .collect()
@@ -98,19 +100,19 @@ impl RowEncoder {
     /// Returns the name of a column by index. Generated columns are numbered after the loaded ones.
     fn column_name(&self, column_index: usize) -> Option<&str> {
         let column = self.columns.get(column_index).map(|column| &column.name);
-        column.or_else(|| self.computed.get(column_index - self.columns.len())).map(String::as_str)
+        column.or_else(|| self.generated_columns.get(column_index - self.columns.len())).map(String::as_str)
     }
 
     fn collect_values<'a>(&mut self, line: &'a [u8], values: &mut [Value<'a>]) -> Result<(), RowError> {
-        let (mut index, mut unknown) = (0, None);
-        let parsed = ndjson::for_each_field(line, |name, value| {
+        let (mut index, mut unknown_field) = (0, None);
+        let parse_result = ndjson::for_each_field(line, |name, value| {
             let name = match name.as_plain_str() {
                 Some(name) => Cow::Borrowed(name),
                 None => name.decode(),
             };
             let column_index = match self.field_columns.get(index) {
                 Some(column_index) if self.column_name(*column_index) == Some(&*name) => Some(*column_index),
-                _ => (0..self.columns.len() + self.computed.len())
+                _ => (0..self.columns.len() + self.generated_columns.len())
                     .find(|index| self.column_name(*index) == Some(&*name)),
             };
             if let Some(column_index) = column_index {
@@ -120,15 +122,15 @@ impl RowEncoder {
                 self.field_columns[index] = column_index;
                 match values.get_mut(column_index) {
                     Some(slot) => *slot = value,
-                    None => self.computed_seen[column_index - self.columns.len()] = true,
+                    None => self.generated_seen[column_index - self.columns.len()] = true,
                 }
-            } else if unknown.is_none() {
-                unknown = Some(name.into_owned());
+            } else if unknown_field.is_none() {
+                unknown_field = Some(name.into_owned());
             }
             index += 1;
         });
-        parsed.map_err(|error| RowError::whole_row(error.to_string()))?;
-        match unknown {
+        parse_result.map_err(|error| RowError::whole_row(error.to_string()))?;
+        match unknown_field {
             None => Ok(()),
             Some(field) => {
                 Err(RowError::field(&field, "column", "schema_changed: the table has no such column to load"))
@@ -155,7 +157,7 @@ impl RowEncoder {
                 } else if column.not_null {
                     return Err(field_error("null", NOT_NULL_MESSAGE.to_owned()));
                 }
-                out.extend_from_slice(NULL);
+                out.extend_from_slice(COPY_NULL);
                 continue;
             }
             write_value(column, *value, out).map_err(|reason| field_error("type", reason))?;
@@ -199,7 +201,7 @@ fn write_value(column: &Column, value: Value, out: &mut Vec<u8>) -> Result<(), S
 fn write_array(column: &Column, items: &str, out: &mut Vec<u8>) -> Result<(), String> {
     let items = ndjson::array_items(items).map_err(|error| error.to_string())?;
     out.push(b'{');
-    let mut item = Vec::new();
+    let mut element_text = Vec::new();
     for (index, value) in items.into_iter().enumerate() {
         if index > 0 {
             out.push(b',');
@@ -208,10 +210,10 @@ fn write_array(column: &Column, items: &str, out: &mut Vec<u8>) -> Result<(), St
             Value::Missing | Value::Null => out.extend_from_slice(b"NULL"),
             Value::Array(items) if column.value_type != ValueType::Json => write_array(column, items, out)?,
             value => {
-                item.clear();
-                write_scalar(column, value, &mut item)?;
+                element_text.clear();
+                write_scalar(column, value, &mut element_text)?;
                 out.push(b'"');
-                escape_array_element(&item, out);
+                escape_array_element(&element_text, out);
                 out.push(b'"');
             }
         }
@@ -286,11 +288,11 @@ fn write_scalar(column: &Column, value: Value, out: &mut Vec<u8>) -> Result<(), 
             let text = text.decode();
             // The server silently truncates trailing spaces, but they are insignificant only in
             // `character(n)`.
-            let counted =
+            let significant_text =
                 if column.sql_type.starts_with("character(") { text.trim_end_matches(' ') } else { &*text };
             if let Some(max_chars) = max_chars
                 && text.len() > max_chars as usize
-                && counted.chars().count() > max_chars as usize
+                && significant_text.chars().count() > max_chars as usize
             {
                 return Err(format!("longer than {}", column.sql_type));
             }
@@ -446,14 +448,15 @@ fn fits_numeric(text: &str, precision: i64, scale: i64) -> bool {
         return true;
     }
     // Count the significant digits before and after the point, then shift them by the exponent.
-    let (before, after) = if fraction.is_empty() {
+    let (integer_digits, fraction_digits) = if fraction.is_empty() {
         (length(integer), length(integer.trim_end_matches('0')) - length(integer))
     } else if integer.is_empty() {
         (length(fraction.trim_start_matches('0')) - length(fraction), length(fraction))
     } else {
         (length(integer), length(fraction))
     };
-    before.saturating_add(exponent) <= precision - scale && after.saturating_sub(exponent) <= scale
+    integer_digits.saturating_add(exponent) <= precision - scale
+        && fraction_digits.saturating_sub(exponent) <= scale
 }
 
 /// Writes a timestamp if no fractional digit is lost. A column without a time zone accepts only UTC, because
@@ -474,22 +477,22 @@ fn write_timestamp(column: &Column, text: &str, digits: u8, out: &mut Vec<u8>) -
     if matches!(column.value_type, ValueType::Timestamp(_)) && !time::is_utc(text) {
         return Err("the column has no time zone, and this value is not UTC".to_owned());
     }
-    let mut formatted = String::new();
-    time::write_rfc3339(micros, &mut formatted);
-    out.extend_from_slice(formatted.as_bytes());
+    let mut rfc3339_text = String::new();
+    time::write_rfc3339(micros, &mut rfc3339_text);
+    out.extend_from_slice(rfc3339_text.as_bytes());
     Ok(())
 }
 
 /// Whether a JSON value contains the escape `\u0000`, with a backslash that is not itself escaped.
 fn has_nul_escape(value: Value) -> bool {
-    let text = match value {
-        Value::Array(text) | Value::Object(text) => text,
-        Value::Text(text) => text.quoted(),
+    let json_text = match value {
+        Value::Array(json_text) | Value::Object(json_text) => json_text,
+        Value::Text(json_text) => json_text.quoted(),
         _ => return false,
     };
     let is_escape =
-        |index: usize| text[..index].bytes().rev().take_while(|byte| *byte == b'\\').count() % 2 == 0;
-    text.match_indices("\\u0000").any(|(index, _)| is_escape(index))
+        |index: usize| json_text[..index].bytes().rev().take_while(|byte| *byte == b'\\').count() % 2 == 0;
+    json_text.match_indices("\\u0000").any(|(index, _)| is_escape(index))
 }
 
 fn write_json(value: Value, out: &mut Vec<u8>) -> Result<(), String> {
@@ -503,7 +506,7 @@ fn write_json(value: Value, out: &mut Vec<u8>) -> Result<(), String> {
         },
         Value::Bool(flag) => escape(if flag { "true" } else { "false" }, out),
         Value::Missing | Value::Null => {
-            out.extend_from_slice(NULL);
+            out.extend_from_slice(COPY_NULL);
             Ok(())
         }
     }
@@ -659,8 +662,9 @@ mod tests {
 
     #[test]
     fn tracks_missing_fields_and_skips_generated_columns() {
-        let text = ValueType::Text(None);
-        let mut encoder = encoder(&[("id", "text", text), ("x", "text", text), ("must", "text", text)]);
+        let text_type = ValueType::Text(None);
+        let mut encoder =
+            encoder(&[("id", "text", text_type), ("x", "text", text_type), ("must", "text", text_type)]);
         let mut encode_row = |line: &str| {
             let mut out = Vec::new();
             encoder.write(line.as_bytes(), &mut out).map_err(|error| error.message)?;
@@ -679,9 +683,9 @@ mod tests {
     #[test]
     fn ignores_trailing_spaces_in_a_padded_column() {
         let mut out = Vec::new();
-        let result = encoder(&[("code", "character(2)", ValueType::Text(Some(2)))])
+        let write_result = encoder(&[("code", "character(2)", ValueType::Text(Some(2)))])
             .write(br#"{"code":"DE  "}"#, &mut out);
-        assert!(result.is_ok());
+        assert!(write_result.is_ok());
         assert_eq!(out, b"DE  ");
     }
 

@@ -11,12 +11,12 @@ pub(crate) struct Statements {
     /// The quoted name of the target table.
     target: String,
     /// The unquoted name of the target table, as stored in the ledger.
-    name: String,
+    table_name: String,
     /// The quoted name of the ledger table.
     ledger: String,
     columns: Vec<Column>,
     /// The key columns of a merge; empty for an append.
-    key: Vec<String>,
+    key_columns: Vec<String>,
     /// For each column of a merge, whether only some rows lack it, and whether all rows do.
     sometimes_missing: Vec<bool>,
     always_missing: Vec<bool>,
@@ -39,12 +39,12 @@ impl Statements {
         };
         Self {
             target: format!("{}.{}", quote_identifier(&target.schema), quote_identifier(&target.table)),
-            name: format!("{}.{}", target.schema, target.table),
+            table_name: format!("{}.{}", target.schema, target.table),
             ledger: format!("{}.{}", quote_identifier(&target.schema), quote_identifier(ledger)),
             sometimes_missing: vec![false; columns.len()],
             always_missing: vec![false; columns.len()],
             columns,
-            key: key.to_vec(),
+            key_columns: key.to_vec(),
             is_partitioned: target.is_partitioned,
             line_column: unused_name("_line"),
             missing_column: unused_name("_lacks"),
@@ -68,7 +68,7 @@ impl Statements {
 
     /// Takes the advisory lock that serializes loads into the table.
     pub(crate) fn lock_table(&self) -> String {
-        advisory_lock(&format!("load {}", self.name))
+        advisory_lock(&format!("load {}", self.table_name))
     }
 
     /// Takes the advisory lock for creating the ledger. `IF NOT EXISTS` alone is not safe against concurrent
@@ -93,11 +93,12 @@ impl Statements {
 
     /// Adds the columns that a ledger of an earlier release lacks; `None` if it has them all.
     pub(crate) fn upgrade_ledger(&self, existing: &[String]) -> Option<String> {
-        let missing = LEDGER_COLUMNS.iter().filter(|(name, _)| !existing.iter().any(|column| column == name));
-        let added: Vec<_> = missing
+        let missing_columns =
+            LEDGER_COLUMNS.iter().filter(|(name, _)| !existing.iter().any(|column| column == name));
+        let add_clauses: Vec<_> = missing_columns
             .map(|(name, definition)| format!("ADD COLUMN IF NOT EXISTS {name} {definition}"))
             .collect();
-        (!added.is_empty()).then(|| format!("ALTER TABLE {} {}", self.ledger, added.join(", ")))
+        (!add_clauses.is_empty()).then(|| format!("ALTER TABLE {} {}", self.ledger, add_clauses.join(", ")))
     }
 
     /// Selects a load from the ledger, which may not have the `version` column yet.
@@ -106,7 +107,7 @@ impl Statements {
             "SELECT sha256, rows, inserted, updated, unchanged, superseded, rejected, \
              pg_catalog.to_jsonb(l) ->> 'version', source FROM {} l WHERE target = {} AND load_id = {}",
             self.ledger,
-            quote_literal(&self.name),
+            quote_literal(&self.table_name),
             quote_literal(load_id)
         )
     }
@@ -116,7 +117,7 @@ impl Statements {
     pub(crate) fn insert_ledger_entry(&self, load: &streaming_records::Load) -> String {
         let streaming_records::Load { rows, inserted, updated, unchanged, superseded, rejected, .. } = load;
         let literals =
-            [&self.name, &load.load_id, &load.source, &load.sha256].map(|text| quote_literal(text));
+            [&self.table_name, &load.load_id, &load.source, &load.sha256].map(|text| quote_literal(text));
         format!(
             "INSERT INTO {} (target, load_id, source, sha256, rows, inserted, updated, unchanged, superseded, rejected) \
              VALUES ({}, {rows}, {inserted}, {updated}, {unchanged}, {superseded}, {rejected})",
@@ -127,14 +128,14 @@ impl Statements {
 
     /// Creates the staging table, with the columns that are loaded.
     pub(crate) fn create_staging(&self) -> String {
-        let extra = if self.key.is_empty() {
+        let extra_columns = if self.key_columns.is_empty() {
             String::new()
         } else {
             let [line, missing, row] = self.extra_columns();
             format!(", 0::bigint AS {line}, NULL::smallint[] AS {missing}, NULL::text AS {row}")
         };
         format!(
-            "CREATE TEMP TABLE \"bareplane_staging\" ON COMMIT DROP AS SELECT {}{extra} FROM {} WITH NO DATA",
+            "CREATE TEMP TABLE \"bareplane_staging\" ON COMMIT DROP AS SELECT {}{extra_columns} FROM {} WITH NO DATA",
             self.column_list(""),
             self.target
         )
@@ -142,7 +143,7 @@ impl Statements {
 
     /// Starts the COPY, into the staging table or directly into the target table.
     pub(crate) fn copy(&self, is_staged: bool) -> String {
-        match (is_staged, self.key.is_empty()) {
+        match (is_staged, self.key_columns.is_empty()) {
             (false, _) => format!("COPY {} ({}) FROM STDIN", self.target, self.column_list("")),
             (true, true) => format!("COPY {STAGING_TABLE} ({}) FROM STDIN", self.column_list("")),
             (true, false) => {
@@ -157,9 +158,9 @@ impl Statements {
 
     /// Inserts the staged rows into the target table.
     pub(crate) fn append(&self) -> String {
-        let list = self.column_list("");
+        let column_list = self.column_list("");
         format!(
-            "INSERT INTO {} ({list}) {}SELECT {list} FROM {STAGING_TABLE}",
+            "INSERT INTO {} ({column_list}) {}SELECT {column_list} FROM {STAGING_TABLE}",
             self.target,
             self.overriding_clause()
         )
@@ -209,15 +210,17 @@ impl Statements {
                 format!("{name} = CASE WHEN {number} = ANY (s.{missing}) THEN t.{name} ELSE s.{name} END")
             })
             .collect();
-        let names: Vec<_> = self.partly_missing_columns().map(|(name, _)| format!(", t.{name}")).collect();
-        let keys: Vec<_> = self.key.iter().map(|name| format!("t.{}", quote_identifier(name))).collect();
+        let select_items: Vec<_> =
+            self.partly_missing_columns().map(|(name, _)| format!(", t.{name}")).collect();
+        let keys: Vec<_> =
+            self.key_columns.iter().map(|name| format!("t.{}", quote_identifier(name))).collect();
         self.has_missing_columns().then(|| {
             format!(
                 "UPDATE {STAGING_TABLE} s SET {}{missing} = NULL FROM (SELECT {}{} FROM {} t JOIN {STAGING_TABLE} l ON {} \
                  WHERE l.{missing} IS NOT NULL FOR UPDATE OF t) t WHERE s.{missing} IS NOT NULL AND {}",
                 set.iter().map(|set| format!("{set}, ")).collect::<String>(),
                 keys.join(", "),
-                names.concat(),
+                select_items.concat(),
                 self.target,
                 self.join_condition("t", "l"),
                 self.join_condition("s", "t")
@@ -229,17 +232,17 @@ impl Statements {
     /// text of each.
     pub(crate) fn delete_incomplete_rows(&self) -> Option<String> {
         let [line, missing, row] = self.extra_columns();
-        let required = self.columns.iter().enumerate().filter(|(index, column)| {
+        let required_columns = self.columns.iter().enumerate().filter(|(index, column)| {
             column.not_null
                 && !(column.has_default && self.always_missing[*index])
                 && (self.always_missing[*index] || self.sometimes_missing[*index])
         });
-        let numbers: Vec<_> = required.map(|(index, _)| (index + 1).to_string()).collect();
-        let numbers = numbers.join(", ");
-        (!numbers.is_empty()).then(|| {
+        let column_numbers: Vec<_> = required_columns.map(|(index, _)| (index + 1).to_string()).collect();
+        let column_numbers = column_numbers.join(", ");
+        (!column_numbers.is_empty()).then(|| {
             format!(
-                "WITH short AS (DELETE FROM {STAGING_TABLE} WHERE {missing} && ARRAY[{numbers}]::smallint[] RETURNING *) \
-                 SELECT {line}, (SELECT min(n) FROM unnest({missing}) n WHERE n IN ({numbers})), {row} FROM short ORDER BY {line}"
+                "WITH short AS (DELETE FROM {STAGING_TABLE} WHERE {missing} && ARRAY[{column_numbers}]::smallint[] RETURNING *) \
+                 SELECT {line}, (SELECT min(n) FROM unnest({missing}) n WHERE n IN ({column_numbers})), {row} FROM short ORDER BY {line}"
             )
         })
     }
@@ -274,10 +277,10 @@ impl Statements {
     /// Counts the staged rows whose key exists in the target table. Needed only for a partitioned table,
     /// whose merge cannot report which rows were new.
     pub(crate) fn count_existing_keys(&self) -> Option<String> {
-        let on = self.join_condition("s", "t");
+        let join_condition = self.join_condition("s", "t");
         let query = || {
             format!(
-                "SELECT count(*) FROM {STAGING_TABLE} s WHERE EXISTS (SELECT FROM {} t WHERE {on})",
+                "SELECT count(*) FROM {STAGING_TABLE} s WHERE EXISTS (SELECT FROM {} t WHERE {join_condition})",
                 self.target
             )
         };
@@ -304,32 +307,37 @@ impl Statements {
     /// table, the first number is their sum.
     pub(crate) fn merge(&self) -> String {
         // Key and identity columns are never updated.
-        let updatable =
-            || self.loaded_columns().filter(|column| !self.key.contains(&column.name) && !column.is_identity);
-        let action = if updatable().next().is_none() {
+        let updatable_columns = || {
+            self.loaded_columns()
+                .filter(|column| !self.key_columns.contains(&column.name) && !column.is_identity)
+        };
+        let action = if updatable_columns().next().is_none() {
             "DO NOTHING".to_owned()
         } else {
-            let set = updatable().map(|column| {
+            let assignments = updatable_columns().map(|column| {
                 let name = quote_identifier(&column.name);
                 format!("{name} = excluded.{name}")
             });
-            let row = |alias: &str| {
-                let values = updatable().map(|column| comparable(alias, column)).collect::<Vec<_>>();
+            let row_expression = |alias: &str| {
+                let values = updatable_columns()
+                    .map(|column| comparable_expression(alias, column))
+                    .collect::<Vec<_>>();
                 format!("ROW({})", values.join(", "))
             };
             format!(
                 "DO UPDATE SET {} WHERE {} IS DISTINCT FROM {}",
-                set.collect::<Vec<_>>().join(", "),
-                row("t"),
-                row("excluded")
+                assignments.collect::<Vec<_>>().join(", "),
+                row_expression("t"),
+                row_expression("excluded")
             )
         };
-        let list: Vec<_> = self.loaded_columns().map(|column| quote_identifier(&column.name)).collect();
-        let (list, keys) = (list.join(", "), self.key_list());
+        let column_list: Vec<_> =
+            self.loaded_columns().map(|column| quote_identifier(&column.name)).collect();
+        let (column_list, keys) = (column_list.join(", "), self.key_list());
         // Up to version 15, a statement on a partitioned table cannot return `xmax`.
         let is_inserted = if self.is_partitioned { "true" } else { "t.xmax = 0" };
         format!(
-            "WITH merged AS (INSERT INTO {} AS t ({list}) {}SELECT {list} FROM {STAGING_TABLE} ORDER BY {keys} ON CONFLICT ({keys}) {action} \
+            "WITH merged AS (INSERT INTO {} AS t ({column_list}) {}SELECT {column_list} FROM {STAGING_TABLE} ORDER BY {keys} ON CONFLICT ({keys}) {action} \
              RETURNING ({is_inserted}) AS fresh) SELECT count(*) FILTER (WHERE fresh), count(*) FILTER (WHERE NOT fresh) FROM merged",
             self.target,
             self.overriding_clause(),
@@ -347,13 +355,14 @@ impl Statements {
 
     /// Selects a row if the table has a unique index on exactly the key columns.
     pub(crate) fn select_unique_index(&self) -> String {
-        let names = self.key.iter().map(|name| quote_literal(name)).collect::<Vec<_>>().join(", ");
+        let key_literals =
+            self.key_columns.iter().map(|name| quote_literal(name)).collect::<Vec<_>>().join(", ");
         format!(
             "SELECT 1 FROM pg_catalog.pg_index i WHERE i.indrelid = {}::pg_catalog.regclass AND i.indisunique \
              AND i.indisvalid AND i.indimmediate AND i.indpred IS NULL AND i.indexprs IS NULL AND ARRAY(SELECT a.attname::text \
              FROM pg_catalog.pg_attribute a WHERE a.attrelid = i.indrelid \
              AND a.attnum = ANY ((i.indkey::int2[])[0:i.indnkeyatts - 1]) ORDER BY 1) = \
-             ARRAY(SELECT unnest(ARRAY[{names}]::text[]) ORDER BY 1)",
+             ARRAY(SELECT unnest(ARRAY[{key_literals}]::text[]) ORDER BY 1)",
             quote_literal(&self.target)
         )
     }
@@ -365,7 +374,7 @@ impl Statements {
             statements.push(self.create_staging());
         }
         statements.push(self.copy(is_staged));
-        if !self.key.is_empty() {
+        if !self.key_columns.is_empty() {
             statements.push(Self::analyze_staging());
             statements.extend(self.fill_from_earlier_rows());
             statements.push(self.delete_superseded());
@@ -388,7 +397,7 @@ impl Statements {
     }
 
     fn key_list(&self) -> String {
-        self.key.iter().map(|name| quote_identifier(name)).collect::<Vec<_>>().join(", ")
+        self.key_columns.iter().map(|name| quote_identifier(name)).collect::<Vec<_>>().join(", ")
     }
 
     fn join_condition(&self, left: &str, right: &str) -> String {
@@ -396,7 +405,7 @@ impl Statements {
             let name = quote_identifier(name);
             format!("{left}.{name} = {right}.{name}")
         };
-        self.key.iter().map(equality).collect::<Vec<_>>().join(" AND ")
+        self.key_columns.iter().map(equality).collect::<Vec<_>>().join(" AND ")
     }
 }
 
@@ -424,7 +433,7 @@ fn advisory_lock(name: &str) -> String {
 
 /// Returns an expression by which a column can be compared. Types that may lack an equality operator are
 /// cast.
-fn comparable(alias: &str, column: &Column) -> String {
+fn comparable_expression(alias: &str, column: &Column) -> String {
     let name = quote_identifier(&column.name);
     match column.value_type {
         ValueType::Json => format!("{alias}.{name}::jsonb"),
@@ -464,11 +473,11 @@ mod tests {
 
     #[test]
     fn quotes_hostile_identifiers_and_literals() {
-        let hostile = "a\"); EVIL x; --";
-        let sql = sql(&[hostile, "b'"], &[hostile]);
+        let hostile_name = "a\"); EVIL x; --";
+        let sql = sql(&[hostile_name, "b'"], &[hostile_name]);
         for statement in sql.plan(true) {
-            let outside: String = statement.split('"').step_by(2).collect();
-            assert!(!outside.contains("EVIL"), "{statement}");
+            let unquoted_sql: String = statement.split('"').step_by(2).collect();
+            assert!(!unquoted_sql.contains("EVIL"), "{statement}");
         }
         assert!(sql.select_ledger_entry("x' OR '1").contains("load_id = 'x'' OR ''1'"));
     }
@@ -505,7 +514,7 @@ mod tests {
 
     #[test]
     fn casts_types_without_equality_for_comparison() {
-        assert_eq!(comparable("t", &column("j", ValueType::Json)), "t.\"j\"::jsonb");
-        assert_eq!(comparable("t", &column("p", ValueType::Other)), "t.\"p\"::text");
+        assert_eq!(comparable_expression("t", &column("j", ValueType::Json)), "t.\"j\"::jsonb");
+        assert_eq!(comparable_expression("t", &column("p", ValueType::Other)), "t.\"p\"::text");
     }
 }

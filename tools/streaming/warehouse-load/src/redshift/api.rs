@@ -31,7 +31,7 @@ pub(crate) struct DataApiClient {
     submission_count: u64,
 }
 
-/// The outcome of a submission.
+/// Whether the statements that were submitted together to the Data API committed or failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum StatementOutcome {
     /// All statements finished. Holds the statement ID.
@@ -54,7 +54,7 @@ pub(crate) struct StatementFailure {
 impl DataApiClient {
     pub(crate) fn new(
         endpoint: &Endpoint,
-        access: AwsConnection,
+        aws_connection: AwsConnection,
         stop: &Arc<StopSignal>,
     ) -> Result<Self, String> {
         let AwsConnection {
@@ -64,7 +64,7 @@ impl DataApiClient {
             trust,
             request_timeout,
             max_attempts,
-        } = access;
+        } = aws_connection;
         let service = Service::new(
             REDSHIFT_DATA,
             Options { credentials, region, endpoint: api_endpoint, trust, request_timeout },
@@ -98,19 +98,19 @@ impl DataApiClient {
         let token = Sha256::digest(format!("{} {}", self.run_id, self.submission_count));
         body["ClientToken"] = json!(data_encoding::HEXLOWER.encode(&token));
         let response = self.call(context, operation, &body)?;
-        let id = response["Id"].as_str().ok_or_else(|| unexpected_response(context))?.to_owned();
-        self.wait_for_statement(context, id)
+        let statement_id = response["Id"].as_str().ok_or_else(|| unexpected_response(context))?.to_owned();
+        self.wait_for_statement(context, statement_id)
     }
 
     /// Runs a query and returns its rows, with all values as text.
     pub(crate) fn query(&mut self, context: &str, sql: String) -> cli::Result<Vec<Vec<Option<String>>>> {
-        let id = match self.execute(context, &[sql])? {
-            StatementOutcome::Finished(id) => id,
+        let statement_id = match self.execute(context, &[sql])? {
+            StatementOutcome::Finished(statement_id) => statement_id,
             StatementOutcome::Failed(failure) => return Err(failure.to_error(context)),
         };
         let (mut rows, mut next_token) = (Vec::new(), None);
         loop {
-            let mut body = json!({"Id": id});
+            let mut body = json!({"Id": statement_id});
             if let Some(next_token) = next_token {
                 body["NextToken"] = next_token;
             }
@@ -276,8 +276,8 @@ mod tests {
             }
         );
         assert!(!failure.is_transient());
-        let locked = json!({"Status": "FAILED", "Error": "ERROR: 1023 DETAIL: Serializable isolation violation on table"});
-        assert!(StatementFailure::from_response(&locked).is_transient());
+        let conflict_response = json!({"Status": "FAILED", "Error": "ERROR: 1023 DETAIL: Serializable isolation violation on table"});
+        assert!(StatementFailure::from_response(&conflict_response).is_transient());
         let quoted_keyword =
             json!({"Status": "FAILED", "Error": "ERROR: column \"connection\" does not exist"});
         assert!(!StatementFailure::from_response(&quoted_keyword).is_transient());

@@ -34,10 +34,10 @@ pub(crate) fn map_columns(schema: &Schema, table: &[Column]) -> Result<Vec<Colum
     let (mut mappings, mut errors) = (Vec::new(), Vec::new());
     for column in schema.columns() {
         // By default, Redshift folds identifiers to lowercase.
-        let exact = table.iter().find(|candidate| candidate.name == column.name);
+        let exact_match = table.iter().find(|candidate| candidate.name == column.name);
         let matches_ignoring_case =
             |candidate: &&Column| candidate.name.to_lowercase() == column.name.to_lowercase();
-        let Some(target) = exact.or_else(|| table.iter().find(matches_ignoring_case)) else {
+        let Some(target) = exact_match.or_else(|| table.iter().find(matches_ignoring_case)) else {
             errors.push(format!("{}: schema_changed: the table has no such column to load", column.name));
             continue;
         };
@@ -51,8 +51,10 @@ pub(crate) fn map_columns(schema: &Schema, table: &[Column]) -> Result<Vec<Colum
             ));
         }
     }
-    let missing = table.iter().filter(|column| column.not_null && !column.has_default);
-    for column in missing.filter(|column| !mappings.iter().any(|mapping| mapping.name == column.name)) {
+    let required_columns = table.iter().filter(|column| column.not_null && !column.has_default);
+    for column in
+        required_columns.filter(|column| !mappings.iter().any(|mapping| mapping.name == column.name))
+    {
         if !errors.iter().any(|error| error.starts_with(&format!("{}:", column.name))) {
             errors.push(format!(
                 "{}: the column does not allow nulls, and the lake has no such column",

@@ -33,9 +33,11 @@ impl Endpoint {
         role: Option<String>,
         version_field: Option<String>,
     ) -> Result<Self, String> {
-        let (scheme, rest) = url.split_once("://").ok_or(URL_SYNTAX)?;
-        let (rest, query) = rest.split_once('?').map_or((rest, None), |(rest, query)| (rest, Some(query)));
-        let (authority, database) = rest.split_once('/').ok_or(URL_SYNTAX)?;
+        let (scheme, after_scheme) = url.split_once("://").ok_or(URL_SYNTAX)?;
+        let (location, query) = after_scheme
+            .split_once('?')
+            .map_or((after_scheme, None), |(location, query)| (location, Some(query)));
+        let (authority, database) = location.split_once('/').ok_or(URL_SYNTAX)?;
         let (user, name) = match authority.rsplit_once('@') {
             Some((user, _)) if user.contains(':') => {
                 return Err("no password in the URL; name its secret with ?secret=ARN".to_owned());
@@ -73,20 +75,20 @@ impl Endpoint {
 
     /// Returns the Data API request fields that identify the database and the credentials.
     pub(crate) fn connection_fields(&self) -> Value {
-        let mut fields = json!({"Database": self.database});
+        let mut request_fields = json!({"Database": self.database});
         match &self.cluster {
             Cluster::Provisioned(name, user) => {
-                fields["ClusterIdentifier"] = json!(name);
+                request_fields["ClusterIdentifier"] = json!(name);
                 if let Some(user) = user.as_ref().filter(|_| self.secret.is_none()) {
-                    fields["DbUser"] = json!(user);
+                    request_fields["DbUser"] = json!(user);
                 }
             }
-            Cluster::Workgroup(name) => fields["WorkgroupName"] = json!(name),
+            Cluster::Workgroup(name) => request_fields["WorkgroupName"] = json!(name),
         }
         if let Some(secret) = &self.secret {
-            fields["SecretArn"] = json!(secret);
+            request_fields["SecretArn"] = json!(secret);
         }
-        fields
+        request_fields
     }
 }
 

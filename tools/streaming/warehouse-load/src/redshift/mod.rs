@@ -48,16 +48,16 @@ pub(crate) fn load(
         return Err(usage_error("--reject: a load into Redshift is all or nothing"));
     }
     let context = format!("reading {} in {endpoint}", config.table);
-    let access = args.aws.connection("REDSHIFT_DATA")?;
-    let mut api =
-        DataApiClient::new(endpoint, access, stop).map_err(|reason| Error::invalid(&context, reason))?;
+    let aws_connection = args.aws.connection("REDSHIFT_DATA")?;
+    let mut api = DataApiClient::new(endpoint, aws_connection, stop)
+        .map_err(|reason| Error::invalid(&context, reason))?;
     let (schema, table) = config.table.split_once('.').unwrap_or(("public", &config.table));
     let mut sql = Statements {
         schema: schema.to_owned(),
         table: table.to_owned(),
         ledger: args.ledger.clone(),
         has_version_column: true,
-        key: config.key.clone(),
+        key_columns: config.key_columns.clone(),
         version_field: endpoint.version_field.clone(),
         role: endpoint.role.clone(),
     };
@@ -65,12 +65,15 @@ pub(crate) fn load(
     if !ledger_columns.is_empty() {
         // Upgrade a ledger of an earlier release. If this user may not alter it, it stays usable, because the
         // missing columns would hold only their defaults.
-        let upgrade = if should_apply { sql.upgrade_ledger(&ledger_columns) } else { Vec::new() };
-        let is_upgraded = !upgrade.is_empty()
-            && matches!(api.execute("upgrading the ledger", &upgrade)?, StatementOutcome::Finished(_));
+        let upgrade_statements = if should_apply { sql.upgrade_ledger(&ledger_columns) } else { Vec::new() };
+        let is_upgraded = !upgrade_statements.is_empty()
+            && matches!(
+                api.execute("upgrading the ledger", &upgrade_statements)?,
+                StatementOutcome::Finished(_)
+            );
         sql.has_version_column = is_upgraded || ledger_columns.iter().any(|name| name == sql::VERSION_COLUMN);
     }
-    let recorded =
+    let recorded_loads =
         if ledger_columns.is_empty() { BTreeMap::new() } else { read_ledger(&mut api, &sql, None)? };
     let lake = open(url, &args.aws, stop)?;
     if should_apply && ledger_columns.is_empty() {
@@ -80,7 +83,7 @@ pub(crate) fn load(
         }
     }
     let mut loader = Loader { api, sql, columns, lake: &lake, url };
-    loader.load_commits(topic, recorded, should_apply, out, total)
+    loader.load_commits(topic, recorded_loads, should_apply, out, total)
 }
 
 /// Reads the table's loads from the ledger, by load ID: all of them, or only `id`.
@@ -90,28 +93,28 @@ fn read_ledger(
     id: Option<&str>,
 ) -> cli::Result<BTreeMap<String, Load>> {
     let context = "reading the ledger";
-    let load = |row: Vec<Option<String>>| {
-        let text = |index: usize| row.get(index).cloned().flatten().unwrap_or_default();
-        let count = |index: usize| text(index).parse().unwrap_or_default();
+    let parse_ledger_row = |row: Vec<Option<String>>| {
+        let text_at = |index: usize| row.get(index).cloned().flatten().unwrap_or_default();
+        let count_at = |index: usize| text_at(index).parse().unwrap_or_default();
         let load = Load {
             target: sql.table_name(),
-            load_id: text(0),
-            sha256: text(1),
+            load_id: text_at(0),
+            sha256: text_at(1),
             already: true,
-            rows: count(2),
-            inserted: count(3),
-            updated: count(4),
-            superseded: count(5),
+            rows: count_at(2),
+            inserted: count_at(3),
+            updated: count_at(4),
+            superseded: count_at(5),
             ..Load::default()
         };
-        (text(0), load)
+        (text_at(0), load)
     };
     let rows = api.query(context, sql.select_ledger_entries(id))?;
-    let version = |row: &Vec<Option<String>>| row.get(6)?.as_ref()?.parse::<u64>().ok();
-    if let Some(version) = rows.iter().filter_map(version).find(|version| *version > LEDGER_VERSION) {
+    let version_of = |row: &Vec<Option<String>>| row.get(6)?.as_ref()?.parse::<u64>().ok();
+    if let Some(version) = rows.iter().filter_map(version_of).find(|version| *version > LEDGER_VERSION) {
         return Err(unsupported_version(version));
     }
-    Ok(rows.into_iter().map(load).collect())
+    Ok(rows.into_iter().map(parse_ledger_row).collect())
 }
 
 /// The client and settings that all loads of a run share.
@@ -139,7 +142,7 @@ impl Loader<'_> {
     fn load_commits(
         &mut self,
         topic: Option<&str>,
-        mut recorded: BTreeMap<String, Load>,
+        mut recorded_loads: BTreeMap<String, Load>,
         should_apply: bool,
         out: &mut Out,
         total: &mut Load,
@@ -150,7 +153,7 @@ impl Loader<'_> {
         total.already = true;
         // Killed runs leave manifests behind. Those of loads that are not in the ledger yet may still be in
         // use.
-        let leftovers = if should_apply {
+        let leftover_manifests = if should_apply {
             self.lake.list_metadata_files(MANIFEST_DIR).context(&context)?
         } else {
             Vec::new()
@@ -160,27 +163,27 @@ impl Loader<'_> {
             if commit.topic != topic {
                 continue;
             }
-            let id = commit_load_id(&commit);
-            if let Some(previous) = recorded.remove(&id) {
-                crate::lake_source::require_same_rows(&commit, None, &previous, &context)?;
-                add_counts(total, &previous);
-                if !leftovers.is_empty() {
-                    self.remove_leftover_manifest(&leftovers, &commit).context(&context)?;
+            let load_id = commit_load_id(&commit);
+            if let Some(recorded_load) = recorded_loads.remove(&load_id) {
+                crate::lake_source::require_same_rows(&commit, None, &recorded_load, &context)?;
+                add_counts(total, &recorded_load);
+                if !leftover_manifests.is_empty() {
+                    self.remove_leftover_manifest(&leftover_manifests, &commit).context(&context)?;
                 }
                 continue;
             }
             let manifest = self.manifest(&commit);
-            let statements = self.statements(&commit, &id, &manifest)?;
+            let statements = self.statements(&commit, &load_id, &manifest)?;
             let rows = commit.files.iter().map(|file| file.rows).sum();
             if !should_apply {
                 let sql = statements.into_iter().map(|(_, statement)| statement).collect();
                 let (target, source) = (self.sql.table_name(), self.url.to_owned());
                 add_counts(total, &Load { rows, ..Load::default() });
-                out.emit(&LoadPlan { target, load_id: id, source, rows, rejected: 0, sql })?;
+                out.emit(&LoadPlan { target, load_id, source, rows, rejected: 0, sql })?;
                 answer = Answer::No;
                 continue;
             }
-            let Some(load) = self.apply(&id, rows, &manifest, &statements)? else {
+            let Some(load) = self.apply(&load_id, rows, &manifest, &statements)? else {
                 return Ok(Answer::No);
             };
             add_counts(total, &load);
@@ -190,7 +193,7 @@ impl Loader<'_> {
         Ok(answer)
     }
 
-    /// Removes the manifest of a recorded load, if it is among the leftovers.
+    /// Removes the COPY manifest of a load that is in the ledger, if a killed run left it behind.
     fn remove_leftover_manifest(&self, leftovers: &[String], commit: &Commit) -> lake::Result<()> {
         let name = self.manifest(commit).name;
         let is_leftover = leftovers.iter().any(|leftover| name.ends_with(&format!("/{leftover}")));
@@ -199,8 +202,8 @@ impl Loader<'_> {
 
     /// Builds the manifest of a commit, with the expected size of each file.
     fn manifest(&self, commit: &Commit) -> Manifest {
-        let lake = self.url.trim_end_matches('/');
-        let entry = |file: &lake::DataFile| json!({"url": format!("{lake}/{}", file.file), "mandatory": true, "meta": {"content_length": file.bytes}});
+        let lake_url = self.url.trim_end_matches('/');
+        let entry = |file: &lake::DataFile| json!({"url": format!("{lake_url}/{}", file.file), "mandatory": true, "meta": {"content_length": file.bytes}});
         let entries: Vec<_> = commit.files.iter().map(entry).collect();
         let content = json!({"entries": entries}).to_string().into_bytes();
         let sha256 = data_encoding::HEXLOWER.encode(&<sha2::Sha256 as sha2::Digest>::digest(&content));
@@ -220,8 +223,8 @@ impl Loader<'_> {
             sha256: &manifest.sha256,
             rows: commit.files.iter().map(|file| file.rows).sum(),
         };
-        let manifest = format!("{}/{}", self.url.trim_end_matches('/'), manifest.name);
-        Ok(self.sql.load(&entry, &manifest, &columns))
+        let manifest_url = format!("{}/{}", self.url.trim_end_matches('/'), manifest.name);
+        Ok(self.sql.load(&entry, &manifest_url, &columns))
     }
 
     /// Runs a load. Returns `None` if the row counts differ, in which case nothing was loaded.
@@ -252,8 +255,8 @@ impl Loader<'_> {
             }
         };
         self.lake.remove_metadata_file(&manifest.name).context(&context)?;
-        let recorded = read_ledger(&mut self.api, &self.sql, Some(id))?.remove(id);
-        let load = recorded.ok_or_else(|| Error::unavailable(&context, "it is not in the ledger"))?;
+        let recorded_load = read_ledger(&mut self.api, &self.sql, Some(id))?.remove(id);
+        let load = recorded_load.ok_or_else(|| Error::unavailable(&context, "it is not in the ledger"))?;
         Ok(Some(Load { already: was_loaded, source: self.url.to_owned(), ..load }))
     }
 
@@ -267,7 +270,7 @@ impl Loader<'_> {
     ) -> cli::Result<Option<Load>> {
         let count =
             parse_row_count(&failure.message).map_or_else(|| "other".to_owned(), |count| count.to_string());
-        let invalid = |reason: String| Err(Error::invalid(context, reason));
+        let invalid_load = |reason: String| Err(Error::invalid(context, reason));
         match step {
             _ if failure.is_transient() => Err(failure.to_error(context)),
             Step::CopiedCount | Step::MergedCount => {
@@ -279,9 +282,9 @@ impl Loader<'_> {
                 Ok(None)
             }
             Step::NoRounding => {
-                invalid(format!("{count} rows have numbers that the table's columns would round"))
+                invalid_load(format!("{count} rows have numbers that the table's columns would round"))
             }
-            Step::NoNullKeys => invalid(format!("the key of {count} rows is null")),
+            Step::NoNullKeys => invalid_load(format!("the key of {count} rows is null")),
             Step::UniqueKeys => {
                 Err(Error::invalid(context, format!("{count} keys occur twice: which row is newer?"))
                     .hint("use --version-field COLUMN, since COPY does not keep the order of rows"))
@@ -297,10 +300,10 @@ impl Loader<'_> {
         if let Some(query_id) = failure.query_id {
             let details = self.api.query("reading SYS_LOAD_ERROR_DETAIL", sql::select_load_errors(query_id));
             reasons.extend(details.unwrap_or_default().into_iter().map(|row| {
-                let text = |index: usize| {
+                let text_at = |index: usize| {
                     row.get(index).and_then(Option::as_deref).unwrap_or_default().trim().to_owned()
                 };
-                format!("{} line {}: {}: {} ({})", text(0), text(1), text(2), text(4), text(3))
+                format!("{} line {}: {}: {} ({})", text_at(0), text_at(1), text_at(2), text_at(4), text_at(3))
             }));
         }
         Error::invalid_all(context, reasons)

@@ -64,7 +64,7 @@ pub(crate) struct Statements {
     /// Whether the ledger has the `version` column.
     pub(crate) has_version_column: bool,
     /// The key columns of a merge; empty for an append.
-    pub(crate) key: Vec<String>,
+    pub(crate) key_columns: Vec<String>,
     /// The column that decides which of two rows is newer.
     pub(crate) version_field: Option<String>,
     pub(crate) role: String,
@@ -113,11 +113,12 @@ impl Statements {
 
     /// Adds the columns that a ledger of an earlier release lacks.
     pub(crate) fn upgrade_ledger(&self, existing: &[String]) -> Vec<String> {
-        let missing = LEDGER_COLUMNS.iter().filter(|(name, _)| !existing.iter().any(|column| column == name));
-        let add = |(name, definition): &(&str, &str)| {
+        let missing_columns =
+            LEDGER_COLUMNS.iter().filter(|(name, _)| !existing.iter().any(|column| column == name));
+        let add_column = |(name, definition): &(&str, &str)| {
             format!("ALTER TABLE {} ADD COLUMN {} {definition}", self.quoted_ledger(), quote_identifier(name))
         };
-        missing.map(add).collect()
+        missing_columns.map(add_column).collect()
     }
 
     /// Selects the table's loads from the ledger: all of them, or only `id`.
@@ -149,45 +150,50 @@ impl Statements {
             statements.push((Step::Other, self.insert_ledger_entry(entry)));
             return statements;
         }
-        let staged: Vec<_> = columns
+        let staging_columns: Vec<_> = columns
             .iter()
             .map(|column| format!("{} {}", quote_identifier(&column.name), column.staging_type))
             .collect();
-        statements.push((Step::Other, format!("CREATE TEMP TABLE {STAGING_TABLE} ({})", staged.join(", "))));
+        statements.push((
+            Step::Other,
+            format!("CREATE TEMP TABLE {STAGING_TABLE} ({})", staging_columns.join(", ")),
+        ));
         statements.push((Step::Copy, self.copy(manifest)));
         let row_count_text = "CAST(COUNT(*) AS VARCHAR) || ' rows'";
         statements.push((
             Step::CopiedCount,
             assertion(&format!("COUNT(*) = {}", entry.rows), row_count_text, STAGING_TABLE),
         ));
-        let inexact = columns.iter().filter_map(|column| {
+        let rounding_conditions = columns.iter().filter_map(|column| {
             column.round_trip.as_ref().map(|back| format!("{} <> {back}", quote_identifier(&column.name)))
         });
-        let inexact = inexact.collect::<Vec<_>>().join(" OR ");
-        if !inexact.is_empty() {
-            let rows = format!("{STAGING_TABLE} WHERE {inexact}");
-            statements.push((Step::NoRounding, assertion("COUNT(*) = 0", row_count_text, &rows)));
+        let rounding_conditions = rounding_conditions.collect::<Vec<_>>().join(" OR ");
+        if !rounding_conditions.is_empty() {
+            let from_clause = format!("{STAGING_TABLE} WHERE {rounding_conditions}");
+            statements.push((Step::NoRounding, assertion("COUNT(*) = 0", row_count_text, &from_clause)));
         }
-        if !self.key.is_empty() {
-            let null_checks = self.key.iter().map(|name| format!("{} IS NULL", quote_identifier(name)));
-            let rows = format!("{STAGING_TABLE} WHERE {}", null_checks.collect::<Vec<_>>().join(" OR "));
-            statements.push((Step::NoNullKeys, assertion("COUNT(*) = 0", row_count_text, &rows)));
+        if !self.key_columns.is_empty() {
+            let null_checks =
+                self.key_columns.iter().map(|name| format!("{} IS NULL", quote_identifier(name)));
+            let from_clause =
+                format!("{STAGING_TABLE} WHERE {}", null_checks.collect::<Vec<_>>().join(" OR "));
+            statements.push((Step::NoNullKeys, assertion("COUNT(*) = 0", row_count_text, &from_clause)));
             if self.version_field.is_none() {
                 let keys = self.key_list();
-                let rows = format!(
+                let from_clause = format!(
                     "(SELECT {keys} FROM {STAGING_TABLE} GROUP BY {keys} HAVING COUNT(*) > 1) AS \"twice\""
                 );
-                statements.push((Step::UniqueKeys, assertion("COUNT(*) = 0", row_count_text, &rows)));
+                statements.push((Step::UniqueKeys, assertion("COUNT(*) = 0", row_count_text, &from_clause)));
             }
         }
         statements.push((Step::Other, self.create_converted_table(columns)));
         statements.push((Step::Other, self.insert_ledger_entry(entry)));
-        if self.key.is_empty() {
-            let names = column_list(columns, "");
+        if self.key_columns.is_empty() {
+            let column_names = column_list(columns, "");
             statements.push((
                 Step::Other,
                 format!(
-                    "INSERT INTO {} ({names}) SELECT {names} FROM {CONVERTED_TABLE}",
+                    "INSERT INTO {} ({column_names}) SELECT {column_names} FROM {CONVERTED_TABLE}",
                     self.quoted_target()
                 ),
             ));
@@ -198,25 +204,25 @@ impl Statements {
                 self.quoted_target(),
                 self.join_condition("t", "s")
             );
-            let counts = format!(
+            let count_subqueries = format!(
                 "(SELECT COUNT(*) AS n FROM {matching_rows}) AS a, (SELECT COUNT(*) AS n FROM {CONVERTED_TABLE}) AS b"
             );
             statements.push((
                 Step::MergedCount,
-                assertion("a.n = b.n", "CAST(a.n AS VARCHAR) || ' rows'", &counts),
+                assertion("a.n = b.n", "CAST(a.n AS VARCHAR) || ' rows'", &count_subqueries),
             ));
         }
         statements
     }
 
     fn check_not_loaded(&self, entry: &LedgerEntry) -> String {
-        let rows = format!(
+        let from_clause = format!(
             "{} WHERE \"target\" = {} AND \"load_id\" = {}",
             self.quoted_ledger(),
             literal(&self.table_name()),
             literal(entry.id)
         );
-        assertion("COUNT(*) = 0", "'loaded already'", &rows)
+        assertion("COUNT(*) = 0", "'loaded already'", &from_clause)
     }
 
     fn copy(&self, manifest: &str) -> String {
@@ -226,19 +232,22 @@ impl Statements {
 
     /// Creates the table of converted rows. With a version column, it keeps only the newest row of each key.
     fn create_converted_table(&self, columns: &[ColumnMapping]) -> String {
-        let value = |column: &ColumnMapping| {
+        let select_item = |column: &ColumnMapping| {
             let name = quote_identifier(&column.name);
             match &column.conversion {
                 Some(converted) => format!("{converted} AS {name}"),
                 None => name,
             }
         };
-        let values = columns.iter().map(value).collect::<Vec<_>>().join(", ");
-        let Some(version_column) = self.version_field.as_ref().filter(|_| !self.key.is_empty()) else {
-            return format!("CREATE TEMP TABLE {CONVERTED_TABLE} AS SELECT {values} FROM {STAGING_TABLE}");
+        let select_list = columns.iter().map(select_item).collect::<Vec<_>>().join(", ");
+        let Some(version_column) = self.version_field.as_ref().filter(|_| !self.key_columns.is_empty())
+        else {
+            return format!(
+                "CREATE TEMP TABLE {CONVERTED_TABLE} AS SELECT {select_list} FROM {STAGING_TABLE}"
+            );
         };
         format!(
-            "CREATE TEMP TABLE {CONVERTED_TABLE} AS SELECT {} FROM (SELECT {values}, ROW_NUMBER() OVER (PARTITION BY {} \
+            "CREATE TEMP TABLE {CONVERTED_TABLE} AS SELECT {} FROM (SELECT {select_list}, ROW_NUMBER() OVER (PARTITION BY {} \
              ORDER BY {} DESC NULLS LAST) AS {RANK_COLUMN} FROM {STAGING_TABLE}) AS \"all\" WHERE {RANK_COLUMN} = 1",
             column_list(columns, ""),
             self.key_list(),
@@ -251,19 +260,21 @@ impl Statements {
     fn insert_ledger_entry(&self, entry: &LedgerEntry) -> String {
         let LedgerEntry { id, source, sha256, rows } = entry;
         let literals = [&*self.table_name(), id, source, sha256].map(literal).join(", ");
-        let (counts, from) = if self.key.is_empty() || *rows == 0 {
+        let (counts, from_clause) = if self.key_columns.is_empty() || *rows == 0 {
             (format!("{rows}, 0, 0, 0"), String::new())
         } else {
-            let existing = format!("{} AS t WHERE {}", self.quoted_target(), self.join_condition("t", "s"));
-            let existing = format!("{CONVERTED_TABLE} AS s WHERE EXISTS (SELECT 1 FROM {existing})");
-            let from = format!(
-                " FROM (SELECT COUNT(*) AS n FROM {CONVERTED_TABLE}) AS a, (SELECT COUNT(*) AS n FROM {existing}) AS b"
+            let existing_rows =
+                format!("{} AS t WHERE {}", self.quoted_target(), self.join_condition("t", "s"));
+            let existing_rows =
+                format!("{CONVERTED_TABLE} AS s WHERE EXISTS (SELECT 1 FROM {existing_rows})");
+            let from_clause = format!(
+                " FROM (SELECT COUNT(*) AS n FROM {CONVERTED_TABLE}) AS a, (SELECT COUNT(*) AS n FROM {existing_rows}) AS b"
             );
-            (format!("a.n - b.n, b.n, 0, {rows} - a.n"), from)
+            (format!("a.n - b.n, b.n, 0, {rows} - a.n"), from_clause)
         };
         format!(
             "INSERT INTO {} (\"target\", \"load_id\", \"source\", \"sha256\", \"rows\", \"inserted\", \"updated\", \
-             \"unchanged\", \"superseded\", \"rejected\", \"loaded_at\") SELECT {literals}, {rows}, {counts}, 0, GETDATE(){from}",
+             \"unchanged\", \"superseded\", \"rejected\", \"loaded_at\") SELECT {literals}, {rows}, {counts}, 0, GETDATE(){from_clause}",
             self.quoted_ledger()
         )
     }
@@ -271,14 +282,15 @@ impl Statements {
     /// Merges the converted rows into the target table. Redshift's `MERGE` requires both branches, and allows
     /// neither conditions in them nor an alias for the target.
     fn merge(&self, columns: &[ColumnMapping]) -> String {
-        let non_key_columns = columns.iter().filter(|column| !self.key.contains(&column.name));
-        let mut set: Vec<_> = non_key_columns.map(|column| quote_identifier(&column.name)).collect();
-        if set.is_empty() {
-            set.push(quote_identifier(&self.key[0]));
+        let non_key_columns = columns.iter().filter(|column| !self.key_columns.contains(&column.name));
+        let mut assignments: Vec<_> = non_key_columns.map(|column| quote_identifier(&column.name)).collect();
+        if assignments.is_empty() {
+            assignments.push(quote_identifier(&self.key_columns[0]));
         }
-        let set = set.into_iter().map(|name| format!("{name} = s.{name}")).collect::<Vec<_>>().join(", ");
+        let assignments =
+            assignments.into_iter().map(|name| format!("{name} = s.{name}")).collect::<Vec<_>>().join(", ");
         format!(
-            "MERGE INTO {} USING {CONVERTED_TABLE} AS s ON {} WHEN MATCHED THEN UPDATE SET {set} \
+            "MERGE INTO {} USING {CONVERTED_TABLE} AS s ON {} WHEN MATCHED THEN UPDATE SET {assignments} \
              WHEN NOT MATCHED THEN INSERT ({}) VALUES ({})",
             self.quoted_target(),
             self.join_condition(&quote_identifier(&self.table), "s"),
@@ -288,12 +300,12 @@ impl Statements {
     }
 
     fn key_list(&self) -> String {
-        self.key.iter().map(|name| quote_identifier(name)).collect::<Vec<_>>().join(", ")
+        self.key_columns.iter().map(|name| quote_identifier(name)).collect::<Vec<_>>().join(", ")
     }
 
     fn join_condition(&self, left: &str, right: &str) -> String {
         let equality = |name: &String| format!("{left}.{0} = {right}.{0}", quote_identifier(name));
-        self.key.iter().map(equality).collect::<Vec<_>>().join(" AND ")
+        self.key_columns.iter().map(equality).collect::<Vec<_>>().join(" AND ")
     }
 }
 
@@ -321,9 +333,10 @@ fn assertion(condition: &str, message: &str, from: &str) -> String {
 /// Extracts the row count from the error of a failed check. Returns `None` if Redshift does not quote the
 /// text.
 pub(crate) fn parse_row_count(message: &str) -> Option<u64> {
-    let before = &message[..message.find(" rows")?];
-    let digits_start = before.len() - before.bytes().rev().take_while(u8::is_ascii_digit).count();
-    before[digits_start..].parse().ok()
+    let message_prefix = &message[..message.find(" rows")?];
+    let digits_start =
+        message_prefix.len() - message_prefix.bytes().rev().take_while(u8::is_ascii_digit).count();
+    message_prefix[digits_start..].parse().ok()
 }
 
 /// Formats a SQL string literal. Unlike `PostgreSQL`, Redshift treats a backslash as an escape, so it is
@@ -353,7 +366,7 @@ mod tests {
             table: "t\"; EVIL".into(),
             ledger: "loads".into(),
             has_version_column: true,
-            key: key.iter().map(|&name| name.to_owned()).collect(),
+            key_columns: key.iter().map(|&name| name.to_owned()).collect(),
             version_field: version_field.map(str::to_owned),
             role: "default".into(),
         };
@@ -363,9 +376,9 @@ mod tests {
     #[test]
     fn quotes_hostile_identifiers_and_literals() {
         for (_, statement) in load(&["id"], Some("a\"); EVIL; --"), 5) {
-            let names: String = statement.split('\'').step_by(2).collect();
-            let outside: String = names.split('"').step_by(2).collect();
-            assert!(!outside.contains("EVIL"), "{statement}");
+            let without_literals: String = statement.split('\'').step_by(2).collect();
+            let unquoted_sql: String = without_literals.split('"').step_by(2).collect();
+            assert!(!unquoted_sql.contains("EVIL"), "{statement}");
             assert!(!statement.contains('\\'), "{statement}");
         }
     }

@@ -13,34 +13,34 @@ pub(crate) fn describe(
     sql: &mut Statements,
     context: &str,
 ) -> cli::Result<(Vec<Column>, Vec<String>)> {
-    let (mut columns, mut ledger) = (Vec::new(), Vec::new());
+    let (mut columns, mut ledger_columns) = (Vec::new(), Vec::new());
     for row in api.query(context, sql.select_columns())? {
-        let text = |index: usize| row.get(index).cloned().flatten();
-        if text(0).as_deref() == Some(&*sql.ledger) {
-            ledger.push(text(1).unwrap_or_default());
+        let text_at = |index: usize| row.get(index).cloned().flatten();
+        if text_at(0).as_deref() == Some(&*sql.ledger) {
+            ledger_columns.push(text_at(1).unwrap_or_default());
             continue;
         }
-        let digits = |index: usize| text(index).and_then(|digits| digits.parse().ok());
+        let digits = |index: usize| text_at(index).and_then(|digits| digits.parse().ok());
         columns.push(Column {
-            name: text(1).unwrap_or_default(),
-            data_type: text(2).unwrap_or_default().to_lowercase(),
+            name: text_at(1).unwrap_or_default(),
+            data_type: text_at(2).unwrap_or_default().to_lowercase(),
             digits: digits(3).zip(digits(4)),
-            not_null: text(5).as_deref() == Some("NO"),
-            has_default: text(6).is_some_and(|default| !default.is_empty()),
+            not_null: text_at(5).as_deref() == Some("NO"),
+            has_default: text_at(6).is_some_and(|default| !default.is_empty()),
         });
     }
     if columns.is_empty() {
         return Err(Error::invalid(context, format!("no_such_table: there is no table {}", sql.table_name()))
             .hint("a table outside of public is SCHEMA.NAME; names are lower case unless the cluster says otherwise"));
     }
-    for name in sql.key.iter_mut().chain(&mut sql.version_field) {
-        let found = columns.iter().find(|column| column.name.eq_ignore_ascii_case(name));
-        let Some(found) = found else {
-            let available: Vec<_> = columns.iter().map(|column| &*column.name).collect();
+    for name in sql.key_columns.iter_mut().chain(&mut sql.version_field) {
+        let table_column = columns.iter().find(|column| column.name.eq_ignore_ascii_case(name));
+        let Some(table_column) = table_column else {
+            let column_names: Vec<_> = columns.iter().map(|column| &*column.name).collect();
             return Err(Error::invalid(context, format!("no_such_column: there is no column `{name}`"))
-                .hint(format!("there are: {}", available.join(", "))));
+                .hint(format!("there are: {}", column_names.join(", "))));
         };
-        name.clone_from(&found.name);
+        name.clone_from(&table_column.name);
     }
-    Ok((columns, ledger))
+    Ok((columns, ledger_columns))
 }
