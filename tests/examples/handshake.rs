@@ -16,28 +16,28 @@ use rustls::{ClientConfig, ClientConnection, RootCertStore, Stream};
 
 fn main() -> Result<(), Box<dyn Error>> {
     let args: Vec<String> = std::env::args().skip(1).collect();
-    let [address, ca, name, count] = args.as_slice() else {
+    let [address, ca_file, name, connection_count] = args.as_slice() else {
         return Err("use: handshake ADDRESS CA NAME COUNT".into());
     };
     let address: SocketAddr = address.parse()?;
     let name = ServerName::try_from(name.clone())?;
     let mut roots = RootCertStore::empty();
-    roots.add(CertificateDer::from_pem_file(ca)?)?;
+    roots.add(CertificateDer::from_pem_file(ca_file)?)?;
     let config = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
         .with_safe_default_protocol_versions()?
         .with_root_certificates(roots)
         .with_no_client_auth();
     let config = Arc::new(config);
-    for _ in 0..count.parse::<u32>()? {
+    for _ in 0..connection_count.parse::<u32>()? {
         // Session resumption would make later connections cheaper than those of a real check.
         let mut config = ClientConfig::clone(&config);
         config.resumption = rustls::client::Resumption::disabled();
-        get(address, &name, Arc::new(config))?;
+        get_readyz(address, &name, Arc::new(config))?;
     }
     Ok(())
 }
 
-fn get(
+fn get_readyz(
     address: SocketAddr,
     name: &ServerName<'static>,
     config: Arc<ClientConfig>,

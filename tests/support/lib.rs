@@ -16,11 +16,11 @@ use std::{env, thread};
 ///
 /// Call it on the test's own thread, which has the test's name. It never fails.
 pub fn skip(reason: &str) {
-    static REPORTED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+    static REPORTED_SKIPS: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
     let reason = reason.split_whitespace().collect::<Vec<_>>().join(" ");
     // The leading newline ends the harness's unfinished line of progress.
     let line = format!("\nSKIPPED: {}: {reason}\n", test_name());
-    if REPORTED.lock().unwrap_or_else(PoisonError::into_inner).insert(line.clone()) {
+    if REPORTED_SKIPS.lock().unwrap_or_else(PoisonError::into_inner).insert(line.clone()) {
         // The harness captures `eprintln!`, but not a direct write.
         let _ = io::stderr().write_all(line.as_bytes());
     }
@@ -48,11 +48,11 @@ pub fn is_root() -> bool {
 
 /// Returns whether all programs are on the `PATH`, and reports a skip if not.
 pub fn has_programs(names: &[&str]) -> bool {
-    let missing: Vec<_> = names.iter().copied().filter(|name| !is_installed(name)).collect();
-    if !missing.is_empty() {
-        skip(&format!("not installed: {}", missing.join(", ")));
+    let missing_programs: Vec<_> = names.iter().copied().filter(|name| !is_installed(name)).collect();
+    if !missing_programs.is_empty() {
+        skip(&format!("not installed: {}", missing_programs.join(", ")));
     }
-    missing.is_empty()
+    missing_programs.is_empty()
 }
 
 /// Returns whether a probe command succeeds, and reports a skip with this reason if not.
@@ -75,13 +75,13 @@ pub fn can_strace() -> bool {
 /// # Panics
 /// If the test fails in that process.
 pub fn in_own_process(body: impl FnOnce()) {
-    const ISOLATED: &str = "BAREPLANE_ISOLATED_TEST";
-    if env::var_os(ISOLATED).is_some() {
+    const ISOLATION_VARIABLE: &str = "BAREPLANE_ISOLATED_TEST";
+    if env::var_os(ISOLATION_VARIABLE).is_some() {
         return body();
     }
     let output = Command::new(env::current_exe().expect("the test program has a path"))
         .args(["--exact", &test_name()])
-        .env(ISOLATED, "1")
+        .env(ISOLATION_VARIABLE, "1")
         .stderr(std::process::Stdio::inherit())
         .output()
         .expect("the test program starts");

@@ -45,43 +45,44 @@ struct RenamedKey {
 }
 
 const AUDIT_COMMAND: &str = "os-audit --root . --rules document.yaml --only a --at 2026-01-01T00:00:00Z";
-const RULES: &str = "{version: 1, rules: [{id: a, why: b, sysctl: {key: vm.swappiness, is: \"1\"}, KEY}]}";
-const ASSOCIATION: &str = "{version: 1, name: base, targets: all, script: \"#!/bin/sh\", KEY}";
+const AUDIT_RULES_DOCUMENT: &str =
+    "{version: 1, rules: [{id: a, why: b, sysctl: {key: vm.swappiness, is: \"1\"}, KEY}]}";
+const ASSOCIATION_DOCUMENT: &str = "{version: 1, name: base, targets: all, script: \"#!/bin/sh\", KEY}";
 
 const RENAMED_KEYS: &[RenamedKey] = &[
     RenamedKey {
         name: "warn_only",
         alias: "advice",
         command: AUDIT_COMMAND,
-        document: RULES,
+        document: AUDIT_RULES_DOCUMENT,
         valid_value: "true",
     },
     RenamedKey {
         name: "remediate",
         alias: "mend",
         command: AUDIT_COMMAND,
-        document: RULES,
+        document: AUDIT_RULES_DOCUMENT,
         valid_value: "false",
     },
     RenamedKey {
         name: "remediate_unless",
         alias: "mend_unless",
         command: AUDIT_COMMAND,
-        document: RULES,
+        document: AUDIT_RULES_DOCUMENT,
         valid_value: "/etc",
     },
     RenamedKey {
         name: "max_concurrency",
         alias: "at_once",
         command: "ssm-associate render document.yaml",
-        document: ASSOCIATION,
+        document: ASSOCIATION_DOCUMENT,
         valid_value: "10%",
     },
     RenamedKey {
         name: "max_errors",
         alias: "errors",
         command: "ssm-associate render document.yaml",
-        document: ASSOCIATION,
+        document: ASSOCIATION_DOCUMENT,
         valid_value: "1",
     },
     RenamedKey {
@@ -126,7 +127,7 @@ const RENAMED_KEYS: &[RenamedKey] = &[
 ];
 
 /// A scan with packages that could not be checked.
-const SCAN: &str = r#"{"record":"coverage","target":"old:1","digest":null,"sets":[],"unread":[],"findings":0,"error":"no_data"}
+const INCOMPLETE_SCAN: &str = r#"{"record":"coverage","target":"old:1","digest":null,"sets":[],"unread":[],"findings":0,"error":"no_data"}
 "#;
 
 /// Returns a predicate for whether this test run covers the command of a command line.
@@ -136,10 +137,10 @@ fn selected_commands() -> impl Fn(&str) -> bool {
 }
 
 /// Runs a command line in a directory. Returns the status, and standard output followed by standard error.
-fn run(directory: &Path, line: &str) -> (Option<i32>, String) {
-    let mut words = line.split(' ');
-    let output = Command::new(common::binary(words.next().expect("a command")))
-        .args(words)
+fn run_command_line(directory: &Path, line: &str) -> (Option<i32>, String) {
+    let mut argv = line.split(' ');
+    let output = Command::new(common::binary(argv.next().expect("a command")))
+        .args(argv)
         .current_dir(directory)
         .stdin(Stdio::null())
         .output()
@@ -162,9 +163,9 @@ fn both_names_select_the_same_option() {
     for (name, alias, command) in selected_options() {
         // The usage error names the option that the parser selected: a flag takes no value, others need one.
         let suffix = if ["--passthrough", "--start-over"].contains(&name) { "=x" } else { "" };
-        let (status, message) = run(&root, &format!("{command} {alias}{suffix}"));
+        let (status, message) = run_command_line(&root, &format!("{command} {alias}{suffix}"));
         assert!(status == Some(2) && message.contains(name), "{command} {alias}: {message}");
-        assert_eq!(run(&root, &format!("{command} {name}{suffix}")), (status, message));
+        assert_eq!(run_command_line(&root, &format!("{command} {name}{suffix}")), (status, message));
     }
 }
 
@@ -173,11 +174,11 @@ fn help_manual_and_completions_show_the_name_before_the_alias() {
     let root = common::root();
     for (name, alias, command) in selected_options() {
         let program = command.split(' ').next().expect("a command");
-        let generated = ["man", "bash", "zsh"].map(|kind| format!("{program} --generate {kind}"));
-        for line in generated.into_iter().chain([format!("{command} --help")]) {
-            let text = run(&root, &line).1.replace("\\-", "-").replace("\\fB", "");
-            let words = || text.split(|c: char| !c.is_ascii_alphanumeric() && c != '-');
-            let [name_at, alias_at] = [name, alias].map(|option| words().position(|word| word == option));
+        let generate_commands = ["man", "bash", "zsh"].map(|kind| format!("{program} --generate {kind}"));
+        for line in generate_commands.into_iter().chain([format!("{command} --help")]) {
+            let help_text = run_command_line(&root, &line).1.replace("\\-", "-").replace("\\fB", "");
+            let tokens = || help_text.split(|c: char| !c.is_ascii_alphanumeric() && c != '-');
+            let [name_at, alias_at] = [name, alias].map(|option| tokens().position(|word| word == option));
             assert!(name_at.is_some() && alias_at.is_some(), "{line}: {name} {alias}");
             // bash sorts its candidates itself.
             assert!(name_at < alias_at || line.ends_with("bash"), "{line}: {alias} comes first");
@@ -192,13 +193,13 @@ fn a_key_works_under_either_name_but_not_under_both() {
     let directory = directory.path();
     fs::create_dir(directory.join("etc")).unwrap();
     fs::write(directory.join("etc/os-release"), "ID=debian\nVERSION_ID=12\n").unwrap();
-    fs::write(directory.join("scan"), SCAN).unwrap();
+    fs::write(directory.join("scan"), INCOMPLETE_SCAN).unwrap();
     for RenamedKey { name, alias, command, document, valid_value } in
         RENAMED_KEYS.iter().filter(|key| is_selected(key.command))
     {
         let run_with = |entries: String| {
             fs::write(directory.join("document.yaml"), document.replace("KEY", &entries)).unwrap();
-            run(directory, command)
+            run_command_line(directory, command)
         };
         let expected = run_with(format!("{name}: {valid_value}"));
         assert!(!expected.1.contains("line 1 column"), "{name}: {expected:?}");

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use crate::common;
 
-fn run(name: &str, args: &[&str]) -> Output {
+fn run_command(name: &str, args: &[&str]) -> Output {
     Command::new(common::binary(name))
         .args(args)
         .stdin(Stdio::null())
@@ -31,7 +31,7 @@ fn ensure(condition: bool, message: &str) -> Result<(), String> {
 #[test]
 fn a_usage_error_exits_2_with_one_line_and_a_hint() {
     check_every_command(|tool| {
-        let output = run(&tool.name, &["--no-such-option-anywhere"]);
+        let output = run_command(&tool.name, &["--no-such-option-anywhere"]);
         let messages = String::from_utf8_lossy(&output.stderr);
         let lines: Vec<_> = messages.lines().collect();
         ensure(output.status.code() == Some(2), "status is not 2")?;
@@ -48,7 +48,7 @@ fn a_usage_error_exits_2_with_one_line_and_a_hint() {
 #[test]
 fn messages_are_json_on_request() {
     check_every_command(|tool| {
-        let output = run(&tool.name, &["--log", "json", "--no-such-option-anywhere"]);
+        let output = run_command(&tool.name, &["--log", "json", "--no-such-option-anywhere"]);
         let message: serde_json::Value =
             serde_json::from_slice(&output.stderr).map_err(|error| error.to_string())?;
         ensure(message["tool"] == tool.name.as_str() && message["level"] == "error", "fields are missing")
@@ -58,12 +58,15 @@ fn messages_are_json_on_request() {
 #[test]
 fn help_shows_examples_and_statuses_and_both_schemas_exist() {
     check_every_command(|tool| {
-        let help = run(&tool.name, &["--help"]);
-        let text = String::from_utf8_lossy(&help.stdout);
-        ensure(help.status.success() && text.contains("Exit status:"), "--help does not tell the statuses")?;
-        ensure(text.contains("Examples:\n  $ "), "--help shows no example")?;
+        let help = run_command(&tool.name, &["--help"]);
+        let help_text = String::from_utf8_lossy(&help.stdout);
+        ensure(
+            help.status.success() && help_text.contains("Exit status:"),
+            "--help does not tell the statuses",
+        )?;
+        ensure(help_text.contains("Examples:\n  $ "), "--help shows no example")?;
         for direction in ["in", "out"] {
-            let schema = run(&tool.name, &["--schema", direction]);
+            let schema = run_command(&tool.name, &["--schema", direction]);
             let schema: serde_json::Value =
                 serde_json::from_slice(&schema.stdout).map_err(|e| e.to_string())?;
             ensure(schema.is_object(), "a schema is a stub: `cargo xtask schemas`")?;
@@ -76,7 +79,7 @@ fn help_shows_examples_and_statuses_and_both_schemas_exist() {
 fn completions_and_man_page_are_generated() {
     check_every_command(|tool| {
         for kind in ["man", "bash", "zsh", "fish"] {
-            let output = run(&tool.name, &["--generate", kind]);
+            let output = run_command(&tool.name, &["--generate", kind]);
             ensure(output.status.success() && output.stdout.len() > 200, kind)?;
         }
         Ok(())
@@ -102,10 +105,10 @@ fn a_closed_stdout_pipe_is_not_a_failure() {
 #[test]
 fn a_full_disk_is_reported_as_retryable() {
     check_every_command(|tool| {
-        let full = OpenOptions::new().write(true).open("/dev/full").map_err(|error| error.to_string())?;
+        let dev_full = OpenOptions::new().write(true).open("/dev/full").map_err(|error| error.to_string())?;
         let output = Command::new(common::binary(&tool.name))
             .arg("--version")
-            .stdout(full)
+            .stdout(dev_full)
             .stderr(Stdio::piped())
             .output()
             .map_err(|error| error.to_string())?;
@@ -132,21 +135,21 @@ fn exit_status_survives_a_closed_stdout_pipe() {
 
 #[test]
 fn retry_forwards_a_signal_and_passes_on_the_exit_status() {
-    let started = Instant::now();
+    let started_at = Instant::now();
     let mut child = Command::new(common::binary("retry"))
         .args(["--", "sleep", "600"])
         .stdout(File::create("/dev/null").expect("the null device"))
         .spawn()
         .expect("retry starts");
     // retry has installed its signal handlers by the time its child runs.
-    let children = format!("/proc/{0}/task/{0}/children", child.id());
-    let has_no_child = || std::fs::read_to_string(&children).is_ok_and(|running| running.is_empty());
-    while has_no_child() && started.elapsed() < Duration::from_mins(1) {
+    let children_path = format!("/proc/{0}/task/{0}/children", child.id());
+    let has_no_child = || std::fs::read_to_string(&children_path).is_ok_and(|running| running.is_empty());
+    while has_no_child() && started_at.elapsed() < Duration::from_mins(1) {
         std::thread::sleep(Duration::from_millis(10));
     }
-    let kill =
+    let kill_status =
         Command::new("sh").args(["-c", &format!("kill {}", child.id())]).status().expect("kill starts");
-    assert!(kill.success());
+    assert!(kill_status.success());
     let status = child.wait().expect("retry ends");
     assert_eq!((status.code(), status.signal()), (Some(143), None));
 }

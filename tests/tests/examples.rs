@@ -34,8 +34,8 @@ fn examples_print_the_documented_output() {
 
 /// Runs the blocks of one file in order, in one directory. Returns their number and the differences.
 fn run_examples(source: &Path, tools: &[common::Tool]) -> (usize, String) {
-    let text = std::fs::read_to_string(source).expect("sources are readable");
-    let mut blocks = console_blocks(&text);
+    let source_text = std::fs::read_to_string(source).expect("sources are readable");
+    let mut blocks = console_blocks(&source_text);
     blocks.retain(|block| !prompts(block).any(common::uses_skipped_tool));
     let is_used = |name: &str| {
         blocks.iter().flat_map(|block| prompts(block)).any(|prompt| common::mentions(prompt, name))
@@ -46,7 +46,7 @@ fn run_examples(source: &Path, tools: &[common::Tool]) -> (usize, String) {
     }
     // A separately built command takes minutes to build, so a mention in prose is not enough.
     common::build(tools.iter().map(|tool| tool.name.as_str()).filter(|name| {
-        if common::BUILT_SEPARATELY.contains(name) { is_used(name) } else { text.contains(name) }
+        if common::BUILT_SEPARATELY.contains(name) { is_used(name) } else { source_text.contains(name) }
     }));
     let dir = tempfile::tempdir().expect("a temporary folder");
     copy_dir(&common::root().join("tests/fixtures/examples"), dir.path());
@@ -82,19 +82,20 @@ fn console_blocks(text: &str) -> Vec<String> {
 
 /// Runs a block's prompts, and returns the block with their actual output.
 fn replay(block: &str, dir: &Path) -> String {
-    let path = format!("{}:{}", common::bin_dir().display(), std::env::var("PATH").unwrap_or_default());
-    let mut actual = String::new();
+    let search_path =
+        format!("{}:{}", common::bin_dir().display(), std::env::var("PATH").unwrap_or_default());
+    let mut actual_output = String::new();
     for command in prompts(block) {
         let output = Command::new("bash")
             .args(["-c", &format!("exec 2>&1; {command}")])
             .current_dir(dir)
-            .env("PATH", &path)
+            .env("PATH", &search_path)
             .env("TZ", "UTC")
             .output()
             .expect("bash starts");
-        let _ = write!(actual, "$ {command}\n{}", String::from_utf8_lossy(&output.stdout));
+        let _ = write!(actual_output, "$ {command}\n{}", String::from_utf8_lossy(&output.stdout));
     }
-    actual
+    actual_output
 }
 
 fn copy_dir(from: &Path, to: &Path) {

@@ -54,21 +54,22 @@ fn a_cluster_prepared_by_our_commands_passes() {
     let document = common::root().join("tests/fixtures/examples/platform.yaml");
     let node = dir.path().join("cp1");
     // Simulate a fresh host by removing the files that the guide adds to the distribution.
-    copy(&cluster_fixtures().join("kubeadm/k8s-cp1"), &node);
+    copy_tree(&cluster_fixtures().join("kubeadm/k8s-cp1"), &node);
     for guide_file in ["etc/hosts", "etc/hostname", "etc/modules-load.d/k8s.conf", "etc/sysctl.d/k8s.conf"] {
         std::fs::remove_file(node.join(guide_file)).expect("the guide's file is there");
     }
     std::fs::remove_dir_all(node.join("etc/containerd")).expect("the guide's folder is there");
     for command in TREE_CHECKERS {
         let root = node.to_str().expect("a plain path");
-        let applied = run_command(command, &["apply", "--root", root, "--host", "cp1"], &[&document]);
-        assert!(applied.status.success(), "{command}: {applied:?}");
+        let apply_output = run_command(command, &["apply", "--root", root, "--host", "cp1"], &[&document]);
+        assert!(apply_output.status.success(), "{command}: {apply_output:?}");
         assert_no_failures(&check_tree(command, &node, "cp1", &document));
     }
     assert_no_failures(&collect_records("net-plan", &["check"], &[&document]));
     let out = dir.path().join("balancers");
-    let rendered = run_command("lb-render", &["--out", out.to_str().expect("a plain path")], &[&document]);
-    assert!(rendered.status.success(), "{rendered:?}");
+    let render_output =
+        run_command("lb-render", &["--out", out.to_str().expect("a plain path")], &[&document]);
+    assert!(render_output.status.success(), "{render_output:?}");
     let files =
         ["haproxy/haproxy.cfg", "keepalived/keepalived.conf", "systemd/system/bareplane-vipcheck.service"];
     let files: Vec<_> = ["lb1", "lb2"]
@@ -111,11 +112,11 @@ fn check_tree(command: &str, root: &Path, host: &str, document: &PathBuf) -> (St
 }
 
 fn assert_no_failures((command, records): &(String, Vec<Value>)) {
-    let failed: Vec<_> = records.iter().filter(|record| record["status"] == "fail").collect();
-    assert!(failed.is_empty(), "{command}: {failed:#?}");
+    let failed_findings: Vec<_> = records.iter().filter(|record| record["status"] == "fail").collect();
+    assert!(failed_findings.is_empty(), "{command}: {failed_findings:#?}");
 }
 
-fn copy(from: &Path, to: &Path) {
-    let copied = Command::new("cp").arg("-a").args([from, to]).status().expect("cp starts");
-    assert!(copied.success());
+fn copy_tree(from: &Path, to: &Path) {
+    let copy_status = Command::new("cp").arg("-a").args([from, to]).status().expect("cp starts");
+    assert!(copy_status.success());
 }

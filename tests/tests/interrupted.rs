@@ -23,12 +23,12 @@ fn run_and_terminate(dir: &Path, tool: &str, args: &[&str], (program, script): (
     let program = dir.join(program);
     fs::write(&program, format!("#!/bin/sh\n{script}\n")).expect("a program is written");
     fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).expect("the program is made executable");
-    let path = std::env::var("PATH").expect("there is a PATH");
+    let search_path = std::env::var("PATH").expect("there is a PATH");
     let mut child = Command::new(common::binary(tool))
         .args(args)
         .args(["--host", "cp1"])
         .arg(common::root().join("tests/fixtures/examples/platform.yaml"))
-        .env("PATH", format!("{}:{path}", dir.display()))
+        .env("PATH", format!("{}:{search_path}", dir.display()))
         .current_dir(dir)
         .stdout(Stdio::null())
         .spawn()
@@ -61,11 +61,12 @@ fn package_installation_finishes_before_a_signal_ends_the_command() {
     }
     let dir = tempfile::tempdir().expect("a temporary folder");
     // The fake apt-get reports an upgrade only after `update` has run.
-    let update = "case \" $* \" in *' update '*) : >lists; exit ;; esac; [ -e lists ] || exit 0";
-    let plan = "case \" $* \" in *' -s '*) echo 'Inst bash [5.1] (5.2 Debian:12 [amd64])'; exit ;; esac";
-    let apt = format!("{update}\n{plan}\necho $$ >begun; sleep 1; : >whole");
+    let update_script = "case \" $* \" in *' update '*) : >lists; exit ;; esac; [ -e lists ] || exit 0";
+    let simulate_script =
+        "case \" $* \" in *' -s '*) echo 'Inst bash [5.1] (5.2 Debian:12 [amd64])'; exit ;; esac";
+    let apt_script = format!("{update_script}\n{simulate_script}\necho $$ >begun; sleep 1; : >whole");
     let args = ["apply", "--only", "packages", "--upgrade", "all"];
-    run_and_terminate(dir.path(), "node-prep", &args, ("apt-get", &apt));
+    run_and_terminate(dir.path(), "node-prep", &args, ("apt-get", &apt_script));
     assert!(dir.path().join("whole").exists(), "the installation was interrupted");
 }
 

@@ -7,7 +7,7 @@ use std::process::{Command, ExitStatus};
 
 use crate::common;
 
-const PLATFORM: &str = include_str!("../fixtures/examples/platform.yaml");
+const EXAMPLE_PLATFORM: &str = include_str!("../fixtures/examples/platform.yaml");
 /// The system calls at which strace injects SIGKILL. strace counts each separately.
 const WRITING_SYSCALLS: [&str; 10] =
     ["write", "fsync", "fchmod", "fchown", "rename", "symlink", "mkdir", "unlink", "rmdir", "flock"];
@@ -19,14 +19,14 @@ fn the_next_run_completes_a_killed_apply() {
     if !test_support::can_strace() {
         return;
     }
-    let new = {
+    let applied_snapshot = {
         let (tree, _) = create_tree();
         assert!(node_prep(tree.path(), "apply", None).success());
         snapshot(tree.path())
     };
     let kills = kill_at_every_syscall("apply", false, |tree, old, kill_point| {
         assert!(node_prep(tree, "apply", None).success(), "{kill_point}");
-        assert_eq!(snapshot(tree), new, "{kill_point}");
+        assert_eq!(snapshot(tree), applied_snapshot, "{kill_point}");
         assert!(node_prep(tree, "undo", None).success(), "{kill_point}");
         assert_eq!(snapshot(tree), *old, "{kill_point}");
     });
@@ -56,14 +56,14 @@ fn kill_at_every_syscall(
     let mut kills = 0;
     for call in WRITING_SYSCALLS {
         for number in 1.. {
-            let (tree, old) = create_tree();
+            let (tree, initial_snapshot) = create_tree();
             if apply_first {
                 assert!(node_prep(tree.path(), "apply", None).success());
             }
             if node_prep(tree.path(), subcommand, Some((call, number))).signal() != Some(9) {
                 break;
             }
-            verify(tree.path(), &old, &format!("{call} {number}"));
+            verify(tree.path(), &initial_snapshot, &format!("{call} {number}"));
             kills += 1;
         }
     }
@@ -78,13 +78,13 @@ fn create_tree() -> (tempfile::TempDir, TreeSnapshot) {
         std::fs::create_dir_all(path.parent().expect("a file has a folder")).expect("a folder is made");
         std::fs::write(path, text).expect("a file is written");
     };
-    write("platform.yaml", PLATFORM);
+    write("platform.yaml", EXAMPLE_PLATFORM);
     write("etc/fstab", "/swap.img\tnone\tswap\tsw\t0\t0\r\n/dev/sda1 / ext4 defaults 0 1");
     write("etc/hostname", "debian\n");
     write("etc/systemd/system/data.swap", "[Swap]\nWhat=/data\n");
     write("lib/systemd/system/dev-sdb1.swap", "[Swap]\nWhat=/dev/sdb1\n");
-    let initial = snapshot(tree.path());
-    (tree, initial)
+    let initial_snapshot = snapshot(tree.path());
+    (tree, initial_snapshot)
 }
 
 /// Runs a node-prep subcommand. With `kill`, strace kills it at the n-th call of that system call.
@@ -110,19 +110,19 @@ fn node_prep(tree: &Path, subcommand: &str, kill: Option<(&str, usize)>) -> Exit
 /// Returns every file, symlink and directory outside `/var`, which holds the journals.
 fn snapshot(root: &Path) -> TreeSnapshot {
     let mut entries = TreeSnapshot::new();
-    let mut pending = vec![root.to_owned()];
-    while let Some(directory) = pending.pop() {
+    let mut pending_dirs = vec![root.to_owned()];
+    while let Some(directory) = pending_dirs.pop() {
         for entry in std::fs::read_dir(&directory).expect("a folder is read").flatten() {
             let path = entry.path();
-            let relative = path.strip_prefix(root).expect("the path is below the root").to_owned();
+            let relative_path = path.strip_prefix(root).expect("the path is below the root").to_owned();
             if path.is_symlink() {
                 let target = std::fs::read_link(&path).expect("a link is read");
-                entries.insert(relative, target.into_os_string().into_encoded_bytes());
+                entries.insert(relative_path, target.into_os_string().into_encoded_bytes());
             } else if path.is_file() {
-                entries.insert(relative, std::fs::read(&path).expect("a file is read"));
-            } else if relative != Path::new("var") {
-                entries.insert(relative, Vec::new());
-                pending.push(path);
+                entries.insert(relative_path, std::fs::read(&path).expect("a file is read"));
+            } else if relative_path != Path::new("var") {
+                entries.insert(relative_path, Vec::new());
+                pending_dirs.push(path);
             }
         }
     }

@@ -10,12 +10,12 @@ use proptest::test_runner::{Config, TestRunner};
 
 use crate::common;
 
-const PLATFORM: &str = include_str!("../fixtures/examples/platform.yaml");
-const KEY: &[u8] = include_bytes!("../fixtures/examples/kubernetes.asc");
+const EXAMPLE_PLATFORM: &str = include_str!("../fixtures/examples/platform.yaml");
+const KUBERNETES_SIGNING_KEY: &[u8] = include_bytes!("../fixtures/examples/kubernetes.asc");
 const EXPECTED_REPOSITORY: &str = "https://pkgs.k8s.io/core:/stable:/v1.36/deb/";
 
 /// Realistic lines of a `sources.list`. apt accepts each of them.
-const LINES: [&str; 11] = [
+const SOURCES_LIST_LINES: [&str; 11] = [
     "# deb https://pkgs.k8s.io/core:/stable:/v1.30/deb/ /\n",
     "deb http://deb.example/debian bookworm main # main\n",
     "deb [arch=amd64] http://deb.example/security bookworm/updates main contrib\r\n",
@@ -30,7 +30,7 @@ const LINES: [&str; 11] = [
 ];
 
 /// Stanzas of a deb822 file.
-const STANZAS: [&str; 6] = [
+const DEB822_STANZAS: [&str; 6] = [
     "Types: deb deb-src\nURIs: http://deb.example/one http://deb.example/two\nSuites: bookworm\nComponents: main\n\n",
     "# ours\ntypes: deb\nuris: https://pkgs.k8s.io/core:/stable:/v1.35/deb/\n# between\nsuites: /\nSigned-By: /etc/apt/keyrings/old.gpg\n\n",
     "Enabled: no\nTypes: deb\nURIs: https://pkgs.k8s.io/core:/stable:/v1.33/deb/\nSuites: /\n\n",
@@ -44,34 +44,41 @@ fn apt_fetches_the_repository_once_and_other_sources_as_before() {
     if !has_apt_and_gpg() {
         return;
     }
-    let list = prop::sample::subsequence(LINES.to_vec(), 0..=LINES.len()).prop_map(|lines| lines.concat());
-    let extra_list = list.clone();
-    let stanzas =
-        prop::sample::subsequence(STANZAS.to_vec(), 0..=STANZAS.len()).prop_map(|stanzas| stanzas.concat());
+    let sources_list = prop::sample::subsequence(SOURCES_LIST_LINES.to_vec(), 0..=SOURCES_LIST_LINES.len())
+        .prop_map(|lines| lines.concat());
+    let extra_list = sources_list.clone();
+    let stanzas = prop::sample::subsequence(DEB822_STANZAS.to_vec(), 0..=DEB822_STANZAS.len())
+        .prop_map(|stanzas| stanzas.concat());
     let mut runner = TestRunner::new(Config { cases: 60, failure_persistence: None, ..Config::default() });
-    let outcome = runner.run(&(list, extra_list, stanzas), |(list, extra_list, stanzas)| {
-        let tree = Tree::new();
-        tree.write("etc/apt/sources.list", list.as_bytes());
+    let outcome = runner.run(&(sources_list, extra_list, stanzas), |(sources_list, extra_list, stanzas)| {
+        let tree = DebianTree::new();
+        tree.write("etc/apt/sources.list", sources_list.as_bytes());
         tree.write("etc/apt/sources.list.d/b.list", extra_list.as_bytes());
         tree.write("etc/apt/sources.list.d/c.sources", stanzas.trim_end_matches('\n').as_bytes());
-        let before = tree.index_urls();
-        let files = tree.files();
-        let applied = tree.run("apply", &["--key", "key.asc"]);
-        prop_assert_eq!(applied.status.code(), Some(0), "{}", String::from_utf8_lossy(&applied.stderr));
+        let urls_before = tree.index_urls();
+        let files_before = tree.files();
+        let apply_output = tree.run("apply", &["--key", "key.asc"]);
+        prop_assert_eq!(
+            apply_output.status.code(),
+            Some(0),
+            "{}",
+            String::from_utf8_lossy(&apply_output.stderr)
+        );
         let is_kubernetes = |url: &String| url.contains("core:/stable:") || url.contains("kubernetes-xenial");
-        let after = tree.index_urls().expect("apt accepts the new sources");
-        let other_urls: BTreeSet<String> = after.iter().filter(|url| !is_kubernetes(url)).cloned().collect();
+        let urls_after = tree.index_urls().expect("apt accepts the new sources");
+        let other_urls: BTreeSet<String> =
+            urls_after.iter().filter(|url| !is_kubernetes(url)).cloned().collect();
         // If the original sources conflict, apt rejects them all, so there is nothing to compare with.
-        let before = before.map_or(other_urls.clone(), |before| {
-            before.into_iter().filter(|url| !is_kubernetes(url)).collect()
+        let urls_before = urls_before.map_or(other_urls.clone(), |urls_before| {
+            urls_before.into_iter().filter(|url| !is_kubernetes(url)).collect()
         });
-        prop_assert_eq!(&other_urls, &before);
-        let kubernetes_urls: Vec<_> = after.iter().filter(|url| is_kubernetes(url)).collect();
+        prop_assert_eq!(&other_urls, &urls_before);
+        let kubernetes_urls: Vec<_> = urls_after.iter().filter(|url| is_kubernetes(url)).collect();
         prop_assert_eq!(kubernetes_urls, [&format!("{EXPECTED_REPOSITORY}InRelease")]);
-        let second = tree.run("apply", &[]);
-        prop_assert_eq!((second.status.code(), second.stdout.as_slice()), (Some(0), &b""[..]));
+        let second_apply = tree.run("apply", &[]);
+        prop_assert_eq!((second_apply.status.code(), second_apply.stdout.as_slice()), (Some(0), &b""[..]));
         prop_assert_eq!(tree.run("undo", &[]).status.code(), Some(0));
-        prop_assert_eq!(tree.files(), files);
+        prop_assert_eq!(tree.files(), files_before);
         Ok(())
     });
     if let Err(error) = outcome {
@@ -85,14 +92,14 @@ fn apt_trusts_the_key_and_pins_the_platform_version() {
         return;
     }
     let (mirror, keys) = (Mirror::new(), Keyring::new());
-    let good = keys.generate("good@example.org", "20250101T000000", "never");
+    let valid_key = keys.generate("good@example.org", "20250101T000000", "never");
     mirror.sign(&keys, "good@example.org");
-    let tree = Tree::new();
-    tree.write("good.gpg", &good);
-    let applied = tree.run("apply", &["--key", "good.gpg", "--mirror", &mirror.url()]);
-    assert_eq!(applied.status.code(), Some(0), "{}", String::from_utf8_lossy(&applied.stderr));
-    let updated = tree.with_host_keyring_paths().apt("apt-get", &["update"]);
-    assert!(is_trusted(&updated), "{}", combined_output(&updated));
+    let tree = DebianTree::new();
+    tree.write("good.gpg", &valid_key);
+    let apply_output = tree.run("apply", &["--key", "good.gpg", "--mirror", &mirror.url()]);
+    assert_eq!(apply_output.status.code(), Some(0), "{}", String::from_utf8_lossy(&apply_output.stderr));
+    let update_output = tree.with_host_keyring_paths().apt("apt-get", &["update"]);
+    assert!(is_trusted(&update_output), "{}", combined_output(&update_output));
     let policy = combined_output(&tree.apt("apt-cache", &["policy", "kubelet"]));
     assert!(policy.contains("Candidate: 1.36.3-1.1"), "{policy}");
 }
@@ -103,38 +110,38 @@ fn apt_rejects_the_keys_that_check_reports() {
         return;
     }
     let (mirror, keys) = (Mirror::new(), Keyring::new());
-    let expired = keys.generate("expired@example.org", "20221102T000000", "2024-11-02");
-    let unarmored = keys.generate("other@example.org", "20250101T000000", "never");
+    let expired_key = keys.generate("expired@example.org", "20221102T000000", "2024-11-02");
+    let unarmored_key = keys.generate("other@example.org", "20250101T000000", "never");
     let stanza = format!(
         "Types: deb\nURIs: {}/core:/stable:/v1.36/deb/\nSuites: /\nSigned-By: /etc/apt/keyrings/k",
         mirror.url()
     );
     let cases = [
-        ("expired@example.org", "gpg", expired, "key-expired"),
-        ("other@example.org", "asc", unarmored, "key-form"),
+        ("expired@example.org", "gpg", expired_key, "key-expired"),
+        ("other@example.org", "asc", unarmored_key, "key-form"),
     ];
     for (signer, extension, key, check) in cases {
         mirror.sign(&keys, signer);
-        let tree = Tree::new();
+        let tree = DebianTree::new();
         tree.write("etc/apt/sources.list.d/k.sources", format!("{stanza}.{extension}\n").as_bytes());
         tree.write(&format!("etc/apt/keyrings/k.{extension}"), &key);
         let findings = combined_output(&tree.run("check", &[]));
         assert!(findings.contains(&format!("\"check\":\"{check}\",\"status\":\"fail\"")), "{findings}");
-        let updated = tree.with_host_keyring_paths().apt("apt-get", &["update"]);
-        assert!(!is_trusted(&updated), "{check}: {}", combined_output(&updated));
+        let update_output = tree.with_host_keyring_paths().apt("apt-get", &["update"]);
+        assert!(!is_trusted(&update_output), "{check}: {}", combined_output(&update_output));
     }
     // After `apply` has fixed the key's format, apt trusts it.
-    let tree = Tree::new();
+    let tree = DebianTree::new();
     tree.write("etc/apt/sources.list.d/k.sources", format!("{stanza}.asc\n").as_bytes());
     tree.write("etc/apt/keyrings/k.asc", &keys.export("other@example.org"));
     assert_eq!(tree.run("apply", &[]).status.code(), Some(0));
-    let updated = tree.with_host_keyring_paths().apt("apt-get", &["update"]);
-    assert!(is_trusted(&updated), "{}", combined_output(&updated));
+    let update_output = tree.with_host_keyring_paths().apt("apt-get", &["update"]);
+    assert!(is_trusted(&update_output), "{}", combined_output(&update_output));
 }
 
 fn is_trusted(updated: &Output) -> bool {
-    let text = combined_output(updated);
-    updated.status.success() && !text.contains("W: ") && !text.contains("E: ")
+    let apt_messages = combined_output(updated);
+    updated.status.success() && !apt_messages.contains("W: ") && !apt_messages.contains("E: ")
 }
 
 fn combined_output(output: &Output) -> String {
@@ -142,9 +149,9 @@ fn combined_output(output: &Output) -> String {
 }
 
 /// A temporary Debian tree with only the files that apt needs.
-struct Tree(tempfile::TempDir);
+struct DebianTree(tempfile::TempDir);
 
-impl Tree {
+impl DebianTree {
     fn new() -> Self {
         let tree = Self(tempfile::tempdir().expect("a temporary folder"));
         for dir in ["etc/apt/preferences.d", "var/lib/apt/lists/partial", "var/cache/apt/archives/partial"] {
@@ -152,8 +159,8 @@ impl Tree {
         }
         tree.write("etc/os-release", b"ID=debian\nVERSION_ID=\"12\"\nVERSION_CODENAME=bookworm\n");
         tree.write("var/lib/dpkg/status", b"");
-        tree.write("platform.yaml", PLATFORM.as_bytes());
-        tree.write("key.asc", KEY);
+        tree.write("platform.yaml", EXAMPLE_PLATFORM.as_bytes());
+        tree.write("key.asc", KUBERNETES_SIGNING_KEY);
         tree
     }
 
@@ -194,13 +201,15 @@ impl Tree {
 
     /// Returns the `InRelease` URLs that apt would fetch, or `None` if it rejects the sources.
     fn index_urls(&self) -> Option<BTreeSet<String>> {
-        let planned = self.apt("apt-get", &["update", "--print-uris"]);
-        if !planned.status.success() {
+        let print_uris_output = self.apt("apt-get", &["update", "--print-uris"]);
+        if !print_uris_output.status.success() {
             return None;
         }
-        let text = String::from_utf8_lossy(&planned.stdout).into_owned();
-        let urls =
-            text.lines().filter_map(|line| line.split('\'').nth(1)).filter(|url| url.ends_with("/InRelease"));
+        let uri_listing = String::from_utf8_lossy(&print_uris_output.stdout).into_owned();
+        let urls = uri_listing
+            .lines()
+            .filter_map(|line| line.split('\'').nth(1))
+            .filter(|url| url.ends_with("/InRelease"));
         Some(urls.map(str::to_owned).collect())
     }
 
@@ -223,9 +232,9 @@ impl Tree {
         for entry in
             std::fs::read_dir(self.path("etc/apt/sources.list.d")).expect("the directory exists").flatten()
         {
-            let text = std::fs::read_to_string(entry.path()).expect("sources are read");
+            let sources_text = std::fs::read_to_string(entry.path()).expect("sources are read");
             let keyrings = format!("Signed-By: {}", self.path("etc/apt/keyrings").display());
-            std::fs::write(entry.path(), text.replace("Signed-By: /etc/apt/keyrings", &keyrings))
+            std::fs::write(entry.path(), sources_text.replace("Signed-By: /etc/apt/keyrings", &keyrings))
                 .expect("written");
         }
         self
@@ -247,13 +256,13 @@ impl Mirror {
         };
         let packages = [package("1.36.3-1.1"), package("1.36.9-1.1")].concat();
         std::fs::write(mirror.repository_dir().join("Packages"), &packages).expect("an index is written");
-        let sum = Command::new("sha256sum")
+        let sha256 = Command::new("sha256sum")
             .arg(mirror.repository_dir().join("Packages"))
             .output()
             .expect("sha256sum runs");
-        let sum = String::from_utf8_lossy(&sum.stdout).split(' ').next().unwrap_or_default().to_owned();
+        let sha256 = String::from_utf8_lossy(&sha256.stdout).split(' ').next().unwrap_or_default().to_owned();
         let release =
-            format!("Date: Thu, 01 Jan 2026 00:00:00 UTC\nSHA256:\n {sum} {} Packages\n", packages.len());
+            format!("Date: Thu, 01 Jan 2026 00:00:00 UTC\nSHA256:\n {sha256} {} Packages\n", packages.len());
         std::fs::write(mirror.repository_dir().join("Release"), release).expect("a release is written");
         mirror
     }
@@ -267,11 +276,11 @@ impl Mirror {
     }
 
     fn sign(&self, keys: &Keyring, signer: &str) {
-        let (release, signed) =
+        let (release, in_release) =
             (self.repository_dir().join("Release"), self.repository_dir().join("InRelease"));
         // Sign at a faked time at which the signer's key is valid.
         let time = if signer.starts_with("expired") { "20231001T000000" } else { "20260101T000000" };
-        let paths = [signed.display().to_string(), release.display().to_string()];
+        let paths = [in_release.display().to_string(), release.display().to_string()];
         keys.gpg(time, &["--yes", "--local-user", signer, "--clearsign", "--output", &paths[0], &paths[1]]);
     }
 }

@@ -53,20 +53,22 @@ fn set_changes_only_the_intended_values() {
     for manifest in fixtures().chain(corpus()) {
         let copy = WorkingCopy::new(&manifest);
         let name = manifest.display();
-        let changed = WorkingCopy::set(&copy.before, &copy.after);
+        let changed_values = WorkingCopy::run_set(&copy.original_path, &copy.edited_path);
         if !has_pyyaml() {
             return;
         }
-        for line in &changed {
+        for line in &changed_values {
             assert!(ALLOWED_CHANGES.iter().any(|allowed| line.contains(allowed)), "{name}: {line}");
         }
         let values = ["10.10.0.0/16", "20", "kubernetes-internal-ip", "NodeInternalIP", "VXLAN"];
-        let added = changed.iter().filter(|line| line.starts_with('+'));
-        let added: BTreeSet<_> =
-            added.flat_map(|line| values.iter().filter(|value| line.contains(**value))).copied().collect();
+        let added_values = changed_values.iter().filter(|line| line.starts_with('+'));
+        let added_values: BTreeSet<_> = added_values
+            .flat_map(|line| values.iter().filter(|value| line.contains(**value)))
+            .copied()
+            .collect();
         assert!(
-            added.len() >= if name.to_string().ends_with("canal.yaml") { 1 } else { 4 },
-            "{name}: {added:?}"
+            added_values.len() >= if name.to_string().ends_with("canal.yaml") { 1 } else { 4 },
+            "{name}: {added_values:?}"
         );
     }
 }
@@ -75,12 +77,12 @@ fn set_changes_only_the_intended_values() {
 fn set_changes_only_the_intended_lines_and_is_idempotent() {
     for manifest in fixtures().chain(corpus()) {
         let copy = WorkingCopy::new(&manifest);
-        WorkingCopy::set(&copy.before, &copy.after);
-        let read = |path: &Path| std::fs::read_to_string(path).expect("the file exists");
-        let (before, after) = (read(&copy.before), read(&copy.after));
-        let old: BTreeSet<_> = before.lines().collect();
-        let new: BTreeSet<_> = after.lines().collect();
-        let expected_words = [
+        WorkingCopy::run_set(&copy.original_path, &copy.edited_path);
+        let read_file = |path: &Path| std::fs::read_to_string(path).expect("the file exists");
+        let (original_text, edited_text) = (read_file(&copy.original_path), read_file(&copy.edited_path));
+        let old_lines: BTreeSet<_> = original_text.lines().collect();
+        let new_lines: BTreeSet<_> = edited_text.lines().collect();
+        let expected_fragments = [
             "CALICO_IPV4POOL",
             "IP_AUTODETECTION_METHOD",
             "value:",
@@ -91,17 +93,21 @@ fn set_changes_only_the_intended_lines_and_is_idempotent() {
             "nodeAddress",
             "kubernetes:",
         ];
-        for line in old.symmetric_difference(&new) {
-            assert!(expected_words.iter().any(|word| line.contains(word)), "{}: {line}", manifest.display());
+        for line in old_lines.symmetric_difference(&new_lines) {
+            assert!(
+                expected_fragments.iter().any(|word| line.contains(word)),
+                "{}: {line}",
+                manifest.display()
+            );
         }
-        let count = |text: &str| text.lines().count();
-        assert!(count(&after) - count(&before) <= 4, "{}", manifest.display());
+        let line_count = |text: &str| text.lines().count();
+        assert!(line_count(&edited_text) - line_count(&original_text) <= 4, "{}", manifest.display());
         // A second `set` changes nothing, and `get` reports the new value.
-        WorkingCopy::set(&copy.after, &copy.before);
-        assert_eq!(read(&copy.before), after, "{}", manifest.display());
+        WorkingCopy::run_set(&copy.edited_path, &copy.original_path);
+        assert_eq!(read_file(&copy.original_path), edited_text, "{}", manifest.display());
         let output = Command::new(common::binary("calico-cidr"))
             .arg("get")
-            .arg(&copy.after)
+            .arg(&copy.edited_path)
             .output()
             .expect("calico-cidr starts");
         let output = String::from_utf8(output.stdout).expect("records are UTF-8");
@@ -112,19 +118,20 @@ fn set_changes_only_the_intended_lines_and_is_idempotent() {
 #[test]
 fn keeps_crlf_and_a_missing_final_newline() {
     for name in FIXTURES {
-        let text = std::fs::read_to_string(fixture(name)).expect("the fixture exists").replace('\n', "\r\n");
+        let crlf_text =
+            std::fs::read_to_string(fixture(name)).expect("the fixture exists").replace('\n', "\r\n");
         let copy = WorkingCopy::new(&fixture(name));
-        std::fs::write(&copy.before, text.trim_end()).expect("the file is written");
-        WorkingCopy::set(&copy.before, &copy.after);
-        let after = std::fs::read_to_string(&copy.after).expect("the file exists");
-        assert!(!after.ends_with('\n') && !after.replace("\r\n", "").contains('\n'), "{name}");
+        std::fs::write(&copy.original_path, crlf_text.trim_end()).expect("the file is written");
+        WorkingCopy::run_set(&copy.original_path, &copy.edited_path);
+        let edited_text = std::fs::read_to_string(&copy.edited_path).expect("the file exists");
+        assert!(!edited_text.ends_with('\n') && !edited_text.replace("\r\n", "").contains('\n'), "{name}");
     }
 }
 
 struct WorkingCopy {
     _dir: tempfile::TempDir,
-    before: PathBuf,
-    after: PathBuf,
+    original_path: PathBuf,
+    edited_path: PathBuf,
 }
 
 impl WorkingCopy {
@@ -132,12 +139,12 @@ impl WorkingCopy {
         let dir = tempfile::tempdir().expect("a temporary folder");
         let (before, after) = (dir.path().join("before"), dir.path().join("after"));
         std::fs::copy(manifest, &before).expect("the manifest is copied");
-        Self { _dir: dir, before, after }
+        Self { _dir: dir, original_path: before, edited_path: after }
     }
 
     /// Runs `set` with all applicable options. Returns the differences that `PyYAML` sees, or none if it is
     /// not installed.
-    fn set(from: &Path, to: &Path) -> Vec<String> {
+    fn run_set(from: &Path, to: &Path) -> Vec<String> {
         let is_canal = std::fs::read_to_string(from).expect("the file exists").contains("kube-flannel");
         let mut command = Command::new(common::binary("calico-cidr"));
         command.args(["set", "--cidr", "10.10.0.0/16"]);

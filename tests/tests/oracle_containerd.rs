@@ -9,12 +9,12 @@ use proptest::test_runner::{Config, TestRunner};
 
 use crate::common;
 
-const PLATFORM: &str = include_str!("../fixtures/examples/platform.yaml");
+const EXAMPLE_PLATFORM: &str = include_str!("../fixtures/examples/platform.yaml");
 const PAUSE_IMAGE: &str = "registry.k8s.io/pause:3.10.2";
 const CONFIG_PATH: &str = "etc/containerd/config.toml";
 
 /// Realistic configurations, from distributions and written by users.
-const CONFIGS: [&str; 9] = [
+const CONTAINERD_CONFIGS: [&str; 9] = [
     "",
     "disabled_plugins = [\"cri\"]\n",
     "version = 3\n",
@@ -29,8 +29,8 @@ const CONFIGS: [&str; 9] = [
 #[test]
 fn containerd_reads_the_desired_settings() {
     let Some(version) = containerd_1_version() else { return };
-    for text in CONFIGS {
-        assert_apply_and_undo(text.as_bytes(), &version, text);
+    for config_text in CONTAINERD_CONFIGS {
+        assert_apply_and_undo(config_text.as_bytes(), &version, config_text);
     }
 }
 
@@ -39,13 +39,13 @@ fn containerd_reads_the_desired_settings_from_every_corpus_file() {
     let Some(corpus) = test_support::corpus() else { return };
     let Some(version) = containerd_1_version() else { return };
     let files = std::fs::read_dir(corpus.join("containerd")).expect("the corpus has configurations");
-    let mut checked = 0;
+    let mut checked_count = 0;
     for file in files.flatten() {
         let bytes = std::fs::read(file.path()).expect("a configuration is read");
         assert_apply_and_undo(&bytes, &version, &file.path().display().to_string());
-        checked += 1;
+        checked_count += 1;
     }
-    assert!(checked > 1, "the corpus holds {checked} configurations");
+    assert!(checked_count > 1, "the corpus holds {checked_count} configurations");
 }
 
 #[test]
@@ -64,9 +64,9 @@ fn containerd_reads_the_desired_settings_from_generated_files() {
         "        SystemdCgroup = false".to_owned(),
         "\n# end\n".to_owned(),
     ];
-    let count = fragments.len();
-    let body =
-        prop::sample::subsequence(fragments.to_vec(), 0..=count).prop_map(|fragments| fragments.concat());
+    let fragment_count = fragments.len();
+    let body = prop::sample::subsequence(fragments.to_vec(), 0..=fragment_count)
+        .prop_map(|fragments| fragments.concat());
     let head = prop::sample::select(vec![
         "",
         "version = 2\n",
@@ -75,11 +75,11 @@ fn containerd_reads_the_desired_settings_from_generated_files() {
     ]);
     let mut runner = TestRunner::new(Config { cases: 40, failure_persistence: None, ..Config::default() });
     let outcome = runner.run(&(head, body, any::<bool>()), |(head, body, crlf)| {
-        let text = format!("{head}{body}");
-        let text = if crlf { text.replace('\n', "\r\n") } else { text };
+        let config_text = format!("{head}{body}");
+        let config_text = if crlf { config_text.replace('\n', "\r\n") } else { config_text };
         // Skip files that containerd cannot parse; runtime-config rejects them too.
-        if dump_config(text.as_bytes()).status.success() || text.contains("version = 3") {
-            assert_apply_and_undo(text.as_bytes(), &version, &text);
+        if dump_config(config_text.as_bytes()).status.success() || config_text.contains("version = 3") {
+            assert_apply_and_undo(config_text.as_bytes(), &version, &config_text);
         }
         Ok(())
     });
@@ -93,14 +93,14 @@ fn apply_fails_if_containerd_reads_other_settings() {
     let Some(version) = containerd_1_version() else { return };
     // A fake containerd whose dump ignores the configuration.
     let dir = tempfile::tempdir().expect("a temporary folder");
-    let fake = dir.path().join("containerd");
+    let fake_containerd = dir.path().join("containerd");
     let script = format!(
         "#!/bin/sh\ncase $1 in --version) echo containerd x {version};; *) echo version = 2;; esac\n"
     );
-    std::fs::write(&fake, script).expect("a script is written");
+    std::fs::write(&fake_containerd, script).expect("a script is written");
     let executable = std::os::unix::fs::PermissionsExt::from_mode(0o755);
-    std::fs::set_permissions(&fake, executable).expect("the script is made executable");
-    let tree = Tree::new(b"version = 2\n");
+    std::fs::set_permissions(&fake_containerd, executable).expect("the script is made executable");
+    let tree = ImageTree::new(b"version = 2\n");
     let path = format!("{}:{}", dir.path().display(), std::env::var("PATH").unwrap_or_default());
     let output =
         tree.command("apply", &version).arg("--verify").arg(tree.platform()).env("PATH", path).output();
@@ -112,32 +112,36 @@ fn apply_fails_if_containerd_reads_other_settings() {
 /// Runs `apply`, checks containerd's dump of the result, then checks that a second `apply` does nothing and
 /// that `undo` restores the file.
 fn assert_apply_and_undo(text: &[u8], version: &str, name: &str) {
-    let tree = Tree::new(text);
+    let tree = ImageTree::new(text);
     let output = tree.run("apply", version, &["--verify"]);
     assert_eq!(output.status.code(), Some(0), "{name}: {}", String::from_utf8_lossy(&output.stderr));
-    let applied = tree.config();
-    let dumped = String::from_utf8(dump_config(&applied).stdout).expect("a dump is UTF-8");
+    let applied_config = tree.config();
+    let config_dump = String::from_utf8(dump_config(&applied_config).stdout).expect("a dump is UTF-8");
     for line in [&format!("sandbox_image = \"{PAUSE_IMAGE}\""), "bin_dir = \"/opt/cni/bin\"", "version = 2"] {
-        assert!(dumped.lines().any(|actual| actual.trim() == line), "{name}: no {line} in {dumped}");
+        assert!(
+            config_dump.lines().any(|actual| actual.trim() == line),
+            "{name}: no {line} in {config_dump}"
+        );
     }
-    let options: Vec<_> = dumped.lines().filter(|line| line.trim().starts_with("SystemdCgroup = ")).collect();
+    let options: Vec<_> =
+        config_dump.lines().filter(|line| line.trim().starts_with("SystemdCgroup = ")).collect();
     assert!(!options.is_empty() && options.iter().all(|line| line.ends_with("true")), "{name}: {options:?}");
-    assert!(!dumped.contains("disabled_plugins = [\"io.containerd.grpc.v1.cri\""), "{name}");
-    let second = tree.run("apply", version, &[]);
-    assert_eq!((second.status.code(), second.stdout.as_slice()), (Some(0), &b""[..]), "{name}");
+    assert!(!config_dump.contains("disabled_plugins = [\"io.containerd.grpc.v1.cri\""), "{name}");
+    let second_apply = tree.run("apply", version, &[]);
+    assert_eq!((second_apply.status.code(), second_apply.stdout.as_slice()), (Some(0), &b""[..]), "{name}");
     assert_eq!(tree.undo().status.code(), Some(0), "{name}");
     assert_eq!(tree.config(), text, "{name}");
 }
 
 /// A temporary image tree with a containerd configuration.
-struct Tree(tempfile::TempDir);
+struct ImageTree(tempfile::TempDir);
 
-impl Tree {
+impl ImageTree {
     fn new(text: &[u8]) -> Self {
         let tree = tempfile::tempdir().expect("a temporary folder");
         std::fs::create_dir_all(tree.path().join("etc/containerd")).expect("folders are made");
         std::fs::write(tree.path().join(CONFIG_PATH), text).expect("a configuration is written");
-        let platform = PLATFORM
+        let platform = EXAMPLE_PLATFORM
             .replace("kubernetes: \"1.36.3\"", "kubernetes: \"1.35.2\"")
             .replace("\"2.3\"", "\"1.6\"");
         std::fs::write(tree.path().join("platform.yaml"), platform).expect("a document is written");
@@ -199,19 +203,33 @@ fn containerd_2_reads_the_desired_settings() {
     let version_output = Command::new(&program).arg("--version").output().expect("containerd runs");
     let version_output = String::from_utf8_lossy(&version_output.stdout).into_owned();
     let version = version_output.split_whitespace().nth(2).expect("containerd prints its version").to_owned();
-    for text in CONFIGS_FOR_V2 {
-        let tree = Tree::new(text.as_bytes());
+    for config_text in CONFIGS_FOR_V2 {
+        let tree = ImageTree::new(config_text.as_bytes());
         let output = tree.run("apply", &version, &[]);
-        assert_eq!(output.status.code(), Some(0), "{text}: {}", String::from_utf8_lossy(&output.stderr));
-        let dumped = dump_config_with(&program, &tree.config());
-        let errors = String::from_utf8_lossy(&dumped.stderr).into_owned();
-        assert!(dumped.status.success() && !errors.contains("Ignoring unknown key"), "{text}: {errors}");
-        let dumped = String::from_utf8(dumped.stdout).expect("a dump is UTF-8");
+        assert_eq!(
+            output.status.code(),
+            Some(0),
+            "{config_text}: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
+        let config_dump = dump_config_with(&program, &tree.config());
+        let errors = String::from_utf8_lossy(&config_dump.stderr).into_owned();
+        assert!(
+            config_dump.status.success() && !errors.contains("Ignoring unknown key"),
+            "{config_text}: {errors}"
+        );
+        let config_dump = String::from_utf8(config_dump.stdout).expect("a dump is UTF-8");
         for line in [&format!("sandbox = '{PAUSE_IMAGE}'"), "SystemdCgroup = true", "disabled_plugins = []"] {
-            assert!(dumped.lines().any(|actual| actual.trim() == line), "{text}: no {line} in {dumped}");
+            assert!(
+                config_dump.lines().any(|actual| actual.trim() == line),
+                "{config_text}: no {line} in {config_dump}"
+            );
         }
-        let bins: Vec<_> = dumped.lines().filter(|line| line.contains("bin_dir")).collect();
-        assert!(bins.iter().any(|line| line.contains("/opt/cni/bin")), "{text}: {bins:?}");
+        let bin_dir_lines: Vec<_> = config_dump.lines().filter(|line| line.contains("bin_dir")).collect();
+        assert!(
+            bin_dir_lines.iter().any(|line| line.contains("/opt/cni/bin")),
+            "{config_text}: {bin_dir_lines:?}"
+        );
     }
 }
 

@@ -11,8 +11,8 @@ use proptest::test_runner::{Config, TestRunner};
 
 use crate::common;
 
-const PLATFORM: &str = include_str!("../fixtures/examples/platform.yaml");
-const GENERATORS: [&str; 2] = [
+const EXAMPLE_PLATFORM: &str = include_str!("../fixtures/examples/platform.yaml");
+const FSTAB_GENERATOR_PATHS: [&str; 2] = [
     "/usr/lib/systemd/system-generators/systemd-fstab-generator",
     "/lib/systemd/system-generators/systemd-fstab-generator",
 ];
@@ -25,22 +25,22 @@ fn finds_as_many_swap_entries_as_systemd() {
     let Some(generator) = find_generator() else { return };
     let lines = proptest::collection::vec(LINE_PATTERN, 0..12);
     let fstabs = (lines, any::<bool>()).prop_map(|(lines, trim_newline)| {
-        let text = lines.concat();
-        if trim_newline { text.trim_end_matches(['\r', '\n']).to_owned() } else { text }
+        let fstab_text = lines.concat();
+        if trim_newline { fstab_text.trim_end_matches(['\r', '\n']).to_owned() } else { fstab_text }
     });
     let mut runner = TestRunner::new(Config { cases: 100, failure_persistence: None, ..Config::default() });
-    let outcome = runner.run(&fstabs, |text| {
-        let tree = Tree::new(text.as_bytes());
+    let outcome = runner.run(&fstabs, |fstab_text| {
+        let tree = ImageTree::new(fstab_text.as_bytes());
         prop_assert_eq!(
             tree.reported_swap_count(),
             systemd_swap_count(&generator, &tree.fstab()),
             "in {:?}",
-            text
+            fstab_text
         );
         prop_assert_eq!(tree.node_prep("apply").status.code(), Some(0));
-        prop_assert_eq!(systemd_swap_count(&generator, &tree.fstab()), 0, "after apply of {:?}", text);
+        prop_assert_eq!(systemd_swap_count(&generator, &tree.fstab()), 0, "after apply of {:?}", fstab_text);
         prop_assert_eq!(tree.node_prep("undo").status.code(), Some(0));
-        prop_assert_eq!(std::fs::read(tree.fstab()).expect("fstab exists"), text.as_bytes());
+        prop_assert_eq!(std::fs::read(tree.fstab()).expect("fstab exists"), fstab_text.as_bytes());
         Ok(())
     });
     if let Err(error) = outcome {
@@ -53,10 +53,10 @@ fn undo_restores_every_corpus_fstab_byte_for_byte() {
     let Some(corpus) = test_support::corpus() else { return };
     let generator = find_generator();
     let tables = std::fs::read_dir(corpus.join("fstab")).expect("the corpus has fstabs");
-    let mut checked = 0;
+    let mut checked_count = 0;
     for table in tables.flatten() {
         let bytes = std::fs::read(table.path()).expect("a table is read");
-        let tree = Tree::new(&bytes);
+        let tree = ImageTree::new(&bytes);
         let name = table.file_name();
         if let Some(generator) = &generator {
             assert_eq!(
@@ -66,45 +66,45 @@ fn undo_restores_every_corpus_fstab_byte_for_byte() {
                 name.display()
             );
         }
-        let before = tree.files();
+        let files_before = tree.files();
         assert_eq!(tree.node_prep("apply").status.code(), Some(0), "{}", name.display());
         assert_eq!(tree.reported_swap_count(), 0, "{}", name.display());
         let count_unmarked = |bytes: &[u8]| {
             bytes.split(|byte| *byte == b'\n').filter(|line| !line.starts_with(b"#node-prep")).count()
         };
-        let after = std::fs::read(tree.fstab()).expect("fstab exists");
+        let edited_fstab = std::fs::read(tree.fstab()).expect("fstab exists");
         assert_eq!(
-            count_unmarked(&bytes) - count_unmarked(&after),
-            count_marked_lines(&after),
+            count_unmarked(&bytes) - count_unmarked(&edited_fstab),
+            count_marked_lines(&edited_fstab),
             "{}: only swap lines change",
             name.display()
         );
         assert_eq!(tree.node_prep("undo").status.code(), Some(0), "{}", name.display());
-        assert_eq!(tree.files(), before, "{}", name.display());
-        checked += 1;
+        assert_eq!(tree.files(), files_before, "{}", name.display());
+        checked_count += 1;
     }
-    assert!(checked > 5, "the corpus holds {checked} fstabs");
+    assert!(checked_count > 5, "the corpus holds {checked_count} fstabs");
 }
 
 #[test]
 fn a_second_apply_writes_nothing() {
-    let tree = Tree::new(b"/swap.img\tnone\tswap\tsw\t0\t0\n");
+    let tree = ImageTree::new(b"/swap.img\tnone\tswap\tsw\t0\t0\n");
     assert_eq!(tree.node_prep("apply").status.code(), Some(0));
-    let before = tree.inodes_and_times();
-    let second = tree.node_prep("apply");
-    assert_eq!((second.status.code(), second.stdout.as_slice()), (Some(0), &b""[..]));
-    assert_eq!(tree.inodes_and_times(), before, "no inode and no time changed");
+    let metadata_before = tree.inodes_and_times();
+    let second_apply = tree.node_prep("apply");
+    assert_eq!((second_apply.status.code(), second_apply.stdout.as_slice()), (Some(0), &b""[..]));
+    assert_eq!(tree.inodes_and_times(), metadata_before, "no inode and no time changed");
 }
 
 /// A temporary image tree with an fstab.
-struct Tree(tempfile::TempDir);
+struct ImageTree(tempfile::TempDir);
 
-impl Tree {
+impl ImageTree {
     fn new(fstab: &[u8]) -> Self {
         let tree = tempfile::tempdir().expect("a temporary folder");
         std::fs::create_dir(tree.path().join("etc")).expect("a folder is made");
         std::fs::write(tree.path().join("etc/fstab"), fstab).expect("a table is written");
-        std::fs::write(tree.path().join("platform.yaml"), PLATFORM).expect("a document is written");
+        std::fs::write(tree.path().join("platform.yaml"), EXAMPLE_PLATFORM).expect("a document is written");
         Self(tree)
     }
 
@@ -129,8 +129,11 @@ impl Tree {
 
     /// Returns every file below `/etc`, with its content.
     fn files(&self) -> Vec<(PathBuf, Vec<u8>)> {
-        let read = |path: &Path| std::fs::read(path).unwrap_or_default();
-        walk(&self.0.path().join("etc")).into_iter().map(|path| (path.clone(), read(&path))).collect()
+        let read_file = |path: &Path| std::fs::read(path).unwrap_or_default();
+        list_recursively(&self.0.path().join("etc"))
+            .into_iter()
+            .map(|path| (path.clone(), read_file(&path)))
+            .collect()
     }
 
     /// Returns the inode, mtime and ctime of every entry in the tree.
@@ -140,17 +143,17 @@ impl Tree {
             let metadata = path.symlink_metadata().expect("the path exists");
             (path, metadata.ino(), metadata.mtime_nsec(), metadata.ctime_nsec())
         };
-        walk(self.0.path()).into_iter().map(stamp).collect()
+        list_recursively(self.0.path()).into_iter().map(stamp).collect()
     }
 }
 
 /// Lists a directory recursively, without following symlinks.
-fn walk(directory: &Path) -> Vec<PathBuf> {
+fn list_recursively(directory: &Path) -> Vec<PathBuf> {
     let mut paths = vec![directory.to_owned()];
     for entry in std::fs::read_dir(directory).into_iter().flatten().flatten() {
         let path = entry.path();
         if path.is_dir() && !path.is_symlink() {
-            paths.extend(walk(&path));
+            paths.extend(list_recursively(&path));
         } else {
             paths.push(path);
         }
@@ -165,15 +168,15 @@ fn count_marked_lines(fstab: &[u8]) -> usize {
 
 /// Returns the generator's path if it is installed and logs the entries it finds, and reports a skip if not.
 fn find_generator() -> Option<PathBuf> {
-    let generator = GENERATORS.iter().map(PathBuf::from).find(|path| path.exists());
-    let usable = generator.filter(|generator| {
-        let probe = Tree::new(b"/dev/sda1 none swap sw 0 0\n");
+    let generator = FSTAB_GENERATOR_PATHS.iter().map(PathBuf::from).find(|path| path.exists());
+    let usable_generator = generator.filter(|generator| {
+        let probe = ImageTree::new(b"/dev/sda1 none swap sw 0 0\n");
         systemd_swap_count(generator, &probe.fstab()) == 1
     });
-    if usable.is_none() {
+    if usable_generator.is_none() {
         test_support::skip("systemd-fstab-generator is missing, or does not say what it finds");
     }
-    usable
+    usable_generator
 }
 
 /// Returns the number of swap entries that the generator finds in an fstab.

@@ -8,14 +8,14 @@ use std::process::{Command, Output};
 
 use crate::common;
 
-const PLATFORM: &str = include_str!("../fixtures/examples/platform.yaml");
+const EXAMPLE_PLATFORM: &str = include_str!("../fixtures/examples/platform.yaml");
 /// The token of the fake cluster in a dry run of `join` (kubeadm, app/util/apiclient/dryrun.go).
-const TOKEN: &str = "abcdef.abcdef0123456789";
+const BOOTSTRAP_TOKEN: &str = "abcdef.abcdef0123456789";
 /// The CA hash of the fake cluster in a dry run of `join`.
 const CA_CERT_HASH: &str = "sha256:3b793efefe27a19f93b0fbe6e637e9c41d0dde8a377d6ab1c0f656bf1136dd8a";
 
 /// Variants of the example platform: a name, and the text replacements that produce the variant.
-const VARIANTS: [(&str, &[(&str, &str)]); 9] = [
+const PLATFORM_VARIANTS: [(&str, &[(&str, &str)]); 9] = [
     ("as it is", &[]),
     (
         "one control plane",
@@ -66,16 +66,16 @@ fn find_kubeadm() -> Option<PathBuf> {
 /// Returns the example platform with the replacements applied. `XX` becomes the last octet of the host's IPv4
 /// address.
 fn platform(changes: &[(&str, &str)]) -> String {
-    let text = changes.iter().fold(PLATFORM.to_owned(), |text, (from, to)| {
-        assert!(text.contains(from), "{from}");
-        text.replace(from, to)
+    let platform_yaml = changes.iter().fold(EXAMPLE_PLATFORM.to_owned(), |platform_yaml, (from, to)| {
+        assert!(platform_yaml.contains(from), "{from}");
+        platform_yaml.replace(from, to)
     });
     let fill_address = |line: &str| {
         let last_octet =
             line.split("10.77.0.").nth(1).and_then(|rest| rest.split(['}', ',']).next()).unwrap_or_default();
         line.replace("XX", last_octet)
     };
-    text.lines().map(fill_address).collect::<Vec<_>>().join("\n") + "\n"
+    platform_yaml.lines().map(fill_address).collect::<Vec<_>>().join("\n") + "\n"
 }
 
 fn run_tool(name: &str, args: &[&str], dir: &Path) -> String {
@@ -100,7 +100,7 @@ fn create_work_dir(changes: &[(&str, &str)]) -> tempfile::TempDir {
     let dir = tempfile::tempdir().expect("a folder");
     std::fs::write(dir.path().join("platform.yaml"), platform(changes)).expect("the file is written");
     let credentials = serde_json::json!({
-        "endpoint": "10.77.0.100:6443", "ca_cert_hash": CA_CERT_HASH, "token": TOKEN, "token_expires": null,
+        "endpoint": "10.77.0.100:6443", "ca_cert_hash": CA_CERT_HASH, "token": BOOTSTRAP_TOKEN, "token_expires": null,
         "certificate_key": "ab".repeat(32), "certificate_key_expires": null,
     });
     std::fs::write(dir.path().join("credentials.json"), credentials.to_string())
@@ -110,24 +110,24 @@ fn create_work_dir(changes: &[(&str, &str)]) -> tempfile::TempDir {
 
 /// Restores the token and the certificate key, which `render` redacts.
 fn unredact(document: &str) -> String {
-    document.replace("abcdef.****************", TOKEN).replace(&"*".repeat(64), &"ab".repeat(32))
+    document.replace("abcdef.****************", BOOTSTRAP_TOKEN).replace(&"*".repeat(64), &"ab".repeat(32))
 }
 
 #[test]
 fn kubeadm_accepts_every_document() {
     let Some(kubeadm) = find_kubeadm() else { return };
-    let mut checked = 0;
-    for (variant, changes) in VARIANTS {
+    let mut checked_count = 0;
+    for (variant, changes) in PLATFORM_VARIANTS {
         let dir = create_work_dir(changes);
         for version in ["v1beta4", "v1beta3"] {
-            let init = run_tool(
+            let init_config = run_tool(
                 "kubeadm-init",
                 &["render", "--host", "cp1", "--config-version", version, "platform.yaml"],
                 dir.path(),
             );
-            let mut documents = vec![("cp1", init)];
-            let joining = if variant == "one control plane" { &["w1"][..] } else { &["cp2", "w1"] };
-            for host in joining {
+            let mut documents = vec![("cp1", init_config)];
+            let joining_hosts = if variant == "one control plane" { &["w1"][..] } else { &["cp2", "w1"] };
+            for host in joining_hosts {
                 let args = [
                     "render",
                     "--host",
@@ -149,18 +149,18 @@ fn kubeadm_accepts_every_document() {
                     output.status.success() && !stderr.contains("unknown field"),
                     "{variant}, {version}, {host}: {stderr}\n{document}"
                 );
-                checked += 1;
+                checked_count += 1;
             }
         }
     }
-    assert_eq!(checked, 2 * (3 * VARIANTS.len() - 1));
+    assert_eq!(checked_count, 2 * (3 * PLATFORM_VARIANTS.len() - 1));
 }
 
 #[test]
 fn kubeadm_accepts_extra_documents() {
     let Some(kubeadm) = find_kubeadm() else { return };
     let dir = create_work_dir(&[]);
-    let added = [
+    let extra_documents = [
         (
             "proxy",
             "apiVersion: kubeproxy.config.k8s.io/v1alpha1\nkind: KubeProxyConfiguration\nmode: nftables\n",
@@ -170,7 +170,7 @@ fn kubeadm_accepts_extra_documents() {
             "apiVersion: kubelet.config.k8s.io/v1beta1\nkind: KubeletConfiguration\nserializeImagePulls: false\n",
         ),
     ];
-    for (name, text) in added {
+    for (name, text) in extra_documents {
         std::fs::write(dir.path().join(name), text).expect("the file is written");
     }
     let args = ["render", "--host", "cp1", "--extra", "proxy", "--extra", "kubelet", "platform.yaml"];
@@ -186,29 +186,30 @@ fn kubeadm_accepts_extra_documents() {
 #[test]
 fn init_and_both_kinds_of_join_pass_a_dry_run() {
     let Some(kubeadm) = find_kubeadm() else { return };
-    for (variant, changes) in
-        VARIANTS.iter().filter(|(variant, _)| ["as it is", "both families", "swap"].contains(variant))
+    for (variant, changes) in PLATFORM_VARIANTS
+        .iter()
+        .filter(|(variant, _)| ["as it is", "both families", "swap"].contains(variant))
     {
         let dir = create_work_dir(changes);
-        let init = run_tool("kubeadm-init", &["render", "--host", "cp1", "platform.yaml"], dir.path());
-        std::fs::write(dir.path().join("kubeadm.yaml"), init).expect("the file is written");
+        let init_config = run_tool("kubeadm-init", &["render", "--host", "cp1", "platform.yaml"], dir.path());
+        std::fs::write(dir.path().join("kubeadm.yaml"), init_config).expect("the file is written");
         let args = ["--dry-run", "--config", "kubeadm.yaml", "--ignore-preflight-errors=all"];
-        let run = |subcommand: &str| {
+        let dry_run = |subcommand: &str| {
             let output = run_kubeadm(&kubeadm, &[&[subcommand], &args[..]].concat(), dir.path());
             let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
             assert!(output.status.success(), "{variant}, {subcommand}: {stderr}");
             String::from_utf8_lossy(&output.stdout).into_owned()
         };
-        let stdout = run("init");
+        let stdout = dry_run("init");
         assert!(stdout.contains("kubeadm join 10.77.0.100:6443"), "{variant}: {stdout}");
         let has_address = stdout.contains("--advertise-address=10.77.0.21");
         assert!(has_address, "{variant}: the API server advertises another address");
         // For a join, only the exit status of the dry run can be checked.
         for host in ["w1", "cp2"] {
             let args = ["render", "--host", host, "--credentials", "credentials.json", "platform.yaml"];
-            let join = unredact(&run_tool("kubeadm-join", &args, dir.path()));
-            std::fs::write(dir.path().join("kubeadm.yaml"), join).expect("the file is written");
-            run("join");
+            let join_config = unredact(&run_tool("kubeadm-join", &args, dir.path()));
+            std::fs::write(dir.path().join("kubeadm.yaml"), join_config).expect("the file is written");
+            dry_run("join");
         }
     }
 }

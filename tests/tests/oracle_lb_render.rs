@@ -8,7 +8,7 @@ use std::process::{Command, Output};
 
 use crate::common;
 
-const EXAMPLE: &str = include_str!("../fixtures/examples/platform.yaml");
+const EXAMPLE_PLATFORM: &str = include_str!("../fixtures/examples/platform.yaml");
 
 const DUAL_STACK_CIDRS: (&str, &str) =
     ("node_cidrs: [10.77.0.0/24]", "node_cidrs: [10.77.0.0/24, \"fd77::/64\"]");
@@ -64,13 +64,15 @@ fn the_daemons_reject_an_invalid_configuration() {
         return;
     }
     let dir = create_work_dir(&[]);
-    let broken = render(dir.path(), "lb1", "haproxy").replace("balance leastconn", "balance nonsense");
-    assert_ne!(run_config_check(dir.path(), "haproxy", &broken).status.code(), Some(0));
+    let invalid_config =
+        render(dir.path(), "lb1", "haproxy").replace("balance leastconn", "balance nonsense");
+    assert_ne!(run_config_check(dir.path(), "haproxy", &invalid_config).status.code(), Some(0));
     if !can_run_keepalived() {
         return;
     }
-    let broken = render(dir.path(), "lb1", "keepalived").replace("advert_int 0.1", "advert_int nonsense");
-    assert_ne!(run_config_check(dir.path(), "keepalived", &broken).status.code(), Some(0));
+    let invalid_config =
+        render(dir.path(), "lb1", "keepalived").replace("advert_int 0.1", "advert_int nonsense");
+    assert_ne!(run_config_check(dir.path(), "keepalived", &invalid_config).status.code(), Some(0));
 }
 
 /// Whether keepalived's check can run, which needs root. keepalived rejects a track script below a directory
@@ -117,12 +119,13 @@ fn daemon_path() -> String {
 fn should_skip() -> bool {
     let is_missing =
         |name: &str| !std::env::split_paths(&daemon_path()).any(|directory| directory.join(name).exists());
-    let missing: Vec<_> = ["haproxy", "keepalived"].into_iter().filter(|name| is_missing(name)).collect();
-    if !missing.is_empty() {
-        test_support::skip(&format!("missing: {}", missing.join(", ")));
+    let missing_daemons: Vec<_> =
+        ["haproxy", "keepalived"].into_iter().filter(|name| is_missing(name)).collect();
+    if !missing_daemons.is_empty() {
+        test_support::skip(&format!("missing: {}", missing_daemons.join(", ")));
     }
     let probe = "PATH=/usr/sbin:/usr/bin:/sbin:/bin ip link add eth0 type veth peer name eth1";
-    !missing.is_empty()
+    !missing_daemons.is_empty()
         || !test_support::has_programs(&["openssl"])
         || !test_support::can_run(
             "unshare",
@@ -136,12 +139,12 @@ fn create_work_dir(changes: &[(&str, &str)]) -> tempfile::TempDir {
     use std::os::unix::fs::PermissionsExt;
     let dir = tempfile::tempdir().expect("a temporary folder");
     let path = |name: &str| dir.path().join(name);
-    let document = changes.iter().fold(EXAMPLE.to_owned(), |text, (from, to)| {
+    let document = changes.iter().fold(EXAMPLE_PLATFORM.to_owned(), |text, (from, to)| {
         assert!(text.contains(from), "the example has no `{from}`");
         text.replace(from, to)
     });
-    let ca = format!("  vrid: 51\n  ca_file: {}", path("ca.crt").display());
-    std::fs::write(path("platform.yaml"), document.replace("  vrid: 51", &ca))
+    let ca_file_setting = format!("  vrid: 51\n  ca_file: {}", path("ca.crt").display());
+    std::fs::write(path("platform.yaml"), document.replace("  vrid: 51", &ca_file_setting))
         .expect("a document is written");
     std::fs::create_dir_all(path("run/haproxy")).expect("a folder is made");
     std::fs::write(path("ha-vipcheck"), "#!/bin/sh\n").expect("a script is written");
@@ -169,7 +172,7 @@ fn create_work_dir(changes: &[(&str, &str)]) -> tempfile::TempDir {
 
 /// Returns the configuration that lb-render prints for one node and daemon.
 fn render(dir: &Path, node: &str, kind: &str) -> String {
-    let rendered = Command::new(common::binary("lb-render"))
+    let render_output = Command::new(common::binary("lb-render"))
         .args(["--node", node, "--file", kind, "--tools-dir"])
         .arg(dir)
         .arg("--run-dir")
@@ -177,8 +180,8 @@ fn render(dir: &Path, node: &str, kind: &str) -> String {
         .arg(dir.join("platform.yaml"))
         .output()
         .expect("lb-render starts");
-    assert!(rendered.status.success(), "{}", String::from_utf8_lossy(&rendered.stderr));
-    String::from_utf8(rendered.stdout).expect("a configuration is text")
+    assert!(render_output.status.success(), "{}", String::from_utf8_lossy(&render_output.stderr));
+    String::from_utf8(render_output.stdout).expect("a configuration is text")
 }
 
 /// Runs the daemon's own configuration check on the text.

@@ -13,7 +13,7 @@ use crate::common;
 
 const NOW: &str = "2026-05-31T00:00:00Z";
 
-const RULES: [&str; 22] = [
+const CLEANING_RULES: [&str; 22] = [
     "require: [id]",
     "rename: {usr: user, old: new, new: old}",
     "trim: [user]",
@@ -174,8 +174,8 @@ if rejected != [a['line'] for a in aside]: sys.exit(f'wanted {rejected} aside, g
 ";
 
 /// Generates a row in which each field has one of the listed values, or is absent.
-fn row() -> impl Strategy<Value = String> {
-    const FIELDS: [(&str, &[&str]); 13] = [
+fn row_strategy() -> impl Strategy<Value = String> {
+    const FIELD_VALUES: [(&str, &[&str]); 13] = [
         (
             "usr",
             &[
@@ -255,19 +255,22 @@ fn row() -> impl Strategy<Value = String> {
     ];
     let field = |(name, values): (&'static str, &'static [&'static str])| {
         // Prefer the first values, which are valid, so that most rows reach the later rules.
-        let value = prop_oneof![12 => 0..values.len().min(3), 1 => 0..values.len()];
-        let value = value.prop_map(move |n| Some(format!("\"{name}\":{}", values[n])));
-        prop_oneof![2 => value, 1 => Just(None)]
+        let value_strategy = prop_oneof![12 => 0..values.len().min(3), 1 => 0..values.len()];
+        let value_strategy = value_strategy.prop_map(move |n| Some(format!("\"{name}\":{}", values[n])));
+        prop_oneof![2 => value_strategy, 1 => Just(None)]
     };
-    let fields: Vec<_> = FIELDS.into_iter().map(field).collect();
-    (prop::option::weighted(0.95, id), fields).prop_map(|(id, fields)| {
+    let field_strategies: Vec<_> = FIELD_VALUES.into_iter().map(field).collect();
+    (prop::option::weighted(0.95, id), field_strategies).prop_map(|(id, field_strategies)| {
         let id = id.map(|id| format!("\"id\":{id}"));
-        format!("{{{}}}", id.into_iter().chain(fields.into_iter().flatten()).collect::<Vec<_>>().join(","))
+        format!(
+            "{{{}}}",
+            id.into_iter().chain(field_strategies.into_iter().flatten()).collect::<Vec<_>>().join(",")
+        )
     })
 }
 
-fn line() -> impl Strategy<Value = String> {
-    let broken = prop::sample::select(vec![
+fn line_strategy() -> impl Strategy<Value = String> {
+    let malformed_lines = prop::sample::select(vec![
         "",
         "  ",
         "[1]",
@@ -281,7 +284,7 @@ fn line() -> impl Strategy<Value = String> {
         "{\"id\":1,}",
         "text",
     ]);
-    prop_oneof![20 => row(), 1 => broken.prop_map(str::to_owned)]
+    prop_oneof![20 => row_strategy(), 1 => malformed_lines.prop_map(str::to_owned)]
 }
 
 #[test]
@@ -289,7 +292,7 @@ fn output_and_rejects_match_the_python_reference() {
     if !Command::new("python3").arg("-V").output().is_ok_and(|output| output.status.success()) {
         return test_support::skip("python3 is missing");
     }
-    let lines = proptest::collection::vec(line(), 0..300);
+    let lines = proptest::collection::vec(line_strategy(), 0..300);
     let mut runner = TestRunner::new(Config { cases: 30, failure_persistence: None, ..Config::default() });
     let output_rows = Cell::new(0);
     let outcome = runner.run(&lines, |lines| {
@@ -297,9 +300,9 @@ fn output_and_rejects_match_the_python_reference() {
         let path = |name: &str| dir.path().join(name);
         std::fs::write(path("rows"), lines.join("\n")).expect("the file is written");
         std::fs::write(path("key"), format!("{HMAC_KEY}\n")).expect("the file is written");
-        let cleaned = clean(&path("rows"), &path("key"), &path("bad"));
-        output_rows.set(output_rows.get() + String::from_utf8_lossy(&cleaned).lines().count());
-        std::fs::write(path("out"), &cleaned).expect("the file is written");
+        let cleaned_rows = run_record_clean(&path("rows"), &path("key"), &path("bad"));
+        output_rows.set(output_rows.get() + String::from_utf8_lossy(&cleaned_rows).lines().count());
+        std::fs::write(path("out"), &cleaned_rows).expect("the file is written");
         let script =
             REFERENCE_SCRIPT.replacen("class Reject", &format!("KEY = '{HMAC_KEY}'\nclass Reject"), 1);
         let comparison = Command::new("python3")
@@ -315,9 +318,9 @@ fn output_and_rejects_match_the_python_reference() {
     assert!(output_rows.get() > 500, "{} rows came out", output_rows.get());
 }
 
-fn clean(rows: &Path, key: &Path, rejects: &Path) -> Vec<u8> {
+fn run_record_clean(rows: &Path, key: &Path, rejects: &Path) -> Vec<u8> {
     let mut command = Command::new(common::binary("record-clean"));
-    command.args(RULES.iter().flat_map(|rule| ["--rule", rule])).args(["--now", NOW]);
+    command.args(CLEANING_RULES.iter().flat_map(|rule| ["--rule", rule])).args(["--now", NOW]);
     let child = command.arg("--key-file").arg(key).arg("--reject").arg(rejects);
     let mut child = child
         .stdin(Stdio::piped())

@@ -23,8 +23,8 @@ fn run_oracle(program: &str, args: &[&str], pairs: &[(String, String)]) -> Optio
     let mut oracle =
         Command::new(program).args(args).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().ok()?;
     let lines: String = pairs.iter().map(|(a, b)| format!("{a} {b}\n")).collect();
-    let mut input = oracle.stdin.take().expect("stdin is piped");
-    let writer = std::thread::spawn(move || input.write_all(lines.as_bytes()));
+    let mut stdin = oracle.stdin.take().expect("stdin is piped");
+    let writer = std::thread::spawn(move || stdin.write_all(lines.as_bytes()));
     let output = oracle.wait_with_output().expect("the oracle exits");
     writer.join().expect("the writer ends").expect("the oracle reads all input");
     Some(

@@ -65,16 +65,16 @@ const COVERED_BY_WORKFLOW_TEST: &[(&str, &str)] = &[
 /// A command that needs a server for statuses 0 and 1 may have an end-to-end test instead of those runs.
 #[test]
 fn every_command_has_runs_with_status_0_1_and_2() {
-    let mut missing = Vec::new();
+    let mut missing_runs = Vec::new();
     for tool in common::tools() {
         let statuses = recorded_statuses(&tool.path);
         for status in [0, 1, 2] {
             if !statuses.contains(&status) && (status == 2 || !has_e2e_test(&tool)) {
-                missing.push(format!("{}: no recorded run with status {status}", tool.name));
+                missing_runs.push(format!("{}: no recorded run with status {status}", tool.name));
             }
         }
     }
-    assert!(missing.is_empty(), "\n{}", missing.join("\n"));
+    assert!(missing_runs.is_empty(), "\n{}", missing_runs.join("\n"));
 }
 
 /// Whether the command has an end-to-end test: a script in its area whose name starts with the command's, or
@@ -99,8 +99,8 @@ fn recorded_statuses(tool: &Path) -> Vec<i32> {
         cases.map(|case| case.path()).filter(|path: &PathBuf| path.extension().is_some_and(|e| e == "toml"));
     tomls
         .map(|path| {
-            let text = std::fs::read_to_string(&path).unwrap_or_default();
-            let status = text.lines().find_map(|line| line.strip_prefix("status.code = "));
+            let case_toml = std::fs::read_to_string(&path).unwrap_or_default();
+            let status = case_toml.lines().find_map(|line| line.strip_prefix("status.code = "));
             status.and_then(|code| code.trim().parse().ok()).unwrap_or(0)
         })
         .collect()

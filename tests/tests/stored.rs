@@ -14,7 +14,7 @@ fn commands_resume_from_every_stored_sample() {
         return;
     }
     let tools = common::all_tools();
-    let mut passed = 0;
+    let mut passed_count = 0;
     for sample in fs::read_dir(&samples).expect("there are samples").flatten() {
         let name = sample.file_name().to_string_lossy().into_owned();
         if !sample.path().is_dir() {
@@ -28,29 +28,29 @@ fn commands_resume_from_every_stored_sample() {
             tools.iter().map(|tool| tool.name.as_str()).filter(|name| common::mentions(&script, name)),
         );
         let dir = tempfile::tempdir().expect("a temporary folder");
-        copy(&sample.path(), &dir.path().join(&name));
+        copy_tree(&sample.path(), &dir.path().join(&name));
         std::os::unix::fs::symlink(samples.join("kit.sh"), dir.path().join("kit.sh")).expect("a link");
-        let path = env::join_paths(
+        let search_path = env::join_paths(
             [common::bin_dir()].into_iter().chain(env::split_paths(&env::var_os("PATH").unwrap_or_default())),
         );
-        let run = Command::new("bash")
+        let output = Command::new("bash")
             .arg("goes-on")
             .current_dir(dir.path().join(&name))
-            .env("PATH", path.expect("a path"))
+            .env("PATH", search_path.expect("a path"))
             .output()
             .expect("bash runs");
-        let stderr = String::from_utf8_lossy(&run.stderr);
-        match run.status.code() {
-            Some(0) => passed += 1,
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        match output.status.code() {
+            Some(0) => passed_count += 1,
             Some(77) => test_support::skip(&format!("{name}: {stderr}")),
             _ => panic!("{name}: {stderr}"),
         }
     }
-    assert!(passed > 0, "no sample ran");
+    assert!(passed_count > 0, "no sample ran");
 }
 
 /// Copies files, directories and symlinks with their attributes.
-fn copy(from: &Path, to: &Path) {
-    let copied = Command::new("cp").arg("-a").args([from, to]).status();
-    assert!(copied.is_ok_and(|status| status.success()), "{} cannot be copied", from.display());
+fn copy_tree(from: &Path, to: &Path) {
+    let copy_status = Command::new("cp").arg("-a").args([from, to]).status();
+    assert!(copy_status.is_ok_and(|status| status.success()), "{} cannot be copied", from.display());
 }

@@ -11,9 +11,11 @@ use serde_json::{Value, json};
 
 /// Starts the stub on a loopback port, and returns its URL.
 pub(crate) fn serve(file: &Path) -> String {
-    let text = std::fs::read_to_string(file).expect("the recordings are readable");
-    let recordings: Vec<Value> =
-        text.lines().map(|line| serde_json::from_str(line).expect("each line is JSON")).collect();
+    let recordings_ndjson = std::fs::read_to_string(file).expect("the recordings are readable");
+    let recordings: Vec<Value> = recordings_ndjson
+        .lines()
+        .map(|line| serde_json::from_str(line).expect("each line is JSON"))
+        .collect();
     let listener = TcpListener::bind("127.0.0.1:0").expect("loopback has a free port");
     let url = format!("http://{}", listener.local_addr().expect("the listener has an address"));
     std::thread::spawn(move || {
@@ -27,7 +29,7 @@ pub(crate) fn serve(file: &Path) -> String {
 
 fn handle_request(stream: TcpStream, recordings: &[Value]) -> std::io::Result<()> {
     let mut reader = BufReader::new(stream);
-    let (mut target, mut length) = (String::new(), 0);
+    let (mut target, mut content_length) = (String::new(), 0);
     loop {
         let mut line = String::new();
         reader.read_line(&mut line)?;
@@ -37,21 +39,22 @@ fn handle_request(stream: TcpStream, recordings: &[Value]) -> std::io::Result<()
         let (name, value) = line.split_once(':').unwrap_or_default();
         match name.to_ascii_lowercase().as_str() {
             "x-amz-target" => value.trim().clone_into(&mut target),
-            "content-length" => length = value.trim().parse().unwrap_or(0),
+            "content-length" => content_length = value.trim().parse().unwrap_or(0),
             _ => {}
         }
     }
-    let mut body = vec![0; length];
+    let mut body = vec![0; content_length];
     reader.read_exact(&mut body)?;
-    let input: Value = serde_json::from_slice(&body).unwrap_or_default();
-    let recording = recordings.iter().find(|entry| entry["target"] == *target && entry["input"] == input);
-    let rejection = json!({"status": 400, "answer": {"__type": "ValidationException", "message": format!("no recorded response for: {target} {input}")}});
+    let request_body: Value = serde_json::from_slice(&body).unwrap_or_default();
+    let recording =
+        recordings.iter().find(|entry| entry["target"] == *target && entry["input"] == request_body);
+    let rejection = json!({"status": 400, "answer": {"__type": "ValidationException", "message": format!("no recorded response for: {target} {request_body}")}});
     let recording = recording.unwrap_or(&rejection);
-    let text = recording["answer"].to_string();
-    let head = format!(
+    let response_body = recording["answer"].to_string();
+    let response_head = format!(
         "HTTP/1.1 {} -\r\ncontent-length: {}\r\nconnection: close\r\n\r\n",
         recording["status"],
-        text.len()
+        response_body.len()
     );
-    reader.get_mut().write_all((head + &text).as_bytes())
+    reader.get_mut().write_all((response_head + &response_body).as_bytes())
 }

@@ -24,16 +24,19 @@ pub(crate) struct Tool {
 /// Returns the project's root directory, from the environment at run time. The compile-time path may be that
 /// of another checkout that shares the target directory.
 pub(crate) fn root() -> PathBuf {
-    let tests = std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo runs the tests");
-    Path::new(&tests).join("..").canonicalize().expect("the project's root exists")
+    let tests_dir = std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo runs the tests");
+    Path::new(&tests_dir).join("..").canonicalize().expect("the project's root exists")
 }
 
 /// Builds and returns the selected commands, sorted by name: all, or those in `BAREPLANE_ONLY`, without those
 /// in `BAREPLANE_SKIP`.
 pub(crate) fn tools() -> Vec<Tool> {
-    let only = std::env::var("BAREPLANE_ONLY").ok();
-    let is_selected =
-        |name: &str| only.as_ref().is_none_or(|only| only.split_whitespace().any(|listed| listed == name));
+    let selected_names = std::env::var("BAREPLANE_ONLY").ok();
+    let is_selected = |name: &str| {
+        selected_names
+            .as_ref()
+            .is_none_or(|selected_names| selected_names.split_whitespace().any(|listed| listed == name))
+    };
     let mut tools = all_tools();
     tools.retain(|tool| is_selected(&tool.name));
     assert!(!tools.is_empty(), "no tools found");
@@ -65,30 +68,30 @@ pub(crate) fn all_tools() -> Vec<Tool> {
         .filter(|tool| tool.path().join("Cargo.toml").exists())
         .map(|tool| Tool { name: tool.file_name().to_string_lossy().into_owned(), path: tool.path() })
         .collect();
-    let skipped = skipped_tools();
-    tools.retain(|tool| !skipped.contains(&tool.name));
+    let skipped_names = skipped_tools();
+    tools.retain(|tool| !skipped_names.contains(&tool.name));
     tools.sort_by(|a, b| a.name.cmp(&b.name));
     tools
 }
 
 /// Builds these commands so that no test runs a stale one, unless `BAREPLANE_BIN` provides them.
 pub(crate) fn build<'a>(names: impl Iterator<Item = &'a str>) {
-    static BUILT: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+    static BUILT_COMMANDS: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
     if prebuilt_dir().is_some() {
         return;
     }
-    let mut built = BUILT.lock().expect("no build panicked");
-    let missing: Vec<_> = names.filter(|name| !built.contains(*name)).collect();
-    let (separate, default): (Vec<&str>, Vec<&str>) =
-        missing.iter().partition(|name| BUILT_SEPARATELY.contains(name));
-    if !default.is_empty() {
+    let mut built_commands = BUILT_COMMANDS.lock().expect("no build panicked");
+    let unbuilt_commands: Vec<_> = names.filter(|name| !built_commands.contains(*name)).collect();
+    let (separate_commands, default_commands): (Vec<&str>, Vec<&str>) =
+        unbuilt_commands.iter().partition(|name| BUILT_SEPARATELY.contains(name));
+    if !default_commands.is_empty() {
         // `--bin` keeps the default members selected, and so their features; `--package` would not.
-        cargo_build(default.into_iter().flat_map(|name| ["--bin", name]));
+        cargo_build(default_commands.into_iter().flat_map(|name| ["--bin", name]));
     }
-    for name in separate {
+    for name in separate_commands {
         cargo_build(["--package", name]);
     }
-    built.extend(missing.into_iter().map(ToOwned::to_owned));
+    built_commands.extend(unbuilt_commands.into_iter().map(ToOwned::to_owned));
 }
 
 fn cargo_build<'a>(selection: impl IntoIterator<Item = &'a str>) {
@@ -117,9 +120,9 @@ pub(crate) fn bin_dir() -> PathBuf {
     if let Some(directory) = prebuilt_dir() {
         return directory;
     }
-    let test = std::env::current_exe().expect("a test has a binary");
+    let test_binary = std::env::current_exe().expect("a test has a binary");
     // target/debug/deps/commands-… → target/debug
-    test.ancestors().nth(2).expect("tests are built below target").to_owned()
+    test_binary.ancestors().nth(2).expect("tests are built below target").to_owned()
 }
 
 /// Builds a command if necessary, and returns the path of its executable.
@@ -130,9 +133,11 @@ pub(crate) fn binary(name: &str) -> PathBuf {
 
 /// Maps the items on one thread per core. The results are in no particular order.
 pub(crate) fn parallel_map<T: Sync, R: Send>(items: &[T], map: impl Fn(&T) -> R + Sync) -> Vec<R> {
-    let next = AtomicUsize::new(0);
+    let next_index = AtomicUsize::new(0);
     let work = || {
-        std::iter::from_fn(|| items.get(next.fetch_add(1, Ordering::Relaxed))).map(&map).collect::<Vec<_>>()
+        std::iter::from_fn(|| items.get(next_index.fetch_add(1, Ordering::Relaxed)))
+            .map(&map)
+            .collect::<Vec<_>>()
     };
     thread::scope(|scope| {
         // Workers carry the test's name, for panic messages and skips.
