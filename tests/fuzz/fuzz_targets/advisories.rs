@@ -6,13 +6,13 @@ use advisories::feed::{self, EntryContent, FeedEntry};
 use image_records::VulnerabilityFeed;
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
-    let mut items: Vec<FeedEntry> = feed::parse_osv_json(bytes).into_iter().collect();
-    items.extend(feed::parse_secdb_json(bytes).into_iter().flatten());
-    let _ = feed::parse_debian_tracker(bytes, |item| items.push(item));
+    let mut feed_entries: Vec<FeedEntry> = feed::parse_osv_json(bytes).into_iter().collect();
+    feed_entries.extend(feed::parse_secdb_json(bytes).into_iter().flatten());
+    let _ = feed::parse_debian_tracker(bytes, |item| feed_entries.push(item));
     if let Ok(text) = std::str::from_utf8(bytes) {
-        items.extend(feed::parse_osv_yaml(text));
-        items.extend(feed::parse_rustsec(text));
-        feed::parse_dsa_list(text, |_, _, item| items.extend(item));
+        feed_entries.extend(feed::parse_osv_yaml(text));
+        feed_entries.extend(feed::parse_rustsec(text));
+        feed::parse_dsa_list(text, |_, _, item| feed_entries.extend(item));
         let _ = feed::parse_kev(text);
         let _ = feed::parse_epss(text, |_| ());
     }
@@ -21,7 +21,7 @@ libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
         VulnerabilityFeed { name: "any".into(), date: None, sha256: String::new(), records: 0 },
         false,
     );
-    for item in items {
+    for item in feed_entries {
         if let EntryContent::Advisory(advisory) = item.content {
             let _ = builder.add(*advisory);
         }

@@ -12,15 +12,15 @@ libfuzzer_sys::fuzz_target!(|text: &str| {
     for format in [Format::List, Format::Deb822] {
         let mut sources = SourcesFile::new(format, text);
         assert_eq!(sources.as_str(), text);
-        let enabled =
+        let count_enabled =
             |sources: &SourcesFile| sources.sources().into_iter().filter(|source| source.enabled).count();
-        let before = enabled(&sources);
-        if let Some(first) = sources.sources().into_iter().find(|source| source.enabled) {
-            sources.set_uri(&first, "https://example.org/");
-            sources.set_option(&first, "signed-by", Some("/k.asc"));
-            sources.set_option(&first, "trusted", None);
-            sources.disable(&first);
-            assert_eq!(enabled(&sources), before - 1);
+        let enabled_before = count_enabled(&sources);
+        if let Some(first_source) = sources.sources().into_iter().find(|source| source.enabled) {
+            sources.set_uri(&first_source, "https://example.org/");
+            sources.set_option(&first_source, "signed-by", Some("/k.asc"));
+            sources.set_option(&first_source, "trusted", None);
+            sources.disable(&first_source);
+            assert_eq!(count_enabled(&sources), enabled_before - 1);
         }
     }
 });

@@ -1,4 +1,4 @@
-//! Fuzzes the bolt database checker: any bytes are accepted or rejected without a panic.
+//! Fuzzes the integrity check of etcd's bbolt database files: any bytes are accepted or rejected without a panic.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {

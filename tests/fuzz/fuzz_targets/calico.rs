@@ -10,7 +10,10 @@ libfuzzer_sys::fuzz_target!(|text: &str| {
         block_size: Some(24),
         block_size6: None,
     };
-    if let Ok(edited) = calico::edit_manifest(text, &settings) {
-        assert_eq!(calico::edit_manifest(&edited, &settings).as_deref(), Ok(edited.as_str()));
+    if let Ok(edited_manifest) = calico::edit_manifest(text, &settings) {
+        assert_eq!(
+            calico::edit_manifest(&edited_manifest, &settings).as_deref(),
+            Ok(edited_manifest.as_str())
+        );
     }
 });

@@ -29,17 +29,18 @@ libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
         ];
         let plan = Plan { windows, watermark_delay_us: 3, lateness_us: 2, emit, aggregates };
         // A checkpoint starts with the plan's fingerprint; without it, every input would be rejected at once.
-        let empty = Engine::new(plan.clone()).unwrap().save();
-        let header_len = 8 + usize::try_from(u64::from_le_bytes(*empty.first_chunk().unwrap())).unwrap();
-        let saved = [&empty[..header_len], bytes].concat();
-        let mut absorbing = Engine::new(plan.clone()).unwrap();
-        if absorbing.merge_partial(bytes, &mut |row| drop(row.values())).is_ok() {
+        let empty_checkpoint = Engine::new(plan.clone()).unwrap().save();
+        let header_len =
+            8 + usize::try_from(u64::from_le_bytes(*empty_checkpoint.first_chunk().unwrap())).unwrap();
+        let checkpoint_bytes = [&empty_checkpoint[..header_len], bytes].concat();
+        let mut merging_engine = Engine::new(plan.clone()).unwrap();
+        if merging_engine.merge_partial(bytes, &mut |row| drop(row.values())).is_ok() {
             let assert_mergeable = |row: &event_windows::Row| {
                 assert!(event_windows::merge_partials(&plan, &[row.to_partial()], &mut |_| {}).is_ok())
             };
-            absorbing.finish(&mut { assert_mergeable });
+            merging_engine.finish(&mut { assert_mergeable });
         }
-        let Ok(mut engine) = Engine::restore(plan.clone(), &saved) else { continue };
+        let Ok(mut engine) = Engine::restore(plan.clone(), &checkpoint_bytes) else { continue };
         let number: Decimal = "1.5".parse().unwrap();
         let values = [
             Input::Present,

@@ -6,14 +6,14 @@ use conf::dnf::RepoFile;
 libfuzzer_sys::fuzz_target!(|text: &str| {
     let mut repos = RepoFile::new(text);
     assert_eq!(repos.as_str(), text);
-    let count = repos.repos().len();
-    for index in 0..count.min(4) {
+    let repo_count = repos.repos().len();
+    for index in 0..repo_count.min(4) {
         repos.set(index, "baseurl", "https://example.org/");
         repos.set(index, "enabled", "0");
     }
-    let after = repos.repos();
-    assert_eq!(after.len(), count);
-    for repo in after.iter().take(4) {
+    let edited_repos = repos.repos();
+    assert_eq!(edited_repos.len(), repo_count);
+    for repo in edited_repos.iter().take(4) {
         assert_eq!((repo.get("baseurl"), repo.is_enabled()), (Some("https://example.org/"), false));
     }
 });

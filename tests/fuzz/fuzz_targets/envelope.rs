@@ -1,16 +1,16 @@
-//! Fuzzes the message envelope: the readers never panic, and any key, value and header round-trip through one
-//! line.
+//! Fuzzes the one-line JSON encoding of Kafka messages: the readers never panic, and any key, value and
+//! header round-trip through one line.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| {
     let _ = (message::read(data), message::read_kcat(data), message::change::read(data));
     let parts = message::MessageRef { key: Some(data), value: Some(data), ..Default::default() };
-    let name: Vec<u8> = data.iter().copied().filter(|byte| *byte != 0).collect();
+    let header_name: Vec<u8> = data.iter().copied().filter(|byte| *byte != 0).collect();
     let mut line = Vec::new();
-    message::Writer::default().write(&parts, [(name.as_slice(), Some(data))], &mut line);
+    message::Writer::default().write(&parts, [(header_name.as_slice(), Some(data))], &mut line);
     assert!(!line.contains(&b'\n'));
-    let parsed = message::read(&line).unwrap();
-    assert_eq!(parsed.key.as_deref(), Some(data));
-    assert_eq!(parsed.value.as_deref(), Some(data));
-    assert_eq!(parsed.headers, [(name.into(), Some(data.into()))]);
+    let parsed_message = message::read(&line).unwrap();
+    assert_eq!(parsed_message.key.as_deref(), Some(data));
+    assert_eq!(parsed_message.value.as_deref(), Some(data));
+    assert_eq!(parsed_message.headers, [(header_name.into(), Some(data.into()))]);
 });

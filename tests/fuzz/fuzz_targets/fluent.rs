@@ -8,13 +8,13 @@ const LIMIT_BYTES: usize = 1 << 20;
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     let _ = Response::parse(bytes);
-    let at_once = Framer::new(LIMIT_BYTES).message_len(bytes);
-    let mut scanner = Framer::new(LIMIT_BYTES);
-    let incremental =
-        (0..=bytes.len()).map(|end| scanner.message_len(&bytes[..end])).find(|result| *result != Ok(None));
+    let whole_input_result = Framer::new(LIMIT_BYTES).message_len(bytes);
+    let mut framer = Framer::new(LIMIT_BYTES);
+    let incremental_result =
+        (0..=bytes.len()).map(|end| framer.message_len(&bytes[..end])).find(|result| *result != Ok(None));
     // The kind of error may differ, since one more byte can change it.
-    assert_eq!(incremental.unwrap_or(Ok(None)).ok(), at_once.clone().ok());
-    if let Ok(Some(length)) = at_once {
+    assert_eq!(incremental_result.unwrap_or(Ok(None)).ok(), whole_input_result.clone().ok());
+    if let Ok(Some(length)) = whole_input_result {
         assert!(length <= bytes.len());
     }
     if let Ok(Message::Events(events)) = Message::parse(bytes, LIMIT_BYTES) {
@@ -30,9 +30,9 @@ libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     if let Ok(event) = EventParser::default().parse(bytes) {
         let mut chunk = Chunk::new(Mode::Packed);
         chunk.push(&event, EventTime::default());
-        let sent = chunk.encode("t", "c").unwrap();
-        assert_eq!(Framer::new(usize::MAX).message_len(&sent), Ok(Some(sent.len())));
-        let Ok(Message::Events(events)) = Message::parse(&sent, LIMIT_BYTES) else { panic!() };
+        let encoded_chunk = chunk.encode("t", "c").unwrap();
+        assert_eq!(Framer::new(usize::MAX).message_len(&encoded_chunk), Ok(Some(encoded_chunk.len())));
+        let Ok(Message::Events(events)) = Message::parse(&encoded_chunk, LIMIT_BYTES) else { panic!() };
         let mut rows = NdjsonRows::new(EventTime::default());
         // An event that exceeds the nesting limit is rejected.
         assert!(matches!(events.append_to(&mut rows), Ok(1) | Err(fluent::Error::TooDeep)));

@@ -7,13 +7,13 @@ libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     let table = Hosts::new(bytes);
     assert_eq!(table.as_bytes(), bytes);
     let _ = table.entries().count();
-    let mut edited = table.clone();
+    let mut edited_hosts = table.clone();
     let lines = ["10.0.0.1 cp1".to_owned()];
-    if edited.set_block("lab", &lines).is_ok() {
-        let after_first = edited.clone();
-        edited.set_block("lab", &lines).expect("the written block has both markers");
-        assert_eq!(after_first, edited);
+    if edited_hosts.set_block("lab", &lines).is_ok() {
+        let after_first = edited_hosts.clone();
+        edited_hosts.set_block("lab", &lines).expect("the written block has both markers");
+        assert_eq!(after_first, edited_hosts);
     } else {
-        assert_eq!(table, edited);
+        assert_eq!(table, edited_hosts);
     }
 });

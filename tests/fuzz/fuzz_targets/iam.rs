@@ -3,8 +3,8 @@
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     if let Ok(text) = std::str::from_utf8(bytes)
-        && let Ok(parsed) = iam::find_policies(text)
+        && let Ok(found_policies) = iam::find_policies(text)
     {
-        parsed.policies.iter().for_each(|policy| _ = policy.character_count());
+        found_policies.policies.iter().for_each(|policy| _ = policy.character_count());
     }
 });

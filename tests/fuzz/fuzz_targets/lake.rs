@@ -4,18 +4,20 @@
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     if let Ok(commit) = lake::Commit::parse(bytes, 1) {
-        let serialized = serde_json::to_vec(&commit).expect("an entry");
-        assert_eq!(lake::Commit::parse(&serialized, 1).as_ref(), Ok(&commit));
+        let commit_json = serde_json::to_vec(&commit).expect("an entry");
+        assert_eq!(lake::Commit::parse(&commit_json, 1).as_ref(), Ok(&commit));
     }
     let rows = || bytes.split(|byte| *byte == b'\n');
     let mut sample = lake::SchemaSampler::default();
-    let sampled: Vec<_> = rows().take(2).filter(|row| sample.add_row(row).is_ok()).collect();
+    let sampled_rows: Vec<_> = rows().take(2).filter(|row| sample.add_row(row).is_ok()).collect();
     let Ok(schema) = sample.schema() else { return };
     let table = lake::Table::new(schema.clone(), Vec::new()).expect("the inferred schema is valid");
-    let (_, count) = table.encode(sampled.iter().copied()).expect("a file");
-    assert_eq!(count, sampled.len() as u64);
-    let first = &schema.columns()[0].name;
-    for partition in [format!("f={first}"), format!("f=day({first})"), format!("f=hour({first})")] {
+    let (_, count) = table.encode(sampled_rows.iter().copied()).expect("a file");
+    assert_eq!(count, sampled_rows.len() as u64);
+    let first_column = &schema.columns()[0].name;
+    for partition in
+        [format!("f={first_column}"), format!("f=day({first_column})"), format!("f=hour({first_column})")]
+    {
         let Ok(partition) = partition.parse() else { continue };
         let Ok(table) = lake::Table::new(schema.clone(), vec![partition]) else { continue };
         let (file, _) = table.encode(rows()).expect("a file");

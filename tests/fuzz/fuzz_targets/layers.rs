@@ -20,7 +20,7 @@ impl BlobStore for Blobs {
 fuzz_target!(|bytes: &[u8]| {
     let _ = LayerOutline::from_bytes(bytes);
     let as_manifest = Descriptor::from_content(media_type::MANIFEST, bytes);
-    let _ = open(as_manifest, vec![bytes.to_vec()]);
+    let _ = open_image(as_manifest, vec![bytes.to_vec()]);
 
     let layer = Descriptor::from_content(media_type::LAYER, bytes);
     let config = format!(r#"{{"rootfs":{{"diff_ids":["{}"]}}}}"#, layer.digest).into_bytes();
@@ -28,11 +28,12 @@ fuzz_target!(|bytes: &[u8]| {
     let manifest =
         serde_json::json!({"schemaVersion": 2, "config": config_descriptor, "layers": [layer]}).to_string();
     let root = Descriptor::from_content(media_type::MANIFEST, manifest.as_bytes());
-    let image = open(root, vec![bytes.to_vec(), config, manifest.into_bytes()]).expect("the image is valid");
+    let image =
+        open_image(root, vec![bytes.to_vec(), config, manifest.into_bytes()]).expect("the image is valid");
 
     let limits = Limits { max_bytes: 1 << 20, max_entries: 1000, ..Limits::default() };
     let mut paths = Vec::new();
-    let walked = image.layers[0].walk(&limits, |entry, content| {
+    let walk_result = image.layers[0].walk(&limits, |entry, content| {
         assert!(
             !entry.path.starts_with(b"/")
                 && !entry.path.split(|&byte| byte == b'/').any(|part| part == b"..")
@@ -43,7 +44,7 @@ fuzz_target!(|bytes: &[u8]| {
         paths.push(entry.path.to_vec());
         Ok(())
     });
-    if let Ok(outline) = walked {
+    if let Ok(outline) = walk_result {
         assert_eq!(
             LayerOutline::from_bytes(&outline.to_bytes()).expect("a serialized outline parses"),
             outline
@@ -55,7 +56,7 @@ fuzz_target!(|bytes: &[u8]| {
     }
 });
 
-fn open(root: Descriptor, blobs: Vec<Vec<u8>>) -> oci::Result<Image> {
+fn open_image(root: Descriptor, blobs: Vec<Vec<u8>>) -> oci::Result<Image> {
     let store = Arc::new(Blobs(blobs));
     Image::open(&ImageSource { store, root, names: Vec::new(), is_synthesized: false }, None)
 }

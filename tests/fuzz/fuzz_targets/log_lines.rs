@@ -7,13 +7,13 @@ use logging_records::LogLines;
 libfuzzer_sys::fuzz_target!(|data: &[u8]| {
     let (rule, lines) = data.split_at(data.iter().position(|byte| *byte == b'\n').map_or(0, |end| end + 1));
     let rule = std::str::from_utf8(rule).ok().and_then(|rule| rule.trim_end().parse().ok());
-    let mut events = LogParser::new(
+    let mut parser = LogParser::new(
         Rules { rules: rule.into_iter().collect(), multiline_start: None },
         "2026-01-31T12:00:00Z",
     );
     let mut rows = Vec::new();
-    events.parse_batch(&LogLines::default(), lines, &mut rows);
-    events.flush(&mut rows);
+    parser.parse_batch(&LogLines::default(), lines, &mut rows);
+    parser.flush(&mut rows);
     for row in std::str::from_utf8(&rows).unwrap().lines() {
         assert!(serde_json::from_str::<serde_json::Value>(row).unwrap().is_object());
     }

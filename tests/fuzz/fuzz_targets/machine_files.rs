@@ -26,7 +26,7 @@ libfuzzer_sys::fuzz_target!(|text: &str| {
     accounts::parse_passwd(text);
     accounts::parse_group(text);
     for entry in accounts::parse_shadow(text).iter().filter(|entry| entry.has_empty_password()) {
-        let locked = accounts::lock_empty_password(text, &entry.name);
-        assert!(locked.len() > text.len());
+        let locked_shadow = accounts::lock_empty_password(text, &entry.name);
+        assert!(locked_shadow.len() > text.len());
     }
 });

@@ -16,7 +16,7 @@ libfuzzer_sys::fuzz_target!(|text: &str| {
             let _result = editor.add_entries(object.node, None, &["fuzzed", "labels"], &label);
         }
     }
-    if let Ok(edited) = editor.finish() {
-        assert!(Stream::parse(&edited).is_ok());
+    if let Ok(edited_yaml) = editor.finish() {
+        assert!(Stream::parse(&edited_yaml).is_ok());
     }
 });

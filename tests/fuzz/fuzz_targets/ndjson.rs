@@ -3,12 +3,12 @@
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|line: &[u8]| {
-    let mut fields = ndjson::FieldSelector::new();
+    let mut selector = ndjson::FieldSelector::new();
     for path in ["a", "a.b", "c"] {
-        fields.select(path).unwrap();
+        selector.select(path).unwrap();
     }
-    let mut values = fields.empty_slots();
-    let actual = fields.extract(line, &mut values);
+    let mut values = selector.empty_slots();
+    let actual = selector.extract(line, &mut values);
     let expected = serde_json::from_slice::<serde_json::Map<String, serde_json::Value>>(line);
     // serde_json rejects the largest doubles as out of range if they have no exponent.
     let in_range = expected.as_ref().err().is_none_or(|error| !error.to_string().contains("out of range"));
@@ -19,11 +19,13 @@ libfuzzer_sys::fuzz_target!(|line: &[u8]| {
     }
     // The layout cached from earlier lines must not change the result for a line.
     let Ok(text) = std::str::from_utf8(line) else { return };
-    let (mut layout, mut rest, mut streamed) = (ndjson::ShapeCache::default(), text, fields.empty_slots());
+    let (mut shape_cache, mut remaining_text, mut streamed_values) =
+        (ndjson::ShapeCache::default(), text, selector.empty_slots());
     for line in text.split('\n') {
-        let (length, result) = fields.extract_first_line(rest, &mut layout, &mut streamed);
-        assert_eq!((length, result), (line.len(), fields.extract(line.as_bytes(), &mut values)));
-        assert!(result.is_err() || streamed == values);
-        rest = rest.get(length + 1..).unwrap_or_default();
+        let (length, result) =
+            selector.extract_first_line(remaining_text, &mut shape_cache, &mut streamed_values);
+        assert_eq!((length, result), (line.len(), selector.extract(line.as_bytes(), &mut values)));
+        assert!(result.is_err() || streamed_values == values);
+        remaining_text = remaining_text.get(length + 1..).unwrap_or_default();
     }
 });

@@ -8,13 +8,13 @@ mod text;
 use text::TomlText;
 
 libfuzzer_sys::fuzz_target!(|input: &str| {
-    let Ok(mut parsed) = TomlText::parse(input) else { return };
-    assert_eq!(parsed.as_str(), input);
+    let Ok(mut toml) = TomlText::parse(input) else { return };
+    assert_eq!(toml.as_str(), input);
     for path in [&["a"][..], &["a", "b"], &["a", "b.c", "d"]] {
-        let before = parsed.as_str().len();
-        if parsed.get(path).is_none() && parsed.set(path, "true").is_ok() {
-            assert!(parsed.get(path).is_some(), "{path:?} in {input:?}");
-            assert!(parsed.as_str().len() > before);
+        let length_before = toml.as_str().len();
+        if toml.get(path).is_none() && toml.set(path, "true").is_ok() {
+            assert!(toml.get(path).is_some(), "{path:?} in {input:?}");
+            assert!(toml.as_str().len() > length_before);
         }
     }
 });

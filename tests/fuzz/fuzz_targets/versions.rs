@@ -22,8 +22,8 @@ const SCHEMES: [Scheme; 13] = [
 libfuzzer_sys::fuzz_target!(|pair: (&str, &str)| {
     let (a, b) = pair;
     for scheme in SCHEMES {
-        let forward = scheme.compare(a, b).ok();
-        assert_eq!(forward, scheme.compare(b, a).ok().map(|order| order.reverse()), "{scheme:?}");
+        let forward_order = scheme.compare(a, b).ok();
+        assert_eq!(forward_order, scheme.compare(b, a).ok().map(|order| order.reverse()), "{scheme:?}");
     }
     if let (Ok(constraint), Ok(version)) = (a.parse::<Constraint>(), b.parse::<SemanticVersion>()) {
         assert!(!constraint.allows(&version, false) || constraint.allows(&version, true));

@@ -4,8 +4,8 @@
 libfuzzer_sys::fuzz_target!(|text: &str| {
     match yaml::parse_all(text) {
         Ok(documents) => {
-            if let Ok(single) = yaml::parse(text) {
-                assert!(documents.first().is_none_or(|first| *first == single));
+            if let Ok(single_document) = yaml::parse(text) {
+                assert!(documents.first().is_none_or(|first| *first == single_document));
             }
         }
         Err(problems) => assert!(!problems.is_empty()),
