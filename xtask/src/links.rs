@@ -5,19 +5,19 @@ use std::path::Path;
 
 use crate::Result;
 
-const DIRECTORIES: [&str; 3] = ["", "docs", "docs/commands"];
+const MARKDOWN_DIRECTORIES: [&str; 3] = ["", "docs", "docs/commands"];
 
 /// Returns a message for each broken link.
 pub(crate) fn find_broken(root: &Path) -> Result<Vec<String>> {
     let mut messages = Vec::new();
-    for directory in DIRECTORIES.map(|directory| root.join(directory)) {
+    for directory in MARKDOWN_DIRECTORIES.map(|directory| root.join(directory)) {
         let entries =
             fs::read_dir(&directory).map_err(|error| format!("reading {}: {error}", directory.display()))?;
         let pages = entries.flatten().map(|entry| entry.path());
         for page in pages.filter(|path| path.extension().is_some_and(|extension| extension == "md")) {
-            let text =
+            let markdown =
                 fs::read_to_string(&page).map_err(|error| format!("reading {}: {error}", page.display()))?;
-            for target in link_targets(&text).into_iter().filter(|target| !resolves(&page, target)) {
+            for target in link_targets(&markdown).into_iter().filter(|target| !is_valid_link(&page, target)) {
                 let page = page.strip_prefix(root).unwrap_or(&page);
                 messages.push(format!("{}: broken link to {target}", page.display()));
             }
@@ -27,7 +27,7 @@ pub(crate) fn find_broken(root: &Path) -> Result<Vec<String>> {
     Ok(messages)
 }
 
-fn resolves(page: &Path, target: &str) -> bool {
+fn is_valid_link(page: &Path, target: &str) -> bool {
     let (path, anchor) = target.split_once('#').unwrap_or((target, ""));
     let file = if path.is_empty() { page.to_owned() } else { page.with_file_name(path) };
     if anchor.is_empty() {
@@ -70,13 +70,13 @@ mod tests {
 
     #[test]
     fn links_in_code_and_urls_are_not_checked() {
-        let text = "[a](a.md) `x[0](y)` [`b`](b.md#c) [d](https://example.org)\n```\n[e](e.md)\n```\n";
-        assert_eq!(link_targets(text), ["a.md", "b.md#c"]);
+        let markdown = "[a](a.md) `x[0](y)` [`b`](b.md#c) [d](https://example.org)\n```\n[e](e.md)\n```\n";
+        assert_eq!(link_targets(markdown), ["a.md", "b.md#c"]);
     }
 
     #[test]
     fn a_heading_becomes_an_anchor_and_a_shell_comment_does_not() {
-        let text = "## Plan, apply and `undo`\n```sh\n# no heading\n```\n";
-        assert_eq!(anchors(text).collect::<Vec<_>>(), ["plan-apply-and-undo"]);
+        let markdown = "## Plan, apply and `undo`\n```sh\n# no heading\n```\n";
+        assert_eq!(anchors(markdown).collect::<Vec<_>>(), ["plan-apply-and-undo"]);
     }
 }

@@ -95,7 +95,7 @@ pub(crate) fn check(workspace: &Workspace) -> Report {
             report("default-members in Cargo.toml and NON_DEFAULT_COMMANDS disagree".into());
         }
         if package.name == "cli" {
-            for area in area_records(package, workspace) {
+            for area in record_crate_dependencies(package, workspace) {
                 report(format!("depends on {area}, so a new field there rebuilds every command"));
             }
         }
@@ -123,7 +123,7 @@ pub(crate) fn check(workspace: &Workspace) -> Report {
 /// are respected.
 fn check_layers(package: &Package, workspace: &Workspace, report: &mut impl FnMut(String)) {
     let Some(layer) = package.layer() else { return check_restricted_dependencies(package, report) };
-    let Some((_, allowed)) = LAYERS.iter().find(|(name, _)| *name == layer) else {
+    let Some((_, allowed_layers)) = LAYERS.iter().find(|(name, _)| *name == layer) else {
         return report(format!("lib/{layer} is none of the folders of lib/"));
     };
     for dependency in &package.dependencies {
@@ -135,7 +135,7 @@ fn check_layers(package: &Package, workspace: &Workspace, report: &mut impl FnMu
             Some(dependency_layer)
                 if dependency_layer != layer
                     && dependency_layer != "foundation"
-                    && !allowed.contains(&dependency_layer) =>
+                    && !allowed_layers.contains(&dependency_layer) =>
             {
                 report(format!("in lib/{layer}, but uses {dependency} of lib/{dependency_layer}"));
             }
@@ -149,7 +149,7 @@ fn check_layers(package: &Package, workspace: &Workspace, report: &mut impl FnMu
 }
 
 /// Lists the crates of `lib/records` that a package depends on, directly or not.
-fn area_records<'a>(package: &Package, workspace: &'a Workspace) -> BTreeSet<&'a str> {
+fn record_crate_dependencies<'a>(package: &Package, workspace: &'a Workspace) -> BTreeSet<&'a str> {
     let mut record_crates = BTreeSet::new();
     for dependency in
         workspace.packages.iter().filter(|candidate| package.dependencies.contains(&candidate.name))
@@ -157,7 +157,7 @@ fn area_records<'a>(package: &Package, workspace: &'a Workspace) -> BTreeSet<&'a
         if dependency.layer() == Some("records") {
             record_crates.insert(dependency.name.as_str());
         }
-        record_crates.extend(area_records(dependency, workspace));
+        record_crates.extend(record_crate_dependencies(dependency, workspace));
     }
     record_crates
 }

@@ -45,8 +45,8 @@ fn main() -> ExitCode {
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
     match run_task(&args) {
         Ok(report) => {
-            let text: String = report.lines.iter().map(|line| format!("{line}\n")).collect();
-            let _ = std::io::stdout().write_all(text.as_bytes());
+            let report_text: String = report.lines.iter().map(|line| format!("{line}\n")).collect();
+            let _ = std::io::stdout().write_all(report_text.as_bytes());
             ExitCode::from(u8::from(!report.is_success))
         }
         Err(message) => {
@@ -57,13 +57,13 @@ fn main() -> ExitCode {
 }
 
 fn run_task(args: &[&str]) -> Result<Report> {
-    let check = args.get(1) == Some(&"--check");
+    let is_check_only = args.get(1) == Some(&"--check");
     let workspace = Workspace::load()?;
     match args {
-        ["man"] | ["man", "--check"] => man::write(&workspace, None, check),
+        ["man"] | ["man", "--check"] => man::write(&workspace, None, is_check_only),
         ["man", tool] => man::write(&workspace, Some(tool), false),
-        ["schemas"] | ["schemas", "--check"] => schemas::write(&workspace, check),
-        ["docs"] | ["docs", "--check"] => docs::write(&workspace, check),
+        ["schemas"] | ["schemas", "--check"] => schemas::write(&workspace, is_check_only),
+        ["docs"] | ["docs", "--check"] => docs::write(&workspace, is_check_only),
         ["lint" | "floors"] => Ok(lint::check(&workspace)),
         ["size"] => size::check(&workspace),
         ["new", area, tool] => new::create(&workspace, area, tool, "text"),

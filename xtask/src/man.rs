@@ -8,8 +8,8 @@ use crate::{Report, Result, generated, see_also};
 /// Writes `man/TOOL.1` for every command, or for one. The pages of the commands
 /// in `BAREPLANE_SKIP` are left alone, unless one is requested by name.
 pub(crate) fn write(workspace: &Workspace, only: Option<&str>, check: bool) -> Result<Report> {
-    let skip = std::env::var("BAREPLANE_SKIP").unwrap_or_default();
-    let is_skipped = |name: &str| skip.split_whitespace().any(|skipped| skipped == name);
+    let skipped_names = std::env::var("BAREPLANE_SKIP").unwrap_or_default();
+    let is_skipped = |name: &str| skipped_names.split_whitespace().any(|skipped| skipped == name);
     let mut pages = Vec::new();
     for tool in
         workspace.tools().filter(|tool| only.map_or(!is_skipped(&tool.name), |name| name == tool.name))

@@ -95,10 +95,10 @@ pub(crate) fn check(tool: &Package, workspace: &Workspace, report: &mut impl FnM
     let page = fs::read_to_string(workspace.root.join(format!("man/{}.1", tool.name))).unwrap_or_default();
     let schema = fs::read(workspace.root.join(format!("schemas/{}.out.json", tool.name)));
     let schema: Value = schema.ok().and_then(|text| serde_json::from_slice(&text).ok()).unwrap_or_default();
-    let mut fields = BTreeSet::new();
-    collect_properties(&schema, &mut fields);
+    let mut field_names = BTreeSet::new();
+    collect_properties(&schema, &mut field_names);
     for (kind, rules, names) in
-        [("option --", OPTION_RULES, long_options(&page)), ("field ", FIELD_RULES, fields)]
+        [("option --", OPTION_RULES, long_options(&page)), ("field ", FIELD_RULES, field_names)]
     {
         for rule in rules.iter().filter(|rule| !rule.exempt_commands.contains(&tool.name.as_str())) {
             for synonym in rule.synonyms.iter().filter(|synonym| names.contains(**synonym)) {
@@ -110,8 +110,8 @@ pub(crate) fn check(tool: &Package, workspace: &Workspace, report: &mut impl FnM
 
 /// Returns the long options of a man page, such as `\fB\-\-ca\-file\fR`, without their aliases.
 fn long_options(page: &str) -> BTreeSet<String> {
-    let heads = page.lines().filter(|line| line.starts_with("\\fB\\-"));
-    let names = heads.filter_map(|head| head.split("\\fB\\-\\-").nth(1));
+    let option_lines = page.lines().filter(|line| line.starts_with("\\fB\\-"));
+    let names = option_lines.filter_map(|head| head.split("\\fB\\-\\-").nth(1));
     names.filter_map(|rest| rest.split("\\fR").next()).map(|name| name.replace("\\-", "-")).collect()
 }
 

@@ -40,7 +40,7 @@ const E2E_TEMPLATE: &str = "e2e.sh";
 const PLUGIN_TEMPLATE: &str = "conformance.py";
 
 /// The templates of each kind of command.
-const KINDS: &[(&str, &[Template])] = &[
+const TEMPLATES_BY_KIND: &[(&str, &[Template])] = &[
     (
         "text",
         &[
@@ -72,8 +72,8 @@ pub(crate) fn create(workspace: &Workspace, area: &str, tool: &str, kind: &str) 
     if !is_valid_name(area) || !is_valid_name(tool) {
         return Err("names are lower case with hyphens: cargo xtask new cluster net-plan".into());
     }
-    let Some((_, files)) = KINDS.iter().find(|(name, _)| *name == kind) else {
-        let kinds: Vec<_> = KINDS.iter().map(|(name, _)| *name).collect();
+    let Some((_, files)) = TEMPLATES_BY_KIND.iter().find(|(name, _)| *name == kind) else {
+        let kinds: Vec<_> = TEMPLATES_BY_KIND.iter().map(|(name, _)| *name).collect();
         return Err(format!("no such kind: {kind}; there are: {}", kinds.join(", ")));
     };
     let crate_dir = format!("tools/{area}/{tool}");
@@ -100,7 +100,7 @@ pub(crate) fn create(workspace: &Workspace, area: &str, tool: &str, kind: &str) 
 }
 
 fn write_file(path: &Path, content: &str) -> Result<()> {
-    let describe = |error| format!("writing {}: {error}", path.display());
-    path.parent().map_or(Ok(()), fs::create_dir_all).map_err(describe)?;
-    fs::write(path, content).map_err(describe)
+    let describe_error = |error| format!("writing {}: {error}", path.display());
+    path.parent().map_or(Ok(()), fs::create_dir_all).map_err(describe_error)?;
+    fs::write(path, content).map_err(describe_error)
 }

@@ -8,7 +8,7 @@ use crate::Result;
 pub(crate) type Linker<'a> = &'a dyn Fn(&str, &str) -> Option<String>;
 
 /// Escape sequences for single characters.
-const CHARACTERS: [(&str, &str); 16] = [
+const CHARACTER_ESCAPES: [(&str, &str); 16] = [
     ("-", "-"),
     ("e", "\\"),
     ("&", ""),
@@ -43,60 +43,62 @@ struct Converter<'a> {
 }
 
 pub(crate) fn to_markdown(source: &str, link: Linker) -> Result<String> {
-    let mut page = Converter { markdown: String::new(), paragraph: String::new(), bullet: None, link };
+    let mut converter = Converter { markdown: String::new(), paragraph: String::new(), bullet: None, link };
     let mut lines = source.lines();
     while let Some(line) = lines.next() {
         let (request, argument) = line.split_once(' ').unwrap_or((line, ""));
         if matches!(request, ".SH" | ".SS" | ".PP" | ".br" | ".IP" | ".TP" | ".nf") {
-            page.end_paragraph()?;
+            converter.end_paragraph()?;
         }
         match request {
             ".TH" | ".\\\"" | ".RS" | ".RE" | ".PP" | ".br" => {}
             ".SH" if argument == "NAME" => {
                 let (name, summary) =
                     lines.next().and_then(|line| line.split_once(" \\- ")).ok_or("NAME has no summary")?;
-                page.block(&format!("# {}", plain_text(name)?));
-                page.paragraph = format!("{}.", capitalize(summary));
+                converter.push_block(&format!("# {}", plain_text(name)?));
+                converter.paragraph = format!("{}.", capitalize(summary));
             }
             ".SH" => {
-                page.block(&format!(
+                converter.push_block(&format!(
                     "## {}",
                     capitalize(&plain_text(argument.trim_matches('"'))?.to_lowercase())
                 ));
             }
-            ".SS" => page.block(&format!("### {}", plain_text(argument.trim_matches('"'))?)),
-            ".IP" => page.bullet = Some("- ".to_owned()),
+            ".SS" => converter.push_block(&format!("### {}", plain_text(argument.trim_matches('"'))?)),
+            ".IP" => converter.bullet = Some("- ".to_owned()),
             ".TP" => {
                 let term = expand_font_macro(lines.next().ok_or(".TP has no term")?)?;
-                page.bullet = Some(format!("- {}: ", inline_markdown(&term, link)?));
+                converter.bullet = Some(format!("- {}: ", inline_markdown(&term, link)?));
             }
             ".nf" => {
                 let code: Result<Vec<_>> =
                     lines.by_ref().take_while(|line| *line != ".fi").map(plain_text).collect();
-                page.block(&format!("```\n{}\n```", code?.join("\n")));
+                converter.push_block(&format!("```\n{}\n```", code?.join("\n")));
             }
             _ => {
-                let separator = if page.paragraph.is_empty() { "" } else { " " };
-                page.paragraph.extend([separator, &expand_font_macro(line)?]);
+                let separator = if converter.paragraph.is_empty() { "" } else { " " };
+                converter.paragraph.extend([separator, &expand_font_macro(line)?]);
             }
         }
     }
-    page.end_paragraph()?;
-    Ok(page.markdown)
+    converter.end_paragraph()?;
+    Ok(converter.markdown)
 }
 
 impl Converter<'_> {
     fn end_paragraph(&mut self) -> Result<()> {
-        let text = inline_markdown(&std::mem::take(&mut self.paragraph), self.link)?;
+        let paragraph_markdown = inline_markdown(&std::mem::take(&mut self.paragraph), self.link)?;
         match self.bullet.take() {
-            Some(bullet) => self.block(format!("{bullet}{text}").trim_end_matches([' ', ':'])),
-            None if text.is_empty() => {}
-            None => self.block(&text),
+            Some(bullet) => {
+                self.push_block(format!("{bullet}{paragraph_markdown}").trim_end_matches([' ', ':']));
+            }
+            None if paragraph_markdown.is_empty() => {}
+            None => self.push_block(&paragraph_markdown),
         }
         Ok(())
     }
 
-    fn block(&mut self, text: &str) {
+    fn push_block(&mut self, text: &str) {
         let continues_list = |last: &str| last.starts_with("- ") && text.starts_with("- ");
         if self.markdown.lines().next_back().is_some_and(|last| !continues_list(last)) {
             self.markdown.push('\n');
@@ -114,17 +116,17 @@ fn capitalize(text: &str) -> String {
 fn expand_font_macro(line: &str) -> Result<String> {
     match line.split_once(' ') {
         _ if !line.starts_with('.') => Ok(line.to_owned()),
-        Some((".B" | ".I", text)) => Ok(format!("\\fB{}\\fR", arguments(text).join(" "))),
+        Some((".B" | ".I", text)) => Ok(format!("\\fB{}\\fR", split_macro_arguments(text).join(" "))),
         Some((".BR", text)) => {
             let fonts = ["\\fB", "\\fR"].into_iter().cycle();
-            Ok(fonts.zip(arguments(text)).flat_map(<[&str; 2]>::from).chain(["\\fR"]).collect())
+            Ok(fonts.zip(split_macro_arguments(text)).flat_map(<[&str; 2]>::from).chain(["\\fR"]).collect())
         }
         _ => Err(format!("unsupported request: {line}")),
     }
 }
 
 /// Splits a macro's arguments at spaces outside double quotes.
-fn arguments(text: &str) -> Vec<&str> {
+fn split_macro_arguments(text: &str) -> Vec<&str> {
     let segments = text.split('"').enumerate();
     segments
         .flat_map(
@@ -135,50 +137,53 @@ fn arguments(text: &str) -> Vec<&str> {
         .collect()
 }
 
-fn spans(source: &str) -> Result<Vec<Span>> {
+fn parse_spans(source: &str) -> Result<Vec<Span>> {
     let mut spans = Vec::new();
-    let mut current = Span { is_code: false, text: String::new() };
-    let mut rest = source;
-    while let Some((text, escape)) = rest.split_once('\\') {
-        current.text.push_str(text);
+    let mut current_span = Span { is_code: false, text: String::new() };
+    let mut unparsed_text = source;
+    while let Some((text, escape)) = unparsed_text.split_once('\\') {
+        current_span.text.push_str(text);
         if let Some(font @ ("fB" | "fI" | "fR")) = escape.get(..2) {
-            spans.push(std::mem::replace(&mut current, Span { is_code: font != "fR", text: String::new() }));
-            rest = &escape[2..];
+            spans.push(std::mem::replace(
+                &mut current_span,
+                Span { is_code: font != "fR", text: String::new() },
+            ));
+            unparsed_text = &escape[2..];
         } else {
-            let entry = CHARACTERS.iter().find(|(name, _)| escape.starts_with(name));
+            let entry = CHARACTER_ESCAPES.iter().find(|(name, _)| escape.starts_with(name));
             let (name, character) = entry.ok_or_else(|| format!("unsupported escape: \\{escape}"))?;
-            current.text.push_str(character);
-            rest = &escape[name.len()..];
+            current_span.text.push_str(character);
+            unparsed_text = &escape[name.len()..];
         }
     }
-    current.text.push_str(rest);
-    spans.push(current);
-    Ok(merge(spans))
+    current_span.text.push_str(unparsed_text);
+    spans.push(current_span);
+    Ok(merge_spans(spans))
 }
 
 /// Joins spans of one font, and code spans that only a space separates: roff sources set each word alone.
-fn merge(spans: Vec<Span>) -> Vec<Span> {
-    let mut merged: Vec<Span> = Vec::new();
+fn merge_spans(spans: Vec<Span>) -> Vec<Span> {
+    let mut merged_spans: Vec<Span> = Vec::new();
     for span in spans.into_iter().filter(|span| !span.text.is_empty()) {
-        if span.is_code && matches!(&merged[..], [.., code, gap] if code.is_code && gap.text == " ") {
-            merged.pop();
-            merged.iter_mut().next_back().into_iter().for_each(|code| code.text.push(' '));
+        if span.is_code && matches!(&merged_spans[..], [.., code, gap] if code.is_code && gap.text == " ") {
+            merged_spans.pop();
+            merged_spans.iter_mut().next_back().into_iter().for_each(|code| code.text.push(' '));
         }
-        match merged.last_mut() {
+        match merged_spans.last_mut() {
             Some(last) if last.is_code == span.is_code => last.text.push_str(&span.text),
-            _ => merged.push(span),
+            _ => merged_spans.push(span),
         }
     }
-    merged
+    merged_spans
 }
 
 fn plain_text(source: &str) -> Result<String> {
-    Ok(spans(source)?.into_iter().map(|span| span.text).collect())
+    Ok(parse_spans(source)?.into_iter().map(|span| span.text).collect())
 }
 
 fn inline_markdown(source: &str, link: Linker) -> Result<String> {
     let mut markdown = String::new();
-    let mut spans = spans(source)?.into_iter().peekable();
+    let mut spans = parse_spans(source)?.into_iter().peekable();
     while let Some(Span { is_code, text }) = spans.next() {
         if !is_code {
             for character in text.chars() {

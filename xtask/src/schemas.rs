@@ -19,16 +19,19 @@ struct Schemas {
 /// Writes `schemas/TOOL.in.json` and `schemas/TOOL.out.json` for every command, and one schema for each
 /// document that users write.
 pub(crate) fn write(workspace: &Workspace, check: bool) -> Result<Report> {
-    let Schemas { records: mut by_name, documents } = generate(workspace)?;
-    let mut files: Vec<_> =
-        documents.iter().map(|(name, schema)| (format!("schemas/{name}.json"), pretty(schema))).collect();
-    by_name.extend(documents);
+    let Schemas { records: mut schemas_by_name, documents } = generate_schemas(workspace)?;
+    let mut files: Vec<_> = documents
+        .iter()
+        .map(|(name, schema)| (format!("schemas/{name}.json"), to_pretty_json(schema)))
+        .collect();
+    schemas_by_name.extend(documents);
     for tool in workspace.tools() {
         for (direction, names) in [("in", &tool.reads), ("out", &tool.writes)] {
-            let schema = union(&format!("{} {direction}", tool.name), names, &by_name).map_err(|name| {
-                format!("{}: no record `{name}`; add it to xtask/examples/schemas.rs", tool.name)
-            })?;
-            files.push((format!("schemas/{}.{direction}.json", tool.name), pretty(&schema)));
+            let schema = union_schema(&format!("{} {direction}", tool.name), names, &schemas_by_name)
+                .map_err(|name| {
+                    format!("{}: no record `{name}`; add it to xtask/examples/schemas.rs", tool.name)
+                })?;
+            files.push((format!("schemas/{}.{direction}.json", tool.name), to_pretty_json(&schema)));
         }
     }
     generated::sync_files(&workspace.root, &files, check, |_| true)
@@ -36,7 +39,7 @@ pub(crate) fn write(workspace: &Workspace, check: bool) -> Result<Report> {
 
 /// Builds and runs the example. Selecting the default members, not one package, gives the
 /// third-party crates the features of the workspace build, so none is compiled again.
-fn generate(workspace: &Workspace) -> Result<Schemas> {
+fn generate_schemas(workspace: &Workspace) -> Result<Schemas> {
     let mut cargo = Command::new(env!("CARGO"));
     // Inherited variables of this program's package would look like a change to build scripts, and cause
     // rebuilds.
@@ -50,19 +53,23 @@ fn generate(workspace: &Workspace) -> Result<Schemas> {
         .args(["run", "--quiet", "--features", "xtask/schema", "--example", "schemas"])
         .output()
         .map_err(|error| format!("running cargo: {error}"))?;
-    let mut printed: Value = serde_json::from_slice(&output.stdout).map_err(|error| {
+    let mut printed_schemas: Value = serde_json::from_slice(&output.stdout).map_err(|error| {
         format!("generating schemas: {error}: {}", String::from_utf8_lossy(&output.stderr))
     })?;
-    let mut take = |key: &str| {
-        serde_json::from_value(printed[key].take())
+    let mut take_schemas = |key: &str| {
+        serde_json::from_value(printed_schemas[key].take())
             .map_err(|error| format!("generating schemas: {key}: {error}"))
     };
-    Ok(Schemas { records: take("records")?, documents: take("documents")? })
+    Ok(Schemas { records: take_schemas("records")?, documents: take_schemas("documents")? })
 }
 
 /// Returns the schema of a line that is one of the named records. `text` stands for non-JSON text, `any` for
 /// a user's own data. The error is an unknown name.
-fn union(title: &str, names: &[String], by_name: &Map<String, Value>) -> std::result::Result<Value, String> {
+fn union_schema(
+    title: &str,
+    names: &[String],
+    by_name: &Map<String, Value>,
+) -> std::result::Result<Value, String> {
     let mut alternatives = Vec::new();
     for name in names {
         let mut schema = match name.as_str() {
@@ -75,13 +82,13 @@ fn union(title: &str, names: &[String], by_name: &Map<String, Value>) -> std::re
         }
         alternatives.push(schema);
     }
-    let draft = "https://json-schema.org/draft/2020-12/schema";
+    let draft_url = "https://json-schema.org/draft/2020-12/schema";
     Ok(match alternatives.len() {
-        0 => json!({"$schema": draft, "title": title, "description": "nothing", "not": {}}),
+        0 => json!({"$schema": draft_url, "title": title, "description": "nothing", "not": {}}),
         1 => {
             let mut schema = alternatives.remove(0);
             if let Some(fields) = schema.as_object_mut() {
-                fields.insert("$schema".into(), draft.into());
+                fields.insert("$schema".into(), draft_url.into());
             }
             schema
         }
@@ -94,11 +101,11 @@ fn union(title: &str, names: &[String], by_name: &Map<String, Value>) -> std::re
             }
             // `any` also matches every record, so `oneOf` would reject them.
             let combinator = if names.iter().any(|name| name == "any") { "anyOf" } else { "oneOf" };
-            json!({"$schema": draft, "title": title, combinator: alternatives})
+            json!({"$schema": draft_url, "title": title, combinator: alternatives})
         }
     })
 }
 
-fn pretty(value: &Value) -> String {
+fn to_pretty_json(value: &Value) -> String {
     format!("{value:#}\n")
 }

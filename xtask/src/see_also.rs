@@ -6,16 +6,17 @@ use std::fs;
 
 use crate::workspace::{Package, Workspace};
 
-const HEADING: &str = ".SH SEE ALSO\n";
+const SEE_ALSO_HEADING: &str = ".SH SEE ALSO\n";
 
 /// Replaces the page's last section. It lists the commands that the page mentions, those of the same area
 /// that write or read its records, and the pages of the documents and recipes that concern it.
 pub(crate) fn replace_section(page: &str, tool: &Package, workspace: &Workspace) -> String {
-    let body = page.rsplit_once(HEADING).map_or(page, |(body, _)| body);
-    let mentioned = words(body);
+    let body = page.rsplit_once(SEE_ALSO_HEADING).map_or(page, |(body, _)| body);
+    let page_tokens = roff_tokens(body);
     let is_related = |candidate: &&Package| {
-        let is_piped = candidate.area() == tool.area() && (feeds(tool, candidate) || feeds(candidate, tool));
-        candidate.name != tool.name && (is_piped || is_mentioned(&candidate.name, &mentioned, body))
+        let is_piped = candidate.area() == tool.area()
+            && (can_pipe_into(tool, candidate) || can_pipe_into(candidate, tool));
+        candidate.name != tool.name && (is_piped || is_mentioned(&candidate.name, &page_tokens, body))
     };
     let commands: BTreeSet<_> =
         workspace.tools().filter(is_related).map(|candidate| candidate.name.as_str()).collect();
@@ -27,32 +28,32 @@ pub(crate) fn replace_section(page: &str, tool: &Package, workspace: &Workspace)
     }
     pages.push(("bareplane".to_owned(), 7));
     let recipes = fs::read_to_string(workspace.root.join("man/bareplane-recipes.7")).unwrap_or_default();
-    if words(&recipes).contains(&tool.name) {
+    if roff_tokens(&recipes).contains(&tool.name) {
         pages.push(("bareplane-recipes".to_owned(), 7));
     }
     let references: Vec<_> =
         pages.iter().map(|(name, section)| format!(".BR {} ({section})", name.replace('-', "\\-"))).collect();
-    format!("{body}{HEADING}{}\n", references.join(",\n"))
+    format!("{body}{SEE_ALSO_HEADING}{}\n", references.join(",\n"))
 }
 
 /// Whether `reader` takes a record type that `writer` prints, other than those that nearly all commands have.
-fn feeds(writer: &Package, reader: &Package) -> bool {
+fn can_pipe_into(writer: &Package, reader: &Package) -> bool {
     let is_specific = |record: &&String| !matches!(record.as_str(), "any" | "text" | "finding");
     writer.writes.iter().filter(is_specific).any(|record| reader.reads.contains(record))
 }
 
 /// Whether a page mentions a command. A name that is also an English word, such as `retry`, counts only in
 /// bold or as a command of an example.
-fn is_mentioned(name: &str, words: &BTreeSet<String>, page: &str) -> bool {
+fn is_mentioned(name: &str, page_tokens: &BTreeSet<String>, page: &str) -> bool {
     if name.contains('-') {
-        return words.contains(name);
+        return page_tokens.contains(name);
     }
     [format!("\\fB{name}\\fR"), format!("$ {name} "), format!("| {name} ")]
         .iter()
         .any(|pattern| page.contains(pattern))
 }
 
-fn words(roff: &str) -> BTreeSet<String> {
-    let text = roff.replace("\\-", "-").replace("\\fB", " ").replace("\\fR", " ");
-    text.split(|c: char| !c.is_ascii_alphanumeric() && c != '-').map(str::to_owned).collect()
+fn roff_tokens(roff: &str) -> BTreeSet<String> {
+    let plain_text = roff.replace("\\-", "-").replace("\\fB", " ").replace("\\fR", " ");
+    plain_text.split(|c: char| !c.is_ascii_alphanumeric() && c != '-').map(str::to_owned).collect()
 }

@@ -9,49 +9,52 @@ use crate::workspace::{Package, Workspace};
 
 /// Reports each mismatch between a crate's tests and its manifest.
 pub(crate) fn check(package: &Package, report: &mut impl FnMut(String)) {
-    let programs = package.targets.iter().filter(|target| target.is_tested).count();
-    if programs > 1 {
+    let test_program_count = package.targets.iter().filter(|target| target.is_tested).count();
+    if test_program_count > 1 {
         report(format!(
-            "{programs} test programs; set `autotests = false` and list the files in tests/mod.rs"
+            "{test_program_count} test programs; set `autotests = false` and list the files in tests/mod.rs"
         ));
     }
-    let Some(main) = package.targets.iter().find(|target| target.kind == "lib" || target.kind == "bin")
+    let Some(main_target) =
+        package.targets.iter().find(|target| target.kind == "lib" || target.kind == "bin")
     else {
         return;
     };
     let mut sources = rust_files(&package.directory.join("src"));
-    sources.push(main.source.clone());
-    let sources: Vec<_> = sources.iter().map(|path| read(path)).collect();
+    sources.push(main_target.source.clone());
+    let sources: Vec<_> = sources.iter().map(|path| read_or_empty(path)).collect();
 
-    let tests = package.directory.join("tests");
-    let includes_tests = read(&main.source).contains("#[path = \"../tests/mod.rs\"]");
+    let tests_dir = package.directory.join("tests");
+    let includes_tests = read_or_empty(&main_target.source).contains("#[path = \"../tests/mod.rs\"]");
     let test_target = package.targets.iter().find(|target| target.kind == "test" && target.is_tested);
     let test_root = if includes_tests {
-        Some(tests.join("mod.rs"))
+        Some(tests_dir.join("mod.rs"))
     } else {
         test_target.map(|target| target.source.clone())
     };
-    let modules = test_root.as_deref().map(read).unwrap_or_default();
-    for file in rust_files(&tests).iter().filter(|file| file.parent() == Some(&tests)) {
-        let name = stem(file);
+    let modules = test_root.as_deref().map(read_or_empty).unwrap_or_default();
+    for file in rust_files(&tests_dir).iter().filter(|file| file.parent() == Some(&tests_dir)) {
+        let name = file_stem(file);
         if Some(file) != test_root.as_ref() && !modules.lines().any(|line| line == format!("mod {name};")) {
             report(format!("tests/{name}.rs is not a module of the test program"));
         }
     }
 
-    match (includes_tests || sources.iter().any(|text| has_tests(text)), main.is_tested) {
+    match (includes_tests || sources.iter().any(|text| has_tests(text)), main_target.is_tested) {
         (true, false) => {
             report("has unit tests that never run; remove `test = false` and `bench = false`".into());
         }
         (false, true) => report("has no unit tests; set `test = false` and `bench = false`".into()),
         // `--all-targets` builds a test program for every target with `bench = true`.
-        (false, false) if !read(&package.directory.join("Cargo.toml")).contains("\nbench = false") => {
+        (false, false)
+            if !read_or_empty(&package.directory.join("Cargo.toml")).contains("\nbench = false") =>
+        {
             report("has no unit tests; set `bench = false` too".into());
         }
         _ => {}
     }
-    if main.kind == "lib" {
-        match (sources.iter().any(|text| has_doc_tests(text)), main.runs_doc_tests) {
+    if main_target.kind == "lib" {
+        match (sources.iter().any(|text| has_doc_tests(text)), main_target.runs_doc_tests) {
             (true, false) => report("has doc tests that never run; remove `doctest = false`".into()),
             (false, true) => report("has no doc tests; set `doctest = false`".into()),
             _ => {}
@@ -61,10 +64,10 @@ pub(crate) fn check(package: &Package, report: &mut impl FnMut(String)) {
 
 /// Reports each fuzz target or dependency that `tests/fuzz` and `tests/fuzz-check` do not both have.
 pub(crate) fn check_fuzz(workspace: &Workspace, report: &mut impl FnMut(String)) {
-    let fuzz = workspace.root.join("tests/fuzz");
-    let manifest = read(&fuzz.join("Cargo.toml"));
-    let modules = read(&workspace.root.join("tests/fuzz-check/lib.rs"));
-    for name in rust_files(&fuzz.join("fuzz_targets")).iter().map(|file| stem(file)) {
+    let fuzz_dir = workspace.root.join("tests/fuzz");
+    let manifest = read_or_empty(&fuzz_dir.join("Cargo.toml"));
+    let modules = read_or_empty(&workspace.root.join("tests/fuzz-check/lib.rs"));
+    for name in rust_files(&fuzz_dir.join("fuzz_targets")).iter().map(|file| file_stem(file)) {
         if !modules.lines().any(|line| line.trim() == name) {
             report(format!("the fuzz target {name} is not listed in tests/fuzz-check/lib.rs"));
         }
@@ -76,9 +79,9 @@ pub(crate) fn check_fuzz(workspace: &Workspace, report: &mut impl FnMut(String))
     let entries = section.take_while(|line| !line.starts_with('[')).filter_map(|line| line.split_once(" = "));
     let fuzz_dependencies: BTreeSet<_> =
         entries.map(|(name, _)| name).filter(|name| *name != "libfuzzer-sys").collect();
-    let mirror = workspace.packages.iter().filter(|package| package.name == "fuzz-check");
+    let fuzz_check_packages = workspace.packages.iter().filter(|package| package.name == "fuzz-check");
     let mirrored_dependencies: BTreeSet<_> =
-        mirror.flat_map(|package| &package.dependencies).map(String::as_str).collect();
+        fuzz_check_packages.flat_map(|package| &package.dependencies).map(String::as_str).collect();
     for name in fuzz_dependencies.symmetric_difference(&mirrored_dependencies) {
         report(format!("{name} is a dependency of only one of tests/fuzz and tests/fuzz-check"));
     }
@@ -118,11 +121,11 @@ fn rust_files(directory: &Path) -> Vec<PathBuf> {
     files
 }
 
-fn stem(file: &Path) -> String {
+fn file_stem(file: &Path) -> String {
     file.file_stem().unwrap_or_default().to_string_lossy().into_owned()
 }
 
-fn read(file: &Path) -> String {
+fn read_or_empty(file: &Path) -> String {
     fs::read_to_string(file).unwrap_or_default()
 }
 

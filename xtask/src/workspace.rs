@@ -48,15 +48,15 @@ impl Workspace {
         let metadata: Value = serde_json::from_slice(&output.stdout).map_err(|error| {
             format!("reading cargo metadata: {error}: {}", String::from_utf8_lossy(&output.stderr))
         })?;
-        let mut packages: Vec<_> = list(&metadata["packages"]).iter().map(Package::from).collect();
-        let default = list(&metadata["workspace_default_members"]);
-        for (package, entry) in packages.iter_mut().zip(list(&metadata["packages"])) {
-            package.is_default = default.contains(&entry["id"]);
+        let mut packages: Vec<_> = json_array(&metadata["packages"]).iter().map(Package::from).collect();
+        let default_members = json_array(&metadata["workspace_default_members"]);
+        for (package, entry) in packages.iter_mut().zip(json_array(&metadata["packages"])) {
+            package.is_default = default_members.contains(&entry["id"]);
         }
         packages.sort_by(|a, b| a.directory.cmp(&b.directory));
         Ok(Self {
-            root: path(&metadata["workspace_root"]),
-            target_dir: path(&metadata["target_directory"]),
+            root: json_path(&metadata["workspace_root"]),
+            target_dir: json_path(&metadata["target_directory"]),
             packages,
         })
     }
@@ -99,41 +99,41 @@ impl From<&Value> for Package {
     fn from(package: &Value) -> Self {
         let metadata = &package["metadata"]["bareplane"];
         let dependencies =
-            list(&package["dependencies"]).iter().filter(|dependency| dependency["kind"].is_null());
-        let targets = list(&package["targets"]);
-        let kinds = targets.iter().flat_map(|target| list(&target["kind"]));
-        let mut directory = path(&package["manifest_path"]);
+            json_array(&package["dependencies"]).iter().filter(|dependency| dependency["kind"].is_null());
+        let targets = json_array(&package["targets"]);
+        let kinds = targets.iter().flat_map(|target| json_array(&target["kind"]));
+        let mut directory = json_path(&package["manifest_path"]);
         directory.pop();
         Self {
-            name: text(&package["name"]),
-            description: text(&package["description"]),
+            name: json_string(&package["name"]),
+            description: json_string(&package["description"]),
             directory,
-            dependencies: dependencies.map(|dependency| text(&dependency["name"])).collect(),
+            dependencies: dependencies.map(|dependency| json_string(&dependency["name"])).collect(),
             is_default: false,
             has_lib: kinds.into_iter().any(|kind| kind == "lib"),
             targets: targets
                 .iter()
                 .map(|target| Target {
-                    kind: text(&target["kind"][0]),
-                    source: path(&target["src_path"]),
+                    kind: json_string(&target["kind"][0]),
+                    source: json_path(&target["src_path"]),
                     is_tested: target["test"] == true,
                     runs_doc_tests: target["doctest"] == true,
                 })
                 .collect(),
-            reads: list(&metadata["reads"]).iter().map(text).collect(),
-            writes: list(&metadata["writes"]).iter().map(text).collect(),
+            reads: json_array(&metadata["reads"]).iter().map(json_string).collect(),
+            writes: json_array(&metadata["writes"]).iter().map(json_string).collect(),
         }
     }
 }
 
-fn list(value: &Value) -> &[Value] {
+fn json_array(value: &Value) -> &[Value] {
     value.as_array().map(Vec::as_slice).unwrap_or_default()
 }
 
-fn text(value: &Value) -> String {
+fn json_string(value: &Value) -> String {
     value.as_str().unwrap_or_default().to_owned()
 }
 
-fn path(value: &Value) -> PathBuf {
-    PathBuf::from(text(value))
+fn json_path(value: &Value) -> PathBuf {
+    PathBuf::from(json_string(value))
 }
