@@ -132,7 +132,7 @@ impl Query {
                 | Token::EscapedStringLiteral(literal)
                 | Token::UnicodeStringLiteral(literal) => positional_sql.push_str(&quoted('\'', literal)),
                 Token::Word(word) if word.quote_style.is_some() => {
-                    positional_sql.push_str(&quoted('"', &word.value))
+                    positional_sql.push_str(&quoted('"', &word.value));
                 }
                 other => positional_sql.push_str(&other.to_string()),
             }
