@@ -8,7 +8,7 @@
 //! let line = br#"{"payload":{"op":"d","before":{"id":7},"after":null,"source":{}}}"#;
 //! let change = parse_change::read(line).unwrap();
 //! assert_eq!((change.op, change.path, change.row()), (Op::Delete, &["payload"][..], Some(r#"{"id":7}"#)));
-//! assert!(parse_change::read(br#"{"id":7,"op":"d"}"#).is_none());
+//! assert!(change::read(br#"{"id":7,"op":"d"}"#).is_none());
 //! ```
 
 use memchr::memmem::Finder;
