@@ -14,7 +14,7 @@
 //! let split = Processor {
 //!     kind: &component_type::SPLIT_TEXT, name: "Split", position: (0, 0), dynamic_properties: vec![],
 //!     properties: vec![("Line Split Count", "1".into())],
-//!     auto_terminated: &["splits", "original", "failure"], retried: &[],
+//!     auto_terminated: &["splits", "original", "failure"], retried_relationships: &[],
 //!     schedule: Schedule::Always, primary_node_only: false,
 //! };
 //! flow.add_processor(split);

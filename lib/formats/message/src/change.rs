@@ -6,7 +6,7 @@
 //! use message::change::{self, Op};
 //!
 //! let line = br#"{"payload":{"op":"d","before":{"id":7},"after":null,"source":{}}}"#;
-//! let change = parse_change::read(line).unwrap();
+//! let change = change::read(line).unwrap();
 //! assert_eq!((change.op, change.path, change.row()), (Op::Delete, &["payload"][..], Some(r#"{"id":7}"#)));
 //! assert!(change::read(br#"{"id":7,"op":"d"}"#).is_none());
 //! ```

@@ -27,7 +27,7 @@
 //!     })?;
 //!     Ok((outline, status))
 //! })?;
-//! let overlay = Overlay::new(layers.iter().into_sparse_map(|(outline, _)| outline));
+//! let overlay = Overlay::new(layers.iter().map(|(outline, _)| outline));
 //! let status = overlay.find(b"var/lib/dpkg/status").and_then(|found| layers[found.layer].1.as_ref());
 //! # Ok::<(), oci::Error>(())
 //! ```
