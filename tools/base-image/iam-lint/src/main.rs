@@ -49,11 +49,11 @@
 //!   missing
 //! - `size`: the policy is too long for AWS
 //! - `unknown-action`: no such action (needs `--actions`)
-//! - `unused`: nobody used the action (needs `--cloudtrail`)
+//! - `unused`: no event shows the action (needs `--cloudtrail`)
 //! - `not-read`: a policy is attached, but not in the file
 //!
 //! # Exit status
-//! 0 no problems found; 1 findings, or something could not be checked, or with `--who-can`, nobody has the
+//! 0 no problems found; 1 findings, or something could not be checked, or with `--who-can`, no policy has the
 //! right; 2 invalid argument or file.
 
 // Each file becomes an `InputFile`. `statement` checks single statements, `identity` checks the combined
