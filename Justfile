@@ -172,7 +172,7 @@ dist:
     tar -C "$stage" --owner=0 --group=0 -czf "$CARGO_TARGET_DIR/bareplane-{{version}}.tar.gz" "bareplane-{{version}}"
     echo "$CARGO_TARGET_DIR/bareplane-{{version}}.tar.gz"
 
-# Build the Debian packages: bareplane-ha for balancers, bareplane for everything else
+# Build a Debian package for each area, and the meta package bareplane
 deb:
     scripts/deb
 
@@ -180,3 +180,11 @@ deb:
 # REFERENCE
 image *args:
     scripts/image {{args}}
+
+# The same for the CI image: the commands for delivery and images, git and buildah
+ci-image *args:
+    scripts/image --ci {{args}}
+
+# Build packages, tar files and SBOMs for amd64 and arm64, with signed checksums: just release --key release.key DIR
+release *args:
+    scripts/release {{args}}

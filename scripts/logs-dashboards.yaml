@@ -8,7 +8,7 @@ views:
 searches:
   errors:
     title: Errors
-    # Levels are not normalised, so match the common spellings.
+    # Other shippers, and earlier releases, keep a program's own spelling.
     query: log.level:(error OR ERROR OR Error OR err OR fatal OR FATAL OR critical OR CRITICAL)
     columns: [log.level, kubernetes.namespace, kubernetes.pod.name, host.name, message]
 dashboards:

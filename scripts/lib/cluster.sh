@@ -28,12 +28,13 @@ usage_error() { die 2 "$1 (\`${0##*/} --help\`)"; }
 
 # parse_options ARG…: sets the variables above. Arguments after `--` go to TRAILING_ARGS.
 parse_options() {
-  local with_value=" --ssh-config --commands --select --max-unavailable --format $VALUE_OPTIONS "
+  local with_value=" --platform --ssh-config --commands --select --max-unavailable --format $VALUE_OPTIONS "
   while [ $# -gt 0 ]; do
     [[ $1 != --*=* || $with_value != *" ${1%%=*} "* ]] || set -- "${1%%=*}" "${1#*=}" "${@:2}"
     [[ $with_value != *" $1 "* || -n ${2:-} ]] || usage_error "$1 takes a value"
     case $1 in
       --plan) VERB=plan ;;
+      --platform) OPERANDS=(${PLATFORM:+"$PLATFORM"} "${OPERANDS[@]}") PLATFORM=$2 ;;
       --ssh-config) SSH_OPTIONS+=(--ssh-config "$(readlink -m "$2")") ;;
       --become) SSH_OPTIONS+=(--become) ;;
       --accept-new) ACCEPT_NEW=(--accept-new) ;;
@@ -49,7 +50,7 @@ parse_options() {
         FORMAT=$2
         ;;
       -h | --help) usage && exit ;;
-      -V | --version) need_local inventory && inventory --version | sed "s/^inventory/${0##*/}/" && exit ;;
+      -V | --version) print_version && exit ;;
       --) TRAILING_ARGS=("${@:2}") && break ;;
       -*)
         if [[ $with_value == *" $1 "* ]]; then
@@ -65,6 +66,7 @@ parse_options() {
     [[ $with_value != *" $1 "* ]] || shift
     shift
   done
+  PLATFORM=${PLATFORM:-${BAREPLANE_PLATFORM:-}}
   [ -n "$PLATFORM" ] || usage_error "${0##*/} takes a platform document"
   [ ${#OPERANDS[@]} -le "$MAX_OPERANDS" ] || usage_error "one argument too many: ${OPERANDS[MAX_OPERANDS]}"
 }

@@ -11,7 +11,27 @@ die() {
 }
 
 # Prints the calling script's header comment as its help text.
-usage() { sed '1d;/^#/!Q;s/^# \{0,1\}//' "$0"; }
+# Succeeds even if the reader has gone, so that `usage && exit` never runs on.
+usage() { sed '1d;/^#/!Q;s/^# \{0,1\}//' "$0" || true; }
+
+# The release of the flows. `cargo xtask lint` compares it with Cargo.toml.
+RELEASE=0.1.0
+print_version() { echo "${0##*/} $RELEASE" || true; }
+
+# platform_value FILE PATH OPTION: prints a value of the platform document, which stands in for the option.
+platform_value() {
+  [ -n "$1" ] || die 2 "$3 is missing; or give the platform document with --platform"
+  inventory get "$2" "$1" || die 2 "$3 is missing, and $1 has no $2"
+}
+
+# zabbix_from_platform FILE: sets `server`, and `psk` if it is empty and the document has a key.
+# shellcheck disable=SC2034 # for the flows
+zabbix_from_platform() {
+  local key
+  server=$(platform_value "$1" endpoints.zabbix.server --server)
+  [ ${#psk[@]} = 0 ] && key=$(inventory get monitoring.psk "$1") || return 0
+  psk=(--psk-identity "bareplane-$(inventory get cluster.name "$1")" --psk "$key")
+}
 
 # require_value DESCRIPTION OPTION [VALUE]: exits with a usage error if the option or subcommand has no value.
 require_value() { [ -n "${3:-}" ] || die 2 "$2 takes $1"; }

@@ -159,8 +159,11 @@ build_commands() {
 build_release() {
   compile --release && { [ -z "${EVERYTHING:-}" ] || build_commands release lake-query; } &&
     compile --profile small --package ha-vipcheck &&
-    install -m 755 "$CARGO_TARGET_DIR/small/ha-vipcheck" "$CARGO_TARGET_DIR/release/ha-vipcheck"
+    install -m 755 "$CARGO_TARGET_DIR/${CARGO_BUILD_TARGET:-}"/{small,release}/ha-vipcheck
 }
+
+# Prints the time that files in packages get, which makes their build reproducible.
+source_date() { echo "${SOURCE_DATE_EPOCH:-$(git -C "$ROOT" log -1 --format=%ct 2>/dev/null || stat -c %Y "$ROOT/CHANGELOG.md")}"; }
 
 # commands_on_path PROFILE COMMAND…: builds them, unless the caller's BAREPLANE_BIN has them.
 commands_on_path() {

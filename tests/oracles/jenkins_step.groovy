@@ -7,6 +7,8 @@ step.metaClass.sh = { Map what ->
     done.consumeProcessOutput(System.out, System.err)
     done.waitFor()
 }
+step.binding.env = System.getenv()
+step.binding.docker = [image: { String name -> [inside: { Closure body -> println "in $name"; body() }] }]
 step.metaClass.sleep = { Map what -> println "sleeps ${what.time}" }
 step.metaClass.unstable = { String why -> println "unstable: $why" }
 step.metaClass.error = { String why -> throw new IllegalStateException(why) }

@@ -144,3 +144,17 @@ docker_archive() (
   jq -s '[{Config: "config.json", RepoTags: ["app:1"], Layers: map(.layer)}]' layers >manifest.json
   tar -cf app.docker.tar manifest.json config.json "$@"
 )
+
+# debian_packages PACKAGE…: prints the path of the repository that need_debian_packages makes.
+debian_packages() { echo "${PACKAGES%/*}/debian-packages/$(echo "$*" | tr ' ' +)"; }
+
+# need_debian_packages PACKAGE…: downloads what the root tree lacks for them into a flat, unsigned repository.
+need_debian_packages() {
+  local tree dir
+  dir=$(debian_packages "$@")
+  [ ! -e "$dir/Packages" ] || return 0
+  tree=$(packages_debian) && need dpkg-scanpackages=dpkg-dev && mkdir -p "$dir/partial" && quietly apt-get -q update &&
+    quietly apt-get -qy install --download-only --no-install-recommends -o "Dir::State::status=$tree/var/lib/dpkg/status" \
+      -o "Dir::Cache::archives=$dir" -o Dir::Cache::pkgcache= -o Dir::Cache::srcpkgcache= "$@" &&
+    rmdir "$dir/partial" && (cd "$dir" && dpkg-scanpackages . >Packages.new 2>/dev/null && mv Packages.new Packages) && chmod -R a+rX "$dir"
+}

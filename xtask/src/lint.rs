@@ -123,6 +123,12 @@ pub(crate) fn check(workspace: &Workspace) -> Report {
         }
     }
     test_targets::check_fuzz(workspace, &mut |message| violations.push(format!("fuzz-check: {message}")));
+    let release = format!("\nRELEASE={}\n", env!("CARGO_PKG_VERSION"));
+    if !fs::read_to_string(workspace.root.join("scripts/lib/common.sh"))
+        .is_ok_and(|text| text.contains(&release))
+    {
+        violations.push("scripts/lib/common.sh: RELEASE is not the version in Cargo.toml".to_owned());
+    }
     let is_success = violations.is_empty();
     if is_success {
         violations.push(format!("{} crates follow the rules", workspace.packages.len()));

@@ -13,7 +13,7 @@ type Template = (&'static str, &'static str);
 macro_rules! server_templates {
     ($kind:literal $(, $more:expr)*) => {
         &[
-            ("Cargo.toml", include_str!(concat!("../templates/", $kind, "/Cargo.toml"))),
+            ("Cargo.toml", include_str!(concat!("../templates/", $kind, "/Cargo.toml.in"))),
             ("src/main.rs", include_str!(concat!("../templates/", $kind, "/main.rs"))),
             (
                 "tests/cmd/connection-refused.toml",
@@ -44,7 +44,7 @@ const TEMPLATES_BY_KIND: &[(&str, &[Template])] = &[
     (
         "text",
         &[
-            ("Cargo.toml", include_str!("../templates/text/Cargo.toml")),
+            ("Cargo.toml", include_str!("../templates/text/Cargo.toml.in")),
             ("src/main.rs", include_str!("../templates/text/main.rs")),
             ("tests/cmd/found.toml", include_str!("../templates/text/found.toml")),
             ("tests/cmd/not-found.toml", include_str!("../templates/text/not-found.toml")),

@@ -57,12 +57,13 @@ check_commands() {
   local part needed=()
   local -A commands_of=([hosts]=hosts-render [nodes]=node-prep [runtime]="control-plane:runtime-config worker:runtime-config"
     [repositories]=${REPOSITORY_ARGS[0]:+control-plane:repo-setup worker:repo-setup} [balancers]="lb:lb-render lb:lb-apply lb:ha-vipcheck lb:ha-notify"
+    [monitoring]="node-agents ${MONITORING_COMMANDS[*]}" [logging]="node-agents ${SHIPPER_COMMANDS[*]} ${POD_SHIPPER_COMMANDS[*]/#/worker:}"
     [backup]=control-plane:etcd-check [init]=control-plane:kubeadm-init [join]="control-plane:kubeadm-join worker:kubeadm-join" [verify]="control-plane:cluster-verify lb:vip-status")
   if [ -z "$COMMANDS" ]; then
     install_commands selected repo-setup
     collect missing run_step selected runnable plan repo-setup
   else
-    for part in "${!commands_of[@]}"; do ! is_selected "$part" || read -ra needed <<<"${needed[*]} ${commands_of[$part]}"; done
+    for part in "${!commands_of[@]}"; do [[ " ${parts[*]} " != *" $part "* ]] || read -ra needed <<<"${needed[*]} ${commands_of[$part]}"; done
     [ ${#needed[@]} = 0 ] || collect missing run_step selected commands plan '{roles}' "${needed[@]}"
   fi
 }
@@ -70,6 +71,7 @@ check_commands() {
 # Checks the keys, and that the repositories will have the packages that the hosts lack.
 check_sources() {
   local roles='{roles}' args=()
+  ! uses_section monitoring || roles+=,monitored
   is_selected packages || roles=""
   ! is_selected repositories || args=("${REPOSITORY_ARGS[@]}")
   [ -n "$roles${args[*]}" ] || return 0

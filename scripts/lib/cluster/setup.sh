@@ -4,7 +4,7 @@
 # choose_hosts PART
 choose_hosts() {
   case $1 in
-    hosts) cp "$WORK/all" "$WORK/chosen" ;;
+    hosts | monitoring | logging) cp "$WORK/all" "$WORK/chosen" ;;
     upgrade | reconfigure) cp "$WORK/joined" "$WORK/chosen" ;;
     repositories | runtime) cp "$WORK/nodes" "$WORK/chosen" ;;
     packages) with_role chosen all 'control-plane|worker|lb' ;;
@@ -13,6 +13,7 @@ choose_hosts() {
     init) except chosen seed joined ;;
     join) cp "$WORK/unjoined" "$WORK/chosen" ;;
     backup) cp "$WORK/planes" "$WORK/chosen" ;;
+    addons | updates) cp "$WORK/seed" "$WORK/chosen" ;;
     network | verify) cp "$WORK/seed" "$WORK/chosen" && return ;;
   esac
   keep_selected chosen

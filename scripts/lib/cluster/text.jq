@@ -32,7 +32,7 @@ def short_diff:
 
 # The part of a record that hosts can have in common.
 def summary:
-  if .record == "change" then {record, action, path, diff: (if .action == "update" or (.path // "" | startswith("/usr/bin/")) then short_diff else [] end)}
+  if .record == "change" then {record, action, path: (.path // .target), diff: (if .action == "update" or (.path // "" | startswith("/usr/bin/")) then short_diff else [] end)}
   else {record, status, check, why, current, want, fix, ref, file, target: (select(.target != subject).target // null)} end;
 
 def render_change($hosts):

@@ -95,8 +95,8 @@ error: bareplane: the command is empty: is a variable unset?
 true
 sleeps 15
 true
-error: ci-render --target jenkins --check other hard.yaml >diff: the answer is no (status 1)
-unstable: ci-render --target jenkins --check other hard.yaml >diff: the answer is no (status 1)
+error: ci-render --target jenkins --check other hard.yaml >diff: the check failed (status 1)
+unstable: ci-render --target jenkins --check other hard.yaml >diff: the check failed (status 1)
 false
 END
 proved "the GitLab template is valid, and the Jenkins step interprets each exit status"

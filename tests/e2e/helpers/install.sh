@@ -1,8 +1,8 @@
 #!/bin/bash
-# On a minimal Debian with only Bareplane's packages, the examples of Getting started work, and removal leaves no files.
-# Bareplane's own commands also turn the packages into a signed image.
+# On a minimal Debian with only Bareplane's packages, the examples of Getting started work, also beside Debian's retry,
+# and removal leaves no files. A release can be verified, and its CI image runs the examples for CI.
 # Weight: 1
-# Needs: root, need dpkg-shlibdeps=dpkg-dev lintian=lintian objdump=binutils systemd-analyze=systemd, need_registry, need_debian_tree
+# Needs: root, need dpkg-shlibdeps=dpkg-dev lintian=lintian objdump=binutils systemd-analyze=systemd, need_registry, need_debian_tree, need_debian_packages retry git buildah, need_yaml
 . "$(dirname "$0")/../lib.sh"
 # shellcheck source=tests/e2e/tree.sh
 . "$ROOT/tests/e2e/tree.sh"
@@ -11,6 +11,8 @@ need_registry || skip "no registry, buildah or skopeo"
 requires dpkg-shlibdeps lintian objdump
 trap 'status=$?; registry_down "$WORK"; unmount_trees; end_test $status' EXIT
 TREE=$(tree host)
+need_debian_packages retry git buildah || skip "Debian's packages are missing"
+DEBIAN_PACKAGES=$(debian_packages retry git buildah)
 
 mkdir "$WORK/packages" "$TREE/packages"
 # Compression would dominate the run time, and is not under test.
@@ -32,7 +34,26 @@ expect 0 in_tree "$TREE" lb-render --node lb1 <"$ROOT/tests/fixtures/examples/pl
 assert_records 'any(.[]; .path == "/etc/systemd/system/bareplane-vipcheck.service" and (.content | contains("=/usr/bin/ha-vipcheck")))'
 proved "bareplane-ha alone runs lb-render, and the rendered unit uses the installed path"
 
-apt install "/$(cd "$TREE" && echo packages/bareplane_*)"
+# files PATTERN…: prints these packages as the tree sees them.
+files() { (cd "$TREE" && for pattern; do compgen -G "packages/$pattern"; done | sed 's|^|/|'); }
+apt install "$(files 'bareplane-common_*')"
+expect 2 in_tree "$TREE" bareplane cluster-up
+assert_stderr "install the package bareplane-cluster"
+expect 7 in_tree "$TREE" retry --attempts 1 -- sh -c 'exit 7'
+cp "$DEBIAN_PACKAGES"/retry_* "$WORK/packages"
+apt install "$(files 'retry_*')"
+expect 0 in_tree "$TREE" retry --times 1 -- true
+expect 0 in_tree "$TREE" bareplane retry --attempts 1 -- true
+apt remove retry
+expect 0 in_tree "$TREE" retry --attempts 1 -- true
+proved "retry is Debian's while that is installed, and ours before and after"
+
+mapfile -t all < <(files 'bareplane*')
+apt install "${all[@]}"
+expect 0 in_tree "$TREE" bareplane --format json
+assert_records "map(select(.path == null).name) - [\"${BAREPLANE_SKIP:-}\"] == []"
+expect 0 in_tree "$TREE" bash -c '. /usr/share/bash-completion/completions/cluster-up && _cluster_up cluster-up --pl && echo "${COMPREPLY[@]}"'
+[ "$(cat "$OUT")" = "--plan --platform" ] || fail "cluster-up's completion: $(cat "$OUT")"
 # Extract the examples of Getting started: each command and its expected output.
 awk '/^```console$/ {on = 1; next} /^```$/ {on = 0} on' "$ROOT/docs/getting-started.md" >"$WORK/readme"
 [ "$(grep -c '^\$ ' "$WORK/readme")" -ge 3 ] || fail "Getting started has no examples"
@@ -48,7 +69,7 @@ grep -q '<title>Shop' "$OUT" || fail "stream-page makes no page"
 expect 0 systemd-analyze verify --root="$TREE" --man=no bareplane-logs.service bareplane-bmc.timer
 proved "the installed scripts and systemd units find their commands"
 
-apt remove bareplane bareplane-ha
+apt remove 'bareplane*'
 list_files >"$WORK/after"
 diff "$WORK/before" "$WORK/after" >&2 || fail "files were left behind or lost"
 proved "removing the packages leaves no files"
@@ -57,22 +78,48 @@ PATH=$BAREPLANE_BIN:$PATH
 registry_up "$WORK"
 store_up "$WORK"
 access=(--auth-file "$WORK/config.json" --ca-file "$WORK/ca.crt")
-# Build a Debian base image without its large, unneeded files, and add only the smaller package.
-mkdir "$WORK/base" "$WORK/small"
-mv "$WORK"/packages/bareplane-ha_* "$WORK/small"
+# Build a Debian base image without its large, unneeded files. Its only repository has what the CI image needs.
+mkdir "$WORK/base"
 tar -C "$DEBIAN" --exclude=./usr/share/{doc,locale,man} --exclude=./usr/bin/{containerd,ctr,etcd}* --exclude=./usr/sbin/runc --exclude=./usr/lib/python3* \
   --exclude=./var/cache/apt -cf "$WORK/base/tree.tar" .
-printf 'FROM scratch\nADD tree.tar /\n' >"$WORK/base/Containerfile"
+cp -r "$DEBIAN_PACKAGES" "$WORK/base/debian"
+echo 'deb [trusted=yes] file:/opt/debian ./' >"$WORK/base/debian/sources.list"
+printf 'FROM scratch\nADD tree.tar /\nCOPY debian /opt/debian\nCOPY debian/sources.list /etc/apt/\n' >"$WORK/base/Containerfile"
 expect 0 buildah build --quiet --tag localhost/debian:12 "$WORK/base"
 openssl_history "$WORK/history" "$DEBIAN"
 expect 0 vulndb-build -o "$WORK/vulns.db" --osv "$WORK/history"
 printf 'version: 1\nunjudged: warn\n' >"$WORK/policy.yaml"
 openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -quiet -out "$WORK/key.pem"
 openssl pkey -in "$WORK/key.pem" -pubout -out "$WORK/key.pub"
-PACKAGES=$WORK/small BASE=localhost/debian:12 expect 0 "$ROOT/scripts/image" --db "$WORK/vulns.db" --policy "$WORK/policy.yaml" --key "$WORK/key.pem" \
+PACKAGES=$WORK/packages BASE=localhost/debian:12 expect 0 "$ROOT/scripts/image" --ci --db "$WORK/vulns.db" --policy "$WORK/policy.yaml" --key "$WORK/key.pem" \
   --reports "$WORK/reports" "$REGISTRY/bareplane:1" -- "${access[@]}"
 assert_records 'any(.record == "verdict" and .pass)'
 digest=$(jq -r 'select(.record == "push").digest' "$OUT")
-jq -es 'any(.name == "bareplane-ha")' "$WORK/reports/packages.ndjson" >/dev/null || fail "the image's SBOM lacks bareplane-ha"
+jq -es 'any(.name == "bareplane-delivery")' "$WORK/reports/packages.ndjson" >/dev/null || fail "the image's SBOM lacks bareplane-delivery"
 expect 0 img-sign verify --key "$WORK/key.pub" "${access[@]}" "$REGISTRY/bareplane@$digest"
-proved "an image with the package gets an SBOM, and is scanned, pushed and signed"
+proved "the CI image gets an SBOM, and is scanned, pushed and signed"
+
+# The jobs of the GitLab template's header and the example's stages, in a project as Maven leaves it.
+mkdir -p "$WORK"/project/target/surefire-reports && cd "$WORK/project"
+echo '<testsuite name="a" tests="1"><testcase classname="a" name="b"/></testsuite>' >target/surefire-reports/TEST-a.xml
+cp "$ROOT"/tests/fixtures/examples/{scan-policy.yaml,scan.ndjson} .
+install -D "$WORK/ca.crt" "$WORK/certificates/ca.crt"
+container=$(buildah from --quiet --cert-dir "$WORK/certificates" --authfile "$WORK/config.json" "docker://$REGISTRY/bareplane:1")
+in_image() { buildah run --volume "$PWD:/project" --workingdir /project "$container" sh -ec "$1"; }
+template_job() { sed -n "/^#   $1:/,/script:/s/.*script: \[\(.*\)\]/\1/p" "$ROOT/scripts/ci/bareplane.gitlab-ci.yml"; }
+stages() { python3 -c 'import sys, yaml; print(*(stage["run"] for stage in yaml.safe_load(sys.stdin)["stages"] if stage["name"] in sys.argv), sep="\n")' "$@" <"$ROOT/tests/fixtures/examples/ci.yaml"; }
+expect 0 in_image "$(template_job gate) && $(stages test) && git --version && buildah --version && image-pipeline --version && chart-push --version"
+expect 1 in_image "$(template_job scan)"
+assert_stderr "upgrade th"
+stages test image deploy | expect 0 pipe-check
+proved "the CI image runs the template's jobs and the example's gate"
+
+DPKG_DEB_COMPRESSOR_TYPE=none expect 0 "$ROOT/scripts/release" --key "$WORK/key.pem" --arch "$(dpkg --print-architecture)" --package bareplane-common "$WORK/release"
+cd "$WORK/release"
+expect 0 openssl dgst -sha256 -verify "$WORK/key.pub" -signature SHA256SUMS.sig SHA256SUMS
+expect 0 sha256sum --check SHA256SUMS
+[ "$(wc -l <"$OUT")" = 3 ] || fail "not a package, a tar file and an SBOM"
+jq -e 'any(.components[]; .name == "clap") and all(.components[]; .name != "rdkafka")' ./*.cdx.json >/dev/null || fail "the SBOM is not that of the package"
+tar -xf ./*.tar.gz -C "$TREE/usr/local" --strip-components=1
+expect 0 in_tree "$TREE" sh -c 'retry -- bareplane inventory validate /usr/local/share/bareplane/examples/platform.yaml'
+proved "a release has signed checksums, and its tar file works below /usr/local"

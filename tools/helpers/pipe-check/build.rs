@@ -1,4 +1,5 @@
-//! Collects the records and options of all commands from their manifests and man pages.
+//! Collects the records and options of all commands from their manifests and man pages, and the options of the
+//! flows from their headers.
 
 use std::error::Error;
 use std::fmt::Write;
@@ -24,7 +25,20 @@ fn main() -> Result<(), Box<dyn Error>> {
             // A new command has no man page yet.
             let page = fs::read_to_string(root.join(format!("man/{name}.1"))).unwrap_or_default();
             write_options(&page, &name, &mut commands)?;
+            write_usages(&page, &name, &mut commands)?;
+            for usage in manifest_list(&manifest, "prints-text").split(',').filter(|usage| !usage.is_empty())
+            {
+                writeln!(commands, "text\t{usage}")?;
+            }
         }
+    }
+    println!("cargo::rerun-if-changed={}", root.join("scripts/flows").display());
+    for line in fs::read_to_string(root.join("scripts/flows"))?.lines().filter(|line| !line.starts_with('#'))
+    {
+        let name = line.split(' ').next().unwrap_or_default();
+        let path = root.join("scripts").join(name);
+        println!("cargo::rerun-if-changed={}", path.display());
+        write_flow(&fs::read_to_string(path)?, name, &mut commands)?;
     }
     fs::write(PathBuf::from(env::var("OUT_DIR")?).join("commands"), commands)?;
     Ok(())
@@ -70,6 +84,40 @@ fn write_options(page: &str, tool: &str, commands: &mut String) -> std::fmt::Res
                 writeln!(commands, "option\t{subcommands}\t{}\t{value_marker}", names.join(","))?;
             }
         }
+    }
+    Ok(())
+}
+
+/// Appends a `usage` line for each line of the synopsis: its subcommand, and the options that it requires.
+fn write_usages(page: &str, tool: &str, commands: &mut String) -> std::fmt::Result {
+    let unescaped_page = page.replace("\\-", "-");
+    let section = unescaped_page.split_once("\n.SH SYNOPSIS\n").map_or("", |(_, section)| section);
+    let prefix = format!("\\fB{tool}");
+    for line in section
+        .split("\n.SH ")
+        .next()
+        .unwrap_or_default()
+        .lines()
+        .filter_map(|line| line.strip_prefix(&prefix))
+    {
+        let (subcommand, arguments) = line.split_once("\\fR").unwrap_or_default();
+        let required = arguments.split(" \\fB").skip(1).filter_map(|option| option.split("\\fR").next());
+        let required: Vec<_> = required.filter(|option| option.starts_with("--")).collect();
+        writeln!(commands, "usage\t{}\t{}", subcommand.trim(), required.join(","))?;
+    }
+    Ok(())
+}
+
+/// Appends a flow with the options that its header mentions. One takes a value if a placeholder follows it.
+fn write_flow(script: &str, name: &str, commands: &mut String) -> std::fmt::Result {
+    writeln!(commands, "command\t{name}\tany\t\noption\t\t-h,--help,-V,--version\t")?;
+    let header = script.lines().take_while(|line| line.starts_with('#'));
+    for option in header.flat_map(|line| line.match_indices("--").map(|(start, _)| &line[start..])) {
+        let (option, rest) = option
+            .split_at(option.find(|c: char| !c.is_ascii_lowercase() && c != '-').unwrap_or(option.len()));
+        let takes_value =
+            rest.strip_prefix(' ').is_some_and(|rest| rest.starts_with(|c: char| c.is_ascii_uppercase()));
+        writeln!(commands, "option\t\t{option}\t{}", if takes_value { "value" } else { "" })?;
     }
     Ok(())
 }

@@ -105,6 +105,11 @@ impl Api {
         Ok(api)
     }
 
+    /// Returns the server's major and minor version.
+    pub fn version(&self) -> (u32, u32) {
+        self.version
+    }
+
     /// Whether template groups are separate from host groups (6.2 and later).
     pub fn has_template_groups(&self) -> bool {
         self.version >= (6, 2)

@@ -3,11 +3,12 @@
 use std::ffi::OsString;
 use std::process::ExitCode;
 
-use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::error::ErrorKind;
 use clap::{Arg, ArgAction, Command, Parser, value_parser};
 
 use crate::args::COMMON_OPTIONS_HEADING;
 use crate::message::{self, LogSettings};
+use crate::usage_error::usage_error;
 use crate::{Error, Format, Out, Result, empty, header, man};
 
 /// The metadata of a command, built by [`tool!`](crate::tool).
@@ -41,9 +42,22 @@ const NO_BREAK_SPACE: &str = "\u{a0}";
 
 /// Parses the arguments, calls `run`, prints any error, and returns the exit status.
 pub fn main<A: Parser>(tool: &Tool, run: impl FnOnce(&A, &mut Out) -> Result) -> ExitCode {
+    main_with(tool, |command, _| Ok(command), run)
+}
+
+/// Like [`main`], but `adapt` may change the options before the arguments, which it also gets, are parsed.
+pub fn main_with<A: Parser>(
+    tool: &Tool,
+    adapt: impl FnOnce(Command, &[OsString]) -> Result<Command>,
+    run: impl FnOnce(&A, &mut Out) -> Result,
+) -> ExitCode {
     let argv: Vec<OsString> = std::env::args_os().collect();
-    message::init(LogSettings { tool: tool.name, ..scan_log_settings(&argv) });
-    match parse_and_run(tool, argv, run) {
+    message::init(LogSettings {
+        tool: tool.name,
+        input_schema: tool.input_schema,
+        ..scan_log_settings(&argv)
+    });
+    match parse_and_run(tool, argv, adapt, run) {
         Ok(status) => ExitCode::from(status),
         Err(error) => {
             let mut hint = error.hint_text();
@@ -60,14 +74,16 @@ pub fn main<A: Parser>(tool: &Tool, run: impl FnOnce(&A, &mut Out) -> Result) ->
 fn parse_and_run<A: Parser>(
     tool: &Tool,
     argv: Vec<OsString>,
+    adapt: impl FnOnce(Command, &[OsString]) -> Result<Command>,
     run: impl FnOnce(&A, &mut Out) -> Result,
 ) -> Result<u8> {
-    let mut command = build_command::<A>(tool, &argv);
+    let command = build_command::<A>(tool, &argv);
+    let argv = restore_hyphens(&command, argv);
+    let mut command = adapt(command, &argv)?;
     if let Some(generated_text) = schema_or_generated_text(tool, &mut command, &argv)? {
         return print_text(&generated_text);
     }
-    let argv = restore_hyphens(&command, argv);
-    let matches = match command.try_get_matches_from_mut(argv) {
+    let matches = match command.try_get_matches_from_mut(&argv) {
         Ok(matches) => matches,
         Err(error) if matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion) => {
             // Programs that parse the help get one label, however many aliases an option has.
@@ -75,10 +91,10 @@ fn parse_and_run<A: Parser>(
                 &error.render().to_string().replace("[alias: ", "[aliases: ").replace(NO_BREAK_SPACE, " "),
             );
         }
-        Err(error) => return Err(usage_error(tool, &error)),
+        Err(error) => return Err(usage_error(&command, &argv, &error)),
     };
     empty::reject_empty_values(&command, &matches)?;
-    let args = A::from_arg_matches(&matches).map_err(|error| usage_error(tool, &error))?;
+    let args = A::from_arg_matches(&matches).map_err(|error| usage_error(&command, &argv, &error))?;
     let is_text = matches.get_raw("format").is_some_and(|mut values| values.next() == Some("text".as_ref()));
     let mut out = Out::new(if is_text { Format::Text } else { Format::Json });
     let run_result = run(&args, &mut out);
@@ -159,7 +175,9 @@ fn restore_hyphens(command: &Command, argv: Vec<OsString>) -> Vec<OsString> {
             arg.get_long() == Some(name)
                 || arg.get_short().is_some_and(|short| name.strip_prefix(short) == Some(""))
         };
-        command.get_arguments().any(has_name)
+        // `adapt` adds --platform later.
+        name == "platform"
+            || command.get_arguments().any(has_name)
             || command.get_subcommands().any(|subcommand| has_option(subcommand, name))
     }
     typography::normalize_args(argv, |name| has_option(command, name))
@@ -213,109 +231,4 @@ fn scan_log_settings(argv: &[OsString]) -> LogSettings {
         previous_arg = arg;
     }
     settings
-}
-
-/// Converts clap's multi-paragraph error into a one-line error with a hint.
-fn usage_error(tool: &Tool, error: &clap::Error) -> Error {
-    let error_text = redact_secret(error, &error.render().to_string());
-    let mut paragraphs = error_text.split("\n\n").map(|paragraph| {
-        paragraph.lines().map(str::trim).filter(|line| !line.is_empty()).collect::<Vec<_>>().join(" ")
-    });
-    let message = paragraphs.next().unwrap_or_default();
-    let message = simplify_message(message.strip_prefix("error: ").unwrap_or(&message));
-    let tip = paragraphs.find_map(|paragraph| paragraph.strip_prefix("tip: ").map(str::to_owned));
-    let typography_hint = typography::hint(&message).map(str::to_owned);
-    let hint =
-        typography_hint.or(tip).unwrap_or_else(|| format!("`{} --help` shows how it is used", tool.name));
-    Error::invalid("reading arguments", message).hint(hint)
-}
-
-/// Error texts of clap and Rust's number parsers, and their plain replacements.
-const MESSAGE_REPLACEMENTS: [(&str, &str); 6] = [
-    ("cannot parse integer from empty string", "not a whole number"),
-    ("invalid digit found in string", "not a whole number"),
-    ("number too large to fit in target type", "too large"),
-    ("number too small to fit in target type", "too small"),
-    ("invalid float literal", "not a number"),
-    ("cannot parse float from empty string", "not a number"),
-];
-
-fn simplify_message(message: &str) -> String {
-    // In `lb-render file.yaml check`, clap rejects the subcommand after the file; report it as an unexpected
-    // argument.
-    if let Some((name, _)) = message
-        .strip_prefix("the subcommand '")
-        .and_then(|rest| rest.split_once("' cannot be used with '[FILE]'"))
-    {
-        return format!("unexpected argument '{name}' after a file");
-    }
-    let simplified_message = MESSAGE_REPLACEMENTS.iter().find_map(|(original, replacement)| {
-        Some(format!("{}{replacement}", message.strip_suffix(original)?))
-    });
-    simplified_message.unwrap_or_else(|| message.to_owned())
-}
-
-/// Removes the invalid value from an error text if it may be a secret that the user gave instead of a
-/// reference to it.
-fn redact_secret(error: &clap::Error, text: &str) -> String {
-    let context_value = |kind| match error.get(kind) {
-        Some(ContextValue::String(text)) => text.as_str(),
-        _ => "",
-    };
-    let (argument, invalid_value) =
-        (context_value(ContextKind::InvalidArg), context_value(ContextKind::InvalidValue));
-    let secret_options = [
-        "--password",
-        "--login",
-        "--secret",
-        "--token",
-        "--security",
-        "--community",
-        "--privacy-password",
-        "--psk",
-        "--shared-key",
-    ];
-    let is_secret =
-        secret_options.iter().any(|name| argument.starts_with(name)) || has_password(invalid_value);
-    if !invalid_value.is_empty() && is_secret {
-        return text.replacen(&format!(" '{invalid_value}'"), "", 1);
-    }
-    text.to_owned()
-}
-
-/// Whether the text is a URL that contains a password.
-fn has_password(text: &str) -> bool {
-    let authority = text.split_once("://").and_then(|(_, rest)| rest.split(['/', '?', '#']).next());
-    authority
-        .and_then(|authority| authority.rsplit_once('@'))
-        .is_some_and(|(userinfo, _)| userinfo.contains(':'))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[derive(Debug, Parser)]
-    struct Args {
-        #[arg(long, value_name = "env:NAME")]
-        password: Option<u8>,
-        #[arg(long)]
-        number: Option<u8>,
-    }
-
-    #[test]
-    fn usage_error_does_not_echo_secrets() {
-        let message = |option, value| {
-            usage_error(&Tool::bare("t"), &Args::try_parse_from(["t", option, value]).unwrap_err())
-                .to_string()
-        };
-        assert!(message("--number", "hunter 2").contains("'hunter 2'"));
-        for secret in ["hunter 2", "hunter\n2", "hunter\n\n  2\n"] {
-            assert_eq!(
-                message("--password", secret),
-                "reading arguments: invalid value for '--password <env:NAME>': not a whole number"
-            );
-        }
-        assert!(!message("--number", "https://ci:hunter2@host.lan/x").contains("hunter2"));
-    }
 }

@@ -15,7 +15,7 @@ use process::{InterruptibleReader, StopSignal};
 use serde::de::DeserializeOwned;
 use text_input::{ForeignFormat, InputReader};
 
-use crate::{Context, Error, Result};
+use crate::{Context, Error, Result, wrong_input};
 
 /// An input argument: a file, or standard input for `-`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -81,7 +81,9 @@ impl Input {
                 Error::invalid(format!("reading {self}"), "these are records of a command, not a document")
                     .hint("check the order of the arguments")
             }
-            None | Some(ForeignFormat::Yaml) => Error::invalid_all(format!("reading {self}"), problems),
+            None | Some(ForeignFormat::Yaml | ForeignFormat::Platform) => {
+                Error::invalid_all(format!("reading {self}"), problems)
+            }
             Some(format) => self.wrong_format_error(format),
         })
     }
@@ -228,7 +230,9 @@ impl<T: DeserializeOwned> Iterator for Records<T> {
                     return Some(if is_truncated {
                         record.unavailable(context)
                     } else {
-                        record.invalid(context)
+                        record
+                            .invalid(&context)
+                            .map_err(|error| wrong_input::explain(&line, &context).unwrap_or(error))
                     });
                 }
             }

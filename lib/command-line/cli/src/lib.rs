@@ -51,7 +51,10 @@ mod state;
 mod steps;
 mod table;
 mod text_format;
+mod text_records;
+mod usage_error;
 mod watch;
+mod wrong_input;
 
 pub use answer::Answer;
 pub use args::{Duration, Format, Timestamp, parse_server_url, parse_url_option};
@@ -59,7 +62,7 @@ pub use backoff::Backoff;
 pub use batch::{BATCH_ID_VARIABLE, BatchId};
 pub use batch_state::BatchState;
 pub use clock_args::ClockArgs;
-pub use entry::{Tool, main};
+pub use entry::{Tool, main, main_with};
 pub use error::{Context, Error, Result, normalize_message};
 pub use host::host_name;
 pub use humantime::format_rfc3339_millis as rfc3339;
@@ -74,6 +77,7 @@ pub use resumable_file::ResumableFile;
 pub use secret::read_secret;
 pub use state::StateArgs;
 pub use steps::StepReporter;
+pub use table::{terminal_columns, wrap_text};
 pub use values::Address as HostPort;
 pub use watch::{RunContext, WatchArgs};
 

@@ -85,6 +85,16 @@ fn collect_subcommands<'a>(invocation: &str, command: &'a Command) -> Vec<(Strin
 
 fn write_synopsis(page: &mut String, name: &str, command: &Command) {
     let mut line = format!("\\fB{}\\fR", escape_roff(name));
+    for arg in specific_args(command).filter(|arg| arg.is_required_set()) {
+        if let Some(name) = arg.get_long() {
+            let _ = write!(
+                line,
+                " \\fB\\-\\-{}\\fR \\fI{}\\fR",
+                escape_roff(name),
+                escape_roff(&value_name(arg))
+            );
+        }
+    }
     if specific_args(command).any(|arg| !arg.is_positional()) {
         line.push_str(" [\\fIOPTIONS\\fR]");
     }

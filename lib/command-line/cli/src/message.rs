@@ -12,6 +12,8 @@ use records::Finding;
 #[derive(Debug, Default)]
 pub(crate) struct LogSettings {
     pub(crate) tool: &'static str,
+    /// The JSON Schema of the command's input.
+    pub(crate) input_schema: &'static str,
     pub(crate) is_json: bool,
     pub(crate) is_verbose: bool,
     pub(crate) is_quiet: bool,
@@ -21,6 +23,11 @@ static LOG_SETTINGS: OnceLock<LogSettings> = OnceLock::new();
 
 pub(crate) fn init(settings: LogSettings) {
     let _ = LOG_SETTINGS.set(settings);
+}
+
+/// Returns the name of the running command and the JSON Schema of its input.
+pub(crate) fn tool_and_input_schema() -> Option<(&'static str, &'static str)> {
+    LOG_SETTINGS.get().map(|settings| (settings.tool, settings.input_schema))
 }
 
 /// Logs a detail on standard error, only with `--verbose`.

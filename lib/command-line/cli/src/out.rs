@@ -20,6 +20,8 @@ pub struct Out {
     sink: BufWriter<InterruptibleWriter<Stdout>>,
     is_closed: bool,
     formatter: Option<TextFormatter>,
+    /// The start of a row whose line has not ended yet; only used for text.
+    partial_row: Vec<u8>,
 }
 
 impl Out {
@@ -30,6 +32,7 @@ impl Out {
             sink: BufWriter::with_capacity(64 << 10, InterruptibleWriter::new(io::stdout())),
             is_closed: false,
             formatter,
+            partial_row: Vec::new(),
         }
     }
 
@@ -72,6 +75,31 @@ impl Out {
         }
         let write_result = self.sink.write_all(bytes);
         self.check_write(write_result)
+    }
+
+    /// Prints lines of JSON: unchanged, or as human-readable text. A line may be split over several calls.
+    ///
+    /// # Errors
+    /// As [`Out::write`].
+    #[inline]
+    pub fn write_rows(&mut self, lines: &[u8]) -> Result<()> {
+        if self.is_json() { self.write(lines) } else { self.write_rows_as_text(lines) }
+    }
+
+    fn write_rows_as_text(&mut self, lines: &[u8]) -> Result<()> {
+        for line in lines.split_inclusive(|byte| *byte == b'\n') {
+            self.partial_row.extend_from_slice(line);
+            if line.ends_with(b"\n") {
+                let line = std::mem::take(&mut self.partial_row);
+                if let Ok(row @ serde_json::Value::Object(_)) = serde_json::from_slice(&line) {
+                    self.emit(&row)?;
+                } else {
+                    self.flush()?;
+                    self.write(&line)?;
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Flushes all buffered output.

@@ -1,8 +1,10 @@
 //! Renders records as an aligned table, for `--format text`.
 
 use std::fmt::Write;
+use std::io::IsTerminal;
 
 use serde_json::Value;
+use terminal_size::{Width, terminal_size};
 use unicode_width::UnicodeWidthStr;
 
 use crate::message::strip_control_chars;
@@ -99,6 +101,21 @@ impl Table {
         };
         rows.iter().map(render_row).collect::<Vec<_>>().join("\n")
     }
+}
+
+/// Returns the width of standard output, at least 40; `None` if it is not a terminal.
+pub fn terminal_columns() -> Option<usize> {
+    let size = terminal_size().filter(|_| std::io::stdout().is_terminal());
+    size.map(|(Width(columns), _)| usize::from(columns).max(40))
+}
+
+/// Prints `text` after `label`, wrapped to `columns` columns and aligned below its start. Removes control
+/// characters from both.
+pub fn wrap_text(label: &str, text: &str, columns: usize) -> String {
+    let label = strip_control_chars(label);
+    let wrapped_text = wrap(&strip_control_chars(text), columns.saturating_sub(label.width()).max(20));
+    let aligned_text = format!("{label}{}", indent(&wrapped_text, label.width()).trim_start());
+    format!("{}\n", aligned_text.trim_end())
 }
 
 /// Wraps text at spaces into lines of at most `columns` columns.

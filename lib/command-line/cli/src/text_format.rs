@@ -3,14 +3,13 @@
 
 use std::cmp::Reverse;
 use std::fmt::Write;
-use std::io::IsTerminal;
 
 use records::{Finding, Status};
 use serde_json::Value;
-use terminal_size::{Width, terminal_size};
 
 use crate::message::strip_control_chars;
-use crate::table::{Table, indent, wrap};
+use crate::table::{Table, indent, terminal_columns, wrap};
+use crate::text_records;
 
 /// The width at which text is wrapped if the output is not a terminal.
 const DEFAULT_COLUMNS: usize = 100;
@@ -29,8 +28,7 @@ pub(crate) struct TextFormatter {
 impl TextFormatter {
     /// Creates a formatter for the width of standard output, if that is a terminal.
     pub(crate) fn for_stdout() -> Self {
-        let columns = terminal_size().filter(|_| std::io::stdout().is_terminal());
-        let columns = columns.map(|(Width(columns), _)| usize::from(columns).max(40));
+        let columns = terminal_columns();
         Self {
             table: Table::with_max_width(columns),
             findings: Vec::new(),
@@ -54,7 +52,13 @@ impl TextFormatter {
             }
             Some("change") if record["diff"].is_string() => return self.finish() + &render_change(&record),
             Some("file") if record["content"].is_string() => return self.finish() + &render_file(&record),
-            _ => {}
+            Some("ssh-result") => return self.finish() + &text_records::ssh_result(&record),
+            Some("metric") => record = text_records::metric_row(&record),
+            _ => {
+                if let Some(line) = text_records::log_event(&record) {
+                    return self.finish() + &line;
+                }
+            }
         }
         let object_lists = take_object_lists(&mut record);
         let flushed_text =

@@ -46,7 +46,7 @@ impl JunitArgs {
     ///
     /// A `verdict` case for the gate itself is inserted first, unless `evaluate` has pushed a
     /// [`failed_verdict`]. The report is therefore never empty, and fails whenever the exit status is not 0.
-    /// If the gate passes, failed cases that it tolerates are marked as skipped.
+    /// If the gate fails, its reasons are also logged. If it passes, failed cases that it tolerates are marked as skipped.
     ///
     /// # Errors
     /// Returns the error of `evaluate`, which also appears in the report. Fails if the gate passes and the
@@ -54,6 +54,9 @@ impl JunitArgs {
     pub fn report(&self, gate: &str, evaluate: impl FnOnce(&mut Vec<TestCase>) -> Result) -> Result {
         let mut cases = Vec::new();
         let gate_result = evaluate(&mut cases);
+        if matches!(gate_result, Ok(Answer::No)) {
+            explain_failure(gate, &cases).iter().for_each(cli::info);
+        }
         let Some(file) = &self.file else { return gate_result };
         if !cases.iter().any(|case| case.class == gate && case.name == VERDICT_CASE_NAME) {
             cases.insert(0, verdict_case(gate, &gate_result));
@@ -75,6 +78,32 @@ impl JunitArgs {
             (gate_result, Ok(())) => gate_result,
         }
     }
+}
+
+/// The number of failed cases that are named in the job's log.
+const MAX_LOGGED_CASES: usize = 10;
+
+/// Returns the lines that tell a job's log why the gate failed: the failed cases, then the verdict. A gate that
+/// has pushed a [`failed_verdict`] explains itself.
+fn explain_failure(gate: &str, cases: &[TestCase]) -> Vec<String> {
+    let failures = cases.iter().filter_map(|case| match &case.outcome {
+        Outcome::Failed(cause) | Outcome::Error(cause) => Some((case, cause)),
+        _ => None,
+    });
+    let (verdicts, failures): (Vec<_>, Vec<_>) =
+        failures.partition(|(case, _)| case.class == gate && case.name == VERDICT_CASE_NAME);
+    if let Some((_, verdict)) = verdicts.first() {
+        return verdict.details.lines().map(str::to_owned).collect();
+    }
+    let describe = |(case, cause): &(&TestCase, &Cause)| format!("{}: {}", case.name, cause.message);
+    let mut lines: Vec<_> = failures.iter().take(MAX_LOGGED_CASES).map(describe).collect();
+    lines.push(match failures.len() {
+        0 => "failed: see the records".to_owned(),
+        1 => "failed: 1 problem".to_owned(),
+        count if count > MAX_LOGGED_CASES => format!("failed: {count} problems; the records have them all"),
+        count => format!("failed: {count} problems"),
+    });
+    lines
 }
 
 /// Converts the gate's result into its verdict case.
@@ -150,6 +179,20 @@ mod tests {
             junit_xml.contains(r#"tests="1" failures="1""#) && failed_verdict("a-gate", &[]).is_none(),
             "{junit_xml}"
         );
+    }
+
+    #[test]
+    fn job_log_names_the_first_failures_or_the_gates_own_reasons() {
+        let failed =
+            |n| TestCase::new("a-gate", format!("rule {n}"), Outcome::Failed(Cause::new("", "bad", "")));
+        let mut cases: Vec<_> = (0..12).map(failed).collect();
+        let lines = explain_failure("a-gate", &cases);
+        assert!(
+            lines.len() == 11 && lines[0] == "rule 0: bad" && lines[10].contains("12 problems"),
+            "{lines:?}"
+        );
+        cases.extend(failed_verdict("a-gate", &["no tests".to_owned(), "old".to_owned()]));
+        assert_eq!(explain_failure("a-gate", &cases), ["no tests", "old"]);
     }
 
     #[test]

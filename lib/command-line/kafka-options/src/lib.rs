@@ -5,16 +5,19 @@ use std::time::Instant;
 
 use kafka::{Connection, Environment};
 use pipeline::{Kafka, SecretRef};
+use platform_options::PlatformArgs;
 
 use cli::{Context, Duration, HostPort, Result, read_secret};
 
-/// The Kafka connection options. Anything not given here is taken from the pipeline document, if there is
-/// one.
+/// The Kafka connection options. Anything not given here is taken from the pipeline document, and the brokers
+/// last from the platform document.
 #[derive(Clone, Debug, clap::Args)]
 pub struct BrokerArgs {
     /// Brokers to connect to first
     #[arg(long = "brokers", value_name = "HOST:PORT", value_delimiter = ',')]
     first: Vec<HostPort>,
+    #[command(flatten)]
+    platform: PlatformArgs,
     /// Secret client settings, lines of NAME=VALUE: a file or a variable
     #[arg(long, value_name = "file:PATH|env:NAME")]
     security: Option<SecretRef>,
@@ -46,11 +49,8 @@ impl BrokerArgs {
             Some(document) if option_brokers.is_empty() => &document.brokers,
             _ => &option_brokers,
         };
-        if brokers.is_empty() {
-            let error = cli::Error::invalid("reading arguments", "no broker given");
-            return Err(error.hint("use --brokers HOST:PORT, or kafka.brokers in the document"));
-        }
-        let mut connection = Connection::new(brokers)
+        let brokers = self.platform.kafka_brokers(brokers)?;
+        let mut connection = Connection::new(&brokers)
             .timeout(self.timeout.map_or(REQUEST_TIMEOUT, |timeout| REQUEST_TIMEOUT.min(*timeout)));
         for (name, value) in document.iter().flat_map(|document| &document.config) {
             connection = connection.set(name, value).context(format!("reading kafka.config.{name}"))?;

@@ -19,6 +19,8 @@ pub struct ScrapeTargetArgs {
     /// Read the machines from FILE: output of `inventory nodes`, or lines with `name` and `address`
     #[arg(id = "targets_from", long = "targets-from", value_name = "FILE")]
     from: Option<Input>,
+    #[command(flatten)]
+    platform: platform_options::PlatformArgs,
     /// Logins of single machines, by name or address; they take precedence over the options
     #[arg(long, value_name = "FILE")]
     logins: Option<Input>,
@@ -66,30 +68,29 @@ impl ScrapeTargetArgs {
     pub fn resolve(&self, address_for: impl Fn(&HostEntry) -> Option<String>) -> Result<Vec<ScrapeTarget>> {
         let mut targets = self.named.clone();
         let mut hosts_without_address = Vec::new();
+        let platform =
+            if self.named.is_empty() && self.from.is_none() { self.platform.document()? } else { None };
+        let mut add_host = |host: HostEntry, targets: &mut Vec<ScrapeTarget>| -> Result<()> {
+            let Some(address) = address_for(&host) else {
+                hosts_without_address.push(host.name);
+                return Ok(());
+            };
+            let login = host.bmc.as_ref().map(TargetLogin::from_bmc).transpose();
+            let login =
+                login.map_err(|reason| Error::invalid(format!("reading host {}", host.name), reason))?;
+            targets.push(ScrapeTarget { name: host.name, address, login: login.unwrap_or_default() });
+            Ok(())
+        };
+        if let Some(platform) = platform {
+            platform.host_entries().try_for_each(|host| add_host(host, &mut targets))?;
+        }
         if let Some(input) = &self.from {
             for (record_number, row) in (1..).zip(input.records::<Value>()?) {
                 let row = row?;
                 let host =
                     (row["record"] == "host").then(|| serde_json::from_value::<HostEntry>(row.clone()));
                 match (host, row["name"].as_str(), row["address"].as_str()) {
-                    (Some(Ok(host)), ..) => match address_for(&host) {
-                        Some(address) => {
-                            let login = host.bmc.as_ref().map(TargetLogin::from_bmc).transpose().map_err(
-                                |reason| {
-                                    Error::invalid(
-                                        format!("reading {input}"),
-                                        format!("{}: {reason}", host.name),
-                                    )
-                                },
-                            )?;
-                            targets.push(ScrapeTarget {
-                                name: host.name,
-                                address,
-                                login: login.unwrap_or_default(),
-                            });
-                        }
-                        None => hosts_without_address.push(host.name),
-                    },
+                    (Some(Ok(host)), ..) => add_host(host, &mut targets)?,
                     (_, Some(name), Some(address)) => {
                         targets.push(ScrapeTarget::new(name, address));
                     }

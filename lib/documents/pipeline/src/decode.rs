@@ -110,7 +110,7 @@ fn decode_kafka(field: &Field) -> Option<Kafka> {
     let mut keys = field.mapping()?;
     let kafka = Kafka {
         brokers: keys
-            .required("brokers", |f| validators::non_empty_list(f, validators::authority))
+            .optional("brokers", |f| validators::non_empty_list(f, validators::authority))
             .unwrap_or_default(),
         security: keys.optional("security", Field::parse),
         config: keys.optional_or("config", BTreeMap::new(), decode_kafka_config),

@@ -61,7 +61,8 @@ pub struct Database {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Kafka {
-    /// The bootstrap brokers, each as `HOST:PORT`.
+    /// The bootstrap brokers, each as `HOST:PORT`; absent for those of the platform document.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(feature = "schema", schemars(length(min = 1)))]
     pub brokers: Vec<String>,
     /// The source of the client's secret settings, as `key=value` lines; null if there are none.

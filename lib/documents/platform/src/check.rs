@@ -5,6 +5,7 @@ mod flags;
 mod hosts;
 mod listeners;
 pub(crate) mod networks;
+mod services;
 mod versions;
 
 use std::fmt::Display;
@@ -61,5 +62,6 @@ pub(crate) fn validate(platform: &Platform, tree: &Node, problems: &Problems, ch
         validator.check_listeners_have_workers();
         validator.check_hosts_have_addresses();
         validator.check_address_families();
+        validator.check_services();
     }
 }

@@ -3,6 +3,7 @@
 //! An invalid field is reported and replaced with an empty value, so that [`check`](crate::check) can still
 //! validate the rest. Such a partial model is never returned to callers.
 
+mod services;
 mod settings;
 
 use std::collections::BTreeMap;
@@ -12,7 +13,7 @@ use yaml::{Field, MappingReader};
 
 use crate::model::{
     Bmc, BmcKind, Check, CheckMode, Cluster, Cni, Defaults, Encap, Endpoints, Host, Listener, LoadBalancing,
-    Network, Platform, Role, Runtime, Ssh, Swap, Zabbix,
+    Network, Platform, Role, Runtime, Ssh, Swap,
 };
 use crate::{defaults, rules};
 
@@ -32,7 +33,12 @@ pub(crate) fn decode_platform(root: &Field) -> Option<Platform> {
     let load_balancing = keys.optional("load_balancing", decode_load_balancing);
     let defaults = keys.optional_or("defaults", Defaults::default(), decode_defaults);
     let hosts = keys.required("hosts", |f| f.list(|f| Some(decode_host(f, &defaults)))).unwrap_or_default();
-    let endpoints = keys.optional_or("endpoints", Endpoints::default(), decode_endpoints);
+    let endpoints = keys.optional_or("endpoints", Endpoints::default(), services::decode_endpoints);
+    let logins = keys.optional_or("logins", BTreeMap::new(), services::decode_logins);
+    let monitoring = keys.optional("monitoring", services::decode_monitoring);
+    let logging = keys.optional("logging", services::decode_logging);
+    let addons = keys.optional_or("addons", Vec::new(), |f| f.list(|f| Some(services::decode_addon(f))));
+    let image_updates = keys.optional("image_updates", services::decode_image_updates);
     keys.finish();
     Some(Platform {
         version,
@@ -42,6 +48,11 @@ pub(crate) fn decode_platform(root: &Field) -> Option<Platform> {
         defaults,
         hosts,
         endpoints,
+        logins,
+        monitoring,
+        logging,
+        addons,
+        image_updates,
     })
 }
 
@@ -321,26 +332,4 @@ fn decode_labels(field: &Field) -> Option<BTreeMap<String, String>> {
         }
     }
     Some(labels)
-}
-
-fn decode_endpoints(field: &Field) -> Option<Endpoints> {
-    let mut keys = field.mapping()?;
-    let endpoints = Endpoints {
-        zabbix: keys.optional("zabbix", decode_zabbix),
-        registries: keys.optional_or("registries", Vec::new(), |f| f.list(|f| rules::authority(f, true))),
-        elasticsearch: keys.optional_or("elasticsearch", Vec::new(), |f| f.list(rules::url)),
-        kafka: keys.optional_or("kafka", Vec::new(), |f| f.list(|f| rules::authority(f, false))),
-    };
-    keys.finish();
-    Some(endpoints)
-}
-
-fn decode_zabbix(field: &Field) -> Option<Zabbix> {
-    let mut keys = field.mapping()?;
-    let zabbix = Zabbix {
-        server: keys.required("server", |f| rules::authority(f, false)).unwrap_or_default(),
-        api: keys.optional("api", rules::url),
-    };
-    keys.finish();
-    Some(zabbix)
 }

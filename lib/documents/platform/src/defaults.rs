@@ -104,6 +104,30 @@ pub(crate) fn backup_schedule() -> String {
     "daily".to_owned()
 }
 
+pub(crate) fn zabbix_templates() -> Vec<String> {
+    vec!["Linux by Zabbix agent active".to_owned()]
+}
+
+pub(crate) fn log_server_kind() -> String {
+    "elasticsearch".to_owned()
+}
+
+pub(crate) fn log_replicas() -> u8 {
+    1
+}
+
+pub(crate) fn addon_timeout_s() -> u32 {
+    300
+}
+
+pub(crate) fn charts_branch() -> String {
+    "main".to_owned()
+}
+
+pub(crate) fn update_schedule() -> String {
+    "*/5 * * * *".to_owned()
+}
+
 impl Default for Backup {
     fn default() -> Self {
         Self { dir: backup_dir(), keep: backup_keep(), schedule: backup_schedule() }

@@ -13,6 +13,7 @@ mod rules;
 #[cfg(feature = "schema")]
 mod schema;
 mod select;
+mod services;
 mod settings;
 mod view;
 
@@ -24,11 +25,12 @@ pub use model::{
 #[cfg(feature = "schema")]
 pub use schema::schema;
 pub use select::Selector;
+pub use services::{Addon, ImageUpdates, Logging, Login, Logins, Monitoring, WatchedImage};
 pub use settings::{
     ApiServer, Audit, AuditLevel, Backup, Component, Encryption, EncryptionProvider, Flags, Oidc,
 };
 pub use view::HostsLine;
-pub use yaml::{MAX_BYTES, Problem};
+pub use yaml::{MAX_BYTES, Problem, closest};
 
 /// Parses and validates a platform document.
 ///

@@ -7,6 +7,7 @@ use std::ops::RangeInclusive;
 use cidr::{Cidr, Family};
 use serde::Serialize;
 
+use crate::services::{Addon, ImageUpdates, Logging, Logins, Monitoring};
 use crate::settings::{ApiServer, Audit, Backup, Component, Encryption, Oidc, is_default};
 
 /// A Kubernetes cluster and its infrastructure.
@@ -31,6 +32,21 @@ pub struct Platform {
     /// External services that the platform uses.
     #[serde(default)]
     pub endpoints: Endpoints,
+    /// The logins to these services, by name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub logins: Logins,
+    /// Monitoring with Zabbix; absent for none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub monitoring: Option<Monitoring>,
+    /// Shipping of logs to Elasticsearch; absent for none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub logging: Option<Logging>,
+    /// Manifests and charts, in the order of their installation.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub addons: Vec<Addon>,
+    /// Updates of image tags from inside the cluster; absent for none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub image_updates: Option<ImageUpdates>,
 }
 
 /// The Kubernetes cluster.
@@ -432,6 +448,30 @@ pub struct Endpoints {
     /// Kafka's bootstrap servers, as HOST:PORT.
     #[serde(default)]
     pub kafka: Vec<String>,
+    /// The URL of Kibana.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub kibana: Option<String>,
+    /// The URL of Airflow.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub airflow: Option<String>,
+    /// The URL of `NiFi`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub nifi: Option<String>,
+    /// The URL of GitLab.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub gitlab: Option<String>,
+    /// The URL of Jenkins.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub jenkins: Option<String>,
+    /// The URL of `SonarQube`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sonarqube: Option<String>,
+    /// The URL of Argo CD's server.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub argocd: Option<String>,
+    /// The URL of the Git repository of the charts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub charts: Option<String>,
 }
 
 /// A Zabbix installation.

@@ -4,7 +4,8 @@
 use ndjson::{FieldSelector, ShapeCache, Value};
 use values::time::TimestampParser;
 
-use crate::{row, time};
+use crate::row::{self, write_level};
+use crate::time;
 
 /// The field names that logging libraries and, last, the systemd journal use for the message, level and
 /// timestamp. The first one present wins.
@@ -58,8 +59,8 @@ impl JsonParser {
             row::write_raw("message", message.quoted(), out);
         }
         match first_present(1) {
-            Some(Value::Text(level)) => row::write_raw("log.level", level.quoted(), out),
-            Some(Value::Number(level)) => row::write_string("log.level", level, out),
+            Some(Value::Text(text)) => write_level(&text.decode(), out),
+            Some(Value::Number(number)) => write_level(number, out),
             _ => {}
         }
         if let Some((timestamp_parser, time_buffer)) = time_output {
@@ -104,7 +105,7 @@ mod tests {
             (
                 r#"{"level":30,"msg":{"a":1},"time":"2026-01-31T12:00:00+01:00"}"#,
                 "2026-01-31T11:00:00Z",
-                r#""log.level":"30","app":{"level":30,"msg":{"a":1},"time":"2026-01-31T12:00:00+01:00"},"#,
+                r#""log.level":"info","app":{"level":30,"msg":{"a":1},"time":"2026-01-31T12:00:00+01:00"},"#,
             ),
         ] {
             assert_eq!(parse_time_and_row(line), Some((time.to_owned(), row.to_owned())));
@@ -112,7 +113,7 @@ mod tests {
         let journal = r#"{"__REALTIME_TIMESTAMP":"1769860800250000","PRIORITY":"6","MESSAGE":"on"}"#;
         let (time, row) = parse_time_and_row(journal).unwrap();
         assert_eq!(time, "2026-01-31T12:00:00.250000Z");
-        assert!(row.starts_with(r#""message":"on","log.level":"6","app":{"#), "{row}");
+        assert!(row.starts_with(r#""message":"on","log.level":"info","app":{"#), "{row}");
         assert_eq!(parse_time_and_row(r#"{"a":1} and more"#), None);
         assert_eq!(parse_time_and_row(r#"{"a":"#), None);
     }

@@ -21,6 +21,7 @@ mod access;
 mod cri;
 mod event_id;
 mod json;
+mod level;
 mod parser;
 mod row;
 mod rules;

@@ -294,6 +294,9 @@ impl LogParser {
         if !is_structured {
             // Hold back a plain text event, because later lines may continue it.
             self.counts.text_events += 1;
+            if let Some(level) = crate::level::detect(message) {
+                crate::row::write_string("log.level", level, rows);
+            }
             rows.extend_from_slice(b"\"message\":\"");
             ndjson::escape(message, rows);
             let pending_stream = &mut log.pending.streams[stream as usize];

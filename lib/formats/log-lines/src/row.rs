@@ -8,6 +8,15 @@ pub(crate) fn write_string(name: &str, value: &str, out: &mut Vec<u8>) {
     out.push(b',');
 }
 
+/// Writes `log.level` by its syslog name, or in lower case if it has none.
+#[inline]
+pub(crate) fn write_level(level: &str, out: &mut Vec<u8>) {
+    match crate::level::normalize(level).or_else(|| crate::level::from_number(level)) {
+        Some(name) => write_string("log.level", name, out),
+        None => write_string("log.level", &level.to_lowercase(), out),
+    }
+}
+
 /// Writes a field whose value is already JSON.
 #[inline]
 pub(crate) fn write_raw(name: &str, value: &str, out: &mut Vec<u8>) {

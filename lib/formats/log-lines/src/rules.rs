@@ -137,7 +137,7 @@ impl Rules {
             fields.iter().find(|(name, _)| *name == field).map(|(_, captured_value)| *captured_value)
         };
         if let Some(level) = captured_value("level") {
-            row::write_string("log.level", level, out);
+            row::write_level(level, out);
         }
         // Without a `message` group, keep the entire line so that nothing is lost.
         row::write_string("message", captured_value("message").unwrap_or(line), out);
@@ -172,7 +172,7 @@ mod tests {
             r"^(?<time>\S+ \S+) (?<level>\w+) \[(?<part>\w+)\] (?<message>.*)$",
             r"^%{TIMESTAMP_ISO8601:timestamp} %{LOGLEVEL:level} \[%{WORD:part}\] %{GREEDYDATA:message}",
         ] {
-            let row = r#""log.level":"WARN","message":"slow: 17","app":{"part":"pay"},"#;
+            let row = r#""log.level":"warning","message":"slow: 17","app":{"part":"pay"},"#;
             assert_eq!(
                 apply_rule(rule, line),
                 Some((Some("2026-01-31 12:00:00".to_owned()), row.to_owned()))

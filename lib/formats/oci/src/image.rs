@@ -189,11 +189,25 @@ impl Layer {
         limits: &Limits,
         visit: impl FnMut(&Entry<'_>, &mut EntryContent<'_>) -> Result<()>,
     ) -> Result<LayerOutline> {
+        self.walk_readable(limits, |_, error| Err(error), visit)
+    }
+
+    /// Like [`Layer::walk`], but `on_denied` gets each path of a directory tree that may not be read, and
+    /// decides whether the walk continues.
+    ///
+    /// # Errors
+    /// As [`Layer::walk`], or if `on_denied` fails.
+    pub fn walk_readable(
+        &self,
+        limits: &Limits,
+        on_denied: impl FnMut(&std::path::Path, Error) -> Result<()>,
+        visit: impl FnMut(&Entry<'_>, &mut EntryContent<'_>) -> Result<()>,
+    ) -> Result<LayerOutline> {
         match (&self.origin, &self.blob, &self.diff_id) {
             (LayerOrigin::Store(store), Some(blob), Some(diff_id)) => {
                 layer_stream::walk_blob(store.as_ref(), blob, diff_id, limits, visit)
             }
-            (LayerOrigin::Tree(directory), ..) => tree::walk_tree(directory, limits, visit),
+            (LayerOrigin::Tree(directory), ..) => tree::walk_tree(directory, limits, on_denied, visit),
             _ => Err(Error::Unsupported("a layer without a digest".to_owned())),
         }
     }

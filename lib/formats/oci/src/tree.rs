@@ -17,10 +17,12 @@ use crate::{Error, LayerOutline, Result};
 const PSEUDO_FILESYSTEMS: [FsType; 4] =
     [statfs::PROC_SUPER_MAGIC, FsType(0x6265_6572), statfs::CGROUP_SUPER_MAGIC, statfs::CGROUP2_SUPER_MAGIC];
 
-/// Visits every entry of a directory tree in sorted order, without following links.
+/// Visits every entry of a directory tree in sorted order, without following links. `on_denied` gets
+/// each path below the root that may not be read, and decides whether the walk continues.
 pub(crate) fn walk_tree(
     root: &Path,
     limits: &Limits,
+    mut on_denied: impl FnMut(&Path, Error) -> Result<()>,
     mut visit: impl FnMut(&Entry<'_>, &mut EntryContent<'_>) -> Result<()>,
 ) -> Result<LayerOutline> {
     let mut builder = OutlineBuilder::new(limits);
@@ -29,9 +31,20 @@ pub(crate) fn walk_tree(
         let metadata = match fs::symlink_metadata(&host_path) {
             // Files may disappear during the walk on a running system.
             Err(error) if error.kind() == ErrorKind::NotFound && host_path != root => continue,
-            metadata => metadata.map_err(Error::io(&host_path))?,
+            metadata => metadata.map_err(Error::io(&host_path)),
         };
-        let path = host_path.strip_prefix(root).unwrap_or(&host_path).as_os_str().as_bytes();
+        let relative_path = host_path.strip_prefix(root).unwrap_or(&host_path);
+        let mut skip_if_denied = |error: Error| {
+            if is_denied(&error) && host_path != root { on_denied(relative_path, error) } else { Err(error) }
+        };
+        let metadata = match metadata {
+            Ok(metadata) => metadata,
+            Err(error) => {
+                skip_if_denied(error)?;
+                continue;
+            }
+        };
+        let path = relative_path.as_os_str().as_bytes();
         if path.len() > limits.max_path_bytes
             || path.split(|&byte| byte == b'/').count() > limits.max_path_depth
         {
@@ -42,7 +55,10 @@ pub(crate) fn walk_tree(
         }
         let target;
         let kind = if metadata.is_dir() {
-            pending_paths.extend(list_directory(&host_path, pending_paths.len() as u64, limits)?);
+            match list_directory(&host_path, pending_paths.len() as u64, limits) {
+                Ok(paths) => pending_paths.extend(paths),
+                Err(error) => skip_if_denied(error)?,
+            }
             EntryKind::Directory
         } else if metadata.is_symlink() {
             target = fs::read_link(&host_path).map_err(Error::io(&host_path))?;
@@ -56,9 +72,13 @@ pub(crate) fn walk_tree(
             Entry { path, kind, mode: metadata.mode() & 0o7777, owner: (metadata.uid(), metadata.gid()) };
         builder.add(&entry)?;
         let mut file = LazyFile { path: &host_path, file: (!metadata.is_file()).then(empty_reader) };
-        visit(&entry, &mut EntryContent { inner: &mut file })?;
+        visit(&entry, &mut EntryContent { inner: &mut file }).or_else(skip_if_denied)?;
     }
     Ok(builder.finish())
+}
+
+fn is_denied(error: &Error) -> bool {
+    matches!(error, Error::Io { source, .. } if source.kind() == ErrorKind::PermissionDenied)
 }
 
 /// Lists a directory in reverse order. `pending_count` entries are already queued and count toward the limit.

@@ -12,6 +12,8 @@ use crate::{ChartData, ColumnKind, Error, Result, Value};
 const PLOT_HEIGHT: f64 = 380.0;
 /// The maximum number of categories in a readable chart.
 const MAX_CATEGORIES: usize = 100;
+/// The length below which a bar gets its value as a label.
+const MIN_READABLE_PIXELS: f64 = 12.0;
 /// The minimum row height of a horizontal bar, in pixels.
 const ROW_HEIGHT: f64 = 26.0;
 
@@ -154,6 +156,11 @@ fn draw_vertical_group(
         if let Some(value) = bar {
             let (baseline, tip) = (y_scale.position(0.0), y_scale.position(*value));
             let (y, bar_height) = (baseline.min(tip), (baseline - tip).abs());
+            // A bar this low cannot be read off the axis.
+            let label = scale::format_number(*value);
+            if *value != 0.0 && bar_height < MIN_READABLE_PIXELS && text_width(&label, 13.0) <= bar_width {
+                frame.draw_text((x + bar_width / 2.0, y - 5.0), r#"text-anchor="middle""#, &label);
+            }
             draw_bar(
                 frame,
                 series_index,
@@ -199,9 +206,9 @@ fn draw_horizontal_bars(
                     ((baseline - tip).abs(), bar_height - if names.len() > 1 { 1.0 } else { 0.0 }),
                     (name, group, *value),
                 );
-                if names.len() == 1 {
+                if names.len() == 1 || (baseline - tip).abs() < MIN_READABLE_PIXELS {
                     frame.draw_text(
-                        (baseline.max(tip) + 6.0, top + row_height / 2.0 + 4.0),
+                        (baseline.max(tip) + 6.0, y + bar_height / 2.0 + 4.0),
                         "",
                         &scale::format_number(*value),
                     );

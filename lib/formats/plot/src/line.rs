@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use crate::frame::{Frame, escape_xml};
-use crate::scale::{self, Scale};
+use crate::scale::{self, LogAxis, Scale};
 use crate::series::Series;
 use crate::{ChartData, ColumnKind, Error, Result};
 
@@ -19,8 +19,14 @@ pub(crate) fn draw(data: &ChartData) -> Result<String> {
     }
     let Some((y_min, y_max)) = series_set.value_range() else { return Err(Error::Empty) };
     let series_names: Vec<_> = series_set.series.iter().map(|series| &*series.name).collect();
-    let mut frame = Frame::new(&data.title, &series_names, series_set.y_name.as_deref().unwrap_or_default());
-    let (scale, ticks) = Scale::numeric(y_min, y_max, false, 6);
+    let peak = |series: &Series| series.points.iter().filter_map(|(_, y)| *y).fold(0.0, f64::max);
+    let lowest_peak = series_set.series.iter().map(peak).filter(|peak| *peak > 0.0).fold(y_max, f64::min);
+    let log_axis = LogAxis::if_needed(y_min, y_max, lowest_peak);
+    let y_name = series_set.y_name.as_deref().unwrap_or_default();
+    let y_name = if log_axis.is_some() { format!("{y_name} (log scale)") } else { y_name.to_owned() };
+    let mut frame = Frame::new(&data.title, &series_names, y_name.trim_start());
+    let (scale, ticks) =
+        log_axis.map_or_else(|| Scale::numeric(y_min, y_max, false, 6), |axis| axis.scale(y_min, y_max));
     let y_scale = frame.draw_y_axis(scale, &ticks, PLOT_HEIGHT);
     let x_values = || {
         series_set.series.iter().flat_map(|series| series.points.iter().filter_map(|(x, _)| x.axis_value()))
@@ -40,7 +46,8 @@ pub(crate) fn draw(data: &ChartData) -> Result<String> {
         x_labels.map(|tick| (x_scale.position(tick.value), &*tick.label, tick.sublabel.as_deref())).collect();
     let has_markers = x_values().count() <= MAX_MARKED_POINTS;
     for (series_index, series) in series_set.series.iter().enumerate() {
-        draw_series(&mut frame, series_index, series, x_scale, y_scale, has_markers);
+        let y_position = |y| y_scale.position(log_axis.map_or(y, |axis| axis.project(y)));
+        draw_series(&mut frame, series_index, series, x_scale, y_position, has_markers);
     }
     let axis_title = if *kind == ColumnKind::Time { format!("{x_name} (UTC)") } else { x_name.clone() };
     frame.draw_x_axis(&axis_title, &x_labels);
@@ -59,7 +66,7 @@ fn draw_series(
     series_index: usize,
     series: &Series,
     x_scale: Scale,
-    y_scale: Scale,
+    y_position: impl Fn(f64) -> f64,
     has_markers: bool,
 ) {
     let mut points: Vec<_> =
@@ -68,7 +75,7 @@ fn draw_series(
     let mut segments: Vec<Vec<(f64, f64)>> = vec![Vec::new()];
     for (x, _, y) in &points {
         match (y, segments.last_mut()) {
-            (Some(y), Some(segment)) => segment.push((x_scale.position(*x), y_scale.position(*y))),
+            (Some(y), Some(segment)) => segment.push((x_scale.position(*x), y_position(*y))),
             _ => segments.push(Vec::new()),
         }
     }
@@ -89,7 +96,7 @@ fn draw_series(
             frame.svg,
             r#"<circle class="f{series_index} ring" cx="{:.1}" cy="{:.1}" r="4"><title>{}, {}: {}</title></circle>"#,
             x_scale.position(*x),
-            y_scale.position(*y),
+            y_position(*y),
             escape_xml(&series.name),
             escape_xml(&label.label()),
             scale::format_number(*y)

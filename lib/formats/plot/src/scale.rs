@@ -58,6 +58,47 @@ impl Scale {
     }
 }
 
+/// A logarithmic axis, which shows `log10(value + offset)`.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LogAxis {
+    /// 1 if the axis must show zero, otherwise 0.
+    offset: f64,
+}
+
+impl LogAxis {
+    /// The ratio from which the smaller values would lie flat on a linear axis.
+    const MIN_RATIO: f64 = 100.0;
+
+    /// Returns an axis if the peaks of the series, or all values, span orders of magnitude.
+    pub(crate) fn if_needed(min: f64, max: f64, lowest_peak: f64) -> Option<Self> {
+        let has_flat_series = lowest_peak > 0.0 && max >= lowest_peak * Self::MIN_RATIO;
+        if min > 0.0 && (has_flat_series || max >= min * 10.0 * Self::MIN_RATIO) {
+            Some(Self { offset: 0.0 })
+        } else {
+            (min == 0.0 && has_flat_series && lowest_peak >= 1.0).then_some(Self { offset: 1.0 })
+        }
+    }
+
+    pub(crate) fn project(self, value: f64) -> f64 {
+        (value + self.offset).log10()
+    }
+
+    /// Returns the scale of the projected values, with ticks at powers of ten.
+    #[expect(clippy::cast_possible_truncation, reason = "exponents of finite numbers are small")]
+    pub(crate) fn scale(self, min: f64, max: f64) -> (Scale, Vec<Tick>) {
+        let (first, last) =
+            (min.max(self.offset * 10.0).log10().floor() as i32, max.log10().ceil().min(308.0) as i32);
+        let step = usize::try_from((last - first) / 8).unwrap_or_default() + 1;
+        let powers = (first..=last).step_by(step).map(|exponent| 10_f64.powi(exponent));
+        let values = (self.offset > 0.0).then_some(0.0).into_iter().chain(powers);
+        let ticks: Vec<_> = values
+            .map(|value| Tick { value: self.project(value), label: format_number(value), sublabel: None })
+            .collect();
+        let min = ticks.first().map_or(0.0, |tick| tick.value);
+        (Scale { min, max: self.project(10_f64.powi(last).max(max)), start: 0.0, end: 1.0 }, ticks)
+    }
+}
+
 #[expect(clippy::cast_precision_loss, reason = "the counts are small")]
 pub(crate) fn to_f64(count: usize) -> f64 {
     count as f64

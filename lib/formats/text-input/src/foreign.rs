@@ -17,6 +17,8 @@ pub enum ForeignFormat {
     Html,
     /// A YAML document, recognized by `---` or by leading `key: value` lines.
     Yaml,
+    /// A platform document, recognized by its top-level keys.
+    Platform,
     /// Text in a Markdown code fence, as copied from a chat or README.
     Markdown,
     /// bzip2-compressed data.
@@ -70,6 +72,10 @@ impl ForeignFormat {
         if first_line.starts_with("```") {
             return Some(Self::Markdown);
         }
+        if ["cluster:", "network:", "hosts:"].iter().all(|key| text.lines().any(|line| line.starts_with(key)))
+        {
+            return Some(Self::Platform);
+        }
         if later_lines.is_empty() || later_lines.iter().any(|line| line.starts_with('{')) {
             return None;
         }
@@ -83,8 +89,13 @@ impl ForeignFormat {
             !name.is_empty() && !name.contains([' ', '"']) && (value.is_empty() || value.starts_with(' '))
         };
         let is_yaml = || {
-            first_line == "---"
-                || (is_key(&first_line) && (is_key(&later_lines[0]) || later_lines[0].starts_with("- ")))
+            let mut lines =
+                std::iter::once(&first_line).chain(&later_lines).filter(|line| !line.starts_with('#'));
+            match (lines.next(), lines.next()) {
+                (Some(&"---"), _) => true,
+                (Some(first), Some(second)) => is_key(first) && (is_key(second) || second.starts_with("- ")),
+                _ => false,
+            }
         };
         table.map(|(_, table)| table).or_else(|| is_yaml().then_some(Self::Yaml))
     }
@@ -98,6 +109,9 @@ impl ForeignFormat {
             Self::Xml => "yq -p xml -o json FILE",
             Self::Html => "it may be a login or an error page: check the URL",
             Self::Yaml => "yq -o json FILE",
+            Self::Platform => {
+                "`inventory nodes FILE` prints its hosts, and `lb-render FILE` the balancers' files"
+            }
             Self::Markdown => "remove the lines that begin with ```",
             Self::Bzip2 => "bzcat FILE",
             Self::Xz => "xzcat FILE",
@@ -128,6 +142,7 @@ impl fmt::Display for ForeignFormat {
             Self::Xml => "XML",
             Self::Html => "an HTML page",
             Self::Yaml => "YAML",
+            Self::Platform => "a platform document",
             Self::Markdown => "text in a Markdown fence",
             Self::Bzip2 => "compressed by bzip2",
             Self::Xz => "compressed by xz",

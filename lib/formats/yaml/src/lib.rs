@@ -33,6 +33,7 @@ mod tree;
 pub use field::{Field, MappingReader};
 pub use parse::{MAX_BYTES, MAX_DEPTH, parse, parse_all, parse_with_limit};
 pub use problem::{Problem, Problems};
+pub use suggest::closest;
 pub use tree::{Entry, Node, Value};
 
 // Lets the tests in `tests/` refer to the crate by its name.

@@ -1,7 +1,7 @@
 //! "Did you mean" suggestions based on edit distance.
 
 /// Returns the candidate closest to `unknown`, if it is close enough to be a likely typo.
-pub(crate) fn closest<'a>(unknown: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
+pub fn closest<'a>(unknown: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let normalize = |word: &str| word.to_ascii_lowercase().replace(['-', ' '], "_");
     let normalized_word = normalize(unknown);
     // A word this long cannot be close to a candidate, so skip the computation.

@@ -35,7 +35,7 @@ pub(crate) fn load(dir: &Path, diff_id: &Digest) -> Option<LayerScan> {
         |text: String| text.chars().map(|byte| u8::try_from(byte).ok()).collect::<Option<Vec<u8>>>();
     let files =
         file_infos.into_iter().map(|(text, info)| Some((decode_path(text)?, info))).collect::<Option<_>>()?;
-    Some(LayerScan { outline: LayerOutline::from_bytes(outline).ok()?, files, missing_reason: None })
+    Some(LayerScan { outline: LayerOutline::from_bytes(outline).ok()?, files, ..LayerScan::default() })
 }
 
 /// Saves a layer's scan.

@@ -2,8 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead, Read};
+use std::path::Path;
 
 use fault::{Fault, FaultKind};
+use image_records::UnreadableFile;
 use oci::{Descriptor, Entry, EntryContent, EntryKind, Layer, LayerOutline, Limits, Result};
 use serde::{Deserialize, Serialize};
 
@@ -25,6 +27,8 @@ pub(crate) struct LayerScan {
     pub(crate) files: BTreeMap<Vec<u8>, FileInfo>,
     /// The reason why the layer could not be scanned, if it is unavailable.
     pub(crate) missing_reason: Option<String>,
+    /// The paths of a directory tree that this user may not read.
+    pub(crate) denied: Vec<UnreadableFile>,
 }
 
 /// The information extracted from one file.
@@ -63,7 +67,17 @@ pub(crate) fn scan(layer: &Layer) -> Result<LayerScan> {
 
 fn walk(layer: &Layer) -> Result<LayerScan> {
     let mut scanner = LayerScanner::default();
-    let outline = layer.walk(&Limits::default(), |entry, content| scanner.visit_entry(entry, content))?;
+    let mut denied = Vec::new();
+    let note_denied = |path: &Path, _| {
+        denied.push(UnreadableFile {
+            location: path.display().to_string(),
+            why: "permission denied".to_owned(),
+        });
+        Ok(())
+    };
+    let outline = layer.walk_readable(&Limits::default(), note_denied, |entry, content| {
+        scanner.visit_entry(entry, content)
+    })?;
     scanner.parse_rpm_databases();
     if !scanner.deferred_executables.is_empty() {
         let deferred_paths = std::mem::take(&mut scanner.deferred_executables);
@@ -74,7 +88,7 @@ fn walk(layer: &Layer) -> Result<LayerScan> {
         scanner.files.extend(file_infos);
     }
     scanner.assign_owners();
-    Ok(LayerScan { outline, files: scanner.files, missing_reason: None })
+    Ok(LayerScan { outline, files: scanner.files, missing_reason: None, denied })
 }
 
 /// Loads selected files of a layer completely. `requests` maps each file's path to the paths under which to
@@ -84,30 +98,35 @@ pub(crate) fn scan_files(
     requests: &BTreeMap<Vec<u8>, Vec<Vec<u8>>>,
 ) -> Result<BTreeMap<Vec<u8>, FileInfo>> {
     let mut file_infos = BTreeMap::new();
-    layer.walk(&Limits::default(), |entry, content| {
-        let Some(aliases) = requests.get(entry.path) else { return Ok(()) };
-        let EntryKind::File { .. } = entry.kind else { return Ok(()) };
-        let max_bytes = aliases
-            .iter()
-            .filter_map(|alias| Format::from_path(&lossy_path(alias)))
-            .map(Format::max_file_bytes)
-            .max();
-        let file_content = read_limited(content, max_bytes.unwrap_or(MAX_EXECUTABLE_BYTES))?;
-        for alias in aliases {
-            let path = lossy_path(alias);
-            let info = match (&file_content, Format::from_path(&path)) {
-                (Err(reason), _) => FileInfo::Packages(FileScan::unreadable(&path, reason)),
-                (Ok(file_content), Some(format)) => {
-                    parse_file(format, &path, file_content, &mut FileOwners::default())
-                }
-                (Ok(file_content), None) => {
-                    FileInfo::Packages(executable::scan_in_memory(&path, file_content))
-                }
-            };
-            file_infos.insert(alias.clone(), info);
-        }
-        Ok(())
-    })?;
+    // The first walk has reported the paths that may not be read.
+    layer.walk_readable(
+        &Limits::default(),
+        |_, _| Ok(()),
+        |entry, content| {
+            let Some(aliases) = requests.get(entry.path) else { return Ok(()) };
+            let EntryKind::File { .. } = entry.kind else { return Ok(()) };
+            let max_bytes = aliases
+                .iter()
+                .filter_map(|alias| Format::from_path(&lossy_path(alias)))
+                .map(Format::max_file_bytes)
+                .max();
+            let file_content = read_limited(content, max_bytes.unwrap_or(MAX_EXECUTABLE_BYTES))?;
+            for alias in aliases {
+                let path = lossy_path(alias);
+                let info = match (&file_content, Format::from_path(&path)) {
+                    (Err(reason), _) => FileInfo::Packages(FileScan::unreadable(&path, reason)),
+                    (Ok(file_content), Some(format)) => {
+                        parse_file(format, &path, file_content, &mut FileOwners::default())
+                    }
+                    (Ok(file_content), None) => {
+                        FileInfo::Packages(executable::scan_in_memory(&path, file_content))
+                    }
+                };
+                file_infos.insert(alias.clone(), info);
+            }
+            Ok(())
+        },
+    )?;
     Ok(file_infos)
 }
 

@@ -68,6 +68,7 @@ pub(crate) fn merge_layers(image: &Image, target: &str, scans: &[LayerScan]) -> 
         let reason = scan.missing_reason.clone()?;
         Some(UnreadableFile { location: layer.blob.as_ref()?.digest.to_string(), why: reason })
     }));
+    package_list.unread.extend(scans.iter().flat_map(|scan| scan.denied.iter().cloned()));
     package_list.unread.sort_unstable();
     package_list.harmless.sort_unstable();
     let mut bom = Bom { packages: installed_packages, list: package_list };

@@ -13,7 +13,7 @@ mod vulnerability;
 pub use image::{BuiltImage, Image, ImageLayer};
 pub use package::{Confidence, Package, PackageLayer, PackageList, UnreadableFile};
 pub use push::{Push, Signature};
-pub use verdict::{EvaluatedFinding, Verdict};
+pub use verdict::{EvaluatedFinding, PackageUpgrade, Verdict};
 pub use vulnerability::{
     AdvisoryMatch, Coverage, CoveredSet, DataState, Vulnerability, VulnerabilityDatabase, VulnerabilityFeed,
 };

@@ -25,6 +25,27 @@ pub struct Verdict {
     /// Number of findings that do not count: those below every limit, and those without a fix if only fixable
     /// ones count.
     pub tolerated: u64,
+    /// The violations by package, the most severe first.
+    #[serde(default)]
+    pub upgrades: Vec<PackageUpgrade>,
+}
+
+/// The violations of one package, and the version that fixes them.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct PackageUpgrade {
+    /// The package's name.
+    pub package: String,
+    /// The installed version.
+    pub current: String,
+    /// The lowest version that has all fixes; null if there is no fix.
+    pub want: Option<String>,
+    /// The highest severity of its violations.
+    pub severity: Severity,
+    /// Number of its violations.
+    pub violations: u64,
+    /// Number of these that no version fixes.
+    pub unfixed: u64,
 }
 
 /// A finding with the policy's decision about it.

@@ -4,5 +4,7 @@
 //! JSON Schemas.
 
 mod command;
+mod status;
 
 pub use command::{CommandEntry, CommandKind};
+pub use status::{AreaStatus, HistoryEntry};

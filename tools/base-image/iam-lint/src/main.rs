@@ -11,6 +11,9 @@
 //!   {"Effect": "Allow", "Action": "ec2:RunInstances", "Resource": "arn:aws:ec2:*:*:*"},
 //!   {"Effect": "Allow", "Action": "iam:PassRole", "Resource": "*"}]}
 //! $ iam-lint deploy-policy.json >found || echo "status $?"
+//! iam-lint: escalation: deploy-policy.json: it allows privilege escalation
+//! iam-lint: pass-role: deploy-policy.json: passing a role to a service gives access to everything the role allows
+//! iam-lint: failed: 2 problems
 //! status 1
 //! $ grep -o '"check":"[^"]*"\|"line":[0-9]*' found | paste -d' ' - -
 //! "check":"escalation" "line":3

@@ -7,6 +7,8 @@
 //!
 //! ```console
 //! $ k8s-label check --require app.kubernetes.io/version shop.yaml | jq -r 'select(.status == "fail") | "\(.target): \(.why)"'
+//! k8s-label: label-required: shop.yaml: app.kubernetes.io/version is missing
+//! k8s-label: failed: 1 problem
 //! Deployment shop/api: app.kubernetes.io/version is missing
 //! $ cp shop.yaml mine.yaml; k8s-label apply --set app.kubernetes.io/version=1.5 mine.yaml >changes; diff shop.yaml mine.yaml
 //! 7c7

@@ -16,6 +16,9 @@ use records::{Finding, Status};
 use crate::facts::Facts;
 use crate::rules::{Check, Rule, ValueConstraint};
 
+/// The fix of every finding that has a remedy.
+pub(crate) const HARDEN: &str = "`os-harden apply`";
+
 /// The result of a check at one location, such as a file or a line.
 #[derive(Clone, Debug)]
 pub(crate) struct Outcome {
@@ -133,7 +136,7 @@ fn build_finding(rule: &Rule, target: &str, outcome: Outcome) -> AuditFinding {
     let status = if outcome.status == Status::Fail && rule.warn_only { Status::Warn } else { outcome.status };
     let is_violation = matches!(status, Status::Fail | Status::Warn);
     let remedy = outcome.remedy.filter(|_| rule.remediate && status == Status::Fail);
-    let fix = if remedy.is_some() { Some("`os-harden apply`".to_owned()) } else { rule.fix.clone() };
+    let fix = if remedy.is_some() { Some(HARDEN.to_owned()) } else { rule.fix.clone() };
     let explanation = match (&outcome.note, status) {
         (Some(note), Status::Unknown) => format!("could not be determined: {note}"),
         (Some(note), Status::NotApplicable) => note.clone(),

@@ -8,6 +8,8 @@
 //! ```console
 //! $ mkdir -p tree/etc && printf 'root:x:0:0::/root:/bin/sh\ntoor:x:0:0::/root:/bin/sh\n' > tree/etc/passwd
 //! $ os-audit --root tree --only only-root-is-zero || echo "status $?"
+//! os-audit: only-root-is-zero: /etc/passwd: any account with UID 0 is root
+//! os-audit: failed: 1 problem
 //! {"record":"finding","tool":"os-audit","target":"tree","check":"only-root-is-zero","status":"fail","severity":"critical","file":"/etc/passwd","line":2,"current":"toor is 0",[..]
 //! {"record":"audit","target":"tree","place":"tree","profile":"minimal",[..]"fail":1,[..]
 //! status 1
@@ -153,7 +155,14 @@ fn audit(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
     rules.retain(|rule| {
         (args.only.is_empty() || args.only.contains(&rule.id)) && !args.skip.contains(&rule.id)
     });
-    let findings: Vec<_> = rules.iter().flat_map(|rule| checks::evaluate(rule, &target, &facts)).collect();
+    let mut findings: Vec<_> =
+        rules.iter().flat_map(|rule| checks::evaluate(rule, &target, &facts)).collect();
+    if let Some(root) = &args.root {
+        let fix = format!("`os-harden apply --root {}`", quoting::shell_word(&root.display().to_string()));
+        let fixable =
+            findings.iter_mut().filter(|result| result.finding.fix.as_deref() == Some(checks::HARDEN));
+        fixable.for_each(|result| result.finding.fix = Some(fix.clone()));
+    }
     cases.extend(findings.iter().map(|result| TestCase::from(&result.finding)));
     findings.iter().try_for_each(|result| out.emit(result))?;
     let summary = summarize(args, target, &facts, &findings);

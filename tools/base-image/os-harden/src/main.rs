@@ -8,6 +8,8 @@
 //! ```console
 //! $ mkdir -p tree/etc && printf 'ENCRYPT_METHOD MD5\n' > tree/etc/login.defs
 //! $ os-audit --root tree --only login-hash > found || echo "status $?"
+//! os-audit: login-hash: /etc/login.defs: old hash algorithms are quick to crack
+//! os-audit: failed: 1 problem
 //! status 1
 //! $ os-harden apply --root tree < found
 //! {"record":"change","target":"tree","path":"/etc/login.defs","action":"update",[..]

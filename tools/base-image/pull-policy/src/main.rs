@@ -11,6 +11,8 @@
 //! 19 registry.lan/shop/proxy Always: the default of the tag latest, or none
 //! 39 registry.lan/shop/report:latest IfNotPresent: it is set there
 //! $ pull-policy check shop.yaml | jq -r 'select(.status == "fail") | "\(.line): \(.why)"'
+//! pull-policy: moving-tag: shop.yaml: each node keeps the version it pulled first, so two nodes may run different versions
+//! pull-policy: failed: 1 problem
 //! 39: each node keeps the version it pulled first, so two nodes may run different versions
 //! $ cp shop.yaml mine.yaml; pull-policy apply --policy Always mine.yaml >changes; diff shop.yaml mine.yaml
 //! 16a17

@@ -8,8 +8,8 @@ use cli::{Error, Input};
 /// Finds the document: in `BAREPLANE_PLATFORM`, next to the script, or in the working directory. Ansible
 /// cannot pass a path as an argument.
 pub(crate) fn find_document() -> cli::Result<Input> {
-    if let Some(path) = env::var_os("BAREPLANE_PLATFORM").filter(|path| !path.is_empty()) {
-        return Ok(Input::File(path.into()));
+    if let Some(path) = platform_options::path_from_environment() {
+        return Ok(Input::File(path));
     }
     let script_path = env::args_os().next().map(PathBuf::from).unwrap_or_default();
     // Look next to the symbolic link, not next to its target.

@@ -34,7 +34,18 @@ pub(crate) fn lookup(platform: &Platform, path: &str) -> cli::Result<Option<Valu
             Ok(index) => items.get(index),
             Err(_) => items.iter().find(|item| item["name"] == segment),
         },
+        Value::Object(fields) if !fields.contains_key(segment) => {
+            warn_of_typo(path, segment, fields);
+            None
+        }
         other => other.get(segment),
     });
     Ok(value_at_path.filter(|value| !value.is_null()).cloned())
+}
+
+/// Optional keys are absent too, so only a key that resembles another one is worth a warning.
+fn warn_of_typo(path: &str, key: &str, fields: &Map<String, Value>) {
+    if let Some(similar_key) = platform::closest(key, fields.keys().map(String::as_str)) {
+        cli::warn_with_hint(format!("{path}: no such key"), format!("did you mean {similar_key}?"));
+    }
 }

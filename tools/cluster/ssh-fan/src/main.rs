@@ -172,10 +172,10 @@ fn main() -> ExitCode {
 fn run(args: &Cli, out: &mut Out) -> cli::Result {
     match &args.command {
         Command::Run { common, stdin, records, raw, words } => {
-            if stdin
-                .as_ref()
-                .is_some_and(|stdin| *stdin == Input::Stdin && common.schedule.hosts == Input::Stdin)
-            {
+            if stdin.as_ref().is_some_and(|stdin| {
+                *stdin == Input::Stdin
+                    && *common.schedule.platform.as_ref().unwrap_or(&common.schedule.hosts) == Input::Stdin
+            }) {
                 let error = Error::invalid(
                     "reading standard input",
                     "hosts and --stdin cannot both use standard input",
@@ -204,7 +204,10 @@ fn run(args: &Cli, out: &mut Out) -> cli::Result {
 
 /// Reads the hosts to work on, without those that succeeded according to `--resume`.
 fn read_hosts(schedule: &ScheduleArgs) -> cli::Result<Vec<HostEntry>> {
-    let mut hosts: Vec<HostEntry> = schedule.hosts.records()?.collect::<cli::Result<_>>()?;
+    let mut hosts: Vec<HostEntry> = match &schedule.platform {
+        Some(file) => file.parse_document(platform::parse)?.host_entries().collect(),
+        None => schedule.hosts.records()?.collect::<cli::Result<_>>()?,
+    };
     if hosts.is_empty() {
         cli::warn("no hosts given");
     }

@@ -13,6 +13,9 @@ pub(crate) struct ScheduleArgs {
     /// Host records to read, `-` for standard input
     #[arg(long, value_name = "FILE", default_value = "-")]
     pub(crate) hosts: Input,
+    /// Work on all hosts of this platform document instead
+    #[arg(long, value_name = "FILE", conflicts_with = "hosts")]
+    pub(crate) platform: Option<Input>,
     /// Number of hosts to work on at once
     #[arg(long, value_name = "N", default_value_t = 50, value_parser = clap::value_parser!(u16).range(1..=1000))]
     pub(crate) parallel: u16,

@@ -114,7 +114,7 @@ fn parse_app_name(text: &str) -> Result<AppName, String> {
 }
 
 fn main() -> ExitCode {
-    cli::main(&cli::tool!(), run)
+    platform_options::main(&cli::tool!(), platform_options::Service::Argocd, run)
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {

@@ -120,7 +120,7 @@ struct Args {
 }
 
 fn main() -> ExitCode {
-    cli::main(&cli::tool!(), run)
+    platform_options::main(&cli::tool!(), platform_options::Service::Charts, run)
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {

@@ -168,6 +168,9 @@ impl Pusher<'_> {
             Err(outcome) => return Ok(outcome),
         };
         if files.is_empty() {
+            if self.args.command.iter().take(2).eq(&["helm-bump", "edit"]) {
+                cli::warn_with_hint("nothing to push: `helm-bump edit` only prints", "use `helm-bump apply`");
+            }
             return Ok(PushOutcome::Unchanged);
         }
         let fingerprint = Fingerprint::new(&files, &self.args.command);

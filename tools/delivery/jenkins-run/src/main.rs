@@ -115,7 +115,7 @@ fn parse_parameter(text: &str) -> Result<(String, String), String> {
 }
 
 fn main() -> ExitCode {
-    cli::main(&cli::tool!(), run)
+    platform_options::main(&cli::tool!(), platform_options::Service::Jenkins, run)
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {

@@ -6,6 +6,7 @@
 //!
 //! ```console
 //! $ junit-gate reports/tests || echo "status $?"
+//! junit-gate: 1 failed, --max-failures is 0
 //! {"record":"test-failure","class":"shop.BasketTest","name":"neverWorks","outcome":"failed","kind":"org.opentest4j.AssertionFailedError","why":"expected: <1> but was: <0>","file":"reports/tests/TEST-shop.BasketTest.xml","known":false}
 //! {"record":"test-failure","class":"shop.BasketTest","name":"worksAtTheSecondTry","outcome":"flaky","kind":"org.opentest4j.AssertionFailedError","why":"<not> yet & \"again\" ==> expected: <2> but was: <1>","file":"reports/tests/TEST-shop.BasketTest.xml","known":false}
 //! {"record":"tests","pass":false,"why":["1 failed, --max-failures is 0"],[..]}

@@ -6,6 +6,7 @@
 //!
 //! ```console
 //! $ lint-gate reports/checkstyle-result.xml >found || echo "status $?"
+//! lint-gate: 2 findings of warning or worse, --max is 0
 //! status 1
 //! $ grep -o '"why":\[[^]]*]' found
 //! "why":["2 findings of warning or worse, --max is 0"]
@@ -145,7 +146,6 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
                 OutputFormat::Codequality => export::to_codequality(&findings),
             };
             out.write(format!("{report_json:#}\n").as_bytes())?;
-            counts.why.iter().for_each(cli::info);
         }
     }
     cases.extend(gate_options::failed_verdict("lint-gate", &counts.why));

@@ -92,7 +92,7 @@ const REPORT_TASK_HINT: &str =
 const POLL_BACKOFF: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(5));
 
 fn main() -> ExitCode {
-    cli::main(&cli::tool!(), run)
+    platform_options::main(&cli::tool!(), platform_options::Service::Sonarqube, run)
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {

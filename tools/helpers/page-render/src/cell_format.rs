@@ -3,7 +3,7 @@
 use crate::part::{Cell, Column};
 
 /// Fields whose values are coloured.
-const STATUS_FIELDS: [&str; 5] = ["status", "state", "severity", "ok", "result"];
+const STATUS_FIELDS: [&str; 6] = ["status", "state", "severity", "ok", "pass", "result"];
 
 /// Returns the CSS class that colours a cell, or `""` for none.
 pub(crate) fn colour_class(column: &Column, cell: &Cell) -> &'static str {

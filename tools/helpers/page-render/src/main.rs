@@ -1,7 +1,8 @@
 //! Renders records as an HTML page.
 //!
-//! The page has a table for each type of record. It is a single file without scripts or external
-//! content, which you can mail or archive. Text in records is escaped.
+//! The page starts with a summary, and has a table for each type of record and for each list of objects in
+//! them. It is a single file without scripts or external content, which you can mail or archive, or read on a
+//! phone. Text in records is escaped.
 //!
 //! To render a record:
 //!
@@ -26,8 +27,11 @@
 //! - `heat`: a colour for each pair of the first two fields
 //! - `span`: a bar from the first time to the second
 //!
+//! Lines whose values span orders of magnitude get a logarithmic axis, and bars that are too low to read get
+//! their value as a label.
+//!
 //! # Colours
-//! Good and bad words in the fields `status`, `state`, `severity`, `result` and `ok` are coloured.
+//! Good and bad words in the fields `status`, `state`, `severity`, `result`, `ok` and `pass` are coloured.
 //! Times are UTC, to the second.
 //!
 //! # Exit status
@@ -37,8 +41,10 @@
 // `part` groups the input records into `Part`s with typed columns, `page` renders each as a chart and a
 // table, and `cell_format` colours status words and formats times.
 mod cell_format;
+mod nested;
 mod page;
 mod part;
+mod summary;
 
 use std::path::PathBuf;
 use std::process::ExitCode;

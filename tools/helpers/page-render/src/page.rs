@@ -12,11 +12,18 @@ use crate::part::{Cell, Column, Part};
 /// Row limit of a table. A note below the table reports omitted rows.
 const MAX_TABLE_ROWS: usize = 500;
 
+/// The number of columns that fit on a phone. The rows of a wider table are stacked there.
+const MAX_NARROW_COLUMNS: usize = 3;
+/// The length of the longest text that stays in a column of a wide table.
+const MAX_CELL_BYTES: usize = 44;
+
 const STYLE: &str = include_str!("../templates/page.css");
 
 /// Renders the complete HTML page.
 pub(crate) fn render(title: &str, parts: &[Part]) -> Result<String, String> {
-    let mut body = String::new();
+    let (summary, status) = crate::summary::summarize(parts);
+    let class = status.map_or("", status_class);
+    let mut body = format!("<p class=\"summary {class}\">{}</p>\n", escape_xml(&summary));
     for part in parts {
         let heading = &part.heading;
         let title = if heading.title.is_empty() { "Rows" } else { &heading.title };
@@ -31,7 +38,8 @@ pub(crate) fn render(title: &str, parts: &[Part]) -> Result<String, String> {
         }
         match heading.draw {
             Some(drawing) if !part.rows.is_empty() => {
-                body += &render_chart(part, drawing).map_err(|error| format!("{title}: {error}"))?;
+                let chart = render_chart(part, drawing).map_err(|error| format!("{title}: {error}"))?;
+                let _ = writeln!(body, "<div>{chart}</div>");
                 let _ = write!(
                     body,
                     "<details><summary>{}</summary>\n{}</details>\n",
@@ -76,7 +84,7 @@ fn render_chart(part: &Part, drawing: ChartKind) -> plot::Result<String> {
         Cell::Number(text) if column.kind == ColumnKind::Number => {
             text.parse().map_or(Value::Null, Value::Number)
         }
-        Cell::Number(text) | Cell::Text(text) => Value::Text(text.clone()),
+        Cell::Number(text) | Cell::Text(text) | Cell::Nested(text) => Value::Text(text.clone()),
     };
     for row in &part.rows {
         rows.push(row.iter().zip(&part.columns).map(chart_value).collect());
@@ -106,11 +114,13 @@ fn render_table(part: &Part) -> String {
     let is_checksum =
         |col: &usize| !multiline_columns.is_empty() && part.columns[*col].name.ends_with("_sha256");
     let columns: Vec<_> = columns.into_iter().filter(|col| !is_checksum(col)).collect();
+    let (columns, prose_columns) = split_off_prose(part, columns);
+    let is_wide = columns.len() > MAX_NARROW_COLUMNS || !prose_columns.is_empty();
     let format_cell = |row: &[Cell], col: usize| match &row[col] {
         Cell::Empty => String::new(),
         Cell::Number(text) => group_thousands(text),
         Cell::Time(time_us) => cell_format::format_time(*time_us, days[col].is_none()),
-        Cell::Text(text) => text.lines().map(escape_xml).collect::<Vec<_>>().join("\n"),
+        Cell::Text(text) | Cell::Nested(text) => text.lines().map(escape_xml).collect::<Vec<_>>().join("\n"),
     };
     let mut table = String::new();
     if !constant_columns.is_empty() {
@@ -123,7 +133,7 @@ fn render_table(part: &Part) -> String {
             constant_columns.iter().map(describe).collect::<Vec<_>>().join(", ")
         );
     }
-    table += "<div><table>\n<tr>";
+    let _ = write!(table, "<div><table{}>\n<tr>", class_attribute(if is_wide { "wide" } else { "" }));
     for &col in &columns {
         let (column, day) = (&part.columns[col], &days[col]);
         let day = day.as_ref().map_or_else(String::new, |day| format!(" <small>{day} UTC</small>"));
@@ -140,7 +150,18 @@ fn render_table(part: &Part) -> String {
             let column = &part.columns[col];
             let colour = cell_format::colour_class(column, &row[col]);
             let class = class_attribute(if colour.is_empty() { alignment_class(column) } else { colour });
-            let _ = write!(table, "<td{class}>{}", format_cell(row, col));
+            let label =
+                if is_wide { format!(" data-label=\"{}\"", escape_xml(&column.name)) } else { String::new() };
+            let _ = write!(table, "<td{class}{label}>{}", format_cell(row, col));
+        }
+        let paragraphs = prose_columns.iter().filter(|&&col| row[col] != Cell::Empty);
+        let paragraphs: String = paragraphs
+            .map(|&col| {
+                format!("<p><b>{}</b> {}</p>", escape_xml(&part.columns[col].name), format_cell(row, col))
+            })
+            .collect();
+        if !paragraphs.is_empty() {
+            let _ = write!(table, "\n<tr class=\"more\"><td colspan=\"{}\">{paragraphs}", columns.len());
         }
         for &col in multiline_columns.iter().filter(|&&col| row[col] != Cell::Empty) {
             let _ =
@@ -152,6 +173,17 @@ fn render_table(part: &Part) -> String {
         let _ = writeln!(table, "<p>The first {MAX_TABLE_ROWS} of {}.</p>", row_count_label(part.rows.len()));
     }
     table
+}
+
+/// Splits off the columns with sentences or long identifiers, which go below their row if the table is wide.
+fn split_off_prose(part: &Part, columns: Vec<usize>) -> (Vec<usize>, Vec<usize>) {
+    let is_short = |col: &usize| {
+        part.rows.iter().all(|row| !matches!(&row[*col], Cell::Text(text) if text.len() > MAX_CELL_BYTES))
+    };
+    if columns.len() <= MAX_NARROW_COLUMNS || !columns.iter().any(is_short) {
+        return (columns, Vec::new());
+    }
+    columns.into_iter().partition(is_short)
 }
 
 fn alignment_class(column: &Column) -> &'static str {

@@ -4,6 +4,8 @@ use ndjson::Value;
 use page_records::PagePart;
 use values::time;
 
+use crate::nested;
+
 /// A section of the page: a heading and a table.
 #[derive(Debug, Default)]
 pub(crate) struct Part {
@@ -29,8 +31,9 @@ pub(crate) enum Cell {
     Number(String),
     /// Microseconds since 1970.
     Time(i64),
-    /// A string, or the JSON text of an array or object.
     Text(String),
+    /// The JSON text of an array or object, until `read_parts` turns it into text or a part of its own.
+    Nested(String),
 }
 
 /// Limit for rows times columns, which rows without common fields would make grow quadratically.
@@ -79,14 +82,21 @@ pub(crate) fn read_parts(lines: &[u8]) -> Result<Vec<Part>, String> {
             }
         }
     }
-    parts.iter_mut().for_each(Part::finish);
-    if !has_explicit_parts {
-        for part in parts.iter_mut().filter(|part| part.heading.title == "finding") {
+    let mut finished_parts = Vec::new();
+    for mut part in parts {
+        part.finish();
+        if !has_explicit_parts && part.heading.title == "finding" {
             part.sort_findings();
             part.drop_detail_columns();
         }
+        let lists = part.take_object_lists()?;
+        for mut part in std::iter::once(part).chain(lists) {
+            part.flatten_nested_cells();
+            part.finish();
+            finished_parts.push(part);
+        }
     }
-    Ok(parts)
+    Ok(finished_parts)
 }
 
 /// Parses a line into its record type and its other fields.
@@ -110,7 +120,7 @@ fn parse_cell(value: &Value) -> Cell {
             let time = time::parse_micros(&text).filter(|_| time::parse_days(&text).is_none());
             time.map_or_else(|| Cell::Text(text.into_owned()), Cell::Time)
         }
-        Value::Array(text) | Value::Object(text) => Cell::Text((*text).to_owned()),
+        Value::Array(text) | Value::Object(text) => Cell::Nested((*text).to_owned()),
     }
 }
 
@@ -128,10 +138,55 @@ impl Part {
         self.rows.push(row);
     }
 
+    pub(crate) fn column_index(&self, name: &str) -> Option<usize> {
+        self.columns.iter().position(|column| column.name == name)
+    }
+
+    /// Moves each column that has lists of objects into a part of its own: upgrades, then the shortest. With several
+    /// rows, their objects get the row's first field.
+    fn take_object_lists(&mut self) -> Result<Vec<Self>, String> {
+        let mut lists = Vec::new();
+        for col in 0..self.columns.len() {
+            let title = format!("{}: {}", self.heading.title, self.columns[col].name.replace('_', " "));
+            let mut list = Self { heading: PagePart { title, ..PagePart::default() }, ..Self::default() };
+            let has_several_rows = self.rows.len() > 1 && col > 0;
+            for row in &mut self.rows {
+                let Cell::Nested(json) = &row[col] else { continue };
+                let Some(objects) = nested::object_list(json) else { continue };
+                for object in objects {
+                    let parent =
+                        has_several_rows.then(|| (format!("of {}", self.columns[0].name), row[0].clone()));
+                    let (_, fields) = parse_record(object.as_bytes()).map_err(|error| error.to_string())?;
+                    list.add_row(parent.into_iter().chain(fields).collect());
+                    if list.rows.len().saturating_mul(list.columns.len()) > MAX_CELLS {
+                        return Err(format!(
+                            "{}: the fields of these rows differ too much for a table",
+                            list.heading.title
+                        ));
+                    }
+                }
+                row[col] = Cell::Empty;
+            }
+            lists.extend((!list.rows.is_empty()).then_some(list));
+        }
+        lists.sort_by_key(|list| (!list.heading.title.ends_with(": upgrades"), list.rows.len()));
+        Ok(lists)
+    }
+
+    fn flatten_nested_cells(&mut self) {
+        for cell in self.rows.iter_mut().flatten() {
+            if let Cell::Nested(json) = cell {
+                *cell = Some(nested::plain_text(json))
+                    .filter(|text| !text.is_empty())
+                    .map_or(Cell::Empty, Cell::Text);
+            }
+        }
+    }
+
     /// Sorts findings by status and severity, the worst first.
     fn sort_findings(&mut self) {
-        let column_index = |name: &str| self.columns.iter().position(|column| column.name == name);
-        let (Some(status), Some(severity)) = (column_index("status"), column_index("severity")) else {
+        let (Some(status), Some(severity)) = (self.column_index("status"), self.column_index("severity"))
+        else {
             return;
         };
         let rank = |cell: &Cell, order: &[&str]| match cell {
@@ -164,11 +219,11 @@ impl Part {
         }
         let Some(col) = self.columns.iter().position(|column| column.name == "package") else { return };
         for row in &mut self.rows {
-            if let Cell::Text(text) = &mut row[col]
+            if let Cell::Nested(text) = &row[col]
                 && let Ok(package) = serde_json::from_str::<serde_json::Value>(text)
                 && let Some(name) = package["name"].as_str()
             {
-                name.clone_into(text);
+                row[col] = Cell::Text(name.to_owned());
             }
         }
     }
@@ -211,7 +266,7 @@ mod tests {
         assert_eq!(parts.iter().map(|part| &*part.heading.title).collect::<Vec<_>>(), ["a", "b"]);
         assert_eq!((names(&parts[0]), names(&parts[1])), (vec!["x", "y"], vec!["at"]));
         assert_eq!(parts[0].rows[0], [Cell::Number("1".into()), Cell::Empty]);
-        assert_eq!(parts[0].rows[1], [Cell::Number("2.50".into()), Cell::Text("[1]".into())]);
+        assert_eq!(parts[0].rows[1], [Cell::Number("2.50".into()), Cell::Text("1".into())]);
         assert_eq!(
             (parts[0].columns[0].kind, parts[1].columns[0].kind),
             (plot::ColumnKind::Number, plot::ColumnKind::Time)
@@ -225,6 +280,15 @@ mod tests {
         assert_eq!(names(&part), ["why", "package"]);
         assert_eq!(part.rows, [[Cell::Text("w".into()), Cell::Text("zlib".into())]]);
         assert_eq!(part.heading.text.as_deref(), Some("Not shown: aliases, cvss."));
+    }
+
+    #[test]
+    fn list_of_objects_becomes_a_table_that_names_its_rows() {
+        let lines = br#"{"record":"verdict","target":"a","violations":[{"check":"CVE-1"},{"check":"CVE-2"}]}
+            {"record":"verdict","target":"b","violations":[]}"#;
+        let parts = read_parts(lines).unwrap();
+        assert_eq!((names(&parts[0]), names(&parts[1])), (vec!["target"], vec!["of target", "check"]));
+        assert_eq!(parts[1].rows[1], [Cell::Text("a".into()), Cell::Text("CVE-2".into())]);
     }
 
     #[test]

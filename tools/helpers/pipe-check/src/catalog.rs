@@ -11,6 +11,10 @@ pub(crate) struct Tool {
     pub(crate) output_records: Vec<&'static str>,
     subcommands: Vec<&'static str>,
     options: Vec<OptionSpec>,
+    /// Each subcommand, or "" for none, with the options that it requires.
+    usages: Vec<(&'static str, Vec<&'static str>)>,
+    /// The subcommands and options with which the command prints a plain file instead of records.
+    text_switches: Vec<&'static str>,
 }
 
 struct OptionSpec {
@@ -38,6 +42,8 @@ impl Catalog {
                     (tool.input_records, tool.output_records) = (split_names(reads), split_names(writes));
                 }
                 ["verb", subcommand] => tool.subcommands.push(subcommand),
+                ["usage", subcommand, required] => tool.usages.push((subcommand, split_names(required))),
+                ["text", switch] => tool.text_switches.push(switch),
                 ["option", subcommands, options, value_marker] => {
                     let takes_value = !value_marker.is_empty();
                     tool.options.push(OptionSpec {
@@ -77,6 +83,33 @@ impl Tool {
             }) && spec.names.contains(&option)
         };
         self.options.iter().find(applies).map(|spec| spec.takes_value)
+    }
+
+    /// Whether this subcommand or option makes the command print a plain file.
+    pub(crate) fn prints_text_with(&self, switch: &str) -> bool {
+        self.text_switches.contains(&switch)
+    }
+
+    /// Returns the subcommands to choose from if the command needs one and no argument is one.
+    pub(crate) fn missing_subcommand(&self, args: &[String]) -> Option<Vec<&'static str>> {
+        let mut names: Vec<_> = self.usages.iter().filter_map(|(name, _)| name.split(' ').next()).collect();
+        names.dedup();
+        let is_satisfied =
+            |name: &&str| name.is_empty() || args.iter().any(|arg| arg == name || arg == "help");
+        (!names.is_empty() && !names.iter().any(is_satisfied)).then_some(names)
+    }
+
+    /// Returns the required options that `given` lacks. An address may come from the platform document.
+    pub(crate) fn missing_options(&self, subcommand: Option<&str>, given: &[&str]) -> Vec<&'static str> {
+        let usage = self.usages.iter().find(|(name, _)| *name == subcommand.unwrap_or_default());
+        let is_given = |name: &&str| {
+            let spellings =
+                self.options.iter().filter(|spec| spec.names.contains(name)).flat_map(|spec| &spec.names);
+            spellings.into_iter().any(|spelling| given.contains(spelling))
+                || ["--url", "--server", "--repo"].contains(name)
+                    && self.takes_value(subcommand, "--platform").is_some()
+        };
+        usage.into_iter().flat_map(|(_, required)| required).filter(|name| !is_given(name)).copied().collect()
     }
 
     /// Returns false if the command had no man page at build time, so that its options are unknown.

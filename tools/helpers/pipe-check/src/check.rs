@@ -12,6 +12,12 @@ const RECORDS_RULE: Rule =
     Rule::new(TOOL, "records", Severity::High, "the next command does not read what this one writes");
 const OPTION_RULE: Rule =
     Rule::new(TOOL, "option", Severity::High, "there is no such option: the command will refuse to run");
+const USAGE_RULE: Rule = Rule::new(
+    TOOL,
+    "usage",
+    Severity::High,
+    "a subcommand or an option is missing: the command will refuse to run",
+);
 const PIPEFAIL_RULE: Rule = Rule::new(
     TOOL,
     "pipefail",
@@ -24,6 +30,8 @@ const SYNTAX_RULE: Rule =
 const EXTERNAL_COMMAND_RULE: Rule =
     Rule::new(TOOL, "not-judged", Severity::Info, "what this command reads and writes is not known");
 
+/// Options that print a text and need no other argument.
+const STANDALONE_OPTIONS: [&str; 6] = ["--schema", "--generate", "--help", "-h", "--version", "-V"];
 /// Commands that print input lines unchanged.
 const PASS_THROUGH_COMMANDS: [&str; 7] = ["cat", "grep", "head", "sort", "tail", "tee", "uniq"];
 /// Commands that run another command, which follows their own options.
@@ -144,6 +152,28 @@ impl ScriptChecker<'_> {
         }
     }
 
+    /// Reports a missing subcommand or required option, unless a variable could supply it.
+    fn check_usage(&mut self, tool: &Tool, args: &[String], given_options: &[String], line: u32) {
+        let given: Vec<_> = given_options.iter().map(String::as_str).collect();
+        let subcommand = tool.subcommand(args);
+        let is_value = |previous: &String| tool.takes_value(subcommand, previous) == Some(true);
+        let may_expand = |(index, arg): (usize, &String)| {
+            arg.starts_with(UNKNOWN) && !args[..index].last().is_some_and(is_value)
+        };
+        if given.iter().any(|option| STANDALONE_OPTIONS.contains(option))
+            || args.iter().enumerate().any(may_expand)
+        {
+            return;
+        }
+        let missing = match tool.missing_subcommand(args) {
+            Some(names) => vec![names.join(" or ")],
+            None => tool.missing_options(subcommand, &given).into_iter().map(str::to_owned).collect(),
+        };
+        if !missing.is_empty() {
+            self.add_finding(USAGE_RULE, Status::Fail, line).want(missing.join(", "));
+        }
+    }
+
     fn check_known_command(
         &mut self,
         name: &str,
@@ -154,6 +184,7 @@ impl ScriptChecker<'_> {
     ) -> PipeContent {
         let (mut prints_text, mut into_pipeline, mut trailing_args) = (false, None, None);
         let subcommand = tool.subcommand(args);
+        let mut given_options = Vec::new();
         let mut remaining_args = args.iter().enumerate();
         while let Some((i, arg)) = remaining_args.next() {
             if arg == "--" {
@@ -180,7 +211,8 @@ impl ScriptChecker<'_> {
                 finding.current(option).fix(format!("`{command} --help` lists its options"));
                 continue;
             };
-            prints_text |= matches!(option, "--schema" | "--generate" | "--help" | "-h" | "--version" | "-V");
+            given_options.push(option.to_owned());
+            prints_text |= STANDALONE_OPTIONS.contains(&option) || tool.prints_text_with(option);
             let has_separate_value = takes_value && option_value.is_none() && (!is_short || arg.len() == 2);
             let option_value = if has_separate_value {
                 remaining_args.next().map(|(_, arg)| arg.as_str())
@@ -192,6 +224,8 @@ impl ScriptChecker<'_> {
                 into_pipeline = option_value;
             }
         }
+        prints_text |= subcommand.is_some_and(|subcommand| tool.prints_text_with(subcommand));
+        self.check_usage(tool, args, &given_options, line);
         // The command that `retry` runs inherits its input and output.
         if let Some(retried_argv) = trailing_args.filter(|_| name.ends_with("retry")) {
             let stage = Stage { line, words: retried_argv.to_vec(), ..Stage::default() };
@@ -298,6 +332,29 @@ mod tests {
         assert_eq!(findings_for("lb-apply plan --confirm-within 1m f"), ["1:option"]);
         assert_eq!(findings_for("lb-apply apply --confirm-within 1m f"), NO_FINDINGS);
         assert_eq!(findings_for("lb-apply \"$verb\" --confirm-within 1m -qv \"${more[@]}\" f"), NO_FINDINGS);
+    }
+
+    #[test]
+    fn plain_file_is_no_stream_of_records() {
+        for pipe in [
+            "inventory ssh-config p.yaml | ssh-fan run -- true",
+            "lb-render --node a --file keepalived p.yaml | lb-apply apply",
+        ] {
+            assert_eq!(findings_for(&format!("set -o pipefail\n{pipe}")), ["2:records"], "{pipe}");
+        }
+    }
+
+    #[test]
+    fn finds_missing_subcommands_and_options_unless_a_variable_may_have_them() {
+        for command in ["cluster-verify p.yaml", "img-scan tree:t", "img-scan --sbom \"$s\""] {
+            assert_eq!(findings_for(command), ["1:usage"], "{command}");
+        }
+        for command in
+            ["img-scan \"$@\"", "img-scan --help", "es-query --index logs", "cluster-up --plan p.yaml"]
+        {
+            assert_eq!(findings_for(command), NO_FINDINGS, "{command}");
+        }
+        assert_eq!(findings_for("cluster-up --dry-run p.yaml"), ["1:option"]);
     }
 
     #[test]

@@ -21,7 +21,10 @@
 //! `records`: the next command does not read what this one writes. This also applies to the commands that
 //! `--into` and `retry --` run.
 //!
-//! `option`: the command, or this subcommand, has no such option.
+//! `option`: the command, this subcommand or the flow has no such option.
+//!
+//! `usage`: a subcommand or a required option is missing. An address is not required if `BAREPLANE_PLATFORM`
+//! could give it.
 //!
 //! `pipefail`: where `set -o pipefail` is missing, a pipeline has the status of its last command, and the
 //! failure of an earlier one is lost. This is a warning.

@@ -108,7 +108,7 @@ struct Args {
     /// Scan this package list: from img-sbom, or as CycloneDX, SPDX or Syft JSON
     #[arg(long, value_name = "FILE", conflicts_with_all = ["image", "platform", "cache"])]
     sbom: Option<Input>,
-    /// Vulnerability database made by vulndb-build
+    /// Vulnerability database made by vulndb-build; bareplane-recipes(7) has the feeds
     #[arg(long, value_name = "FILE")]
     db: PathBuf,
     /// Treat older data as stale

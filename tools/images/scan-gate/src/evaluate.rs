@@ -27,6 +27,7 @@ pub(crate) fn verdict(
         in_grace: Vec::new(),
         waived: Vec::new(),
         tolerated: 0,
+        upgrades: Vec::new(),
     };
     let mut counted_findings: BTreeMap<(bool, Severity), Vec<EvaluatedFinding>> = BTreeMap::new();
     for vuln in findings.iter().filter(|vuln| vuln.finding.status != Status::Pass) {
@@ -58,6 +59,7 @@ pub(crate) fn verdict(
         }
     }
     verdict.violations.sort_by(|a, b| b.severity.cmp(&a.severity).then_with(|| a.cmp(b)));
+    verdict.upgrades = crate::upgrades::group(&verdict.violations, findings);
     verdict.pass = match (&verdict.error, verdict.violations.is_empty()) {
         // Violations fail the image even if the scan is incomplete.
         (_, false) => Some(false),
@@ -195,6 +197,23 @@ mod tests {
         let verdict = verdict_for("max: {high: 1}\n", &vulns);
         assert_eq!((verdict.pass, verdict.violations.len()), (Some(false), 2));
         assert_eq!(verdict.violations[0].why, "2 of this severity, 1 allowed");
+    }
+
+    #[test]
+    fn one_upgrade_has_the_highest_fixed_version_of_its_package() {
+        let fixed_in = |id, severity, version: Option<&str>| {
+            let mut vuln = finding(id, severity);
+            vuln.finding.want = version.map(str::to_owned);
+            vuln
+        };
+        let vulns = [
+            fixed_in("CVE-1", Severity::High, Some("3.0.10-1")),
+            fixed_in("CVE-2", Severity::Critical, Some("3.0.9-2")),
+            fixed_in("CVE-3", Severity::High, None),
+        ];
+        let [upgrade] = &verdict_for("", &vulns).upgrades[..] else { panic!("not one upgrade") };
+        assert_eq!((upgrade.want.as_deref(), upgrade.severity), (Some("3.0.10-1"), Severity::Critical));
+        assert_eq!((upgrade.violations, upgrade.unfixed), (3, 1));
     }
 
     #[test]

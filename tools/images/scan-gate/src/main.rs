@@ -1,9 +1,12 @@
 //! Passes or fails an image by its scan and a policy.
 //!
-//! It reads the output of img-scan, for one or many images, and prints a verdict for each:
+//! It reads the output of img-scan, for one or many images, and prints a verdict for each. If an image is
+//! refused, the messages name the packages to upgrade, with the number of violations of each:
 //!
 //! ```console
 //! $ scan-gate --at 2026-06-01T00:00:00Z scan-policy.yaml scan.ndjson >verdict || echo "status $?"
+//! scan-gate: shop/api:1.4 is refused: 1 violation; upgrade this package
+//! scan-gate:   libssl3 3.0.9-1 -> 3.0.13-1 (1, up to high)
 //! status 1
 //! $ grep -o '"pass":[a-z]*' verdict
 //! "pass":false
@@ -19,6 +22,8 @@
 //!
 //! ```console
 //! $ scan-gate --at 2026-06-01T00:00:00Z --junit gate.xml scan-policy.yaml scan.ndjson >verdict || grep -A 1 CVE-2024 gate.xml
+//! scan-gate: shop/api:1.4 is refused: 1 violation; upgrade this package
+//! scan-gate:   libssl3 3.0.9-1 -> 3.0.13-1 (1, up to high)
 //!     <testcase classname="scan-gate" name="CVE-2024-0727: pkg:deb/debian/libssl3 in shop/api:1.4">
 //!       <failure message="1 of this severity, 0 allowed" type="high">1 of this severity, 0 allowed
 //! ```
@@ -67,6 +72,7 @@
 mod cases;
 mod evaluate;
 mod policy;
+mod upgrades;
 
 use std::process::ExitCode;
 use std::time::SystemTime;
@@ -91,6 +97,9 @@ struct Args {
     #[command(flatten)]
     junit: JunitArgs,
 }
+
+/// The number of packages of an image that are named in the job's log.
+const MAX_LOGGED_UPGRADES: usize = 20;
 
 /// A record of img-scan's output.
 #[derive(Deserialize)]
@@ -137,8 +146,18 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
     if is_truncated || !findings.is_empty() || verdicts.is_empty() {
         verdicts.push(evaluate::verdict(&policy, &findings, None, now));
     }
+    let refused = verdicts.iter().filter(|verdict| verdict.pass == Some(false));
+    let reasons: Vec<_> =
+        refused.flat_map(|verdict| upgrades::summary(verdict, MAX_LOGGED_UPGRADES)).collect();
+    cases.extend(gate_options::failed_verdict("scan-gate", &reasons));
     cases.extend(verdicts.iter().flat_map(cases::from_verdict));
-    verdicts.iter().try_for_each(|verdict| out.emit(verdict))?;
+    for verdict in &verdicts {
+        if out.is_json() {
+            out.emit(verdict)?;
+        } else {
+            out.write(upgrades::render_text(verdict).as_bytes())?;
+        }
+    }
     exit_status(&verdicts)
 }
 

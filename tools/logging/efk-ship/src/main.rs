@@ -109,7 +109,7 @@ struct Args {
 }
 
 fn main() -> ExitCode {
-    cli::main(&cli::tool!(), run)
+    platform_options::main(&cli::tool!(), platform_options::Service::Elasticsearch, run)
 }
 
 fn run(args: &Args, _: &mut Out) -> cli::Result {

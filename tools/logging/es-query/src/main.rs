@@ -99,7 +99,7 @@ struct Hit {
 }
 
 fn main() -> ExitCode {
-    cli::main(&cli::tool!(), run)
+    platform_options::main(&cli::tool!(), platform_options::Service::Elasticsearch, run)
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
@@ -169,7 +169,7 @@ fn print_documents(args: &Args, client: &ApiClient, out: &mut Out) -> cli::Resul
         for Hit { id, source } in page.hits.hits.iter().take(remaining_hits) {
             let source_fields = source.get().trim_start().strip_prefix('{').unwrap_or_default();
             let comma = if source_fields.trim_start().starts_with('}') { "" } else { "," };
-            out.write(format!("{{\"_id\":{}{comma}{source_fields}\n", json!(id)).as_bytes())?;
+            out.write_rows(format!("{{\"_id\":{}{comma}{source_fields}\n", json!(id)).as_bytes())?;
             printed_count += 1;
         }
         if printed_count == total_hits.min(args.limit) || page.hits.hits.is_empty() || out.is_closed() {

@@ -130,7 +130,7 @@ struct ServerOptions {
 }
 
 fn main() -> ExitCode {
-    cli::main(&cli::tool!(), run)
+    platform_options::main(&cli::tool!(), platform_options::Service::Elasticsearch, run)
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {

@@ -115,7 +115,7 @@ impl<'a> Sink<'a> {
     fn write_rows(&mut self, rows: &[u8], count: u64) -> cli::Result<()> {
         match &mut self.spool {
             Some(spool) => spool.write(rows, count).context(SPOOL_CONTEXT),
-            None => self.out.write(rows),
+            None => self.out.write_rows(rows),
         }
     }
 

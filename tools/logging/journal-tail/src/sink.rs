@@ -56,7 +56,7 @@ impl Sink<'_> {
             return spool.mark(&StateContent::new(position)).map(drop).context(SPOOL_CONTEXT);
         }
         self.dirty_since.get_or_insert_with(Instant::now);
-        self.out.write(rows)?;
+        self.out.write_rows(rows)?;
         self.flush(position, false)
     }
 

@@ -187,7 +187,7 @@ struct DesiredObjects {
 const MAX_FILE_BYTES: u64 = 26_214_400;
 
 fn main() -> ExitCode {
-    cli::main(&cli::tool!(), run)
+    platform_options::main(&cli::tool!(), platform_options::Service::Kibana, run)
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {

@@ -79,7 +79,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let mut pods = PodCache::new(args)?;
     let mut rows = Vec::new();
     let enrich_result = enrich_all(args, &mut pods, &mut rows, out);
-    out.write(&rows)?;
+    out.write_rows(&rows)?;
     enrich_result?;
     cli::verbose(pods.counts.to_string());
     Ok(Answer::Yes)
@@ -93,12 +93,12 @@ fn enrich_all(args: &Args, pods: &mut PodCache, rows: &mut Vec<u8>, out: &mut Ou
         while let Some(line) = lines.next_line() {
             enrich_line(&line, pods, rows)?;
             if rows.len() >= WRITE_BUFFER_BYTES {
-                out.write(rows)?;
+                out.write_rows(rows)?;
                 rows.clear();
             }
         }
         if !lines.input().is_ready() {
-            out.write(rows)?;
+            out.write_rows(rows)?;
             rows.clear();
             out.flush()?;
         }

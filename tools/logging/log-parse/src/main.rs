@@ -14,9 +14,9 @@
 //!
 //! ```console
 //! $ echo '2026-01-31T12:00:00.123456789Z stdout F {"level":"warn","msg":"slow","ms":812}' | log-parse
-//! {"@timestamp":"2026-01-31T12:00:00.123456789Z","message":"slow","log.level":"warn","app":{"level":"warn","msg":"slow","ms":812},"stream":"stdout"}
+//! {"@timestamp":"2026-01-31T12:00:00.123456789Z","message":"slow","log.level":"warning","app":{"level":"warn","msg":"slow","ms":812},"stream":"stdout"}
 //! $ printf '2026-01-31 12:00:00,5 ERROR no order\njava.lang.IllegalStateException: closed\n\tat a.B.c(B.java:1)\n' | log-parse
-//! {"@timestamp":"2026-01-31T12:00:00.5Z","message":"2026-01-31 12:00:00,5 ERROR no order\njava.lang.IllegalStateException: closed\n\tat a.B.c(B.java:1)"}
+//! {"@timestamp":"2026-01-31T12:00:00.5Z","log.level":"error","message":"2026-01-31 12:00:00,5 ERROR no order\njava.lang.IllegalStateException: closed\n\tat a.B.c(B.java:1)"}
 //! $ echo '10.0.0.7 - - [31/Jan/2026:12:00:00 +0100] "GET /a HTTP/1.1" 200 612 "-" "curl/8"' | log-parse | jq -c '[."url.original", ."@timestamp"]'
 //! ["/a","2026-01-31T11:00:00Z"]
 //! ```
@@ -42,6 +42,10 @@
 //! `kubernetes.namespace`, `kubernetes.pod.name`, `kubernetes.pod.uid`, `kubernetes.container.name`;
 //! for requests `http.…`, `url.original`, `source.address`, `user_agent.original`; for syslog
 //! `process.…`, `log.syslog.…`. JSON that a program logs is in `app`, unchanged.
+//!
+//! `log.level` is one of `debug`, `info`, `notice`, `warning`, `error`, `critical`, `alert` and `emergency`, as
+//! in journal-tail(1); an unknown name is only put in lower case. A line of text has a level if it starts, after
+//! its time, with klog's letter, `level=…`, or the level in capitals or brackets.
 //!
 //! # Batches
 //! Under `log-tail --into` each run gets one batch. `--checkpoint FILE` saves an unfinished event for

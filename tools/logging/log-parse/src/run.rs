@@ -44,7 +44,7 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
         // Without a checkpoint, write the unfinished events, so that a signal does not lose them.
         None => parser.flush(&mut rows),
     }
-    out.write(&rows)?;
+    out.write_rows(&rows)?;
     out.flush()?;
     parse_result.and_then(|()| report_counts(args, parser.counts()))
 }
@@ -56,7 +56,7 @@ fn parse_all(args: &Args, parser: &mut LogParser, rows: &mut Vec<u8>, out: &mut 
         parser.parse_batch(header, lines, rows);
         let is_idle = blocks.would_block();
         if rows.len() >= WRITE_BUFFER_BYTES || is_idle {
-            out.write(rows)?;
+            out.write_rows(rows)?;
             rows.clear();
         }
         if is_idle {

@@ -134,7 +134,7 @@ const METRIC_HELP: &[(&str, &str)] = &[
 ];
 
 fn main() -> ExitCode {
-    cli::main(&cli::tool!(), run)
+    platform_options::main(&cli::tool!(), platform_options::Service::Bmc, run)
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {

@@ -116,7 +116,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     while rows.read_until(b'\n', &mut line).context(&context)? > 0 {
         let header: RecordHeader = serde_json::from_slice(&line).invalid(&context)?;
         if !args.findings_only {
-            forward_record(&line, out)?;
+            out.write_rows(&line)?;
         }
         match header.record.as_str() {
             "metric" => checker.check_metric(&serde_json::from_slice(&line).invalid(&context)?, out)?,
@@ -134,14 +134,6 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let answer = checker.finish(args, out)?;
     args.state.commit(out, STATE_VERSION, &alarms)?;
     Ok(answer)
-}
-
-fn forward_record(line: &[u8], out: &mut Out) -> cli::Result<()> {
-    if out.is_json() {
-        return out.write(line);
-    }
-    let record: serde_json::Value = serde_json::from_slice(line).invalid("printing a record")?;
-    out.emit(&record)
 }
 
 struct LimitChecker<'a> {

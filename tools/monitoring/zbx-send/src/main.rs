@@ -148,7 +148,7 @@ impl FromStr for Server {
 }
 
 fn main() -> ExitCode {
-    cli::main(&cli::tool!(), run)
+    platform_options::main(&cli::tool!(), platform_options::Service::ZabbixServer, run)
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {

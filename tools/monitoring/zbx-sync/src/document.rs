@@ -8,6 +8,7 @@ use zabbix::Template;
 
 use crate::SyncOptions;
 use crate::host::{Host, INTERFACE_TYPES, OWNER_TAG, Section};
+use crate::psk::{PSK_MACRO, Psk};
 
 /// Type of a Zabbix host interface.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -18,7 +19,11 @@ pub(crate) enum InterfaceType {
 }
 
 /// Returns the host of a record, or the reason why Zabbix would reject it.
-pub(crate) fn desired_host(record: &HostEntry, options: &SyncOptions) -> Result<Host, String> {
+pub(crate) fn desired_host(
+    record: &HostEntry,
+    options: &SyncOptions,
+    psk: Option<&Psk>,
+) -> Result<Host, String> {
     if record.cluster.is_empty() {
         return Err("its cluster is empty".to_owned());
     }
@@ -29,7 +34,9 @@ pub(crate) fn desired_host(record: &HostEntry, options: &SyncOptions) -> Result<
         }
         host.insert(Section::Groups, &group, &Value::Null);
     }
-    for template in &options.templates {
+    for template in
+        options.templates.iter().chain(options.bmc_templates.iter().filter(|_| record.bmc.is_some()))
+    {
         host.insert(Section::Templates, template, &Value::Null);
     }
     host.add_tag(OWNER_TAG, &record.cluster);
@@ -47,6 +54,9 @@ pub(crate) fn desired_host(record: &HostEntry, options: &SyncOptions) -> Result<
             }
         };
         host.insert(Section::Macros, &user_macro.name, &entry);
+    }
+    if let Some(psk) = psk {
+        host.insert(Section::Macros, PSK_MACRO, &json!({"value": psk.fingerprint()}));
     }
     for &interface in &options.interfaces {
         let (kind, _, port) = INTERFACE_TYPES[interface as usize];

@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value, json};
 
+use crate::psk;
+
 /// The tag of managed hosts; its value is the cluster.
 pub(crate) const OWNER_TAG: &str = "bareplane";
 /// The macro that lists the entries that zbx-sync has set, as short hashes so that they fit its value.
@@ -182,6 +184,7 @@ impl Host {
         desired.managed_entries().all(|(key, entry)| {
             self.entries.get(key).is_some_and(|live| key.0.managed_fields_match(live, entry))
         }) && self.managed_entries().all(|(key, _)| desired.entries.contains_key(key))
+            && (psk::fingerprint(desired).is_none() || psk::is_enforced(self))
     }
 
     /// Returns this host, named `name`, with its managed entries replaced by those of `desired`.
@@ -206,6 +209,7 @@ impl Host {
         }
         merged_host.insert(Section::Macros, MANAGED_MACRO, &json!({"value": hashes.join(" ")}));
         merged_host.record_unlinked_templates(self);
+        psk::update_settings(&mut merged_host, self);
         merged_host
     }
 
@@ -237,7 +241,9 @@ impl Host {
             fields.map(move |field| format!("{field} of {name}"))
         });
         // New hosts get their inventory mode from Zabbix's settings.
-        let settings = self.settings.keys().filter(|name| *name != "inventory_mode").cloned();
+        let is_managed = |name: &str| psk::fingerprint(self).is_some() && psk::TLS_SETTINGS.contains(&name);
+        let settings =
+            self.settings.keys().filter(|name| *name != "inventory_mode" && !is_managed(name)).cloned();
         entries.chain(fields).chain(settings).collect()
     }
 

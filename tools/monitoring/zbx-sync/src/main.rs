@@ -36,7 +36,7 @@
 //! release, which lacks it, all of these count as managed until the first change.
 //!
 //! Everything else stays: other entries, SNMP versions and credentials, DNS names, descriptions, proxy,
-//! inventory, encryption and IPMI settings. A disabled host stays disabled, and is a finding.
+//! inventory, IPMI settings, and encryption without `--psk`. A disabled host stays disabled, and is a finding.
 //!
 //! The items of an unlinked template stay on the host with their history, and are a finding until you delete
 //! them. The macro `{$BAREPLANE_UNLINKED}` names such templates. Host groups are never deleted.
@@ -55,6 +55,15 @@
 //! A macro with the value `env:NAME` or `file:PATH` is a secret macro. Zabbix does not show its text,
 //! so an existing one counts as correct; `--renew-secrets` writes it again.
 //!
+//! # Encryption
+//! With `--psk`, Zabbix and the hosts accept only connections with this key, also from zbx-send(1). The macro
+//! `{$BAREPLANE_PSK}` holds a fingerprint, since Zabbix does not show keys; so a key that is changed by hand is
+//! not noticed. When the option is left out again, the hosts return to unencrypted connections.
+//! Zabbix 7 allows one key for each identity, so give a new key a new identity.
+//!
+//! # Templates
+//! `--import` creates and updates the file's templates, and deletes nothing in them. `undo` leaves them.
+//!
 //! # Exit status
 //! 0 everything is in line with the records, or was changed; 1 changes pending (`check`, `plan`), findings,
 //! or `undo` refuses; 2 invalid arguments or records, a host that zbx-sync did not create, or access denied;
@@ -65,6 +74,8 @@
 // (`host`), and writes them with `request`.
 mod document;
 mod host;
+mod import;
+mod psk;
 mod reply;
 mod request;
 mod server;
@@ -75,17 +86,27 @@ use std::process::ExitCode;
 use std::str::FromStr;
 
 use clap::{Args as Group, Parser};
-use cli::{Error, Input, Out, read_secret};
+use cli::{Answer, Error, Input, Out, read_secret};
 use fault::SecretRef;
 use host_records::HostEntry;
 use http_options::{ConnectionArgs, Url};
 use plan_apply::{DesiredObject, ObjectCommand};
+use records::{Rule, Severity};
 use zabbix::Template;
 
 use crate::document::InterfaceType;
 use crate::host::{MANAGED_MACRO, UNLINKED_MACRO};
+use crate::import::Import;
+use crate::psk::{PSK_MACRO, Psk};
 use crate::server::Server;
 use crate::store::Store;
+
+const TEMPLATE_RULE: Rule = Rule::new(
+    env!("CARGO_PKG_NAME"),
+    "template",
+    Severity::High,
+    "the template in Zabbix differs from --import",
+);
 
 #[derive(Parser)]
 struct Args {
@@ -105,6 +126,9 @@ struct SyncOptions {
     /// Existing template to link hosts to; can be repeated
     #[arg(long = "template", value_name = "NAME")]
     templates: Vec<String>,
+    /// Existing template to link only the hosts with a BMC to; can be repeated
+    #[arg(long = "bmc-template", value_name = "NAME")]
+    bmc_templates: Vec<String>,
     /// Host tag; can be repeated
     #[arg(long = "tag", value_name = "NAME=TEXT")]
     tags: Vec<Assignment>,
@@ -114,6 +138,15 @@ struct SyncOptions {
     /// Interfaces of the hosts: `agent`, `snmp`, or `ipmi` at their management controllers
     #[arg(long, visible_alias = "reach", value_name = "TYPE", value_delimiter = ',')]
     interfaces: Vec<InterfaceType>,
+    /// Import the templates of this file first, such as the output of `zbx-lld --template`
+    #[arg(long, value_name = "FILE")]
+    import: Option<Input>,
+    /// Connect to and from the hosts with a pre-shared key only: its identity
+    #[arg(long, value_name = "NAME", requires = "psk")]
+    psk_identity: Option<String>,
+    /// Pre-shared key in hexadecimal, from a variable or a file
+    #[arg(long, value_name = "env:NAME|file:PATH", requires = "psk_identity")]
+    psk: Option<SecretRef>,
     /// Write secret macros again, even if they exist
     #[arg(long)]
     renew_secrets: bool,
@@ -122,6 +155,16 @@ struct SyncOptions {
     prune: bool,
     #[command(flatten)]
     access: ConnectionArgs,
+}
+
+impl SyncOptions {
+    fn read_psk(&self) -> cli::Result<Option<Psk>> {
+        let Some((identity, source)) = self.psk_identity.as_ref().zip(self.psk.as_ref()) else {
+            return Ok(None);
+        };
+        let psk = Psk::new(identity, &read_secret(source)?);
+        psk.map(Some).map_err(|reason| Error::invalid(format!("reading the secret {source}"), reason))
+    }
 }
 
 /// A tag or macro given as `NAME=TEXT`. `secret` is set if the text is `env:NAME` or `file:PATH`.
@@ -147,7 +190,7 @@ fn parse_macro(text: &str) -> Result<Assignment, String> {
         return format!("{text}=").parse();
     }
     let assignment: Assignment = text.parse()?;
-    if [MANAGED_MACRO, UNLINKED_MACRO].contains(&assignment.name.as_str()) {
+    if [MANAGED_MACRO, UNLINKED_MACRO, PSK_MACRO].contains(&assignment.name.as_str()) {
         return Err("zbx-sync sets this macro itself".to_owned());
     }
     if text.len() == assignment.name.len() + 1 {
@@ -157,7 +200,7 @@ fn parse_macro(text: &str) -> Result<Assignment, String> {
 }
 
 fn main() -> ExitCode {
-    cli::main(&cli::tool!(), run)
+    platform_options::main(&cli::tool!(), platform_options::Service::ZabbixApi, run)
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
@@ -168,8 +211,38 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         ObjectCommand::Undo { .. } => None,
     };
     let is_undoing = sync_options.is_none();
-    let open = |options: &SyncOptions, cycle: &cli::RunContext| open_store(options, cycle, is_undoing);
-    args.command.run(env!("CARGO_PKG_NAME"), out, open, |input| desired_hosts(input, sync_options))
+    let (mut imported, mut pending) = (Vec::new(), Vec::new());
+    let open = |options: &SyncOptions, cycle: &cli::RunContext| {
+        let store = open_store(options, cycle, is_undoing)?;
+        if let Some(file) = options.import.as_ref().filter(|_| !is_undoing) {
+            let import = Import::read(file, &store.server)?;
+            pending = import.changes(&store.server)?;
+            if !pending.is_empty() && matches!(args.command, ObjectCommand::Apply { .. }) {
+                import.apply(&store.server)?;
+                imported = std::mem::replace(&mut pending, import.changes(&store.server)?);
+            }
+        }
+        if pending.is_empty() {
+            store.server.templates(
+                &options
+                    .templates
+                    .iter()
+                    .chain(&options.bmc_templates)
+                    .map(String::as_str)
+                    .collect::<Vec<_>>(),
+            )?;
+        }
+        Ok(store)
+    };
+    let result =
+        args.command.run(env!("CARGO_PKG_NAME"), out, open, |input| desired_hosts(input, sync_options));
+    imported.iter().try_for_each(|change| out.emit(change))?;
+    if matches!(args.command, ObjectCommand::Plan(_)) {
+        pending.iter().try_for_each(|change| out.emit(change))?;
+    } else {
+        out.emit_findings(pending.iter().map(|change| TEMPLATE_RULE.pass_if(&change.target, false)))?;
+    }
+    result.map(|answer| if pending.is_empty() { answer } else { Answer::No })
 }
 
 fn open_store(options: &SyncOptions, cycle: &cli::RunContext, is_undoing: bool) -> cli::Result<Store> {
@@ -185,9 +258,16 @@ fn open_store(options: &SyncOptions, cycle: &cli::RunContext, is_undoing: bool) 
     }
     let server =
         Server { api: zabbix_options::connect(&url, &options.access, cycle.deadline, &cycle.stop)?, url };
-    server.templates(&options.templates.iter().map(String::as_str).collect::<Vec<_>>())?;
     let (is_renewing, is_pruning) = (options.renew_secrets && !is_undoing, options.prune);
-    Ok(Store { server, secrets, is_renewing, is_pruning, is_undoing, cache: BTreeMap::new() })
+    Ok(Store {
+        server,
+        secrets,
+        psk: options.read_psk()?,
+        is_renewing,
+        is_pruning,
+        is_undoing,
+        cache: BTreeMap::new(),
+    })
 }
 
 fn desired_hosts(input: &Input, options: Option<&SyncOptions>) -> cli::Result<Vec<DesiredObject>> {
@@ -200,8 +280,9 @@ fn desired_hosts(input: &Input, options: Option<&SyncOptions>) -> cli::Result<Ve
         return Err(Error::invalid("reading arguments", format!("no host has a field or a label `{name}`")));
     }
     let mut hosts = BTreeMap::new();
+    let psk = options.read_psk()?;
     for record in &records {
-        let host = document::desired_host(record, options)
+        let host = document::desired_host(record, options, psk.as_ref())
             .map_err(|reason| Error::invalid(format!("reading host {}", record.name), reason))?;
         if hosts.insert(record.name.clone(), host.to_value()).is_some() {
             return Err(Error::invalid(

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use crate::host::{Fields, Host, INTERFACE_TYPES, Section, field_text};
+use crate::psk::{self, Psk};
 use crate::reply::{LiveHost, REDACTED, default_snmp_details};
 
 /// The bit of `tls_connect` and `tls_accept` for a pre-shared key.
@@ -16,6 +17,7 @@ pub(crate) struct Request<'a> {
     pub(crate) live_host: Option<&'a LiveHost>,
     /// The texts of secret macros.
     pub(crate) secrets: &'a BTreeMap<String, String>,
+    pub(crate) psk: Option<&'a Psk>,
     /// Secrets that the host had, and that neither Zabbix nor the journal reveals.
     pub(crate) lost_secrets: Vec<String>,
 }
@@ -28,10 +30,19 @@ impl Request<'_> {
 
     /// Returns all parameters but groups and templates, which need their IDs.
     pub(crate) fn parameters(&mut self, name: &str) -> Value {
+        let encryption = psk::parameters(self.desired_host, self.live_host.map(|live| &live.host), self.psk);
+        let has_key = encryption.as_ref().is_some_and(|encryption| encryption["tls_psk"].is_string());
         let mut parameters = match self.live_host {
             Some(live) => json!({"hostid": live.id}),
-            None => self.new_host(name),
+            None => self.new_host(name, has_key),
         };
+        match encryption {
+            Some(Value::Object(fields)) => {
+                fields.into_iter().for_each(|(field, value)| parameters[field] = value);
+            }
+            _ if self.live_host.is_some() => self.lost_secrets.push("its earlier pre-shared key".to_owned()),
+            _ => {}
+        }
         let host = self.desired_host;
         if self.has_changed(Section::Tags) {
             parameters["tags"] = host.section(Section::Tags).map(|(_, tag)| tag.clone()).collect();
@@ -47,12 +58,12 @@ impl Request<'_> {
         parameters
     }
 
-    fn new_host(&mut self, name: &str) -> Value {
+    fn new_host(&mut self, name: &str, has_key: bool) -> Value {
         let mut settings = self.desired_host.settings.clone();
         self.drop_redacted(&mut settings);
         let uses_psk =
             |field: &str| field_text(&settings, field).parse().is_ok_and(|bits: u8| bits & TLS_PSK != 0);
-        if uses_psk("tls_connect") || uses_psk("tls_accept") {
+        if !has_key && (uses_psk("tls_connect") || uses_psk("tls_accept")) {
             // Enabled without its key, the host would accept unencrypted connections.
             settings.retain(|field, _| !field.starts_with("tls_"));
             settings.insert("status".to_owned(), "1".into());

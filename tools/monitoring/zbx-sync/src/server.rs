@@ -95,7 +95,7 @@ impl Server {
                 "looking for the templates",
                 format!("Zabbix has no template `{name}`"),
             )
-            .hint("`zbx-lld --template` prints `Bareplane machine`: import it"));
+            .hint("`zbx-lld --template` prints `Bareplane machine`: give that file to --import"));
         }
         Ok(template_refs.into_values().collect())
     }

@@ -9,6 +9,7 @@ use records::{Finding, Rule, Severity, Status};
 use serde_json::{Value, json};
 
 use crate::host::{Host, OWNER_TAG, Section, field_text};
+use crate::psk::Psk;
 use crate::request::Request;
 use crate::server::Server;
 
@@ -31,6 +32,7 @@ pub(crate) struct Store {
     pub(crate) server: Server,
     /// The texts of secret macros.
     pub(crate) secrets: BTreeMap<String, String>,
+    pub(crate) psk: Option<Psk>,
     /// Set until the secrets are written.
     pub(crate) is_renewing: bool,
     pub(crate) is_pruning: bool,
@@ -62,6 +64,7 @@ impl Store {
             desired_host: &host,
             live_host: live_host.as_ref(),
             secrets: &self.secrets,
+            psk: self.psk.as_ref(),
             lost_secrets: Vec::new(),
         };
         let mut parameters = request.parameters(name);

@@ -117,7 +117,7 @@ fn parse_json_object(text: &str) -> Result<Value, String> {
 }
 
 fn main() -> ExitCode {
-    cli::main(&cli::tool!(), run)
+    platform_options::main(&cli::tool!(), platform_options::Service::Airflow, run)
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {

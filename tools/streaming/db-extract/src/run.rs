@@ -374,7 +374,7 @@ impl Extractor<'_> {
                 file.flush()?;
             }
         } else {
-            self.out.write(&batch.lines)?;
+            self.out.write_rows(&batch.lines)?;
             self.out.flush()?;
             // Rows left in the pipe by a reader that exits are not delivered.
             if self.state.is_some() && self.acks.is_none() {

@@ -29,8 +29,8 @@ impl Output<'_> {
     #[inline]
     pub(crate) fn write_line(&mut self, line: &[u8]) -> Result<()> {
         if self.into_spool.is_none() {
-            self.out.write(line)?;
-            return Ok(self.out.write(b"\n")?);
+            self.out.write_rows(line)?;
+            return Ok(self.out.write_rows(b"\n")?);
         }
         self.line_buffer.0.extend_from_slice(line);
         self.line_buffer.0.push(b'\n');

@@ -229,6 +229,8 @@ pub(crate) struct RenderArgs {
     /// Pipeline document; standard input if `-`
     #[arg(long, value_name = "FILE")]
     pipeline: Input,
+    #[command(flatten)]
+    platform: platform_options::PlatformArgs,
     /// Only this source; may be repeated
     #[arg(long, value_name = "NAME")]
     step: Vec<String>,
@@ -247,7 +249,7 @@ pub(crate) struct RenderArgs {
 }
 
 fn main() -> ExitCode {
-    cli::main(&cli::tool!(), run)
+    platform_options::main(&cli::tool!(), platform_options::Service::Nifi, run)
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
@@ -286,7 +288,11 @@ fn secrets_to_read(should_renew: bool) -> SecretSelection {
 
 impl RenderArgs {
     fn read_pipeline(&self) -> cli::Result<Pipeline> {
-        self.pipeline.parse_document(pipeline::parse)
+        let mut document = self.pipeline.parse_document(pipeline::parse)?;
+        if let Some(kafka) = &mut document.kafka {
+            kafka.brokers = self.platform.kafka_brokers(&kafka.brokers)?;
+        }
+        Ok(document)
     }
 
     fn render(&self, version: &Version) -> cli::Result<Value> {

@@ -159,7 +159,7 @@ impl<'a> Runner<'a> {
         }
         self.counts = self.counts_with_held;
         (self.held_output.input_bytes, self.held_output.unmatched_since) = (0, None);
-        let write_result = self.out.write(&self.held_output.rows);
+        let write_result = self.out.write_rows(&self.held_output.rows);
         self.held_output.rows.clear();
         if let Some(rejects) = &mut self.rejects {
             self.held_output.rejects.drain(..).try_for_each(|reject| rejects.write(&reject))?;

@@ -98,6 +98,8 @@ struct Args {
     /// Pipeline document
     #[arg(long, value_name = "FILE")]
     pipeline: Input,
+    #[command(flatten)]
+    platform: platform_options::PlatformArgs,
     /// Name of the window step
     #[arg(long, value_name = "NAME")]
     step: String,
@@ -213,7 +215,10 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let document = args.pipeline.parse_document(pipeline::parse)?;
+    let mut document = args.pipeline.parse_document(pipeline::parse)?;
+    if let Some(kafka) = &mut document.kafka {
+        kafka.brokers = args.platform.kafka_brokers(&kafka.brokers)?;
+    }
     for pipeline::Warning { path, message: reason, hint, steps } in document.warnings() {
         if steps.contains(&args.step) {
             cli::warn_with_hint(format!("{path}: {reason}"), hint);

@@ -431,7 +431,7 @@ impl Aggregator<'_> {
     fn write_buffered_rows(&mut self) -> cli::Result<()> {
         match &mut self.out_file {
             Some(file) => file.write(self.output_buffer.as_bytes())?,
-            None => self.out.write(self.output_buffer.as_bytes())?,
+            None => self.out.write_rows(self.output_buffer.as_bytes())?,
         }
         self.output_buffer.clear();
         Ok(())

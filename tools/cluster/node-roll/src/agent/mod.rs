@@ -11,13 +11,13 @@ mod host;
 mod quiesce;
 
 use std::fs::{self, DirBuilder};
-use std::io::{self, BufRead};
+use std::io::{self, BufRead, Write};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{self, Receiver};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use cli::{Answer, Context, Out};
 use files::Lock;
@@ -30,6 +30,7 @@ use crate::protocol::{self, BalancerRequest, LOCK_EXPIRY, Reply, Request, Stored
 
 const RUN_DIR: &str = "run/bareplane";
 const JOURNAL_DIR: &str = "var/lib/bareplane/node-roll";
+const HISTORY_FILE: &str = "var/lib/bareplane/history.ndjson";
 const ROLL_LOCK: &str = "node-roll.lock";
 const STEP_LOCK: &str = "node-roll-step.lock";
 /// The time in which the agent of a run that has just ended releases the lock.
@@ -186,11 +187,28 @@ impl Agent {
 
     fn write_journal(&self, holder: &str, journal: &Journal) -> Result {
         self.lock_roll(holder)?;
-        if self.load_journal()?.is_some_and(|stored| stored.epoch > journal.epoch) {
+        let stored = self.load_journal()?;
+        if stored.as_ref().is_some_and(|stored| stored.epoch > journal.epoch) {
             return Err(Failure::new(Kind::Unavailable, LOCKED, "another run has taken the roll over"));
         }
         let store = JournalStore::open(self.root.join(JOURNAL_DIR), true).context("opening the journal")?;
-        Ok(store.save(journal).context("saving")?)
+        store.save(journal).context("saving")?;
+        let has_just_finished = journal.is_finished && stored.is_some_and(|stored| !stored.is_finished);
+        if has_just_finished && let Err(error) = self.append_history(journal) {
+            cli::warn(format!("writing /{HISTORY_FILE}: {error}"));
+        }
+        Ok(())
+    }
+
+    /// Adds the roll to the log that `bareplane history` reads.
+    fn append_history(&self, journal: &Journal) -> io::Result<()> {
+        let entry = serde_json::json!({
+            "time": cli::rfc3339(SystemTime::now()).to_string(),
+            "tool": "node-roll",
+            "changes": [format!("{} on {}", journal.name, journal.done.join(", "))],
+        });
+        let mut file = fs::OpenOptions::new().create(true).append(true).open(self.root.join(HISTORY_FILE))?;
+        file.write_all(format!("{entry}\n").as_bytes())
     }
 }
 

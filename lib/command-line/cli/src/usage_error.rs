@@ -1,0 +1,158 @@
+//! Turns the errors of the argument parser into one line and a hint.
+
+use std::ffi::OsString;
+
+use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::{Arg, Command};
+
+use crate::Error;
+
+/// Converts clap's multi-paragraph error into a one-line error with a hint.
+pub(crate) fn usage_error(command: &Command, argv: &[OsString], error: &clap::Error) -> Error {
+    let error_text = redact_secret(error, &error.render().to_string());
+    let mut paragraphs = error_text.split("\n\n").map(|paragraph| {
+        paragraph.lines().map(str::trim).filter(|line| !line.is_empty()).collect::<Vec<_>>().join(" ")
+    });
+    let message = paragraphs.next().unwrap_or_default();
+    let message = simplify_message(message.strip_prefix("error: ").unwrap_or(&message));
+    let tip = paragraphs.find_map(|paragraph| paragraph.strip_prefix("tip: ").map(str::to_owned));
+    let typography_hint = typography::hint(&message).map(str::to_owned);
+    let hint = typography_hint.or(tip).or_else(|| specific_hint(invoked_command(command, argv), error));
+    let hint = hint.unwrap_or_else(|| format!("`{} --help` shows how it is used", command.get_name()));
+    Error::invalid("reading arguments", message).hint(hint)
+}
+
+/// Returns the innermost subcommand that the arguments name.
+fn invoked_command<'a>(command: &'a Command, argv: &[OsString]) -> &'a Command {
+    let args = argv.iter().skip(1).take_while(|arg| *arg != "--");
+    args.fold(command, |command, arg| command.find_subcommand(arg).unwrap_or(command))
+}
+
+/// Returns a hint for a missing subcommand, a missing `--` or a missing option.
+fn specific_hint(command: &Command, error: &clap::Error) -> Option<String> {
+    match (error.kind(), error.get(ContextKind::InvalidArg)) {
+        (ErrorKind::InvalidSubcommand, _) => {
+            let names: Vec<_> =
+                command.get_subcommands().map(Command::get_name).filter(|name| *name != "help").collect();
+            match names[..] {
+                [name] => Some(format!("put `{name}` before it")),
+                _ => Some(format!("put one of these before it: {}", names.join(", "))),
+            }
+        }
+        (ErrorKind::UnknownArgument, Some(ContextValue::String(arg))) => (!arg.starts_with('-')
+            && command.get_arguments().any(Arg::is_last_set))
+        .then(|| "put `--` before it".to_owned()),
+        (ErrorKind::MissingRequiredArgument, Some(ContextValue::Strings(missing))) if missing.len() == 1 => {
+            let name = missing[0].strip_prefix("--")?.split(' ').next()?;
+            let help = command.get_arguments().find(|arg| arg.get_long() == Some(name))?.get_help()?;
+            Some(format!("--{name}: {help}"))
+        }
+        _ => None,
+    }
+}
+
+/// Error texts of clap and Rust's number parsers, and their plain replacements.
+const MESSAGE_REPLACEMENTS: [(&str, &str); 6] = [
+    ("cannot parse integer from empty string", "not a whole number"),
+    ("invalid digit found in string", "not a whole number"),
+    ("number too large to fit in target type", "too large"),
+    ("number too small to fit in target type", "too small"),
+    ("invalid float literal", "not a number"),
+    ("cannot parse float from empty string", "not a number"),
+];
+
+fn simplify_message(message: &str) -> String {
+    // In `lb-render file.yaml check`, clap rejects the subcommand after the file; report it as an unexpected
+    // argument.
+    if let Some((name, _)) = message
+        .strip_prefix("the subcommand '")
+        .and_then(|rest| rest.split_once("' cannot be used with '[FILE]'"))
+    {
+        return format!("unexpected argument '{name}' after a file");
+    }
+    let simplified_message = MESSAGE_REPLACEMENTS.iter().find_map(|(original, replacement)| {
+        Some(format!("{}{replacement}", message.strip_suffix(original)?))
+    });
+    simplified_message.unwrap_or_else(|| message.to_owned())
+}
+
+/// Removes the invalid value from an error text if it may be a secret that the user gave instead of a
+/// reference to it.
+fn redact_secret(error: &clap::Error, text: &str) -> String {
+    let context_value = |kind| match error.get(kind) {
+        Some(ContextValue::String(text)) => text.as_str(),
+        _ => "",
+    };
+    let (argument, invalid_value) =
+        (context_value(ContextKind::InvalidArg), context_value(ContextKind::InvalidValue));
+    let secret_options = [
+        "--password",
+        "--login",
+        "--secret",
+        "--token",
+        "--security",
+        "--community",
+        "--privacy-password",
+        "--psk",
+        "--shared-key",
+    ];
+    let is_secret =
+        secret_options.iter().any(|name| argument.starts_with(name)) || has_password(invalid_value);
+    if !invalid_value.is_empty() && is_secret {
+        return text.replacen(&format!(" '{invalid_value}'"), "", 1);
+    }
+    text.to_owned()
+}
+
+/// Whether the text is a URL that contains a password.
+fn has_password(text: &str) -> bool {
+    let authority = text.split_once("://").and_then(|(_, rest)| rest.split(['/', '?', '#']).next());
+    authority
+        .and_then(|authority| authority.rsplit_once('@'))
+        .is_some_and(|(userinfo, _)| userinfo.contains(':'))
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::{CommandFactory, Parser};
+
+    use super::*;
+
+    #[derive(Debug, Parser)]
+    struct Args {
+        #[arg(long, value_name = "env:NAME")]
+        password: Option<u8>,
+        #[arg(long)]
+        number: Option<u8>,
+    }
+
+    #[test]
+    fn hint_says_what_the_command_line_lacks() {
+        let run = Command::new("run").arg(Arg::new("db").long("db").required(true).help("Made by x"));
+        let command = Command::new("t").subcommand(run.arg(Arg::new("words").last(true)));
+        let hint = |args: &[&str]| {
+            let argv: Vec<OsString> = ["t"].iter().chain(args).map(Into::into).collect();
+            let error = command.clone().try_get_matches_from(&argv).unwrap_err();
+            usage_error(&command, &argv, &error).hint_text().unwrap().to_owned()
+        };
+        assert_eq!(hint(&["platform.yaml"]), "put `run` before it");
+        assert_eq!(hint(&["run", "--db", "d", "uptime"]), "put `--` before it");
+        assert_eq!(hint(&["run"]), "--db: Made by x");
+    }
+
+    #[test]
+    fn usage_error_does_not_echo_secrets() {
+        let message = |option, value| {
+            usage_error(&Args::command(), &[], &Args::try_parse_from(["t", option, value]).unwrap_err())
+                .to_string()
+        };
+        assert!(message("--number", "hunter 2").contains("'hunter 2'"));
+        for secret in ["hunter 2", "hunter\n2", "hunter\n\n  2\n"] {
+            assert_eq!(
+                message("--password", secret),
+                "reading arguments: invalid value for '--password <env:NAME>': not a whole number"
+            );
+        }
+        assert!(!message("--number", "https://ci:hunter2@host.lan/x").contains("hunter2"));
+    }
+}

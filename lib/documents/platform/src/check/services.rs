@@ -1,0 +1,140 @@
+//! Checks that monitoring, logging, add-ons and image updates have what they need.
+
+use std::collections::BTreeSet;
+
+use super::Validator;
+use crate::{Addon, Login};
+
+impl Validator<'_> {
+    pub(super) fn check_services(&self) {
+        self.check_monitoring();
+        self.check_logging();
+        let mut names = BTreeSet::new();
+        for (index, addon) in self.platform.addons.iter().enumerate() {
+            if !names.insert(&addon.name) {
+                self.report(format!("addons[{index}].name"), format!("{} occurs twice", addon.name));
+            }
+            if let Some(problem) = source_problem(addon) {
+                self.report(format!("addons[{index}]"), problem);
+            }
+        }
+        if self.platform.image_updates.is_some() && self.platform.endpoints.charts.is_none() {
+            self.report(
+                "image_updates",
+                "this section needs endpoints.charts, the URL of the Git repository",
+            );
+        }
+    }
+
+    fn has_secret(&self, service: &str) -> bool {
+        self.platform.logins.get(service).and_then(Login::secret).is_some()
+    }
+
+    fn check_monitoring(&self) {
+        let Some(monitoring) = &self.platform.monitoring else { return };
+        if self.platform.endpoints.zabbix.as_ref().is_none_or(|zabbix| zabbix.api.is_none()) {
+            self.report("monitoring", "this section needs endpoints.zabbix, with server and api");
+        }
+        if !self.has_secret("zabbix") {
+            self.report("monitoring", "this section needs logins.zabbix, with a token or a password");
+        }
+        if let Some(name) = monitoring.bmc_poller.as_ref().filter(|name| self.platform.host(name).is_none()) {
+            self.report("monitoring.bmc_poller", format!("no host is called {name}"));
+        }
+    }
+
+    fn check_logging(&self) {
+        let Some(logging) = &self.platform.logging else { return };
+        if self.platform.endpoints.elasticsearch.is_empty() {
+            self.report("logging", "this section needs endpoints.elasticsearch");
+        }
+        if self.has_secret("elasticsearch") && logging.shipper.as_ref().and_then(Login::secret).is_none() {
+            self.report_with_hint(
+                "logging",
+                "the hosts need a login too, and do not get logins.elasticsearch",
+                "add `shipper`, with a user that may only create documents",
+            );
+        }
+        if logging.dashboards.is_some() && self.platform.endpoints.kibana.is_none() {
+            self.report("logging.dashboards", "dashboards need endpoints.kibana");
+        }
+    }
+}
+
+/// Returns why the add-on has no single, pinned source.
+fn source_problem(addon: &Addon) -> Option<&'static str> {
+    match (&addon.manifest, &addon.chart) {
+        (None, None) if addon.remove => None,
+        (None, None) | (Some(_), Some(_)) => Some("an add-on has either a manifest or a chart"),
+        (Some(_), None) if addon.repo.is_some() || addon.version.is_some() || !addon.values.is_empty() => {
+            Some("repo, version and values are for a chart")
+        }
+        (Some(manifest), None) if manifest.contains("://") && !manifest.starts_with("https://") => {
+            Some("a manifest is a path or an https URL")
+        }
+        (Some(manifest), None) => (manifest.contains("://") && addon.sha256.is_none())
+            .then_some("a manifest from a URL needs its sha256, so that it cannot change unnoticed"),
+        (None, Some(_)) if addon.namespace.is_none() => Some("a chart needs a namespace"),
+        (None, Some(chart)) => ((addon.repo.is_some() || chart.contains("://")) && addon.version.is_none())
+            .then_some("a chart from a repository needs its exact version"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::tests::EXAMPLE;
+
+    fn messages(sections: &str) -> Vec<String> {
+        let problems = crate::parse(&format!("{EXAMPLE}{sections}")).err().unwrap_or_default();
+        problems.into_iter().map(|problem| format!("{}: {}", problem.path, problem.message)).collect()
+    }
+
+    #[test]
+    fn sections_name_the_endpoints_and_logins_that_they_lack() {
+        let found = messages(
+            "monitoring: {psk: 'env:K', bmc_poller: cp9}\nlogging: {dashboards: d.yaml}\n\
+             image_updates: {image: ci:1, images: [{name: r.lan:5000/a, file: v.yaml}]}\n",
+        );
+        for expected in [
+            "with server and api",
+            "logins.zabbix",
+            "cp9",
+            "endpoints.elasticsearch",
+            "kibana",
+            "endpoints.charts",
+        ] {
+            assert!(found.iter().any(|message| message.contains(expected)), "{expected}: {found:?}");
+        }
+        assert_eq!(found.len(), 6);
+    }
+
+    #[test]
+    fn hosts_never_get_the_administrators_login() {
+        let document = "  elasticsearch: ['https://es.lan']\nlogins: {elasticsearch: {token: 'env:A'}}\n";
+        assert!(messages(&format!("{document}logging: {{}}\n"))[0].contains("need a login too"));
+        assert!(messages(&format!("{document}logging: {{shipper: {{token: 'env:B'}}}}\n")).is_empty());
+    }
+
+    #[test]
+    fn remote_addons_must_be_pinned() {
+        for (addon, expected) in [
+            ("manifest: 'https://a.example/m.yaml'", "needs its sha256"),
+            ("chart: c, namespace: n, repo: 'https://a.example'", "exact version"),
+            ("chart: 'oci://a.example/c', namespace: n, version: '1.2'", "not a range"),
+            ("chart: c, namespace: n, repo: 'https://a.example', version: '^1.2.3'", "not a range"),
+            ("chart: c, manifest: m.yaml", "either"),
+            ("manifest: m.yaml, values: {a: 1}", "for a chart"),
+        ] {
+            let found = messages(&format!("addons: [{{name: a, {addon}}}]\n"));
+            assert!(found.len() == 1 && found[0].contains(expected), "{addon}: {found:?}");
+        }
+        let valid = "addons: [{name: a, manifest: m.yaml}, {name: b, chart: ./c, namespace: n}, {name: c, remove: true}]\n";
+        assert!(messages(valid).is_empty());
+    }
+
+    #[test]
+    fn a_literal_password_is_refused_without_being_repeated() {
+        let found = messages("logins: {zabbix: {user: Admin, password: hunter2}}\n");
+        assert!(found.len() == 1 && !found[0].contains("hunter2"), "{found:?}");
+    }
+}

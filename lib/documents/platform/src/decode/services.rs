@@ -1,0 +1,218 @@
+//! Decodes endpoints, logins, monitoring, logging, add-ons and image updates.
+
+use yaml::{Field, Value};
+
+use crate::model::{Endpoints, Zabbix};
+use crate::services::{Addon, ImageUpdates, LOGIN_NAMES, Logging, Login, Logins, Monitoring, WatchedImage};
+use crate::{defaults, rules};
+
+/// Helm's limit for the name of a release.
+const MAX_ADDON_NAME_BYTES: usize = 53;
+
+pub(super) fn decode_endpoints(field: &Field) -> Option<Endpoints> {
+    let mut keys = field.mapping()?;
+    let endpoints = Endpoints {
+        zabbix: keys.optional("zabbix", decode_zabbix),
+        registries: keys.optional_or("registries", Vec::new(), |f| f.list(|f| rules::authority(f, true))),
+        elasticsearch: keys.optional_or("elasticsearch", Vec::new(), |f| f.list(rules::url)),
+        kafka: keys.optional_or("kafka", Vec::new(), |f| f.list(|f| rules::authority(f, false))),
+        kibana: keys.optional("kibana", rules::url),
+        airflow: keys.optional("airflow", rules::url),
+        nifi: keys.optional("nifi", rules::url),
+        gitlab: keys.optional("gitlab", rules::url),
+        jenkins: keys.optional("jenkins", rules::url),
+        sonarqube: keys.optional("sonarqube", rules::url),
+        argocd: keys.optional("argocd", rules::url),
+        charts: keys.optional("charts", rules::url),
+    };
+    keys.finish();
+    Some(endpoints)
+}
+
+fn decode_zabbix(field: &Field) -> Option<Zabbix> {
+    let mut keys = field.mapping()?;
+    let zabbix = Zabbix {
+        server: keys.required("server", |f| rules::authority(f, false)).unwrap_or_default(),
+        api: keys.optional("api", rules::url),
+    };
+    keys.finish();
+    Some(zabbix)
+}
+
+pub(super) fn decode_logins(field: &Field) -> Option<Logins> {
+    let mut keys = field.mapping()?;
+    let logins =
+        LOGIN_NAMES.iter().filter_map(|name| Some(((*name).to_owned(), keys.optional(name, decode_login)?)));
+    let logins = logins.collect();
+    keys.finish();
+    Some(logins)
+}
+
+fn decode_login(field: &Field) -> Option<Login> {
+    let mut keys = field.mapping()?;
+    let login = Login {
+        user: keys.optional("user", line),
+        password: keys.optional("password", rules::secret_reference),
+        token: keys.optional("token", rules::secret_reference),
+        ca_file: keys.optional("ca_file", rules::path),
+    };
+    keys.finish();
+    // An invalid value has been reported, and still counts as given.
+    let given = field.value().to_json();
+    let [has_user, has_password, has_token] = ["user", "password", "token"].map(|key| !given[key].is_null());
+    if has_password && has_token {
+        field.report("use only one of password and token");
+    } else if has_password && !has_user {
+        field.report("a password needs a user");
+    } else if has_user && !has_password && !has_token {
+        field.report("a user needs a password");
+    }
+    Some(login)
+}
+
+pub(super) fn decode_monitoring(field: &Field) -> Option<Monitoring> {
+    let mut keys = field.mapping()?;
+    let monitoring = Monitoring {
+        psk: keys.required("psk", rules::secret_reference).unwrap_or_default(),
+        templates: keys.optional_or("templates", defaults::zabbix_templates(), |f| f.list(line)),
+        bmc_poller: keys.optional("bmc_poller", rules::dns_label),
+        limits: keys.optional("limits", line),
+    };
+    keys.finish();
+    Some(monitoring)
+}
+
+pub(super) fn decode_logging(field: &Field) -> Option<Logging> {
+    let mut keys = field.mapping()?;
+    let logging = Logging {
+        kind: keys
+            .optional_or("kind", defaults::log_server_kind(), |f| word(f, &["elasticsearch", "opensearch"])),
+        keep: keys.optional("keep", retention),
+        replicas: keys.optional_or("replicas", defaults::log_replicas(), |f| f.integer(0..=10)),
+        shipper: keys.optional("shipper", decode_login),
+        dashboards: keys.optional("dashboards", line),
+    };
+    keys.finish();
+    Some(logging)
+}
+
+/// Decodes an add-on. Returns an empty one if the field is not a mapping, so that later ones keep their
+/// indices.
+pub(super) fn decode_addon(field: &Field) -> Addon {
+    let Some(mut keys) = field.mapping() else { return Addon::default() };
+    let addon = Addon {
+        name: keys.required("name", addon_name).unwrap_or_default(),
+        namespace: keys.optional("namespace", rules::dns_label),
+        manifest: keys.optional("manifest", line),
+        chart: keys.optional("chart", line),
+        repo: keys.optional("repo", rules::url),
+        version: keys.optional("version", exact_version),
+        sha256: keys.optional("sha256", sha256),
+        values: keys.optional_or("values", serde_json::Map::new(), chart_values),
+        timeout_s: keys.optional_or("timeout_s", defaults::addon_timeout_s(), |f| f.integer(1..=86400)),
+        remove: keys.optional_or("remove", false, Field::boolean),
+    };
+    keys.finish();
+    addon
+}
+
+fn addon_name(field: &Field) -> Option<String> {
+    let name = rules::dns_label(field)?;
+    if name.len() > MAX_ADDON_NAME_BYTES {
+        field.report(format!("an add-on's name has at most {MAX_ADDON_NAME_BYTES} characters"));
+    } else if name == "image-updates" {
+        field.report("this name is reserved for the section image_updates");
+    }
+    Some(name)
+}
+
+fn chart_values(field: &Field) -> Option<serde_json::Map<String, serde_json::Value>> {
+    field.entries()?;
+    field.value().to_json().as_object().cloned()
+}
+
+pub(super) fn decode_image_updates(field: &Field) -> Option<ImageUpdates> {
+    let mut keys = field.mapping()?;
+    let watched_images = |f: &Field| {
+        if matches!(f.value(), Value::List(items) if items.is_empty()) {
+            f.report("at least one image is required");
+        }
+        f.list(decode_watched_image)
+    };
+    let updates = ImageUpdates {
+        image: keys.required("image", rules::config_token).unwrap_or_default(),
+        branch: keys.optional_or("branch", defaults::charts_branch(), line),
+        schedule: keys.optional_or("schedule", defaults::update_schedule(), cron_schedule),
+        images: keys.required("images", watched_images).unwrap_or_default(),
+    };
+    keys.finish();
+    Some(updates)
+}
+
+fn decode_watched_image(field: &Field) -> Option<WatchedImage> {
+    let mut keys = field.mapping()?;
+    let image = WatchedImage {
+        name: keys.required("name", untagged_image).unwrap_or_default(),
+        file: keys.required("file", line).unwrap_or_default(),
+        chart: keys.optional("chart", line),
+        strategy: keys.optional("strategy", |f| word(f, &["semver", "newest", "numeric", "lexical"])),
+        constraint: keys.optional("constraint", line),
+        allow: keys.optional("allow", line),
+    };
+    keys.finish();
+    Some(image)
+}
+
+/// Returns the text if it is valid, and otherwise reports what was expected.
+fn checked_text(field: &Field, is_valid: impl Fn(&str) -> bool, expected: &str) -> Option<String> {
+    let text = field.text()?;
+    let is_valid = is_valid(&text);
+    if !is_valid {
+        field.report(format!("expected {expected}"));
+    }
+    is_valid.then_some(text)
+}
+
+/// Validates text that becomes an argument of a command.
+fn line(field: &Field) -> Option<String> {
+    let is_line = |text: &str| !text.is_empty() && !text.starts_with('-') && !text.contains(char::is_control);
+    checked_text(field, is_line, "one line of text that does not start with a dash")
+}
+
+fn word(field: &Field, choices: &[&str]) -> Option<String> {
+    field.one_of(&choices.iter().map(|choice| (*choice, (*choice).to_owned())).collect::<Vec<_>>())
+}
+
+fn retention(field: &Field) -> Option<String> {
+    checked_text(field, |text| values::parse_duration(text).is_some(), "a duration such as 30d")
+}
+
+fn sha256(field: &Field) -> Option<String> {
+    let is_checksum = |text: &str| text.len() == 64 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
+    checked_text(field, is_checksum, "64 hexadecimal digits, as sha256sum prints them")
+        .map(|checksum| checksum.to_ascii_lowercase())
+}
+
+/// Validates a semantic version. Helm would take anything shorter as a range.
+fn exact_version(field: &Field) -> Option<String> {
+    let is_exact = |text: &str| {
+        let numbers = text.trim_start_matches('v').split(['-', '+']).next().unwrap_or_default();
+        numbers.split('.').map(|number| number.parse::<u64>().is_ok()).eq([true; 3])
+            && text.chars().all(|c| c.is_ascii_alphanumeric() || ".-+".contains(c))
+    };
+    checked_text(field, is_exact, "an exact version such as \"7.8.2\", not a range")
+}
+
+fn cron_schedule(field: &Field) -> Option<String> {
+    let is_schedule = |text: &str| text.starts_with('@') || text.split_whitespace().count() == 5;
+    checked_text(field, is_schedule, "the five fields of a crontab line, such as \"*/5 * * * *\"")
+}
+
+fn untagged_image(field: &Field) -> Option<String> {
+    let is_name = |text: &str| {
+        text.starts_with(|c: char| c.is_ascii_alphanumeric())
+            && text.chars().all(|c| c.is_ascii_alphanumeric() || "._-/:".contains(c))
+            && text.rsplit('/').next().is_some_and(|name| !name.contains(':'))
+    };
+    checked_text(field, is_name, "an image without a tag, such as registry.lan/shop/api")
+}

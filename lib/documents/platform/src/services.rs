@@ -1,0 +1,187 @@
+//! The sections for what runs on and beside the cluster: logins, monitoring, logging, add-ons and image updates.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+
+/// The names that `logins` accepts.
+pub(crate) const LOGIN_NAMES: [&str; 11] = [
+    "airflow",
+    "argocd",
+    "bmc",
+    "charts",
+    "elasticsearch",
+    "jenkins",
+    "kibana",
+    "nifi",
+    "registry",
+    "sonarqube",
+    "zabbix",
+];
+
+/// The logins to services, by the service's name.
+pub type Logins = BTreeMap<String, Login>;
+
+/// The login to a service, and the CA of its certificate.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct Login {
+    /// The user name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub user: Option<String>,
+    /// The location of the password: `env:NAME` or `file:PATH`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub password: Option<String>,
+    /// The location of a token, instead of a password: `env:NAME` or `file:PATH`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub token: Option<String>,
+    /// The absolute path of the server's CA certificates; absent for the system's.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ca_file: Option<String>,
+}
+
+impl Login {
+    /// Returns the location of the token or password.
+    pub fn secret(&self) -> Option<&str> {
+        self.token.as_deref().or(self.password.as_deref())
+    }
+}
+
+/// Zabbix agents and checks on the hosts, and the hosts in Zabbix.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct Monitoring {
+    /// The location of the cluster's pre-shared key, in hexadecimal: `env:NAME` or `file:PATH`.
+    pub psk: String,
+    /// Templates that exist in Zabbix, to link to every host beside Bareplane's own.
+    #[serde(default = "crate::defaults::zabbix_templates")]
+    pub templates: Vec<String>,
+    /// The host that polls the BMCs; absent for the first control plane.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub bmc_poller: Option<String>,
+    /// The limits of the sensors, as a file for thresh; absent for those that each machine reports.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub limits: Option<String>,
+}
+
+/// Log shippers on the hosts, and their data streams and dashboards.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct Logging {
+    /// The type of the server: `elasticsearch` or `opensearch`.
+    #[serde(default = "crate::defaults::log_server_kind")]
+    pub kind: String,
+    /// The retention of logs, such as `30d`; absent to keep them for ever.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub keep: Option<String>,
+    /// Number of replicas of each index.
+    #[serde(default = "crate::defaults::log_replicas")]
+    pub replicas: u8,
+    /// The login that the hosts get, which only needs to create documents; absent for none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub shipper: Option<Login>,
+    /// The dashboards, as a file for kibana-objects; absent for the starter dashboard.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dashboards: Option<String>,
+}
+
+/// A manifest or Helm chart to install in the cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct Addon {
+    /// The add-on's name, and that of a chart's release: an RFC 1123 label.
+    pub name: String,
+    /// The namespace of objects that name none. It is created if it is missing.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub namespace: Option<String>,
+    /// The path or https URL of a manifest.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub manifest: Option<String>,
+    /// A chart: a path, an `oci://` reference, or a name in `repo`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub chart: Option<String>,
+    /// The URL of the chart's repository.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub repo: Option<String>,
+    /// The exact version of the chart.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub version: Option<String>,
+    /// The SHA-256 checksum of the manifest or the chart's archive.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sha256: Option<String>,
+    /// The chart's values.
+    #[serde(default, skip_serializing_if = "serde_json::Map::is_empty")]
+    pub values: serde_json::Map<String, serde_json::Value>,
+    /// The time to wait until the add-on is ready, in seconds.
+    #[serde(default = "crate::defaults::addon_timeout_s")]
+    pub timeout_s: u32,
+    /// Whether to uninstall the add-on.
+    #[serde(default)]
+    pub remove: bool,
+}
+
+/// A job in the cluster that commits new image tags to the charts repository.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct ImageUpdates {
+    /// The job's image: Bareplane's CI image.
+    pub image: String,
+    /// The branch of `endpoints.charts` to push to.
+    #[serde(default = "crate::defaults::charts_branch")]
+    pub branch: String,
+    /// The schedule of the job, in the format of cron.
+    #[serde(default = "crate::defaults::update_schedule")]
+    pub schedule: String,
+    /// The images to watch.
+    pub images: Vec<WatchedImage>,
+}
+
+/// An image whose tag is kept up to date.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct WatchedImage {
+    /// The image's name, with its registry and without a tag.
+    pub name: String,
+    /// The file of the charts repository that has its tag.
+    pub file: String,
+    /// A `Chart.yaml` whose patch version rises with each update.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub chart: Option<String>,
+    /// The order of tags: `semver`, `newest`, `numeric` or `lexical`; absent for `semver`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub strategy: Option<String>,
+    /// The allowed versions, such as `^1.4`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub constraint: Option<String>,
+    /// A regular expression for the allowed tags.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub allow: Option<String>,
+}
+
+impl crate::Platform {
+    /// Returns the host that polls the BMCs; `None` without monitoring or BMCs.
+    pub fn bmc_poller(&self) -> Option<&crate::Host> {
+        let monitoring =
+            self.monitoring.as_ref().filter(|_| self.hosts.iter().any(|host| host.bmc.is_some()))?;
+        match &monitoring.bmc_poller {
+            Some(name) => self.host(name),
+            None => self.control_planes().next(),
+        }
+    }
+
+    /// Returns the identity of the cluster's pre-shared key in Zabbix.
+    pub fn psk_identity(&self) -> String {
+        format!("bareplane-{}", self.cluster.name)
+    }
+
+    /// Returns the name of the data stream for the logs of `source`, which is `pods` or `journal`.
+    pub fn log_stream(&self, source: &str) -> String {
+        format!("logs-{source}-{}", self.cluster.name)
+    }
+}

@@ -1,0 +1,41 @@
+//! The state of one area of the platform, and the entries of its history.
+
+use records::Status;
+use serde::{Deserialize, Serialize};
+
+/// The health of one area, such as the balancers or the certificates.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(tag = "record", rename = "area")]
+pub struct AreaStatus {
+    /// The name of the cluster.
+    pub cluster: String,
+    /// The area: hosts, balancers, etcd, nodes, certificates, hardware, monitoring, logs, kafka or rollouts.
+    pub area: String,
+    /// The worst result in the area: `unknown` if a part could not be checked, `not_applicable` if the platform
+    /// document does not have the area.
+    pub status: Status,
+    /// The state in one line.
+    pub summary: String,
+}
+
+/// One change that was applied to a host or server.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(tag = "record", rename = "history")]
+pub struct HistoryEntry {
+    /// The time at which the change reached its state, by the host's clock, RFC 3339.
+    pub time: String,
+    /// The host that has the journal; `localhost` for the machine that ran the command.
+    pub host: String,
+    /// The command that made the change.
+    pub tool: String,
+    /// The number of the journal; null if the command does not number them.
+    pub journal: Option<u64>,
+    /// The state: `done`, `undone`, `rolled-back`, `unconfirmed`, or `interrupted`.
+    pub state: String,
+    /// The files, settings, objects or operations.
+    pub changes: Vec<String>,
+    /// The shell command that reverts the change; null if there is none, or it is not in effect.
+    pub undo: Option<String>,
+}

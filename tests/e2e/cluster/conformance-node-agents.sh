@@ -1,0 +1,6 @@
+#!/bin/bash
+# node-agents passes the conformance suite for mutating commands.
+# Weight: 0.75
+. "$(dirname "$0")/../lib.sh"
+
+conformance node-agents

@@ -1,0 +1,46 @@
+#!/bin/bash
+# image-update commits the newest allowed tags from a real registry, and one broken image does not hold up the others.
+# Weight: 0.5
+# Needs: need_registry, need git=git
+. "$(dirname "$0")/../lib.sh"
+uses registry
+requires docker-registry git
+PATH=$BAREPLANE_BIN:$PATH
+: tag-watch helm-bump chart-push
+trap 'status=$?; registry_down "$WORK"; end_test $status' EXIT
+cd "$WORK"
+export GIT_{AUTHOR,COMMITTER}_NAME=test GIT_{AUTHOR,COMMITTER}_EMAIL=test@example.org
+registry_up "$WORK"
+mkdir context && echo 'FROM scratch' >context/Containerfile && echo 'LABEL a=b' >>context/Containerfile
+store_up "$WORK"
+expect 0 img-build --output oci:image:1 context
+for reference in api:1.4.1 api:1.10.0 api:2.0.0 web:1.0.0 web:1.0.1; do
+  expect 0 img-push --auth-file config.json --ca-file ca.crt oci:image:1 "$REGISTRY/shop/$reference"
+done
+digest=$(jq -r .digest "$OUT")
+git init -q --bare -b main charts.git
+git clone -q charts.git charts 2>/dev/null
+printf 'containers:\n- image: %s/shop/api:1.4.1  # runs\n' "$REGISTRY" >charts/api.yaml
+printf 'image:\n  repository: %s/shop/web\n  tag: 1.0.0\n  digest: sha256:%064d\n' "$REGISTRY" 1 >charts/values.yaml
+printf 'apiVersion: v2\nname: web\nversion: 0.1.0\n' >charts/Chart.yaml
+git -C charts add . && git -C charts commit -qm first && git -C charts push -q origin HEAD:main
+jq -n --arg registry "$REGISTRY" --arg work "$WORK" --arg user "$REGISTRY_USER" '{endpoints: {charts: "\($work)/charts.git"},
+  logins: {registry: {$user, password: "env:REGISTRY_PASSWORD", ca_file: "\($work)/ca.crt"}},
+  image_updates: {images: [{name: "\($registry)/shop/gone", file: "api.yaml"}, {name: "\($registry)/shop/api", file: "api.yaml", constraint: "^1"},
+    {name: "\($registry)/shop/web", file: "values.yaml", chart: "Chart.yaml"}]}}' >settings.json
+update() { "$ROOT/scripts/image-update" --settings settings.json "$@"; }
+commits() { git -C charts.git rev-list --count main; }
+
+expect 1 update --plan
+[ "$(commits)" = 1 ] || fail "the plan has pushed"
+expect 2 update
+assert_stderr shop/gone
+git -C charts pull -q origin main
+grep -qxF -- "- image: $REGISTRY/shop/api:1.10.0  # runs" charts/api.yaml || fail "api: $(cat charts/api.yaml)"
+{ grep -q 'tag: 1.0.1' charts/values.yaml && grep -q "$digest" charts/values.yaml && grep -q 0.1.1 charts/Chart.yaml; } || fail "web: $(cat charts/values.yaml)"
+proved "tags, a digest and the chart's version are updated beside an image that is not in its file"
+
+jq 'del(.image_updates.images[0])' settings.json >edited && mv edited settings.json
+expect 0 update
+[ "$(commits)" = 2 ] || fail "not one commit for all"
+proved "the second run pushes nothing"

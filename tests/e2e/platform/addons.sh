@@ -1,0 +1,107 @@
+#!/bin/bash
+# cluster-up installs manifests and charts in order, repairs and prunes them, and removes them only on request.
+# Weight: 1.5
+# Needs: root, need_cluster_hosts, need_forge HELM kubernetes-helm
+. "$(dirname "$0")/../lib.sh"
+uses cluster
+need_forge HELM kubernetes-helm || skip "helm is missing"
+PATH=$HELM/bin:$PATH
+cluster_lab small
+cd "$WORK"
+cp platform.yaml base.yaml
+pause=$(hosts exec w1 ctr -n k8s.io images list -q | grep /pause: | sort | tail -n 1)
+up() { flow cluster-up --part addons "$@" "$WORK/platform.yaml"; }
+addons() { { cat base.yaml && echo "addons: [$1]"; } >platform.yaml; }
+assert_changes() { assert_records "map(select(.record == \"change\") | \"\(.action) \(.path)\") == $1"; }
+
+cat >operator.yaml <<END
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata: {name: queues.example.org}
+spec:
+  group: example.org
+  scope: Namespaced
+  names: {plural: queues, kind: Queue}
+  versions: [{name: v1, served: true, storage: true, schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}}]
+---
+{apiVersion: example.org/v1, kind: Queue, metadata: {name: first}}
+---
+{apiVersion: v1, kind: ConfigMap, metadata: {name: elsewhere, namespace: default}, data: {a: b}}
+END
+mkdir -p chart/templates
+printf 'apiVersion: v2\nname: shop\nversion: 1.2.3\n' >chart/Chart.yaml
+cat >chart/templates/all.yaml <<END
+apiVersion: example.org/v1
+kind: Queue
+metadata: {name: orders}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: shop}
+spec:
+  replicas: {{ .Values.replicas | default 1 }}
+  selector: {matchLabels: {app: shop}}
+  template:
+    metadata: {labels: {app: shop}}
+    spec: {containers: [{name: shop, image: "$pause"}]}
+END
+operator="{name: operator, namespace: operators, manifest: operator.yaml}"
+shop() { echo "{name: shop, namespace: shop, chart: chart, version: '${2:-1.2.3}', values: {replicas: $1}}"; }
+
+addons "{name: operator, manifest: operator.yaml, sha256: '$(echo other | sha256sum | cut -c1-64)'}, $(shop 1 1.2.4)"
+expect 2 up
+assert_stderr "add-on operator: its sha256" && assert_stderr "does not have the version 1.2.4"
+addons "$operator, $(shop 2)"
+expect 1 up --plan
+assert_changes '["create add-on operator", "create add-on shop"]'
+[ -z "$(kubectl get namespace operators shop --ignore-not-found)" ] || fail "something was installed"
+proved "wrong checksums and versions are all named, and a plan installs nothing"
+
+expect 0 up
+assert_changes '["create add-on operator", "create add-on shop"]'
+ready() { kubectl -n shop get deployment shop -o 'jsonpath={.status.readyReplicas}'; }
+[ "$(ready)" = 2 ] || fail "the run did not wait for the pods"
+expect 0 up
+assert_changes '[]'
+proved "a chart that needs an earlier add-on's definition is installed and waited for, once"
+
+kubectl -n shop scale deployment shop --replicas 0
+kubectl delete configmap elsewhere
+expect 1 up --plan
+assert_records 'any(.path == "add-on shop" and (.diff | contains("+  replicas: 2")))'
+expect 0 up
+{ [ "$(ready)" = 2 ] && kubectl get configmap elsewhere; } || fail "the edits are not repaired"
+proved "edits by hand are planned and repaired"
+
+sed -i '1,/^---/d; /name: elsewhere/d' operator.yaml
+addons "$operator, $(shop 1)"
+# As Helm leaves a release when it is killed.
+helm_secret=$(kubectl -n shop get secret -l owner=helm,status=deployed -o name)
+kubectl -n shop label --overwrite "$helm_secret" status=pending-upgrade
+expect 0 up
+[ "$(kubectl -n shop get deployment shop -o 'jsonpath={.spec.replicas}')" = 1 ] || fail "the values are not in effect"
+[ -z "$(kubectl get configmap elsewhere --ignore-not-found)" ] || fail "an object that left the manifest stays"
+kubectl get crd queues.example.org || fail "a definition was deleted with its data"
+proved "objects that leave a manifest are deleted, unless they hold data"
+
+kubectl create configmap theirs --from-literal a=theirs
+echo '{"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "theirs"}, "data": {"a": "ours"}}' >theirs.json
+addons "{name: theirs, manifest: theirs.json}"
+expect 1 up
+assert_records 'any(.check == "addon-owner")'
+[ "$(kubectl get configmap theirs -o 'jsonpath={.data.a}')" = theirs ] || fail "a foreign object was changed"
+sed "s|$pause|lab.example/missing:1|; /replicas/d; 1,/^---/d" chart/templates/all.yaml >broken.yaml
+addons "{name: broken, manifest: broken.yaml, timeout_s: 3}, {name: shop, remove: true}"
+expect 1 up
+assert_records 'any(.check == "addon-ready") and all(.path != "add-on shop")'
+expect 1 up --plan
+proved "a foreign object is refused, and an add-on that is not ready stops the later ones and stays pending"
+
+cp base.yaml platform.yaml
+expect 0 up
+assert_records 'map(select(.check == "addon-left-over").current) | sort == ["broken", "operator", "shop"]'
+addons "{name: shop, remove: true}, {name: broken, remove: true}, {name: operator, remove: true}"
+expect 0 up
+assert_changes '["delete add-on shop", "delete add-on broken", "delete add-on operator"]'
+[ "$(kubectl get deployments,queues -A -o name)" = deployment.apps/coredns ] || fail "objects are left"
+proved "add-ons are removed on request only"

@@ -1,0 +1,69 @@
+#!/bin/bash
+# bareplane finds and runs the other commands, and writes documents that they accept. Commands and flows take their
+# server from the platform document.
+# Weight: 0.5
+# Needs: need git=git
+# Suite: smoke
+. "$(dirname "$0")/../lib.sh"
+cd "$WORK"
+mkdir alone
+cp "$BAREPLANE_BIN/bareplane" alone/
+PATH=$BAREPLANE_BIN:$PATH
+
+expect 0 bareplane --format json
+diff <(jq -r .name "$OUT" | sort) <({ basename -a "$ROOT"/tools/*/* && awk '/^[a-z]/ {print $1}' "$ROOT/scripts/flows"; } | sort) || fail "the list is incomplete"
+expect 0 bareplane
+[ "$(wc -L <"$OUT")" -le 80 ] || fail "the list is wider than 80 columns"
+expect 2 env PATH=/nowhere alone/bareplane helm-bump --help
+assert_stderr "bareplane-delivery"
+expect 7 bareplane retry -- sh -c 'printf "%s\n" "$@"; exit 7' - --format –v ''
+[ "$(cat "$OUT")" = $'--format\n–v' ] || fail "the arguments were changed: $(cat "$OUT")"
+while read -r -u 3 flow _; do
+  [ "$("$ROOT/scripts/$flow" --version)" = "$flow $(bareplane --version | cut -d' ' -f2)" ] || fail "$flow has no version"
+  "$ROOT/scripts/$flow" --help | grep -q -- "$flow" || fail "$flow has no help"
+done 3< <(grep -v '^#' "$ROOT/scripts/flows")
+proved "every command and flow is listed, runs through bareplane, and has a version"
+
+for document in platform pipeline ci; do expect 0 bareplane init $document; done
+expect 0 net-plan check platform.yaml
+expect 0 dag-render pipeline.yaml
+expect 0 ci-render --target jenkins ci.yaml
+echo edited >>ci.yaml
+expect 2 bareplane init ci
+cat platform.yaml "$ROOT/tests/fixtures/examples/addons.yaml" | expect 0 inventory validate
+proved "the first documents are valid, and are never replaced"
+
+port=$(free_port)
+cat >>platform.yaml <<END
+endpoints:
+  zabbix: {server: "127.0.0.1:$port", api: "http://127.0.0.1:$port"}
+  elasticsearch: ["http://127.0.0.1:$port"]
+  kafka: ["127.0.0.1:$port"]
+$(printf "  %s: http://127.0.0.1:$port\n" kibana airflow nifi jenkins sonarqube argocd charts)
+logins: {zabbix: {token: "env:TOKEN"}, airflow: {token: "file:psk"}, nifi: {token: "file:psk"}}
+END
+export TOKEN=secret
+echo secret >psk
+cp "$ROOT"/tests/fixtures/examples/{logs,dashboards}.yaml .
+inventory nodes platform.yaml >hosts
+echo '{"host":"cp1","key":"k","value":1}' >value
+sed -i 's/^kafka: .*/kafka: {}/' pipeline.yaml
+# Without an address a command is invalid; with that of the document, its server is unavailable.
+while read -ra command <&3; do
+  [[ ${command[*]} == *--platform* ]] || expect 2 "${command[@]}"
+  expect 3 env BAREPLANE_PLATFORM=platform.yaml "${command[@]}"
+done 3<<END
+es-query --index logs --tries 1
+es-setup plan --tries 1 logs.yaml
+efk-ship --index logs --retry-timeout 100ms value
+kibana-objects plan --tries 1 dashboards.yaml
+zbx-send --tries 1 value
+zbx-sync plan --tries 1 hosts
+kafka-lag --pipeline pipeline.yaml --timeout 300ms
+dag-watch --dag shop --trigger --timeout 1s
+nifi-flow plan --timeout 1s --pipeline pipeline.yaml
+jenkins-run --tries 1 --job shop --timeout 1s
+argo-wait --platform platform.yaml --tries 1 --timeout 1s --revision 1.0.0 shop
+chart-push --branch main --message m --tries 1 -- true
+END
+proved "commands find their server in the document"

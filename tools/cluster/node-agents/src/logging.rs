@@ -1,0 +1,91 @@
+//! Renders the log shippers and the heartbeat.
+
+use platform::{Logging, Role};
+
+use crate::section::{Section, Setting};
+use crate::sources::{SHIPPER_CA, SHIPPER_SECRET};
+use crate::unit_file::{environment, exec_start, minutely_timer, service, wanted_at_boot};
+
+pub(crate) const JOURNAL_SERVICE: &str = "/etc/systemd/system/bareplane-logs-journal.service";
+pub(crate) const PODS_SERVICE: &str = "/etc/systemd/system/bareplane-logs-pods.service";
+const HEARTBEAT_SERVICE: &str = "/etc/systemd/system/bareplane-heartbeat.service";
+pub(crate) const HEARTBEAT_TIMER: &str = "/etc/systemd/system/bareplane-heartbeat.timer";
+const BOOT_DROP_IN: &str = "/etc/systemd/system/multi-user.target.d/50-bareplane-logging.conf";
+const PATHS: [&str; 7] = [
+    SHIPPER_SECRET,
+    SHIPPER_CA,
+    JOURNAL_SERVICE,
+    PODS_SERVICE,
+    HEARTBEAT_SERVICE,
+    HEARTBEAT_TIMER,
+    BOOT_DROP_IN,
+];
+
+const STATE_DIR: &str = "/var/lib/bareplane/shipper";
+
+pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
+    let mut section = Section::new(&PATHS);
+    let Setting { platform, host, sources, .. } = setting;
+    let Some(logging) = &platform.logging else { return Ok(section) };
+    section.add_source(SHIPPER_SECRET, sources)?;
+    let has_ca = section.add_source(SHIPPER_CA, sources)?;
+    let shipper = |source: &str, command: &str, filters: &str, operands: &[&str]| {
+        let (variables, ship) = ship_command(setting, logging, has_ca, source);
+        let state = format!("--state={STATE_DIR}/{source}");
+        let (program, into) = (setting.tool(command), format!("{filters}{ship}"));
+        let words = [&[program.as_str(), "-q", &state, "--roll-age=2s", "--into", &into], operands].concat();
+        let restart =
+            "StateDirectory=bareplane/shipper\nStateDirectoryMode=0700\nRestart=always\nRestartSec=10\n";
+        format!("{variables}{}{restart}", exec_start(&words, false))
+    };
+    section.add(JOURNAL_SERVICE, service("Ship the journal", &shipper("journal", "journal-tail", "", &[])));
+    let mut units = vec!["bareplane-logs-journal.service", "bareplane-heartbeat.timer"];
+    if host.has_role(Role::ControlPlane) || host.has_role(Role::Worker) {
+        // The kubelet may list the pods of its own node, and no others.
+        let filters = format!(
+            "log-parse -q --checkpoint {STATE_DIR}/parsed | kube-enrich -q --kubeconfig /etc/kubernetes/kubelet.conf \
+             --node \"$NODE\" --state {STATE_DIR}/known-pods | "
+        );
+        let settings =
+            shipper("pods", "log-tail", &filters, &["--host", &host.name, "/var/log/pods/*/*/*.log"]);
+        let node = environment(&format!("NODE={}", host.name));
+        section.add(PODS_SERVICE, service("Ship the logs of pods", &(node + &settings)));
+        units.push("bareplane-logs-pods.service");
+    }
+    // The limit hides systemd's own two lines about each run.
+    let heartbeat = exec_start(
+        &["/usr/bin/logger", "-t", "bareplane-heartbeat", "-p", "daemon.notice", &host.name],
+        false,
+    );
+    section.add(
+        HEARTBEAT_SERVICE,
+        service("Log a heartbeat", &format!("Type=oneshot\nLogLevelMax=notice\n{heartbeat}")),
+    );
+    section.add(HEARTBEAT_TIMER, minutely_timer("Log a heartbeat every minute"));
+    section.add(BOOT_DROP_IN, wanted_at_boot(&units));
+    Ok(section)
+}
+
+/// Returns the unit's variables, and the shell command that uses them. The document's values reach the shell
+/// only as variables.
+fn ship_command(setting: &Setting, logging: &Logging, has_ca: bool, source: &str) -> (String, String) {
+    let mut variables = vec![
+        setting.search_path(),
+        format!("URL={}", setting.platform.endpoints.elasticsearch.join(",")),
+        format!("INDEX={}", setting.platform.log_stream(source)),
+    ];
+    let login = logging.shipper.as_ref().filter(|login| login.secret().is_some());
+    let login_options = match login.map(|login| &login.user) {
+        None => String::new(),
+        Some(None) => format!(" --token file:{SHIPPER_SECRET}"),
+        Some(Some(user)) => {
+            variables.push(format!("LOGIN={user}"));
+            format!(" --user \"$LOGIN\" --password file:{SHIPPER_SECRET}")
+        }
+    };
+    let trust = if has_ca { format!(" --ca-file {SHIPPER_CA}") } else { String::new() };
+    let command = format!(
+        "efk-ship -q --url \"$URL\" --index \"$INDEX\"{login_options}{trust} --reject {STATE_DIR}/rejected-{source}"
+    );
+    (variables.iter().map(|assignment| environment(assignment)).collect(), command)
+}

@@ -1,0 +1,180 @@
+//! Renders the Zabbix agent's configuration, and the timers for checks and BMCs.
+
+use cli::{Context, Error};
+use platform::{Host, Platform, Role};
+
+use crate::section::{Section, Setting};
+use crate::sources::{BMC_CA, BMC_LIMITS, BMC_SECRET, PSK};
+use crate::unit_file::{HEADER, environment, exec_start, minutely_timer, service, wanted_at_boot};
+
+pub(crate) const AGENT_CONFIG: &str = "/etc/bareplane/agents/zabbix_agentd.conf";
+pub(crate) const AGENT_DROP_IN: &str = "/etc/systemd/system/zabbix-agent.service.d/50-bareplane.conf";
+const CHECKS_SERVICE: &str = "/etc/systemd/system/bareplane-checks.service";
+pub(crate) const CHECKS_TIMER: &str = "/etc/systemd/system/bareplane-checks.timer";
+const HARDWARE_SERVICE: &str = "/etc/systemd/system/bareplane-hardware.service";
+pub(crate) const HARDWARE_TIMER: &str = "/etc/systemd/system/bareplane-hardware.timer";
+const BOOT_DROP_IN: &str = "/etc/systemd/system/multi-user.target.d/50-bareplane-monitoring.conf";
+const DOCUMENT: &str = "/etc/bareplane/agents/platform.json";
+const BMC_HOSTS: &str = "/etc/bareplane/agents/bmc-hosts.ndjson";
+const MONITOR_CHECK: &str = "/usr/local/lib/bareplane/monitor-check";
+const MONITOR_BMC: &str = "/usr/local/lib/bareplane/monitor-bmc";
+const SCRIPT_LIBRARY: &str = "/usr/local/lib/bareplane/lib/common.sh";
+const PATHS: [&str; 16] = [
+    PSK,
+    BMC_SECRET,
+    BMC_CA,
+    BMC_LIMITS,
+    BMC_HOSTS,
+    DOCUMENT,
+    SCRIPT_LIBRARY,
+    MONITOR_CHECK,
+    MONITOR_BMC,
+    AGENT_CONFIG,
+    AGENT_DROP_IN,
+    CHECKS_SERVICE,
+    CHECKS_TIMER,
+    HARDWARE_SERVICE,
+    HARDWARE_TIMER,
+    BOOT_DROP_IN,
+];
+
+/// The limits of sensors if the document names none.
+const MACHINE_LIMITS: &str = "version: 1\nlimits:\n- from: machine\n";
+
+pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
+    let mut section = Section::new(&PATHS);
+    let Setting { platform, host, sources, .. } = setting;
+    let Some(zabbix) = platform.endpoints.zabbix.as_ref().filter(|_| platform.monitoring.is_some()) else {
+        return Ok(section);
+    };
+    section.add_source(PSK, sources)?;
+    section.add(AGENT_CONFIG, agent_config(platform, host, &zabbix.server)?);
+    section.add(AGENT_DROP_IN, format!("{HEADER}{}", include_str!("../templates/zabbix-agent.conf")));
+    section.add(SCRIPT_LIBRARY, include_str!("../../../../scripts/lib/common.sh"));
+    section.add_script(MONITOR_CHECK, include_str!("../../../../scripts/monitor-check"));
+    let server = [
+        "--server",
+        &zabbix.server,
+        "--psk-identity",
+        &platform.psk_identity(),
+        "--psk",
+        &format!("file:{PSK}"),
+    ]
+    .map(str::to_owned);
+    let mut settings = oneshot(setting);
+    for check in checks(platform, host) {
+        let prefix = [
+            &[MONITOR_CHECK.to_owned(), "--host".to_owned(), host.name.clone()][..],
+            &server,
+            &["--".to_owned()],
+        ];
+        settings += &exec_start(&[prefix.concat(), check].concat(), true);
+    }
+    section.add(CHECKS_SERVICE, service("Send the platform's checks to Zabbix", &settings));
+    section.add(CHECKS_TIMER, minutely_timer("Run the platform's checks every minute"));
+    if host.has_role(Role::ControlPlane) {
+        section.add(DOCUMENT, cluster_document(platform)?);
+    }
+    let mut units = vec!["zabbix-agent.service", "bareplane-checks.timer"];
+    if platform.bmc_poller().is_some_and(|poller| poller.name == host.name) {
+        add_bmc_poller(&mut section, setting, &server)?;
+        units.push("bareplane-hardware.timer");
+    }
+    section.add(BOOT_DROP_IN, wanted_at_boot(&units));
+    Ok(section)
+}
+
+/// Returns the settings of a service that a timer starts. Its records go to Zabbix, not into the journal.
+fn oneshot(setting: &Setting) -> String {
+    format!(
+        "Type=oneshot\nStandardOutput=null\nStandardError=journal\nTimeoutStartSec=10min\nNice=10\n{}",
+        environment(&setting.search_path())
+    )
+}
+
+fn agent_config(platform: &Platform, host: &Host, server: &str) -> cli::Result<String> {
+    let address: values::Address =
+        server.parse().map_err(|reason| Error::invalid("reading endpoints.zabbix.server", reason))?;
+    Ok(format!(
+        "{HEADER}Hostname={}\nServer={}\nServerActive={server}\nLogType=console\nPidFile=/run/bareplane-zabbix/agent.pid\n\
+         TLSConnect=psk\nTLSAccept=psk\nTLSPSKIdentity={}\nTLSPSKFile=/run/credentials/zabbix-agent.service/psk\n\
+         Include=/run/bareplane-zabbix/include/*.conf\n",
+        host.name,
+        address.host,
+        platform.psk_identity()
+    ))
+}
+
+/// Returns the command line of each check of the host's roles.
+fn checks(platform: &Platform, host: &Host) -> Vec<Vec<String>> {
+    let words = |line: &str| line.split(' ').map(str::to_owned).collect::<Vec<_>>();
+    let mut checks = Vec::new();
+    if let Some(balancing) = platform.load_balancing.as_ref().filter(|_| host.has_role(Role::Lb)) {
+        let all_up = format!("up(apiservers) >= {}", platform.control_planes().count());
+        checks.push(
+            [words("lb-stats --socket"), vec![balancing.stats_socket.clone(), "--assert".to_owned(), all_up]]
+                .concat(),
+        );
+        let vips: String = platform.network.vips.iter().map(|vip| format!(" --vip {vip}")).collect();
+        checks.push(words(&format!("vip-status{vips}")));
+    }
+    if host.has_role(Role::ControlPlane) {
+        let pki = "/etc/kubernetes/pki";
+        checks.push(words(&format!(
+            "etcd-check check --ca {pki}/etcd/ca.crt --cert {pki}/apiserver-etcd-client.crt \
+             --key {pki}/apiserver-etcd-client.key {DOCUMENT}"
+        )));
+        let skip = if platform.cluster.cni.is_some() { "" } else { " --skip calico" };
+        checks.push(words(&format!(
+            "cluster-verify run --kubeconfig /etc/kubernetes/admin.conf{skip} {DOCUMENT}"
+        )));
+    }
+    if host.has_role(Role::ControlPlane) || host.has_role(Role::Worker) {
+        checks.push(words("cert-expiry scan"));
+    }
+    if checks.is_empty() {
+        checks.push(words("systemctl is-system-running"));
+    }
+    checks
+}
+
+/// Returns the document without the sections that the checks do not read, which may hold a chart's secrets.
+fn cluster_document(platform: &Platform) -> cli::Result<String> {
+    let mut document = serde_json::to_value(platform).invalid("printing the document")?;
+    if let Some(sections) = document.as_object_mut() {
+        sections.retain(|name, _| {
+            ["version", "cluster", "network", "load_balancing", "hosts"].contains(&name.as_str())
+        });
+    }
+    Ok(format!("{document:#}\n"))
+}
+
+fn add_bmc_poller(section: &mut Section, setting: &Setting, server: &[String]) -> cli::Result<()> {
+    let Setting { platform, sources, .. } = setting;
+    let hosts = platform.host_entries().filter(|host| host.bmc.is_some());
+    let hosts = hosts.map(|host| serde_json::to_string(&host).map(|line| line + "\n"));
+    section.add(BMC_HOSTS, hosts.collect::<Result<String, _>>().invalid("printing the hosts")?);
+    section.add_script(MONITOR_BMC, include_str!("../../../../scripts/monitor-bmc"));
+    if !section.add_source(BMC_LIMITS, sources)? {
+        section.add(BMC_LIMITS, MACHINE_LIMITS);
+    }
+    let mut words =
+        [&[MONITOR_BMC.to_owned()][..], server, &["--limits".to_owned(), BMC_LIMITS.to_owned()]].concat();
+    if section.add_source(BMC_SECRET, sources)? {
+        let user = platform.logins.get("bmc").and_then(|login| login.user.clone());
+        words.extend(user.into_iter().flat_map(|user| ["--user".to_owned(), user]));
+        words.extend(["--password".to_owned(), format!("file:{BMC_SECRET}")]);
+    }
+    if section.add_source(BMC_CA, sources)? {
+        words.extend(["--ca-file".to_owned(), BMC_CA.to_owned()]);
+    }
+    // Status 1 means that a value is critical, which Zabbix has been told.
+    let settings = format!(
+        "{}StandardInput=file:{BMC_HOSTS}\nSuccessExitStatus=1\n{}",
+        oneshot(setting),
+        exec_start(&words, false)
+    );
+    section.add(HARDWARE_SERVICE, service("Send the readings of the BMCs to Zabbix", &settings));
+    section.add(HARDWARE_TIMER, minutely_timer("Poll the BMCs every minute"));
+    Ok(())
+}

@@ -1,0 +1,114 @@
+//! Reads the secrets and files that the document names, from their own places or from a staged copy.
+
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
+
+use cli::{Context, Error, Result};
+use fault::SecretRef;
+use files::Attributes;
+use platform::{Login, Platform};
+
+use crate::section::Kind;
+
+pub(crate) const PSK: &str = "/etc/bareplane/agents/zabbix.psk";
+pub(crate) const BMC_SECRET: &str = "/etc/bareplane/agents/bmc-secret";
+pub(crate) const BMC_CA: &str = "/etc/bareplane/agents/bmc-ca.crt";
+pub(crate) const BMC_LIMITS: &str = "/etc/bareplane/agents/bmc-limits.yaml";
+pub(crate) const SHIPPER_SECRET: &str = "/etc/bareplane/agents/shipper-secret";
+pub(crate) const SHIPPER_CA: &str = "/etc/bareplane/agents/shipper-ca.crt";
+
+const MAX_FILE_BYTES: u64 = 1 << 20;
+
+enum Origin {
+    Secret(String),
+    File(PathBuf),
+}
+
+/// The origin of each file that hosts get from outside the document.
+pub(crate) struct Sources<'a> {
+    origins: Vec<(Kind, &'static str, Origin)>,
+    staged_dir: Option<&'a Path>,
+}
+
+impl<'a> Sources<'a> {
+    pub(crate) fn new(platform: &Platform, document_dir: &Path, staged_dir: Option<&'a Path>) -> Self {
+        let secret = |login: Option<&Login>| Some(Origin::Secret(login?.secret()?.to_owned()));
+        let ca = |login: Option<&Login>| Some(Origin::File(login?.ca_file.as_ref()?.into()));
+        let mut origins = Vec::new();
+        if let Some(monitoring) = &platform.monitoring {
+            origins.push((Kind::Monitoring, PSK, Some(Origin::Secret(monitoring.psk.clone()))));
+            if platform.bmc_poller().is_some() {
+                let login = platform.logins.get("bmc");
+                let limits = monitoring.limits.as_ref().map(|path| Origin::File(document_dir.join(path)));
+                let files = [(BMC_SECRET, secret(login)), (BMC_CA, ca(login)), (BMC_LIMITS, limits)];
+                origins.extend(files.map(|(path, origin)| (Kind::Monitoring, path, origin)));
+            }
+        }
+        if let Some(logging) = &platform.logging {
+            let login = logging.shipper.as_ref();
+            let server_ca = ca(login).or_else(|| ca(platform.logins.get("elasticsearch")));
+            origins.extend([
+                (Kind::Logging, SHIPPER_SECRET, secret(login)),
+                (Kind::Logging, SHIPPER_CA, server_ca),
+            ]);
+        }
+        let origins = origins.into_iter().filter_map(|(kind, path, origin)| Some((kind, path, origin?)));
+        Self { origins: origins.collect(), staged_dir }
+    }
+
+    /// Returns the content for a path on the host; `None` if the document names none.
+    pub(crate) fn read(&self, path: &str) -> Result<Option<Vec<u8>>> {
+        let Some((.., origin)) = self.origins.iter().find(|(_, own_path, _)| *own_path == path) else {
+            return Ok(None);
+        };
+        let read_file = |file: &Path| files::read(file, MAX_FILE_BYTES).context("reading");
+        Ok(Some(match (self.staged_dir, origin) {
+            (Some(directory), _) => read_file(&directory.join(file_name(path)))?,
+            (None, Origin::File(file)) => read_file(file)?,
+            (None, Origin::Secret(reference)) => read_secret(reference, path == PSK)?.into_bytes(),
+        }))
+    }
+
+    /// Writes the files of these sections into a private directory. Reports all that cannot be read.
+    pub(crate) fn stage(&self, kinds: &[Kind], directory: &Path) -> Result<()> {
+        let context = format!("writing {}", directory.display());
+        std::fs::DirBuilder::new().recursive(true).mode(0o700).create(directory).context(&context)?;
+        let mut problems = Vec::new();
+        for (_, path, _) in self.origins.iter().filter(|(kind, ..)| kinds.contains(kind)) {
+            match self.read(path) {
+                Ok(content) => {
+                    let file = directory.join(file_name(path));
+                    files::replace(&file, &content.unwrap_or_default(), &Attributes::mode(0o600))
+                        .context(&context)?;
+                }
+                Err(error) => problems.push(error),
+            }
+        }
+        if problems.is_empty() { Ok(()) } else { Err(Error::invalid_all("", problems)) }
+    }
+}
+
+fn file_name(path: &str) -> &str {
+    path.rsplit('/').next().unwrap_or_default()
+}
+
+fn read_secret(reference: &str, is_psk: bool) -> Result<String> {
+    let context = format!("reading the secret {reference}");
+    let source: SecretRef = reference.parse().map_err(|reason| Error::invalid(&context, reason))?;
+    let secret = cli::read_secret(&source)?;
+    let is_key = |key: &str| {
+        (32..=512).contains(&key.len())
+            && key.len().is_multiple_of(2)
+            && key.bytes().all(|byte| byte.is_ascii_hexdigit())
+    };
+    if !is_psk {
+        Ok(secret)
+    } else if is_key(secret.trim()) {
+        Ok(format!("{}\n", secret.trim()))
+    } else {
+        Err(Error::invalid(
+            context,
+            "expected 32 to 512 hexadecimal digits, as `openssl rand -hex 32` prints them",
+        ))
+    }
+}

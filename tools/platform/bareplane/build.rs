@@ -1,0 +1,40 @@
+//! Collects the name, area and summary of every command and flow.
+
+use std::error::Error;
+use std::fmt::Write;
+use std::path::{Path, PathBuf};
+use std::{env, fs};
+
+fn main() -> Result<(), Box<dyn Error>> {
+    let root = Path::new(&env::var("CARGO_MANIFEST_DIR")?).join("../../..");
+    let read = |path: PathBuf| {
+        println!("cargo::rerun-if-changed={}", path.display());
+        fs::read_to_string(path)
+    };
+    // A new command gets a schema before it is built.
+    println!("cargo::rerun-if-changed={}", root.join("schemas").display());
+    let mut entries = Vec::new();
+    for area in fs::read_dir(root.join("tools"))? {
+        let area = area?;
+        for tool in fs::read_dir(area.path())? {
+            let tool = tool?;
+            let manifest = read(tool.path().join("Cargo.toml"))?;
+            let description = manifest.lines().find_map(|line| line.strip_prefix("description = "));
+            let summary = description.unwrap_or_default().trim_matches('"');
+            entries.push(format!(
+                "{}\tcommand\t{}\t{summary}",
+                tool.file_name().display(),
+                area.file_name().display()
+            ));
+        }
+    }
+    for line in read(root.join("scripts/flows"))?.lines().filter(|line| !line.starts_with('#')) {
+        let mut words = line.splitn(3, ' ');
+        let [name, area, summary] = [(); 3].map(|()| words.next().unwrap_or_default());
+        entries.push(format!("{name}\tflow\t{area}\t{summary}"));
+    }
+    entries.sort();
+    let mut catalog = String::new();
+    entries.iter().try_for_each(|entry| writeln!(catalog, "{entry}"))?;
+    Ok(fs::write(PathBuf::from(env::var("OUT_DIR")?).join("catalog"), catalog)?)
+}

@@ -1,0 +1,120 @@
+//! Asks a host over ssh for its name, addresses and operating system.
+
+use std::net::IpAddr;
+use std::process::Command;
+use std::time::Duration;
+
+use cidr::Cidr;
+use cli::{Context, Error, Result};
+use process::RunOptions;
+
+use crate::init::InitArgs;
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(30);
+/// Each line of the output starts with a label, since a login may print a banner.
+const SCRIPT: &str = r#"PATH=$PATH:/usr/sbin:/sbin
+echo "name $(uname -n)"; echo "user $(id -un)"; echo "ssh $SSH_CONNECTION"
+. /etc/os-release && echo "os $ID${VERSION_ID:+-$VERSION_ID}"
+ip -o address show scope global | sed 's/^/address /'
+ip route show default | sed 's/^/route /'
+"#;
+
+/// What the platform document needs to know of a host.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Facts {
+    pub(crate) hostname: String,
+    pub(crate) user: String,
+    pub(crate) port: u16,
+    pub(crate) os: Option<String>,
+    pub(crate) interface: String,
+    pub(crate) address: IpAddr,
+    pub(crate) network: Cidr,
+}
+
+pub(crate) fn ask(destination: &str, args: &InitArgs) -> Result<Facts> {
+    let context = format!("asking {destination}");
+    let mut command = Command::new("ssh");
+    command.args(ssh::client::batch_args(CONNECT_TIMEOUT, args.accept_new, Vec::new()));
+    command.args(args.ssh_config.iter().flat_map(|file| ["-F".as_ref(), file.as_os_str()]));
+    command.args(args.user.iter().flat_map(|user| ["-l", user])).args(["--", destination, "sh"]);
+    let options = RunOptions { input: SCRIPT.into(), ..RunOptions::with_timeout(TIMEOUT) };
+    let output = process::run(&mut command, &options).context(&context)?;
+    if !output.exit.success() {
+        let messages = String::from_utf8_lossy(&output.stderr);
+        let error = Error::unavailable(context, messages.lines().next_back().unwrap_or("no response"));
+        return Err(match ssh::classify::parse_failure(&messages).and_then(ssh::classify::hint) {
+            Some(hint) => error.hint(hint),
+            None => error,
+        });
+    }
+    parse(&String::from_utf8_lossy(&output.stdout), args.vip)
+        .ok_or_else(|| Error::invalid(context, "`ip address` shows no address; is iproute2 installed?"))
+}
+
+fn parse(output: &str, vip: Option<IpAddr>) -> Option<Facts> {
+    let lines = |label: &'static str| {
+        let words = output.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
+        words.filter(move |words| words.first() == Some(&label))
+    };
+    let word = |label, index: usize| Some((*lines(label).next()?.get(index)?).to_owned());
+    let addresses = lines("address").filter_map(|words| {
+        let (address, prefix) = words.get(4)?.split_once('/')?;
+        let address: IpAddr = address.parse().ok()?;
+        Some((words[2].to_owned(), address, Cidr::enclosing(address, prefix.parse().ok()?)?))
+    });
+    let reached: Option<IpAddr> = word("ssh", 3).and_then(|address| address.parse().ok());
+    let default_interface =
+        lines("route").find_map(|words| words.into_iter().skip_while(|word| *word != "dev").nth(1));
+    // A balancer may hold the virtual address already.
+    let (interface, address, network) = addresses
+        .filter(|(_, address, _)| Some(*address) != vip)
+        .min_by_key(|(interface, address, network)| {
+            let has_vip = vip.is_some_and(|vip| network.contains(vip));
+            (
+                !has_vip,
+                Some(*address) != reached,
+                Some(interface.as_str()) != default_interface,
+                address.is_ipv6(),
+            )
+        })?;
+    let port = word("ssh", 4).and_then(|port| port.parse().ok()).unwrap_or(22);
+    Some(Facts {
+        hostname: word("name", 1)?,
+        user: word("user", 1)?,
+        port,
+        os: word("os", 1),
+        interface,
+        address,
+        network,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const OUTPUT: &str = "Welcome!\nname lb1.lan\nuser ops\nssh 192.0.2.9 50000 192.0.2.11 2222\nos debian-12\n\
+        address 2: eno1    inet 192.0.2.11/24 brd 192.0.2.255 scope global eno1\n\
+        address 3: bond0    inet 10.1.0.100/22 scope global bond0\n\
+        address 3: bond0    inet 10.1.2.11/22 scope global bond0\n\
+        route default via 10.1.0.1 dev bond0\n";
+
+    #[test]
+    fn prefers_the_network_of_the_virtual_address_but_not_that_address() {
+        let facts = parse(OUTPUT, "10.1.0.100".parse().ok()).unwrap();
+        assert_eq!(
+            format!("{} {} {}", facts.interface, facts.address, facts.network),
+            "bond0 10.1.2.11 10.1.0.0/22"
+        );
+    }
+
+    #[test]
+    fn otherwise_takes_the_address_that_ssh_reached() {
+        let facts = parse(OUTPUT, None).unwrap();
+        assert_eq!(
+            (facts.interface.as_str(), facts.port, facts.os.as_deref()),
+            ("eno1", 2222, Some("debian-12"))
+        );
+    }
+}

@@ -1,0 +1,228 @@
+//! Lists what was applied, from the journals of the hosts and of this machine.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::process::Command;
+use std::time::{Duration, SystemTime};
+
+use cli::{Answer, Context, Out, Result};
+use host_records::HostEntry;
+use platform_records::HistoryEntry;
+use process::RunOptions;
+use serde::Deserialize;
+
+use crate::remote::{HostResult, RemoteArgs, shell_line};
+
+const SCRIPT: &str = include_str!("../templates/history.sh");
+const STATE_DIR: &str = "/var/lib/bareplane";
+const LOCALHOST: &str = "localhost";
+/// The commands whose undo finds its server in the platform document.
+const PLATFORM_COMMANDS: [&str; 3] = ["es-setup", "kibana-objects", "zbx-sync"];
+/// Without these, lb-apply restores the files but leaves the daemons as they are.
+const RELOAD_OPTIONS: &str =
+    " --haproxy-master /run/haproxy-master.sock --keepalived-pid /run/keepalived.pid";
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct HistoryArgs {
+    #[command(flatten)]
+    remote: RemoteArgs,
+    /// Only changes newer than this, such as 7d
+    #[arg(long, value_name = "TIME")]
+    since: Option<cli::Duration>,
+    /// Time limit for the whole run
+    #[arg(long, value_name = "TIME", default_value = "15s")]
+    timeout: cli::Duration,
+}
+
+/// The fields of the three kinds of journal that are shown.
+#[derive(Debug, Deserialize)]
+#[serde(untagged)]
+enum Journal {
+    Files {
+        state: String,
+        files: Vec<Named>,
+        #[serde(default)]
+        settings: Vec<Named>,
+    },
+    Objects {
+        done: bool,
+        moves: Vec<Named>,
+    },
+    LogLine {
+        time: String,
+        tool: String,
+        changes: Vec<String>,
+    },
+}
+
+#[derive(Debug, Deserialize)]
+struct Named {
+    #[serde(alias = "path")]
+    name: String,
+}
+
+pub(crate) fn run(args: &HistoryArgs, is_text: bool, out: &mut Out) -> Result {
+    let platform = args.remote.document()?;
+    let mut results = args.remote.run_script(&platform, SCRIPT, &[STATE_DIR], *args.timeout)?;
+    results.push(read_local(&platform.cluster.name, *args.timeout)?);
+    let hosts: BTreeMap<_, _> = platform.host_entries().map(|host| (host.name.clone(), host)).collect();
+    let (mut entries, mut is_complete) = (Vec::new(), true);
+    for result in &results {
+        let mut problems: Vec<_> = result.failure().into_iter().collect();
+        for [time, path, json] in
+            result.stdout.iter().flat_map(|output| output.lines()).filter_map(split_line)
+        {
+            match parse_entry(&args.remote, hosts.get(&result.host), time, path, json) {
+                Some(entry) => entries.push(entry),
+                None => problems.push(format!("{path} is damaged, or from a later release")),
+            }
+        }
+        is_complete &= problems.is_empty();
+        problems
+            .iter()
+            .for_each(|problem| cli::warn(format!("{}: history incomplete: {problem}", result.host)));
+    }
+    let oldest = args.since.and_then(|since| SystemTime::now().checked_sub(*since));
+    entries.retain(|entry| {
+        !entry.changes.is_empty()
+            && oldest.is_none_or(|oldest| values::time::parse_system_time(&entry.time) >= Some(oldest))
+    });
+    entries.sort_by_cached_key(|entry| {
+        (values::time::parse_system_time(&entry.time), entry.host.clone(), entry.journal)
+    });
+    if is_text {
+        out.write(entries.iter().map(render).collect::<String>().as_bytes())?;
+    } else {
+        entries.iter().try_for_each(|entry| out.emit(entry))?;
+    }
+    if entries.is_empty() && is_complete {
+        cli::info("no changes found");
+    }
+    Ok(Answer::from(is_complete))
+}
+
+/// Reads the journals that cluster-up keeps on this machine for the cluster's servers.
+fn read_local(cluster: &str, timeout: Duration) -> Result<HostResult> {
+    let variable = |name| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
+    let state_home = variable("XDG_STATE_HOME").or_else(|| Some(variable("HOME")?.join(".local/state")));
+    let mut command = Command::new("bash");
+    command.args(["-c", SCRIPT, "history"]).args(state_home.map(|home| home.join("bareplane").join(cluster)));
+    let options = RunOptions { max_output_bytes: 256 << 20, ..RunOptions::with_timeout(timeout) };
+    let output = process::run(&mut command, &options).context("reading the local journals")?;
+    Ok(HostResult {
+        host: LOCALHOST.to_owned(),
+        error: (!output.exit.success()).then(|| "failed".to_owned()),
+        stdout: Some(String::from_utf8_lossy(&output.stdout).into_owned()),
+        stderr: Some(String::from_utf8_lossy(&output.stderr).into_owned()),
+        reason: None,
+        truncated: output.is_truncated,
+    })
+}
+
+/// Splits a line of the script; `None` for a login's banner.
+fn split_line(line: &str) -> Option<[&str; 3]> {
+    let mut fields = line.splitn(3, '\t');
+    Some([fields.next()?, fields.next()?, fields.next()?])
+}
+
+fn parse_entry(
+    remote: &RemoteArgs,
+    host: Option<&HostEntry>,
+    time: &str,
+    path: &str,
+    json: &str,
+) -> Option<HistoryEntry> {
+    let modified_at =
+        SystemTime::UNIX_EPOCH.checked_add(Duration::try_from_secs_f64(time.parse().ok()?).ok()?)?;
+    let mut names = path.rsplit_once("/undo/").unwrap_or_default().1.split('/');
+    let tool = names.next().unwrap_or_default();
+    let mut entry = HistoryEntry {
+        time: cli::rfc3339(modified_at).to_string(),
+        host: host.map_or(LOCALHOST, |host| &host.name).to_owned(),
+        tool: tool.to_owned(),
+        journal: names.next().and_then(|number| number.parse().ok()),
+        state: "done".to_owned(),
+        changes: Vec::new(),
+        undo: None,
+    };
+    let undo = match serde_json::from_str(json).ok()? {
+        Journal::LogLine { time, tool, changes } => {
+            return Some(HistoryEntry { time, tool, changes, ..entry });
+        }
+        Journal::Files { state, files, settings } => {
+            entry.state = if ["prepared", "undoing"].contains(&state.as_str()) {
+                "interrupted".to_owned()
+            } else {
+                state
+            };
+            entry.changes = files.into_iter().chain(settings).map(|named| named.name).collect();
+            let reload = if tool == "lb-apply" { RELOAD_OPTIONS } else { "" };
+            Some(format!("{} undo {}{reload}", remote.remote_command(tool), entry.journal?))
+        }
+        Journal::Objects { done, moves } => {
+            if done { "done" } else { "interrupted" }.clone_into(&mut entry.state);
+            entry.changes = moves.into_iter().map(|named| named.name).collect();
+            let document = remote.path().display().to_string();
+            match host {
+                None if PLATFORM_COMMANDS.contains(&tool) => {
+                    Some(shell_line(&[tool, "undo", "--platform", &document, "--journal", path]))
+                }
+                _ => Some(format!("{} undo", remote.remote_command(tool))),
+            }
+        }
+    };
+    let undo = undo.filter(|_| entry.state == "done");
+    entry.undo = undo.map(|undo| host.map_or_else(|| undo.clone(), |host| remote.ssh_line(host, &undo)));
+    Some(entry)
+}
+
+fn render(entry: &HistoryEntry) -> String {
+    let time = entry.time.chars().take(19).collect::<String>().replace('T', " ");
+    let state = if entry.state == "done" { String::new() } else { format!(" ({})", entry.state) };
+    let heading =
+        cli::wrap_text("", &format!("{time} UTC  {}  {}{state}", entry.host, entry.tool), crate::columns());
+    // A command is never wrapped, so that it can be copied.
+    let undo = entry.undo.as_ref().map(|undo| cli::wrap_text("    undo: ", undo, usize::MAX));
+    heading
+        + &cli::wrap_text("    ", &crate::abridged(&entry.changes), crate::columns())
+        + &undo.unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+
+    #[derive(Parser)]
+    struct Args {
+        #[command(flatten)]
+        remote: RemoteArgs,
+    }
+
+    fn entry(path: &str, json: &str) -> Option<HistoryEntry> {
+        let platform =
+            platform::parse(include_str!("../../../../tests/fixtures/examples/platform.yaml")).unwrap();
+        let remote = Args::parse_from(["t", "--become"]).remote;
+        parse_entry(&remote, platform.host_entries().next().as_ref(), "86400.5", path, json)
+    }
+
+    #[test]
+    fn only_a_change_in_effect_has_an_undo() {
+        let path = "/var/lib/bareplane/undo/node-prep/3/journal.json";
+        let journal = |state| {
+            format!(
+                r#"{{"state":"{state}","files":[{{"path":"/etc/fstab"}}],"settings":[{{"name":"swap"}}]}}"#
+            )
+        };
+        let done = entry(path, &journal("done")).unwrap();
+        assert_eq!(done.undo.as_deref(), Some("ssh ops@10.77.0.11 sudo node-prep undo 3"));
+        assert_eq!(
+            (done.time.as_str(), done.changes.join(" ").as_str()),
+            ("1970-01-02T00:00:00.500Z", "/etc/fstab swap")
+        );
+        let interrupted = entry(path, &journal("prepared")).unwrap();
+        assert_eq!((interrupted.state.as_str(), interrupted.undo), ("interrupted", None));
+        assert_eq!(entry(path, "{\"state\":"), None);
+    }
+}

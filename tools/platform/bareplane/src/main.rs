@@ -1,0 +1,186 @@
+//! Finds and runs Bareplane's commands, writes first documents, and shows the state of the whole platform.
+//!
+//! Without arguments it lists all commands and flows by task. A flow is a shell script that chains commands.
+//! `bareplane NAME …` runs one, and names its package if it is not installed.
+//!
+//! To find a command, and to start a platform document:
+//!
+//! ```console
+//! $ bareplane help restore --format json | jq -r '"\(.name): \(.package)"'
+//! cluster-restore: bareplane-cluster
+//! kubeadm-restore: bareplane-cluster
+//! $ bareplane init --out new.yaml && bareplane inventory get 'network.vips[0]' new.yaml
+//! bareplane: wrote new.yaml; edit it, then run: cluster-up --plan new.yaml
+//! 10.77.0.100
+//! ```
+//!
+//! To describe your own hosts, to ask whether all is well, and to see what changed:
+//!
+//! ```sh
+//! $ bareplane init --lb lb1,lb2 --control-plane cp1,cp2,cp3 --worker w1 --vip 10.77.0.100
+//! $ bareplane status platform.yaml
+//! $ bareplane history --since 7d platform.yaml
+//! ```
+//!
+//! # Init
+//! `init` writes a commented `platform.yaml`, `pipeline.yaml` or `ci.yaml`, and never replaces a file. Given
+//! hosts, it logs in to each over ssh, and fills in its name, address, interface, network and operating system.
+//! It takes the address on the network of `--vip`, else the one that ssh reached, else that of the default route.
+//!
+//! # Status
+//! `status` prints a line for each area, and then the findings, worst first, each with the next command to run.
+//! It changes nothing. It logs in to each host once, as root or with `--become`, and runs the commands that
+//! cluster-up(1) has copied there. All checks run in parallel. One that has not ended by `--timeout` is shown as
+//! not checked; so is an area that the document does not have.
+//!
+//! - `hosts`: each one accepts the login.
+//! - `balancers`: haproxy and keepalived run and reach all their servers; one balancer holds each address.
+//! - `etcd`: the checks of etcd-check(1); the backup timer works, and a daily backup is at most two days old.
+//! - `nodes`: the checks of cluster-verify(1), versions included.
+//! - `certificates`: the checks of cert-expiry(1) on every node.
+//! - `hardware`: the poller's last readings are at most five minutes old, and within their limits. Without
+//!   `monitoring`, the BMCs are read directly if the document has their login.
+//! - `monitoring`: the agents run, and Zabbix has accepted each host's checks in the last five minutes.
+//! - `logs`: the shippers run, and Elasticsearch has a heartbeat of each host from the last five minutes.
+//! - `kafka`: no consumer group has lost messages, or exceeds the limits of a `--pipeline`.
+//! - `rollouts`: deployments, stateful sets and daemon sets have their pods, the last run of each cron job has
+//!   succeeded, and Argo CD's applications are healthy.
+//!
+//! `--format html` prints a page, and `prometheus` the gauge `bareplane_area_status` for a textfile collector.
+//! `zabbix` prints values for zbx-send(1), for a Zabbix host that has the cluster's name and the template
+//! `Bareplane checks`.
+//!
+//! # History
+//! `history` lists the undo journals of all hosts and of this machine, oldest first, each with the command that
+//! reverts it. Undo the newest first: an undo is refused if its files have changed since. By default a command
+//! keeps ten journals on a host, and one for a server. Packages, add-ons and rolls have no undo; they are listed
+//! from each host's `/var/lib/bareplane/history.ndjson`.
+//!
+//! # Exit status
+//! 0 found, written, or healthy with at most warnings; 1 nothing found, a check failed or could not run, or a
+//! host's history is missing; 2 invalid arguments or document, or a command is not installed; 3 `init` cannot
+//! reach a host. `bareplane NAME` has the status of that command.
+
+// `catalog` knows the other commands. `remote` runs a script on all hosts through ssh-fan, for `status` and
+// `history`.
+mod catalog;
+mod discover;
+mod help;
+mod history;
+mod init;
+mod remote;
+mod status;
+
+use std::ffi::OsString;
+use std::io::IsTerminal;
+use std::os::unix::process::CommandExt;
+use std::process::ExitCode;
+
+use clap::{Parser, Subcommand, ValueEnum};
+use cli::{Error, Out};
+
+#[derive(Parser)]
+#[command(
+    disable_help_subcommand = true,
+    override_usage = "bareplane [COMMAND]\n       bareplane NAME [ARGUMENT]..."
+)]
+struct Args {
+    #[command(subcommand)]
+    command: Option<Command>,
+    /// Output format [default: text; records for `status` and `history` in a pipe]
+    #[arg(long, global = true, help_heading = "Common options")]
+    format: Option<Format>,
+}
+
+#[derive(Subcommand)]
+enum Command {
+    /// Find commands by keywords, or show the help of one
+    Help {
+        /// Keywords, or a command's name
+        #[arg(value_name = "WORD")]
+        words: Vec<String>,
+    },
+    /// Write a first platform.yaml, pipeline.yaml or ci.yaml
+    Init(init::InitArgs),
+    /// Check the health of the whole platform
+    Status(status::StatusArgs),
+    /// List what was applied, where and when
+    History(history::HistoryArgs),
+    #[command(external_subcommand)]
+    Other(Vec<OsString>),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Format {
+    Json,
+    Text,
+    Html,
+    Prometheus,
+    Zabbix,
+}
+
+fn main() -> ExitCode {
+    cli::main_with(&cli::tool!(), |command, argv| Ok(add_names_for_completion(command, argv)), run)
+}
+
+fn add_names_for_completion(command: clap::Command, argv: &[OsString]) -> clap::Command {
+    let is_shell = |name: &OsString| ["bash", "zsh", "fish"].iter().any(|shell| name == shell);
+    if !matches!(argv, [_, option, shell] if option == "--generate" && is_shell(shell)) {
+        return command;
+    }
+    let others = catalog::entries().filter(|entry| entry.name != "bareplane");
+    command.subcommands(others.map(|entry| clap::Command::new(entry.name).about(entry.summary)))
+}
+
+fn run(args: &Args, out: &mut Out) -> cli::Result {
+    let by_terminal = if std::io::stdout().is_terminal() { Format::Text } else { Format::Json };
+    let is_text = |default| match args.format.unwrap_or(default) {
+        Format::Text => Ok(true),
+        Format::Json => Ok(false),
+        _ => Err(Error::invalid("reading arguments", "only `bareplane status` has this format")),
+    };
+    match &args.command {
+        None => help::print(&[], is_text(Format::Text)?, out),
+        Some(Command::Help { words }) => match &words[..] {
+            [name] if args.format.is_none() && name != "bareplane" && catalog::locate(name).is_some() => {
+                Err(execute(name, &["--help".into()]))
+            }
+            _ => help::print(words, is_text(Format::Text)?, out),
+        },
+        Some(Command::Init(options)) => init::run(options, out),
+        Some(Command::Status(options)) => status::run(options, args.format.unwrap_or(by_terminal), out),
+        Some(Command::History(options)) => history::run(options, is_text(by_terminal)?, out),
+        Some(Command::Other(argv)) => {
+            // The parser has replaced typographic dashes, which the other command's data must keep.
+            let mut original: Vec<_> = std::env::args_os().collect();
+            let original = original.split_off(original.len().saturating_sub(argv.len() - 1));
+            Err(execute(&argv[0].to_string_lossy(), &original))
+        }
+    }
+}
+
+/// Replaces this process with one of Bareplane's commands, and returns only if that fails.
+fn execute(name: &str, args: &[OsString]) -> Error {
+    match catalog::command(name) {
+        Ok(mut command) => Error::invalid(format!("running {name}"), command.args(args).exec()),
+        Err(error) => error,
+    }
+}
+
+/// Returns the width to which text is wrapped.
+fn columns() -> usize {
+    cli::terminal_columns().unwrap_or(80).min(120)
+}
+
+/// Returns a count with its noun, such as `1 host` or `2 hosts`.
+fn plural(count: usize, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
+/// Joins the first few names, followed by the number of the others.
+fn abridged<S: AsRef<str>>(names: &[S]) -> String {
+    const MAX_SHOWN: usize = 6;
+    let shown: Vec<_> = names.iter().take(MAX_SHOWN).map(AsRef::as_ref).collect();
+    let rest = names.len() - shown.len();
+    if rest == 0 { shown.join(", ") } else { format!("{} and {rest} more", shown.join(", ")) }
+}

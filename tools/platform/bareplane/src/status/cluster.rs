@@ -1,0 +1,263 @@
+//! Judges hosts, balancers, etcd, nodes and certificates.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use platform::Role;
+use records::{Finding, Severity, Status};
+use serde::Deserialize;
+
+use super::Survey;
+use super::probes::Probe;
+use super::report::{Report, coarse};
+use crate::{abridged, plural};
+
+/// The age from which a daily backup is overdue.
+const MAX_DAILY_BACKUP_AGE: Duration = Duration::from_hours(48);
+const KUBECTL: &str = "kubectl --kubeconfig /etc/kubernetes/admin.conf";
+
+#[derive(Deserialize)]
+struct Server {
+    backend: String,
+    #[serde(rename = "server")]
+    name: String,
+    status: String,
+}
+
+#[derive(Deserialize)]
+struct VirtualAddress {
+    vip: String,
+    verdict: String,
+    local: bool,
+}
+
+#[derive(Deserialize)]
+struct Member {
+    name: Option<String>,
+    healthy: Option<bool>,
+    leads: Option<bool>,
+}
+
+#[derive(Deserialize)]
+struct Certificate {
+    remaining_s: i64,
+}
+
+pub(super) fn kubectl(survey: &Survey, arguments: &str) -> String {
+    survey.ssh("", &format!("{KUBECTL} {arguments}"))
+}
+
+pub(super) fn hosts(survey: &Survey) -> Report {
+    let mut report = Report::new("hosts");
+    for host in &survey.platform.hosts {
+        if let Some(failure) = survey.probes.hosts.get(&host.name).and_then(|probes| probes.failure.as_ref())
+        {
+            report
+                .add(Status::Fail, "unreachable", &host.name, failure, &survey.ssh(&host.name, "true"))
+                .severity = Severity::Critical;
+        }
+    }
+    let total = survey.platform.hosts.len();
+    let reached = total - report.findings.len();
+    report.with_summary(format!("{reached} of {total} reached"))
+}
+
+pub(super) fn balancers(survey: &Survey) -> Report {
+    let total = survey.platform.balancers().count();
+    if total == 0 {
+        return Report::absent("balancers", "balancers");
+    }
+    let mut report = Report::new("balancers");
+    let running: Vec<_> = survey.results(survey.platform.balancers(), "units", &mut report);
+    let has_daemons = |(host, units): &(&str, &Probe)| {
+        survey.require_units(host, units, &["haproxy.service", "keepalived.service"], &mut report)
+    };
+    let running: Vec<_> =
+        running.into_iter().filter(has_daemons).filter_map(|(host, _)| survey.platform.host(host)).collect();
+    let mut servers_out: BTreeMap<_, Vec<&str>> = BTreeMap::new();
+    for (host, probe) in survey.results(running.iter().copied(), "haproxy", &mut report) {
+        for server in probe
+            .records::<Server>("lb-server")
+            .into_iter()
+            .filter(|server| !["up", "unchecked"].contains(&server.status.as_str()))
+        {
+            servers_out.entry((server.name, server.backend, server.status)).or_default().push(host);
+        }
+    }
+    for ((server, backend, status), hosts) in servers_out {
+        let why = format!("it is {status} in the backend {backend} of {}", abridged(&hosts));
+        let result = if status == "down" { Status::Fail } else { Status::Warn };
+        report.add(result, "backend", &server, why, &survey.ssh(hosts[0], "journalctl -u haproxy -n 20"));
+    }
+    let holders = addresses(survey, &running, &mut report);
+    report.with_summary(format!("{} of {total} running; {holders}", running.len()))
+}
+
+/// Adds the problems of the virtual addresses, and says who holds them.
+fn addresses(survey: &Survey, running: &[&platform::Host], report: &mut Report) -> String {
+    let mut views: BTreeMap<String, Vec<(&str, VirtualAddress)>> = BTreeMap::new();
+    survey.results(running.iter().copied(), "vip", report);
+    // A balancer whose daemons are down may still have the address.
+    for host in survey.platform.balancers() {
+        for address in survey.probes.get(&host.name, "vip").records::<VirtualAddress>("vip") {
+            views.entry(address.vip.clone()).or_default().push((&host.name, address));
+        }
+    }
+    let mut holders = Vec::new();
+    for (vip, views) in &views {
+        let names: Vec<_> = views.iter().filter(|(_, view)| view.local).map(|(host, _)| *host).collect();
+        let problem = views.iter().find(|(_, view)| view.verdict != "one");
+        holders.push(match (&names[..], problem) {
+            ([], None) => format!("{vip} on another machine"),
+            ([], Some(_)) => format!("{vip} on no machine"),
+            _ => format!("{vip} on {}", names.join(" and ")),
+        });
+        if let Some((host, view)) = problem {
+            let why = match view.verdict.as_str() {
+                "none" => "no machine answers for the address",
+                "duplicate" => "several machines answer for the address",
+                _ => "a balancer has the address although its keepalived is not the master",
+            };
+            let next =
+                survey.ssh(host, &format!("{} --vip {vip}", survey.args.remote.remote_command("vip-status")));
+            report.add(Status::Fail, "address", vip, why, &next).severity = Severity::Critical;
+        }
+    }
+    if holders.is_empty() { "address not checked".to_owned() } else { holders.join(", ") }
+}
+
+pub(super) fn etcd(survey: &Survey) -> Report {
+    let mut report = Report::new("etcd");
+    let mut members_summary = "members not checked".to_owned();
+    let has_members = |probe: &Probe| {
+        probe.has_result() || probe.status == Some(3) && !probe.records::<Member>("etcd-member").is_empty()
+    };
+    if let Some((host, probe)) = survey.cluster_result("etcd", has_members, &mut report) {
+        let members = probe.records::<Member>("etcd-member");
+        let leader = members
+            .iter()
+            .find(|member| member.leads == Some(true))
+            .and_then(|member| member.name.as_deref());
+        let healthy = members.iter().filter(|member| member.healthy == Some(true)).count();
+        members_summary =
+            format!("{healthy} of {} healthy, leader {}", members.len(), leader.unwrap_or("none"));
+        let logs = |host: &str| survey.ssh(host, "journalctl -u kubelet -n 30 --grep etcd");
+        report.adopt(probe.records("finding"), |finding| logs(&finding.target));
+        if !probe.has_result() {
+            report.add(Status::Fail, "quorum", "etcd", probe.problem(), &logs(host)).severity =
+                Severity::Critical;
+        }
+    }
+    let backup_summary = backups(survey, &mut report);
+    report.with_summary(format!("{members_summary}; {backup_summary}"))
+}
+
+/// Adds the problems of the backups, and describes the newest.
+fn backups(survey: &Survey, report: &mut Report) -> String {
+    let schedule = survey.platform.cluster.backup.as_ref().map_or("daily", |backup| &backup.schedule);
+    let planes = survey.results(survey.platform.control_planes(), "ages", report);
+    for (host, _) in planes.iter().filter(|_| schedule != "off") {
+        let units = survey.probes.get(host, "units");
+        if units.has_result()
+            && survey.require_units(host, units, &["bareplane-backup.timer"], report)
+            && units.words("bareplane-backup.service").first() == Some(&"failed")
+        {
+            report.add(
+                Status::Fail,
+                "backup",
+                host,
+                "the last backup failed",
+                &survey.ssh(host, "journalctl -u bareplane-backup -n 20"),
+            );
+        }
+    }
+    let (cluster, next) = (&survey.platform.cluster.name, survey.args.remote.flow_line("cluster-backup"));
+    match planes.iter().filter_map(|(host, _)| survey.age(host, "backup")).min() {
+        None if planes.is_empty() => "backup not checked".to_owned(),
+        None => {
+            if schedule != "off" {
+                report.add(Status::Warn, "backup", cluster, "no control plane has a backup yet", &next);
+            }
+            "no backup".to_owned()
+        }
+        Some(age) => {
+            if schedule == "daily" && age > MAX_DAILY_BACKUP_AGE {
+                report.add(
+                    Status::Fail,
+                    "backup",
+                    cluster,
+                    format!("the newest backup is {} old", coarse(age)),
+                    &next,
+                );
+            }
+            format!("last backup {} ago", coarse(age))
+        }
+    }
+}
+
+pub(super) fn nodes(survey: &Survey) -> Report {
+    let mut report = Report::new("nodes");
+    let Some((_, probe)) = survey.cluster_result("nodes", Probe::has_result, &mut report) else {
+        return report;
+    };
+    let findings: Vec<Finding> = probe.records("finding");
+    let ready = findings
+        .iter()
+        .filter(|finding| finding.check == "node-ready" && finding.status == Status::Pass)
+        .count();
+    let total = survey
+        .platform
+        .hosts
+        .iter()
+        .filter(|host| host.has_role(Role::ControlPlane) || host.has_role(Role::Worker))
+        .count();
+    let mut versions: Vec<_> = findings
+        .iter()
+        .filter(|finding| finding.check == "kubelet-version")
+        .filter_map(|finding| finding.current.clone())
+        .collect();
+    versions.sort();
+    versions.dedup();
+    report.adopt(findings, |finding| match survey.platform.host(&finding.target) {
+        Some(_) if finding.check.contains("version") => survey.args.remote.flow_line("cluster-up --plan"),
+        Some(host) if finding.check.starts_with("node-") => {
+            kubectl(survey, &format!("describe node {}", host.name))
+        }
+        Some(host) => survey.ssh(&host.name, "journalctl -u kubelet -n 30"),
+        None => kubectl(survey, "-n kube-system get pods -o wide"),
+    });
+    let versions = if versions.is_empty() { String::new() } else { format!("; {}", versions.join(", ")) };
+    report.with_summary(format!("{ready} of {total} ready{versions}"))
+}
+
+pub(super) fn certificates(survey: &Survey) -> Report {
+    let mut report = Report::new("certificates");
+    let nodes = survey
+        .platform
+        .hosts
+        .iter()
+        .filter(|host| host.has_role(Role::ControlPlane) || host.has_role(Role::Worker));
+    let mut remaining = Vec::new();
+    for (host, probe) in survey.results(nodes, "certificates", &mut report) {
+        remaining.extend(
+            probe.records::<Certificate>("certificate").iter().map(|certificate| certificate.remaining_s),
+        );
+        let on_host = |finding: Finding| Finding { target: format!("{host} {}", finding.target), ..finding };
+        let findings = probe.records("finding").into_iter().map(on_host).collect();
+        report.adopt(findings, |finding| match finding.check.as_str() {
+            "expiry" | "stale" | "not-restarted" => survey.args.remote.flow_line("cluster-renew --plan"),
+            _ => survey.ssh(
+                host,
+                &format!("{} scan --format text", survey.args.remote.remote_command("cert-expiry")),
+            ),
+        });
+    }
+    let first = match remaining.iter().min() {
+        None => return report,
+        Some(seconds @ 1..) => {
+            format!("the first expires in {}", coarse(Duration::from_secs(seconds.unsigned_abs())))
+        }
+        Some(_) => "some have expired".to_owned(),
+    };
+    report.with_summary(format!("{}; {first}", plural(remaining.len(), "certificate")))
+}

@@ -1,0 +1,78 @@
+//! Checks all areas of the platform in parallel, within a deadline.
+//!
+//! `probes` runs the other commands, on the hosts and locally. `cluster` and `services` turn their output into
+//! a `Report` for each area, and `render` prints the reports.
+
+mod cluster;
+mod probes;
+mod render;
+mod report;
+mod services;
+#[cfg(test)]
+mod tests;
+mod workloads;
+
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use cli::{Answer, Out, Result};
+use platform::Platform;
+use records::Status;
+
+use crate::Format;
+use crate::remote::RemoteArgs;
+use probes::Probes;
+use report::Report;
+
+const BASE_TIMEOUT: Duration = Duration::from_secs(3);
+/// The number of hosts for which the default timeout grows by a second.
+const HOSTS_PER_SECOND: usize = 25;
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct StatusArgs {
+    #[command(flatten)]
+    remote: RemoteArgs,
+    /// Check the consumer groups of this pipeline document by its limits; may be repeated
+    #[arg(long, value_name = "FILE")]
+    pipeline: Vec<PathBuf>,
+    /// Time limit for the whole run [default: 3s, and 1s more for every 25 hosts]
+    #[arg(long, value_name = "TIME")]
+    timeout: Option<cli::Duration>,
+}
+
+/// Everything that the areas are judged by.
+struct Survey<'a> {
+    args: &'a StatusArgs,
+    platform: &'a Platform,
+    probes: &'a Probes,
+}
+
+impl Survey<'_> {
+    fn reports(&self) -> Vec<Report> {
+        let areas = [
+            cluster::hosts,
+            cluster::balancers,
+            cluster::etcd,
+            cluster::nodes,
+            cluster::certificates,
+            services::hardware,
+            services::monitoring,
+            services::logs,
+            services::kafka,
+            workloads::rollouts,
+        ];
+        areas.iter().map(|judge| judge(self)).collect()
+    }
+}
+
+pub(crate) fn run(args: &StatusArgs, format: Format, out: &mut Out) -> Result {
+    let started_at = Instant::now();
+    let platform = args.remote.document()?;
+    let default_timeout =
+        BASE_TIMEOUT + Duration::from_secs((platform.hosts.len() / HOSTS_PER_SECOND) as u64);
+    let timeout = args.timeout.map_or(default_timeout, Duration::from);
+    let probes = Probes::run(args, &platform, timeout.saturating_sub(started_at.elapsed()))?;
+    let reports = Survey { args, platform: &platform, probes: &probes }.reports();
+    render::print(&platform.cluster.name, &reports, format, out)?;
+    Ok(Answer::from(reports.iter().all(|report| !matches!(report.status(), Status::Fail | Status::Unknown))))
+}

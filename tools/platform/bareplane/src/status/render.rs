@@ -1,0 +1,172 @@
+//! Prints the reports as text, records, a page, Prometheus text or Zabbix values.
+
+use std::cmp::Reverse;
+use std::time::{Duration, SystemTime};
+
+use cli::{Context, Error, Out, Result};
+use exposition::MetricsPage;
+use platform_records::AreaStatus;
+use process::RunOptions;
+use records::{Finding, Severity, Status};
+use serde_json::{Value, json};
+
+use super::report::{Report, rank};
+use crate::{Format, catalog};
+
+const PAGE_TIMEOUT: Duration = Duration::from_secs(30);
+const STATUSES: [(Status, &str, &str); 5] = [
+    (Status::Pass, "pass", "ok"),
+    (Status::Warn, "warn", "WARN"),
+    (Status::Fail, "fail", "FAIL"),
+    (Status::Unknown, "unknown", "NOT CHECKED"),
+    (Status::NotApplicable, "not_applicable", "not checked"),
+];
+
+pub(super) fn print(cluster: &str, reports: &[Report], format: Format, out: &mut Out) -> Result<()> {
+    match format {
+        Format::Text => out.write(text(reports, crate::columns()).as_bytes()),
+        Format::Json => {
+            for report in reports {
+                let (area, summary) = (report.area.to_owned(), summary(report).to_owned());
+                out.emit(&AreaStatus {
+                    cluster: cluster.to_owned(),
+                    area,
+                    status: report.status(),
+                    summary,
+                })?;
+            }
+            worst_first(reports).into_iter().try_for_each(|finding| out.emit(finding))
+        }
+        Format::Html => out.write(&page(cluster, reports)?),
+        Format::Prometheus => out.write(metrics(cluster, reports).as_bytes()),
+        Format::Zabbix => zabbix_values(cluster, reports).iter().try_for_each(|value| out.emit(value)),
+    }
+}
+
+fn summary(report: &Report) -> &str {
+    if report.summary.is_empty() { "no result" } else { &report.summary }
+}
+
+fn label(status: Status) -> &'static str {
+    STATUSES.iter().find(|(own, ..)| *own == status).map_or("", |(.., label)| label)
+}
+
+fn worst_first<'a>(reports: impl IntoIterator<Item = &'a Report>) -> Vec<&'a Finding> {
+    let mut findings: Vec<_> = reports.into_iter().flat_map(|report| &report.findings).collect();
+    findings.sort_by_key(|finding| (rank(finding.status), Reverse(finding.severity)));
+    findings
+}
+
+/// Splits a finding's fix into its advice and the command at its end.
+fn advice_and_command(finding: &Finding) -> (&str, &str) {
+    let fix = finding.fix.as_deref().unwrap_or_default().strip_suffix('`').unwrap_or_default();
+    let (advice, command) = fix.rsplit_once('`').unwrap_or_default();
+    (advice.trim_end_matches("; "), command)
+}
+
+fn description(finding: &Finding) -> String {
+    let current = finding.current.as_ref().map(|current| format!(" (found: {current})")).unwrap_or_default();
+    format!("{}{current}", finding.why)
+}
+
+pub(super) fn text(reports: &[Report], columns: usize) -> String {
+    let width = reports.iter().map(|report| label(report.status()).len()).max().unwrap_or_default();
+    let area_line = |report: &Report| {
+        cli::wrap_text(
+            &format!("{:13} {:width$}  ", report.area, label(report.status())),
+            summary(report),
+            columns,
+        )
+    };
+    let mut text: String = reports.iter().map(area_line).collect();
+    for finding in worst_first(reports) {
+        let (advice, command) = advice_and_command(finding);
+        text += "\n";
+        text += &cli::wrap_text(
+            &format!("{} ", label(finding.status)),
+            &format!("{}: {}", finding.target, finding.check),
+            columns,
+        );
+        text += &cli::wrap_text("    ", &description(finding), columns);
+        if !advice.is_empty() {
+            text += &cli::wrap_text("    fix:  ", advice, columns);
+        }
+        // A command is never wrapped, so that it can be copied.
+        text += &cli::wrap_text("    next: ", command, usize::MAX);
+    }
+    text
+}
+
+fn page(cluster: &str, reports: &[Report]) -> Result<Vec<u8>> {
+    let mut records = Vec::new();
+    for report in reports {
+        let prefix = if report.status() == Status::NotApplicable { "Not checked: " } else { "" };
+        records.push(json!({"record": "page-part", "title": report.area, "status": report.status(), "text": format!("{prefix}{}", summary(report))}));
+        records.extend(worst_first([report]).into_iter().map(|finding| {
+            let (advice, command) = advice_and_command(finding);
+            let advice = Some(advice).filter(|advice| !advice.is_empty());
+            json!({"status": finding.status, "target": finding.target, "check": finding.check, "why": description(finding), "fix": advice, "next": command})
+        }));
+    }
+    let input = records.iter().map(|record| format!("{record}\n")).collect::<String>().into_bytes();
+    let title = format!(
+        "Cluster {cluster} at {:.16} UTC",
+        cli::rfc3339(SystemTime::now()).to_string().replace('T', " ")
+    );
+    let options = RunOptions { input, max_output_bytes: 256 << 20, ..RunOptions::with_timeout(PAGE_TIMEOUT) };
+    let output = process::run(catalog::command("page-render")?.args(["--title", &title]), &options)
+        .context("running page-render")?;
+    if !output.exit.success() {
+        return Err(Error::unavailable(
+            "running page-render",
+            String::from_utf8_lossy(&output.stderr).trim(),
+        ));
+    }
+    Ok(output.stdout)
+}
+
+fn metrics(cluster: &str, reports: &[Report]) -> String {
+    let mut page = MetricsPage::new(exposition::Format::Prometheus);
+    let states = reports.iter().flat_map(|report| {
+        let series = |(status, name, _)| {
+            (
+                [("cluster", cluster), ("area", report.area), ("status", name)],
+                f64::from(report.status() == status),
+            )
+        };
+        STATUSES.map(series)
+    });
+    page.add_family("bareplane_area_status", "1 for the status that an area of the platform has.", states);
+    let now =
+        SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs_f64().floor();
+    page.add_family(
+        "bareplane_status_timestamp_seconds",
+        "Time of the check.",
+        [([("cluster", cluster)], now)],
+    );
+    page.finish()
+}
+
+/// Returns the discovery and the values of the template `Bareplane checks`, as monitor-check sends them.
+fn zabbix_values(cluster: &str, reports: &[Report]) -> Vec<Value> {
+    let value = |key: &str, value: String| json!({"record": "zabbix-value", "host": cluster, "key": key, "value": value});
+    let reports: Vec<_> = reports.iter().filter(|report| report.status() != Status::NotApplicable).collect();
+    let discovery: Value = reports.iter().map(|report| json!({"{#CHECK}": report.area})).collect();
+    let checks = reports.iter().map(|report| {
+        let findings = worst_first([*report]);
+        let lines: Vec<_> = findings
+            .iter()
+            .take(100)
+            .map(|finding| format!("{} of {}: {}", finding.check, finding.target, description(finding)))
+            .collect();
+        let text = match findings.first() {
+            None => "ok".to_owned(),
+            Some(worst) if worst.status == Status::Fail && worst.severity >= Severity::High => {
+                format!("critical: {}", lines.join("\n"))
+            }
+            Some(_) => format!("warning: {}", lines.join("\n")),
+        };
+        value(&format!("bareplane.check[{}]", report.area), text)
+    });
+    std::iter::once(value("bareplane.checks", discovery.to_string())).chain(checks).collect()
+}

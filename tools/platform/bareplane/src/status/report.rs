@@ -1,0 +1,208 @@
+//! The result of one area, and the helpers that the areas share.
+
+use std::time::Duration;
+
+use platform::Host;
+use records::{Finding, Severity, Status};
+
+use super::Survey;
+use super::probes::{Probe, observers};
+
+/// The summary and the problems of one area.
+#[derive(Clone, Debug)]
+pub(super) struct Report {
+    pub(super) area: &'static str,
+    pub(super) summary: String,
+    /// The findings that did not pass. The `fix` of each ends with a command in backquotes.
+    pub(super) findings: Vec<Finding>,
+    is_applicable: bool,
+}
+
+/// Returns the position of a status, the worst first.
+pub(super) fn rank(status: Status) -> usize {
+    let order = [Status::Fail, Status::Unknown, Status::Warn, Status::Pass];
+    order.iter().position(|candidate| *candidate == status).unwrap_or(order.len())
+}
+
+impl Report {
+    pub(super) fn new(area: &'static str) -> Self {
+        Self { area, summary: String::new(), findings: Vec::new(), is_applicable: true }
+    }
+
+    /// Returns the report of an area that the document does not have.
+    pub(super) fn absent(area: &'static str, what: &str) -> Self {
+        Self { summary: format!("the document has no {what}"), is_applicable: false, ..Self::new(area) }
+    }
+
+    pub(super) fn with_summary(self, summary: impl Into<String>) -> Self {
+        Self { summary: summary.into(), ..self }
+    }
+
+    pub(super) fn status(&self) -> Status {
+        let worst = self.findings.iter().map(|finding| finding.status).min_by_key(|status| rank(*status));
+        worst.unwrap_or(if self.is_applicable { Status::Pass } else { Status::NotApplicable })
+    }
+
+    pub(super) fn add(
+        &mut self,
+        status: Status,
+        check: &str,
+        target: &str,
+        why: impl Into<String>,
+        next: &str,
+    ) -> &mut Finding {
+        let severity = if status == Status::Fail { Severity::High } else { Severity::Medium };
+        let (tool, target, check) = ("bareplane".to_owned(), target.to_owned(), check.to_owned());
+        let fix = Some(format!("`{next}`"));
+        self.findings.push(Finding {
+            tool,
+            target,
+            check,
+            status,
+            severity,
+            why: why.into(),
+            fix,
+            ..Finding::default()
+        });
+        let index = self.findings.len() - 1;
+        &mut self.findings[index]
+    }
+
+    pub(super) fn not_checked(&mut self, target: &str, reason: &str, next: &str) {
+        let check = format!("{}-not-checked", self.area);
+        self.add(Status::Unknown, &check, target, reason, next);
+    }
+
+    /// Adds the problems that another command has found. `next` gives the command for a finding.
+    pub(super) fn adopt(&mut self, findings: Vec<Finding>, next: impl Fn(&Finding) -> String) {
+        for finding in findings.into_iter().filter(|finding| rank(finding.status) < rank(Status::Pass)) {
+            let advice = finding.fix.as_ref().map(|fix| format!("{fix}; ")).unwrap_or_default();
+            self.findings.push(Finding { fix: Some(format!("{advice}`{}`", next(&finding))), ..finding });
+        }
+    }
+}
+
+impl Survey<'_> {
+    /// Returns the shell command that runs `command` on a host; without that host, on the first one that answers.
+    pub(super) fn ssh(&self, host: &str, command: &str) -> String {
+        let fallback = || self.platform.control_planes().find(|host| self.probes.is_reached(&host.name));
+        let name =
+            self.platform.host(host).or_else(fallback).or(self.platform.hosts.first()).map(|host| &host.name);
+        let entry = self.platform.host_entries().find(|entry| Some(&entry.name) == name);
+        entry.map(|entry| self.args.remote.ssh_line(&entry, command)).unwrap_or_default()
+    }
+
+    /// Returns the command that may give a check the chance to run.
+    fn retry_line(&self, probe: &Probe) -> String {
+        self.args.remote.flow_line(if probe.status == Some(127) {
+            "cluster-up"
+        } else {
+            "bareplane status --timeout 20s"
+        })
+    }
+
+    /// Returns the hosts whose check has a result. The others become findings, one for each reason.
+    pub(super) fn results<'a>(
+        &'a self,
+        hosts: impl Iterator<Item = &'a Host>,
+        name: &str,
+        report: &mut Report,
+    ) -> Vec<(&'a str, &'a Probe)> {
+        let mut results = Vec::new();
+        let mut missing: Vec<(String, Vec<&str>, &Probe)> = Vec::new();
+        for host in hosts.map(|host| host.name.as_str()) {
+            let probe = self.probes.get(host, name);
+            if probe.has_result() {
+                results.push((host, probe));
+                continue;
+            }
+            let reason = if self.probes.is_reached(host) {
+                probe.problem()
+            } else {
+                "the host was not reached".to_owned()
+            };
+            match missing.iter_mut().find(|(known, ..)| *known == reason) {
+                Some((_, names, _)) => names.push(host),
+                None => missing.push((reason, vec![host], probe)),
+            }
+        }
+        for (reason, names, probe) in missing {
+            let next = if self.probes.is_reached(names[0]) {
+                self.retry_line(probe)
+            } else {
+                self.ssh(names[0], "true")
+            };
+            let target = crate::abridged(&names);
+            if !report.findings.iter().any(|finding| finding.target == target && finding.why == reason) {
+                report.not_checked(&target, &reason, &next);
+            }
+        }
+        results
+    }
+
+    /// Returns the first result of a check of the whole cluster that `is_usable` accepts, or adds a finding.
+    pub(super) fn cluster_result(
+        &self,
+        name: &str,
+        is_usable: impl Fn(&Probe) -> bool,
+        report: &mut Report,
+    ) -> Option<(&str, &Probe)> {
+        let probes: Vec<_> =
+            observers(self.platform).into_iter().map(|host| (host, self.probes.get(host, name))).collect();
+        let result = probes.iter().find(|(_, probe)| is_usable(probe)).copied();
+        if result.is_none() {
+            let cluster = &self.platform.cluster.name;
+            match probes.iter().find(|(host, _)| self.probes.is_reached(host)) {
+                Some((_, probe)) => report.not_checked(cluster, &probe.problem(), &self.retry_line(probe)),
+                None => report.not_checked(
+                    cluster,
+                    "the first control planes were not reached",
+                    &self.ssh(probes.first()?.0, "true"),
+                ),
+            }
+        }
+        result
+    }
+
+    /// Adds a finding for each of these units that does not run. Returns whether all do.
+    pub(super) fn require_units(
+        &self,
+        host: &str,
+        states: &Probe,
+        units: &[&str],
+        report: &mut Report,
+    ) -> bool {
+        let mut all_run = true;
+        for unit in units {
+            let state = states.words(unit).first().copied().unwrap_or("unknown");
+            if state != "active" {
+                let state = if state == "activating" { "restarting" } else { state };
+                report.add(
+                    Status::Fail,
+                    "unit",
+                    host,
+                    format!("{unit} is {state}"),
+                    &self.ssh(host, &format!("systemctl status {unit}")),
+                );
+                all_run = false;
+            }
+        }
+        all_run
+    }
+
+    /// Returns the age of one of a host's files; `None` if there is none.
+    pub(super) fn age(&self, host: &str, key: &str) -> Option<Duration> {
+        let seconds: i64 = self.probes.get(host, "ages").words(key).first()?.parse().ok()?;
+        Some(Duration::from_secs(seconds.max(0).unsigned_abs()))
+    }
+}
+
+/// Formats a duration in one coarse unit.
+pub(super) fn coarse(duration: Duration) -> String {
+    match duration.as_secs() {
+        seconds @ ..120 => format!("{seconds} s"),
+        seconds @ ..7200 => format!("{} min", seconds / 60),
+        seconds @ ..172_800 => format!("{} h", seconds / 3600),
+        seconds => format!("{} days", seconds / 86400),
+    }
+}

@@ -1,0 +1,241 @@
+//! Judges hardware, monitoring, the arrival of logs, and Kafka's lag.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use platform::Role;
+use records::Status;
+use serde::Deserialize;
+
+use super::Survey;
+use super::probes::{MAX_AGE, Probe, reads_bmcs};
+use super::report::{Report, coarse};
+use crate::remote::shell_line;
+use crate::{abridged, plural};
+
+#[derive(Deserialize)]
+struct Scrape {
+    target: String,
+    complete: bool,
+    why: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct Heartbeat {
+    /// The name of the host.
+    message: String,
+}
+
+#[derive(Deserialize)]
+struct Lag {
+    group: String,
+    topic: String,
+    #[serde(rename = "lag")]
+    messages: Option<i64>,
+    state: String,
+}
+
+/// Returns a local command that takes its server from the platform document.
+fn with_platform(survey: &Survey, command: &str) -> String {
+    format!("{command} {}", shell_line(&["--platform", &survey.args.remote.path().display().to_string()]))
+}
+
+pub(super) fn hardware(survey: &Survey) -> Report {
+    let total = survey.platform.hosts.iter().filter(|host| host.bmc.is_some()).count();
+    let mut report = Report::new("hardware");
+    let (probes, next): (Vec<_>, _) = if let Some(poller) = survey.platform.bmc_poller() {
+        let next = survey.ssh(&poller.name, "journalctl -u bareplane-hardware -n 20");
+        let results = survey.results([poller].into_iter(), "hardware", &mut report);
+        match survey.age(&poller.name, "readings").filter(|age| *age > MAX_AGE) {
+            Some(age) => {
+                report.not_checked(
+                    &poller.name,
+                    &format!("the last readings are {} old", coarse(age)),
+                    &next,
+                );
+            }
+            None if results.iter().any(|(_, probe)| probe.lines.is_empty()) => {
+                report.not_checked(&poller.name, "there are no readings yet", &next);
+            }
+            None => {}
+        }
+        (results.into_iter().map(|(_, probe)| probe).collect(), next)
+    } else if reads_bmcs(survey.platform) {
+        (survey.probes.local("hardware").collect(), with_platform(survey, "redfish-metrics --format text"))
+    } else {
+        return Report::absent("hardware", if total == 0 { "BMCs" } else { "login for the BMCs" });
+    };
+    let mut complete = 0;
+    for probe in probes {
+        let scrapes = probe.records::<Scrape>("scrape");
+        if scrapes.is_empty() && !probe.has_result() {
+            report.not_checked("BMCs", &probe.problem(), &next);
+        }
+        for scrape in scrapes {
+            complete += usize::from(scrape.complete);
+            if !scrape.complete {
+                report.not_checked(
+                    &scrape.target,
+                    scrape.why.as_deref().unwrap_or("its BMC was not read completely"),
+                    &next,
+                );
+            }
+        }
+        report.adopt(probe.records("finding"), |_| with_platform(survey, "redfish-metrics --format text"));
+    }
+    report.with_summary(format!("{complete} of {} read", plural(total, "BMC")))
+}
+
+pub(super) fn monitoring(survey: &Survey) -> Report {
+    if survey.platform.monitoring.is_none() {
+        return Report::absent("monitoring", "monitoring");
+    }
+    let mut report = Report::new("monitoring");
+    let mut reporting = 0;
+    for (host, units) in survey.results(survey.platform.hosts.iter(), "units", &mut report) {
+        if !survey.require_units(
+            host,
+            units,
+            &["zabbix-agent.service", "bareplane-checks.timer"],
+            &mut report,
+        ) {
+            continue;
+        }
+        let next = survey.ssh(host, "journalctl -u bareplane-checks -n 20");
+        match (survey.age(host, "sent"), survey.age(host, "monitoring")) {
+            (Some(age), _) if age <= MAX_AGE => reporting += 1,
+            (_, Some(age)) if age <= MAX_AGE => {
+                _ = report.add(
+                    Status::Warn,
+                    "reporting",
+                    host,
+                    "its first checks have not reached Zabbix yet",
+                    &next,
+                );
+            }
+            (_, None) => report.not_checked(
+                host,
+                "its agent was not set up by cluster-up",
+                &survey.args.remote.flow_line("cluster-up"),
+            ),
+            _ => {
+                _ = report.add(
+                    Status::Fail,
+                    "reporting",
+                    host,
+                    "Zabbix has not accepted its checks for five minutes",
+                    &next,
+                );
+            }
+        }
+    }
+    report.with_summary(format!(
+        "{reporting} of {} report to Zabbix",
+        plural(survey.platform.hosts.len(), "host")
+    ))
+}
+
+pub(super) fn logs(survey: &Survey) -> Report {
+    let Some(search) = survey.probes.local("logs").next() else { return Report::absent("logs", "logging") };
+    let mut report = Report::new("logs");
+    let mut troubled = BTreeSet::new();
+    for (host, units) in survey.results(survey.platform.hosts.iter(), "units", &mut report) {
+        let is_node = survey
+            .platform
+            .host(host)
+            .is_some_and(|host| host.has_role(Role::ControlPlane) || host.has_role(Role::Worker));
+        let all_units =
+            ["bareplane-logs-journal.service", "bareplane-heartbeat.timer", "bareplane-logs-pods.service"];
+        if !survey.require_units(host, units, &all_units[..if is_node { 3 } else { 2 }], &mut report) {
+            troubled.insert(host);
+        } else if let Some(age) = survey.age(host, "batch") {
+            report.add(
+                Status::Fail,
+                "backlog",
+                host,
+                format!("logs have been waiting for {}", coarse(age)),
+                &shipper_log(survey, host),
+            );
+            troubled.insert(host);
+        }
+    }
+    let index = survey.platform.log_stream("journal");
+    if !search.has_result() {
+        report.not_checked(
+            &index,
+            &search.problem(),
+            &with_platform(survey, &format!("es-query --index {index} --since 5m")),
+        );
+        return report.with_summary("arrival not checked");
+    }
+    let heartbeats = search.lines.iter().filter_map(|line| serde_json::from_str::<Heartbeat>(line).ok());
+    let arrived: BTreeSet<_> = heartbeats.map(|heartbeat| heartbeat.message).collect();
+    let names =
+        survey.platform.hosts.iter().map(|host| host.name.as_str()).filter(|name| !troubled.contains(name));
+    let (arriving, silent): (Vec<_>, Vec<_>) = names.partition(|name| arrived.contains(*name));
+    if let Some(first) = silent.first() {
+        report.add(
+            Status::Fail,
+            "arrival",
+            &abridged(&silent),
+            "no heartbeat has arrived for five minutes",
+            &shipper_log(survey, first),
+        );
+    }
+    report.with_summary(format!(
+        "arriving from {} of {}",
+        arriving.len(),
+        plural(survey.platform.hosts.len(), "host")
+    ))
+}
+
+fn shipper_log(survey: &Survey, host: &str) -> String {
+    survey.ssh(host, "journalctl -u bareplane-logs-journal -u bareplane-logs-pods -n 20")
+}
+
+pub(super) fn kafka(survey: &Survey) -> Report {
+    let probes: Vec<&Probe> = survey.probes.local("kafka").collect();
+    if probes.is_empty() {
+        return Report::absent("kafka", "endpoints.kafka");
+    }
+    let mut report = Report::new("kafka");
+    let mut lag_by_group: BTreeMap<String, i64> = BTreeMap::new();
+    for (index, probe) in probes.iter().enumerate() {
+        let pipeline = survey.args.pipeline.get(index).map(|path| path.display().to_string());
+        let selection =
+            pipeline.as_ref().map_or_else(|| "--all".to_owned(), |path| shell_line(&["--pipeline", path]));
+        let next = with_platform(survey, &format!("kafka-lag --format text {selection}"));
+        let target = pipeline.as_deref().unwrap_or("consumer groups");
+        let lags = probe.records::<Lag>("lag");
+        let lost: BTreeSet<_> = lags
+            .iter()
+            .filter(|lag| ["expired", "ahead"].contains(&lag.state.as_str()))
+            .map(|lag| (&lag.group, &lag.topic))
+            .collect();
+        for (group, topic) in &lost {
+            report.add(
+                Status::Fail,
+                "offsets",
+                group,
+                format!("its offsets are outside of what {topic} has"),
+                &next,
+            );
+        }
+        match probe.status {
+            Some(1) if lost.is_empty() => _ = report.add(Status::Fail, "lag", target, probe.problem(), &next),
+            Some(0 | 1) => {}
+            _ => report.not_checked(target, &probe.problem(), &next),
+        }
+        for lag in lags {
+            *lag_by_group.entry(lag.group).or_default() += lag.messages.unwrap_or_default();
+        }
+    }
+    let summary = match lag_by_group.iter().max_by_key(|(_, lag)| **lag) {
+        None if report.findings.is_empty() => "no consumer groups".to_owned(),
+        None => String::new(),
+        Some((_, 0)) => format!("{}, none behind", plural(lag_by_group.len(), "group")),
+        Some((group, lag)) => {
+            format!("{}; {group} is furthest behind, by {lag}", plural(lag_by_group.len(), "group"))
+        }
+    };
+    report.with_summary(summary)
+}

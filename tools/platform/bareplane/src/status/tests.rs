@@ -1,0 +1,104 @@
+//! Judges made-up output of the probes. `tests/e2e/platform/whole.sh` runs the real ones.
+
+use clap::Parser;
+
+use super::probes::{HostProbes, Probe};
+use super::*;
+use crate::remote::HostResult;
+
+const EXAMPLE: &str = include_str!("../../../../../tests/fixtures/examples/platform.yaml");
+const UNITS: &str = "units\thaproxy.service active success\nunits\tkeepalived.service active success\n\
+    units\tbareplane-backup.timer active success\nunits\texit 0\n";
+
+#[derive(Parser)]
+struct Args {
+    #[command(flatten)]
+    status: StatusArgs,
+}
+
+/// Judges an area. The hosts in `outputs` have printed that; the others were not reached.
+fn judge(area: &str, outputs: &[(&str, &str)], local: Vec<(&'static str, Probe)>) -> Report {
+    let platform = platform::parse(EXAMPLE).unwrap();
+    let host = |host: &platform::Host| {
+        let output = outputs.iter().find(|(name, _)| *name == host.name);
+        let stdout = output.map(|(_, output)| format!("Welcome!\nlogin\t0\nlogin\texit 0\n{output}"));
+        let result = HostResult {
+            stdout,
+            error: output.is_none().then(|| "timeout".to_owned()),
+            ..HostResult::default()
+        };
+        (host.name.clone(), HostProbes::from(&result))
+    };
+    let probes = Probes { hosts: platform.hosts.iter().map(host).collect(), local };
+    let survey = Survey { args: &Args::parse_from(["t"]).status, platform: &platform, probes: &probes };
+    survey.reports().into_iter().find(|report| report.area == area).unwrap()
+}
+
+fn problems(report: &Report) -> Vec<String> {
+    report.findings.iter().map(|finding| format!("{} {}", finding.check, finding.target)).collect()
+}
+
+#[test]
+fn nothing_passes_if_no_host_answers() {
+    for area in ["hosts", "balancers", "etcd", "nodes", "certificates", "rollouts"] {
+        let report = judge(area, &[], Vec::new());
+        assert!(report.findings.iter().any(records::Finding::is_failing), "{area}");
+        assert!(render::text(&[report], 80).lines().all(|line| line.chars().count() <= 80), "{area}");
+    }
+}
+
+#[test]
+fn check_that_was_cut_off_does_not_pass_on_its_first_records() {
+    let output = "certificates\t{\"record\":\"certificate\",\"remaining_s\":9999999}\n";
+    let report = judge("certificates", &[("cp1", output)], Vec::new());
+    assert_eq!(
+        problems(&report),
+        ["certificates-not-checked cp1", "certificates-not-checked cp2, cp3, w1, w2"]
+    );
+}
+
+#[test]
+fn server_that_both_balancers_miss_is_one_finding() {
+    let output = |is_local: bool| {
+        format!(
+            "{UNITS}haproxy\t{{\"record\":\"lb-server\",\"backend\":\"apiservers\",\"server\":\"cp2\",\"status\":\"down\"}}\nhaproxy\texit 0\n\
+             vip\t{{\"record\":\"vip\",\"vip\":\"10.77.0.100\",\"verdict\":\"one\",\"local\":{is_local}}}\nvip\texit 0\n"
+        )
+    };
+    let report = judge("balancers", &[("lb1", &output(false)), ("lb2", &output(true))], Vec::new());
+    assert_eq!(problems(&report), ["backend cp2"]);
+    assert_eq!(report.summary, "2 of 2 running; 10.77.0.100 on lb2");
+}
+
+#[test]
+fn newest_backup_of_any_control_plane_counts() {
+    let backup = |days: u64| format!("{UNITS}etcd\texit 0\nages\tbackup {}\nages\texit 0\n", days * 86400);
+    let judge =
+        |days| judge("etcd", &[("cp1", &backup(9)), ("cp2", &backup(days)), ("cp3", &backup(9))], Vec::new());
+    assert_eq!(judge(1).status(), Status::Pass);
+    assert_eq!(problems(&judge(3)), ["backup lab"]);
+}
+
+#[test]
+fn group_that_lost_messages_fails() {
+    let line = r#"{"record":"lag","group":"billing","topic":"orders","lag":7,"state":"expired"}"#;
+    let report =
+        judge("kafka", &[], vec![("kafka", Probe { lines: vec![line.to_owned()], status: Some(1) })]);
+    assert_eq!(problems(&report), ["offsets billing"]);
+}
+
+#[test]
+fn workload_fails_without_pods_and_warns_during_a_rollout() {
+    let status = |kind, state: &str| {
+        workloads::problem(kind, &state.split('|').collect::<Vec<_>>()).map(|(status, _)| status)
+    };
+    assert_eq!(status("Deployment", "2|2|2|||NewReplicaSetAvailable|||"), None);
+    assert_eq!(status("Deployment", "0|||||NewReplicaSetAvailable|||"), None);
+    assert_eq!(status("Deployment", "2|2|1|||ReplicaSetUpdated|||"), Some(Status::Warn));
+    assert_eq!(status("Deployment", "2|2|1|||ProgressDeadlineExceeded|||"), Some(Status::Fail));
+    assert_eq!(status("StatefulSet", "3||3||||||"), Some(Status::Fail));
+    assert_eq!(status("DaemonSet", "|||4|3||||"), Some(Status::Warn));
+    assert_eq!(status("CronJob", "||||||2026-01-02T00:00:00Z|2026-01-01T00:00:09Z|"), Some(Status::Fail));
+    assert_eq!(status("CronJob", "||||||2026-01-02T00:00:00Z|2026-01-01T00:00:09Z|job-1"), None);
+    assert_eq!(status("Application", "Degraded|Synced"), Some(Status::Fail));
+}

@@ -1,0 +1,73 @@
+//! Judges the cluster's workloads and Argo CD's applications.
+
+use records::Status;
+
+use super::Survey;
+use super::cluster::kubectl;
+use super::probes::Probe;
+use super::report::Report;
+use crate::remote::shell_line;
+
+pub(super) fn rollouts(survey: &Survey) -> Report {
+    let mut report = Report::new("rollouts");
+    let Some((_, workloads)) =
+        survey.cluster_result("workloads", |probe| probe.status == Some(0), &mut report)
+    else {
+        return report;
+    };
+    // Most clusters have no Argo CD.
+    let is_complete = |probe: &Probe| {
+        probe.status == Some(0)
+            || probe.lines.iter().any(|line| line.contains("doesn't have a resource type"))
+    };
+
+    let applications =
+        survey.cluster_result("applications", is_complete, &mut report).map(|(_, probe)| probe);
+    let (mut total, mut ready) = (0, 0);
+    for line in workloads.lines.iter().chain(applications.into_iter().flat_map(|probe| &probe.lines)) {
+        let fields: Vec<_> = line.split('|').collect();
+        let [kind, namespace, name, state @ ..] = &fields[..] else { continue };
+        total += 1;
+        let Some((status, why)) = problem(kind, state) else {
+            ready += 1;
+            continue;
+        };
+        let kind = kind.to_lowercase();
+        let next = kubectl(survey, &shell_line(&["-n", namespace, "describe", &kind, name]));
+        report.add(status, &kind, &format!("{namespace}/{name}"), why, &next);
+    }
+    report.with_summary(format!("{ready} of {total} workloads ready"))
+}
+
+/// Returns what is wrong with an object, from the fields that `probes.sh` lists.
+pub(super) fn problem(kind: &str, state: &[&str]) -> Option<(Status, String)> {
+    let number = |text: &str| text.parse::<u64>().unwrap_or_default();
+    let (desired, available, is_rolling) = match (kind, state) {
+        ("Application", ["Healthy" | "Suspended", "Synced"]) => return None,
+        ("Application", [health, sync]) => {
+            let status = if ["Degraded", "Missing"].contains(health) { Status::Fail } else { Status::Warn };
+            return Some((status, format!("Argo CD reports health `{health}` and sync `{sync}`")));
+        }
+        // Times in RFC 3339 and UTC sort as text.
+        ("CronJob", [.., scheduled, succeeded, active]) => {
+            return (active.is_empty() && succeeded < scheduled)
+                .then(|| (Status::Fail, format!("its run of {scheduled} did not succeed")));
+        }
+        (_, [_, _, _, _, _, "ProgressDeadlineExceeded", ..]) => {
+            return Some((Status::Fail, "its rollout is stuck".to_owned()));
+        }
+        ("DaemonSet", [_, _, _, desired, available, ..]) => (number(desired), number(available), false),
+        (_, [desired, available, _, _, _, reason, ..]) => (
+            number(desired),
+            number(available),
+            !["", "NewReplicaSetAvailable", "DeploymentPaused"].contains(reason),
+        ),
+        _ => return Some((Status::Unknown, "its state could not be read".to_owned())),
+    };
+    let why = format!(
+        "{available} of {desired} pods are available{}",
+        if is_rolling { ", during a rollout" } else { "" }
+    );
+    let status = if available == 0 && !is_rolling { Status::Fail } else { Status::Warn };
+    (available < desired || is_rolling).then_some((status, why))
+}

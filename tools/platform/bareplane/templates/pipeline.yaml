@@ -1,0 +1,47 @@
+# A streaming service: from a database through Kafka into a lake. All keys: man bareplane-pipeline
+#
+# `kafka-topics plan pipeline.yaml`: the topics that would be created
+# `dag-render pipeline.yaml`: the Airflow DAG that runs it
+version: 1
+name: @name@
+
+databases:
+  # A secret is env:NAME or file:PATH, never the secret itself.
+  shop: {url: "postgres://reader@db.lan/shop", password: "env:SHOP_PASSWORD"}
+
+# With `kafka: {}` the brokers are endpoints.kafka of --platform or $BAREPLANE_PLATFORM.
+kafka: {brokers: ["kafka1.lan:9092"]}
+
+topics:
+  orders: {partitions: 4, key: [id]}
+  orders-by-minute: {}
+
+# Each source copies new and changed rows of one table, in the order of its cursor.
+sources:
+  - name: orders
+    from: shop
+    table: orders
+    mode: incremental
+    cursor: [updated_at, id]
+    # Read this far back again, for transactions that commit late.
+    overlap: 5s
+    clean: [{require: [id, amount, updated_at]}]
+    to: orders
+
+# A window is final once the newest event is `watermark` past its end.
+windows:
+  - name: minutes
+    from: [orders]
+    to: orders-by-minute
+    time: {field: updated_at, watermark: 2m}
+    window: {tumbling: 1m}
+    by: [country]
+    aggregates: {n: count, revenue: sum(amount)}
+
+sinks:
+  - {kind: lake, name: lake, from: [orders-by-minute], url: "file:lake", partition: [topic, dt=day(window_start)]}
+
+schedule: {cron: "*/5 * * * *"}
+
+# The limits for kafka-lag, and for `bareplane status --pipeline`.
+watch: {lag_max: 10000}

@@ -1,0 +1,73 @@
+# The checks of `bareplane status` on one host. It prepends the variables; the arguments are the host's name and roles.
+# Each line of output starts with the name of its probe and a tab. A probe's last line is `exit STATUS`.
+# shellcheck shell=bash disable=SC2154
+set -u
+export LC_ALL=C PATH=$COMMANDS:$PATH:/usr/sbin:/sbin KUBECONFIG=/etc/kubernetes/admin.conf
+PKI=/etc/kubernetes/pki
+
+# probe NAME COMMAND…: runs it in the background. Lines are written whole, so that those of other probes do not mix in.
+probe() { { "${@:2}" 2>&1; printf '\nexit %s\n' $?; } | sed -u "/^\$/d; s/^\\(.\\{3900\\}\\).*/\\1/; s/^/$1\\t/" & }
+
+with_document() { "$@" - <<<"$DOCUMENT"; }
+
+# age FILE…: prints the age of the newest file in seconds, if there is one.
+age() { stat -c %Y "$@" 2>/dev/null | sort -n | tail -n 1 | { ! read -r time || echo "$((EPOCHSECONDS - time))"; }; }
+
+units() {
+  systemctl show --property=Id,ActiveState,Result haproxy keepalived zabbix-agent bareplane-{backup,checks,hardware,heartbeat}.timer \
+    bareplane-{backup,logs-journal,logs-pods}.service |
+    awk -v RS= -v FS='\n' '{ for (i = 1; i <= NF; i++) { split($i, pair, "="); unit[pair[1]] = pair[2] }
+      print unit["Id"], unit["ActiveState"], unit["Result"] }'
+}
+
+ages() {
+  echo "backup $(age "$BACKUP_DIR"/*.tar)"
+  echo "sent $(age /var/lib/bareplane/monitor/sent)"
+  echo "monitoring $(age /etc/bareplane/agents/zabbix.psk)"
+  echo "readings $(age /var/lib/bareplane/monitor/readings)"
+  echo "batch $(find /var/lib/bareplane/shipper -name '*.batch' -mmin +5 -exec stat -c %Y {} + 2>/dev/null | sort -n | { ! read -r time || echo "$((EPOCHSECONDS - time))"; })"
+}
+
+hardware() {
+  local readings=/var/lib/bareplane/monitor/readings
+  [ -e $readings ] || return 0
+  grep -h '^{"record":"scrape"' $readings
+  thresh -q --findings-only /etc/bareplane/agents/bmc-limits.yaml $readings
+}
+
+# list KINDS FIELD…: prints the kind, namespace, name and these fields of each object, between bars.
+list() {
+  local field template='{.kind}|{.metadata.namespace}|{.metadata.name}'
+  for field in "${@:2}"; do template+="|{$field}"; done
+  kubectl --request-timeout "$CHECK_TIMEOUT" get --all-namespaces "$1" -o "jsonpath={range .items[*]}$template{\"\\n\"}{end}"
+}
+
+workloads() {
+  list deployments,statefulsets,daemonsets,cronjobs .spec.replicas .status.{availableReplicas,updatedReplicas} \
+    .status.{desiredNumberScheduled,numberAvailable} '.status.conditions[?(@.type=="Progressing")].reason' \
+    .status.{lastScheduleTime,lastSuccessfulTime} '.status.active[*].name'
+}
+
+applications() { list applications.argoproj.io .status.{health,sync}.status; }
+
+main() {
+  printf 'login\t%s\nlogin\texit 0\n' "$EUID"
+  [ "$EUID" = 0 ] || return 0
+  probe units units
+  probe ages ages
+  if [[ ,$2, == *,lb,* ]]; then
+    probe haproxy lb-stats show --socket "$SOCKET" --timeout "$CHECK_TIMEOUT"
+    probe vip vip-status "${VIPS[@]/#/--vip=}" --timeout "$CHECK_TIMEOUT"
+  fi
+  if [[ " ${OBSERVERS[*]} " == *" $1 "* ]]; then
+    probe etcd with_document etcd-check check --ca $PKI/etcd/ca.crt --cert $PKI/apiserver-etcd-client.crt \
+      --key $PKI/apiserver-etcd-client.key --timeout "$CHECK_TIMEOUT"
+    probe nodes with_document cluster-verify run --checks "$NODE_CHECKS" --timeout "$CHECK_TIMEOUT"
+    probe workloads workloads
+    probe applications applications
+  fi
+  [[ ,$2, != *,control-plane,* && ,$2, != *,worker,* ]] || probe certificates cert-expiry scan --timeout "$CHECK_TIMEOUT"
+  [ "$1" != "$POLLER" ] || probe hardware hardware
+  wait
+}
+main "$@" </dev/null
