@@ -1,7 +1,7 @@
 //! Finds the level of a log line, and names it in one lower-case vocabulary: that of syslog.
 
-/// The number of leading words in which a level is looked for: enough for a date, a time and a thread.
-const MAX_HEADER_WORDS: usize = 4;
+/// The number of leading words in which a level is looked for: enough for a date, a time, a zone and a thread.
+const MAX_HEADER_WORDS: usize = 5;
 /// The number of leading bytes in which a level is looked for.
 const MAX_HEADER_BYTES: usize = 80;
 
