@@ -137,12 +137,11 @@ mod tests {
     #[test]
     fn stop_request_interrupts_a_blocked_write() {
         let server = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        let started_at = Instant::now();
-        let stop = Arc::new(StopSignal::on_signals().unwrap().with_deadline(Some(started_at)).unwrap());
+        let stop = Arc::new(StopSignal::on_signals().unwrap().with_deadline(Some(Instant::now())).unwrap());
         let mut socket =
             InterruptibleSocket::connect_tcp("127.0.0.1", server.local_addr().unwrap().port(), &stop)
-                .unwrap();
+                .unwrap()
+                .with_timeout(Duration::MAX);
         assert!(socket.write_all(&vec![0; 64 << 20]).is_err());
-        assert!(started_at.elapsed() < DEFAULT_IO_TIMEOUT);
     }
 }
