@@ -1,6 +1,10 @@
-//! Parses the CRI log format of container runtimes: `TIME STREAM TAGS MESSAGE`.
+//! Unwraps the lines of container runtimes: CRI's `TIME STREAM TAGS MESSAGE`, and Docker's json-file.
 //!
 //! <https://github.com/kubernetes/design-proposals-archive/blob/main/node/kubelet-cri-logging.md>
+
+use std::borrow::Cow;
+
+use ndjson::Value;
 
 /// The output stream that a line came from.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -12,26 +16,48 @@ pub(crate) enum Stream {
     Stderr,
 }
 
-/// A line in the CRI log format.
+/// The runtime's part of a line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct CriLine<'a> {
+pub(crate) struct Envelope<'a> {
     pub(crate) time: &'a str,
     pub(crate) stream: Stream,
-    /// Whether the line has the `P` tag, so that the message continues in the next line.
+    /// Whether the message continues in the next line.
     pub(crate) is_partial: bool,
-    pub(crate) message: &'a str,
+    /// The labels that Docker was told to log, as a JSON object.
+    pub(crate) attributes: Option<&'a str>,
 }
 
-/// Parses a CRI log line. Returns `None` if the line has another format.
+/// Parses a line of Docker's json-file driver, and returns the program's text. Only a last piece ends with a newline.
+pub(crate) fn parse_docker(line: &str) -> Option<(Envelope<'_>, Cow<'_, str>)> {
+    if !line.starts_with("{\"log\":") {
+        return None;
+    }
+    let (mut text, mut stream, mut time, mut attributes, mut is_other) = (None, None, None, None, false);
+    let result = ndjson::for_each_field(line.as_bytes(), |name, value| match (name.as_plain_str(), value) {
+        (Some("log"), Value::Text(value)) => text = Some(value.decode()),
+        (Some("stream"), Value::Text(value)) => stream = value.as_plain_str(),
+        (Some("time"), Value::Text(value)) => time = value.as_plain_str(),
+        (Some("attrs"), Value::Object(value)) => attributes = Some(value),
+        _ => is_other = true,
+    });
+    let text = text.filter(|_| result.is_ok() && !is_other)?;
+    let stream = match stream? {
+        "stdout" => Stream::Stdout,
+        "stderr" => Stream::Stderr,
+        _ => return None,
+    };
+    Some((Envelope { time: time?, stream, is_partial: !text.ends_with('\n'), attributes }, text))
+}
+
+/// Parses a CRI log line, and returns the offset of the program's text, which may be cut inside a character.
 #[inline]
-pub(crate) fn parse(text: &str) -> Option<CriLine<'_>> {
-    let bytes = text.as_bytes();
+pub(crate) fn parse_cri(bytes: &[u8]) -> Option<(Envelope<'_>, usize)> {
     // The timestamp ranges from 20 bytes (2026-01-31T12:00:00Z) to 35, with nine fractional digits and an
     // offset.
     if bytes.get(10) != Some(&b'T') {
         return None;
     }
-    let end = 20 + memchr::memchr(b' ', bytes.get(20..bytes.len().min(36))?)?;
+    let end = 20 + bytes.get(20..bytes.len().min(36))?.iter().position(|byte| *byte == b' ')?;
     let after_timestamp = &bytes[end..];
     let stream = match after_timestamp.get(..8)? {
         b" stdout " => Stream::Stdout,
@@ -50,7 +76,10 @@ pub(crate) fn parse(text: &str) -> Option<CriLine<'_>> {
         Some(b':') => end + 10 + memchr::memchr(b' ', &after_timestamp[9..])?,
         Some(_) => return None,
     };
-    Some(CriLine { time: text.get(..end)?, stream, is_partial, message: text.get(message_start..)? })
+    Some((
+        Envelope { time: str::from_utf8(&bytes[..end]).ok()?, stream, is_partial, attributes: None },
+        message_start,
+    ))
 }
 
 #[cfg(test)]
@@ -59,7 +88,10 @@ mod tests {
 
     #[test]
     fn parses_the_stream_tag_and_message() {
-        let parse_fields = |text| parse(text).map(|line| (line.stream, line.is_partial, line.message));
+        let parse_fields = |text: &'static str| {
+            parse_cri(text.as_bytes())
+                .map(|(envelope, start)| (envelope.stream, envelope.is_partial, &text[start..]))
+        };
         for (text, expected) in [
             ("2026-01-31T12:00:00.123456789Z stdout F hi there", Some((Stream::Stdout, false, "hi there"))),
             ("2026-01-31T12:00:00.123456789+01:00 stderr P part ", Some((Stream::Stderr, true, "part "))),

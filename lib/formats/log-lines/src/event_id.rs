@@ -4,10 +4,10 @@ use data_encoding::BASE64URL_NOPAD;
 
 /// Writes a 20-character ID: the 8-character file ID, followed by the line's offset and hash in base64url.
 /// The search server stores such an ID in 15 bytes.
-pub(crate) fn write(file_id: &str, offset: u64, line: &str, out: &mut Vec<u8>) {
+pub(crate) fn write(file_id: &str, offset: u64, line: &[u8], out: &mut Vec<u8>) {
     let mut offset_and_hash = [0; 9];
     offset_and_hash[..5].copy_from_slice(&offset.to_be_bytes()[3..]);
-    offset_and_hash[5..].copy_from_slice(&hash_line(line.as_bytes()).to_be_bytes()[4..]);
+    offset_and_hash[5..].copy_from_slice(&hash_line(line).to_be_bytes()[4..]);
     out.extend_from_slice(file_id.as_bytes());
     let start = out.len();
     out.resize(start + 12, 0);
@@ -35,7 +35,7 @@ mod tests {
     fn ids_are_stable_and_distinct() {
         let id_of = |offset, line: &str| {
             let mut id = Vec::new();
-            super::write("AAAAAAAA", offset, line, &mut id);
+            super::write("AAAAAAAA", offset, line.as_bytes(), &mut id);
             String::from_utf8(id).unwrap()
         };
         assert_eq!(id_of(0, "a"), "AAAAAAAAAAAAAAD1GPmF");

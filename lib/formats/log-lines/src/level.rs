@@ -1,112 +1,172 @@
-//! Finds the level of a log line, and names it in one lower-case vocabulary: that of syslog.
+//! The level of a log line, in one lower-case vocabulary: that of syslog.
 
-/// The number of leading words in which a level is looked for: enough for a date, a time, a zone and a thread.
-const MAX_HEADER_WORDS: usize = 5;
-/// The number of leading bytes in which a level is looked for.
-const MAX_HEADER_BYTES: usize = 80;
+use std::str::FromStr;
 
-/// Returns the syslog name of a level, in any spelling that logging libraries use.
-pub(crate) fn normalize(word: &str) -> Option<&'static str> {
-    let mut buffer = [0; 13];
-    let word = buffer.get_mut(..word.len()).map(|lowercase| {
+/// The number of words of a header in which a level is looked for.
+const MAX_HEADER_WORDS: usize = 10;
+/// The number of bytes of a header in which a level is looked for.
+const MAX_HEADER_BYTES: usize = 160;
+
+/// The severity of an event. A greater one is worse.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[expect(missing_docs, reason = "the levels of syslog")]
+pub enum Level {
+    Debug,
+    Info,
+    Notice,
+    Warning,
+    Error,
+    Critical,
+    Alert,
+    Emergency,
+}
+
+impl FromStr for Level {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        Self::from_word(text)
+            .ok_or("not one of debug, info, notice, warning, error, critical, alert, emergency")
+    }
+}
+
+impl Level {
+    pub(crate) fn name(self) -> &'static str {
+        ["debug", "info", "notice", "warning", "error", "critical", "alert", "emergency"][self as usize]
+    }
+
+    /// Reads a level in any spelling that logging libraries use.
+    #[inline]
+    pub(crate) fn from_word(word: &str) -> Option<Self> {
+        let mut buffer = [0; 13];
+        let lowercase = buffer.get_mut(..word.len())?;
         lowercase.copy_from_slice(word.as_bytes());
         lowercase.make_ascii_lowercase();
-        &*lowercase
-    });
-    Some(match word? {
-        b"info" | b"information" | b"informational" => "info",
-        b"debug" | b"trace" | b"verbose" | b"fine" | b"finer" | b"finest" => "debug",
-        b"notice" => "notice",
-        b"warn" | b"warning" => "warning",
-        b"err" | b"error" | b"severe" => "error",
-        b"crit" | b"critical" | b"fatal" | b"panic" | b"dpanic" => "critical",
-        b"alert" => "alert",
-        b"emerg" | b"emergency" => "emergency",
-        _ => return None,
-    })
-}
-
-/// Returns the name of a numeric level: 0 to 7 as in syslog, or 10 to 60 as in pino and Bunyan.
-pub(crate) fn from_number(number: &str) -> Option<&'static str> {
-    Some(match number {
-        "0" => "emergency",
-        "1" => "alert",
-        "2" | "60" => "critical",
-        "3" | "50" => "error",
-        "4" | "40" => "warning",
-        "5" => "notice",
-        "6" | "30" => "info",
-        "7" | "10" | "20" => "debug",
-        _ => return None,
-    })
-}
-
-/// Returns the level in the header of a line of text: klog's letter, logfmt's `level=`, or a word in capitals
-/// or brackets. Only a time and bracketed names may precede it, so a word in a sentence never counts.
-pub(crate) fn detect(line: &str) -> Option<&'static str> {
-    if let [letter @ (b'I' | b'W' | b'E' | b'F'), date @ .., b' ', _, _, b':'] =
-        line.as_bytes().get(..9).unwrap_or_default()
-        && date.iter().all(u8::is_ascii_digit)
-    {
-        return Some(match letter {
-            b'I' => "info",
-            b'W' => "warning",
-            b'E' => "error",
-            _ => "critical",
-        });
+        Some(match &*lowercase {
+            b"info" | b"inf" | b"information" | b"informational" => Self::Info,
+            b"debug" | b"dbg" | b"dbug" | b"debu" | b"trace" | b"trc" | b"trce" | b"trac" | b"verbose"
+            | b"vrb" | b"fine" | b"finer" | b"finest" | b"silly" => Self::Debug,
+            [b'd', b'e', b'b', b'u', b'g', b'1'..=b'5'] | [b't', b'r', b'a', b'c', b'e', b'1'..=b'8'] => {
+                Self::Debug
+            }
+            b"notice" => Self::Notice,
+            b"warn" | b"warning" | b"wrn" => Self::Warning,
+            b"err" | b"error" | b"erro" | b"eror" | b"severe" => Self::Error,
+            b"crit" | b"critical" | b"fatal" | b"fata" | b"ftl" | b"panic" | b"pani" | b"dpanic" => {
+                Self::Critical
+            }
+            b"alert" => Self::Alert,
+            b"emerg" | b"emergency" => Self::Emergency,
+            _ => return None,
+        })
     }
-    let header = &line[..line.floor_char_boundary(MAX_HEADER_BYTES)];
-    for word in header.split_ascii_whitespace().take(MAX_HEADER_WORDS) {
-        if word.starts_with(|c: char| c.is_ascii_digit()) {
+
+    /// Reads the value of a field that is known to hold a level: a word, a letter or a number.
+    #[inline]
+    pub(crate) fn from_field(value: &str) -> Option<Self> {
+        Self::from_word(value).or_else(|| {
+            Some(match value.trim() {
+                // 0 to 7 as in syslog, 10 to 60 as in pino and Bunyan.
+                "0" => Self::Emergency,
+                "1" => Self::Alert,
+                "2" | "60" => Self::Critical,
+                "3" | "50" | "fail" | "exception" => Self::Error,
+                "4" | "40" => Self::Warning,
+                "5" => Self::Notice,
+                "6" | "30" | "LOG" | "Note" => Self::Info,
+                "7" | "10" | "20" => Self::Debug,
+                letter if letter.len() == 1 => Self::from_letter(letter.as_bytes()[0])?,
+                // Go's slog writes levels between the named ones as `ERROR+4`.
+                word => Self::from_word(word.split(['+', '-']).next()?)?,
+            })
+        })
+    }
+
+    /// Reads the initial of a level, as klog, etcd, Android and `MongoDB` write it.
+    pub(crate) fn from_letter(letter: u8) -> Option<Self> {
+        Some(match letter {
+            b'D' | b'V' | b'T' => Self::Debug,
+            b'I' => Self::Info,
+            b'N' => Self::Notice,
+            b'W' => Self::Warning,
+            b'E' => Self::Error,
+            b'F' | b'C' => Self::Critical,
+            _ => return None,
+        })
+    }
+
+    pub(crate) fn from_priority(priority: u8) -> Self {
+        use Level::{Alert, Critical, Debug, Emergency, Error, Info, Notice, Warning};
+        [Emergency, Alert, Critical, Error, Warning, Notice, Info, Debug][usize::from(priority & 7)]
+    }
+
+    /// Returns the level of a request by the status of its response.
+    pub(crate) fn from_http_status(status: &str) -> Self {
+        match status.as_bytes().first() {
+            Some(b'5') => Self::Error,
+            Some(b'4') => Self::Warning,
+            _ => Self::Info,
+        }
+    }
+}
+
+/// Finds the level in the header of a line. `header` starts after the line's time, if `has_time`.
+///
+/// Only numbers, bracketed words and names may precede the level, and it must stand out by capitals or
+/// punctuation. So a word in a sentence never counts.
+pub(crate) fn in_header(header: &str, has_time: bool) -> Option<Level> {
+    let bytes = &header.as_bytes()[..header.len().min(MAX_HEADER_BYTES)];
+    let is_delimiter =
+        |byte: &u8| matches!(byte, b' ' | b'\t' | b'[' | b']' | b'{' | b'}' | b'<' | b'>' | b'|');
+    let (mut end, mut depth, mut numbers, mut is_header) = (0, 0_u32, 0, has_time);
+    for _ in 0..MAX_HEADER_WORDS {
+        let start = end + bytes[end..].iter().position(|byte| !is_delimiter(byte))?;
+        let before = &bytes[end..start];
+        depth = before.iter().fold(depth, |depth, byte| match byte {
+            b'[' | b'{' | b'<' => depth + 1,
+            b']' | b'}' | b'>' => depth.saturating_sub(1),
+            _ => depth,
+        });
+        end = bytes[start..].iter().position(is_delimiter).map_or(bytes.len(), |length| start + length);
+        let (word, after) = (header.get(start..end)?, &header.as_bytes()[end..]);
+        let first = bytes[start];
+        if first.is_ascii_digit() || !first.is_ascii_alphabetic() && word.len() <= 3 {
+            numbers += usize::from(first.is_ascii_digit());
+            // A time of day shows that this is a header, even without a date.
+            is_header |= word.contains(':');
             continue;
         }
         if let Some(value) = word.strip_prefix("level=").or_else(|| word.strip_prefix("lvl=")) {
-            return normalize(value.trim_matches('"'));
+            return Level::from_word(value.trim_matches('"'));
         }
-        let bracketed = word.trim_end_matches(':').strip_prefix('[').and_then(|word| word.strip_suffix(']'));
-        let capitals =
-            word.split(':').next().filter(|word| word.bytes().all(|byte| byte.is_ascii_uppercase()));
-        if let Some(level) = bracketed.or(capitals).and_then(normalize) {
+        if word.len() == 1 && has_time && (after.starts_with(b" |") || numbers == 2 && depth == 0) {
+            return Level::from_letter(first);
+        }
+        let is_set_off = before.last() == Some(&b'[') && after.trim_ascii_start().starts_with(b"]")
+            || is_header && [&b"\t"[..], b"  ", b"|", b" |", b" - "].iter().any(|gap| after.starts_with(gap));
+        let name = word.split([':', '/', ',']).next().unwrap_or_default();
+        let is_label = word.len() == name.len() + 1 && word.ends_with(':') && (has_time || start == 0);
+        // A Go panic gets its level as a stack trace.
+        if let Some(level) = Level::from_word(name).filter(|_| word != "panic:") {
+            if is_capitals(name) || is_label || is_set_off && name == word {
+                return Some(level);
+            }
+        } else if word == "fail:" && is_label || word == "Note" && is_set_off {
+            return Level::from_field(name);
+        }
+        // `production.ERROR:`, `root:ERROR:text`
+        let inner = || word.split(['.', ':']).nth(1).filter(|part| is_capitals(part) && word.contains(':'));
+        if has_time && let Some(level) = inner().and_then(Level::from_word) {
             return Some(level);
         }
-        if !(word.starts_with('[') || word.contains('=') || ["-", "|", "UTC"].contains(&word)) {
+        let is_name = is_header && (is_set_off || word.trim_end_matches('.').contains(['.', '_', '/', '(']));
+        if depth == 0 && !is_name && !word.contains('=') {
             break;
         }
     }
     None
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn finds_the_level_in_usual_headers() {
-        for (line, level) in [
-            ("2026/03/01 08:15:02 [emerg] 1#1: bind() failed", "emergency"),
-            ("2026-03-01T08:15:02.001+01:00  WARN 77 --- [main] a.B : slow", "warning"),
-            ("08:15:02.001 [pool-1] ERROR a.B - closed", "error"),
-            ("E0301 08:15:02.000001       1 leaderelection.go:332] lost", "error"),
-            ("time=\"2026-03-01T08:15:02Z\" level=fatal msg=\"no socket\"", "critical"),
-            ("[ERROR] plugin/errors: 2 a.lan. A: timeout", "error"),
-            ("WARNING:root:disk is 91 % full", "warning"),
-            ("2026-03-01 08:15:02.001 UTC [41] FATAL:  role does not exist", "critical"),
-        ] {
-            assert_eq!(detect(line), Some(level), "{line}");
-        }
-    }
-
-    #[test]
-    fn a_word_in_a_sentence_is_no_level() {
-        for line in [
-            "no ERROR was found",
-            "Error handling is on",
-            "2026-03-01 retrying after ERROR",
-            "E0301",
-            "",
-            "é",
-        ] {
-            assert_eq!(detect(line), None, "{line}");
-        }
-    }
+fn is_capitals(word: &str) -> bool {
+    !word.bytes().any(|byte| byte.is_ascii_lowercase())
 }

@@ -1,87 +1,65 @@
 //! The log parser: joins partial and multiline messages, detects their format and writes rows.
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use logging_records::LogLines;
 use ndjson::ShapeCache;
-use serde::{Deserialize, Serialize};
-use values::time::TimestampParser;
+use regex::Regex;
 
-use crate::cri::{self, Stream};
-use crate::json::JsonParser;
-use crate::rules::Rules;
-use crate::trace::Trace;
-use crate::{access, event_id, row, source, syslog, time};
+use crate::container::{self, Envelope, Stream};
+use crate::formats::json::JsonParser;
+use crate::formats::{self, Entry, Format};
+use crate::pending::{PendingEvents, PendingStream, Standing, end_row};
+use crate::row::{self, EventLevel};
+use crate::rules::{Rule, RuleMatch};
+use crate::time::{Clock, LineTime, LocalZone, TimeFormat};
+use crate::trace::{self, Continuation, Trace};
+use crate::{Level, event_id, mask, source};
 
 /// The size at which joining stops and further lines start a new event.
 const MAX_EVENT_BYTES: usize = 1 << 20;
+/// The number of lines that an exception's message may have before its first frame.
+const MAX_UNDECIDED_LINES: usize = 64;
+const STREAMS: [Stream; 3] = [Stream::Unspecified, Stream::Stdout, Stream::Stderr];
 
-/// Counts of lines and of events by format.
+/// The user's formats and filters.
+#[derive(Clone, Debug, Default)]
+pub struct Options {
+    /// Formats that are tried in order, before the built-in ones.
+    pub rules: Vec<Rule>,
+    /// The pattern for the first line of an event. If set, every other line is a continuation.
+    pub multiline_start: Option<Regex>,
+    /// Notations of time that are tried before the built-in ones.
+    pub time_formats: Vec<TimeFormat>,
+    /// The zone of times that name none; UTC if `None`.
+    pub time_zone: Option<LocalZone>,
+    /// Events whose first line matches one of these are dropped.
+    pub drop_patterns: Vec<Regex>,
+    /// Events of a lower level are dropped.
+    pub min_level: Option<Level>,
+    /// Text that matches one of these is hidden.
+    pub mask_patterns: Vec<Regex>,
+}
+
+/// Counts of lines and events: `lines` is the sum of `events`, `dropped_events` and `joined_lines`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
     /// The number of lines read.
     pub lines: u64,
     /// The number of lines that were appended to an earlier line.
     pub joined_lines: u64,
-    /// The number of JSON events.
-    pub json_events: u64,
-    /// The number of access log events.
-    pub access_events: u64,
-    /// The number of syslog events.
-    pub syslog_events: u64,
-    /// The number of plain text events, which matched no format.
+    /// The number of events that are kept.
+    pub events: u64,
+    /// The number of events that a filter dropped.
+    pub dropped_events: u64,
+    /// The number of events that matched no format.
     pub text_events: u64,
-    /// The number of events that matched each user-defined rule.
-    pub events_per_rule: Vec<u64>,
-}
-
-impl Counts {
-    /// Returns the total number of events.
-    pub fn events(&self) -> u64 {
-        self.json_events
-            + self.access_events
-            + self.syslog_events
-            + self.text_events
-            + self.events_per_rule.iter().sum::<u64>()
-    }
-}
-
-/// The unfinished events of one log file. They can be stored and passed to [`LogParser::restore`].
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PendingEvents {
-    #[serde(rename = "head")]
-    header: LogLines,
-    #[serde(rename = "begun")]
-    streams: [PendingStream; 3],
-}
-
-/// The unfinished line and event of one output stream.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct PendingStream {
-    /// The partial CRI lines joined so far. `partial_row_prefix` holds the ID and timestamp fields of the
-    /// first one.
-    #[serde(rename = "part")]
-    partial_line: String,
-    #[serde(rename = "part_head")]
-    partial_row_prefix: String,
-    /// The incomplete row of an event whose message may continue, or empty if there is none.
-    #[serde(with = "as_text")]
-    row: Vec<u8>,
-    trace: Trace,
-}
-
-/// Serializes UTF-8 bytes as a string.
-mod as_text {
-    use serde::{Deserialize, Deserializer, Serializer};
-
-    pub(super) fn serialize<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(std::str::from_utf8(bytes).map_err(serde::ser::Error::custom)?)
-    }
-
-    pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<u8>, D::Error> {
-        String::deserialize(deserializer).map(String::into_bytes)
-    }
+    /// The number of events whose time could not be read, and which have the time of reading.
+    pub unread_times: u64,
+    /// The first line of the first such event.
+    pub first_unread_time: Option<String>,
+    /// The format of the latest event.
+    pub last_format: Option<Format>,
 }
 
 /// The parser's state for one log file.
@@ -95,8 +73,7 @@ struct LogState {
 
 impl LogState {
     fn new(pending: PendingEvents) -> Self {
-        let row_suffixes = [Stream::Unspecified, Stream::Stdout, Stream::Stderr]
-            .map(|stream| source::row_suffix(&pending.header, stream));
+        let row_suffixes = STREAMS.map(|stream| source::row_suffix(&pending.header, stream));
         Self { pending, row_suffixes, shape_caches: Default::default() }
     }
 }
@@ -106,10 +83,10 @@ impl LogState {
 enum EventStart<'a> {
     Line {
         offset: u64,
-        line: &'a str,
-        time: Option<&'a str>,
+        line: &'a [u8],
+        envelope: Option<&'a Envelope<'a>>,
     },
-    /// The ID and timestamp fields, already rendered from the first partial line.
+    /// The ID and timestamp fields, already rendered from the first piece of the line.
     Rendered(&'a str),
 }
 
@@ -118,31 +95,26 @@ enum EventStart<'a> {
 pub struct LogParser {
     logs: BTreeMap<String, LogState>,
     json_parser: JsonParser,
-    rules: Rules,
-    timestamp_parser: TimestampParser,
-    /// The fallback timestamp for lines without one: the read time of the latest batch, or else the initial
-    /// value.
+    options: Options,
+    clock: Clock,
+    /// The timestamp of lines without one: the read time of the latest batch, or else the initial value.
     default_time: String,
     /// A scratch buffer for the fields of the current row.
     field_buffer: Vec<u8>,
-    parsed_time: Vec<u8>,
     counts: Counts,
 }
 
 impl LogParser {
-    /// Creates a parser that tries `rules` before the built-in formats. `now` is the timestamp for lines
-    /// without one.
-    pub fn new(rules: Rules, now: &str) -> Self {
-        let counts = Counts { events_per_rule: vec![0; rules.rules.len()], ..Counts::default() };
+    /// Creates a parser. `now` is the timestamp for lines without one.
+    pub fn new(options: Options, now: &str) -> Self {
         Self {
             logs: BTreeMap::new(),
             json_parser: JsonParser::default(),
-            rules,
-            timestamp_parser: TimestampParser::default(),
+            clock: Clock::new(options.time_formats.clone(), options.time_zone.clone(), now),
+            options,
             default_time: now.to_owned(),
             field_buffer: Vec::new(),
-            parsed_time: Vec::new(),
-            counts,
+            counts: Counts::default(),
         }
     }
 
@@ -155,34 +127,29 @@ impl LogParser {
     pub fn parse_batch(&mut self, header: &LogLines, lines: &[u8], rows: &mut Vec<u8>) {
         let mut log = match self.logs.remove(&header.path) {
             Some(log) if log.pending.header.host == header.host => log,
-            _ => LogState::new(PendingEvents {
-                header: LogLines {
-                    path: header.path.clone(),
-                    host: header.host.clone(),
-                    ..LogLines::default()
-                },
-                ..PendingEvents::default()
-            }),
+            other_hosts_log => {
+                other_hosts_log.into_iter().for_each(|mut log| self.flush_log(&mut log, rows));
+                let header =
+                    LogLines { path: header.path.clone(), host: header.host.clone(), ..LogLines::default() };
+                LogState::new(PendingEvents { header, ..PendingEvents::default() })
+            }
         };
         log.pending.header.id.clone_from(&header.id);
         if !header.time.is_empty() {
             self.default_time.clone_from(&header.time);
+            self.clock.set_now(&header.time);
         }
         // Most batches are valid UTF-8, and validating a batch at once is faster than line by line.
-        let batch_text = std::str::from_utf8(lines).ok();
+        let batch_text = simdutf8::basic::from_utf8(lines).ok();
         let mut start = 0;
         let unterminated_end = (!lines.is_empty() && !lines.ends_with(b"\n")).then_some(lines.len());
         for end in memchr::memchr_iter(b'\n', lines).chain(unterminated_end) {
-            let line = match batch_text {
-                Some(batch_text) => Cow::Borrowed(&batch_text[start..end]),
-                None => String::from_utf8_lossy(&lines[start..end]),
-            };
-            self.parse_line(
-                &mut log,
-                header.offset + start as u64,
-                line.strip_suffix('\r').unwrap_or(&line),
-                rows,
-            );
+            let range = start..end - usize::from(lines[start..end].ends_with(b"\r"));
+            let (offset, bytes) = (header.offset + start as u64, &lines[range.clone()]);
+            match batch_text {
+                Some(batch_text) => self.parse_line(&mut log, offset, bytes, &batch_text[range], rows),
+                None => self.parse_line(&mut log, offset, bytes, &String::from_utf8_lossy(bytes), rows),
+            }
             start = end + 1;
         }
         if header.quiet {
@@ -201,12 +168,7 @@ impl LogParser {
 
     /// Returns the unfinished events of each log file.
     pub fn pending(&self) -> Vec<PendingEvents> {
-        let has_pending = |pending: &&PendingEvents| {
-            pending
-                .streams
-                .iter()
-                .any(|stream| !stream.row.is_empty() || !stream.partial_row_prefix.is_empty())
-        };
+        let has_pending = |pending: &&PendingEvents| !pending.streams.iter().all(PendingStream::is_empty);
         self.logs.values().map(|log| &log.pending).filter(has_pending).cloned().collect()
     }
 
@@ -216,197 +178,260 @@ impl LogParser {
             .extend(pending.into_iter().map(|events| (events.header.path.clone(), LogState::new(events))));
     }
 
+    /// Parses a line of the file. `text` is its `bytes`, with those that are not UTF-8 replaced.
     #[inline]
-    fn parse_line(&mut self, log: &mut LogState, offset: u64, line: &str, rows: &mut Vec<u8>) {
+    fn parse_line(&mut self, log: &mut LogState, offset: u64, bytes: &[u8], text: &str, rows: &mut Vec<u8>) {
         self.counts.lines += 1;
-        let Some(cri_line) = cri::parse(line) else {
-            return self.parse_message(
-                log,
-                Stream::Unspecified,
-                EventStart::Line { offset, line, time: None },
-                line,
-                rows,
-            );
-        };
-        let event_start = EventStart::Line { offset, line, time: Some(cri_line.time) };
-        let pending_stream = &mut log.pending.streams[cri_line.stream as usize];
-        if !cri_line.is_partial && pending_stream.partial_row_prefix.is_empty() {
-            return self.parse_message(log, cri_line.stream, event_start, cri_line.message, rows);
-        }
-        if pending_stream.partial_row_prefix.is_empty() {
-            let mut prefix = Vec::new();
-            self.parsed_time.clear();
-            self.write_row_prefix(&log.pending.header.id, event_start, &mut prefix);
-            pending_stream.partial_row_prefix = String::from_utf8(prefix).unwrap_or_default();
+        let event_start = |envelope| EventStart::Line { offset, line: text.as_bytes(), envelope };
+        let docker_line;
+        let (envelope, piece, message) = if let Some((envelope, start)) =
+            container::parse_cri(text.as_bytes())
+        {
+            (envelope, bytes.get(start..).unwrap_or_default(), &text[start..])
+        } else if let Some((envelope, message)) = container::parse_docker(text) {
+            docker_line = message;
+            let message = docker_line.strip_suffix('\n').map(|line| line.strip_suffix('\r').unwrap_or(line));
+            let message = message.unwrap_or(&docker_line);
+            (envelope, message.as_bytes(), message)
         } else {
+            return self.parse_message(log, Stream::Unspecified, event_start(None), text, rows);
+        };
+        let event_start = EventStart::Line { offset, line: text.as_bytes(), envelope: Some(&envelope) };
+        let pending = &mut log.pending.streams[envelope.stream as usize];
+        if !pending.partial_row_prefix.is_empty() {
             self.counts.joined_lines += 1;
+        } else if envelope.is_partial {
+            let mut prefix = Vec::new();
+            self.write_row_prefix(&log.pending.header.id, event_start, LineTime::Absent, &mut prefix);
+            pending.partial_row_prefix = String::from_utf8(prefix).unwrap_or_default();
+        } else {
+            return self.parse_message(log, envelope.stream, event_start, message, rows);
         }
-        pending_stream.partial_line.push_str(cri_line.message);
-        if !cri_line.is_partial || pending_stream.partial_line.len() >= MAX_EVENT_BYTES {
-            let (joined_message, prefix) = (
-                std::mem::take(&mut pending_stream.partial_line),
-                std::mem::take(&mut pending_stream.partial_row_prefix),
-            );
-            self.parse_message(log, cri_line.stream, EventStart::Rendered(&prefix), &joined_message, rows);
+        pending.push_piece(piece);
+        if !envelope.is_partial || pending.partial_line.len() >= MAX_EVENT_BYTES {
+            let (line, prefix) = pending.take_line(!envelope.is_partial);
+            self.parse_message(log, envelope.stream, EventStart::Rendered(&prefix), &line, rows);
         }
     }
 
-    /// Parses a complete line of program output, after any partial CRI lines have been joined.
+    /// Parses a complete line of program output, after its pieces have been joined.
     #[inline]
     fn parse_message(
         &mut self,
         log: &mut LogState,
         stream: Stream,
         event_start: EventStart,
-        message: &str,
+        line: &str,
         rows: &mut Vec<u8>,
     ) {
-        let pending_stream = &mut log.pending.streams[stream as usize];
-        if !pending_stream.row.is_empty() {
-            let is_continuation = match &self.rules.multiline_start {
-                Some(pattern) => !pattern.is_match(message),
-                None => pending_stream.trace.continues_with(message),
-            };
-            if is_continuation && pending_stream.row.len() < MAX_EVENT_BYTES {
-                self.counts.joined_lines += 1;
-                pending_stream.row.extend_from_slice(b"\\n");
-                ndjson::escape(message, &mut pending_stream.row);
-                return;
-            }
-            finish_event(pending_stream, &log.row_suffixes[stream as usize], rows);
-        }
-        let (start, has_cri_time) = (rows.len(), !matches!(event_start, EventStart::Line { time: None, .. }));
-        rows.push(b'{');
-        self.parsed_time.clear();
-        let (shape_cache, id) = (&mut log.shape_caches[stream as usize], &log.pending.header.id);
-        let is_structured = if has_cri_time {
-            self.write_row_prefix(id, event_start, rows);
-            self.write_fields(shape_cache, message, has_cri_time, rows)
-        } else {
-            // The timestamp comes first in the row but may come from the message, so buffer the fields.
-            let mut field_buffer = std::mem::take(&mut self.field_buffer);
-            let is_structured = self.write_fields(shape_cache, message, has_cri_time, &mut field_buffer);
-            self.write_row_prefix(id, event_start, rows);
-            rows.append(&mut field_buffer);
-            self.field_buffer = field_buffer;
-            is_structured
-        };
-        if !is_structured {
-            // Hold back a plain text event, because later lines may continue it.
-            self.counts.text_events += 1;
-            if let Some(level) = crate::level::detect(message) {
-                crate::row::write_string("log.level", level, rows);
-            }
-            rows.extend_from_slice(b"\"message\":\"");
-            ndjson::escape(message, rows);
-            let pending_stream = &mut log.pending.streams[stream as usize];
-            pending_stream.row.extend_from_slice(&rows[start..]);
-            pending_stream.trace = Trace::detect(message);
-            rows.truncate(start);
-            return;
-        }
-        end_row(&log.row_suffixes[stream as usize], rows);
+        self.parse_masked(log, stream, event_start, &mask::apply(&self.options.mask_patterns, line), rows);
     }
 
-    /// Writes the fields of a line in a recognized format. Returns false and writes nothing for plain text.
-    /// Unless the line has a CRI timestamp, stores the line's own timestamp in `parsed_time`.
     #[inline]
-    fn write_fields(
+    fn parse_masked(
         &mut self,
-        shape_cache: &mut ShapeCache,
+        log: &mut LogState,
+        stream: Stream,
+        event_start: EventStart,
         line: &str,
-        has_cri_time: bool,
-        out: &mut Vec<u8>,
-    ) -> bool {
-        let start = out.len();
-        if !self.rules.rules.is_empty()
-            && let Some((rule, time)) = self.rules.apply(line, out)
-        {
-            self.counts.events_per_rule[rule] += 1;
-            if let Some(text) = time.filter(|_| !has_cri_time) {
-                time::write_utc(text, &mut self.timestamp_parser, &mut self.parsed_time);
+        rows: &mut Vec<u8>,
+    ) {
+        loop {
+            let pending = &mut log.pending.streams[stream as usize];
+            let was_in_message = pending.trace == Trace::Message && self.options.multiline_start.is_none();
+            let has_room =
+                pending.row.len() < MAX_EVENT_BYTES && pending.undecided_lines.len() < MAX_UNDECIDED_LINES;
+            if !pending.row.is_empty() && has_room && self.continues(pending, line) {
+                let is_in_doubt = !pending.undecided_lines.is_empty() || !trace::is_inner_line(line);
+                if was_in_message && pending.trace == Trace::Message && is_in_doubt {
+                    let mut prefix = Vec::new();
+                    self.write_row_prefix(&log.pending.header.id, event_start, LineTime::Absent, &mut prefix);
+                    pending
+                        .undecided_lines
+                        .push((String::from_utf8(prefix).unwrap_or_default(), line.to_owned()));
+                } else {
+                    self.counts.joined_lines += pending.join(line);
+                }
+                return;
             }
-            return true;
-        }
-        if line.as_bytes().first() == Some(&b'{') {
-            let time_output = (!has_cri_time).then_some((&mut self.timestamp_parser, &mut self.parsed_time));
-            let is_json = self.json_parser.parse(line, shape_cache, time_output, out);
-            self.counts.json_events += u64::from(is_json);
-            return is_json;
-        }
-        let (time, format_counter) = if let Some(time) = access::parse(line, out) {
-            (
-                if has_cri_time { String::new() } else { access::normalize_time(time) },
-                &mut self.counts.access_events,
-            )
-        } else if !has_cri_time && let Some(time) = syslog::parse(line, &self.default_time, out) {
-            (time, &mut self.counts.syslog_events)
-        } else {
-            out.truncate(start);
-            if !has_cri_time {
-                time::write_leading(line, &mut self.timestamp_parser, &mut self.parsed_time);
+            // The released lines may end in an event that this line continues.
+            if !self.finish_event(log, stream, rows) {
+                return self.start_event(log, stream, event_start, line, rows);
             }
+        }
+    }
+
+    /// Finishes the pending event. Returns true if it had undecided lines, which are then parsed anew.
+    #[inline]
+    fn finish_event(&mut self, log: &mut LogState, stream: Stream, rows: &mut Vec<u8>) -> bool {
+        let pending = &mut log.pending.streams[stream as usize];
+        pending.finish_event(&log.row_suffixes[stream as usize], rows);
+        if pending.undecided_lines.is_empty() {
             return false;
-        };
-        *format_counter += 1;
-        if !has_cri_time {
-            time::write_utc(&time, &mut self.timestamp_parser, &mut self.parsed_time);
+        }
+        for (prefix, line) in std::mem::take(&mut pending.undecided_lines) {
+            self.parse_masked(log, stream, EventStart::Rendered(&prefix), &line, rows);
         }
         true
     }
 
-    /// Writes the `_id` and `@timestamp` fields that start a row.
-    fn write_row_prefix(&mut self, id: &str, event_start: EventStart, row: &mut Vec<u8>) {
-        let (offset, line, time) = match event_start {
-            EventStart::Line { offset, line, time } => (offset, line, time),
-            EventStart::Rendered(prefix) => return row.extend_from_slice(prefix.as_bytes()),
+    #[inline]
+    fn start_event(
+        &mut self,
+        log: &mut LogState,
+        stream: Stream,
+        event_start: EventStart,
+        line: &str,
+        rows: &mut Vec<u8>,
+    ) {
+        let (pending, suffix) =
+            (&mut log.pending.streams[stream as usize], &log.row_suffixes[stream as usize]);
+        let (start, id) = (rows.len(), &log.pending.header.id);
+        let shape_cache = &mut log.shape_caches[stream as usize];
+        rows.push(b'{');
+        let entry = if let EventStart::Line { envelope: None, .. } = event_start {
+            // The timestamp comes first in the row but from the message, so buffer the fields.
+            let mut fields = std::mem::take(&mut self.field_buffer);
+            let entry = self.write_fields(shape_cache, line, true, &mut fields);
+            if !self.write_row_prefix(id, event_start, entry.time, rows) {
+                self.counts.unread_times += 1;
+                self.counts.first_unread_time.get_or_insert_with(|| line.to_owned());
+            }
+            rows.append(&mut fields);
+            self.field_buffer = fields;
+            entry
+        } else {
+            self.write_row_prefix(id, event_start, LineTime::Absent, rows);
+            self.write_fields(shape_cache, line, false, rows)
+        };
+        let standing = self.count_event(&entry, line);
+        match entry.message {
+            Some(message) => {
+                if let EventLevel::Known(level) = entry.level {
+                    row::write_level(level, rows);
+                }
+                // Hold the event back, because later lines may continue it.
+                pending.row.extend_from_slice(&rows[start..]);
+                pending.row.extend_from_slice(b"\"message\":\"");
+                ndjson::escape(&message, &mut pending.row);
+                pending.trace =
+                    if entry.format == Format::Text { Trace::at_start(line) } else { Trace::None };
+                pending.standing = standing;
+                rows.truncate(start);
+            }
+            None if standing == Standing::Dropped => rows.truncate(start),
+            None => end_row(suffix, rows),
+        }
+    }
+
+    /// Whether the line belongs to the pending event. If so, follows it in the event's stack trace.
+    #[inline]
+    fn continues(&self, pending: &mut PendingStream, line: &str) -> bool {
+        let (is_routine, is_severe) =
+            (pending.standing == Standing::Routine, pending.standing == Standing::Severe);
+        let (continuation, trace) = pending.trace.next(line, is_routine, is_severe);
+        let rule_match = || RuleMatch::find(&self.options.rules, line);
+        let is_continuation = match (&self.options.multiline_start, continuation) {
+            (Some(pattern), _) => !pattern.is_match(line),
+            (None, Continuation::No) => false,
+            (None, Continuation::Layout) => rule_match().is_none(),
+            (None, Continuation::UnlessHeader) => {
+                rule_match().is_none() && !formats::has_header(line, &self.clock)
+            }
+            (None, Continuation::Trace) => !rule_match().is_some_and(|fields| fields.has_time()),
+        };
+        if is_continuation {
+            pending.trace = trace;
+        }
+        is_continuation
+    }
+
+    /// Writes the fields that are particular to the line's format.
+    #[inline]
+    fn write_fields<'a>(
+        &self,
+        shape_cache: &mut ShapeCache,
+        line: &'a str,
+        needs_time: bool,
+        out: &mut Vec<u8>,
+    ) -> Entry<'a> {
+        let clock = needs_time.then_some(&self.clock);
+        if let Some(fields) = RuleMatch::find(&self.options.rules, line) {
+            return fields.write(line, clock, out);
+        }
+        let json = line.starts_with('{').then(|| self.json_parser.parse(line, shape_cache, clock, out));
+        json.flatten().unwrap_or_else(|| formats::parse(line, &self.clock, out))
+    }
+
+    /// Applies the filters to a new event, and counts it.
+    #[inline]
+    fn count_event(&mut self, entry: &Entry, line: &str) -> Standing {
+        self.counts.last_format = Some(entry.format);
+        let standing = match entry.level {
+            _ if self.options.drop_patterns.iter().any(|pattern| pattern.is_match(line)) => Standing::Dropped,
+            EventLevel::Known(level) if Some(level) < self.options.min_level => Standing::Dropped,
+            EventLevel::Known(Level::Info | Level::Notice) => Standing::Routine,
+            EventLevel::Known(Level::Debug) | EventLevel::Written => Standing::Other,
+            EventLevel::Known(_) => Standing::Severe,
+            EventLevel::Absent => Standing::Unrated,
+        };
+        if standing == Standing::Dropped {
+            self.counts.dropped_events += 1;
+        } else {
+            self.counts.events += 1;
+            self.counts.text_events += u64::from(entry.format == Format::Text);
+        }
+        standing
+    }
+
+    /// Writes the `_id` and `@timestamp` fields that start a row. Returns false if the line's `time` is unreadable.
+    #[inline]
+    fn write_row_prefix(
+        &mut self,
+        id: &str,
+        event_start: EventStart,
+        time: LineTime,
+        row: &mut Vec<u8>,
+    ) -> bool {
+        let (offset, line, envelope) = match event_start {
+            EventStart::Line { offset, line, envelope } => (offset, line, envelope),
+            EventStart::Rendered(prefix) => {
+                row.extend_from_slice(prefix.as_bytes());
+                return true;
+            }
         };
         if id.len() == 8 {
             row.extend_from_slice(b"\"_id\":\"");
             event_id::write(id, offset, line, row);
             row.extend_from_slice(b"\",");
         }
-        row::write_key("@timestamp", row);
-        row.push(b'"');
-        let has_time = time.is_some_and(|time| time::write_utc(time, &mut self.timestamp_parser, row));
+        row.extend_from_slice(b"\"@timestamp\":\"");
+        let has_time = match (envelope, time) {
+            (Some(envelope), _) => self.clock.write_runtime_time(envelope.time, row),
+            (None, LineTime::Given(stamp)) => self.clock.write(&stamp, row),
+            (None, _) => false,
+        };
         if !has_time {
-            let fallback_time: &[u8] =
-                if self.parsed_time.is_empty() { self.default_time.as_bytes() } else { &self.parsed_time };
-            row.extend_from_slice(fallback_time);
+            row.extend_from_slice(self.default_time.as_bytes());
         }
         row.extend_from_slice(b"\",");
+        if let Some(attributes) = envelope.and_then(|envelope| envelope.attributes) {
+            row::write_raw("container.labels", attributes, row);
+        }
+        has_time || time == LineTime::Absent
     }
 
     fn flush_log(&mut self, log: &mut LogState, rows: &mut Vec<u8>) {
-        for stream in [Stream::Unspecified, Stream::Stdout, Stream::Stderr] {
-            let pending_stream = &mut log.pending.streams[stream as usize];
-            if !pending_stream.partial_row_prefix.is_empty() {
-                let (joined_message, prefix) = (
-                    std::mem::take(&mut pending_stream.partial_line),
-                    std::mem::take(&mut pending_stream.partial_row_prefix),
-                );
-                self.parse_message(log, stream, EventStart::Rendered(&prefix), &joined_message, rows);
+        for stream in STREAMS {
+            let pending = &mut log.pending.streams[stream as usize];
+            if !pending.partial_row_prefix.is_empty() {
+                let (line, prefix) = pending.take_line(true);
+                self.parse_message(log, stream, EventStart::Rendered(&prefix), &line, rows);
             }
-            let pending_stream = &mut log.pending.streams[stream as usize];
-            if !pending_stream.row.is_empty() {
-                finish_event(pending_stream, &log.row_suffixes[stream as usize], rows);
-            }
+            while self.finish_event(log, stream, rows) {}
         }
     }
 }
 
-/// Closes the message of a pending event and appends its row.
-fn finish_event(pending: &mut PendingStream, suffix: &[u8], rows: &mut Vec<u8>) {
-    rows.extend_from_slice(&pending.row);
-    rows.extend_from_slice(b"\",");
-    end_row(suffix, rows);
-    pending.row.clear();
-}
-
-/// Appends a row's suffix. Removes the trailing comma first if the suffix has no fields.
-fn end_row(suffix: &[u8], rows: &mut Vec<u8>) {
-    if suffix.first() == Some(&b'}') {
-        rows.pop();
-    }
-    rows.extend_from_slice(suffix);
-}
+#[cfg(test)]
+mod tests;

@@ -1,7 +1,7 @@
 //! Property test with arbitrary log content: every event is a valid JSON row, no line is lost, and batch
 //! boundaries do not affect the output.
 
-use log_lines::{LogParser, Rules};
+use log_lines::{LogParser, Options};
 use logging_records::LogLines;
 use proptest::prelude::*;
 
@@ -23,6 +23,11 @@ fn arbitrary_line() -> impl Strategy<Value = Vec<u8>> {
         Just("10.0.0.7 - - [31/Jan/2026:12:00:00 +0100] \"GET / HTTP/1.1\" 200 612".to_owned()),
         Just("<34>1 2026-01-31T12:00:00Z h a 1 - - m".to_owned()),
         Just("Jan 31 12:00:00 h a[1]: m".to_owned()),
+        Just("E0131 12:00:00.1 1 a.go:1] m".to_owned()),
+        Just("level=info msg=\"a\\\"é\"".to_owned()),
+        Just("/a.js:1".to_owned()),
+        Just("{\"log\":\"a\",\"stream\":\"stdout\",\"time\":\"\"}".to_owned()),
+        "(2026-01-31 |Jan 31 |\\[|<3>)?(12:00:00| |é|\\]|\\[|ERROR|:|\"|-|1|=|\x1b\\[){0,12}",
         Just(String::new()),
         "\\PC{0,20}",
     ];
@@ -38,7 +43,7 @@ fn arbitrary_line() -> impl Strategy<Value = Vec<u8>> {
 }
 
 fn new_parser() -> LogParser {
-    LogParser::new(Rules::default(), "2026-01-31T12:00:00Z")
+    LogParser::new(Options::default(), "2026-01-31T12:00:00Z")
 }
 
 /// Reads and writes regression seeds beside this file.
@@ -59,9 +64,9 @@ proptest! {
         unsplit_parser.flush(&mut rows);
         let counts = unsplit_parser.counts();
         prop_assert_eq!(counts.lines, lines.len() as u64);
-        prop_assert_eq!(counts.lines, counts.events() + counts.joined_lines);
+        prop_assert_eq!(counts.lines, counts.events + counts.joined_lines);
         let expected = String::from_utf8(rows.clone()).unwrap();
-        prop_assert_eq!(expected.lines().count() as u64, counts.events());
+        prop_assert_eq!(expected.lines().count() as u64, counts.events);
         for row in expected.lines() {
             let row: serde_json::Value = serde_json::from_str(row).unwrap();
             prop_assert!(row["_id"].is_string() && row["@timestamp"].is_string(), "{}", row);

@@ -13,6 +13,11 @@ pub struct ShapeCache {
 }
 
 impl ShapeCache {
+    /// Returns the number of valid lines whose keys were not those of the cached shape.
+    pub fn miss_count(&self) -> u64 {
+        self.miss_count
+    }
+
     /// Counts a cache miss and returns whether to replace the cached shape. Backs off exponentially, so that
     /// input without a common shape costs little.
     pub(crate) fn record_miss(&mut self) -> bool {

@@ -47,7 +47,8 @@ pub struct WaitingBatch {
 pub struct LogMatch {
     /// The line number, from 1.
     pub line: u64,
-    /// The matching format: `rule 1` and so on, json, access, syslog; `goes on` if the line continues the
-    /// previous one; text if nothing else matches.
+    /// The matching format: `rule 1` and so on, json, logfmt, klog, access, nginx-error, apache-error,
+    /// haproxy, syslog, spring-boot, python, postgresql; `goes on` if the line continues the previous one; text
+    /// if nothing else matches.
     pub like: String,
 }

@@ -1,14 +1,16 @@
 //! Parses log lines into events, one JSON object per line.
 //!
-//! It reads the output of log-tail or any log, and detects these formats:
+//! It reads the output of log-tail or any log, and finds the time, the level and the message of each line:
 //!
-//! - container runtimes; split lines are joined
-//! - JSON
-//! - access logs of nginx and Apache
-//! - syslog, from the network and from files
-//! - stack traces of Java, Python and Go: all lines are one event
+//! - CRI runtimes and Docker's json-file; lines that the runtime split are joined
+//! - JSON, as zap, pino, Logback, Serilog and others write it; logfmt; klog
+//! - access and error logs of nginx, ingress-nginx and Apache; haproxy
+//! - syslog (RFC 3164 and 5424), from the network and from files
+//! - Spring Boot, Python and `PostgreSQL`
+//! - stack traces of Java, Python, Go, .NET, Ruby and Node: all lines are one event
 //!
-//! Any other line becomes an event with the line as its message. Nothing is refused or dropped.
+//! Any other line becomes an event with the line as its message, and with the time and level of its header, as in
+//! the logs of etcd, `CoreDNS`, keepalived and Log4j. No line is refused.
 //!
 //! To parse a container log, a stack trace, and an access log:
 //!
@@ -23,7 +25,8 @@
 //!
 //! # Own formats
 //! `--rule` is a regular expression with named groups or grok patterns. The groups `time`, `level` and
-//! `message` become fields of the event, all others fields of `app`. To test a rule:
+//! `message` become fields of the event, all others text fields of `app`; `[client][ip]` nests. Logstash's names of
+//! the base, httpd, syslog, Java and haproxy patterns are built in, and `--patterns` adds yours. To test a rule:
 //!
 //! ```console
 //! $ printf '2026-01-31 12:00:00 WARN [pay] slow\n2026-01-31 12:00:00 WARN pay: slow\n' | log-parse --test --rule '^%{TIMESTAMP_ISO8601:time} %{LOGLEVEL:level} \[%{WORD:part}\] %{GREEDYDATA:message}' || echo "status $?"
@@ -35,17 +38,38 @@
 //! `--multiline-start` describes the first line of an event, for multi-line formats that are not detected.
 //! All other lines belong to the event before them.
 //!
+//! # Times
+//! The time of a container runtime wins over the program's. A time without a zone is in `--time-zone`; without a
+//! year, it is the latest such date. A date whose order is a matter of locale needs `--time-format`:
+//!
+//! ```console
+//! $ echo '02.01.2026 13:00:00 ERROR no order' | log-parse --time-format '%d.%m.%Y %H:%M:%S' --time-zone Europe/Berlin | jq -r '."@timestamp"'
+//! 2026-01-02T12:00:00Z
+//! ```
+//!
+//! An event whose time cannot be read has the time of reading. It keeps its own as text, and a warning counts it.
+//!
+//! # Dropping and masking
+//! `--drop` and `--min-level` drop whole events, which are counted. `--mask` replaces text with `***` before the line
+//! is parsed, so no field has it; of a pattern with a group, only the first group is replaced:
+//!
+//! ```console
+//! $ printf 'DEBUG cache hit\nGET /healthz\nINFO login token=s3cret\n' | log-parse --min-level info --drop /healthz --mask 'token=(\w+)' | jq -r .message
+//! INFO login token=***
+//! ```
+//!
 //! # Fields
-//! `_id` is unique, and the same when a line is read again; it needs the output of log-tail.
-//! `@timestamp` has all digits of the log, or is the time of reading. Names follow the Elastic Common
-//! Schema: `message`, `log.level`, `stream`, `host.name`, `log.file.path`; for pods
-//! `kubernetes.namespace`, `kubernetes.pod.name`, `kubernetes.pod.uid`, `kubernetes.container.name`;
-//! for requests `http.…`, `url.original`, `source.address`, `user_agent.original`; for syslog
-//! `process.…`, `log.syslog.…`. JSON that a program logs is in `app`, unchanged.
+//! `_id` is unique, and the same when a line is read again; it needs the output of log-tail. Names follow the
+//! Elastic Common Schema: `@timestamp`, `message`, `log.level`, `log.logger`, `log.origin.…`, `process.…`,
+//! `stream`, `host.name`, `log.file.path`; for pods `kubernetes.namespace`, `kubernetes.pod.name`,
+//! `kubernetes.pod.uid`, `kubernetes.container.name`; for requests `http.…`, `url.original`, `source.address`,
+//! `user_agent.original`; for syslog `log.syslog.…`. A program's own fields are in `app`. JSON that a search server
+//! would refuse, with a key twice or more than 20 levels, is text in `event.original` instead.
 //!
 //! `log.level` is one of `debug`, `info`, `notice`, `warning`, `error`, `critical`, `alert` and `emergency`, as
-//! in journal-tail(1); an unknown name is only put in lower case. A line of text has a level if it starts, after
-//! its time, with klog's letter, `level=…`, or the level in capitals or brackets.
+//! in journal-tail(1); an unknown name is only put in lower case. A word in a sentence is never a level. Where a
+//! format has none, it is `error` for a stack trace, a status of 500 or more, a server that is down and keepalived's
+//! fault state, and `warning` for a status from 400.
 //!
 //! # Batches
 //! Under `log-tail --into` each run gets one batch. `--checkpoint FILE` saves an unfinished event for
@@ -66,6 +90,7 @@
 // its source. `run` passes the blocks to the parser of the `log_lines` crate, writes the events, and saves
 // the checkpoint.
 mod blocks;
+mod options;
 mod run;
 
 use std::path::PathBuf;
@@ -73,20 +98,17 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use cli::{Input, Out};
-use log_lines::Rule;
-use regex::Regex;
 
 #[derive(Debug, Parser)]
 struct Args {
     /// File with log lines; `-` is standard input
     #[arg(value_name = "FILE", default_value = "-")]
     lines: Input,
-    /// Pattern of your own log format, such as '%{IP:client} %{GREEDYDATA:message}'; can be repeated
-    #[arg(long = "rule", value_name = "REGEX")]
-    rules: Vec<Rule>,
-    /// Pattern of the first line of an event [default: any line that is not part of a stack trace]
-    #[arg(long, visible_alias = "begins", value_name = "REGEX")]
-    multiline_start: Option<Regex>,
+    #[command(flatten)]
+    formats: options::FormatArgs,
+    /// Print the grok patterns, and read nothing
+    #[arg(long, conflicts_with_all = ["test", "checkpoint"])]
+    list_patterns: bool,
     /// Print the detected format of each line; exit with status 1 if one is unknown
     #[arg(long, conflicts_with = "checkpoint")]
     test: bool,
@@ -104,5 +126,16 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
+    if args.list_patterns {
+        let patterns = args.formats.patterns()?;
+        out.write(
+            patterns
+                .iter()
+                .map(|(name, pattern)| format!("{name} {pattern}\n"))
+                .collect::<String>()
+                .as_bytes(),
+        )?;
+        return Ok(cli::Answer::Yes);
+    }
     if args.test { run::test(args, out) } else { run::run(args, out) }
 }

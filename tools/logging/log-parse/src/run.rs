@@ -4,7 +4,7 @@ use std::fs::File;
 use std::sync::Arc;
 
 use cli::{Answer, BatchId, BatchState, Context, Error, Input, Out};
-use log_lines::{Counts, LogParser, Rules};
+use log_lines::{Counts, Format, LogParser};
 use logging_records::{LogLines, LogMatch};
 use process::{InterruptibleReader, StopSignal};
 use text_input::InputReader;
@@ -17,7 +17,7 @@ const WRITE_BUFFER_BYTES: usize = 256 << 10;
 
 /// Parses all input lines and writes the events.
 pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let mut parser = new_parser(args);
+    let mut parser = new_parser(args)?;
     let checkpoint = match (&args.checkpoint, BatchId::current()?) {
         (Some(path), Some(batch)) => {
             let (checkpoint, saved_state) = BatchState::open(path, &batch)?;
@@ -71,25 +71,27 @@ fn parse_all(args: &Args, parser: &mut LogParser, rows: &mut Vec<u8>, out: &mut 
 
 /// Implements `--test`: prints the detected format of each line.
 pub(crate) fn test(args: &Args, out: &mut Out) -> cli::Result {
-    let (mut parser, mut rows, mut is_all_recognized) = (new_parser(args), Vec::new(), true);
+    let (mut parser, mut rows, mut is_all_recognized) = (new_parser(args)?, Vec::new(), true);
     let mut blocks = open_input(&args.lines)?;
     while let Some((header, lines)) = blocks.next_block()? {
         for line in lines.split_inclusive(|byte| *byte == b'\n') {
-            let counts_before = parser.counts().clone();
+            let event_count = |counts: &Counts| counts.events + counts.dropped_events;
+            let events_before = event_count(parser.counts());
             parser.parse_batch(&LogLines { quiet: false, ..header.clone() }, line, &mut rows);
-            let counts_after = parser.counts();
-            let format = detected_format(&counts_before, counts_after);
-            is_all_recognized &= format != "text";
-            out.emit(&LogMatch { line: counts_after.lines, like: format })?;
+            let counts = parser.counts();
+            let format = counts.last_format.filter(|_| event_count(counts) > events_before);
+            is_all_recognized &= format != Some(Format::Text);
+            let like = format.map_or_else(|| "goes on".to_owned(), |format| format.to_string());
+            out.emit(&LogMatch { line: counts.lines, like })?;
             rows.clear();
         }
     }
+    report_unread_times(parser.counts());
     Ok(Answer::from(is_all_recognized))
 }
 
-fn new_parser(args: &Args) -> LogParser {
-    let rules = Rules { rules: args.rules.clone(), multiline_start: args.multiline_start.clone() };
-    LogParser::new(rules, &cli::rfc3339(args.clock.time()).to_string())
+fn new_parser(args: &Args) -> cli::Result<LogParser> {
+    Ok(LogParser::new(args.formats.options()?, &cli::rfc3339(args.clock.time()).to_string()))
 }
 
 fn open_input(lines: &Input) -> cli::Result<BlockReader<InputReader<InterruptibleReader<File>>>> {
@@ -102,44 +104,34 @@ fn open_input(lines: &Input) -> cli::Result<BlockReader<InputReader<Interruptibl
     Ok(BlockReader::new(InputReader::text(InterruptibleReader::new(input, &stop)), lines.to_string(), path))
 }
 
-/// Names the format of a line, by finding the counter that parsing it has increased.
-fn detected_format(before: &Counts, after: &Counts) -> String {
-    let rule_index =
-        before.events_per_rule.iter().zip(&after.events_per_rule).position(|(before, after)| before < after);
-    let kinds = [
-        (before.json_events < after.json_events, "json"),
-        (before.access_events < after.access_events, "access"),
-        (before.syslog_events < after.syslog_events, "syslog"),
-        (before.text_events < after.text_events, "text"),
-    ];
-    match (rule_index, kinds.iter().find(|(has_increased, _)| *has_increased)) {
-        (Some(rule), _) => format!("rule {}", rule + 1),
-        (None, Some((_, kind))) => (*kind).to_owned(),
-        (None, None) => "goes on".to_owned(),
+fn report_unread_times(counts: &Counts) {
+    if let Some(line) = &counts.first_unread_time {
+        let events = if counts.unread_times == 1 { "event has" } else { "events have" };
+        cli::warn_with_hint(
+            format!(
+                "{} {events} the time of reading, since their own is not understood; the first: {}",
+                counts.unread_times,
+                units::excerpt(line)
+            ),
+            "describe it with --time-format and --time-zone",
+        );
     }
 }
 
 #[expect(clippy::cast_precision_loss, reason = "Prometheus counts in doubles")]
 fn report_counts(args: &Args, counts: &Counts) -> cli::Result {
-    let Counts {
-        lines,
-        joined_lines,
-        json_events,
-        access_events,
-        syslog_events,
-        text_events,
-        events_per_rule,
-    } = counts;
-    let rule_matches: u64 = events_per_rule.iter().sum();
-    let (text_label, events) = ("of no known form", counts.events());
+    let Counts { lines, joined_lines, events, dropped_events, text_events, unread_times, .. } = *counts;
+    report_unread_times(counts);
     cli::verbose(format!(
-        "{lines} lines = {events} events + {joined_lines} joined; {json_events} JSON, {access_events} requests, {syslog_events} syslog, {rule_matches} by rules, {text_events} {text_label}"
+        "{lines} lines = {events} events + {dropped_events} dropped + {joined_lines} joined; {text_events} of no known format"
     ));
     args.metrics.write(&[
-        ("log_parse_lines_total", "Lines read.", *lines as f64),
-        ("log_parse_joined_total", "Lines joined to the event before them.", *joined_lines as f64),
+        ("log_parse_lines_total", "Lines read.", lines as f64),
+        ("log_parse_joined_total", "Lines joined to the event before them.", joined_lines as f64),
         ("log_parse_events_total", "Events printed.", events as f64),
-        ("log_parse_unparsed_total", "Events without a known format.", *text_events as f64),
+        ("log_parse_dropped_total", "Events dropped by --drop or --min-level.", dropped_events as f64),
+        ("log_parse_unparsed_total", "Events without a known format.", text_events as f64),
+        ("log_parse_unread_times_total", "Events whose own time was not understood.", unread_times as f64),
     ])?;
     Ok(Answer::Yes)
 }

@@ -1,120 +1,178 @@
-//! Parses JSON log lines: extracts the message, level and timestamp, and keeps the original object under
-//! `app`.
+//! Parses JSON log lines: extracts the message, level and time, and keeps the original object under `app`.
+
+use std::collections::HashSet;
 
 use ndjson::{FieldSelector, ShapeCache, Value};
-use values::time::TimestampParser;
 
-use crate::row::{self, write_level};
-use crate::time;
+use super::{Entry, Format};
+use crate::Level;
+use crate::row::{self, EventLevel};
+use crate::time::{Clock, LineTime};
 
-/// The field names that logging libraries and, last, the systemd journal use for the message, level and
-/// timestamp. The first one present wins.
-const FIELD_ALIASES: [&[&str]; 3] = [
-    &["message", "msg", "log", "event", "MESSAGE"],
-    &["level", "severity", "lvl", "/log.level", "log.level", "levelname", "PRIORITY"],
-    &["@timestamp", "time", "timestamp", "ts", "asctime", "__REALTIME_TIMESTAMP"],
+// The names that logging libraries and the systemd journal use. The first usable one wins.
+const MESSAGE_NAMES: &[&str] = &[
+    "message",
+    "msg",
+    "log",
+    "event",
+    "MESSAGE",
+    "@m",
+    "@mt",
+    "RenderedMessage",
+    "Message",
+    "MessageTemplate",
+    "@message",
+    "short_message",
+    "fields.message",
 ];
-
-/// The total number of names in [`FIELD_ALIASES`].
-const FIELD_COUNT: usize = 18;
+// Python and Monolog write a number of their own beside the name.
+const LEVEL_NAMES: &[&str] = &[
+    "levelname",
+    "level_name",
+    "level",
+    "severity",
+    "lvl",
+    "/log.level",
+    "log.level",
+    "@l",
+    "Level",
+    "LogLevel",
+    "@level",
+    "loglevel",
+    "log_level",
+    "error_severity",
+    "PRIORITY",
+];
+const TIME_NAMES: &[&str] = &[
+    "@timestamp",
+    "time",
+    "timestamp",
+    "ts",
+    "asctime",
+    "@t",
+    "Timestamp",
+    "datetime",
+    "timeMillis",
+    "t.$date",
+    "__REALTIME_TIMESTAMP",
+];
+/// Fields that imply a level: Serilog's time, the caller, verbosity and error of Kubernetes, `MongoDB`'s time and letter.
+const HINT_NAMES: &[&str] = &["@t", "caller", "v", "err", "t.$date", "s"];
+/// The number of different names above.
+const FIELD_COUNT: usize = MESSAGE_NAMES.len() + LEVEL_NAMES.len() + TIME_NAMES.len() + HINT_NAMES.len() - 2;
+/// The deepest nesting that a `flattened` field of Elasticsearch takes by default.
+const MAX_DEPTH: usize = 20;
 
 /// A parser for JSON log lines.
 #[derive(Debug)]
 pub(crate) struct JsonParser {
     field_selector: FieldSelector,
-    /// For each group in [`FIELD_ALIASES`], the indices of its fields in the extracted values.
-    slots: [Vec<usize>; 3],
+    /// For each list of names, the indices of its fields in the extracted values.
+    slots: [Vec<usize>; 4],
 }
 
 impl Default for JsonParser {
     fn default() -> Self {
         let mut field_selector = FieldSelector::new();
-        let slots = FIELD_ALIASES
+        let slots = [MESSAGE_NAMES, LEVEL_NAMES, TIME_NAMES, HINT_NAMES]
             .map(|names| names.iter().filter_map(|name| field_selector.select(name).ok()).collect());
         Self { field_selector, slots }
     }
 }
 
 impl JsonParser {
-    /// Writes the fields of a line, or returns false if it is not a JSON object. If `time_output` is given,
-    /// writes the line's timestamp there.
+    /// Writes the fields of a line, unless it is not a JSON object. Its time is only read if there is a `clock`.
+    #[inline]
     pub(crate) fn parse(
         &self,
         line: &str,
         shape_cache: &mut ShapeCache,
-        time_output: Option<(&mut TimestampParser, &mut Vec<u8>)>,
+        clock: Option<&Clock>,
         out: &mut Vec<u8>,
-    ) -> bool {
-        let mut field_values = [Value::Missing; FIELD_COUNT];
+    ) -> Option<Entry<'static>> {
+        let mut values = [Value::Missing; FIELD_COUNT];
         let line = line.trim_end();
-        let (length, scan_result) =
-            self.field_selector.extract_first_line(line, shape_cache, &mut field_values);
+        let misses_before = shape_cache.miss_count();
+        let (length, scan_result) = self.field_selector.extract_first_line(line, shape_cache, &mut values);
         if scan_result.is_err() || length < line.len() {
-            return false;
+            return None;
         }
-        let first_present = |group: usize| {
-            self.slots[group].iter().map(|slot| field_values[*slot]).find(|value| *value != Value::Missing)
+        let [messages, levels, times, hints] = &self.slots;
+        let message = messages.iter().find_map(|slot| match values[*slot] {
+            Value::Text(text) => Some(text),
+            _ => None,
+        });
+        message.inspect(|message| row::write_raw("message", message.quoted(), out));
+        let level = match levels.iter().find_map(|slot| scalar(values[*slot])) {
+            Some(value) => row::level_or_write(&value, out),
+            None => implied_level(std::array::from_fn(|index| values[hints[index]])).into(),
         };
-        if let Some(Value::Text(message)) = first_present(0) {
-            row::write_raw("message", message.quoted(), out);
+        if let EventLevel::Known(level) = level {
+            row::write_level(level, out);
         }
-        match first_present(1) {
-            Some(Value::Text(text)) => write_level(&text.decode(), out),
-            Some(Value::Number(number)) => write_level(number, out),
-            _ => {}
+        let time = clock.map_or(LineTime::Absent, |clock| {
+            let mut readings =
+                times.iter().filter_map(|slot| scalar(values[*slot])).map(|text| clock.field(&text));
+            let first = readings.next().unwrap_or_default();
+            std::iter::once(first).chain(readings).find(|time| *time != LineTime::Unreadable).unwrap_or(first)
+        });
+        // A line of the cached shape has the keys of one that was checked before.
+        let may_be_unfit = shape_cache.miss_count() != misses_before
+            || memchr::memchr_iter(b'{', line.as_bytes()).count() > MAX_DEPTH;
+        if may_be_unfit && !is_storable(line, 1) {
+            *shape_cache = ShapeCache::default();
+            row::write_string("event.original", line, out);
+        } else {
+            row::write_raw("app", line, out);
         }
-        if let Some((timestamp_parser, time_buffer)) = time_output {
-            match first_present(2) {
-                Some(Value::Text(text)) => {
-                    let time_text = text.decode();
-                    _ = time::write_utc(&time_text, timestamp_parser, time_buffer)
-                        || time::write_from_unix(&time_text, time_buffer);
-                }
-                Some(Value::Number(number)) => _ = time::write_from_unix(number, time_buffer),
-                _ => {}
-            }
-        }
-        row::write_raw("app", line, out);
-        true
+        Some(Entry { format: Format::Json, time, level, message: None })
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn parse_time_and_row(line: &str) -> Option<(String, String)> {
-        let (mut row, mut time) = (Vec::new(), Vec::new());
-        let is_json = JsonParser::default().parse(
-            line,
-            &mut ShapeCache::default(),
-            Some((&mut TimestampParser::default(), &mut time)),
-            &mut row,
-        );
-        is_json.then(|| (String::from_utf8(time).unwrap(), String::from_utf8(row).unwrap()))
+#[inline]
+fn scalar(value: Value<'_>) -> Option<std::borrow::Cow<'_, str>> {
+    match value {
+        Value::Text(text) => Some(text.decode()),
+        Value::Number(number) => Some(number.into()),
+        _ => None,
     }
+}
 
-    #[test]
-    fn extracts_common_fields_and_keeps_the_original() {
-        for (line, time, row) in [
-            (
-                r#"{"level":"info","ts":1769860800.5,"msg":"a\nb"} "#,
-                "2026-01-31T12:00:00.5Z",
-                r#""message":"a\nb","log.level":"info","app":{"level":"info","ts":1769860800.5,"msg":"a\nb"},"#,
-            ),
-            (
-                r#"{"level":30,"msg":{"a":1},"time":"2026-01-31T12:00:00+01:00"}"#,
-                "2026-01-31T11:00:00Z",
-                r#""log.level":"info","app":{"level":30,"msg":{"a":1},"time":"2026-01-31T12:00:00+01:00"},"#,
-            ),
-        ] {
-            assert_eq!(parse_time_and_row(line), Some((time.to_owned(), row.to_owned())));
+fn implied_level(
+    [serilog_time, caller, verbosity, error, mongodb_time, letter]: [Value; 6],
+) -> Option<Level> {
+    let has = |value: Value| value != Value::Missing;
+    match (verbosity, letter) {
+        _ if has(serilog_time) => Some(Level::Info),
+        (_, Value::Text(letter)) if has(mongodb_time) => Level::from_letter(letter.decode().bytes().next()?),
+        (Value::Number(_), _) if has(caller) => Some(Level::Info),
+        _ => (has(caller) && has(error)).then_some(Level::Error),
+    }
+}
+
+/// Whether a search server takes the object: it has no key twice, and is not nested too deeply.
+fn is_storable(object: &str, depth: usize) -> bool {
+    let (mut few_keys, mut many_keys, mut is_fit) =
+        (Vec::with_capacity(16), HashSet::new(), depth <= MAX_DEPTH);
+    _ = ndjson::for_each_field(object.as_bytes(), |key, value| {
+        let key = key.quoted();
+        is_fit = is_fit && !few_keys.contains(&key) && is_storable_value(value, depth);
+        if few_keys.len() < 32 {
+            few_keys.push(key);
+        } else {
+            is_fit &= many_keys.insert(key);
         }
-        let journal = r#"{"__REALTIME_TIMESTAMP":"1769860800250000","PRIORITY":"6","MESSAGE":"on"}"#;
-        let (time, row) = parse_time_and_row(journal).unwrap();
-        assert_eq!(time, "2026-01-31T12:00:00.250000Z");
-        assert!(row.starts_with(r#""message":"on","log.level":"info","app":{"#), "{row}");
-        assert_eq!(parse_time_and_row(r#"{"a":1} and more"#), None);
-        assert_eq!(parse_time_and_row(r#"{"a":"#), None);
+    });
+    is_fit
+}
+
+fn is_storable_value(value: Value, depth: usize) -> bool {
+    match value {
+        Value::Object(object) => is_storable(object, depth + 1),
+        Value::Array(array) if array.contains('{') => ndjson::array_items(array)
+            .unwrap_or_default()
+            .into_iter()
+            .all(|item| is_storable_value(item, depth)),
+        _ => true,
     }
 }

@@ -1,0 +1,64 @@
+//! The options that describe the user's formats and filters.
+
+use std::path::PathBuf;
+
+use cli::{Context, Input, Result};
+use log_lines::{Level, LocalZone, Options, Patterns, Rule, TimeFormat};
+use regex::Regex;
+
+const MAX_PATTERN_FILE_BYTES: u64 = 1 << 20;
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct FormatArgs {
+    /// Pattern of your own log format, such as '%{IP:client} %{GREEDYDATA:message}'; can be repeated
+    #[arg(long = "rule", value_name = "REGEX")]
+    rules: Vec<String>,
+    /// File of grok patterns, with a name and a pattern on each line; can be repeated
+    #[arg(long = "patterns", value_name = "FILE")]
+    pattern_files: Vec<PathBuf>,
+    /// Pattern of the first line of an event [default: any line that is not part of a stack trace]
+    #[arg(long, visible_alias = "begins", value_name = "REGEX")]
+    multiline_start: Option<Regex>,
+    /// Notation of time, as in strptime(3), such as '%d.%m.%Y %H:%M:%S%.f'; can be repeated
+    #[arg(long = "time-format", value_name = "FORMAT")]
+    time_formats: Vec<TimeFormat>,
+    /// Zone of times that name none, such as Europe/Berlin or +01:00 [default: UTC]
+    #[arg(long, value_name = "ZONE", allow_hyphen_values = true)]
+    time_zone: Option<LocalZone>,
+    /// Drop the events whose first line matches; can be repeated
+    #[arg(long = "drop", value_name = "REGEX")]
+    drop_patterns: Vec<Regex>,
+    /// Drop the events of a lower level; those without a level are kept
+    #[arg(long, value_name = "LEVEL")]
+    min_level: Option<Level>,
+    /// Replace the text that matches with ***; can be repeated
+    #[arg(long = "mask", value_name = "REGEX")]
+    mask_patterns: Vec<Regex>,
+}
+
+impl FormatArgs {
+    pub(crate) fn patterns(&self) -> Result<Patterns> {
+        let mut patterns = Patterns::default();
+        for path in &self.pattern_files {
+            let text = Input::File(path.clone()).read_text(MAX_PATTERN_FILE_BYTES)?;
+            patterns.define(&text).context(format!("reading {}", path.display()))?;
+        }
+        Ok(patterns)
+    }
+
+    pub(crate) fn options(&self) -> Result<Options> {
+        let patterns = self.patterns()?;
+        let compile = |(index, rule): (usize, &String)| {
+            Rule::new(rule, &patterns).context(format!("reading rule {}", index + 1))
+        };
+        Ok(Options {
+            rules: self.rules.iter().enumerate().map(compile).collect::<Result<_>>()?,
+            multiline_start: self.multiline_start.clone(),
+            time_formats: self.time_formats.clone(),
+            time_zone: self.time_zone.clone(),
+            drop_patterns: self.drop_patterns.clone(),
+            min_level: self.min_level,
+            mask_patterns: self.mask_patterns.clone(),
+        })
+    }
+}
