@@ -3,7 +3,13 @@
 //! The files are read in order, oldest first. They are identified by their content, so reading resumes at the
 //! same position after a file is renamed, copied or compressed.
 
-use std::fs::{self, File};
+mod adopt;
+mod search;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{HashMap, HashSet};
+use std::fs::File;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
@@ -12,10 +18,11 @@ use cli::Context;
 use logging_records::LogLines;
 use serde::{Deserialize, Serialize};
 
-use crate::names::{self, Age};
-use crate::position::{self, Position};
+use self::adopt::{FileScan, FoundFile};
+use crate::directories::ListedFile;
+use crate::names::{self, Age, Scheme};
 use crate::scanner::OpenedFile;
-use crate::segment::{Inode, ReadOutcome, Segment, decompress, last_line_start};
+use crate::segment::{Inode, ReadOutcome, Segment};
 
 /// Idle time after which a deleted file, or an unterminated line in a rotated file, is considered complete.
 const DELETED_IDLE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -37,6 +44,12 @@ pub(crate) struct Log {
     /// The log's files, oldest first.
     #[serde(rename = "parts")]
     segments: Vec<Segment>,
+    /// The ID of the segment that was last seen as the active file; the last segment if it is empty.
+    #[serde(default)]
+    current_id: String,
+    /// The names of its rotated files that were learned, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) schemes: Vec<Scheme>,
     /// Losses since the last scan.
     #[serde(skip)]
     losses: Losses,
@@ -64,149 +77,135 @@ pub(crate) struct Losses {
     pub(crate) bytes: u64,
     /// Number of truncations. The bytes that were written just before one cannot be counted.
     pub(crate) truncations: u64,
+    /// Number of files that disappeared while log-tail was not running, with any lines that came after the last run.
+    pub(crate) vanished_files: u64,
+    /// Number of files that were taken for the last run's by their content alone.
+    pub(crate) replaced_files: u64,
+    /// Number of files that were found to be deleted, which the state must record.
+    pub(crate) deleted_files: u64,
 }
 
 impl Log {
     pub(crate) fn new(path: PathBuf) -> Self {
-        Self { path, is_active: false, segments: Vec::new(), losses: Losses::default() }
+        Self {
+            path,
+            is_active: false,
+            segments: Vec::new(),
+            current_id: String::new(),
+            schemes: Vec::new(),
+            losses: Losses::default(),
+        }
     }
 
-    /// Matches the log's current files to its segments, and returns the losses since the last scan. `opened`
-    /// holds the files that the scanner has found since then, which may already be deleted.
+    /// Prepares a log from the saved state for the first scan.
+    pub(crate) fn restored(mut self) -> Self {
+        if let Some(segment) = self.current_index().map(|index| &mut self.segments[index]) {
+            segment.is_awaited = !segment.is_gone;
+        }
+        self
+    }
+
+    fn current_index(&self) -> Option<usize> {
+        self.segments.iter().rposition(|segment| self.current_id.is_empty() || segment.id == self.current_id)
+    }
+
+    /// Takes over the files of a log that has turned out to be a rotated file of this one.
+    pub(crate) fn absorb(&mut self, other: &mut Self) {
+        other.segments.iter_mut().for_each(|segment| segment.is_awaited = false);
+        self.segments.splice(0..0, other.segments.drain(..));
+    }
+
+    /// Returns the identities of its files.
+    pub(crate) fn identities(&self) -> impl Iterator<Item = Inode> {
+        self.segments.iter().map(|segment| segment.inode.identity())
+    }
+
+    /// Matches the log's `files` to its segments, and returns the losses since the last scan. `opened` holds the
+    /// files that the scanner has found since then, which may already be deleted.
     pub(crate) fn scan(
         &mut self,
+        files: &[ListedFile],
         options: &ScanOptions,
         opened: Vec<OpenedFile>,
         on_error: &mut impl FnMut(&Path, &io::Error),
     ) -> Losses {
         self.segments.iter_mut().for_each(|segment| segment.name = None);
-        let files = names::list_files(&self.path).unwrap_or_else(|error| {
-            if error.kind() != ErrorKind::NotFound {
-                on_error(&self.path, &error);
-            }
-            Vec::new()
-        });
+        let indices: HashMap<Inode, usize> = self.identities().zip(0..).collect();
+        let index_of = |file: &ListedFile| indices.get(&file.inode.identity()).copied();
         let mut unmatched_files = Vec::new();
-        for (age, path) in &files {
-            match fs::metadata(path) {
-                Ok(metadata) if metadata.is_file() => {
-                    let inode = Inode::from_metadata(&metadata);
-                    match self.segments.iter_mut().find(|segment| segment.is_tracking(&inode)) {
-                        Some(segment) => segment.update_location(file_name(path), inode),
-                        None => unmatched_files.push((age, path, inode)),
-                    }
+        for file in files {
+            match index_of(file).map(|index| &mut self.segments[index]) {
+                Some(segment) if segment.is_tracking(&file.inode) => {
+                    segment.update_location(file.path.clone(), file.inode);
                 }
-                Ok(_) => {}
-                // The file was renamed after the listing. The next scan finds it.
-                Err(error) if error.kind() == ErrorKind::NotFound => {}
-                Err(error) => on_error(path, &error),
-            }
-        }
-        self.detect_truncations(&unmatched_files);
-        for OpenedFile { age, file } in opened {
-            let inode = file.metadata().map(|metadata| Inode::from_metadata(&metadata)).unwrap_or_default();
-            let is_listed =
-                unmatched_files.iter().any(|(_, _, listed)| listed.identity() == inode.identity());
-            if !is_listed
-                && !self.segments.iter().any(|segment| segment.is_same_file(&inode))
-                && let Err(error) = self.adopt_file(file, None, age == Age::Current, options)
-            {
-                on_error(&self.path.clone(), &error);
+                _ => unmatched_files.push(file),
             }
         }
         // An unread segment matches many files, so handle its own file first.
         unmatched_files
-            .sort_by_key(|(_, _, inode)| !self.segments.iter().any(|segment| segment.is_unread_in(inode)));
-        for (age, path, _) in unmatched_files {
+            .sort_by_key(|file| !index_of(file).is_some_and(|i| self.segments[i].is_unread_in(&file.inode)));
+        let id_seeds: Vec<_> =
+            unmatched_files.iter().map(|file| self.id_seed(file, index_of(file), options)).collect();
+        let mut scan = FileScan::new(self, options);
+        let listed_identities: HashSet<_> = files.iter().map(|file| file.inode.identity()).collect();
+        for OpenedFile { age, file, identity } in opened {
+            if !listed_identities.contains(&identity) && !indices.contains_key(&identity) {
+                let found = FoundFile {
+                    file,
+                    name: None,
+                    is_current: age == Age::Current,
+                    id_seed: Some(options.host),
+                };
+                scan.adopt(found).unwrap_or_else(|error| on_error(&scan.log.path, &error));
+            }
+        }
+        let paths: HashSet<_> = files.iter().map(|file| file.path.as_path()).collect();
+        for (listed, id_seed) in unmatched_files.into_iter().zip(id_seeds) {
             // Skip a compressed file while its original exists, because compression has not finished.
-            let uncompressed_path = path.with_extension("");
-            if uncompressed_path != *path
-                && files.iter().any(|(other_age, path)| other_age == age && *path == uncompressed_path)
-            {
+            let original = listed.path.with_file_name(names::uncompressed(names::file_name(&listed.path)));
+            if original != listed.path && paths.contains(original.as_path()) {
                 continue;
             }
-            let adopt_result = File::open(path)
-                .and_then(|file| self.adopt_file(file, file_name(path), *age == Age::Current, options));
-            match adopt_result {
-                Err(error) if error.kind() != ErrorKind::NotFound => on_error(path, &error),
+            let (name, is_current) = (Some(listed.path.clone()), listed.age == Age::Current);
+            let id_seed = (!listed.predates_log).then_some(id_seed.as_str());
+            match File::open(&listed.path)
+                .and_then(|file| scan.adopt(FoundFile { file, name, is_current, id_seed }))
+            {
+                Err(error) if error.kind() != ErrorKind::NotFound => on_error(&listed.path, &error),
                 _ => {}
             }
+        }
+        if let Some(current) = self.segments.iter().rfind(|segment| segment.name.as_ref() == Some(&self.path))
+        {
+            self.current_id.clone_from(&current.id);
         }
         self.release_files(options);
         std::mem::take(&mut self.losses)
     }
 
-    /// Detects files that were truncated while log-tail was not running.
-    fn detect_truncations(&mut self, unmatched: &[(&Age, &PathBuf, Inode)]) {
-        for (_, _, inode) in unmatched {
-            if let Some(segment) = self.segments.iter_mut().find(|segment| segment.is_truncated_to(inode)) {
-                segment.detach_file();
-                self.losses.truncations += 1;
-            }
-        }
-    }
-
-    /// Handles a file that is new or has changed since the last scan: resumes a segment in it, or adds a
-    /// segment.
-    fn adopt_file(
-        &mut self,
-        file: File,
-        name: Option<String>,
-        is_current: bool,
-        options: &ScanOptions,
-    ) -> io::Result<()> {
-        let inode = Inode::from_metadata(&file.metadata()?);
-        if options.from_end {
-            let offset = if is_current { last_line_start(&file, inode.bytes)? } else { inode.bytes };
-            let position = Position::at_offset(&file, offset)?;
-            self.segments.push(Segment {
-                position,
-                bytes: inode.bytes,
-                name,
-                ..Segment::new(options.host, file, inode)
-            });
-            return Ok(());
-        }
-        let file = decompress(file, options.temp_dir)?;
-        let bytes = file.metadata()?.len();
-        if bytes == 0 && !is_current {
-            return Ok(());
-        }
-        // The file may continue a segment that was renamed, copied or compressed since the last scan.
-        let unlinked_segments = self.segments.iter_mut().filter(|segment| segment.name.is_none());
-        let candidates =
-            unlinked_segments.filter(|segment| segment.can_resume_in(&file, &inode, bytes, is_current));
-        // An unread segment matches many files, so it has the lowest priority.
-        if let Some(segment) =
-            candidates.min_by_key(|segment| (!segment.is_same_file(&inode), segment.position.offset == 0))
-        {
-            self.losses.bytes += segment.resume_in(file, bytes, inode, name)?;
-            return Ok(());
-        }
-        // Skip the copy of a `copytruncate` rotation for the moment. The next read detects the truncation.
-        let is_copy = |segment: &Segment| {
-            let original = segment.file.as_ref().filter(|_| segment.name.is_some());
-            original.is_some_and(|original| {
-                position::is_prefix_of(&file, original) || !segment.position.matches(original)
-            })
+    /// Returns the seed of the ID for a new segment in `file`. If the file was truncated or written anew while it
+    /// was closed, detaches its old segment and returns that one's ID, so that new lines never get old IDs.
+    fn id_seed(&mut self, file: &ListedFile, index: Option<usize>, options: &ScanOptions) -> String {
+        let Some(segment) = index.map(|index| &mut self.segments[index]) else {
+            return options.host.to_owned();
         };
-        if !is_current && self.segments.iter().any(is_copy) {
-            return Ok(());
+        let is_rewritten = file.age == Age::Current
+            && File::open(&file.path)
+                .is_ok_and(|opened| segment.inode != file.inode && !segment.position.matches(&opened));
+        if is_rewritten || segment.is_truncated_to(&file.inode) {
+            segment.detach_file();
+            self.losses.truncations += 1;
         }
-        self.segments.push(Segment { bytes, name, ..Segment::new(options.host, file, inode) });
-        Ok(())
+        segment.id.clone()
     }
 
     /// Closes idle or excess files, counts their unread bytes as lost, and drops the oldest finished
     /// segments.
     fn release_files(&mut self, options: &ScanOptions) {
-        let current_name = file_name(&self.path);
         let deleted_segments =
             self.segments.iter().filter(|segment| segment.name.is_none() && segment.file.is_some());
         let mut deleted_bytes: u64 = deleted_segments.map(Segment::unread_bytes).sum();
-        for segment in
-            self.segments.iter_mut().filter(|segment| segment.name != current_name || segment.name.is_none())
-        {
+        for segment in self.segments.iter_mut().filter(|segment| segment.name.as_ref() != Some(&self.path)) {
             let is_deleted = segment.name.is_none();
             if is_deleted && deleted_bytes > options.max_deleted_bytes && segment.file.take().is_some() {
                 deleted_bytes -= segment.unread_bytes();
@@ -217,11 +216,16 @@ impl Log {
             {
                 segment.file = None;
             }
-            if is_deleted
-                && segment.file.is_none()
-                && (options.is_last || segment.is_idle_for(DELETED_IDLE_TIMEOUT))
-            {
+            let is_given_up =
+                segment.file.is_none() && (options.is_last || segment.is_idle_for(DELETED_IDLE_TIMEOUT));
+            if is_deleted && is_given_up {
                 self.losses.bytes += segment.discard_unread();
+                // A truncation is reported as such.
+                self.losses.vanished_files +=
+                    u64::from(std::mem::take(&mut segment.is_awaited) && !segment.is_detached());
+            }
+            if is_deleted && (is_given_up || segment.file.is_some()) {
+                self.losses.deleted_files += u64::from(!std::mem::replace(&mut segment.is_gone, true));
             }
         }
         let mut excess_segments = self
@@ -267,8 +271,9 @@ impl Log {
             segment.measure().context(&context)?;
         }
         let (mut index, mut emitted_bytes) = (0, 0);
+        let newest_with_data = self.segments.iter().rposition(|segment| segment.bytes > 0);
         while index < self.segments.len() && emitted_bytes < MAX_BYTES_PER_TURN {
-            let has_newer_data = self.segments[index + 1..].iter().any(|newer| newer.bytes > 0);
+            let has_newer_data = Some(index) < newest_with_data;
             let segment = &mut self.segments[index];
             let is_complete = flush_partial
                 || (has_newer_data || segment.name.is_none()) && segment.is_idle_for(DELETED_IDLE_TIMEOUT);
@@ -314,8 +319,12 @@ impl Log {
         let (file, name, inode) = segment.detach_file();
         self.losses.truncations += 1;
         if let Some(file) = file {
-            let new_segment = Segment::new(&format!("{} {:?}", segment.id, SystemTime::now()), file, inode);
-            self.segments.insert(index + 1, Segment { name, ..new_segment });
+            let new_segment =
+                Segment::new(&format!("{} {:?}", segment.id, SystemTime::now()), file, inode, name);
+            if new_segment.name.as_ref() == Some(&self.path) {
+                self.current_id.clone_from(&new_segment.id);
+            }
+            self.segments.insert(index + 1, new_segment);
         }
     }
 
@@ -324,10 +333,3 @@ impl Log {
         self.losses.truncations > 0
     }
 }
-
-fn file_name(path: &Path) -> Option<String> {
-    path.file_name().and_then(|name| name.to_str()).map(str::to_owned)
-}
-
-#[cfg(test)]
-mod tests;

@@ -1,7 +1,7 @@
 //! Follows log files, also through rotation.
 //!
-//! It prints each line once, from the oldest file on, even if files are renamed, compressed (gzip,
-//! zstd) or copied meanwhile.
+//! It prints each line once, from the oldest file on, even if files are renamed, compressed or copied
+//! meanwhile.
 //!
 //! To send the logs of all pods to Elasticsearch:
 //!
@@ -25,11 +25,22 @@
 //!
 //! # Logs
 //! `*` and `?` match parts of a name, `**` any folders. Quote patterns, so that new files match too.
-//! Older files of `app.log` are found as `app.log.1`, `app.log-20260131.gz` or `app.2026-01-31.log`,
-//! and those of the kubelet too. A new log is read from its beginning.
+//! A new log is read from its beginning. To leave out a namespace: `--exclude 'kube-system_*/**'`.
 //!
 //! `--from end` skips the complete lines that exist at the first run, and saves this position in `--state`
 //! at once. Later runs continue from there, and read logs that appeared since from their beginning.
+//!
+//! # Rotation
+//! Older files of `app.log` are known by their names: `app.log.1`, `app.1.log`, `app.log-20260131`,
+//! `app.2026-01-31.3.log` and the kubelet's, also compressed with gzip, zstd, xz, bzip2, lz4 or zip. They are beside
+//! the log or in `--rotated-dir`.
+//!
+//! A file that goes to any other name, such as Log4j's `app-1.log`, is found by its inode or content in the log's
+//! folder, up to two levels below it, or in a folder beside it. From then on such names count as rotated files.
+//! A log that was moved to another disk continues at its position, with a warning.
+//!
+//! If the file of the last run is found nowhere, its last lines may be lost: there is a warning, and the status is 1.
+//! Without `--state`, a file that is written anew in place can give a line the `_id` of an earlier one.
 //!
 //! # Output
 //! Lines are printed unchanged. Before them a `log-lines` record gives their source and the number of
@@ -48,15 +59,19 @@
 //! is counted and reported. No line is printed twice.
 //!
 //! # Exit status
-//! 0 ended by a signal, or with `--until end` at the end; 1 lines were lost, or no file matches; 2
+//! 0 ended by a signal, or with `--until end` at the end; 1 lines were or may be lost, or no file matches; 2
 //! invalid arguments or state; 3 the disk is full, or a command of `--into` failed: run it again.
 
-// `run::Tailer` finds logs (`names`) and keeps a `log::Log` for each: the list of its current and rotated
-// files (`segment::Segment`), each with a read `position::Position`. `scanner` opens new files on a
-// background thread, and `watcher` wakes the loop through inotify. `sink::Sink` writes the lines and saves
-// the `state`.
+// `run::Tailer` finds logs (`patterns`, `discovery`) and keeps a `log::Log` for each: the list of its current and
+// rotated files (`directories`, `names`), each a `segment::Segment` with a read `position::Position`. `scanner` opens
+// new files on a background thread, and `watcher` wakes the loop through inotify. `sink::Sink` writes the lines and
+// saves the `state`.
+mod archive;
+mod directories;
+mod discovery;
 mod log;
 mod names;
+mod patterns;
 mod position;
 mod run;
 mod scanner;
@@ -73,9 +88,8 @@ use cli::Out;
 
 #[derive(Parser)]
 struct Args {
-    /// Log files or patterns, such as '/var/log/pods/*/*/*.log'
-    #[arg(value_name = "LOG", required = true)]
-    logs: Vec<String>,
+    #[command(flatten)]
+    selection: patterns::Selection,
     /// Where to start without saved state
     #[arg(long, value_name = "POSITION", default_value = "start")]
     from: StartAt,

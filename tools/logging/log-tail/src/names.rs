@@ -1,185 +1,143 @@
-//! File names: expands the log patterns, and recognizes the names of rotated files.
+//! Recognizes the names of rotated files.
 
 use std::cmp::Reverse;
-use std::fs;
-use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
-/// The age of a log file according to its name. Older files sort first.
+use serde::{Deserialize, Serialize};
+
+const COMPRESSION_EXTENSIONS: [&str; 6] = [".gz", ".zst", ".xz", ".bz2", ".zip", ".lz4"];
+/// The number of digits from which a number in a name is a date. A shorter one may tell two logs apart.
+const MIN_DATE_DIGITS: usize = 6;
+
+/// The age of a log file. Older files sort first.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Age {
-    /// `app.log-20260131`, `0.log.20260131-120000.gz`, `app.2026-01-31.log`.
-    Dated(String),
-    /// `app.log.2` is older than `app.log.1`.
+    /// A file of a [`Scheme`], whose numbers may count up or down, with its modification time.
+    Modified(i64),
+    /// `app.log-20260131`, `0.log.20260131-120000.gz`, `app.2026-01-31.3.log`, with the numbers in the name.
+    Dated(Vec<u64>),
+    /// `app.log.2` is older than `app.log.1`, and `app.2.log` than `app.1.log`.
     Numbered(Reverse<u32>),
     /// `app.log`, the active file.
     Current,
 }
 
-impl Age {
-    /// Parses `name` as a file of the log named `log`. Returns `None` if the file does not belong to that
-    /// log.
-    pub(crate) fn from_name(name: &str, log: &str) -> Option<Self> {
-        if name == log {
-            return Some(Self::Current);
-        }
-        let name = [".gz", ".zst"].iter().find_map(|extension| name.strip_suffix(extension)).unwrap_or(name);
-        let common_length = name.bytes().zip(log.bytes()).take_while(|(a, b)| a == b).count();
-        let (prefix, suffix) = log.split_at_checked(common_length)?;
-        let stamp = name.strip_prefix(prefix)?.strip_suffix(suffix)?;
-        let digits = stamp.bytes().filter(u8::is_ascii_digit).count();
-        let is_stamp = stamp.bytes().all(|byte| byte.is_ascii_digit() || b"-_.:TZ".contains(&byte));
-        match stamp.strip_prefix('.').map(str::parse) {
-            Some(Ok(number)) if suffix.is_empty() && digits < 8 => Some(Self::Numbered(Reverse(number))),
-            // A shorter number within a name belongs to another log: worker-1.log, worker-2.log.
-            _ if is_stamp && digits >= 6 => Some(Self::Dated(stamp.to_owned())),
-            _ => None,
-        }
-    }
+pub(crate) fn file_name(path: &Path) -> &str {
+    path.file_name().and_then(|name| name.to_str()).unwrap_or_default()
 }
 
-/// Lists the active and the rotated files of a log, oldest first.
-pub(crate) fn list_files(log: &Path) -> io::Result<Vec<(Age, PathBuf)>> {
-    let directory = log.parent().unwrap_or(Path::new("/"));
-    let current_name = log.file_name().and_then(|name| name.to_str()).unwrap_or_default();
-    let mut files = Vec::new();
-    for entry in fs::read_dir(directory)? {
-        let name = entry?.file_name();
-        if let Some(age) = name.to_str().and_then(|name| Age::from_name(name, current_name)) {
-            files.push((age, directory.join(name)));
-        }
-    }
-    files.sort();
-    Ok(files)
+/// Returns the name without the extension of a compression.
+pub(crate) fn uncompressed(name: &str) -> &str {
+    COMPRESSION_EXTENSIONS.iter().find_map(|extension| name.strip_suffix(extension)).unwrap_or(name)
 }
 
-/// Returns the logs that match a pattern, without the rotated files of other matches. `*` and `?` match
-/// within a name, and `**` matches directories. Unreadable directories are passed to `on_error`.
-pub(crate) fn find_logs(pattern: &str, on_error: &mut impl FnMut(&Path, &io::Error)) -> Vec<PathBuf> {
-    let mut matching_paths = vec![PathBuf::from(if pattern.starts_with('/') { "/" } else { "." })];
-    for component in pattern.split('/').filter(|component| !component.is_empty() && *component != ".") {
-        let mut next_paths = Vec::new();
-        for base in matching_paths {
-            if component == "**" {
-                collect_directories(base, &mut next_paths, on_error);
-            } else if component.contains(['*', '?']) {
-                let names =
-                    entry_names(&base, on_error).into_iter().filter(|name| matches_glob(component, name));
-                next_paths.extend(names.map(|name| base.join(name)));
-            } else {
-                next_paths.push(base.join(component));
-            }
-        }
-        matching_paths = next_paths;
-    }
-    let has_wildcard = pattern.contains(['*', '?']);
-    matching_paths.retain(|path| !has_wildcard || path.is_file());
-    // Resolve symlinks: those in /var/log/containers point to /var/log/pods, where the rotation happens.
-    let resolve =
-        |path: PathBuf| fs::canonicalize(&path).or_else(|_| std::path::absolute(&path)).unwrap_or(path);
-    let mut matching_paths: Vec<_> = matching_paths.into_iter().map(resolve).collect();
-    matching_paths.sort();
-    matching_paths.dedup();
-    matching_paths
-        .iter()
-        .filter(|path| !matching_paths.iter().any(|log| is_rotated_file(path, log)))
-        .cloned()
-        .collect()
+/// Returns the name without its extension.
+pub(crate) fn stem(name: &str) -> &str {
+    name.rsplit_once('.').map_or(name, |(stem, _)| stem)
 }
 
-/// Whether `path` is the name of a rotated file of `log`.
-pub(crate) fn is_rotated_file(path: &Path, log: &Path) -> bool {
-    let names = || path.file_name()?.to_str().zip(log.file_name()?.to_str());
-    path != log
-        && path.parent() == log.parent()
-        && names().is_some_and(|(name, log)| Age::from_name(name, log).is_some())
-}
-
-/// Appends a directory and all its subdirectories to `out`, without following symlinks.
-fn collect_directories(
-    directory: PathBuf,
-    out: &mut Vec<PathBuf>,
-    on_error: &mut impl FnMut(&Path, &io::Error),
-) {
-    for name in entry_names(&directory, on_error) {
-        let child = directory.join(name);
-        if fs::symlink_metadata(&child).is_ok_and(|metadata| metadata.is_dir()) {
-            collect_directories(child, out, on_error);
-        }
-    }
-    out.push(directory);
-}
-
-fn entry_names(directory: &Path, on_error: &mut impl FnMut(&Path, &io::Error)) -> Vec<String> {
-    let entries = match fs::read_dir(directory) {
-        Ok(entries) => entries,
-        Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
-            return Vec::new();
-        }
-        Err(error) => {
-            on_error(directory, &error);
-            return Vec::new();
-        }
+/// Returns each log of which `name` may be a rotated file: the name without a number or a date.
+pub(crate) fn possible_logs(name: &str) -> Vec<(String, Age)> {
+    let name = uncompressed(name);
+    let bytes = name.as_bytes();
+    let is_stamp_byte = |byte: &u8| byte.is_ascii_digit() || b"-_.:TZ".contains(byte);
+    let splits_number = |index: usize| {
+        index > 0 && bytes[index - 1].is_ascii_digit() && bytes.get(index).is_some_and(u8::is_ascii_digit)
     };
-    entries.flatten().filter_map(|entry| entry.file_name().into_string().ok()).collect()
-}
-
-/// Whether a name matches a pattern with the wildcards `*` and `?`.
-fn matches_glob(pattern: &str, name: &str) -> bool {
-    let (pattern, name): (Vec<_>, Vec<_>) = (pattern.chars().collect(), name.chars().collect());
-    let (mut pattern_pos, mut name_pos) = (0, 0);
-    // The backtracking point: the pattern position after the last `*`, and the name position where its match
-    // ends.
-    let mut backtrack_point = None;
-    while name_pos < name.len() {
-        match (pattern.get(pattern_pos), backtrack_point) {
-            (Some('*'), _) => {
-                pattern_pos += 1;
-                backtrack_point = Some((pattern_pos, name_pos));
-            }
-            (Some(expected), _) if *expected == '?' || *expected == name[name_pos] => {
-                (pattern_pos, name_pos) = (pattern_pos + 1, name_pos + 1);
-            }
-            (_, Some((after_star, match_end))) => {
-                backtrack_point = Some((after_star, match_end + 1));
-                (pattern_pos, name_pos) = (after_star, match_end + 1);
-            }
-            _ => return false,
+    let mut logs = Vec::new();
+    for start in (0..bytes.len()).filter(|start| is_stamp_byte(&bytes[*start]) && !splits_number(*start)) {
+        let longest = start + bytes[start..].iter().take(40).take_while(|byte| is_stamp_byte(byte)).count();
+        for end in (start + 2..=longest).filter(|end| !splits_number(*end)) {
+            let (stamp, suffix) = (&name[start..end], &name[end..]);
+            let digits = stamp.bytes().filter(u8::is_ascii_digit).count();
+            let is_last = suffix.is_empty() || suffix.rfind('.') == Some(0);
+            let age = match stamp.strip_prefix('.').map(str::parse) {
+                Some(Ok(number)) if is_last && digits < 8 => Age::Numbered(Reverse(number)),
+                _ if digits >= MIN_DATE_DIGITS => Age::Dated(
+                    stamp.split(|c: char| !c.is_ascii_digit()).filter_map(|n| n.parse().ok()).collect(),
+                ),
+                _ => continue,
+            };
+            logs.push(([&name[..start], suffix].concat(), age));
         }
     }
-    pattern[pattern_pos..].iter().all(|c| *c == '*')
+    logs
+}
+
+/// A way of naming rotated files that their names alone do not prove, such as Log4j's `app-1.log` or logrotate's
+/// `olddir`. It is learned from a file of the log that was found there.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Scheme {
+    pub(crate) directory: PathBuf,
+    /// The name, with `#` in place of the numbers that change.
+    shape: String,
+    /// The modification time of the file that was found. Older files are from before the first run.
+    pub(crate) since_ns: i64,
+}
+
+impl Scheme {
+    pub(crate) fn new(log: &Path, file: &Path, since_ns: i64) -> Self {
+        let directory = file.parent().unwrap_or(file).to_owned();
+        Self { directory, shape: shape(file_name(file), stem(file_name(log))), since_ns }
+    }
+
+    /// Returns the text that all its names start with.
+    pub(crate) fn prefix(&self) -> &str {
+        self.shape.split('#').next().unwrap_or_default()
+    }
+
+    pub(crate) fn matches(&self, log: &Path, name: &str) -> bool {
+        self.shape == shape(name, stem(file_name(log)))
+    }
+}
+
+/// Replaces the numbers after the log's own name. In a name that lacks it, only a date is replaced.
+fn shape(name: &str, log_stem: &str) -> String {
+    let name = uncompressed(name);
+    match name.strip_prefix(log_stem) {
+        Some(rest) => [log_stem, &without_numbers(rest)].concat(),
+        None if name.bytes().filter(u8::is_ascii_digit).count() >= MIN_DATE_DIGITS => without_numbers(name),
+        None => name.to_owned(),
+    }
+}
+
+/// Replaces each number with `#`.
+pub(crate) fn without_numbers(text: &str) -> String {
+    let mut shape: Vec<char> = text.chars().map(|c| if c.is_ascii_digit() { '#' } else { c }).collect();
+    shape.dedup_by(|a, b| *a == '#' && *b == '#');
+    shape.into_iter().collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn age(name: &str, log: &str) -> Option<Age> {
+        possible_logs(name).into_iter().find(|(candidate, _)| candidate == log).map(|(_, age)| age)
+    }
+
     #[test]
     fn sorts_rotated_files_oldest_first() {
-        let mut names = [
-            "app.log",
-            "app.log.1",
-            "app.log.10.gz",
-            "app.log.2.gz",
-            "app.log-20260102",
-            "app.2026-01-01.log.gz",
-        ];
-        names.sort_by_key(|name| Age::from_name(name, "app.log"));
-        assert_eq!(
-            names,
+        for names in [
+            ["app.log.10.gz", "app.log.2.xz", "app.log.1", "app.log.0"],
+            ["app.10.log.zip", "app.3.log.gz", "app.2.log", "app.1.log"],
+            ["app.log-20251231.bz2", "app.log-20260101.zst", "app.log-20260102", "app.log-20260201"],
             [
-                "app.log-20260102",
-                "app.2026-01-01.log.gz",
-                "app.log.10.gz",
-                "app.log.2.gz",
-                "app.log.1",
-                "app.log"
-            ]
-        );
-        assert!(
-            Age::from_name("0.log.20260101-000000.gz", "0.log")
-                < Age::from_name("0.log.20260102-000000", "0.log")
-        );
+                "app.2026-01-30.11.log.gz",
+                "app.2026-01-31.2.log.gz",
+                "app.2026-01-31.10.log",
+                "app.2026-02-01.0.log",
+            ],
+            [
+                "app.log.20260101-000000.gz",
+                "app.log.20260101-120000",
+                "app.log.20260102-000000",
+                "app.log.20260103-000000",
+            ],
+        ] {
+            let ages = names.map(|name| age(name, "app.log").unwrap());
+            assert!(ages.is_sorted_by(|a, b| a < b), "{names:?}");
+        }
     }
 
     #[test]
@@ -194,40 +152,15 @@ mod tests {
             "1.log",
             "app.log.gz",
         ] {
-            assert_eq!(Age::from_name(name, "app.log"), None, "{name}");
+            assert_eq!(age(name, "app.log"), None, "{name}");
         }
-        assert_eq!(Age::from_name("1.log", "0.log"), None);
-        assert_eq!(Age::from_name("app.log", "app.log.1"), None);
+        assert_eq!((age("1.log", "0.log"), age("app.log", "app.log.1")), (None, None));
     }
 
     #[test]
-    fn pattern_matches_logs_but_not_their_rotated_files() {
-        let dir = tempfile::tempdir().unwrap();
-        let path = |name: &str| fs::canonicalize(dir.path()).unwrap().join(name);
-        fs::create_dir_all(path("pods/a/web")).unwrap();
-        for name in [
-            "pods/a/web/0.log",
-            "pods/a/web/0.log.20260101-000000",
-            "pods/a/web/notes",
-            "one.log",
-            "one.log.1",
-        ] {
-            fs::write(path(name), "x\n").unwrap();
-        }
-        std::os::unix::fs::symlink(path("pods/a/web/0.log"), path("linked.log")).unwrap();
-        let find =
-            |pattern: &str| find_logs(&path(pattern).display().to_string(), &mut |_, _| panic!("refused"));
-        assert_eq!(find("pods/*/*/*.log*"), [path("pods/a/web/0.log")]);
-        assert_eq!(find("**/?.log"), [path("pods/a/web/0.log")]);
-        assert_eq!(find("*.log*"), [path("one.log"), path("pods/a/web/0.log")]);
-        // A path without wildcards is returned even if it does not exist yet.
-        assert_eq!(find("later.log"), [path("later.log")]);
-        assert!(find("nobody/*.log").is_empty());
-    }
-
-    #[test]
-    fn many_wildcards_cause_no_exponential_backtracking() {
-        assert!(!matches_glob(&"*a".repeat(40), &"a".repeat(39)));
-        assert!(matches_glob("*a?c*", "xaabcabd") && matches_glob("*", "") && !matches_glob("?", ""));
+    fn a_scheme_covers_only_its_own_log() {
+        let log = Path::new("/log/worker1.log");
+        let scheme = Scheme::new(log, Path::new("/log/worker1-2.log"), 0);
+        assert!(scheme.matches(log, "worker1-13.log.gz") && !scheme.matches(log, "worker2-2.log"));
     }
 }

@@ -1,8 +1,9 @@
 //! The main loop: scans for log files, reads new lines, and writes them to the sink.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
 use std::io;
-use std::path::{Path, PathBuf};
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -11,12 +12,13 @@ use logging_records::LogLines;
 use process::StopSignal;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
+use crate::directories::Directories;
 use crate::log::{Log, Losses, ScanOptions};
-use crate::scanner::{SCAN_INTERVAL, Scanner};
+use crate::scanner::{OpenedFile, SCAN_INTERVAL, Scanner};
 use crate::sink::Sink;
 use crate::state::{StateContent, StateFile};
 use crate::watcher::Watcher;
-use crate::{Args, StartAt, Until, names};
+use crate::{Args, StartAt, Until, discovery, patterns};
 
 /// Pause after a read, so that lines that arrive one by one are read together.
 const COALESCE_DELAY: Duration = Duration::from_millis(50);
@@ -47,7 +49,11 @@ impl<'a> Tailer<'a> {
         let (state, saved_logs) = args.state.as_deref().map(StateFile::open).transpose()?.unzip();
         let saved_logs = saved_logs.flatten();
         let from_end = args.from == StartAt::End && saved_logs.is_none();
-        let logs = saved_logs.unwrap_or_default();
+        let mut logs: Vec<_> = saved_logs.into_iter().flatten().map(Log::restored).collect();
+        // A directory may have become a link to another disk.
+        logs.iter_mut().for_each(|log| log.path = patterns::resolve(std::mem::take(&mut log.path)));
+        let mut paths = HashSet::new();
+        logs.retain(|log| !args.selection.excludes(&log.path) && paths.insert(log.path.clone()));
         let spool = match &state {
             Some(state) => args.into.open(&state.path, &state.lock, &StateContent::new(&logs), &stop)?,
             None => None,
@@ -61,7 +67,7 @@ impl<'a> Tailer<'a> {
             losses: Losses::default(),
             logged_warnings: BTreeSet::new(),
             watcher: Watcher::for_writes().context("watching folders")?,
-            scanner: Scanner::start(args.logs.clone(), &stop).context("watching folders")?,
+            scanner: Scanner::start(args.selection.clone(), &stop).context("watching folders")?,
             stop,
             from_end,
         })
@@ -78,9 +84,9 @@ impl<'a> Tailer<'a> {
         let finish_result = self.sink.spool.take().map_or(Ok(()), |spool| {
             batch_options::finish(spool, &StateContent::new(&self.logs), &self.stop, is_following)
         });
-        let Losses { bytes, truncations } = self.losses;
+        let Losses { bytes, truncations, vanished_files, .. } = self.losses;
         let summary = format!(
-            "{} lines ({} bytes) read, {bytes} bytes lost, {truncations} files cut",
+            "{} lines ({} bytes) read, {bytes} bytes lost, {truncations} files truncated, {vanished_files} vanished",
             self.sink.line_count, self.sink.byte_count
         );
         cli::verbose(summary);
@@ -90,10 +96,9 @@ impl<'a> Tailer<'a> {
                 cli::warn(spool_error.to_string());
                 Err(error)
             }
-            (save_result, finish_result) => save_result
-                .and(finish_result)
-                .and(metrics_result)
-                .map(|()| Answer::from(bytes == 0 && !self.logs.iter().all(Log::is_missing))),
+            (save_result, finish_result) => save_result.and(finish_result).and(metrics_result).map(|()| {
+                Answer::from(bytes + vanished_files == 0 && !self.logs.iter().all(Log::is_missing))
+            }),
         }
     }
 
@@ -187,21 +192,21 @@ impl<'a> Tailer<'a> {
             }
         };
         let mut matched_paths = BTreeSet::new();
-        for pattern in &self.args.logs {
-            let log_paths = names::find_logs(pattern, &mut warn_once);
+        // Take the opened files first, so that each is either listed below or deleted.
+        let (mut opened_files, selection) = (self.scanner.take(), &self.args.selection);
+        for pattern in &selection.logs {
+            let log_paths = selection.find_logs(pattern, &mut warn_once);
             if log_paths.is_empty() {
                 warn_once(Path::new(pattern), &io::Error::other(NO_MATCH_MESSAGE));
             }
             matched_paths.extend(log_paths);
         }
-        // A log that no pattern finds may just have been rotated, and must keep its position.
-        self.logs.retain(|log| !log.is_finished() || matched_paths.contains(&log.path) || !log.path.exists());
-        let tracked_paths: BTreeSet<PathBuf> = self.logs.iter().map(|log| log.path.clone()).collect();
-        // Between a rotation and the next line, a pattern such as `app.log*` finds only older files.
-        let new_paths = matched_paths
-            .difference(&tracked_paths)
-            .filter(|path| !tracked_paths.iter().any(|log| names::is_rotated_file(path, log)));
-        self.logs.extend(new_paths.cloned().map(Log::new));
+        // A log may have come and gone since the last scan.
+        let identities: HashSet<_> = self.logs.iter().flat_map(Log::identities).collect();
+        let is_new = |file: &OpenedFile| !identities.contains(&file.identity) && is_deleted(&file.file);
+        matched_paths.extend(
+            opened_files.iter().filter(|(_, files)| files.iter().any(is_new)).map(|(log, _)| log.clone()),
+        );
         let temp_dir = self
             .args
             .state
@@ -217,11 +222,25 @@ impl<'a> Tailer<'a> {
             max_deleted_bytes,
             is_last,
         };
-        for log in &mut self.logs {
+        let mut directories = Directories::default();
+        let files = discovery::list_files(
+            &mut self.logs,
+            &matched_paths,
+            &selection.rotated_dirs,
+            &mut directories,
+            options.temp_dir,
+        );
+        directories.errors.iter().for_each(|(path, error)| warn_once(path, error));
+        for (log, files) in self.logs.iter_mut().zip(files) {
+            let Some(files) = files else {
+                matched_paths.remove(&log.path);
+                continue;
+            };
             if let Some(directory) = log.path.parent() {
                 self.watcher.watch(directory);
             }
-            let losses = log.scan(&options, self.scanner.take(&log.path), &mut warn_once);
+            let opened = opened_files.remove(&log.path).unwrap_or_default();
+            let losses = log.scan(&files, &options, opened, &mut warn_once);
             if log.is_missing() {
                 warn_once(&log.path, &io::Error::other(NO_MATCH_MESSAGE));
             }
@@ -231,21 +250,8 @@ impl<'a> Tailer<'a> {
             }
             self.losses.bytes += losses.bytes;
             self.losses.truncations += losses.truncations;
-            if losses.bytes > 0 {
-                cli::warn(format!(
-                    "{}: {} bytes were deleted before they were read",
-                    log.path.display(),
-                    losses.bytes
-                ));
-            }
-            if losses.truncations > 0 {
-                let message =
-                    "was truncated: lines written between copy and truncation are lost and cannot be counted";
-                cli::warn_with_hint(
-                    format!("{}: {message}", log.path.display()),
-                    "in logrotate, use `create` instead of `copytruncate`",
-                );
-            }
+            self.losses.vanished_files += losses.vanished_files;
+            report_losses(&log.path, losses);
         }
         self.logs.retain(|log| !log.is_finished() || matched_paths.contains(&log.path));
         if let Some(error) = self.watcher.watch_error.take() {
@@ -270,6 +276,41 @@ impl<'a> Tailer<'a> {
                 "Files that were truncated, such as by copytruncate.",
                 self.losses.truncations as f64,
             ),
+            (
+                "log_tail_vanished_files_total",
+                "Files that disappeared while log-tail was not running.",
+                self.losses.vanished_files as f64,
+            ),
         ])
+    }
+}
+
+fn is_deleted(file: &std::fs::File) -> bool {
+    file.metadata().is_ok_and(|metadata| metadata.nlink() == 0)
+}
+
+fn report_losses(log: &Path, losses: Losses) {
+    let log = log.display();
+    if losses.bytes > 0 {
+        cli::warn(format!("{log}: {} bytes were deleted before they were read", losses.bytes));
+    }
+    if losses.truncations > 0 {
+        cli::warn_with_hint(
+            format!(
+                "{log}: was truncated: lines written between copy and truncation are lost and cannot be counted"
+            ),
+            "in logrotate, use `create` instead of `copytruncate`",
+        );
+    }
+    if losses.vanished_files > 0 {
+        cli::warn_with_hint(
+            format!("{log}: the file of the last run is gone: lines written to it since then may be lost"),
+            "if rotated files are kept in another folder, name it with --rotated-dir",
+        );
+    }
+    if losses.replaced_files > 0 {
+        cli::warn(format!(
+            "{log}: is a new file that starts like the old one; continuing where that one ended"
+        ));
     }
 }

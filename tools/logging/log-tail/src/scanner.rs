@@ -13,7 +13,9 @@ use std::{io, thread};
 
 use process::StopSignal;
 
-use crate::names::{self, Age};
+use crate::directories::{Directories, ListedFile};
+use crate::names::Age;
+use crate::patterns::Selection;
 use crate::segment::Inode;
 use crate::watcher::Watcher;
 
@@ -25,6 +27,7 @@ pub(crate) const SCAN_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) struct OpenedFile {
     pub(crate) age: Age,
     pub(crate) file: File,
+    pub(crate) identity: Inode,
 }
 
 /// Handle to the scanner thread, which holds the files that the main loop has not taken yet.
@@ -36,13 +39,13 @@ pub(crate) struct Scanner {
 
 impl Scanner {
     /// Starts the thread, which scans until a shutdown signal arrives.
-    pub(crate) fn start(patterns: Vec<String>, stop: &Arc<StopSignal>) -> io::Result<Arc<Self>> {
+    pub(crate) fn start(selection: Selection, stop: &Arc<StopSignal>) -> io::Result<Arc<Self>> {
         let (scanner, stop) = (Arc::new(Self::default()), Arc::clone(stop));
         let (mut watcher, thread_scanner) = (Watcher::for_directory_changes()?, Arc::clone(&scanner));
-        thread::Builder::new().name("lookout".to_owned()).spawn(move || {
+        thread::Builder::new().name("scanner".to_owned()).spawn(move || {
             let mut known_inodes = HashSet::new();
             while !stop.is_requested() {
-                thread_scanner.scan(&patterns, &mut known_inodes, &mut watcher);
+                thread_scanner.scan(&selection, &mut known_inodes, &mut watcher);
                 if watcher.wait(&stop, SCAN_INTERVAL) {
                     thread_scanner.has_changes.store(true, Ordering::Release);
                 }
@@ -56,29 +59,38 @@ impl Scanner {
         self.has_changes.swap(false, Ordering::AcqRel)
     }
 
-    /// Takes the newly opened files of a log, oldest first. Some may already be deleted.
-    pub(crate) fn take(&self, log: &Path) -> Vec<OpenedFile> {
-        self.lock_opened().remove(log).unwrap_or_default()
+    /// Takes the newly opened files of each log, oldest first. Some may already be deleted.
+    pub(crate) fn take(&self) -> HashMap<PathBuf, Vec<OpenedFile>> {
+        std::mem::take(&mut self.lock_opened())
     }
 
     fn lock_opened(&self) -> MutexGuard<'_, HashMap<PathBuf, Vec<OpenedFile>>> {
         self.opened_files.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn scan(&self, patterns: &[String], known_inodes: &mut HashSet<Inode>, watcher: &mut Watcher) {
+    fn scan(&self, selection: &Selection, known_inodes: &mut HashSet<Inode>, watcher: &mut Watcher) {
         // Errors are ignored here, because the main loop reports them.
-        let logs = patterns.iter().flat_map(|pattern| names::find_logs(pattern, &mut |_, _| ()));
-        let mut present_inodes = HashSet::new();
+        let logs = selection.logs.iter().flat_map(|pattern| selection.find_logs(pattern, &mut |_, _| ()));
+        let (mut present_inodes, mut directories) = (HashSet::new(), Directories::default());
         for log in logs {
             watcher.watch(log.parent().unwrap_or(Path::new("/")));
-            let Ok(files) = names::list_files(&log) else { continue };
-            for (age, path) in files {
+            for ListedFile { age, path, inode, .. } in
+                directories.files_of(&log, &selection.rotated_dirs, &[])
+            {
+                present_inodes.insert(inode.identity());
+                if known_inodes.contains(&inode.identity()) {
+                    continue;
+                }
                 let file = File::open(&path)
                     .and_then(|file| Ok((Inode::from_metadata(&file.metadata()?).identity(), file)));
-                let Ok((inode, file)) = file else { continue };
-                present_inodes.insert(inode);
-                if known_inodes.insert(inode) {
-                    self.lock_opened().entry(log.clone()).or_default().push(OpenedFile { age, file });
+                let Ok((identity, file)) = file else { continue };
+                present_inodes.insert(identity);
+                if known_inodes.insert(identity) {
+                    self.lock_opened().entry(log.clone()).or_default().push(OpenedFile {
+                        age,
+                        file,
+                        identity,
+                    });
                 }
             }
         }

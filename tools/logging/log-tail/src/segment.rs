@@ -1,26 +1,29 @@
 //! One file of a log, active or rotated, and the reading of lines from it.
 
 use std::fs::{File, Metadata};
-use std::io::{self, Read, Seek};
+use std::io;
 use std::os::unix::fs::{FileExt, MetadataExt};
-use std::path::Path;
+use std::path::PathBuf;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use data_encoding::BASE64URL_NOPAD;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-use text_input::InputReader;
 
 use crate::position::{self, Position};
 
 /// Size of a read: small enough for the CPU cache. It grows only for longer lines.
 const READ_BYTES: usize = 256 << 10;
 
+/// The number of equal bytes that show that two files are the same.
+pub(crate) const MIN_PROOF_BYTES: u64 = 64;
+
 /// Longer lines are split.
 pub(crate) const MAX_LINE_BYTES: usize = 1 << 20;
 
 /// One file of a log, tracked across renames, copies and compression.
 #[derive(Debug, Serialize, Deserialize)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent of each other")]
 pub(crate) struct Segment {
     /// An ID that is unique across files and hosts.
     pub(crate) id: String,
@@ -34,9 +37,24 @@ pub(crate) struct Segment {
     /// The open file, as long as more lines can arrive.
     #[serde(skip)]
     pub(crate) file: Option<File>,
-    /// The current file name; `None` once the file is deleted.
+    /// The current path; `None` once the file is deleted.
     #[serde(skip)]
-    pub(crate) name: Option<String>,
+    pub(crate) name: Option<PathBuf>,
+    /// Whether the file is known to be deleted, so that a later run neither searches for it nor reports it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_gone: bool,
+    /// Whether it was the log's newest file when the last run ended, and has not been found since.
+    #[serde(skip)]
+    pub(crate) is_awaited: bool,
+    /// Whether the nearby directories were searched for it since it was last seen.
+    #[serde(skip)]
+    pub(crate) was_searched: bool,
+    /// The modification time at which the content before the position was last verified.
+    #[serde(skip)]
+    verified_at_ns: i64,
+    /// Whether that content has changed.
+    #[serde(skip)]
+    is_rewritten: bool,
     /// The time of the last read that returned data.
     #[serde(skip, default = "Instant::now")]
     pub(crate) last_read_at: Instant,
@@ -52,7 +70,7 @@ pub(crate) struct Inode {
     created_ns: u64,
     pub(crate) bytes: u64,
     #[serde(rename = "changed_ns")]
-    modified_ns: i64,
+    pub(crate) modified_ns: i64,
 }
 
 impl Inode {
@@ -92,7 +110,7 @@ pub(crate) enum ReadOutcome {
 impl Segment {
     /// Creates a segment at the start of a new file. `id_seed` distinguishes it from the same inode on
     /// another host, or before a truncation.
-    pub(crate) fn new(id_seed: &str, file: File, inode: Inode) -> Self {
+    pub(crate) fn new(id_seed: &str, file: File, inode: Inode, name: Option<PathBuf>) -> Self {
         let id_source = format!("{id_seed} {} {} {}", inode.device, inode.number, inode.created_ns);
         Self {
             id: BASE64URL_NOPAD.encode(&Sha256::digest(id_source)[..6]),
@@ -100,7 +118,12 @@ impl Segment {
             bytes: 0,
             inode,
             file: Some(file),
-            name: None,
+            name,
+            is_gone: false,
+            is_awaited: false,
+            was_searched: false,
+            verified_at_ns: 0,
+            is_rewritten: false,
             last_read_at: Instant::now(),
         }
     }
@@ -116,13 +139,24 @@ impl Segment {
     }
 
     /// Records the name and inode under which a scan found the file.
-    pub(crate) fn update_location(&mut self, name: Option<String>, inode: Inode) {
-        self.name = name;
+    pub(crate) fn update_location(&mut self, name: PathBuf, inode: Inode) {
+        self.set_found(Some(name));
         // Keep the old inode data if the size differs, so that a later run can detect a change that was not
         // read yet.
         if inode.bytes == self.bytes && self.bytes >= self.position.offset {
             self.inode = inode;
         }
+    }
+
+    fn set_found(&mut self, name: Option<PathBuf>) {
+        (self.name, self.is_gone, self.is_awaited, self.was_searched) = (name, false, false, false);
+    }
+
+    /// Whether the file may have lines that were not read, and is worth a search if it is missing.
+    pub(crate) fn is_wanted(&self) -> bool {
+        let may_have_lines =
+            self.is_awaited || self.file.is_some() || self.is_detached() || self.unread_bytes() > 0;
+        may_have_lines && !self.is_gone && !self.was_searched
     }
 
     /// Whether `inode` is this segment's file, has not shrunk, and nothing was read from it yet.
@@ -147,7 +181,9 @@ impl Segment {
     pub(crate) fn can_resume_in(&self, file: &File, inode: &Inode, bytes: u64, is_current: bool) -> bool {
         let offset = self.position.offset;
         if is_current || self.is_same_file(inode) {
-            return self.is_same_file(inode) && self.position.matches(file);
+            // The log may have been moved to another disk, or its device may have another number.
+            let may_be_moved = self.is_awaited && offset > 0 && !self.is_detached();
+            return (self.is_same_file(inode) || may_be_moved) && self.position.matches(file);
         }
         if offset == 0 {
             return match &self.file {
@@ -162,8 +198,8 @@ impl Segment {
             return self.is_detached() && self.position.may_match_head(file);
         }
         // Many files share their first few bytes, so a short prefix matches only a file of exactly that
-        // length.
-        (offset >= 64 || bytes == offset) && self.position.matches(file)
+        // length, unless this file must have gone somewhere.
+        (offset >= MIN_PROOF_BYTES || bytes == offset || self.is_awaited) && self.position.matches(file)
     }
 
     /// Switches the segment to `file`. Returns the number of unread bytes that are missing from it.
@@ -172,25 +208,26 @@ impl Segment {
         file: File,
         bytes: u64,
         inode: Inode,
-        name: Option<String>,
+        name: Option<PathBuf>,
     ) -> io::Result<u64> {
         let lost_bytes = self.bytes.saturating_sub(bytes.max(self.position.offset));
         if bytes < self.position.offset {
             self.position = Position::at_offset(&file, bytes)?;
         }
-        (self.bytes, self.inode, self.name) = (bytes, inode, name);
+        (self.bytes, self.inode, self.is_rewritten) = (bytes, inode, false);
+        self.set_found(name);
         self.file = (self.unread_bytes() > 0).then_some(file);
         Ok(lost_bytes)
     }
 
     /// Detaches the segment from its file after a truncation, and returns the file, its name and its inode.
-    pub(crate) fn detach_file(&mut self) -> (Option<File>, Option<String>, Inode) {
+    pub(crate) fn detach_file(&mut self) -> (Option<File>, Option<PathBuf>, Inode) {
         self.last_read_at = Instant::now();
         (self.file.take(), self.name.take(), std::mem::take(&mut self.inode))
     }
 
     /// Whether the segment was detached from its file by a truncation.
-    fn is_detached(&self) -> bool {
+    pub(crate) fn is_detached(&self) -> bool {
         self.inode == Inode::default()
     }
 
@@ -203,7 +240,7 @@ impl Segment {
 
     /// Whether the file is deleted, closed and fully read.
     pub(crate) fn is_finished(&self) -> bool {
-        self.file.is_none() && self.name.is_none() && self.unread_bytes() == 0
+        self.file.is_none() && self.name.is_none() && self.unread_bytes() == 0 && !self.is_awaited
     }
 
     /// Returns the number of bytes between the read position and the measured size.
@@ -215,10 +252,14 @@ impl Segment {
         self.last_read_at.elapsed() >= duration
     }
 
-    /// Updates `bytes` to the current size of the file.
+    /// Updates `bytes` to the current size of the file, and notices if it was written anew.
     pub(crate) fn measure(&mut self) -> io::Result<()> {
         if let Some(file) = &self.file {
-            self.bytes = file.metadata()?.len();
+            let Inode { bytes, modified_ns, .. } = Inode::from_metadata(&file.metadata()?);
+            self.bytes = bytes;
+            if std::mem::replace(&mut self.verified_at_ns, modified_ns) != modified_ns {
+                self.is_rewritten = !self.position.matches(file);
+            }
         }
         Ok(())
     }
@@ -230,10 +271,12 @@ impl Segment {
         buffer: &mut Vec<u8>,
         flush_partial: bool,
     ) -> io::Result<ReadOutcome> {
-        let Some(file) = self.file.as_ref().filter(|_| self.bytes != self.position.offset) else {
+        let Some(file) =
+            self.file.as_ref().filter(|_| self.bytes != self.position.offset || self.is_rewritten)
+        else {
             return Ok(ReadOutcome::Pending);
         };
-        if self.bytes < self.position.offset {
+        if self.bytes < self.position.offset || self.is_rewritten {
             return Ok(ReadOutcome::Truncated);
         }
         let (overlap, offset) = (self.position.overlap(), self.position.offset);
@@ -249,11 +292,10 @@ impl Segment {
             // Zeros at the very end may be space that is about to be written.
             let is_hole = leading_zeros > 0 && (flush_partial || leading_zeros < unread_length);
             let lines_length = memchr::memrchr(b'\n', new_bytes).map_or(0, |end| end + 1);
-            let should_split =
-                new_bytes.len() >= MAX_LINE_BYTES || flush_partial && new_bytes.len() == unread_length;
             let (skipped_bytes, bytes) = match lines_length {
                 _ if is_hole => (leading_zeros, leading_zeros),
-                0 if should_split => (0, new_bytes.len().min(MAX_LINE_BYTES)),
+                0 if new_bytes.len() >= MAX_LINE_BYTES => (0, character_end(&new_bytes[..MAX_LINE_BYTES])),
+                0 if flush_partial && new_bytes.len() == unread_length => (0, new_bytes.len()),
                 0 if new_bytes.len() == read_size => {
                     read_size *= 2;
                     continue;
@@ -268,6 +310,12 @@ impl Segment {
             return Ok(ReadOutcome::Lines { start: overlap + skipped_bytes, end: overlap + bytes, offset });
         }
     }
+}
+
+/// Returns the length of the bytes without the start of a UTF-8 character that they end in.
+fn character_end(bytes: &[u8]) -> usize {
+    let is_cut = |length: &usize| bytes[bytes.len() - length].leading_ones() as usize > (*length).max(1);
+    bytes.len() - (1..4).find(is_cut).unwrap_or(0)
 }
 
 /// The offset of the unfinished line at the end of a file of `length` bytes; `length` if there is none,
@@ -297,20 +345,6 @@ fn read_full_at(file: &File, buffer: &mut [u8], offset: u64) -> io::Result<usize
     Ok(total_bytes)
 }
 
-/// Decompresses a compressed file into an unnamed temporary file in `temp_dir`. Returns any other file as it
-/// is.
-pub(crate) fn decompress(mut file: File, temp_dir: &Path) -> io::Result<File> {
-    let mut magic = [0; 4];
-    let bytes_read = read_full_at(&file, &mut magic, 0)?;
-    if text_input::detect_compression(&magic[..bytes_read]).is_none() {
-        return Ok(file);
-    }
-    file.rewind()?;
-    let mut decompressed_file = tempfile::tempfile_in(temp_dir)?;
-    io::copy(&mut InputReader::text(file.by_ref()), &mut decompressed_file)?;
-    Ok(decompressed_file)
-}
-
 #[cfg(test)]
 mod tests {
     use std::io::Write;
@@ -322,7 +356,7 @@ mod tests {
         file.write_all(text).unwrap();
         let writer = file.try_clone().unwrap();
         let inode = Inode::from_metadata(&file.metadata().unwrap());
-        (Segment::new("h", file, inode), writer)
+        (Segment::new("h", file, inode, None), writer)
     }
 
     /// Reads all available lines, and returns the text of each read.
@@ -356,6 +390,8 @@ mod tests {
         let lengths: Vec<_> =
             read_chunks(&mut segment(&unterminated_line).0, true).iter().map(String::len).collect();
         assert_eq!(lengths, [MAX_LINE_BYTES, MAX_LINE_BYTES, MAX_LINE_BYTES / 2]);
+        let letters = "€".repeat(MAX_LINE_BYTES / 2);
+        assert!(read_chunks(&mut segment(letters.as_bytes()).0, true).concat() == letters);
     }
 
     #[test]
@@ -379,21 +415,5 @@ mod tests {
         let (mut segment, writer) = segment(b"");
         writer.write_all_at(b"behind\n", 300_000).unwrap();
         assert_eq!(read_chunks(&mut segment, false).concat(), "behind\n");
-    }
-
-    #[test]
-    fn decompresses_a_gzip_file() {
-        let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join("a.gz");
-        let gzip_bytes = b"\x1f\x8b\x08\0\0\0\0\0\x02\x03\xcb\xcf\x4b\xe5\x02\0\x9f\xa8\x17\xf8\x04\0\0\0";
-        std::fs::write(&path, gzip_bytes).unwrap();
-        let decompressed_file = decompress(File::open(&path).unwrap(), dir.path()).unwrap();
-        assert_eq!(
-            Position::at_offset(&decompressed_file, 4).unwrap(),
-            Position::at_offset(&segment(b"one\n").1, 4).unwrap()
-        );
-        // An incomplete archive is an error, so it is read only after compression has finished.
-        std::fs::write(&path, &gzip_bytes[..20]).unwrap();
-        assert!(decompress(File::open(&path).unwrap(), dir.path()).is_err());
     }
 }

@@ -1,4 +1,5 @@
 //! Tests that each line is read exactly once across rotations, compression and restarts.
+use std::fs;
 use std::io::Write;
 use std::time::Instant;
 
@@ -7,6 +8,8 @@ use flate2::write::GzEncoder;
 use proptest::prelude::*;
 
 use super::*;
+use crate::directories::Directories;
+use crate::position::Position;
 
 fn gzip(text: &[u8]) -> Vec<u8> {
     let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
@@ -23,7 +26,8 @@ fn scan(log: &mut Log) -> Losses {
         max_deleted_bytes: u64::MAX,
         is_last: false,
     };
-    log.scan(&options, Vec::new(), &mut |_, error| panic!("{error}"))
+    let files = Directories::default().files_of(&log.path, &[], &log.schemes);
+    Losses { deleted_files: 0, ..log.scan(&files, &options, Vec::new(), &mut |_, error| panic!("{error}")) }
 }
 
 fn read_all_lines(log: &mut Log) -> String {
@@ -42,7 +46,7 @@ fn expire(segment: &mut Segment) {
 }
 
 fn reload(log: &Log) -> Log {
-    serde_json::from_value(serde_json::to_value(log).unwrap()).unwrap()
+    serde_json::from_value::<Log>(serde_json::to_value(log).unwrap()).unwrap().restored()
 }
 
 /// Simulates a restart from the saved state, and asserts that the first scan finds no loss.
@@ -100,7 +104,7 @@ fn restart_detects_a_truncation_that_was_scanned_but_not_read() {
     fs::write(&log.path, "after\n").unwrap();
     scan(&mut log);
     let mut log = reload(&log);
-    assert_eq!(scan(&mut log), Losses { bytes: 0, truncations: 1 });
+    assert_eq!(scan(&mut log), Losses { truncations: 1, ..Losses::default() });
     assert_eq!(read_all_lines(&mut log), "after\n");
 }
 
