@@ -4,7 +4,7 @@
 libfuzzer_sys::fuzz_target!(|data: &[u8]| {
     let _ = elastic::parse_outcomes(data);
     let mut bulk = elastic::Bulk::default();
-    if bulk.add(data, 1, || "id".to_owned())
+    if bulk.add(data, 1, None, || "id".to_owned())
         && data.starts_with(b"{\"_id\":\"")
         && data.trim_ascii().len() == data.len()
     {

@@ -17,6 +17,7 @@ pub struct Bulk {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Document {
     action_start: usize,
+    id_start: usize,
     source_start: usize,
     end: usize,
     /// The number of the input line that the document came from.
@@ -27,10 +28,16 @@ pub struct Document {
 const ID_PREFIX: &[u8] = b"{\"_id\":\"";
 
 impl Bulk {
-    /// Adds a row. The document ID is the row's `_id` field, or else the result of `default_id`. Returns
-    /// false if the row is not a JSON object.
+    /// Adds a row. The document ID is the row's `_id` field, or else the result of `default_id`. `index` must
+    /// need no escaping. Returns false if the row is not a JSON object.
     #[inline]
-    pub fn add(&mut self, row: &[u8], line: u64, default_id: impl FnOnce() -> String) -> bool {
+    pub fn add(
+        &mut self,
+        row: &[u8],
+        line: u64,
+        index: Option<&str>,
+        default_id: impl FnOnce() -> String,
+    ) -> bool {
         let row = row.trim_ascii();
         if row.first() != Some(&b'{') || row.last() != Some(&b'}') {
             return false;
@@ -43,7 +50,14 @@ impl Bulk {
             let other_fields = rest[end + 1..].strip_prefix(b",").unwrap_or(&rest[end + 1..]);
             Some((&rest[..end], other_fields))
         });
-        self.body.extend_from_slice(b"{\"create\":{\"_id\":\"");
+        self.body.extend_from_slice(b"{\"create\":{");
+        if let Some(index) = index {
+            ["\"_index\":\"", index, "\","]
+                .iter()
+                .for_each(|part| self.body.extend_from_slice(part.as_bytes()));
+        }
+        let id_start = self.body.len();
+        self.body.extend_from_slice(&ID_PREFIX[1..]);
         let source = if let Some((id, other_fields)) = explicit_id {
             self.body.extend_from_slice(id);
             other_fields
@@ -55,7 +69,13 @@ impl Bulk {
         let source_start = self.body.len() - 1;
         self.body.extend_from_slice(source);
         self.body.push(b'\n');
-        self.documents.push(Document { action_start: start, source_start, end: self.body.len(), line });
+        self.documents.push(Document {
+            action_start: start,
+            id_start,
+            source_start,
+            end: self.body.len(),
+            line,
+        });
         true
     }
 
@@ -99,11 +119,11 @@ impl Bulk {
 
     /// Reconstructs the input row of a document, with its `_id` as the first field.
     pub fn row(&self, index: usize) -> Vec<u8> {
-        let Document { action_start, source_start, end, .. } = self.documents[index];
-        let id_range: Range<usize> = action_start + b"{\"create\":".len()..source_start - b"}}\n".len();
+        let Document { id_start, source_start, end, .. } = self.documents[index];
+        let id_range: Range<usize> = id_start..source_start - b"}}\n".len();
         let source_fields = &self.body[source_start + 1..end - 1];
         let comma: &[u8] = if source_fields.trim_ascii_start().starts_with(b"}") { b"" } else { b"," };
-        [&self.body[id_range], comma, source_fields].concat()
+        [b"{", &self.body[id_range], comma, source_fields].concat()
     }
 }
 
@@ -152,7 +172,7 @@ mod tests {
     fn bulk(rows: &[&str]) -> Bulk {
         let mut bulk = Bulk::default();
         for (line, row) in rows.iter().enumerate() {
-            assert!(bulk.add(row.as_bytes(), line as u64, || format!("n{line}")), "{row}");
+            assert!(bulk.add(row.as_bytes(), line as u64, None, || format!("n{line}")), "{row}");
         }
         bulk
     }
@@ -193,7 +213,7 @@ mod tests {
     #[test]
     fn rejects_rows_that_are_not_objects() {
         for row in ["", "7", "[1]", "{\"a\":1", "x}"] {
-            assert!(!Bulk::default().add(row.as_bytes(), 1, String::new), "{row}");
+            assert!(!Bulk::default().add(row.as_bytes(), 1, None, String::new), "{row}");
         }
     }
 }

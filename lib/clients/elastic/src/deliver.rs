@@ -18,9 +18,9 @@ use crate::response::{FILTER_PATH, Outcome, parse_outcomes};
 const MAX_RESPONSE_BYTES: u64 = 256 << 20;
 /// The initial and the maximum delay between retries.
 const BACKOFF_RANGE: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(20));
-/// A document that still gets status 500 after this many retries, while all others are accepted, is
-/// considered the cause.
-const MAX_SERVER_ERROR_RETRIES: u32 = 6;
+/// A document that still gets status 500 after this many retries is considered the cause, if other documents of its
+/// request were accepted or no more than `MAX_SINGLE_REJECTIONS` fail.
+const MAX_SERVER_ERROR_RETRIES: u32 = 4;
 /// The number of retries without progress, a few seconds, after which the caller is notified.
 const RETRIES_BEFORE_WARNING: u32 = 4;
 /// If this many single-document requests get status 400 and none succeeds, the documents are not the cause.
@@ -81,6 +81,8 @@ pub struct DeliveryReport {
     pub created: u64,
     /// The number of documents whose ID already existed.
     pub duplicates: u64,
+    /// The number of documents that the server put into the data stream's failure store.
+    pub in_failure_store: u64,
     /// The documents that were rejected permanently.
     pub rejected: Vec<Rejection>,
     /// The number of document retries.
@@ -89,11 +91,13 @@ pub struct DeliveryReport {
     pub sent_bytes: u64,
 }
 
-/// A client for one index or data stream.
+/// A client for one index or data stream, or for those that the documents name.
 #[derive(Debug)]
 pub struct Index {
     client: Client,
     url: String,
+    /// Whether each document names its index.
+    is_routed: bool,
     /// The timeout of one request.
     request_timeout: Duration,
     /// The longest time to retry without progress.
@@ -104,17 +108,26 @@ pub struct Index {
 }
 
 impl Index {
-    /// Creates a client for `index`. The URL `server` must not end with a slash.
+    /// Creates a client for `index`, or without one for the documents' own. The URL `server` must not end with a slash.
     pub fn new(
         client: Client,
         server: &str,
-        index: &str,
+        index: Option<&str>,
         request_timeout: Duration,
         retry_timeout: Duration,
         gzip: bool,
     ) -> Self {
-        let url = format!("{server}/{}/_bulk?{FILTER_PATH}", percent_encode(index, ""));
-        Self { client, url, request_timeout, retry_timeout, gzip, single_rejections: AtomicU32::new(0) }
+        let path = index.map(|index| format!("/{}", percent_encode(index, ""))).unwrap_or_default();
+        let (url, is_routed) = (format!("{server}{path}/_bulk?{FILTER_PATH}"), index.is_none());
+        Self {
+            client,
+            url,
+            is_routed,
+            request_timeout,
+            retry_timeout,
+            gzip,
+            single_rejections: AtomicU32::new(0),
+        }
     }
 
     /// Sends the documents until each has a final outcome. Calls `on_stall` once with the reason if there is
@@ -145,8 +158,13 @@ impl Index {
             let (retry_indices, reason, retry_after) = match send_result {
                 Ok(outcomes) if outcomes.len() == indices.len() => {
                     let accepted_before = report.created + report.duplicates;
-                    let (retry_indices, reason) =
-                        record_outcomes(&mut report, &indices, outcomes, backoff.retry.failures())?;
+                    let (retry_indices, reason) = record_outcomes(
+                        &mut report,
+                        &indices,
+                        outcomes,
+                        backoff.retry.failures(),
+                        self.is_routed,
+                    )?;
                     if report.created + report.duplicates > accepted_before {
                         self.single_rejections.store(0, Ordering::Relaxed);
                     }
@@ -227,18 +245,29 @@ fn record_outcomes(
     indices: &[usize],
     outcomes: Vec<Outcome>,
     tries: u32,
+    is_routed: bool,
 ) -> Result<(Vec<usize>, String), Error> {
     let (mut retry_indices, mut last_reason) = (Vec::new(), String::new());
-    let all_retryable = outcomes.iter().all(|outcome| matches!(outcome, Outcome::Retryable(_)));
+    let server_works =
+        report.created + report.duplicates > 0 || indices.len() <= MAX_SINGLE_REJECTIONS as usize;
+    let blames_documents = server_works
+        && tries >= MAX_SERVER_ERROR_RETRIES
+        && outcomes.iter().all(|outcome| matches!(outcome, Outcome::ServerError(_)));
     for (index, outcome) in indices.iter().copied().zip(outcomes) {
         match outcome {
             Outcome::Created => report.created += 1,
             Outcome::Duplicate => report.duplicates += 1,
             Outcome::Rejected(reason) => report.rejected.push(Rejection { index, reason }),
-            Outcome::ServerError(reason) if all_retryable && tries >= MAX_SERVER_ERROR_RETRIES => {
+            Outcome::InFailureStore => report.in_failure_store += 1,
+            Outcome::ServerError(reason) if blames_documents => {
                 report.rejected.push(Rejection { index, reason });
             }
-            Outcome::Retryable(reason) | Outcome::ServerError(reason) => {
+            // One missing index of many must not hold up the documents of the others.
+            Outcome::NoIndex(reason) if is_routed => report.rejected.push(Rejection { index, reason }),
+            Outcome::NoIndex(reason) if reason.starts_with("invalid_") => {
+                return Err(Error::RejectsAll(reason));
+            }
+            Outcome::Retryable(reason) | Outcome::ServerError(reason) | Outcome::NoIndex(reason) => {
                 retry_indices.push(index);
                 last_reason = reason;
             }
@@ -264,5 +293,26 @@ impl<F: Fn(&str)> Backoff<F> {
         }
         std::thread::sleep(delay);
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns how many of `failing` documents with status 500 are rejected, after `created` others were stored.
+    fn rejected(failing: usize, created: u64, tries: u32) -> usize {
+        let mut report = DeliveryReport { created, ..DeliveryReport::default() };
+        let outcomes = vec![Outcome::ServerError("null_pointer_exception".to_owned()); failing];
+        record_outcomes(&mut report, &(0..failing).collect::<Vec<_>>(), outcomes, tries, false).unwrap();
+        report.rejected.len()
+    }
+
+    #[test]
+    fn lasting_status_500_is_a_documents_fault_unless_all_of_many_get_it() {
+        assert_eq!(rejected(1, 99, 0), 0);
+        assert_eq!(rejected(20, 80, MAX_SERVER_ERROR_RETRIES), 20);
+        assert_eq!(rejected(1, 0, MAX_SERVER_ERROR_RETRIES), 1);
+        assert_eq!(rejected(100, 0, 50), 0);
     }
 }

@@ -9,6 +9,10 @@ pub enum Outcome {
     Created,
     /// A document with the same ID already exists.
     Duplicate,
+    /// The document does not fit the data stream, and is in its failure store.
+    InFailureStore,
+    /// The index does not exist and is not created, or cannot have this name.
+    NoIndex(String),
     /// The server cannot accept the document at the moment.
     Retryable(String),
     /// The server returned status 500, which either the server or this document may have caused.
@@ -20,7 +24,27 @@ pub enum Outcome {
 }
 
 /// Limits the response to the fields that are needed. The full response is ten times larger.
-pub(crate) const FILTER_PATH: &str = "filter_path=items.*.status,items.*.error";
+pub(crate) const FILTER_PATH: &str = "filter_path=items.*.status,items.*.error,items.*.failure_store";
+
+/// The errors that the state of the cluster causes, whatever their status: a limit on shards, a closed or read-only
+/// index, a lost node, a failing disk.
+const CLUSTER_ERROR_TYPES: [&str; 12] = [
+    "validation_exception",
+    "index_closed_exception",
+    "cluster_block_exception",
+    "circuit_breaking_exception",
+    "unavailable_shards_exception",
+    "shard_not_found_exception",
+    "node_closed_exception",
+    "node_disconnected_exception",
+    "node_not_connected_exception",
+    "already_closed_exception",
+    "translog_exception",
+    "i_o_exception",
+];
+/// The same for errors of a general type, by a part of their reason.
+const CLUSTER_ERROR_REASONS: [&str; 4] =
+    ["pipeline with id [", "no write index is defined", "shards open", "no matching index template"];
 
 #[derive(Deserialize)]
 struct BulkResponse {
@@ -37,6 +61,7 @@ struct BulkItem {
 struct ItemResult {
     status: u16,
     error: Option<ErrorCause>,
+    failure_store: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -48,6 +73,17 @@ struct ErrorCause {
 }
 
 impl ErrorCause {
+    fn is_of_cluster(&self) -> bool {
+        let (kind, reason) =
+            (self.kind.as_deref().unwrap_or_default(), self.reason.as_deref().unwrap_or_default());
+        // A parsing error quotes the document, which may say anything.
+        !kind.contains("pars")
+            && (CLUSTER_ERROR_TYPES.contains(&kind)
+                || kind.starts_with("illegal_")
+                    && CLUSTER_ERROR_REASONS.iter().any(|part| reason.contains(part))
+                || self.caused_by.as_ref().is_some_and(|cause| cause.is_of_cluster()))
+    }
+
     /// Formats the type, the reason and the nested causes, innermost last.
     fn message(&self) -> String {
         let parts = [self.kind.as_deref(), self.reason.as_deref()];
@@ -85,15 +121,20 @@ fn count_if_all_created(body: &[u8]) -> Option<usize> {
 
 fn classify(item: &ItemResult) -> Outcome {
     if let 200..=299 = item.status {
-        return Outcome::Created;
+        let is_diverted = item.failure_store.as_deref() == Some("used");
+        return if is_diverted { Outcome::InFailureStore } else { Outcome::Created };
     }
     let reason = item.error.as_ref().map_or_else(|| format!("status {}", item.status), ErrorCause::message);
     let has_error_type =
         |kind: &str| item.error.as_ref().and_then(|error| error.kind.as_deref()) == Some(kind);
     match item.status {
         409 => Outcome::Duplicate,
-        // The index is read-only, either while its disk is full or because an operator blocked it.
-        403 if has_error_type("cluster_block_exception") => Outcome::Retryable(reason),
+        _ if item.error.as_ref().is_some_and(ErrorCause::is_of_cluster) => Outcome::Retryable(reason),
+        _ if has_error_type("index_not_found_exception")
+            || has_error_type("invalid_index_name_exception") =>
+        {
+            Outcome::NoIndex(reason)
+        }
         401 | 403 => Outcome::Forbidden(reason),
         500 => Outcome::ServerError(reason),
         408 | 429 | 501..=599 => Outcome::Retryable(reason),
@@ -125,6 +166,29 @@ mod tests {
             ]
         );
         assert!(parse_outcomes(b"{\"items\":[{").is_err() && parse_outcomes(b"{}").is_err());
+    }
+
+    #[test]
+    fn tells_faults_of_the_cluster_from_those_of_a_document() {
+        let outcome = |status: u16, kind: &str, reason: &str| {
+            let item = serde_json::json!({"status": status, "error": {"type": kind, "reason": reason}});
+            parse_outcomes(format!(r#"{{"items":[{{"create":{item}}}]}}"#).as_bytes()).unwrap().remove(0)
+        };
+        for (status, kind, reason) in [
+            (400, "validation_exception", "this cluster currently has [2]/[2] maximum normal shards open"),
+            (400, "index_closed_exception", "closed"),
+            (400, "illegal_argument_exception", "pipeline with id [geo] does not exist"),
+            (500, "i_o_exception", "No space left on device"),
+        ] {
+            assert!(matches!(outcome(status, kind, reason), Outcome::Retryable(_)), "{kind}");
+        }
+        assert!(matches!(
+            outcome(400, "document_parsing_exception", "value 'shards open'"),
+            Outcome::Rejected(_)
+        ));
+        assert!(matches!(outcome(404, "index_not_found_exception", "no such index"), Outcome::NoIndex(_)));
+        let diverted = br#"{"items":[{"create":{"status":201,"failure_store":"used"}}]}"#;
+        assert_eq!(parse_outcomes(diverted).unwrap(), [Outcome::InFailureStore]);
     }
 
     #[test]

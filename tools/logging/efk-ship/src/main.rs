@@ -10,6 +10,11 @@
 //! $ log-tail --state s --into 'log-parse --checkpoint p | efk-ship --url https://es.lan:9200 --index logs-app-default --reject dead' app.log
 //! ```
 //!
+//! # Routing
+//! With `--index 'logs-{kubernetes.namespace}-default'` each event goes to the stream of its namespace. Any field
+//! will do, and `{FIELD:TEXT}` names the text for events without it, by default `unknown`. A value is put in lower
+//! case, and characters that a name cannot have become `_`. Each value costs shards: choose a field with few.
+//!
 //! # Ids
 //! The field `_id` is the id of the document; log-parse sets it. Events without one get one, which
 //! stays the same when a batch of `--into` is sent again. So an event is stored only once. In a data
@@ -18,21 +23,24 @@
 //!
 //! # Retries
 //! After 429, 502, 503, 504 or a broken connection the request is sent again, after 0.2 s, 0.4 s, … up
-//! to 20 s, or when the server says. So are single documents, for example while the disk of the server
-//! is full. Meanwhile nothing more is read. After `--retry-timeout` without progress the status is 3.
+//! to 20 s, or when the server says. So are single documents whose error is the cluster's: a full disk, the
+//! limit on shards, a closed or missing index, a missing ingest pipeline.
+//! Meanwhile nothing more is read. After `--retry-timeout` without progress the status is 3.
 //!
 //! Requests that are too large (413) or take too long are halved. With several nodes in `--url`, the next one
 //! takes over when a node fails.
 //!
 //! # Rejected events
 //! A document that does not fit the fields of the index goes to `--reject`, with the reason of the
-//! server. All others are stored. To send such documents again after a correction:
+//! server, and a warning counts it. So does one that keeps getting status 500 while others are stored, and one
+//! whose routed index is missing. To send such documents again after a correction:
 //!
 //! ```sh
 //! jq -c '.row | .app.ms |= tonumber' dead | efk-ship --url https://es.lan:9200 --index logs-app-default
 //! ```
 //!
-//! Without `--reject` a refused document ends the run with status 2, after the others are stored.
+//! Without `--reject` a refused document ends the run with status 2, after the others are stored. Documents
+//! that the server puts into a failure store stay there: a warning counts them, and so does `--max-reject`.
 //!
 //! # Spool
 //! `log-tail --into` sends again what did not arrive. For sources that cannot do this, `--spool FILE`
@@ -54,6 +62,7 @@
 // `run::Shipper` reads events and collects them into bulk requests, which `worker_pool::WorkerPool` sends in
 // parallel. With `--spool`, `spool` writes the events to disk instead, and runs this command again for each
 // batch.
+mod routing;
 mod run;
 mod spool;
 mod worker_pool;
@@ -71,7 +80,7 @@ struct Args {
     /// File with events; `-` is standard input
     #[arg(value_name = "FILE", default_value = "-")]
     events: Input,
-    /// Index or data stream to write to
+    /// Index or data stream to write to; {FIELD} stands for a field of each event
     #[arg(long, value_name = "NAME")]
     index: String,
     #[command(flatten)]

@@ -12,6 +12,7 @@ use process::{Linger, StopSignal};
 use records::{Reject, RowError};
 
 use crate::Args;
+use crate::routing::IndexTemplate;
 use crate::worker_pool::WorkerPool;
 
 /// Maximum size of one event.
@@ -26,6 +27,7 @@ struct Counts {
     created: u64,
     duplicates: u64,
     rejected: u64,
+    in_failure_store: u64,
     retried: u64,
     sent_bytes: u64,
 }
@@ -34,10 +36,13 @@ struct Counts {
 pub(crate) fn run(args: &Args) -> cli::Result {
     let stop = Arc::new(StopSignal::on_signals().context("catching signals")?);
     let options = http_client::Options { servers: args.url.all(), ..args.transport.client_options()? };
+    let template =
+        IndexTemplate::parse(&args.index).map_err(|reason| Error::invalid("reading --index", reason))?;
+    let fixed_index = template.is_none().then_some(args.index.as_str());
     let connect = |_| {
         let client = Client::new(&options).context(format!("asking {}", args.url))?;
         let server = args.url.first();
-        Ok(Index::new(client, &server, &args.index, *args.request_timeout, *args.retry_timeout, args.gzip))
+        Ok(Index::new(client, &server, fixed_index, *args.request_timeout, *args.retry_timeout, args.gzip))
     };
     let indexes = (0..args.parallel).map(connect).collect::<cli::Result<_>>()?;
     let id_prefix = match BatchId::current()? {
@@ -46,8 +51,11 @@ pub(crate) fn run(args: &Args) -> cli::Result {
     };
     let mut shipper = Shipper {
         id_prefix,
+        template,
+        server: args.url.to_string(),
+        first_rejection: None,
         max_bulk_bytes: usize::try_from(args.bulk.bytes).unwrap_or(usize::MAX),
-        workers: WorkerPool::new(indexes, &stop),
+        workers: WorkerPool::new(indexes, &args.url.to_string(), &stop),
         rejects: args.reject_options.open()?,
         bulk: Bulk::default(),
         linger: Linger::default(),
@@ -57,12 +65,18 @@ pub(crate) fn run(args: &Args) -> cli::Result {
     };
     let ship_result = shipper.ship_all(args, &stop);
     let report_result = shipper.report_counts(args, ship_result.is_err());
-    ship_result.and(report_result).map(|()| args.reject_options.answer(shipper.counts.rejected))
+    ship_result
+        .and(report_result)
+        .map(|()| args.reject_options.answer(shipper.counts.rejected + shipper.counts.in_failure_store))
 }
 
 struct Shipper {
     /// Prefix of the IDs generated for events that have no `_id`.
     id_prefix: String,
+    template: Option<IndexTemplate>,
+    /// The server, for messages.
+    server: String,
+    first_rejection: Option<String>,
     max_bulk_bytes: usize,
     workers: WorkerPool,
     rejects: Option<RejectWriter>,
@@ -125,7 +139,11 @@ impl Shipper {
                 line.length_bytes,
             ));
         }
-        if !self.bulk.add(line.bytes, line.number, || format!("{id_prefix}-{}", line.number)) {
+        let index = self.template.as_ref().map(|template| template.index_of(line.bytes));
+        if !self
+            .bulk
+            .add(line.bytes, line.number, index.as_deref(), || format!("{id_prefix}-{}", line.number))
+        {
             return self.reject(RowError::whole_row("not a JSON object").into_reject(
                 line.number,
                 line.bytes,
@@ -151,9 +169,10 @@ impl Shipper {
     /// Waits for one bulk request and records its outcome. Returns false if no request is in flight.
     fn complete_request(&mut self) -> cli::Result<bool> {
         let Some((mut bulk, result)) = self.workers.wait()? else { return Ok(false) };
-        let delivery_report = result.context(SEND_CONTEXT)?;
+        let delivery_report = result.context(format_args!("{SEND_CONTEXT} to {}", self.server))?;
         self.counts.created += delivery_report.created;
         self.counts.duplicates += delivery_report.duplicates;
+        self.counts.in_failure_store += delivery_report.in_failure_store;
         self.counts.retried += delivery_report.retried;
         self.counts.sent_bytes += delivery_report.sent_bytes;
         for Rejection { index: position, reason } in delivery_report.rejected {
@@ -173,6 +192,7 @@ impl Shipper {
     fn reject(&mut self, reject: Reject) -> cli::Result<()> {
         self.counts.rejected += 1;
         if let Some(rejects) = &mut self.rejects {
+            self.first_rejection.get_or_insert_with(|| reject.error.clone());
             return rejects.write(&reject);
         }
         let context = format!("{SEND_CONTEXT}: line {}", reject.line);
@@ -184,10 +204,23 @@ impl Shipper {
 
     #[expect(clippy::cast_precision_loss, reason = "Prometheus counts in doubles")]
     fn report_counts(&self, args: &Args, has_failed: bool) -> cli::Result<()> {
-        let Counts { read, created, duplicates, rejected, retried, sent_bytes } = self.counts;
-        let unsent_count = read - created - duplicates - rejected;
+        let Counts { read, created, duplicates, rejected, in_failure_store, retried, sent_bytes } =
+            self.counts;
+        if let Some(reason) = &self.first_rejection {
+            cli::warn(format!("{rejected} of {read} events were rejected; the first: {reason}"));
+        }
+        if in_failure_store > 0 {
+            cli::warn_with_hint(
+                format!(
+                    "{in_failure_store} of {read} events are in the failure store, where no search of the stream finds them"
+                ),
+                "es-query --index 'STREAM::failures' shows them with the reason",
+            );
+        }
+        let (refused, unsent_count) =
+            (rejected + in_failure_store, read - created - duplicates - rejected - in_failure_store);
         let summary = format!(
-            "{read} in = {created} put + {duplicates} there already + {rejected} rejected + {unsent_count} not sent; {retried} sent again"
+            "{read} in = {created} put + {duplicates} there already + {refused} rejected + {unsent_count} not sent; {retried} sent again"
         );
         if has_failed {
             cli::info(summary);
@@ -199,6 +232,7 @@ impl Shipper {
             ("efk_ship_stored_total", "Events stored.", created as f64),
             ("efk_ship_duplicate_total", "Events that were already stored.", duplicates as f64),
             ("efk_ship_rejected_total", "Events rejected.", rejected as f64),
+            ("efk_ship_failure_store_total", "Events that are in a failure store.", in_failure_store as f64),
             ("efk_ship_retried_total", "Events sent again.", retried as f64),
             ("efk_ship_sent_bytes_total", "Bytes sent.", sent_bytes as f64),
         ])

@@ -27,21 +27,23 @@ pub(crate) struct WorkerPool {
 }
 
 impl WorkerPool {
-    /// Starts one worker for each element of `indexes`. All write to the same index, each over its own
-    /// connection.
-    pub(crate) fn new(indexes: Vec<Index>, stop: &Arc<StopSignal>) -> Self {
+    /// Starts one worker for each element of `indexes`. Each has its own connection to `server`.
+    pub(crate) fn new(indexes: Vec<Index>, server: &str, stop: &Arc<StopSignal>) -> Self {
         let ((requests, queue), (results, completed)) = (channel::<Bulk>(), channel());
         let (queue, worker_count) = (Arc::new(Mutex::new(queue)), indexes.len());
         let has_warned = Arc::new(AtomicBool::new(false));
         for index in indexes {
             let (queue, results, has_warned) = (Arc::clone(&queue), results.clone(), Arc::clone(&has_warned));
+            let server = server.to_owned();
             thread::spawn(move || {
                 loop {
                     let next_request = queue.lock().unwrap_or_else(PoisonError::into_inner).recv();
                     let Ok(mut bulk) = next_request else { return };
                     let delivery_result = index.deliver(&mut bulk, |reason| {
                         if !has_warned.swap(true, Ordering::Relaxed) {
-                            cli::warn(format!("the server accepts nothing, trying again: {reason}"));
+                            cli::warn(format!(
+                                "{server}: the server accepts nothing, trying again: {reason}"
+                            ));
                         }
                     });
                     if delivery_result.is_ok() && has_warned.swap(false, Ordering::Relaxed) {

@@ -17,23 +17,25 @@
 //!
 //! # Exit status
 //! 0 documents found, or the expected number; 1 none found, or another number; 2 invalid arguments or
-//! query, or no such index; 3 the server does not answer.
+//! query, or no such index; 3 the server does not answer, or a shard does not: what was printed is then incomplete.
 
 // `print_documents` pages through the results with the scroll API. With `--expect`, `wait_for_count` polls
 // `_count` until the result satisfies an `expect::ExpectedCount`.
+mod coverage;
 mod expect;
 
 use std::process::ExitCode;
 use std::time::{Duration as Span, Instant, SystemTime};
 
 use clap::Parser;
-use cli::{Answer, Duration, Error, Out, RunContext};
+use cli::{Answer, Context, Duration, Error, Out, RunContext};
 use fault::FaultKind;
 use http_options::{ApiClient, Request, ServerArgs, percent_encode};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 
+use crate::coverage::Coverage;
 use crate::expect::ExpectedCount;
 
 /// Number of documents in each page of a scroll.
@@ -70,6 +72,8 @@ struct Args {
 #[derive(Deserialize)]
 struct CountResponse {
     count: u64,
+    #[serde(flatten)]
+    coverage: Coverage,
 }
 
 #[derive(Deserialize)]
@@ -95,7 +99,7 @@ struct Hit {
     #[serde(rename = "_id")]
     id: String,
     #[serde(rename = "_source")]
-    source: Box<RawValue>,
+    source: Option<Box<RawValue>>,
 }
 
 fn main() -> ExitCode {
@@ -131,22 +135,27 @@ fn wait_for_count(
     limits: &RunContext,
 ) -> cli::Result {
     let url = client.url_of(&format!("/{}/_count", percent_encode(&args.index, "*,")));
-    let fetch_count = || -> cli::Result<(u64, Instant)> {
+    let fetch_count = || -> cli::Result<(CountResponse, Instant)> {
         let body = json!({"query": build_query(args)}).to_string();
-        let CountResponse { count } = client.query(&Request::post_json(&url, body))?;
-        Ok((count, Instant::now()))
+        Ok((client.query(&Request::post_json(&url, body))?, Instant::now()))
     };
     let is_timed_out = || Instant::now() + POLL_INTERVAL >= limits.deadline;
-    let (mut count, mut counted_at) = fetch_count()?;
-    while !expect.matches(count) && !is_timed_out() && !limits.stop.sleep(POLL_INTERVAL) {
+    let is_settled =
+        |response: &CountResponse| expect.matches(response.count) && response.coverage.gap().is_none();
+    let (mut response, mut counted_at) = fetch_count()?;
+    while !is_settled(&response) && !is_timed_out() && !limits.stop.sleep(POLL_INTERVAL) {
         match fetch_count() {
-            Ok(latest) => (count, counted_at) = latest,
+            Ok(latest) => (response, counted_at) = latest,
             Err(error)
                 if error.kind() == FaultKind::Unavailable
                     && is_timed_out()
                     && counted_at + MAX_COUNT_AGE >= limits.deadline => {}
             Err(error) => return Err(error),
         }
+    }
+    let count = response.count;
+    if let Some(gap) = response.coverage.gap() {
+        return Err(Error::unavailable(format!("counting in {}", args.index), gap));
     }
     if !expect.matches(count) {
         cli::warn(format!("found {count} documents, expected {expect}"));
@@ -158,16 +167,24 @@ fn print_documents(args: &Args, client: &ApiClient, out: &mut Out) -> cli::Resul
     let body = json!({
         "query": build_query(args),
         "size": args.limit.min(PAGE_SIZE),
-        "sort": [{"@timestamp": {"order": "asc", "unmapped_type": "date"}}],
+        "sort": [{"@timestamp": {"order": "asc", "unmapped_type": "date", "numeric_type": "date_nanos"}}],
         "track_total_hits": true,
     });
     let url = client.url_of(&format!("/{}/_search?scroll=1m", percent_encode(&args.index, "*,")));
-    let mut page: SearchResponse = client.query(&Request::post_json(&url, body.to_string()))?;
+    let mut gap = None;
+    let mut read_page = |body: Box<RawValue>| -> cli::Result<SearchResponse> {
+        let context = format!("reading the response of {url}");
+        gap = gap.take().or(serde_json::from_str::<Coverage>(body.get()).unavailable(&context)?.gap());
+        serde_json::from_str(body.get()).unavailable(&context)
+    };
+    let mut page = read_page(client.query(&Request::post_json(&url, body.to_string()))?)?;
     let (total_hits, mut printed_count) = (page.hits.total.value, 0);
     loop {
         let remaining_hits = usize::try_from(args.limit - printed_count).unwrap_or(usize::MAX);
         for Hit { id, source } in page.hits.hits.iter().take(remaining_hits) {
-            let source_fields = source.get().trim_start().strip_prefix('{').unwrap_or_default();
+            // The source is as it was sent. Its line breaks can only be between values.
+            let source = source.as_deref().map_or("{}", RawValue::get).replace(['\n', '\r'], " ");
+            let source_fields = source.trim_start().strip_prefix('{').unwrap_or("}");
             let comma = if source_fields.trim_start().starts_with('}') { "" } else { "," };
             out.write_rows(format!("{{\"_id\":{}{comma}{source_fields}\n", json!(id)).as_bytes())?;
             printed_count += 1;
@@ -177,13 +194,17 @@ fn print_documents(args: &Args, client: &ApiClient, out: &mut Out) -> cli::Resul
         }
         let scroll_body = json!({"scroll": "1m", "scroll_id": page.scroll_id}).to_string();
         // Each request advances the scroll, so repeating one whose response was lost would skip a page.
-        page =
-            client.query_at_most_once(&Request::post_json(&client.url_of("/_search/scroll"), scroll_body))?;
+        page = read_page(
+            client.query_at_most_once(&Request::post_json(&client.url_of("/_search/scroll"), scroll_body))?,
+        )?;
     }
     // Errors are ignored, because the scroll context expires after a minute anyway.
     let clear_scroll =
         Request::new("DELETE", &client.url_of("/_search/scroll")).header("content-type", "application/json");
     let _ = client.send(&clear_scroll.body(json!({"scroll_id": page.scroll_id}).to_string()));
+    if let Some(gap) = gap {
+        return Err(Error::unavailable(format!("searching {}", args.index), gap));
+    }
     if printed_count < total_hits.min(args.limit) && !out.is_closed() {
         let reason = format!("the server returned only {printed_count} of {total_hits} documents");
         return Err(Error::unavailable(format!("searching {}", args.index), reason)

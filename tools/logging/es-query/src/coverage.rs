@@ -1,0 +1,76 @@
+//! Tells whether a response covers all data. A server responds with 200 even if some shards did not.
+
+use serde::Deserialize;
+
+/// The parts of a response to a search or a count that say what was searched.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct Coverage {
+    timed_out: bool,
+    #[serde(rename = "_shards")]
+    shards: Shards,
+    #[serde(rename = "_clusters")]
+    clusters: Clusters,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Shards {
+    total: u64,
+    /// Includes the shards that were skipped because they cannot match.
+    successful: Option<u64>,
+    failed: u64,
+    failures: Vec<serde_json::Value>,
+}
+
+/// The remote clusters of a cross-cluster search.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Clusters {
+    skipped: u64,
+    partial: u64,
+    failed: u64,
+}
+
+impl Coverage {
+    /// Describes what the response leaves out, if anything.
+    pub(crate) fn gap(&self) -> Option<String> {
+        let Shards { total, successful, failed, failures } = &self.shards;
+        let missing_shards = (*failed).max(total.saturating_sub(successful.unwrap_or(*total)));
+        let missing_clusters = self.clusters.skipped + self.clusters.partial + self.clusters.failed;
+        if missing_shards > 0 {
+            let parts = ["/index", "/reason/type", "/reason/reason"]
+                .map(|part| failures.first()?.pointer(part)?.as_str());
+            let cause: String = parts.into_iter().flatten().map(|part| format!(": {part}")).collect();
+            Some(format!("{missing_shards} of {total} shards did not respond{cause}"))
+        } else if missing_clusters > 0 {
+            Some(format!("{missing_clusters} remote clusters did not respond in full"))
+        } else {
+            self.timed_out.then(|| "the search timed out on the server".to_owned())
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn any_missing_part_is_a_gap() {
+        let gap = |json| serde_json::from_str::<Coverage>(json).unwrap().gap();
+        assert_eq!(gap(r#"{"_shards":{"total":3,"successful":3,"skipped":2,"failed":0}}"#), None);
+        assert_eq!(
+            gap(
+                r#"{"_shards":{"total":2,"successful":1,"failed":1,"failures":[{"index":"a","reason":{"type":"t"}}]}}"#
+            ),
+            Some("1 of 2 shards did not respond: a: t".to_owned())
+        );
+        for json in [
+            r#"{"_shards":{"total":2,"successful":1}}"#,
+            r#"{"_clusters":{"skipped":1}}"#,
+            r#"{"timed_out":true}"#,
+        ] {
+            assert!(gap(json).is_some(), "{json}");
+        }
+    }
+}
