@@ -157,3 +157,22 @@ within 20 eval '! grep -q "\"crc32\"" came'
 read -r total unique < <(cat batch.* | jq -r .message | sort | awk '{total++} $0 != last {unique++} {last = $0} END {print total + 0, unique + 0}')
 [ "$total $unique" = "60000 60000" ] || fail "of 60000 lines, $total arrived and $unique were unique: $(tail -n 3 sender.err receiver.err)"
 proved "60,000 lines over $(cat rotations) rotations each reached the receiver once; kills: $(for kind in "${!KILLED[@]}"; do echo "$kind ${KILLED[$kind]}"; done | sort | paste -sd,)"
+
+# Fluentd and Fluent Bit offer a login in every HELO, also if they have no users.
+OTHER_PORT=$(free_port)
+"$FLUENT_PYTHON" - "$OTHER_PORT" >offered <<'END' &
+import hashlib, socket, sys
+import msgpack
+connection, _ = socket.create_server(("127.0.0.1", int(sys.argv[1]))).accept()
+connection.sendall(msgpack.packb(["HELO", {"nonce": "n", "auth": "salt", "keepalive": True}]))
+messages = msgpack.Unpacker(connection.makefile("rb", buffering=0), raw=True)
+salt = next(messages)[2]
+connection.sendall(msgpack.packb(["PONG", True, "", "peer", hashlib.sha512(salt + b"peer" + b"n" + b"secret").hexdigest()]))
+options = next(messages)[-1]
+print(options[b"size"], flush=True)
+connection.sendall(msgpack.packb({"ack": options[b"chunk"].decode()}))
+END
+head -n 3 rows >three
+KEY=secret expect 0 fluent-out --to "127.0.0.1:$OTHER_PORT" --shared-key env:KEY --retry-timeout 1m three
+[ "$(cat offered)" = 3 ] || fail "the receiver has $(cat offered) events"
+proved "a receiver that offers a login without requiring one gets the events"

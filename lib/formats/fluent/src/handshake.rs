@@ -71,7 +71,7 @@ impl Hello {
         let mut out = Vec::new();
         pack::array_header(2, &mut out);
         pack::string("HELO", &mut out);
-        pack::map_header(if self.requires_login() { 3 } else { 2 }, &mut out);
+        pack::map_header(if self.offers_login() { 3 } else { 2 }, &mut out);
         // Omit an empty salt, because Fluent Bit treats even that as a request for a password.
         for (name, value) in [("nonce", &self.nonce), ("auth", &self.salt)] {
             if !value.is_empty() {
@@ -99,8 +99,8 @@ impl Hello {
         Ok(hello)
     }
 
-    /// Whether the receiver requires a user name and password.
-    pub fn requires_login(&self) -> bool {
+    /// Whether a user may log in. Fluentd and Fluent Bit say so even if they have no users and require none.
+    pub fn offers_login(&self) -> bool {
         !self.salt.is_empty()
     }
 }
@@ -119,7 +119,7 @@ impl Ping {
     /// Creates the reply to a [`Hello`]. `salt` must be a fresh value.
     pub fn new(hello: &Hello, host: &str, salt: &str, key: &str, login: Option<&Login>) -> Self {
         let key_digest = sha512_hex(&[salt.as_bytes(), host.as_bytes(), &hello.nonce, key.as_bytes()]);
-        let login = login.filter(|_| hello.requires_login());
+        let login = login.filter(|_| hello.offers_login());
         let password_digest = login.map(|Login { user, password: password_digest }| {
             sha512_hex(&[&hello.salt, user.as_bytes(), password_digest.as_bytes()])
         });
@@ -174,7 +174,7 @@ impl Ping {
                 sha512_hex(&[&hello.salt, login.user.as_bytes(), login.password.as_bytes()]);
             login.user == self.user && constant_time_eq(&expected_password_digest, &self.password_digest)
         };
-        if hello.requires_login() && !users.iter().any(matches_login) {
+        if hello.offers_login() && !users.iter().any(matches_login) {
             return Err("username/password mismatch");
         }
         Ok(())

@@ -114,10 +114,6 @@ impl Connection {
                 return Err(error.hint("a server without a shared key sends no HELO: leave out --shared-key"));
             }
         };
-        if hello.requires_login() && credentials.login.is_none() {
-            return Err(Error::invalid(&self.error_context, "it requires a user and a password")
-                .hint("use --user and --password"));
-        }
         let salt = HEXLOWER.encode(&random_bytes()?);
         let shared_key = credentials.shared_key.as_deref().unwrap_or_default();
         let ping = Ping::new(&hello, &credentials.hostname, &salt, shared_key, credentials.login.as_ref());
@@ -126,7 +122,10 @@ impl Connection {
             return Err(Error::invalid(&self.error_context, "it does not answer the login"));
         };
         if let Some(reason) = &pong.rejection {
-            return Err(Error::invalid(&self.error_context, format!("login refused: {reason}")));
+            let error = Error::invalid(&self.error_context, format!("login refused: {reason}"));
+            let may_need_user =
+                credentials.login.is_none() && hello.offers_login() && !reason.contains("shared");
+            return Err(if may_need_user { error.hint("use --user and --password") } else { error });
         }
         if !pong.proves_key(&ping, &hello, shared_key) {
             return Err(Error::invalid(
@@ -148,16 +147,8 @@ impl Connection {
     pub(crate) fn read_ack(&mut self) -> cli::Result<String> {
         match self.read_response()? {
             Response::Ack(chunk_id) => Ok(chunk_id),
-            Response::Hello(hello) => {
-                let (requirement, hint) = match hello {
-                    hello if hello.requires_login() => {
-                        ("a user and a password", "--user, --password and --shared-key")
-                    }
-                    _ => ("a key", "--shared-key"),
-                };
-                let hint = format!("use {hint}");
-                Err(Error::invalid(&self.error_context, format!("it requires {requirement}")).hint(hint))
-            }
+            Response::Hello(_) => Err(Error::invalid(&self.error_context, "it requires a key")
+                .hint("use --shared-key, and if it has users, --user and --password")),
             Response::Pong(_) => {
                 Err(Error::invalid(&self.error_context, "it answers a login that was not sent"))
             }
