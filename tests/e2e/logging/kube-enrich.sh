@@ -44,7 +44,8 @@ expect 0 enrich --node nobody --labels tier some
 assert_stderr "is --node the node's name"
 assert_records 'length == 3'
 rm known
-expect 0 enrich --labels app,teir some
+expect 0 enrich --labels app,teir,tema some
+assert_stderr 'no pod has the label tema'
 assert_stderr 'no pod has the label teir'
 assert_records '.[0]."kubernetes.labels" == {app: "web"}'
 proved "events get their pod's metadata, and a node or label that matches nothing is reported"
@@ -52,6 +53,28 @@ proved "events get their pod's metadata, and a node or label that matches nothin
 expect 0 enrich --labels tier some
 assert_records '.[0]."kubernetes.labels" == {tier: "front"}'
 proved "a state that was saved with other --labels is refreshed"
+
+read -r name uid < <(jq -rs '.[0] | "\(."kubernetes.pod.name") \(."kubernetes.pod.uid")"' some)
+jq -nc --arg name "$name" --arg uid "$uid" '{"fluent.tag": "kube.var.log.containers.\($name)_default_c-0a1b.log"},
+  {kubernetes: {namespace_name: "default", pod_name: $name, pod_id: $uid}}' >forwarded
+expect 0 enrich forwarded
+assert_records "length == 2 and all(.\"kubernetes.pod.uid\" == \"$uid\" and .\"kubernetes.deployment.name\" == \"web\")"
+proved "events of Fluentd and Fluent Bit get the metadata too"
+
+expect 0 enrich --exclude-namespace 'def*' -v some
+assert_records '. == [{message: "of no pod"}]'
+assert_stderr '2 excluded'
+expect 0 enrich --exclude-pod "default/$name" some
+assert_records "length == 2 and all(.\"kubernetes.pod.name\" != \"$name\")"
+kube-enrich --kubeconfig "$API_DIR/super-admin.conf" --state watched --watch-only 2>watcher.err &
+watcher=$!
+within 20 test -s watched
+"$KUBERNETES/bin/kubectl" --kubeconfig "$API_DIR/super-admin.conf" annotate pod "$name" fluentbit.io/exclude=true >/dev/null
+within 20 grep -q excluded_containers watched
+kill "$watcher" && wait "$watcher" && [ ! -s watcher.err ] || fail "the watcher: $(head -1 watcher.err)"
+expect 0 kube-enrich --kubeconfig "$API_DIR/super-admin.conf" --state watched --exclude-annotated some
+assert_records "length == 2 and all(.\"kubernetes.pod.name\" != \"$name\")"
+proved "namespaces and pods are excluded by name, and by an annotation that the watch has delivered"
 
 KUBECONFIG_FILE=$API_DIR/super-admin.conf POD_UID=$(jq -rs '.[0]."kubernetes.pod.uid"' some) conformance kube-enrich
 

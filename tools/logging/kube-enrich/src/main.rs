@@ -1,8 +1,10 @@
 //! Adds Kubernetes metadata to log events.
 //!
-//! It reads events of log-parse and adds the node, labels and owner of their pod:
-//! `kubernetes.node.name`, `kubernetes.labels`, `kubernetes.deployment.name` (or `daemonset`,
-//! `statefulset`, `job`). Other events pass unchanged.
+//! It adds the node, labels and owner of each event's pod: `kubernetes.node.name`, `kubernetes.labels`,
+//! `kubernetes.deployment.name` (or `daemonset`, `statefulset`, `job`, `owner.pod`). Other events pass unchanged.
+//!
+//! The events come from log-parse or journal-tail, or through fluent-in from Fluentd or Fluent Bit. Theirs name the
+//! pod in the tag or in the object `kubernetes`, and also get log-parse's fields for namespace, pod and container.
 //!
 //! To use it between log-parse and efk-ship:
 //!
@@ -18,11 +20,19 @@
 //! status 2
 //! ```
 //!
+//! # Excluding
+//! `--exclude-namespace` and `--exclude-pod` drop events by name. `--exclude-annotated` drops those of pods with the
+//! annotation `bareplane/exclude-logs: "true"`, `fluentbit.io/exclude: "true"` or `co.elastic.logs/enabled: "false"`;
+//! the forms of the last two for one container work too. `--verbose` and `--metrics` count them.
+//!
 //! # API requests
-//! The API server of the kubeconfig, or of the cluster it runs in; the account must be allowed
-//! to list pods. One request gets all pods of `--node`. It is repeated every minute, and when a new pod
-//! logs, but at most every five seconds. `--state FILE` saves the result for the next run with the
-//! same `--node` and `--labels`. Deleted pods are remembered for ten minutes.
+//! The API server is that of the kubeconfig, or of the cluster it runs in; the account must be allowed to list and
+//! watch pods. A run lists the pods of `--node` when an unknown pod logs, and after two seconds it watches them.
+//! Deleted pods are remembered for ten minutes.
+//!
+//! `--state FILE` keeps the pods for the next run with the same `--node` and `--labels`. Under `--into`, each run is
+//! too short to watch, and lists the pods if the state is a minute old. `--watch-only` beside it keeps the state
+//! current instead.
 //!
 //! If there is no answer within `--wait`, events pass unchanged. None is lost.
 //!
@@ -30,20 +40,25 @@
 //! 0 all events were passed on; 2 invalid arguments, kubeconfig or state, or an event of more than 16
 //! MiB; 3 reading or writing failed.
 
-// `line` finds the pod UID in each event and appends fields without parsing the JSON. `pods::PodCache`
-// supplies those fields, and refreshes them from the API server.
+// `line` finds the pod of each event and appends fields. `pods::PodCache` supplies those fields, which `metadata`
+// renders, and `watch` keeps it current.
 mod line;
+mod metadata;
 mod pods;
+mod watch;
 
 use std::process::ExitCode;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use clap::Parser;
 use cli::{Answer, Context, Duration, Error, Input, Out, StateArgs};
+use glob::Pattern;
 use kube_options::ClusterArgs;
+use kubernetes::Client;
 use ndjson::{Line, LineReader};
 use process::StopSignal;
 
+use crate::line::PodRef;
 use crate::pods::PodCache;
 
 #[derive(Parser)]
@@ -59,61 +74,155 @@ struct Args {
     /// Only add these labels [default: all]
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     labels: Vec<String>,
+    /// Drop the events of these namespaces; * matches any part of a name
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    exclude_namespace: Vec<Pattern>,
+    /// Drop the events of these pods, as NAME or NAMESPACE/NAME; * matches any part
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    exclude_pod: Vec<Pattern>,
+    /// Drop the events of pods whose annotations exclude their logs
+    #[arg(long)]
+    exclude_annotated: bool,
+    /// Read no events; keep --state current for other runs, until a signal
+    #[arg(long, requires = "state", conflicts_with = "events")]
+    watch_only: bool,
     /// Time limit for an answer of the API server
     #[arg(long, value_name = "TIME", default_value = "2s")]
     wait: Duration,
     #[command(flatten)]
     state: StateArgs,
+    #[command(flatten)]
+    metrics: cli::MetricsArgs,
 }
 
 /// Maximum size of one event, the same as in efk-ship.
 const MAX_LINE_BYTES: usize = 16 << 20;
 /// Events are buffered up to this size before they are written.
 const WRITE_BUFFER_BYTES: usize = 256 << 10;
+/// Interval between saves of the state with `--watch-only`.
+const SAVE_INTERVAL: std::time::Duration = std::time::Duration::from_millis(250);
 
 fn main() -> ExitCode {
     cli::main(&cli::tool!(), run)
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let mut pods = PodCache::new(args)?;
-    let mut rows = Vec::new();
-    let enrich_result = enrich_all(args, &mut pods, &mut rows, out);
-    out.write_rows(&rows)?;
+    let stop = Arc::new(StopSignal::on_signals().context("catching signals")?);
+    let cache = Arc::new(Mutex::new(PodCache::new(args)?));
+    let mut enricher =
+        Enricher { args, client: args.cluster.client()?, rows: Vec::new(), counts: Counts::default() };
+    watch::start(args.cluster.clone(), Arc::clone(&cache), Arc::clone(&stop));
+    if args.watch_only {
+        watch::lock(&cache).refresh(&enricher.client);
+        while !stop.sleep(SAVE_INTERVAL) {
+            watch::lock(&cache).save()?;
+        }
+        return Ok(Answer::Yes);
+    }
+    let enrich_result = enricher.enrich_all(&cache, &stop, out);
+    out.write_rows(&enricher.rows)?;
     enrich_result?;
-    cli::verbose(pods.counts.to_string());
-    Ok(Answer::Yes)
+    watch::lock(&cache).save()?;
+    enricher.report_counts()
 }
 
-/// Enriches all input events. The caller must write the events that remain in `rows`, even after an error.
-fn enrich_all(args: &Args, pods: &mut PodCache, rows: &mut Vec<u8>, out: &mut Out) -> cli::Result<()> {
-    let stop = Arc::new(StopSignal::on_signals().context("catching signals")?);
-    let mut lines = LineReader::new(args.events.rows(&stop)?, MAX_LINE_BYTES);
-    loop {
-        while let Some(line) = lines.next_line() {
-            enrich_line(&line, pods, rows)?;
-            if rows.len() >= WRITE_BUFFER_BYTES {
-                out.write_rows(rows)?;
-                rows.clear();
+/// Numbers of events whose pod was in the cache, was not, or is excluded.
+#[derive(Clone, Copy, Debug, Default)]
+struct Counts {
+    known: u64,
+    unknown: u64,
+    excluded: u64,
+}
+
+struct Enricher<'a> {
+    args: &'a Args,
+    client: Client,
+    /// The events that are not written yet.
+    rows: Vec<u8>,
+    counts: Counts,
+}
+
+impl Enricher<'_> {
+    /// Enriches all input events. The caller must write the events that remain in `rows`, even after an error.
+    fn enrich_all(
+        &mut self,
+        cache: &Mutex<PodCache>,
+        stop: &Arc<StopSignal>,
+        out: &mut Out,
+    ) -> cli::Result<()> {
+        let mut lines = LineReader::new(self.args.events.rows(stop)?, MAX_LINE_BYTES);
+        loop {
+            let has_more = lines.fill().context(format_args!("reading {}", self.args.events))?;
+            let mut pods = watch::lock(cache);
+            pods.is_listed_for_input = false;
+            while let Some(line) = lines.next_line() {
+                self.enrich_line(&line, &mut pods)?;
+            }
+            if !has_more {
+                return lines.unterminated_line().map_or(Ok(()), |line| self.enrich_line(&line, &mut pods));
+            }
+            pods.save()?;
+            drop(pods);
+            let is_idle = !lines.input().is_ready();
+            if is_idle || self.rows.len() >= WRITE_BUFFER_BYTES {
+                out.write_rows(&self.rows)?;
+                self.rows.clear();
+            }
+            if is_idle {
+                out.flush()?;
+            }
+            if out.is_closed() {
+                return Ok(());
             }
         }
-        if !lines.input().is_ready() {
-            out.write_rows(rows)?;
-            rows.clear();
-            out.flush()?;
-        }
-        if !lines.fill().context(format!("reading {}", args.events))? || out.is_closed() {
-            break;
-        }
     }
-    lines.unterminated_line().map_or(Ok(()), |line| enrich_line(&line, pods, rows))
-}
 
-fn enrich_line(line: &Line, pods: &mut PodCache, rows: &mut Vec<u8>) -> cli::Result<()> {
-    if line.is_too_long() {
-        return Err(Error::invalid(format!("reading line {}", line.number), "it is longer than 16 MiB"));
+    fn enrich_line(&mut self, line: &Line, pods: &mut PodCache) -> cli::Result<()> {
+        if line.is_too_long() {
+            return Err(Error::invalid(format!("reading line {}", line.number), "it is longer than 16 MiB"));
+        }
+        let Some(mut pod) = line::pod_of(line.bytes) else {
+            self.rows.extend_from_slice(line.bytes);
+            self.rows.push(b'\n');
+            return Ok(());
+        };
+        let (uid, cached) = pods.find(&pod, &self.client).unzip();
+        pod.uid = uid.unwrap_or(pod.uid);
+        let is_annotated = |container: &String| container == "*" || container == pod.container;
+        let excluded_containers =
+            cached.filter(|_| self.args.exclude_annotated).map(|pod| &pod.excluded_containers);
+        if self.is_excluded(&pod)
+            || excluded_containers.is_some_and(|containers| containers.iter().any(is_annotated))
+        {
+            self.counts.excluded += 1;
+            return Ok(());
+        }
+        *(if cached.is_some() { &mut self.counts.known } else { &mut self.counts.unknown }) += 1;
+        line::write_enriched(line.bytes, &pod, cached.map_or("", |cached| &cached.fields), &mut self.rows);
+        Ok(())
     }
-    let pod_fields = line::pod_uid(line.bytes).map(|uid| pods.fields_for_pod(uid)).transpose()?;
-    line::write_with_fields(line.bytes, pod_fields.flatten(), rows);
-    Ok(())
+
+    fn is_excluded(&self, pod: &PodRef) -> bool {
+        let matches_pod = |pattern: &Pattern| {
+            if pattern.as_str().contains('/') {
+                pattern.matches(&format!("{}/{}", pod.namespace, pod.name))
+            } else {
+                pattern.matches(pod.name)
+            }
+        };
+        self.args.exclude_namespace.iter().any(|pattern| pattern.matches(pod.namespace))
+            || self.args.exclude_pod.iter().any(matches_pod)
+    }
+
+    #[expect(clippy::cast_precision_loss, reason = "Prometheus counts in doubles")]
+    fn report_counts(&self) -> cli::Result {
+        let Counts { known, unknown, excluded } = self.counts;
+        cli::verbose(format!("{known} events of known pods, {unknown} of unknown pods, {excluded} excluded"));
+        self.args.metrics.write(&[
+            ("kube_enrich_known_total", "Events that got the metadata of their pod.", known as f64),
+            ("kube_enrich_unknown_total", "Events whose pod is unknown.", unknown as f64),
+            ("kube_enrich_excluded_total", "Events that were dropped.", excluded as f64),
+        ])?;
+        Ok(Answer::Yes)
+    }
 }

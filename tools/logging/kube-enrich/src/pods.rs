@@ -1,210 +1,193 @@
-//! A cache of pod metadata, refreshed from the API server and saved in the state file.
+//! A cache of pod metadata, filled from the API server and saved in the state file.
 
-use std::collections::BTreeMap;
-use std::fmt;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use cli::{Result, StateArgs};
 use kubernetes::{Client, Pod};
 use serde::{Deserialize, Serialize};
-use serde_json::Map;
 
-use crate::Args;
+use crate::line::PodRef;
+use crate::{Args, metadata};
 
+pub(crate) const PODS_PATH: &str = "/api/v1/pods";
 /// Current format version of the state file.
 const STATE_VERSION: u32 = 1;
-/// Minimum time between two requests when an event names an unknown pod.
-const MIN_REFRESH_INTERVAL_SECS: u64 = 5;
-/// Age at which the cache is refreshed, even if all pods are known.
+/// Time before the server is asked again about a pod that it did not have, or after it failed.
+const RETRY_INTERVAL_SECS: u64 = 5;
+/// Age at which the cache is refreshed if no watch keeps it current.
 const CACHE_TTL_SECS: u64 = 60;
 /// Time for which a deleted pod stays in the cache.
 const DELETED_POD_RETENTION_SECS: u64 = 600;
 
-/// Pod metadata by pod UID.
+/// Pod metadata, by UID and by name.
 pub(crate) struct PodCache {
-    client: Client,
-    query: String,
+    /// The query parameter that selects the node's pods, or nothing.
+    pub(crate) selector: String,
     labels: Vec<String>,
     request_timeout: std::time::Duration,
     state: StateArgs,
-    cached_pods: CachedPods,
-    pub(crate) counts: Counts,
-    /// Set after the first warning, because a run logs only one.
-    has_warned: bool,
+    cached: CachedPods,
+    uids_by_name: HashMap<String, String>,
+    /// Whether a watch is delivering all changes.
+    pub(crate) is_watched: bool,
+    /// Whether the pods were listed since the current events were read.
+    pub(crate) is_listed_for_input: bool,
+    /// Whether the state file lacks a change.
+    is_dirty: bool,
+    /// The kinds of warnings that were logged, since a run logs each only once.
+    warned: BTreeSet<String>,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct CachedPods {
-    /// Time of the last request to the API server, in seconds since the Unix epoch.
+    /// Time at which the cache was last known to be current, in seconds since the Unix epoch.
     #[serde(rename = "asked")]
     refreshed_at: u64,
+    /// Whether the last request failed.
+    #[serde(default)]
+    has_failed: bool,
     /// The `--node` and `--labels` of that request; absent in the states of early releases.
     #[serde(default)]
     selection: Option<(Option<String>, Vec<String>)>,
     pods: BTreeMap<String, CachedPod>,
+    /// The pods that the server did not have at that time.
+    #[serde(default)]
+    missing: BTreeSet<String>,
 }
 
-#[derive(Debug, Serialize, Deserialize)]
-struct CachedPod {
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct CachedPod {
     /// The fields to add to the pod's events, as JSON without the braces.
-    fields: String,
+    pub(crate) fields: String,
     #[serde(rename = "seen")]
     last_seen_at: u64,
-}
-
-/// Numbers of events whose pod was, or was not, in the cache.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Counts {
-    hits: u64,
-    misses: u64,
-}
-
-impl fmt::Display for Counts {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} events of known pods, {} of unknown pods", self.hits, self.misses)
-    }
+    /// `NAMESPACE/NAME`.
+    #[serde(default)]
+    name: String,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) excluded_containers: Vec<String>,
 }
 
 impl PodCache {
     pub(crate) fn new(args: &Args) -> Result<Self> {
-        let node_selector = args.node.iter().map(|node_selector| {
-            format!("&fieldSelector=spec.nodeName%3D{}", http_client::percent_encode(node_selector, ""))
-        });
-        let mut cached_pods: CachedPods = args.state.load(STATE_VERSION)?.unwrap_or_default();
+        let mut cached: CachedPods = args.state.load(STATE_VERSION)?.unwrap_or_default();
         let selection = (args.node.clone(), args.labels.clone());
-        let is_other_selection = cached_pods.selection.as_ref().is_some_and(|saved| *saved != selection);
+        let is_other_selection = cached.selection.as_ref().is_some_and(|saved| *saved != selection);
         // After the clock was set back, the age of the cache is unknown.
-        if is_other_selection || cached_pods.refreshed_at > unix_time() {
-            cached_pods.refreshed_at = 0;
+        if is_other_selection || cached.refreshed_at > unix_time() {
+            cached.refreshed_at = 0;
         }
-        cached_pods.selection = Some(selection);
-        Ok(Self {
-            client: args.cluster.client()?,
-            // With `resourceVersion=0` the API server responds from its cache, which is recent enough.
-            query: format!("resourceVersion=0{}", node_selector.collect::<String>()),
+        cached.selection = Some(selection);
+        let node = args.node.as_ref().map(|node| http_client::percent_encode(node, ""));
+        let mut cache = Self {
+            selector: node.map(|node| format!("&fieldSelector=spec.nodeName%3D{node}")).unwrap_or_default(),
             labels: args.labels.clone(),
             request_timeout: *args.wait,
             state: args.state.clone(),
-            cached_pods,
-            counts: Counts::default(),
-            has_warned: false,
-        })
+            cached,
+            uids_by_name: HashMap::new(),
+            is_watched: false,
+            is_listed_for_input: false,
+            is_dirty: false,
+            warned: BTreeSet::new(),
+        };
+        cache.forget_deleted_pods(cache.cached.refreshed_at);
+        Ok(cache)
     }
 
-    /// Returns the fields to add to a pod's events, refreshing the cache if needed. Returns `None` for an
-    /// unknown pod.
-    pub(crate) fn fields_for_pod(&mut self, uid: &str) -> Result<Option<&str>> {
-        let age = unix_time().saturating_sub(self.cached_pods.refreshed_at);
-        if age >= CACHE_TTL_SECS
-            || age >= MIN_REFRESH_INTERVAL_SECS && !self.cached_pods.pods.contains_key(uid)
+    /// Returns the UID and the metadata of a pod, and lists the pods first if that may help.
+    pub(crate) fn find(&mut self, pod: &PodRef, client: &Client) -> Option<(&str, &CachedPod)> {
+        let name = pod.uid.is_empty().then(|| format!("{}/{}", pod.namespace, pod.name));
+        let key = name.as_deref().unwrap_or(pod.uid);
+        let is_known =
+            |cache: &Self| cache.cached.pods.contains_key(key) || cache.uids_by_name.contains_key(key);
+        let age = unix_time().saturating_sub(self.cached.refreshed_at);
+        let is_worth_asking =
+            || age >= RETRY_INTERVAL_SECS || !self.cached.has_failed && !self.cached.missing.contains(key);
+        // The server knows a pod before it logs, so one request answers for all events that were read before it.
+        if age >= CACHE_TTL_SECS && !self.is_watched
+            || !is_known(self) && !self.is_listed_for_input && is_worth_asking()
         {
-            self.refresh()?;
+            self.refresh(client);
         }
-        let entry = self.cached_pods.pods.get(uid);
-        if entry.is_some() {
-            self.counts.hits += 1;
-        } else {
-            self.counts.misses += 1;
+        if !is_known(self) && !self.cached.missing.contains(key) {
+            self.is_dirty = self.cached.missing.insert(key.to_owned());
         }
-        Ok(entry.map(|entry| entry.fields.as_str()))
+        let uid = self.uids_by_name.get(key).map_or(key, String::as_str);
+        self.cached.pods.get_key_value(uid).map(|(uid, pod)| (uid.as_str(), pod))
     }
 
-    /// Lists all pods and saves the state. If the request fails, logs a warning and keeps the cached pods.
-    fn refresh(&mut self) -> Result<()> {
-        let pods =
-            self.client.list::<Pod>("/api/v1/pods", &self.query, Instant::now() + self.request_timeout);
-        self.cached_pods.refreshed_at = unix_time();
-        match pods {
-            Ok(pods) => self.update(&pods),
-            Err(error) => self.warn_once(format!("asking {}: {error}", self.client.server())),
-        }
-        self.state.save(STATE_VERSION, &self.cached_pods)
-    }
-
-    fn update(&mut self, pods: &[Pod]) {
+    /// Lists all pods. If the request fails, logs a warning and keeps the cached pods.
+    pub(crate) fn refresh(&mut self, client: &Client) {
+        // With `resourceVersion=0` the API server responds from its cache, which is recent enough.
+        let query = format!("resourceVersion=0{}", self.selector);
+        let result = client.list::<Pod>(PODS_PATH, &query, Instant::now() + self.request_timeout);
+        (self.cached.refreshed_at, self.cached.has_failed) = (unix_time(), result.is_err());
+        (self.is_listed_for_input, self.is_dirty) = (true, true);
+        self.cached.missing.clear();
+        let pods = match result {
+            Ok(pods) => pods,
+            Err(error) => {
+                return self.warn_once(error.code(), format!("asking {}: {error}", client.server()));
+            }
+        };
         if pods.is_empty() {
-            self.warn_once("the API server has no pods there; is --node the node's name?".to_owned());
+            self.warn_once(
+                "no pods",
+                "the API server has no pods there; is --node the node's name?".to_owned(),
+            );
         }
-        let is_used = |label: &String| pods.iter().any(|pod| pod.metadata.labels.contains_key(label));
-        if let Some(label) = self.labels.iter().find(|label| !pods.is_empty() && !is_used(label)) {
-            self.warn_once(format!("no pod has the label {label}"));
-        }
-        let last_seen_at = self.cached_pods.refreshed_at;
-        for pod in pods {
-            let fields = render_fields(pod, &self.labels);
-            // The kubelet uses the hash of the manifest as the UID of a static pod.
-            let hash = pod.metadata.annotations.get("kubernetes.io/config.hash");
-            for uid in hash.into_iter().chain([&pod.metadata.uid]) {
-                self.cached_pods.pods.insert(uid.clone(), CachedPod { fields: fields.clone(), last_seen_at });
+        for label in self.labels.clone() {
+            if !pods.is_empty() && !pods.iter().any(|pod| pod.metadata.labels.contains_key(&label)) {
+                self.warn_once(&format!("label {label}"), format!("no pod has the label {label}"));
             }
         }
-        self.cached_pods
-            .pods
-            .retain(|_, entry| entry.last_seen_at + DELETED_POD_RETENTION_SECS >= last_seen_at);
+        pods.iter().for_each(|pod| self.insert(pod));
+        self.forget_deleted_pods(unix_time());
     }
 
-    fn warn_once(&mut self, message: String) {
-        if !std::mem::replace(&mut self.has_warned, true) {
+    pub(crate) fn insert(&mut self, pod: &Pod) {
+        let entry = CachedPod {
+            fields: metadata::render_fields(pod, &self.labels),
+            last_seen_at: unix_time(),
+            name: pod.namespaced_name(),
+            excluded_containers: metadata::excluded_containers(pod),
+        };
+        self.uids_by_name.insert(entry.name.clone(), pod.metadata.uid.clone());
+        // The kubelet uses the hash of the manifest as the UID of a static pod.
+        let hash = pod.metadata.annotations.get("kubernetes.io/config.hash");
+        self.cached
+            .pods
+            .extend(hash.into_iter().chain([&pod.metadata.uid]).map(|uid| (uid.clone(), entry.clone())));
+        self.is_dirty = true;
+    }
+
+    /// Drops the pods that were last seen long before `now`, and indexes the others by name.
+    pub(crate) fn forget_deleted_pods(&mut self, now: u64) {
+        self.cached.pods.retain(|_, entry| entry.last_seen_at + DELETED_POD_RETENTION_SECS >= now);
+        let mut pods: Vec<_> = self.cached.pods.iter().collect();
+        // Of the pods that had one name, the latest counts.
+        pods.sort_by_key(|(_, entry)| entry.last_seen_at);
+        self.uids_by_name = pods.into_iter().map(|(uid, entry)| (entry.name.clone(), uid.clone())).collect();
+    }
+
+    /// Saves the state if it has changed. Under a watch, it also shows other runs in time that it is current.
+    pub(crate) fn save(&mut self) -> Result<()> {
+        if self.is_watched && unix_time() >= self.cached.refreshed_at + CACHE_TTL_SECS / 2 {
+            (self.cached.refreshed_at, self.cached.has_failed, self.is_dirty) = (unix_time(), false, true);
+            self.cached.missing.clear();
+        }
+        if std::mem::take(&mut self.is_dirty) { self.state.save(STATE_VERSION, &self.cached) } else { Ok(()) }
+    }
+
+    pub(crate) fn warn_once(&mut self, kind: &str, message: String) {
+        if self.warned.insert(kind.to_owned()) {
             cli::warn(message);
         }
     }
 }
 
-fn unix_time() -> u64 {
+pub(crate) fn unix_time() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
-}
-
-/// Renders the metadata fields of a pod as a JSON object without its braces.
-fn render_fields(pod: &Pod, labels: &[String]) -> String {
-    let pod_labels = &pod.metadata.labels;
-    let mut fields = Map::new();
-    fields.insert("kubernetes.node.name".to_owned(), pod.spec.node_name.as_str().into());
-    if let Some(owner) = pod.metadata.controller() {
-        // The pods of a Deployment belong to a ReplicaSet whose name ends with the pod template hash.
-        let hash = pod_labels.get("pod-template-hash").map(|hash| format!("-{hash}"));
-        let deployment = hash.and_then(|hash| owner.name.strip_suffix(&hash));
-        let (kind, name) = match deployment {
-            Some(name) if owner.kind == "ReplicaSet" => ("deployment".to_owned(), name),
-            _ => (owner.kind.to_lowercase(), owner.name.as_str()),
-        };
-        fields.insert(format!("kubernetes.{kind}.name"), name.into());
-    }
-    let selected_labels = pod_labels.iter().filter(|(label, _)| labels.is_empty() || labels.contains(label));
-    let selected_labels: Map<_, _> =
-        selected_labels.map(|(label, text)| (label.clone(), text.as_str().into())).collect();
-    if !selected_labels.is_empty() {
-        fields.insert("kubernetes.labels".to_owned(), selected_labels.into());
-    }
-    let fields_json = serde_json::Value::from(fields).to_string();
-    fields_json[1..fields_json.len() - 1].to_owned()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use serde_json::json;
-
-    fn pod(owner: &str, kind: &str) -> Pod {
-        let labels = json!({"app": "web \"1\"", "pod-template-hash": "5d9c"});
-        let owners = json!([{"kind": kind, "name": owner, "controller": true}]);
-        serde_json::from_value(json!({
-            "metadata": {"name": "web-5d9c-x", "uid": "u", "labels": labels, "ownerReferences": owners},
-            "spec": {"nodeName": "w1"},
-        }))
-        .unwrap()
-    }
-
-    #[test]
-    fn renders_the_owner_and_the_selected_labels() {
-        let actual = render_fields(&pod("web-5d9c", "ReplicaSet"), &["app".to_owned()]);
-        let expected = r#""kubernetes.deployment.name":"web","kubernetes.labels":{"app":"web \"1\""},"kubernetes.node.name":"w1""#;
-        let (actual, expected): (serde_json::Value, serde_json::Value) = (
-            serde_json::from_str(&format!("{{{actual}}}")).unwrap(),
-            serde_json::from_str(&format!("{{{expected}}}")).unwrap(),
-        );
-        assert_eq!(actual, expected);
-        assert!(
-            render_fields(&pod("db", "StatefulSet"), &[]).contains(r#""kubernetes.statefulset.name":"db""#)
-        );
-    }
 }
