@@ -1,0 +1,2 @@
+/* See build.rs. */
+SECTIONS { /DISCARD/ : { *(.eh_frame) } } INSERT AFTER .text;
