@@ -2,6 +2,10 @@
 
 use std::str::FromStr;
 
+/// The commands that write only to the standard output that they inherit. Others might open `/dev/stdout` again,
+/// which truncates a file but not a pipe.
+const PLAIN_WRITERS: [&str; 2] = ["log-parse", "kube-enrich"];
+
 /// A shell pipeline: commands separated by `|`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pipeline {
@@ -12,6 +16,17 @@ pub struct Pipeline {
 }
 
 impl Pipeline {
+    /// Whether the command before the last one can be given a file as its standard output.
+    pub(crate) fn can_write_to_file(&self) -> bool {
+        let Some(Ok(Self { last: writer, .. })) = self.upstream.as_deref().map(str::parse) else {
+            return false;
+        };
+        let program = writer.split_whitespace().next().and_then(|path| path.rsplit('/').next());
+        program.is_some_and(|name| PLAIN_WRITERS.contains(&name))
+            && !writer.contains('>')
+            && !writer.contains("/dev/")
+    }
+
     /// Returns the program name of the last command, without its arguments, which may hold secrets.
     pub fn name(&self) -> &str {
         let mut tokens = self.last.split(|c: char| c.is_whitespace() || "({;".contains(c));
@@ -107,6 +122,18 @@ mod tests {
         ] {
             let expected = (upstream.map(str::to_owned), last.to_owned());
             assert_eq!(split_pipeline(text), Ok(expected), "{text}");
+        }
+    }
+
+    #[test]
+    fn only_a_known_command_writes_to_a_file() {
+        let can_write = |text: &str| text.parse::<Pipeline>().unwrap().can_write_to_file();
+        assert!(
+            can_write("/bin/log-parse --checkpoint p | x") && can_write("a | kube-enrich --node 'b | c' | x")
+        );
+        for text in ["log-parse", "log-parse | jq . | x", "(log-parse; a) | x", "log-parse >/dev/stdout | x"]
+        {
+            assert!(!can_write(text), "{text}");
         }
     }
 

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::thread;
 
 use nix::errno::Errno;
+use nix::fcntl::{FcntlArg, fcntl};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
@@ -21,6 +22,7 @@ use crate::{Error, Pipeline, Result};
 
 /// The time that a command gets to finish after a stop request, and again between SIGTERM and SIGKILL.
 const STOP_GRACE_MS: u16 = 3000;
+const PIPE_CAPACITY_BYTES: i32 = 1 << 20;
 
 /// A shell with `pipefail`, so that a failure anywhere in a pipeline is reported.
 #[derive(Debug)]
@@ -49,9 +51,20 @@ impl Shell {
     }
 
     /// Delivers a batch to a pipeline. Succeeds only if all commands succeed and the input was fully read.
-    pub(crate) fn deliver(&self, pipeline: &Pipeline, batch_id: &str, batch: File) -> Result<()> {
+    ///
+    /// `spare_file` keeps the file for intermediate output between batches: overwriting its pages costs less than
+    /// allocating new ones.
+    pub(crate) fn deliver(
+        &self,
+        pipeline: &Pipeline,
+        batch_id: &str,
+        batch: File,
+        spare_file: &mut Option<File>,
+    ) -> Result<()> {
         let rows = match &pipeline.upstream {
-            Some(script) => self.run_upstream(script, batch_id, batch)?,
+            Some(script) => {
+                self.run_upstream(script, pipeline.can_write_to_file(), batch_id, &batch, spare_file.take())?
+            }
             None => batch,
         };
         if rows.metadata().context("reading a batch")?.len() == 0 {
@@ -60,16 +73,30 @@ impl Shell {
         }
         let mut child = self.spawn(&pipeline.last, batch_id, &rows, Stdio::inherit())?;
         let status = self.wait(&mut child)?;
-        check_exit(status, rows, "it")
+        check_exit(status, &rows, "it")?;
+        // After other commands, a background process may still be reading the file.
+        *spare_file = (pipeline.can_write_to_file() && pipeline.name() == "efk-ship").then_some(rows);
+        Ok(())
     }
 
     /// Runs the commands before the last one on a batch, and returns a file with their complete output.
-    fn run_upstream(&self, script: &str, batch_id: &str, batch: File) -> Result<File> {
+    fn run_upstream(
+        &self,
+        script: &str,
+        is_direct: bool,
+        batch_id: &str,
+        batch: &File,
+        spare_file: Option<File>,
+    ) -> Result<File> {
         let context = "keeping what comes before the last command";
-        let mut output = tempfile::tempfile_in(&self.temp_dir).context(context)?;
-        let mut child = self.spawn(script, batch_id, &batch, Stdio::piped())?;
-        // Copy through a pipe: two commands that each opened an output file would overwrite each other.
+        let mut output =
+            spare_file.map_or_else(|| tempfile::tempfile_in(&self.temp_dir), Ok).context(context)?;
+        output.rewind().context(context)?;
+        let stdout = if is_direct { output.try_clone().context(context)?.into() } else { Stdio::piped() };
+        let mut child = self.spawn(script, batch_id, batch, stdout)?;
         let pipe = child.stdout.take();
+        // A larger pipe saves context switches; the default size works too.
+        _ = pipe.as_ref().map(|pipe| fcntl(pipe, FcntlArg::F_SETPIPE_SZ(PIPE_CAPACITY_BYTES)));
         thread::scope(|scope| {
             let copy_thread = scope.spawn(|| pipe.map_or(Ok(0), |mut pipe| io::copy(&mut pipe, &mut output)));
             let status = self.wait(&mut child);
@@ -77,6 +104,7 @@ impl Shell {
             check_exit(status?, batch, "an earlier command of the pipe")?;
             copy_result.context(context)
         })?;
+        output.stream_position().and_then(|length| output.set_len(length)).context(context)?;
         output.rewind().context(context)?;
         Ok(output)
     }
@@ -133,7 +161,7 @@ impl Shell {
 }
 
 /// Checks that a command exited with status 0 and did not stop partway through its input.
-fn check_exit(status: ExitStatus, mut rows: File, command: &'static str) -> Result<()> {
+fn check_exit(status: ExitStatus, mut rows: &File, command: &'static str) -> Result<()> {
     match (status.code(), status.signal()) {
         (Some(0), _) => {}
         // The shell reports a command that was terminated by signal N as status 128 + N.

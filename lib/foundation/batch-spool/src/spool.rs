@@ -1,5 +1,6 @@
 //! The spool, which collects rows into batches and delivers each batch to every command.
 
+use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
@@ -281,9 +282,10 @@ impl SharedState {
 
     /// Delivers batches to one command in order, until none are left or the command fails.
     fn run_worker(&self, command_index: usize, command: &Pipeline) {
+        let mut spare_file = None;
         while let Some(batch) = self.next_batch(command_index) {
             let delivery_result = self
-                .deliver(command_index, command, &batch)
+                .deliver(command_index, command, &batch, &mut spare_file)
                 .and_then(|()| self.acknowledge(command_index, batch.number));
             if let Err(error) = delivery_result {
                 // A command that was terminated because of a stop request has not failed.
@@ -294,6 +296,8 @@ impl SharedState {
                 self.queue_changed.notify_all();
                 return;
             }
+            // An idle worker holds no disk space.
+            spare_file.take_if(|_| self.lock_queue().ledger.next_number == batch.number + 1);
         }
     }
 
@@ -314,12 +318,18 @@ impl SharedState {
         None
     }
 
-    fn deliver(&self, command_index: usize, command: &Pipeline, batch: &Batch) -> Result<()> {
+    fn deliver(
+        &self,
+        command_index: usize,
+        command: &Pipeline,
+        batch: &Batch,
+        spare_file: &mut Option<File>,
+    ) -> Result<()> {
         if batch.number < self.first_batch_number {
             batch.verify(&self.state_path)?;
         }
         let batch_id = format!("{}.{}-{}", self.lock_queue().ledger.stream, command_index + 1, batch.number);
-        self.shell.deliver(command, &batch_id, batch.open(&self.state_path)?)
+        self.shell.deliver(command, &batch_id, batch.open(&self.state_path)?, spare_file)
     }
 
     fn acknowledge(&self, command_index: usize, number: u64) -> Result<()> {
