@@ -19,6 +19,7 @@ const RESTRICTED_DEPENDENCIES: &[(&str, &[&str])] = &[
         &[
             "database",
             "text-input",
+            "log-tail",
             "nifi",
             "image-packages",
             "oci",
@@ -64,7 +65,7 @@ const RESTRICTED_DEPENDENCIES: &[(&str, &[&str])] = &[
             "fluent",
         ],
     ),
-    ("jiff", &["record-clean", "event-windows", "pipeline"]),
+    ("jiff", &["record-clean", "event-windows", "pipeline", "log-lines"]),
     ("object", &["image-packages"]),
     ("rawzip", &["image-packages"]),
     ("parquet", &["lake"]),
@@ -74,9 +75,9 @@ const RESTRICTED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("jaq-json", &["jq"]),
     ("jaq-std", &["jq"]),
     ("jsonschema", &["record-clean"]),
-    ("zip", &["nifi", "vulndb-build"]),
+    ("zip", &["nifi", "vulndb-build", "log-tail"]),
     ("cvss", &["advisories"]),
-    ("zstd", &["text-input", "oci", "fluent"]),
+    ("zstd", &["text-input", "oci", "fluent", "log-tail"]),
     ("datafusion", &["lake-query"]),
     ("roxmltree", &["nifi", "xml"]),
 ];

@@ -96,7 +96,8 @@ proved "unacknowledged events fail over to the next receiver, and arrive unchang
 # A client with a certificate needs no shared key.
 openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 2 -subj /CN=ours -keyout ca.key -out ca.crt 2>/dev/null
 openssl req -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -subj /CN=web1 -keyout web1.key -out web1.csr 2>/dev/null
-openssl x509 -req -in web1.csr -CA ca.crt -CAkey ca.key -set_serial 7 -days 2 -extfile <(echo basicConstraints=CA:FALSE) -out web1.crt 2>/dev/null
+# Without extensions, OpenSSL 3.0 makes a certificate of version 1.
+openssl x509 -req -in web1.csr -CA ca.crt -CAkey ca.key -set_serial 7 -days 2 -out web1.crt 2>/dev/null
 (exec fluent-in --listen "127.0.0.1:$PORT" --cert-file tls.crt --key-file tls.key --ca-file ca.crt >rows2) 2>in.err &
 RECEIVER_PID=$!
 within 20 is_listening "$PORT"

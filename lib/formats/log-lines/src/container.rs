@@ -51,13 +51,18 @@ pub(crate) fn parse_docker(line: &str) -> Option<(Envelope<'_>, Cow<'_, str>)> {
 
 /// Parses a CRI log line, and returns the offset of the program's text, which may be cut inside a character.
 #[inline]
-pub(crate) fn parse_cri(bytes: &[u8]) -> Option<(Envelope<'_>, usize)> {
+pub(crate) fn parse_cri(text: &str) -> Option<(Envelope<'_>, usize)> {
+    let bytes = text.as_bytes();
     // The timestamp ranges from 20 bytes (2026-01-31T12:00:00Z) to 35, with nine fractional digits and an
     // offset.
     if bytes.get(10) != Some(&b'T') {
         return None;
     }
-    let end = 20 + bytes.get(20..bytes.len().min(36))?.iter().position(|byte| *byte == b' ')?;
+    let end = match bytes.get(29..31) {
+        // The usual length, with nine digits in UTC.
+        Some(b"Z ") if bytes[19] == b'.' && !bytes[20..29].contains(&b' ') => 30,
+        _ => 20 + bytes.get(20..bytes.len().min(36))?.iter().position(|byte| *byte == b' ')?,
+    };
     let after_timestamp = &bytes[end..];
     let stream = match after_timestamp.get(..8)? {
         b" stdout " => Stream::Stdout,
@@ -76,10 +81,7 @@ pub(crate) fn parse_cri(bytes: &[u8]) -> Option<(Envelope<'_>, usize)> {
         Some(b':') => end + 10 + memchr::memchr(b' ', &after_timestamp[9..])?,
         Some(_) => return None,
     };
-    Some((
-        Envelope { time: str::from_utf8(&bytes[..end]).ok()?, stream, is_partial, attributes: None },
-        message_start,
-    ))
+    Some((Envelope { time: &text[..end], stream, is_partial, attributes: None }, message_start))
 }
 
 #[cfg(test)]
@@ -89,8 +91,7 @@ mod tests {
     #[test]
     fn parses_the_stream_tag_and_message() {
         let parse_fields = |text: &'static str| {
-            parse_cri(text.as_bytes())
-                .map(|(envelope, start)| (envelope.stream, envelope.is_partial, &text[start..]))
+            parse_cri(text).map(|(envelope, start)| (envelope.stream, envelope.is_partial, &text[start..]))
         };
         for (text, expected) in [
             ("2026-01-31T12:00:00.123456789Z stdout F hi there", Some((Stream::Stdout, false, "hi there"))),

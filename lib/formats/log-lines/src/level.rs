@@ -160,7 +160,12 @@ pub(crate) fn in_header(header: &str, has_time: bool) -> Option<Level> {
             return Some(level);
         }
         let is_name = is_header && (is_set_off || word.trim_end_matches('.').contains(['.', '_', '/', '(']));
-        if depth == 0 && !is_name && !word.contains('=') {
+        // Python's root logger, and any name before `ERROR:`.
+        let is_logger = || {
+            let label = header[end..].trim_start().split_once(':').map_or("", |(label, _)| label);
+            has_time && (word == "root" || is_capitals(label) && Level::from_word(label).is_some())
+        };
+        if depth == 0 && !is_name && !is_logger() && !word.contains('=') {
             break;
         }
     }

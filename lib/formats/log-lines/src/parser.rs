@@ -184,9 +184,7 @@ impl LogParser {
         self.counts.lines += 1;
         let event_start = |envelope| EventStart::Line { offset, line: text.as_bytes(), envelope };
         let docker_line;
-        let (envelope, piece, message) = if let Some((envelope, start)) =
-            container::parse_cri(text.as_bytes())
-        {
+        let (envelope, piece, message) = if let Some((envelope, start)) = container::parse_cri(text) {
             (envelope, bytes.get(start..).unwrap_or_default(), &text[start..])
         } else if let Some((envelope, message)) = container::parse_docker(text) {
             docker_line = message;
@@ -318,6 +316,11 @@ impl LogParser {
                     if entry.format == Format::Text { Trace::at_start(line) } else { Trace::None };
                 pending.standing = standing;
                 rows.truncate(start);
+                let is_single_line =
+                    matches!(entry.format, Format::Access | Format::Haproxy | Format::Syslog);
+                if is_single_line && self.options.multiline_start.is_none() {
+                    pending.finish_event(suffix, rows);
+                }
             }
             None if standing == Standing::Dropped => rows.truncate(start),
             None => end_row(suffix, rows),

@@ -61,6 +61,9 @@ impl PendingStream {
 
     /// Appends a piece of a line. A character may start in one piece and end in the next.
     pub(crate) fn push_piece(&mut self, piece: &[u8]) {
+        if let (true, Ok(text)) = (self.cut_character.is_empty(), simdutf8::basic::from_utf8(piece)) {
+            return self.partial_line.push_str(text);
+        }
         let joined = [&std::mem::take(&mut self.cut_character), piece].concat();
         let invalid_end = joined.utf8_chunks().last().map_or(&[][..], |chunk| chunk.invalid());
         let is_cut = str::from_utf8(invalid_end).is_err_and(|error| error.error_len().is_none());

@@ -21,7 +21,7 @@ const FLUENTD_OPTIONS: [(&str, &str, &str); 13] = [
          open_on_every_update emit_unmatched_lines ignore_repeated_permission_error",
     ),
     // <https://github.com/fluent/fluent-plugin-parser-cri>
-    ("parse", "cri", "merge_cri_fields"),
+    ("parse", "cri", "merge_cri_fields time_format keep_time_key"),
     // <https://github.com/fluent-plugins-nursery/fluent-plugin-concat>
     (
         "filter",
@@ -36,10 +36,10 @@ const FLUENTD_OPTIONS: [(&str, &str, &str); 13] = [
     (
         "filter",
         "kubernetes_metadata",
-        "kubernetes_url apiVersion ca_file verify_ssl cache_size cache_ttl watch",
+        "kubernetes_url apiVersion ca_file verify_ssl cache_size cache_ttl watch annotation_match",
     ),
-    // <https://github.com/lunardial/fluent-plugin-dedot_filter>
-    ("filter", "dedot", "de_dot de_dot_separator de_dot_nested"),
+    // <https://docs.fluentd.org/filter/record_transformer>
+    ("filter", "record_transformer", "enable_ruby auto_typecast renew_record keep_keys remove_keys"),
     // <https://github.com/uken/fluent-plugin-elasticsearch/blob/master/README.ElasticsearchGenID.md>
     (
         "filter",
@@ -81,7 +81,9 @@ const FLUENTD_OPTIONS: [(&str, &str, &str); 13] = [
 const FLUENTD_COMMON_OPTIONS: [&str; 4] = ["@type", "@id", "@label", "@log_level"];
 
 /// The documented options of each Fluent Bit section or plugin, with their sources.
-const FLUENT_BIT_OPTIONS: [(&str, &str); 4] = [
+const FLUENT_BIT_OPTIONS: [(&str, &str); 5] = [
+    // <https://docs.fluentbit.io/manual/data-pipeline/filters/lua>
+    ("lua", "name match script code call protected_mode time_as_table enable_flb_null"),
     // <https://docs.fluentbit.io/manual/administration/configuring-fluent-bit/yaml/service-section>
     (
         "service",
@@ -107,14 +109,14 @@ const FLUENT_BIT_OPTIONS: [(&str, &str); 4] = [
          labels annotations use_kubelet kubelet_port kubelet_host kube_meta_cache_ttl kube_token_ttl \
          namespace_labels namespace_annotations",
     ),
-    // <https://docs.fluentbit.io/manual/data-pipeline/outputs/elasticsearch>, and of all outputs
+    // <https://docs.fluentbit.io/manual/data-pipeline/outputs/opensearch>, and of all outputs
     // <https://docs.fluentbit.io/manual/administration/transport-security>
     (
-        "es",
-        "name match host port path buffer_size compress generate_id id_key http_user http_passwd http_api_key \
+        "opensearch",
+        "name match host port path buffer_size compress generate_id id_key http_user http_passwd \
          include_tag_key index logstash_format pipeline replace_dots suppress_type_name tag_key target_index \
          time_key time_key_format time_key_nanos trace_error trace_output type workers write_operation \
-         retry_limit storage.total_limit_size tls tls.verify tls.ca_file tls.crt_file tls.key_file",
+         retry_limit storage.total_limit_size tls tls.verify tls.verify_hostname tls.ca_file tls.crt_file tls.key_file",
     ),
 ];
 
@@ -157,7 +159,8 @@ fn renders_only_documented_fluentd_options() {
         let config_text = render::render_config(&setup("fluentd", args)).unwrap().unwrap();
         let sections = parse_sections(&config_text);
         assert!(sections.len() > 10);
-        for (name, kind, options) in sections {
+        // The keys of a record are field names.
+        for (name, kind, options) in sections.into_iter().filter(|section| section.0 != "record") {
             let section = FLUENTD_OPTIONS
                 .iter()
                 .find(|section| (section.0, section.1) == (name.as_str(), kind.as_str()));

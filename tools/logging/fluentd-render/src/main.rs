@@ -2,12 +2,12 @@
 //!
 //! `--engine bareplane` uses log-tail, log-parse, kube-enrich and efk-ship. `fluentd` and `fluent-bit`
 //! are for clusters that already have them. The output includes the configuration and the rights to
-//! read pods and namespaces. The shipper runs on control planes too.
+//! read pods and namespaces. The shipper runs on every node, whatever its taints.
 //!
 //! To see what it creates:
 //!
 //! ```console
-//! $ fluentd-render --engine fluentd --url https://es.lan:9200 platform.yaml | grep ^kind:
+//! $ fluentd-render --engine fluentd --url https://es.lan:9200 platform.yaml 2>/dev/null | grep ^kind:
 //! kind: Namespace
 //! kind: ServiceAccount
 //! kind: ClusterRole
@@ -23,8 +23,8 @@
 //! $ fluentd-render --engine bareplane --journal logs-node-default --secret-name elasticsearch platform.yaml | kubectl apply -f -
 //! ```
 //!
-//! The server is `endpoints.elasticsearch` of the document, or `--url`. Prepare the data stream with
-//! es-setup(1).
+//! The servers are `endpoints.elasticsearch` of the document, or `--url`. Prepare the data stream with
+//! es-setup(1): without its mapping, the labels `app` and `app.kubernetes.io/name` conflict.
 //!
 //! # Images
 //! For `bareplane` you build the image yourself: `--engine bareplane --file recipe` prints the build
@@ -40,11 +40,13 @@
 //! - Waiting events are in files of limited size. If these are full, reading stops: nothing is dropped.
 //! - Requests are far below the size limit of Elasticsearch, and repeated events make no duplicates.
 //! - Events that the server refuses stay on the node, with the reason in the log.
-//! - Dots in labels are replaced, so that `app` and `app.kubernetes.io/name` do not conflict.
 //! - A shipper is not killed because its server is away.
 //!
-//! Fluent Bit keeps a whole chunk if the server refuses a part of it, after about four hours of
-//! retries.
+//! # Engines
+//! All give the fields that the dashboards use the same names: `message`, `log.level`, `app`, `stream`, `host.name`,
+//! `kubernetes.…`, `url.original` and `http.response.status_code`. Fluentd and Fluent Bit find the level in JSON,
+//! klog, logfmt, access logs and simple headers, and join no stack traces. A warning names the losses that they cannot
+//! avoid. Fluent Bit uses only the first server.
 //!
 //! # Exit status
 //! 0 rendered; 2 invalid arguments or document.
@@ -54,6 +56,7 @@
 // options.
 #[cfg(test)]
 mod documented;
+mod levels;
 mod render;
 mod setup;
 
@@ -103,5 +106,6 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         None => render::render_manifests(&setup).invalid(context)?,
     };
     out.write(rendered_text.as_bytes())?;
+    setup.engine.unavoidable_losses().inspect(|losses| cli::warn(*losses));
     Ok(Answer::Yes)
 }

@@ -5,6 +5,7 @@ use minijinja::value::Serde;
 use minijinja::{Environment, Error, UndefinedBehavior};
 use serde::Serialize;
 
+use crate::levels;
 use crate::setup::{Engine, Setup};
 
 /// The Containerfile of the image for `--engine bareplane`.
@@ -17,7 +18,8 @@ macro_rules! template {
     };
 }
 
-const TEMPLATES: [(&str, &str); 8] = [
+const TEMPLATES: [(&str, &str); 9] = [
+    template!("fields.lua"),
     template!("manifests.yaml"),
     template!("container.yaml"),
     template!("own.yaml"),
@@ -77,6 +79,10 @@ fn environment() -> Result<Environment<'static>, Error> {
         SyntaxConfig::builder().trim_blocks(true).lstrip_blocks(true).keep_trailing_newline(true).build()?,
     );
     environment.set_auto_escape_callback(|_| minijinja::AutoEscape::None);
+    environment.add_filter("quoted", |text: &str| format!("\"{text}\""));
+    environment.add_global("levels", Serde(levels::LEVELS));
+    environment.add_global("json_level_keys", Serde(levels::JSON_LEVEL_KEYS));
+    environment.add_global("json_message_keys", Serde(levels::JSON_MESSAGE_KEYS));
     for (name, source) in TEMPLATES {
         environment.add_template(name, source)?;
     }

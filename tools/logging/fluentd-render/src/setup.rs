@@ -17,12 +17,18 @@ pub(crate) struct Options {
     /// Program that ships the logs
     #[arg(long, value_name = "NAME")]
     engine: Engine,
-    /// URL of Elasticsearch [default: the first of endpoints.elasticsearch in the document]
+    /// URL of Elasticsearch [default: endpoints.elasticsearch in the document]
     #[arg(long, value_name = "URL")]
     url: Option<String>,
-    /// Data stream or index for the logs of pods
-    #[arg(long, value_name = "NAME", default_value = "logs-pods-default", value_parser = parse_name)]
+    /// Data stream or index for the logs of pods; with --engine bareplane, {FIELD} routes as in efk-ship
+    #[arg(long, value_name = "NAME", default_value = "logs-pods-default", value_parser = parse_index)]
     index: String,
+    /// Do not ship the logs of these namespaces
+    #[arg(long, value_name = "NAME", value_delimiter = ',', value_parser = parse_name)]
+    exclude_namespace: Vec<String>,
+    /// Do not ship the logs of pods with the annotation fluentbit.io/exclude: "true"
+    #[arg(long)]
+    exclude_annotated: bool,
     /// Data stream or index for the journal of the nodes; only with --engine bareplane [default: not shipped]
     #[arg(long, value_name = "NAME", value_parser = parse_name)]
     journal: Option<String>,
@@ -61,6 +67,8 @@ pub(crate) struct Setup {
     /// Whether the manifests create the namespace. False for `default` and `kube-*`.
     own_namespace: bool,
     index: String,
+    excluded_namespaces: Vec<String>,
+    exclude_annotated: bool,
     journal: Option<String>,
     secret: Option<String>,
     pub(crate) ca: Option<String>,
@@ -72,8 +80,27 @@ pub(crate) struct Setup {
     host: String,
     port: u16,
     path: String,
-    /// Host and port for Fluentd's `hosts` option, which accepts an IPv6 address only within a URL.
+    /// The servers for Fluentd's `hosts` option, which accepts an IPv6 address only within a URL.
     hosts: String,
+}
+
+impl Engine {
+    /// Describes the losses that no configuration of this engine avoids.
+    pub(crate) fn unavoidable_losses(self) -> Option<&'static str> {
+        match self {
+            Self::Bareplane => None,
+            Self::Fluentd => Some(
+                "Fluentd loses the pieces of a long line if it is killed between them, and the rotated files of \
+                 pods while it is down; it does not retry events that get status 400 because the cluster is full, but \
+                 keeps them in /var/lib/node-logs/refused",
+            ),
+            Self::FluentBit => Some(
+                "Fluent Bit loses the pieces of a long line if it is killed between them, and the rotated files of \
+                 pods while it is down; it stores equal lines of one nanosecond once, and after four hours of retries \
+                 leaves a chunk in /var/lib/node-logs/storage/rejected",
+            ),
+        }
+    }
 }
 
 impl Setup {
@@ -83,22 +110,24 @@ impl Setup {
             return Err(Error::invalid("reading arguments", "--journal needs --engine bareplane")
                 .hint("with other engines, ship the journal with journal-tail"));
         }
-        let url = match (&options.url, platform.endpoints.elasticsearch.as_slice()) {
-            (Some(url), _) => cli::parse_url_option(url)?,
-            (None, [first, remaining @ ..]) => {
-                if !remaining.is_empty() {
-                    cli::warn(format!("using the first server in endpoints.elasticsearch: {first}"));
-                }
-                first.trim_end_matches('/').to_owned()
-            }
-            (None, []) => {
-                return Err(Error::invalid(RENDER_CONTEXT, "the document names no endpoints.elasticsearch")
-                    .hint("add one, or use --url https://es.lan:9200"));
+        if options.index.contains('{') && engine != Engine::Bareplane {
+            return Err(Error::invalid("reading arguments", "{FIELD} in --index needs --engine bareplane"));
+        }
+        let urls = server_urls(platform, options)?;
+        let split = |url: &String| {
+            split_url(url).ok_or_else(|| {
+                Error::invalid(RENDER_CONTEXT, format!("{url} is not a URL such as https://es.lan:9200"))
+            })
+        };
+        let servers = urls.iter().map(split).collect::<cli::Result<Vec<_>>>()?;
+        let (scheme, host, port, path) = servers[0].clone();
+        let fluentd_host = |(own_scheme, host, port, own_path): &(String, String, u16, String)| {
+            if host.starts_with('[') || (own_scheme, own_path) != (&scheme, &path) {
+                format!("{own_scheme}://{host}:{port}{own_path}")
+            } else {
+                format!("{host}:{port}")
             }
         };
-        let (scheme, host, port, path) = split_url(&url).ok_or_else(|| {
-            Error::invalid(RENDER_CONTEXT, format!("{url} is not a URL such as https://es.lan:9200"))
-        })?;
         let ca = options.ca_file.as_ref().map(|path| {
             let context = format!("reading {}", path.display());
             let ca_pem = cli::Input::File(path.clone()).read_text(MAX_CA_BYTES)?;
@@ -109,32 +138,69 @@ impl Setup {
         });
         // The Fluentd image expects its configuration in `/fluentd/etc`.
         let config_directory = if engine == Engine::Fluentd { "/fluentd/etc" } else { "/configuration" };
-        let mut ship_command = format!("efk-ship --url {url}");
+        let mut ship_command = format!("efk-ship --url {}", urls.join(" --url "));
         if options.ca_file.is_some() {
             ship_command += &format!(" --ca-file {config_directory}/ca.crt");
         }
         if options.secret.is_some() {
             ship_command += " --user \"$LOGS_USER\" --password env:LOGS_PASSWORD";
         }
-        let authority = format!("{host}:{port}");
         Ok(Self {
             engine,
             image: resolve_image(engine, options, platform)?,
             own_namespace: !options.namespace.starts_with("kube-") && options.namespace != "default",
             namespace: options.namespace.clone(),
             index: options.index.clone(),
+            excluded_namespaces: options.exclude_namespace.clone(),
+            exclude_annotated: options.exclude_annotated,
             journal: options.journal.clone(),
             secret: options.secret.clone(),
             ca: ca.transpose()?,
             etc: config_directory,
             ship: ship_command,
-            hosts: if host.starts_with('[') { format!("{scheme}://{authority}") } else { authority },
+            hosts: servers.iter().map(fluentd_host).collect::<Vec<_>>().join(","),
             scheme,
             host,
             port,
             path,
         })
     }
+}
+
+/// Returns at least one URL.
+fn server_urls(platform: &Platform, options: &Options) -> cli::Result<Vec<String>> {
+    let endpoints = platform.endpoints.elasticsearch.iter().map(|url| url.trim_end_matches('/').to_owned());
+    let urls = match &options.url {
+        Some(url) => vec![cli::parse_url_option(url)?],
+        None => endpoints.collect(),
+    };
+    match urls.as_slice() {
+        [] => Err(Error::invalid(RENDER_CONTEXT, "the document names no endpoints.elasticsearch")
+            .hint("add one, or use --url https://es.lan:9200")),
+        [first, _, ..] if options.engine == Engine::FluentBit => {
+            cli::warn(format!(
+                "Fluent Bit has no failover; using the first server in endpoints.elasticsearch: {first}"
+            ));
+            Ok(urls)
+        }
+        _ => Ok(urls),
+    }
+}
+
+/// Accepts a name whose placeholders are harmless in YAML and in a shell command.
+fn parse_index(text: &str) -> Result<String, String> {
+    let mut name = String::new();
+    let mut rest = text;
+    while let Some((before, (field, after))) =
+        rest.split_once('{').and_then(|(a, b)| Some((a, b.split_once('}')?)))
+    {
+        if field.contains("..") || !field.chars().all(|c| c.is_ascii_alphanumeric() || "._-/:".contains(c)) {
+            return Err(format!("{{{field}}} does not name a field"));
+        }
+        name.extend([before, "x"]);
+        rest = after;
+    }
+    parse_name(&(name + rest)).map(|_| text.to_owned())
 }
 
 fn resolve_image(engine: Engine, options: &Options, platform: &Platform) -> cli::Result<String> {

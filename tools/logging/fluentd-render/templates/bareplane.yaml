@@ -5,8 +5,11 @@
             - --metrics=/state/pods.prom
             - --host=$(NODE_NAME)
             - --roll-age=1s
+{% for name in excluded_namespaces %}
+            - --exclude=/var/log/pods/{{ name }}_*/**
+{% endfor %}
             - --into
-            - log-parse --checkpoint /state/parsed | kube-enrich --node "$NODE_NAME" --state /state/known | {{ ship }} --index {{ index }} --reject /state/rejected
+            - log-parse --checkpoint /state/parsed | kube-enrich --node "$NODE_NAME" --state /state/known{{ " --exclude-annotated" if exclude_annotated else "" }} | {{ ship }} --index {{ index }} --reject /state/rejected
             - /var/log/pods/*/*/*.log
 {% include "container.yaml" %}
 {% include "own.yaml" %}
@@ -15,7 +18,7 @@
             periodSeconds: 60
             failureThreshold: 3
 {% if journal %}
-        # (Without a probe: where it waits for the server it is well, and where it ends it is started again.)
+        # It needs no probe: waiting for the server is healthy, and if it exits it is restarted.
         - name: journal
           command:
             - journal-tail
@@ -24,7 +27,12 @@
             - --directory=/var/log/journal
             - --roll-age=1s
             - --into
-            - kube-enrich --node "$NODE_NAME" --state /state/known-journal | {{ ship }} --index {{ journal }} --reject /state/rejected-journal
+            - kube-enrich --node "$NODE_NAME" --state /state/known | {{ ship }} --index {{ journal }} --reject /state/rejected-journal
 {% include "container.yaml" %}
 {% include "own.yaml" %}
 {% endif %}
+        # Watches the node's pods, so that the runs for each batch need not list them.
+        - name: metadata
+          command: [kube-enrich, --watch-only, "--node=$(NODE_NAME)", --state=/state/known]
+{% include "container.yaml" %}
+{% include "own.yaml" %}

@@ -2,6 +2,11 @@
           env:
             - name: NODE_NAME
               valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+{% if engine == "fluentd" %}
+            # Without it, each node's Fluentd would watch all pods of the cluster.
+            - name: K8S_NODE_NAME
+              valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+{% endif %}
 {% if secret %}
             - name: LOGS_USER
               valueFrom: {secretKeyRef: {name: {{ secret }}, key: username}}

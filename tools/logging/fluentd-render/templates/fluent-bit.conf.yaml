@@ -5,9 +5,9 @@ service:
   http_port: 2020
   storage.path: /state/storage
   storage.checksum: on
-  # So many chunks of 2 MB are in memory; the input rests then (see below).
+  # The number of 2 MB chunks in memory, at which reading pauses.
   storage.max_chunks_up: 128
-  # What the server refuses to the end is kept beside the others.
+  # Keep the chunks whose retries are used up.
   storage.keep.rejected: on
   storage.rejected.path: rejected
   scheduler.base: 1
@@ -18,20 +18,21 @@ pipeline:
     - name: tail
       tag: kube.*
       path: /var/log/containers/*.log
-      # Of its own complaints it would complain again.
-      exclude_path: /var/log/containers/node-logs-*.log
+      # Shipping its own warnings would cause more of them.
+      exclude_path: /var/log/containers/node-logs-*.log{% for name in excluded_namespaces %},/var/log/containers/*_{{ name }}_*.log{% endfor %}
+
       # Also joins the lines that the runtime cuts at 16 KiB.
       multiline.parser: cri
       db: /state/pods.db
       db.locking: on
       read_from_head: on
-      # A pod that lives for less than a minute would not be seen.
+      # The default of a minute would miss short-lived pods.
       refresh_interval: 5
       rotate_wait: 60
-      # A line that is longer would end the reading of its file.
+      # Without skip_long_lines, a longer line would end the reading of its file.
       buffer_max_size: 1MB
       skip_long_lines: on
-      # Whoever is full reads no further; with storage.total_limit_size the oldest events would be dropped.
+      # Pause when full; storage.total_limit_size would drop the oldest events instead.
       storage.type: filesystem
       storage.pause_on_chunks_overlimit: on
 
@@ -39,16 +40,32 @@ pipeline:
     - name: kubernetes
       match: kube.*
       kube_tag_prefix: kube.var.log.containers.
-      # Pods with long descriptions would have no labels.
+      # With a limit, pods with large manifests would get no labels.
       buffer_size: 0
-      # Beside each other, fields of two programs would fight for one type.
+      # At the top level, the fields of two programs could conflict in type.
       merge_log: on
       merge_log_key: app
-      keep_log: off
+      merge_log_trim: off
       annotations: off
+{% if exclude_annotated %}
+      k8s-logging.exclude: on
+{% endif %}
+
+    # The fields of log-parse, which the dashboards use.
+    - name: lua
+      match: kube.*
+      call: add_fields
+      enable_flb_null: on
+      code: |
+        {% filter indent(8, true) %}
+{% include "fields.lua" %}
+        {% endfilter %}
+
 
   outputs:
-    - name: es
+    # This output works with Elasticsearch too. The output `es` takes a request for delivered if one event was
+    # stored, and silently drops the others.
+    - name: opensearch
       match: kube.*
       host: {{ host }}
       port: {{ port }}
@@ -58,6 +75,7 @@ pipeline:
 {% if scheme == "https" %}
       tls: on
       tls.verify: on
+      tls.verify_hostname: on
 {% endif %}
 {% if ca %}
       tls.ca_file: {{ etc }}/ca.crt
@@ -68,15 +86,13 @@ pipeline:
 {% endif %}
       index: {{ index }}
       write_operation: create
-      # What is sent again is the same document.
+      # An event that is sent again is the same document.
       generate_id: on
       suppress_type_name: on
-      # The labels app and app.kubernetes.io/name cannot both be fields.
-      replace_dots: on
       time_key_nanos: on
-      # An answer that does not fit is taken for a failure.
-      buffer_size: 5M
-      # Why an event is refused, in the log.
+      # A response that does not fit counts as a failure.
+      buffer_size: 16M
+      # Log why an event is refused.
       trace_error: on
-      # Some four hours. One refused event makes the whole chunk come again: without a limit, for ever.
+      # About four hours. One refused event makes its whole chunk be sent again, without a limit for ever.
       retry_limit: 240

@@ -4,7 +4,7 @@
           resources:
             requests: {cpu: 50m, memory: 128Mi}
             limits: {memory: 1Gi}
-          # Whether it lives, and not whether the server takes what it sends: started anew it would be no better off.
+          # Probe the process, not the delivery: a restart does not help while the server is down.
           livenessProbe:
             httpGet: {path: /, port: 2020}
             initialDelaySeconds: 30

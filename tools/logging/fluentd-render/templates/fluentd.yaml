@@ -3,7 +3,7 @@
           resources:
             requests: {cpu: 100m, memory: 256Mi}
             limits: {memory: 1Gi}
-          # Whether it lives, and not whether the server takes what it sends: started anew it would be no better off.
+          # Probe the process, not the delivery: a restart does not help while the server is down.
           livenessProbe:
             httpGet: {path: /api/plugins.json, port: 24220}
             initialDelaySeconds: 60

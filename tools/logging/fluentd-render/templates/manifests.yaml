@@ -5,7 +5,7 @@ kind: Namespace
 metadata:
   name: {{ namespace }}
   labels:
-    # Whoever reads the nodes' logs mounts folders of the nodes.
+    # The shipper mounts directories of the nodes.
     pod-security.kubernetes.io/enforce: privileged
 ---
 {% endif %}
@@ -64,24 +64,23 @@ spec:
       labels: {app.kubernetes.io/name: node-logs}
 {% if files %}
       annotations:
-        # Another configuration makes other pods; a mounted one would be read by nobody.
+        # A changed configuration restarts the pods, which read it only at their start.
         bareplane/configuration: "{{ sum }}"
 {% endif %}
     spec:
       serviceAccountName: node-logs
-      # A node that is short of memory loses other pods first.
+      # A node that is short of memory evicts other pods first.
       priorityClassName: system-node-critical
       tolerations:
-        - {key: node-role.kubernetes.io/control-plane, operator: Exists, effect: NoSchedule}
-        # A node that is being emptied, or is not well, has most to tell.
-        - {operator: Exists, effect: NoExecute}
+        # Run on every node, whatever its taints.
+        - {operator: Exists}
       terminationGracePeriodSeconds: 30
       containers:
 {% include engine ~ ".yaml" %}
       volumes:
         - name: logs
           hostPath: {path: /var/log, type: Directory}
-        # How far reading came and what is on its way outlive the pod.
+        # The read positions and unsent events outlive the pod.
         - name: state
           hostPath: {path: /var/lib/node-logs, type: DirectoryOrCreate}
 {% if files %}

@@ -1,9 +1,9 @@
-          # No limit of CPU: it would make logs late just when there are many.
+          # No CPU limit, which would delay logs just when there are many.
           resources:
             requests: {cpu: 50m, memory: 64Mi}
             limits: {memory: 512Mi}
           securityContext:
-            # Logs are root's to read.
+            # Only root may read the logs.
             runAsUser: 0
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

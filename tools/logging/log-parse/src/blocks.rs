@@ -3,6 +3,7 @@
 
 use std::fs::File;
 use std::io::{ErrorKind, Read};
+use std::time::Duration;
 
 use cli::{Context, Error};
 use logging_records::LogLines;
@@ -38,6 +39,11 @@ impl BlockReader<InputReader<InterruptibleReader<File>>> {
     pub(crate) fn would_block(&self) -> bool {
         memchr::memchr(b'\n', &self.buffer[self.unread_start..self.unread_end]).is_none()
             && !self.input.is_ready()
+    }
+
+    /// Waits for input. Returns true if none comes within `timeout`, and no `log-lines` record will say so.
+    pub(crate) fn stays_quiet(&self, timeout: Duration) -> bool {
+        self.remaining_block_bytes.is_none() && !self.input.is_ready_within(timeout)
     }
 }
 

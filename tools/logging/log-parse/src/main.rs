@@ -79,7 +79,7 @@
 //! log-tail --state s --into 'log-parse --checkpoint parsed | efk-ship …' '/var/log/pods/*/*/*.log'
 //! ```
 //!
-//! An event ends with the next line, or when log-tail reports that the log is quiet.
+//! An event ends with the next line, or when its log has been quiet for three seconds.
 //!
 //! # Exit status
 //! 0 all lines are in events; 1 (`--test`) a line has no known format; 2 invalid arguments or

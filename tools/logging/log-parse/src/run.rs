@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::sync::Arc;
+use std::time::Duration;
 
 use cli::{Answer, BatchId, BatchState, Context, Error, Input, Out};
 use log_lines::{Counts, Format, LogParser};
@@ -14,6 +15,8 @@ use crate::blocks::BlockReader;
 
 /// Events are buffered up to this size before they are written.
 const WRITE_BUFFER_BYTES: usize = 256 << 10;
+/// Idle time after which the last event of plain input is complete, as in log-tail.
+const QUIET_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Parses all input lines and writes the events.
 pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
@@ -61,6 +64,10 @@ fn parse_all(args: &Args, parser: &mut LogParser, rows: &mut Vec<u8>, out: &mut 
         }
         if is_idle {
             out.flush()?;
+            if blocks.stays_quiet(QUIET_TIMEOUT) {
+                parser.flush(rows);
+                out.write_rows(&std::mem::take(rows)).and_then(|()| out.flush())?;
+            }
         }
         if out.is_closed() {
             return Ok(());

@@ -143,8 +143,9 @@ impl Directories {
     fn listing(&mut self, directory: &Path) -> Rc<Listing> {
         let errors = &mut self.errors;
         let read = || {
-            let mut on_error =
-                |path: &Path, error: &io::Error| errors.push((path.to_owned(), error.kind().into()));
+            let mut on_error = |path: &Path, error: &io::Error| {
+                errors.push((path.to_owned(), io::Error::other(error.to_string())))
+            };
             let mut listing = Listing::default();
             for name in patterns::entry_names(directory, &mut on_error) {
                 for (log, age) in names::possible_logs(&name) {

@@ -67,7 +67,7 @@ impl<'a> Tailer<'a> {
             losses: Losses::default(),
             logged_warnings: BTreeSet::new(),
             watcher: Watcher::for_writes().context("watching folders")?,
-            scanner: Scanner::start(args.selection.clone(), &stop).context("watching folders")?,
+            scanner: Arc::default(),
             stop,
             from_end,
         })
@@ -106,17 +106,21 @@ impl<'a> Tailer<'a> {
         let until_end = self.args.until == Some(Until::End);
         // With a state file, an unterminated last line is left for the next run.
         let flush_partial = until_end && self.sink.state.is_none();
-        let (mut scanned_at, mut metrics_written_at) = (None::<Instant>, Instant::now());
+        self.scan(false);
+        // Save the position immediately, or the next run would start at the end again and skip the lines in between.
+        if std::mem::take(&mut self.from_end) {
+            self.sink.save_start(&self.logs)?;
+        }
+        let known_inodes = self.logs.iter().flat_map(Log::identities).collect();
+        self.scanner
+            .start(self.args.selection.clone(), known_inodes, &self.stop)
+            .context("watching folders")?;
+        let (mut scanned_at, mut metrics_written_at) = (Some(Instant::now()), Instant::now());
         let (mut buffer, mut is_last) = (Vec::new(), false);
         loop {
             let is_due = scanned_at.is_none_or(|scanned_at| scanned_at.elapsed() >= SCAN_INTERVAL);
             if is_due || self.scanner.has_changed() || self.logs.iter().any(Log::was_truncated) {
                 self.scan(is_last);
-                // Save the position immediately, or the next run would start at the end again and skip the
-                // lines in between.
-                if std::mem::take(&mut self.from_end) {
-                    self.sink.save_start(&self.logs)?;
-                }
                 scanned_at = Some(Instant::now());
             }
             let has_more = self.sink.has_capacity() && self.read_logs(&mut buffer, flush_partial)?;

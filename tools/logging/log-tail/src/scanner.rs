@@ -38,12 +38,16 @@ pub(crate) struct Scanner {
 }
 
 impl Scanner {
-    /// Starts the thread, which scans until a shutdown signal arrives.
-    pub(crate) fn start(selection: Selection, stop: &Arc<StopSignal>) -> io::Result<Arc<Self>> {
-        let (scanner, stop) = (Arc::new(Self::default()), Arc::clone(stop));
-        let (mut watcher, thread_scanner) = (Watcher::for_directory_changes()?, Arc::clone(&scanner));
+    /// Starts the thread, which scans until a shutdown signal arrives. It does not open the `known_inodes` again.
+    pub(crate) fn start(
+        self: &Arc<Self>,
+        selection: Selection,
+        mut known_inodes: HashSet<Inode>,
+        stop: &Arc<StopSignal>,
+    ) -> io::Result<()> {
+        let stop = Arc::clone(stop);
+        let (mut watcher, thread_scanner) = (Watcher::for_directory_changes()?, Arc::clone(self));
         thread::Builder::new().name("scanner".to_owned()).spawn(move || {
-            let mut known_inodes = HashSet::new();
             while !stop.is_requested() {
                 thread_scanner.scan(&selection, &mut known_inodes, &mut watcher);
                 if watcher.wait(&stop, SCAN_INTERVAL) {
@@ -51,7 +55,7 @@ impl Scanner {
                 }
             }
         })?;
-        Ok(scanner)
+        Ok(())
     }
 
     /// Whether a file was created, deleted or renamed since the last call.

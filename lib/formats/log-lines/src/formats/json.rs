@@ -1,5 +1,6 @@
 //! Parses JSON log lines: extracts the message, level and time, and keeps the original object under `app`.
 
+use std::borrow::Cow;
 use std::collections::HashSet;
 
 use ndjson::{FieldSelector, ShapeCache, Value};
@@ -53,6 +54,7 @@ const TIME_NAMES: &[&str] = &[
     "Timestamp",
     "datetime",
     "timeMillis",
+    "instant",
     "t.$date",
     "__REALTIME_TIMESTAMP",
 ];
@@ -112,13 +114,13 @@ impl JsonParser {
         }
         let time = clock.map_or(LineTime::Absent, |clock| {
             let mut readings =
-                times.iter().filter_map(|slot| scalar(values[*slot])).map(|text| clock.field(&text));
+                times.iter().filter_map(|slot| time_text(values[*slot])).map(|text| clock.field(&text));
             let first = readings.next().unwrap_or_default();
             std::iter::once(first).chain(readings).find(|time| *time != LineTime::Unreadable).unwrap_or(first)
         });
-        // A line of the cached shape has the keys of one that was checked before.
+        // A line of the cached shape has the keys of one that was checked before, except within arrays.
         let may_be_unfit = shape_cache.miss_count() != misses_before
-            || memchr::memchr_iter(b'{', line.as_bytes()).count() > MAX_DEPTH;
+            || memchr::memchr(b'[', line.as_bytes()).is_some() && line.matches('{').count() > MAX_DEPTH;
         if may_be_unfit && !is_storable(line, 1) {
             *shape_cache = ShapeCache::default();
             row::write_string("event.original", line, out);
@@ -130,12 +132,24 @@ impl JsonParser {
 }
 
 #[inline]
-fn scalar(value: Value<'_>) -> Option<std::borrow::Cow<'_, str>> {
+fn scalar(value: Value<'_>) -> Option<Cow<'_, str>> {
     match value {
         Value::Text(text) => Some(text.decode()),
         Value::Number(number) => Some(number.into()),
         _ => None,
     }
+}
+
+/// Returns a time as text. Log4j and Google's libraries write an object of seconds and nanoseconds.
+fn time_text(value: Value<'_>) -> Option<Cow<'_, str>> {
+    let Value::Object(object) = value else { return scalar(value) };
+    let (mut seconds, mut nanos) = ("", "0");
+    _ = ndjson::for_each_field(object.as_bytes(), |key, value| match (key.as_plain_str(), value) {
+        (Some("epochSecond" | "seconds"), Value::Number(number)) => seconds = number,
+        (Some("nanoOfSecond" | "nanos"), Value::Number(number)) => nanos = number,
+        _ => {}
+    });
+    Some(format!("{seconds}.{nanos:0>9}").into())
 }
 
 fn implied_level(

@@ -35,11 +35,20 @@ pub(super) fn parse_after_time<'a>(
     rest: &'a str,
     out: &mut Vec<u8>,
 ) -> Option<Entry<'a>> {
-    // Syslog daemons write `Jan 31` or RFC 3339. After a host name, no level stands where other programs put it.
-    let is_syslog_time = line.as_bytes().get(3) == Some(&b' ') && line.as_bytes().get(9) == Some(&b':')
-        || line.as_bytes().get(10) == Some(&b'T');
-    let (host, _) = split_at_byte(rest.strip_prefix(' ')?, b' ')?;
-    if !is_syslog_time || host.ends_with(':') || Level::from_word(host).is_some() {
+    let (host, after_host) = split_at_byte(rest.strip_prefix(' ')?, b' ')?;
+    let (time, tag) = (&line.as_bytes()[..line.len() - rest.len()], split_at_byte(after_host, b':')?.0);
+    // Any program may write RFC 3339, two words and a colon. Only rsyslog's precision, a process ID or what
+    // looks like a host shows that they are syslog's.
+    let is_syslog = match time.get(10)? {
+        b'T' => {
+            time.len() == 32
+                || tag.ends_with(']')
+                || tag == "kernel"
+                || host.contains(|c: char| c.is_ascii_digit())
+        }
+        _ => time[3] == b' ' && time[9] == b':',
+    };
+    if !is_syslog || host.ends_with(':') || Level::from_word(host).is_some() {
         return None;
     }
     let message = parse_host_and_tag(rest, out)?;

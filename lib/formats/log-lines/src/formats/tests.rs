@@ -34,6 +34,10 @@ fn every_format_gives_time_level_and_message() {
             r#"{"level":40,"levelname":"ERROR","asctime":"2026-01-31 12:00:00,4","message":"no order"}"#,
         ),
         ("json", r#"{"__REALTIME_TIMESTAMP":"1769860800250000","PRIORITY":"3","MESSAGE":"no order"}"#),
+        (
+            "json",
+            r#"{"instant":{"epochSecond":1769860800,"nanoOfSecond":5},"level":"ERROR","message":"no order"}"#,
+        ),
         ("nginx-error", "2026/01/31 12:00:00 [error] 7#7: no order"),
         (
             "apache-error",
@@ -70,6 +74,9 @@ fn other_headers_give_time_and_level() {
         "2026-01-31 12:00:00, Error                 CBS    closed",
         "2026-01-31T12:00:00.123Z\terror\tshop/pay.go:7\tclosed",
         "2026-01-31T12:00:00.123Z error: closed",
+        "2026-01-31T12:00:00Z shop ERROR: closed",
+        "2026-01-31 13:00:00,123 +01 ERROR closed",
+        "2026-01-31 12:00:00,123 root ERROR closed",
         "2026-01-31T12:00:00.123456Z 0 [ERROR] [MY-010119] [Server] Aborting",
         "\x1b[2m2026-01-31T12:00:00.123Z\x1b[0m \x1b[31mERROR\x1b[0m shop: closed",
         "[2026-01-31T12:00:00,123][ERROR][o.e.b.Bootstrap    ] [n1] closed",
@@ -127,6 +134,7 @@ fn a_sentence_has_no_level_time_or_format() {
     ] {
         assert_eq!(parse(line), (json!({"@timestamp": crate::TEST_NOW, "message": line}), "text".to_owned()));
     }
+    assert_eq!(parse("2026-01-31T12:00:00Z starting server: now").1, "text");
     for line in ["2026-01-31 12:00:00 retrying after ERROR", "2026-01-31 12:00:00 Error budget is fine"] {
         assert_eq!(parse(line).0["log.level"], Value::Null, "{line}");
     }

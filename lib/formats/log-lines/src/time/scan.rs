@@ -330,7 +330,8 @@ impl Cursor<'_> {
             cursor.digits(2, 2)
         });
         // A number after a space may belong to the message. PostgreSQL writes `+03 [pid]`.
-        let is_certain = !is_spaced || minutes.is_some() || self.0.is_empty() || self.0.starts_with(b" [");
+        let is_before_header = matches!(self.0, [] | [b' ', b'[', ..] | [b' ', b'A'..=b'Z', b'A'..=b'Z', ..]);
+        let is_certain = !is_spaced || minutes.is_some() || is_before_header;
         let minutes = minutes.unwrap_or(0);
         let is_offset =
             is_certain && hours <= 14 && minutes < 60 && minutes.is_multiple_of(15) && self.is_at_word_end();
