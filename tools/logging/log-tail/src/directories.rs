@@ -144,7 +144,7 @@ impl Directories {
         let errors = &mut self.errors;
         let read = || {
             let mut on_error = |path: &Path, error: &io::Error| {
-                errors.push((path.to_owned(), io::Error::other(error.to_string())))
+                errors.push((path.to_owned(), io::Error::other(error.to_string())));
             };
             let mut listing = Listing::default();
             for name in patterns::entry_names(directory, &mut on_error) {
