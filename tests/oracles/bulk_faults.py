@@ -76,7 +76,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
     def forward(self, body: bytes) -> tuple[int, bytes]:
         upstream = http.client.HTTPSConnection(URL.hostname or "", URL.port, context=TLS_CONTEXT, timeout=60)
-        names = ("authorization", "content-type", "content-encoding")
+        names = ("authorization", "accept", "content-type", "content-encoding") if body else ("authorization",)
         upstream.request(self.command, self.path, body, {name: self.headers[name] for name in names if self.headers[name]})
         response = upstream.getresponse()
         return response.status, response.read()

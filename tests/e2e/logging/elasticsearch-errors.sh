@@ -50,7 +50,8 @@ elastic_do POST /order-b/_doc '{"@timestamp": "2026-01-31T12:00:01Z", "n": 2}' >
 expect 0 query --index 'order-*'
 assert_records 'map(.n) == ["one", 2]'
 [ "$(wc -l <"$OUT")" = 2 ] || fail "a document has several lines"
-expect 3 query --index 'order-*' n:one
+# Text in a range of numbers fails on the shard that has numbers.
+expect 3 query --index 'order-*' 'n:[a TO z]'
 assert_stderr '1 of 2 shards did not respond: order-b'
-expect 3 query --index 'order-*' --expect 1 --timeout 3s n:one
+expect 3 query --index 'order-*' --expect 1 --timeout 3s 'n:[a TO z]'
 proved "documents come in order of time and on one line each, and a failed shard is no pass"

@@ -60,7 +60,7 @@ assert_stderr "login refused: shared key mismatch"
 PASSWORD=guess expect 2 send_with_login
 assert_stderr "login refused: username/password mismatch"
 expect 2 send --tls --ca-file tls.crt rows
-assert_stderr "it requires a user and a password"
+assert_stderr "it requires a key"
 expect 2 send --tls --shared-key env:KEY rows
 assert_stderr certificate
 expect 3 send --shared-key env:KEY --attempt 1s --patience 0s rows

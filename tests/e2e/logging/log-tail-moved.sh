@@ -64,6 +64,10 @@ assert_stderr 'continuing where that one ended'
 mv logs disk && ln -s disk logs && write && run 0
 mv disk other && rm logs && ln -s other logs && write && run 0
 assert_each_once "another disk"
+begin logs/app.log
+write && cp logs/app.log logs/app.copy1 && with_logrotate compress && write && run 0
+cat logs/app.log >>logs/app.copy1 && run 0
+assert_each_once "a copy beside the rotated file"
 proved "a log that moves to another disk continues"
 
 begin logs/app.log

@@ -246,6 +246,14 @@ impl Log {
         !self.is_active && self.segments.iter().all(Segment::is_finished)
     }
 
+    /// Whether it has no open file and no line that is known to be undelivered.
+    pub(crate) fn is_settled(&self) -> bool {
+        !self.is_active
+            && self.segments.iter().all(|segment| {
+                segment.file.is_none() && segment.name.is_none() && segment.unread_bytes() == 0
+            })
+    }
+
     /// Whether no file of the log was ever found.
     pub(crate) fn is_missing(&self) -> bool {
         self.segments.is_empty()

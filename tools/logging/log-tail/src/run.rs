@@ -205,6 +205,8 @@ impl<'a> Tailer<'a> {
             }
             matched_paths.extend(log_paths);
         }
+        // A log that no pattern finds is dropped, unless it was just rotated or moved, or has lines to deliver.
+        self.logs.retain(|log| matched_paths.contains(&log.path) || !log.path.exists() || !log.is_settled());
         // A log may have come and gone since the last scan.
         let identities: HashSet<_> = self.logs.iter().flat_map(Log::identities).collect();
         let is_new = |file: &OpenedFile| !identities.contains(&file.identity) && is_deleted(&file.file);

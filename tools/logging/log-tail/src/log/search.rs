@@ -41,6 +41,11 @@ impl Log {
             let scheme = candidates.iter().filter(|path| !listed_paths.contains(path)).find_map(|path| {
                 Some(Scheme::new(&self.path, path, inode_if_continued(segment, path, temp_dir)?.modified_ns))
             });
+            // A file with a rotated name is the continuation. Any other with the same content is then a mere copy.
+            let is_rotated = |file: &ListedFile| {
+                file.age != Age::Current && inode_if_continued(segment, &file.path, temp_dir).is_some()
+            };
+            let scheme = scheme.filter(|_| !files.iter().any(is_rotated));
             has_learned |= scheme.is_some();
             self.schemes.extend(scheme);
         }
@@ -76,7 +81,9 @@ fn inode_if_continued(segment: &Segment, path: &Path, temp_dir: &Path) -> Option
     // Decompress only what is new enough. Some file systems keep whole seconds.
     let is_too_old =
         is_compressed && inode.modified_ns < segment.inode.modified_ns.saturating_sub(2_000_000_000);
-    if !is_same_file && (is_too_old || segment.position.offset < MIN_PROOF_BYTES) {
+    // A rotation numbers or compresses its copies; a program that collects the lines does neither.
+    let is_rotated_name = is_compressed || names::file_name(path).contains(|c: char| c.is_ascii_digit());
+    if !is_same_file && (is_too_old || !is_rotated_name || segment.position.offset < MIN_PROOF_BYTES) {
         return None;
     }
     let file = decompress(File::open(path).ok()?, temp_dir).ok()?;
