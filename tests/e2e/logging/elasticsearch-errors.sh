@@ -50,8 +50,8 @@ elastic_do POST /order-b/_doc '{"@timestamp": "2026-01-31T12:00:01Z", "n": 2}' >
 expect 0 query --index 'order-*'
 assert_records 'map(.n) == ["one", 2]'
 [ "$(wc -l <"$OUT")" = 2 ] || fail "a document has several lines"
-# Text in a range of numbers fails on the shard that has numbers.
-expect 3 query --index 'order-*' 'n:[a TO z]'
-assert_stderr '1 of 2 shards did not respond: order-b'
-expect 3 query --index 'order-*' --expect 1 --timeout 3s 'n:[a TO z]'
+elastic_do PUT '/order-c?wait_for_active_shards=0' '{"settings": {"index.routing.allocation.require._name": "absent"}}' >/dev/null
+expect 3 es-query "${server[@]}" --index 'order-*'
+assert_stderr '1 of 3 shards did not respond'
+expect 3 es-query "${server[@]}" --index 'order-*' --expect 2 --timeout 3s
 proved "documents come in order of time and on one line each, and a failed shard is no pass"
