@@ -23,10 +23,10 @@ elastic_do PUT /_index_template/pods '{"index_patterns": ["logs-*"], "template":
   "app.ms": {"type": "long"}}}}}' >/dev/null
 
 workload Deployment default web 2 '{"app":"web","app.kubernetes.io/name":"web"}'
-list_pods() { kubectl get pods --output json | jq -re 'select(.items | length == 2) | .items[].metadata | "\(.name) \(.uid)"' >pods; }
+list_pods() { kubectl get pods --output json | jq -re 'select(.items | length == 2) | .items[].metadata | "\(.name) \(.uid)"' >pod.names; }
 within 30 list_pods
 mark_pods_running app=web
-{ read -r name uid && read -r silent_name silent_uid; } <pods
+{ read -r name uid && read -r silent_name silent_uid; } <pod.names
 kubectl annotate pod "$silent_name" fluentbit.io/exclude=true >/dev/null
 # create_log NAME UID: creates a log as the kubelet does, from standard input.
 create_log() {
@@ -97,7 +97,8 @@ for engine in "${engines[@]}"; do
   wait_for 60 has_stored 1 || fail "$engine stores nothing: $(tail -n 12 "$engine.log" "$engine.faults" | cut -c1-300)"
   if [ "$engine" != fluentd ]; then
     # Fluentd would send the lines since its last saved position again, with new IDs.
-    kill -9 "$shipper" && wait "$shipper" 2>/dev/null || true
+    kill -9 "$shipper"
+    wait "$shipper" 2>/dev/null || true
     # The pipeline of a batch outlives log-tail, and holds its lock.
     flock "$engine/pods.lock" true
     (run_engine) >>"$engine.log" 2>&1 &
@@ -105,7 +106,8 @@ for engine in "${engines[@]}"; do
   fi
   wait_for 60 has_stored $STORED || fail "$engine: $(count) of $STORED events are stored: $(tail -n 5 "$engine.log" | cut -c1-300)"
   within 60 grep -rqa refused "$engine" --include='rejected' --include='buffer.*.log' --include='*.flb'
-  kill "$shipper" && wait "$shipper" || true
+  kill "$shipper"
+  wait "$shipper" || true
   grep -q items "$engine.faults" || fail "$engine: no document was refused"
   expect 0 es-query --url "$ELASTIC" --ca-file elastic/tls/ca.crt --user admin --password env:LOGS_PASSWORD --index "logs-$engine-x"
   assert_records "length == $STORED and (map(.message | select(startswith(\"line \"))) | unique | length) == 3000"

@@ -71,7 +71,8 @@ watcher=$!
 within 20 test -s watched
 "$KUBERNETES/bin/kubectl" --kubeconfig "$API_DIR/super-admin.conf" annotate pod "$name" fluentbit.io/exclude=true >/dev/null
 within 20 grep -q excluded_containers watched
-kill "$watcher" && wait "$watcher" && [ ! -s watcher.err ] || fail "the watcher: $(head -1 watcher.err)"
+kill "$watcher"
+{ wait "$watcher" && [ ! -s watcher.err ]; } || fail "the watcher: $(head -1 watcher.err)"
 expect 0 kube-enrich --kubeconfig "$API_DIR/super-admin.conf" --state watched --exclude-annotated some
 assert_records "length == 2 and all(.\"kubernetes.pod.name\" != \"$name\")"
 proved "namespaces and pods are excluded by name, and by an annotation that the watch has delivered"
