@@ -77,7 +77,11 @@ run_engine() {
       on_node "${words[@]}"
       ;;
     fluentd) render --file config >fluent.conf && on_node "$FLUENTD" --no-supervisor --config fluent.conf ;;
-    fluent-bit) render --file config >fluent-bit.yaml && on_node "$FLUENT_BIT" --config fluent-bit.yaml ;;
+    fluent-bit)
+      # It would ask the cluster's DNS for the API server.
+      render --file config | sed "s|^\( *\)kube_tag_prefix:.*|&\n\1kube_url: https://127.0.0.1:$API_PORT|" >fluent-bit.yaml
+      on_node "$FLUENT_BIT" --config fluent-bit.yaml
+      ;;
   esac
 }
 count() { elastic_do POST "/logs-$engine-x/_refresh" >/dev/null 2>&1 && elastic_do GET "/logs-$engine-x/_count" | jq .count; }
