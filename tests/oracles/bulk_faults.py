@@ -70,13 +70,14 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.close_connection = fault == "cut"
 
     def do_GET(self) -> None:
-        status, text = self.forward(b"")
-        self.begin(status, len(text))
+        # Fluentd's client asks for the version, which the test distribution of Elasticsearch does not serve.
+        text = b'{"version":{"number":"8.19.0"}}'
+        self.begin(200, len(text))
         self.wfile.write(text)
 
     def forward(self, body: bytes) -> tuple[int, bytes]:
         upstream = http.client.HTTPSConnection(URL.hostname or "", URL.port, context=TLS_CONTEXT, timeout=60)
-        names = ("authorization", "accept", "content-type", "content-encoding") if body else ("authorization",)
+        names = ("authorization", "accept", "content-type", "content-encoding")
         upstream.request(self.command, self.path, body, {name: self.headers[name] for name in names if self.headers[name]})
         response = upstream.getresponse()
         return response.status, response.read()
