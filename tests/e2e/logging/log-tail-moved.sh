@@ -75,11 +75,11 @@ for _ in 1 2 3; do
   : >logs/app.log && write && run 0
   assert_stderr 'was truncated'
 done
-assert_each_once "written anew"
+assert_each_once "rewritten"
 nightly() { printf '{"level":"info","service":"billing-export","msg":"the run has finished","night":%s}\n' "$1" >logs/app.log && run 0; }
 nightly 1 && nightly 2 && nightly 3
 [ "$(log-parse printed | jq -r 'select(.app.night)._id' | sort -u | wc -l)" = 3 ] || fail "lines that differ at their end share an ID"
-proved "a file that is written anew gets new IDs"
+proved "a file that is rewritten gets new IDs"
 
 begin logs/app.log
 mkdir -p far/away && write && mv logs/app.log far/away/app.log.1 && write && cp state before

@@ -259,7 +259,7 @@ impl LogParser {
         }
     }
 
-    /// Finishes the pending event. Returns true if it had undecided lines, which are then parsed anew.
+    /// Finishes the pending event. Returns true if it had undecided lines, which are then parsed again.
     #[inline]
     fn finish_event(&mut self, log: &mut LogState, stream: Stream, rows: &mut Vec<u8>) -> bool {
         let pending = &mut log.pending.streams[stream as usize];

@@ -121,7 +121,7 @@ impl Trace {
     }
 
     /// Returns whether the line continues the current event, and the state after it. `is_routine` says that the
-    /// event has a level at which nobody logs a trace, and `is_severe` that it is a warning or worse.
+    /// event has a level at which traces are not logged, and `is_severe` that it is a warning or worse.
     #[inline]
     pub(crate) fn next(self, line: &str, is_routine: bool, is_severe: bool) -> (Continuation, Self) {
         match line.as_bytes().first() {

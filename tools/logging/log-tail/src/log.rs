@@ -183,7 +183,7 @@ impl Log {
         std::mem::take(&mut self.losses)
     }
 
-    /// Returns the seed of the ID for a new segment in `file`. If the file was truncated or written anew while it
+    /// Returns the seed of the ID for a new segment in `file`. If the file was truncated or rewritten while it
     /// was closed, detaches its old segment and returns that one's ID, so that new lines never get old IDs.
     fn id_seed(&mut self, file: &ListedFile, index: Option<usize>, options: &ScanOptions) -> String {
         let Some(segment) = index.map(|index| &mut self.segments[index]) else {

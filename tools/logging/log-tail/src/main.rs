@@ -40,7 +40,7 @@
 //! A log that was moved to another disk continues at its position, with a warning.
 //!
 //! If the file of the last run is found nowhere, its last lines may be lost: there is a warning, and the status is 1.
-//! Without `--state`, a file that is written anew in place can give a line the `_id` of an earlier one.
+//! Without `--state`, a file that is rewritten in place can give a line the `_id` of an earlier one.
 //!
 //! # Output
 //! Lines are printed unchanged. Before them a `log-lines` record gives their source and the number of

@@ -252,7 +252,7 @@ impl Segment {
         self.last_read_at.elapsed() >= duration
     }
 
-    /// Updates `bytes` to the current size of the file, and notices if it was written anew.
+    /// Updates `bytes` to the current size of the file, and notices if it was rewritten.
     pub(crate) fn measure(&mut self) -> io::Result<()> {
         if let Some(file) = &self.file {
             let Inode { bytes, modified_ns, .. } = Inode::from_metadata(&file.metadata()?);

@@ -25,7 +25,7 @@ impl Log {
         let tracked: HashSet<_> = files.iter().map(|file| file.inode.identity()).collect();
         let mut has_learned = false;
         for segment in self.segments.iter_mut().filter(|segment| segment.is_wanted()) {
-            // Only the active file is written anew in place.
+            // Only the active file is rewritten in place.
             let active_file = files.last().filter(|file| file.age == Age::Current && segment.file.is_none());
             let is_listed = match active_file {
                 Some(file) if file.inode != segment.inode && continues_in(segment, &file.path) => true,
