@@ -86,6 +86,10 @@ run_engine() {
 }
 count() { elastic_do POST "/logs-$engine-x/_refresh" >/dev/null 2>&1 && elastic_do GET "/logs-$engine-x/_count" | jq .count; }
 has_stored() { [ "$(count)" -ge "$1" ] 2>/dev/null; }
+has_kept_refused() {
+  find "$engine" -type f \( -name rejected -o -path '*/refused/*' -o -name '*.flb' \) -exec zcat -f {} + >kept
+  grep -qa seven kept
+}
 
 engines=(bareplane ${FLUENT_BIT:+fluent-bit} ${FLUENTD:+fluentd})
 for engine in "${engines[@]}"; do
@@ -109,7 +113,7 @@ for engine in "${engines[@]}"; do
     shipper=$! PIDS+=($!)
   fi
   wait_for 60 has_stored $STORED || fail "$engine: $(count) of $STORED events are stored: $(tail -n 5 "$engine.log" | cut -c1-300)"
-  within 60 grep -rqa refused "$engine" --include='rejected' --include='buffer.*.log' --include='*.flb'
+  within 60 has_kept_refused
   kill "$shipper"
   wait "$shipper" || true
   grep -q items "$engine.faults" || fail "$engine: no document was refused"

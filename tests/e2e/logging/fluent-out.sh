@@ -177,3 +177,19 @@ head -n 3 rows >three
 KEY=secret expect 0 fluent-out --to "127.0.0.1:$OTHER_PORT" --shared-key env:KEY --retry-timeout 1m three
 [ "$(cat offered)" = 3 ] || fail "the receiver has $(cat offered) events"
 proved "a receiver that offers a login without requiring one gets the events"
+
+# Fluent Bit sends no PONG for a wrong key.
+OTHER_PORT=$(free_port)
+"$FLUENT_PYTHON" - "$OTHER_PORT" <<'END' &
+import socket, sys
+import msgpack
+server = socket.create_server(("127.0.0.1", int(sys.argv[1])))
+while True:
+    with server.accept()[0] as connection:
+        connection.sendall(msgpack.packb(["HELO", {"nonce": "n", "auth": "", "keepalive": True}]))
+        connection.recv(1 << 16)
+END
+SERVER_PID=$!
+expect 2 fluent-out --to "127.0.0.1:$OTHER_PORT" --shared-key env:KEY --retry-timeout 1m three
+assert_stderr "login refused: it closes the connection"
+proved "a receiver that closes the connection after each login has refused it"

@@ -20,6 +20,9 @@ use crate::AuthArgs;
 const MAX_RESPONSE_BYTES: usize = 64 << 10;
 /// Time limit for the receiver's HELO.
 const HELO_TIMEOUT: Duration = Duration::from_secs(10);
+/// Number of consecutive connections that a receiver must close in response to PING to have refused the login.
+/// A receiver that restarts closes only one.
+const MAX_LOGIN_ATTEMPTS: usize = 3;
 /// Time to wait for outstanding acknowledgements after a shutdown signal.
 const SHUTDOWN_GRACE_PERIOD: Duration = Duration::from_secs(5);
 
@@ -60,8 +63,29 @@ pub(crate) fn random_bytes() -> cli::Result<[u8; 16]> {
     fill_result.map(|()| bytes).map_err(|_| Error::unavailable("asking for random numbers", "none found"))
 }
 
-trait Transport: Read + Write {}
-impl<T: Read + Write> Transport for T {}
+type Socket = InterruptibleSocket<TcpStream>;
+
+trait Transport: Read + Write {
+    fn with_timeout(self: Box<Self>, timeout: Duration) -> Box<dyn Transport>;
+}
+
+impl Transport for Socket {
+    fn with_timeout(self: Box<Self>, timeout: Duration) -> Box<dyn Transport> {
+        Box::new(Socket::with_timeout(*self, timeout))
+    }
+}
+
+impl Transport for StreamOwned<ClientConnection, Socket> {
+    fn with_timeout(self: Box<Self>, timeout: Duration) -> Box<dyn Transport> {
+        Box::new(StreamOwned::new(self.conn, self.sock.with_timeout(timeout)))
+    }
+}
+
+/// The outcome of a handshake in which the receiver sent its HELO.
+enum Handshake {
+    Accepted,
+    ClosedAfterPing,
+}
 
 /// An established connection to a receiver.
 pub(crate) struct Connection {
@@ -69,6 +93,7 @@ pub(crate) struct Connection {
     error_context: String,
     receive_buffer: Vec<u8>,
     framer: Framer,
+    is_closed: bool,
 }
 
 impl Connection {
@@ -79,34 +104,43 @@ impl Connection {
         ack_timeout: Duration,
         stop: &Arc<StopSignal>,
     ) -> cli::Result<Self> {
+        if credentials.shared_key.is_none() && credentials.login.is_none() {
+            return Self::connect(address, credentials, ack_timeout, stop);
+        }
+        for _ in 0..MAX_LOGIN_ATTEMPTS {
+            let mut connection = Self::connect(address, credentials, ack_timeout.min(HELO_TIMEOUT), stop)?;
+            if let Handshake::Accepted = connection.handshake(credentials)? {
+                return Ok(Self { transport: connection.transport.with_timeout(ack_timeout), ..connection });
+            }
+        }
+        Err(Error::invalid(format!("asking {address}"), "login refused: it closes the connection")
+            .hint("check --shared-key; Fluent Bit responds in this way to a wrong key"))
+    }
+
+    fn connect(
+        address: &HostPort,
+        credentials: &Credentials,
+        timeout: Duration,
+        stop: &Arc<StopSignal>,
+    ) -> cli::Result<Self> {
         let context = format!("asking {address}");
-        let connect = |timeout| {
-            let socket =
-                InterruptibleSocket::connect_tcp(&address.host, address.port, stop).unavailable(&context)?;
-            Ok(socket.with_timeout(timeout).with_stop_grace(SHUTDOWN_GRACE_PERIOD))
-        };
-        // With credentials, the client first waits for HELO, which has a shorter timeout than an
-        // acknowledgement.
-        let needs_handshake = credentials.shared_key.is_some() || credentials.login.is_some();
-        let socket = connect(if needs_handshake { ack_timeout.min(HELO_TIMEOUT) } else { ack_timeout })?;
+        let socket = Socket::connect_tcp(&address.host, address.port, stop).unavailable(&context)?;
+        let socket = socket.with_timeout(timeout).with_stop_grace(SHUTDOWN_GRACE_PERIOD);
         let transport: Box<dyn Transport> = match &credentials.tls {
             Some(config) => Box::new(connect_tls(socket, &address.host, config, &context)?),
             None => Box::new(socket),
         };
-        let mut connection = Self {
+        Ok(Self {
             transport,
             error_context: context,
             receive_buffer: Vec::new(),
             framer: Framer::new(MAX_RESPONSE_BYTES),
-        };
-        if needs_handshake {
-            connection.handshake(credentials)?;
-        }
-        Ok(connection)
+            is_closed: false,
+        })
     }
 
     /// Performs the HELO, PING, PONG handshake, in which both sides prove that they know the shared key.
-    fn handshake(&mut self, credentials: &Credentials) -> cli::Result<()> {
+    fn handshake(&mut self, credentials: &Credentials) -> cli::Result<Handshake> {
         let hello = match self.read_response() {
             Ok(Response::Hello(hello)) => hello,
             Ok(_) => return Err(Error::invalid(&self.error_context, "it does not start with HELO")),
@@ -118,8 +152,11 @@ impl Connection {
         let shared_key = credentials.shared_key.as_deref().unwrap_or_default();
         let ping = Ping::new(&hello, &credentials.hostname, &salt, shared_key, credentials.login.as_ref());
         self.send(&ping.encode())?;
-        let Response::Pong(pong) = self.read_response()? else {
-            return Err(Error::invalid(&self.error_context, "it does not answer the login"));
+        let pong = match self.read_response() {
+            Ok(Response::Pong(pong)) => pong,
+            Ok(_) => return Err(Error::invalid(&self.error_context, "it does not answer the login")),
+            Err(_) if self.is_closed => return Ok(Handshake::ClosedAfterPing),
+            Err(error) => return Err(error),
         };
         if let Some(reason) = &pong.rejection {
             let error = Error::invalid(&self.error_context, format!("login refused: {reason}"));
@@ -133,7 +170,7 @@ impl Connection {
                 "it accepts the login, but does not know the shared key itself",
             ));
         }
-        Ok(())
+        Ok(Handshake::Accepted)
     }
 
     pub(crate) fn send(&mut self, message: &[u8]) -> cli::Result<()> {
@@ -165,16 +202,16 @@ impl Connection {
                 return response;
             }
             let mut buffer = [0; 4096];
-            match self.transport.read(&mut buffer) {
-                Ok(0) => {
-                    return Err(Error::unavailable(
-                        &self.error_context,
-                        "it closed the connection without an answer",
-                    ));
+            let error = match self.transport.read(&mut buffer) {
+                Ok(0) => io::ErrorKind::UnexpectedEof.into(),
+                Ok(bytes_read) => {
+                    self.receive_buffer.extend_from_slice(&buffer[..bytes_read]);
+                    continue;
                 }
-                Ok(bytes_read) => self.receive_buffer.extend_from_slice(&buffer[..bytes_read]),
-                Err(error) => return Err(self.map_io_error(&error)),
-            }
+                Err(error) => error,
+            };
+            self.is_closed = error.kind() == io::ErrorKind::UnexpectedEof;
+            return Err(self.map_io_error(&error));
         }
     }
 
@@ -192,11 +229,11 @@ impl Connection {
 }
 
 fn connect_tls(
-    mut socket: InterruptibleSocket<TcpStream>,
+    mut socket: Socket,
     name: &str,
     config: &Arc<ClientConfig>,
     context: &str,
-) -> cli::Result<StreamOwned<ClientConnection, InterruptibleSocket<TcpStream>>> {
+) -> cli::Result<StreamOwned<ClientConnection, Socket>> {
     let name = ServerName::try_from(name.to_owned()).invalid(context)?;
     let mut session = ClientConnection::new(Arc::clone(config), name).invalid(context)?;
     while session.is_handshaking() {
