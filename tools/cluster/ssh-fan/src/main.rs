@@ -84,6 +84,7 @@
 // record, with the `ssh` crate for shell quoting and ssh's errors.
 mod command;
 mod copy;
+mod kex;
 mod options;
 mod resume;
 mod scheduler;

@@ -63,6 +63,9 @@ pub(crate) struct ConnectionArgs {
     /// Accept keys of new hosts; changed keys are still refused
     #[arg(long)]
     accept_new: bool,
+    /// Offer the post-quantum key exchange sntrup761 last; it takes up to 0.3 s of CPU for each login
+    #[arg(long)]
+    pub(crate) fast_kex: bool,
     /// Run as root, with `sudo -n`
     #[arg(long = "become")]
     pub(crate) become_root: bool,

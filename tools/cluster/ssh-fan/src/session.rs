@@ -47,7 +47,11 @@ impl SessionConfig<'_> {
         command.args(self.connection.ssh_args());
         command.arg("-E").arg(self.log_path(host_index));
         let _ = fs::remove_file(self.log_path(host_index));
-        command.args(client::destination_args(host, self.connection.ssh_config.as_deref()));
+        let destination = client::destination_args(host, self.connection.ssh_config.as_deref());
+        if self.connection.fast_kex {
+            command.args(crate::kex::fast_kex_args(&self.connection.ssh, &destination));
+        }
+        command.args(destination);
         let remote_timeout_secs = timeout.as_secs().saturating_add(2);
         command.arg(remote::wrap_command(&task.command, self.connection.become_root, remote_timeout_secs));
         let sink = |extension: &str| match &self.connection.output_dir {

@@ -31,7 +31,8 @@
 //! `status` prints a line for each area, and then the findings, worst first, each with the next command to run.
 //! It changes nothing. It logs in to each host once, as root or with `--become`, and runs the commands that
 //! cluster-up(1) has copied there. All checks run in parallel. One that has not ended by `--timeout` is shown as
-//! not checked; so is an area that the document does not have.
+//! not checked; so is an area that the document does not have. The logins use `--fast-kex` of ssh-fan(1); to
+//! insist on sntrup761, make it the only entry of `KexAlgorithms`.
 //!
 //! - `hosts`: each one accepts the login.
 //! - `balancers`: haproxy and keepalived run and reach all their servers; one balancer holds each address.

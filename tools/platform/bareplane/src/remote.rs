@@ -91,6 +91,7 @@ impl RemoteArgs {
         command.args([
             "script",
             "-q",
+            "--fast-kex",
             "--parallel",
             MAX_PARALLEL_LOGINS,
             "--timeout",

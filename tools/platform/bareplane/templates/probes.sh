@@ -6,7 +6,9 @@ export LC_ALL=C PATH=$COMMANDS:$PATH:/usr/sbin:/sbin KUBECONFIG=/etc/kubernetes/
 PKI=/etc/kubernetes/pki
 
 # probe NAME COMMAND…: runs it in the background. Lines are written whole, so that those of other probes do not mix in.
-probe() { { "${@:2}" 2>&1; printf '\nexit %s\n' $?; } | sed -u "/^\$/d; s/^\\(.\\{3900\\}\\).*/\\1/; s/^/$1\\t/" & }
+probe() {
+  { "${@:2}" 2>&1; printf '\nexit %s\n' $?; } | awk -v name="$1" 'length { print name "\t" substr($0, 1, 3900); fflush() }' &
+}
 
 with_document() { "$@" - <<<"$DOCUMENT"; }
 

@@ -117,7 +117,7 @@ static MISSING: Probe = Probe { lines: Vec::new(), status: None };
 impl Probes {
     pub(super) fn run(args: &StatusArgs, platform: &Platform, timeout: Duration) -> Result<Self> {
         let limit = timeout.saturating_sub(CLOSING_TIME).max(timeout / 2);
-        let script = script(args, platform, limit * 2 / 5)?;
+        let script = script(args, platform, limit * 2 / 3)?;
         let commands = local_commands(args, platform, limit * 4 / 5);
         thread::scope(|scope| {
             let start = |(area, argv)| scope.spawn(move || (area, run_local(area, argv, limit)));
