@@ -132,7 +132,7 @@ done
 forward_config() {
   local security=$'<security>\n self_hostname relay\n shared_key sesame\n</security>'
   case $1 in
-    fluentd) printf '<source>\n @type forward\n bind 127.0.0.1\n port %s\n%s\n</source>\n<match **>\n @type forward\n require_ack_response true\n%s
+    fluentd) printf '<source>\n @type forward\n bind 127.0.0.1\n port %s\n%s\n</source>\n<match app.**>\n @type forward\n require_ack_response true\n%s
       <server>\n host 127.0.0.1\n port %s\n</server>\n<buffer>\n flush_interval 1s\n</buffer>\n</match>\n' "$2" "$security" "$security" "$3" ;;
     fluent-bit) printf '[INPUT]\n name forward\n listen 127.0.0.1\n port %s\n shared_key sesame\n self_hostname relay
 [OUTPUT]\n name forward\n match *\n host 127.0.0.1\n port %s\n shared_key sesame\n require_ack_response on\n retry_limit no_limits\n' "$2" "$3" ;;

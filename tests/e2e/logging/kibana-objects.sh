@@ -197,7 +197,8 @@ while read -r panel; do
   elastic_do POST "/$(jq -r .index <<<"$panel")/_search" "$(jq -c .question <<<"$panel")" |
     jq -c --arg title "$title" '{title: $title, hits: .hits.total.value, buckets: [.aggregations[]?.buckets? | length]}'
 done <panels >"$OUT"
-assert_records 'map({(.title): .hits}) | add == {"Events": 1000, "Errors": 250, "Requests": 500, "Requests that failed": 100, "Events by level": 1000,
+# The errors are the 250 JSON lines of that level and the 100 requests with status 500.
+assert_records 'map({(.title): .hits}) | add == {"Events": 1000, "Errors": 350, "Requests": 500, "Requests that failed": 100, "Events by level": 1000,
   "Requests by status": 500, "Pods that log most": 1000, "What fails": 100}'
 assert_records 'all(.buckets == [] or .buckets[0] > 0)'
 # kibana-objects finds a document's objects by a token in their descriptions. Check that search on a text field, which
