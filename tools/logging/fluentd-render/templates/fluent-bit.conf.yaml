@@ -4,7 +4,8 @@ service:
   http_listen: 0.0.0.0
   http_port: 2020
   storage.path: /state/storage
-  storage.checksum: on
+  # A chunk in memory has no valid checksum yet, so after a kill it would be discarded as corrupt.
+  storage.checksum: off
   # The number of 2 MB chunks in memory, at which reading pauses.
   storage.max_chunks_up: 128
   # Keep the chunks whose retries are used up.
