@@ -1,15 +1,18 @@
 //! UDP sockets that receive traps and send replies.
 
 use std::collections::BTreeMap;
-use std::io::{self, ErrorKind, IoSliceMut};
+use std::io::{self, ErrorKind, IoSlice, IoSliceMut};
 use std::net::{SocketAddr, SocketAddrV4, SocketAddrV6, UdpSocket};
 use std::os::fd::{AsFd, AsRawFd};
 use std::time::Duration;
 
 use cli::{Context, Result};
 use nix::errno::Errno;
+use nix::libc::{in_pktinfo, in6_pktinfo};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-use nix::sys::socket::{ControlMessageOwned, MsgFlags, SockaddrStorage, recvmsg, setsockopt, sockopt};
+use nix::sys::socket::{
+    ControlMessage, ControlMessageOwned, MsgFlags, SockaddrStorage, recvmsg, sendmsg, setsockopt, sockopt,
+};
 use process::{ReloadSignal, StopSignal};
 
 /// Requested socket receive buffer, which absorbs a short trap storm while the outputs are written.
@@ -26,6 +29,15 @@ pub(crate) struct Datagram {
     socket_index: usize,
     /// Address for replies: `from` as the socket reported it, which may be IPv4-mapped.
     reply_to: SocketAddr,
+    reply_from: Option<LocalAddress>,
+}
+
+/// The address that a datagram was sent to. Senders and firewalls expect the reply from it, but on a socket that
+/// listens on all addresses the kernel would choose the interface's first one.
+#[derive(Clone, Copy, Debug)]
+enum LocalAddress {
+    V4(in_pktinfo),
+    V6(in6_pktinfo),
 }
 
 #[cfg(test)]
@@ -33,7 +45,7 @@ impl Datagram {
     /// Builds a datagram from a fixed test address.
     pub(crate) fn for_test(bytes: Vec<u8>) -> Self {
         let from = SocketAddr::from(([10, 0, 0, 5], 4242));
-        Self { sender: from, bytes, socket_index: 0, reply_to: from }
+        Self { sender: from, bytes, socket_index: 0, reply_to: from, reply_from: None }
     }
 }
 
@@ -63,6 +75,11 @@ impl Listeners {
                 let _ = setsockopt(&socket, sockopt::RcvBuf, &RECV_BUFFER_BYTES);
             }
             setsockopt(&socket, sockopt::RxqOvfl, &1).map_err(io::Error::from).context(&context)?;
+            let option_result = match address {
+                SocketAddr::V4(_) => setsockopt(&socket, sockopt::Ipv4PacketInfo, &true),
+                SocketAddr::V6(_) => setsockopt(&socket, sockopt::Ipv6RecvPacketInfo, &true),
+            };
+            option_result.map_err(io::Error::from).context(&context)?;
             cli::verbose(format!("listening on {}", socket.local_addr().context(&context)?));
             Ok(socket)
         };
@@ -102,14 +119,23 @@ impl Listeners {
     }
 
     fn receive_one(&mut self, index: usize) -> io::Result<Datagram> {
-        let mut control = nix::cmsg_space!(u32);
+        let mut control = nix::cmsg_space!(u32, in6_pktinfo);
         let mut buffers = [IoSliceMut::new(&mut self.buffer)];
         let socket = self.sockets[index].as_raw_fd();
         let message =
             recvmsg::<SockaddrStorage>(socket, &mut buffers, Some(&mut control), MsgFlags::MSG_DONTWAIT)?;
+        let mut reply_from = None;
         for control in message.cmsgs()? {
-            if let ControlMessageOwned::RxqOvfl(dropped) = control {
-                self.drops_by_socket.insert(index, dropped);
+            match control {
+                ControlMessageOwned::RxqOvfl(dropped) => drop(self.drops_by_socket.insert(index, dropped)),
+                // Without an interface, the routing table decides on the way back.
+                ControlMessageOwned::Ipv4PacketInfo(info) => {
+                    reply_from = Some(LocalAddress::V4(in_pktinfo { ipi_ifindex: 0, ..info }));
+                }
+                ControlMessageOwned::Ipv6PacketInfo(info) => {
+                    reply_from = Some(LocalAddress::V6(in6_pktinfo { ipi6_ifindex: 0, ..info }));
+                }
+                _ => {}
             }
         }
         let from = message.address.and_then(|address| {
@@ -118,12 +144,35 @@ impl Listeners {
         });
         let (length, reply_to) = (message.bytes, from.ok_or(ErrorKind::InvalidData)?);
         let from = SocketAddr::new(reply_to.ip().to_canonical(), reply_to.port());
-        Ok(Datagram { sender: from, bytes: self.buffer[..length].to_vec(), socket_index: index, reply_to })
+        Ok(Datagram {
+            sender: from,
+            bytes: self.buffer[..length].to_vec(),
+            socket_index: index,
+            reply_to,
+            reply_from,
+        })
     }
 
     /// Sends a reply. Errors are ignored, because the sender retransmits if it gets none.
     pub(crate) fn reply(&self, request: &Datagram, bytes: &[u8]) {
-        let _ = self.sockets[request.socket_index].send_to(bytes, request.reply_to);
+        let socket = &self.sockets[request.socket_index];
+        let source = request.reply_from.as_ref().map(|address| match address {
+            LocalAddress::V4(info) => ControlMessage::Ipv4PacketInfo(info),
+            LocalAddress::V6(info) => ControlMessage::Ipv6PacketInfo(info),
+        });
+        let to = SockaddrStorage::from(request.reply_to);
+        // The address may be a multicast group, or may have moved to another host.
+        if sendmsg(
+            socket.as_raw_fd(),
+            &[IoSlice::new(bytes)],
+            source.as_slice(),
+            MsgFlags::empty(),
+            Some(&to),
+        )
+        .is_err()
+        {
+            let _ = socket.send_to(bytes, request.reply_to);
+        }
     }
 
     /// Returns the number of datagrams that the kernel has dropped since startup, and warns about new drops.
