@@ -112,10 +112,12 @@ pub(crate) fn check(workspace: &Workspace) -> Report {
                 report(format!("depends on {area}, so a new field there rebuilds every command"));
             }
         }
-        if !["kafka", "mongo", "xtask"].contains(&package.name.as_str())
+        if !["ipmi", "kafka", "mongo", "xtask"].contains(&package.name.as_str())
             && any_file_contains(&package.directory.join("src"), "(unsafe_code")
         {
-            report("has unsafe code, which only kafka and mongo may have, for their C libraries".into());
+            report(
+                "has unsafe code, which only ipmi, kafka and mongo may have, for their C interfaces".into(),
+            );
         }
         if package.is_tool() {
             check_command(package, workspace, &mut report);

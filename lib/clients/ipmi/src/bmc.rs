@@ -1,20 +1,16 @@
-//! An authenticated session with a BMC, and the commands sent through it.
-//!
-//! A BMC has only a few sessions, and leaked ones eventually block all logins. Dropping a [`Bmc`] therefore
-//! always closes its session, even after an error.
+//! A connection to a BMC, over the network or through the local device, and the commands sent through it.
 
 use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use fault::FaultKind;
 use process::{Retry, RetryEnd, StopSignal};
 
 use crate::cipher::Cipher;
 use crate::error::code;
-use crate::login::{Session, log_in};
-use crate::transport::Transport;
-use crate::wire::{BMC_ADDRESS, MessageHeader, Packet, session_packet, sessionless_packet};
+use crate::lan::LanSession;
+use crate::local::{LocalDevice, is_local};
+use crate::wire::BMC_ADDRESS;
 use crate::{Error, Result};
 
 /// Network function (`NetFn`) codes.
@@ -26,12 +22,6 @@ pub(crate) const NETFN_GROUP_EXTENSION: u8 = 0x2c;
 
 /// The initial and the maximum delay before retrying a busy BMC.
 const BUSY_BACKOFF_RANGE: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(2));
-/// The number of attempts with the first cipher suite before falling back to the other one.
-const FIRST_CIPHER_TRIES: u32 = 2;
-/// IPMI's length limits for user names and passwords.
-const MAX_USER_BYTES: usize = 16;
-const MAX_PASSWORD_BYTES: usize = 20;
-
 /// The privilege level of a session. Reading needs only the lowest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Privilege {
@@ -50,8 +40,8 @@ pub struct SessionOptions {
     pub user: String,
     /// The password of the BMC account, of at most 20 bytes.
     pub password: String,
-    /// The BMC key (Kg), which few BMCs require in addition to the password.
-    pub kg: Option<String>,
+    /// The BMC key (Kg), which few BMCs require in addition to the password. All zeros mean none.
+    pub kg: Option<Vec<u8>>,
     /// The cipher suite; `None` selects the best one that the BMC supports.
     pub cipher: Option<Cipher>,
     /// The privilege level to request.
@@ -72,17 +62,20 @@ impl fmt::Debug for SessionOptions {
     }
 }
 
-/// An open session with a BMC.
+/// An open connection to a BMC.
 pub struct Bmc<'a> {
     options: &'a SessionOptions,
-    transport: Transport<'a>,
-    session: Option<Session>,
-    request_sequence: u8,
+    interface: Interface<'a>,
+}
+
+enum Interface<'a> {
+    Lan(Box<LanSession<'a>>),
+    Local(LocalDevice<'a>),
 }
 
 impl fmt::Debug for Bmc<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Bmc").field("is_open", &self.session.is_some()).finish_non_exhaustive()
+        f.debug_struct("Bmc").finish_non_exhaustive()
     }
 }
 
@@ -104,89 +97,36 @@ impl Destination {
 }
 
 impl<'a> Bmc<'a> {
-    /// Logs in to the BMC at `address`, a host with an optional port. `last_cipher` is the suite that worked
-    /// in the previous run.
+    /// Connects to the BMC at `address`: a host with an optional port, or the path of the kernel's IPMI device.
+    /// `last_cipher` is the suite that worked in the previous run.
     ///
     /// # Errors
-    /// Fails if the BMC does not respond, supports only IPMI 1.5, or rejects the login.
+    /// Fails if the device cannot be opened, or the BMC does not respond, supports only IPMI 1.5, or rejects
+    /// the login.
     pub fn open(address: &str, options: &'a SessionOptions, last_cipher: Option<Cipher>) -> Result<Self> {
-        let too_long_error = |field, max_bytes| {
-            let message = format!("IPMI has no {field} of more than {max_bytes} bytes");
-            Err(Error::new("auth", FaultKind::Invalid, message).into_fatal())
-        };
-        if options.user.len() > MAX_USER_BYTES {
-            return too_long_error("name", MAX_USER_BYTES);
+        if is_local(address) {
+            return Ok(Self { options, interface: Interface::Local(LocalDevice::open(address, options)?) });
         }
-        if options.password.len() > MAX_PASSWORD_BYTES
-            || options.kg.as_ref().is_some_and(|kg| kg.len() > MAX_PASSWORD_BYTES)
-        {
-            return too_long_error("password or key", MAX_PASSWORD_BYTES);
-        }
-        let mut bmc = Self {
-            options,
-            transport: Transport::open(address, options)?,
-            session: None,
-            request_sequence: 0,
-        };
-        bmc.check_capabilities()?;
-        bmc.session = Some(match options.cipher {
-            Some(cipher) => log_in(&mut bmc.transport, options, cipher, options.max_tries)?,
-            None => bmc.negotiate_cipher(last_cipher.unwrap_or(Cipher::Suite17))?,
-        });
+        let session = LanSession::open(address, options, last_cipher)?;
+        let mut bmc = Self { options, interface: Interface::Lan(Box::new(session)) };
         if options.privilege > Privilege::User {
             bmc.request(NETFN_APP, 0x3b, &[options.privilege as u8])?;
         }
         Ok(bmc)
     }
 
-    /// Logs in with the cipher suite `first`, falling back to the other one.
-    fn negotiate_cipher(&mut self, first: Cipher) -> Result<Session> {
-        let error = match log_in(
-            &mut self.transport,
-            self.options,
-            first,
-            FIRST_CIPHER_TRIES.min(self.options.max_tries),
-        ) {
-            // Some BMCs do not respond at all to an unsupported suite.
-            Err(error) if matches!(error.reason.code, "cipher" | "timeout") => error,
-            session => return session,
-        };
-        let fallback = if first == Cipher::Suite3 { Cipher::Suite17 } else { Cipher::Suite3 };
-        let session = log_in(&mut self.transport, self.options, fallback, self.options.max_tries);
-        session.map_err(|second| if second.reason.code == "cipher" { error } else { second })
-    }
-
-    /// Sends Get Channel Authentication Capabilities, which needs no session. A response proves that the BMC
-    /// is reachable, even if the login then fails.
-    fn check_capabilities(&mut self) -> Result<()> {
-        let header =
-            MessageHeader { responder: BMC_ADDRESS, lun: 0, netfn: NETFN_APP, command: 0x38, sequence: 0 };
-        // 0x8e requests the current channel, with the IPMI 2.0 extended data.
-        let request = sessionless_packet(&header.encode(&[0x8e, self.options.privilege as u8]));
-        let (code, capabilities) = self.transport.request(
-            self.options.max_tries,
-            || request.clone(),
-            |bytes| {
-                header
-                    .parse_response(Packet::parse(bytes, 0)?.payload)
-                    .map(|(code, data)| (code, data.to_vec()))
-            },
-        )?;
-        let is_v15_only = code == 0 && capabilities.get(1).is_some_and(|flags| flags & 0x80 == 0);
-        if is_v15_only {
-            return Err(Error::protocol("it only supports IPMI 1.5, which is not encrypted").into_fatal());
-        }
-        Ok(())
-    }
-
-    /// Returns the number of datagrams sent so far.
+    /// Returns the number of requests sent so far.
     pub fn requests(&self) -> u64 {
-        self.transport.datagrams_sent
+        match &self.interface {
+            Interface::Lan(lan) => lan.transport.datagrams_sent,
+            Interface::Local(device) => device.request_count,
+        }
     }
 
     /// Returns the session's cipher suite.
     pub fn cipher(&self) -> Option<Cipher> {
-        self.session.as_ref().map(|session| session.cipher)
+        let Interface::Lan(lan) = &self.interface else { return None };
+        lan.session.as_ref().map(|session| session.cipher)
     }
 
     /// Sends a command to the BMC itself and returns the response data.
@@ -206,7 +146,11 @@ impl<'a> Bmc<'a> {
             .stop(Arc::clone(&self.options.stop))
             .max_attempts(self.options.max_tries);
         loop {
-            match self.exchange(destination, netfn, command, data)? {
+            let response = match &mut self.interface {
+                Interface::Lan(lan) => lan.exchange(destination, netfn, command, data),
+                Interface::Local(device) => device.exchange(destination, netfn, command, data),
+            };
+            match response? {
                 (0, response) => return Ok(response),
                 // After a stop request, the next exchange reports the interruption.
                 (code::BUSY, _) if retry.wait(None) != Err(RetryEnd::NoAttemptsLeft) => {}
@@ -214,82 +158,4 @@ impl<'a> Bmc<'a> {
             }
         }
     }
-
-    fn exchange(
-        &mut self,
-        destination: Destination,
-        netfn: u8,
-        command: u8,
-        data: &[u8],
-    ) -> Result<(u8, Vec<u8>)> {
-        self.request_sequence = (self.request_sequence + 1) & 0x3f;
-        let session = self.session.as_mut().ok_or_else(|| Error::protocol("not logged in"))?;
-        let command_header = MessageHeader {
-            responder: destination.address,
-            lun: destination.lun,
-            netfn,
-            command,
-            sequence: self.request_sequence,
-        };
-        let bridge_header = MessageHeader {
-            responder: BMC_ADDRESS,
-            lun: 0,
-            netfn: NETFN_APP,
-            command: 0x34,
-            sequence: self.request_sequence,
-        };
-        let message = if destination.is_bridged() {
-            // Wrap the request in Send Message with request tracking, so that the BMC routes the response
-            // back.
-            let bridged_request =
-                [&[0x40 | destination.channel], &command_header.encode_from(BMC_ADDRESS, data)[..]].concat();
-            bridge_header.encode(&bridged_request)
-        } else {
-            command_header.encode(data)
-        };
-        let (keys, bmc_id, console_id) = (&session.keys, session.bmc_id, session.console_id);
-        let (sequence, auth_code_bytes) = (&mut session.sequence, session.cipher.auth_code_bytes());
-        let build_request = || {
-            *sequence = sequence.wrapping_add(1).max(1);
-            session_packet(bmc_id, *sequence, &keys.encrypt(&message), |bytes| keys.sign(bytes))
-        };
-        let parse_response = |bytes: &[u8]| {
-            let packet = Packet::parse(bytes, auth_code_bytes)?;
-            let (signed_bytes, auth_code) = packet.signed_parts?;
-            if packet.session_id != console_id
-                || packet.payload_type != 0
-                || !constant_time_eq(auth_code, &keys.sign(signed_bytes))
-            {
-                return None;
-            }
-            let message =
-                if packet.is_encrypted { keys.decrypt(packet.payload)? } else { packet.payload.to_vec() };
-            let response = command_header.parse_response(&message);
-            let response = response.or_else(|| {
-                match bridge_header.parse_response(&message).filter(|_| destination.is_bridged())? {
-                    // The request was forwarded. Its response arrives separately, or is embedded in this one.
-                    (0, []) => None,
-                    (0, embedded) => command_header.parse_response(embedded),
-                    failure => Some(failure),
-                }
-            });
-            response.map(|(code, data)| (code, data.to_vec()))
-        };
-        self.transport.request(self.options.max_tries, build_request, parse_response)
-    }
-}
-
-impl Drop for Bmc<'_> {
-    fn drop(&mut self) {
-        let Some(session) = &self.session else { return };
-        let session_id = session.bmc_id.to_le_bytes();
-        self.transport.start_closing();
-        let _ = self.request(NETFN_APP, 0x3c, &session_id);
-    }
-}
-
-/// Compares two byte strings in constant time.
-fn constant_time_eq(left: &[u8], right: &[u8]) -> bool {
-    left.len() == right.len()
-        && left.iter().zip(right).fold(0, |difference, (a, b)| difference | (a ^ b)) == 0
 }

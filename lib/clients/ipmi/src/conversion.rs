@@ -70,7 +70,7 @@ impl Conversion {
             8 => y.powi(2),
             9 => y.powi(3),
             10 => y.sqrt(),
-            11 => 1.0 / y.powi(3),
+            11 => y.cbrt(),
             _ => return None,
         };
         linearized_value.is_finite().then_some(linearized_value)
@@ -122,6 +122,7 @@ mod tests {
     #[test]
     fn infinite_result_is_none() {
         assert_eq!(conversion(0, 7, 1, 0, 0, 0).convert(0), None);
+        assert_eq!(conversion(0, 11, 1, 0, 0, 0).convert(27), Some(3.0));
         assert_eq!(conversion(0, 10, 1, 0, 0, 0).convert(16), Some(4.0));
     }
 }

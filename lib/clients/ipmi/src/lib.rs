@@ -1,7 +1,8 @@
 //! Reads hardware metrics and events from a baseboard management controller (BMC) of any vendor over IPMI
 //! 2.0.
 //!
-//! [`Bmc`] is an authenticated RMCP+ session with an encrypting cipher suite. [`read`] uses it to fill a
+//! [`Bmc`] is an authenticated RMCP+ session with an encrypting cipher suite, or the kernel's device for
+//! the local BMC. [`read`] uses it to fill a
 //! [`Report`] with sensor readings, component health, power consumption and new event log entries.
 //!
 //! The sensor data records (SDR) change only with the hardware and take longer to read than everything else,
@@ -12,6 +13,8 @@ mod chassis;
 mod cipher;
 mod conversion;
 mod error;
+mod lan;
+mod local;
 mod login;
 mod read;
 mod sdr;
@@ -24,6 +27,7 @@ mod wire;
 pub use bmc::{Bmc, Privilege, SessionOptions};
 pub use cipher::Cipher;
 pub use error::{Error, Result};
+pub use local::is_local;
 pub use read::{Group, ReadOptions, Report, read};
 pub use sdr::SdrCache;
 pub use sel::SelCursor;

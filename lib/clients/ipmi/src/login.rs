@@ -102,7 +102,7 @@ fn authenticate(
     let request = [&[3, 0, 0, 0], &bmc_id[..], proof.as_ref()].concat();
     let response = login_request(transport, options.max_tries, RAKP_3, &request, cipher)?;
 
-    let kg = options.kg.as_ref().map(|kg| cipher.hmac_key(kg.as_bytes()));
+    let kg = options.kg.as_ref().filter(|kg| kg.iter().any(|byte| *byte != 0)).map(|kg| cipher.hmac_key(kg));
     let sik = hmac::sign(
         kg.as_ref().unwrap_or(&password_key),
         &[&console_nonce[..], &bmc_nonce, &role_and_name].concat(),

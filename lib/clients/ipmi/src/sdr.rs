@@ -301,7 +301,12 @@ fn decode_id_string(type_length: u8, bytes: &[u8]) -> String {
         }
         _ => bytes.iter().map(|&byte| char::from(byte)).collect(),
     };
-    let id_string: String = letters.into_iter().filter(|letter| !letter.is_control()).collect();
+    // Bytes after a NUL are left over from a longer name.
+    let id_string: String = letters
+        .into_iter()
+        .take_while(|letter| *letter != '\0')
+        .filter(|letter| !letter.is_control())
+        .collect();
     id_string.trim().to_owned()
 }
 
@@ -309,6 +314,11 @@ fn decode_id_string(type_length: u8, bytes: &[u8]) -> String {
 mod tests {
     use super::*;
     use proptest::prelude::*;
+
+    #[test]
+    fn a_name_ends_at_nul() {
+        assert_eq!(decode_id_string(0xc0 | 0x0a, b"Fan 2\0Tach"), "Fan 2");
+    }
 
     #[test]
     fn decodes_id_strings() {

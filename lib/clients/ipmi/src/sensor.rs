@@ -183,17 +183,8 @@ fn parse_thresholds(sensor: &Sensor, response: &[u8]) -> Option<Thresholds> {
         let byte = bytes.get(index).filter(|_| mask >> index & 1 != 0)?;
         conversion.convert(*byte).map(|value| unit.convert(value))
     };
-    // Some BMCs report 0 for a missing upper threshold.
-    let upper_threshold_at = |index| threshold_at(index).filter(|&threshold_at| threshold_at != 0.0);
-    let limits = Thresholds {
-        lower_caution: threshold_at(0),
-        lower_critical: threshold_at(1),
-        lower_fatal: threshold_at(2),
-        upper_caution: upper_threshold_at(3),
-        upper_critical: upper_threshold_at(4),
-        upper_fatal: upper_threshold_at(5),
-    };
-    (limits != Thresholds::default()).then_some(limits)
+    // The response has the lower thresholds from the highest down.
+    Thresholds::from_device(unit.name, [2, 1, 0, 3, 4, 5].map(threshold_at))
 }
 
 #[cfg(test)]

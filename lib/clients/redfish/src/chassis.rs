@@ -1,12 +1,12 @@
 //! Collects the temperature, fan and power metrics of every chassis.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use monitoring_records::{Health, Metric};
+use monitoring_records::{Health, Metric, UNRATED};
 use serde_json::Value;
 
 use crate::field::{Status, array_items, last_segment, parse_number, resource_path, text_field};
-use crate::sensor::{TEMPERATURE_METRIC, build_metric, legacy_sensor_metric, sensor_metric};
+use crate::sensor::{TEMPERATURE_METRIC, UNTYPED_METRIC, build_metric, legacy_sensor_metric, sensor_metric};
 use crate::walk::{Group, Walk};
 
 /// The metrics of one chassis, indexed by sensor ID.
@@ -31,7 +31,7 @@ impl ChassisMetrics {
 
 pub(crate) fn collect(walk: &mut Walk, root: &Value) {
     let (wants_thermal, wants_power) = (walk.wants(Group::Thermal), walk.wants(Group::Power));
-    if !wants_thermal && !wants_power && !walk.wants(Group::System) {
+    if walk.options.groups.iter().all(|group| matches!(group, Group::Logs | Group::Telemetry)) {
         return;
     }
     for chassis in walk.members(root, "Chassis") {
@@ -39,8 +39,8 @@ pub(crate) fn collect(walk: &mut Walk, root: &Value) {
         let mut chassis_metrics = ChassisMetrics::default();
         if wants_thermal || wants_power {
             for resource in walk.members(&chassis, "Sensors") {
-                if let Some(id) = resource_path(&resource) {
-                    chassis_metrics.push(sensor_metric(&resource, id));
+                if let Some(metric) = resource_path(&resource).and_then(|id| sensor_metric(&resource, id)) {
+                    chassis_metrics.push(metric);
                 }
             }
         }
@@ -54,8 +54,12 @@ pub(crate) fn collect(walk: &mut Walk, root: &Value) {
         if walk.wants(Group::System) {
             chassis_metrics.metrics.extend(health_metric(&chassis, "chassis"));
         }
+        // iLO lists its temperatures again under `Sensors`, without type or unit.
+        let typed_metrics = chassis_metrics.metrics.iter().filter(|metric| metric.name == TEMPERATURE_METRIC);
+        let temperatures: BTreeSet<_> = typed_metrics.map(|metric| metric.labels["name"].clone()).collect();
         let is_wanted = |metric: &Metric| match metric.name.as_str() {
             "part_health" => true,
+            UNTYPED_METRIC => wants_thermal && !temperatures.contains(&metric.labels["name"]),
             TEMPERATURE_METRIC | "humidity_percent" | "fan_speed_rpm" | "fan_speed_percent" => wants_thermal,
             _ => wants_power,
         };
@@ -82,12 +86,29 @@ pub(crate) fn health_metric(resource: &Value, kind: &str) -> Option<Metric> {
     Some(metric)
 }
 
+/// Builds the `part_health` metrics of components of one kind. One without a health is unreadable if others
+/// have theirs, and otherwise `unrated`: some BMCs rate none, and most stop while the system is off.
+pub(crate) fn health_metrics(resources: &[Value], kind: &str) -> Vec<Metric> {
+    let has_rated = resources.iter().any(|resource| Status::from_resource(resource).health.is_some());
+    let unrated_metric = |resource: &Value| {
+        let mut metric = build_metric(resource, "part_health", &Value::Null, resource_path(resource)?);
+        metric.state = (!has_rated).then(|| UNRATED.to_owned());
+        metric.labels.insert("part".into(), kind.to_owned());
+        Some(metric)
+    };
+    resources
+        .iter()
+        .filter_map(|resource| health_metric(resource, kind).or_else(|| unrated_metric(resource)))
+        .collect()
+}
+
 /// Collects fans from `ThermalSubsystem`, which has each fan's health and a link to its sensor. Also takes
 /// its temperatures if no sensor had any.
 fn collect_thermal_subsystem(walk: &mut Walk, chassis: &Value, chassis_metrics: &mut ChassisMetrics) {
     let subsystem = walk.follow_expanded(chassis, "ThermalSubsystem", 2).unwrap_or_default();
-    for fan in walk.members(&subsystem, "Fans") {
-        chassis_metrics.metrics.extend(health_metric(&fan, "fan"));
+    let fans = walk.members(&subsystem, "Fans");
+    chassis_metrics.metrics.extend(health_metrics(&fans, "fan"));
+    for fan in fans {
         let speed = &fan["SpeedPercent"];
         let sensor_id =
             speed["DataSourceUri"].as_str().or_else(|| resource_path(&fan)).unwrap_or_default().to_owned();
@@ -96,8 +117,11 @@ fn collect_thermal_subsystem(walk: &mut Walk, chassis: &Value, chassis_metrics: 
             Some(&index) if chassis_metrics.metrics[index].name == "level_percent" => {
                 "fan_speed_percent".clone_into(&mut chassis_metrics.metrics[index].name);
             }
-            None if !speed["Reading"].is_null() => {
+            None if !speed["Reading"].is_null() && !exceeds_percent(&speed["Reading"]) => {
                 chassis_metrics.push(build_metric(&fan, "fan_speed_percent", &speed["Reading"], &sensor_id));
+            }
+            None if exceeds_percent(&speed["Reading"]) && speed["SpeedRPM"].is_null() => {
+                chassis_metrics.push(build_metric(&fan, "fan_speed_rpm", &speed["Reading"], &sensor_id));
             }
             _ => {}
         }
@@ -134,11 +158,17 @@ fn collect_legacy_thermal(walk: &mut Walk, chassis: &Value, chassis_metrics: &mu
         }
     }
     if !has_fans {
+        // Fans without a unit are judged together, so that one that has stopped keeps its metric.
+        let is_rpm_by_value = array_items(&thermal["Fans"]).iter().any(|fan| {
+            !fan["ReadingRPM"].is_null()
+                || ["Reading", "CurrentReading", "LowerThresholdCritical"]
+                    .iter()
+                    .any(|name| exceeds_percent(&fan[name]))
+        });
         for (id, entry) in items_with_ids(&thermal, "Fans") {
-            // A reading without a unit is a percentage. BMCs that report RPM state the unit.
-            let unit =
-                text_field(entry, "ReadingUnits").or_else(|| text_field(entry, "Units")).unwrap_or_default();
-            let is_rpm = unit.eq_ignore_ascii_case("rpm");
+            let unit = text_field(entry, "ReadingUnits").or_else(|| text_field(entry, "Units"));
+            let is_rpm =
+                unit.map_or(is_rpm_by_value, |unit| unit.eq_ignore_ascii_case("rpm") || unit == "{rev}/min");
             let name = if is_rpm { "fan_speed_rpm" } else { "fan_speed_percent" };
             chassis_metrics.push(legacy_sensor_metric(
                 entry,
@@ -151,12 +181,15 @@ fn collect_legacy_thermal(walk: &mut Walk, chassis: &Value, chassis_metrics: &mu
     chassis_metrics.metrics.extend(redundancy_metrics(&thermal));
 }
 
+/// Whether a fan's number is too large for a percentage. 255 and 65535 stand for none.
+fn exceeds_percent(value: &Value) -> bool {
+    parse_number(value).is_some_and(|number| number > 255.0 && number < 65_535.0)
+}
+
 fn collect_power(walk: &mut Walk, chassis: &Value, chassis_metrics: &mut ChassisMetrics) {
     let subsystem = walk.follow_expanded(chassis, "PowerSubsystem", 2).unwrap_or_default();
     for (name, kind) in [("PowerSupplies", "power_supply"), ("Batteries", "battery")] {
-        for member in walk.members(&subsystem, name) {
-            chassis_metrics.metrics.extend(health_metric(&member, kind));
-        }
+        chassis_metrics.metrics.extend(health_metrics(&walk.members(&subsystem, name), kind));
     }
     let is_supply = |metric: &Metric| metric.labels.get("part").is_some_and(|kind| kind == "power_supply");
     let (has_power, has_supplies) =
@@ -183,10 +216,12 @@ fn collect_power(walk: &mut Walk, chassis: &Value, chassis_metrics: &mut Chassis
             ));
         }
     }
+    if !has_supplies {
+        let supplies: Vec<_> =
+            items_with_ids(&power, "PowerSupplies").map(|(id, supply)| with_id(supply, &id)).collect();
+        chassis_metrics.metrics.extend(health_metrics(&supplies, "power_supply"));
+    }
     for (id, supply) in items_with_ids(&power, "PowerSupplies") {
-        if !has_supplies {
-            chassis_metrics.metrics.extend(health_metric(&with_id(supply, &id), "power_supply"));
-        }
         let power_fields = ["PowerOutputWatts", "LastPowerOutputWatts", "PowerInputWatts"];
         for (name, readings) in [("power_watts", &power_fields[..]), ("voltage_volts", &["LineInputVoltage"])]
         {
@@ -216,7 +251,7 @@ fn items_with_ids<'a>(resource: &'a Value, name: &'a str) -> impl Iterator<Item 
     })
 }
 
-fn with_id(item: &Value, id: &str) -> Value {
+pub(crate) fn with_id(item: &Value, id: &str) -> Value {
     let mut item = item.clone();
     if let Some(fields) = item.as_object_mut() {
         fields.insert("@odata.id".into(), id.into());
@@ -255,6 +290,15 @@ mod tests {
         let drive = |state| json!({"@odata.id": "/d", "Status": {"State": state, "Health": null}});
         assert!(health_metric(&drive("Enabled"), "drive").is_none());
         assert_eq!(health_metric(&drive("Absent"), "drive").unwrap().state.as_deref(), Some("absent"));
+    }
+
+    #[test]
+    fn a_part_without_health_is_unreadable_only_among_rated_ones() {
+        let drive =
+            |health: Value| json!({"@odata.id": "/d", "Status": {"State": "Enabled", "Health": health}});
+        let is_inactive = |drives: &[Value]| health_metrics(drives, "drive")[0].is_inactive();
+        assert!(is_inactive(&[drive(Value::Null), drive(Value::Null)]));
+        assert!(!is_inactive(&[drive(Value::Null), drive("OK".into())]));
     }
 
     #[test]

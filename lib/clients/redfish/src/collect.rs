@@ -6,7 +6,7 @@ use monitoring_records::Metric;
 
 use crate::source::Source;
 use crate::walk::{CollectOptions, Report, Walk};
-use crate::{chassis, log, systems, telemetry};
+use crate::{chassis, log, sweep, systems, telemetry};
 
 /// Collects the metrics and log entries of the requested groups.
 pub fn collect(source: &dyn Source, options: &CollectOptions) -> Report {
@@ -17,6 +17,7 @@ pub fn collect(source: &dyn Source, options: &CollectOptions) -> Report {
     let mut walk = Walk::new(source, options, &root);
     chassis::collect(&mut walk, &root);
     systems::collect(&mut walk, &root);
+    sweep::collect(&mut walk);
     telemetry::collect(&mut walk, &root);
     log::collect(&mut walk, &root);
     let mut report = walk.report;

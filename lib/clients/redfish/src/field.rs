@@ -76,8 +76,9 @@ impl Status {
     pub(crate) fn from_resource(resource: &Value) -> Self {
         let status = &resource["Status"];
         // Use the worse of the resource's own health and the rollup of its subcomponents.
-        let health =
-            ["Health", "HealthRollup", "HealthRollUp"].iter().filter_map(|name| parse_health(&status[name]));
+        let health = ["Health", "HealthRollup", "HealthRollUp"].iter().map(|name| &status[name]);
+        // A leak detector has its finding in a field of its own.
+        let health = health.chain([&resource["DetectorState"]]).filter_map(parse_status_health);
         // Dell lists sensors for hardware that is not installed, with a null state and no value.
         let unknown_state = || status.get("State").is_some_and(Value::is_null).then(|| "unknown".to_owned());
         Self {
@@ -96,12 +97,28 @@ impl Status {
 }
 
 pub(crate) fn parse_health(value: &Value) -> Option<Health> {
-    match value.as_str()?.to_ascii_lowercase().as_str() {
-        "ok" => Some(Health::Ok),
-        "warning" => Some(Health::Warning),
-        "critical" => Some(Health::Critical),
-        _ => None,
-    }
+    Health::from_word(value.as_str()?)
+}
+
+/// Parses a component's health. A word outside the standard is a warning, unless it means "no health".
+fn parse_status_health(value: &Value) -> Option<Health> {
+    const NO_HEALTH: [&str; 12] = [
+        "",
+        "na",
+        "none",
+        "null",
+        "unknown",
+        "other",
+        "absent",
+        "notpresent",
+        "unavailable",
+        "notavailable",
+        "disabled",
+        "informational",
+    ];
+    let letters: String = value.as_str()?.chars().filter(char::is_ascii_alphabetic).collect();
+    parse_health(value)
+        .or_else(|| (!NO_HEALTH.contains(&&*letters.to_ascii_lowercase())).then_some(Health::Warning))
 }
 
 #[cfg(test)]

@@ -6,7 +6,8 @@
 //! - visits all chassis, systems and managers, sorted by path;
 //! - fetches sensors in one request if the BMC supports `$expand`, otherwise one by one;
 //! - reads each subsystem from the newest schema that has it: `Sensors`, `ThermalSubsystem` and
-//!   `PowerSubsystem`, then `Thermal` and `Power`. Many BMCs mix them.
+//!   `PowerSubsystem`, then `Thermal` and `Power`. Many BMCs mix them;
+//! - then follows all remaining links, and reports every `Status` that has a health.
 //!
 //! An absent or disabled component has no value, whatever number the BMC reports. A resource that fails loses
 //! only its own values.
@@ -14,14 +15,17 @@
 mod bmc;
 mod chassis;
 mod collect;
+mod discovery;
 mod drive;
 mod error;
+mod excerpt;
 mod field;
 mod fuzz;
 mod log;
 mod sensor;
 mod smart_storage;
 mod source;
+mod sweep;
 mod systems;
 mod telemetry;
 mod tree;

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::chassis::health_metric;
 use crate::drive;
-use crate::field::{array_items, parse_number, text_field};
+use crate::field::{array_items, parse_number, resource_path, text_field};
 use crate::walk::Walk;
 
 /// Collects a system's array controllers, except those in `reported_serials`. Returns whether the system has
@@ -21,15 +21,17 @@ pub(crate) fn collect(walk: &mut Walk, system: &Value, reported_serials: &BTreeS
     }
     for controller in &controllers {
         if text_field(controller, "SerialNumber").is_some_and(|serial| reported_serials.contains(serial)) {
+            walk.discovery.duplicate_subtrees.extend(resource_path(controller).map(str::to_owned));
             continue;
         }
         let name = text_field(controller, "Model").unwrap_or("Array controller").to_owned();
         walk.report
             .metrics
             .extend(health_metric(&with_fields(controller, json!({"Name": name})), "storage_controller"));
-        for physical_drive in walk.members(links(controller), "PhysicalDrives") {
-            drive::add_metrics(walk, &with_fields(&physical_drive, standard_drive_fields(&physical_drive)));
-        }
+        let drives = walk.members(links(controller), "PhysicalDrives");
+        let drives: Vec<_> =
+            drives.iter().map(|drive| with_fields(drive, standard_drive_fields(drive))).collect();
+        walk.report.metrics.extend(drive::metrics(&drives));
         for logical_drive in walk.members(links(controller), "LogicalDrives") {
             let name = text_field(&logical_drive, "LogicalDriveName")
                 .map_or_else(|| display_name("Logical drive", &logical_drive, "Id"), str::to_owned);

@@ -2,18 +2,23 @@
 
 use std::collections::BTreeSet;
 
+use monitoring_records::UNRATED;
 use serde_json::Value;
 
-use crate::chassis::health_metric;
-use crate::field::{array_items, resource_path, text_field};
+use crate::chassis::{health_metric, health_metrics};
+use crate::field::{Status, array_items, resource_path, text_field};
 use crate::sensor::metric_with_unit;
 use crate::walk::{Group, Walk};
 use crate::{drive, smart_storage};
 
 pub(crate) fn collect(walk: &mut Walk, root: &Value) {
-    use Group::{Memory, Network, Processors, Storage, System};
-    if [System, Storage, Memory, Processors, Network].into_iter().any(|group| walk.wants(group)) {
+    use Group::{Devices, Inventory, Memory, Network, Processors, Storage, System};
+    if [System, Storage, Memory, Processors, Network, Devices, Inventory]
+        .into_iter()
+        .any(|group| walk.wants(group))
+    {
         for system in walk.members(root, "Systems") {
+            let first_metric = walk.report.metrics.len();
             if walk.wants(System) {
                 collect_system(walk, &system, "system");
             }
@@ -21,9 +26,7 @@ pub(crate) fn collect(walk: &mut Walk, root: &Value) {
             {
                 if walk.wants(group) {
                     let members = walk.members(&system, name);
-                    walk.report
-                        .metrics
-                        .extend(members.iter().filter_map(|member| health_metric(member, kind)));
+                    walk.report.metrics.extend(health_metrics(&members, kind));
                 }
             }
             if walk.wants(Network) {
@@ -32,11 +35,23 @@ pub(crate) fn collect(walk: &mut Walk, root: &Value) {
             if walk.wants(Storage) {
                 collect_storage(walk, &system);
             }
+            if system["PowerState"] == "Off" {
+                let parts = walk.report.metrics[first_metric..].iter_mut();
+                let unrated_parts = parts.filter(|metric| metric.value.is_none() && metric.health.is_none());
+                for metric in
+                    unrated_parts.filter(|metric| matches!(metric.state.as_deref(), None | Some(UNRATED)))
+                {
+                    metric.state = Some("powered_off".to_owned());
+                }
+            }
         }
     }
-    if walk.wants(System) {
-        for manager in walk.members(root, "Managers") {
-            walk.report.metrics.extend(health_metric(&manager, "manager"));
+    if [System, Devices, Inventory].into_iter().any(|group| walk.wants(group)) {
+        let managers = walk.members(root, "Managers");
+        if walk.wants(System) {
+            walk.report
+                .metrics
+                .extend(managers.iter().filter_map(|manager| health_metric(manager, "manager")));
         }
     }
 }
@@ -48,6 +63,7 @@ fn collect_system(walk: &mut Walk, system: &Value, kind: &str) {
     let mut metric = metric_with_unit(system, "power_on", &Value::Null, "", id);
     // Set the value directly: a powered-off system is `StandbyOffline`, which would suppress it.
     metric.value = Some(power_on.into());
+    metric.state = Status::from_resource(system).state;
     walk.report.metrics.push(metric);
 }
 
@@ -88,9 +104,9 @@ fn collect_storage(walk: &mut Walk, system: &Value) {
                     .map(str::to_owned),
             );
         }
-        drives.iter().for_each(|resource| drive::add_metrics(walk, resource));
+        walk.report.metrics.extend(drive::metrics(&drives));
         let volumes = walk.members(storage, "Volumes");
-        walk.report.metrics.extend(volumes.iter().filter_map(|volume| health_metric(volume, "volume")));
+        walk.report.metrics.extend(health_metrics(&volumes, "volume"));
     }
     if !smart_storage::collect(walk, system, &reported_serials) && subsystems.is_empty() {
         collect_simple_storage(walk, system);

@@ -7,14 +7,16 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use monitoring_records::{HardwareEvent, Metric, MissedItem};
 use serde_json::Value;
 
-use crate::error::{Error, Result, is_fatal};
+use crate::chassis::with_id;
+use crate::discovery::Discovery;
+use crate::error::{Error, Result, check_error_body, is_denied, is_fatal};
 use crate::field::{array_items, is_link, resource_path};
 use crate::source::Source;
 
 /// A group of metrics or events that can be collected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Group {
-    /// Temperatures and fans.
+    /// Temperatures, fans, liquid cooling and leak detection.
     Thermal,
     /// Power, voltages, currents, energy; supplies and batteries.
     Power,
@@ -26,8 +28,12 @@ pub enum Group {
     Memory,
     /// The health of processors.
     Processors,
-    /// The health and link state of network interfaces.
+    /// The health and link state of network interfaces, adapters and ports.
     Network,
+    /// The health of all other resources, such as expansion cards, trusted modules and the BMC's services.
+    Devices,
+    /// Models, serial numbers and firmware versions.
+    Inventory,
     /// New entries from the BMC's log services.
     Logs,
     /// The metric reports of the BMC's telemetry service.
@@ -36,7 +42,7 @@ pub enum Group {
 
 impl Group {
     /// Every metric group, with the name that selects it.
-    pub const ALL: [(&str, Self); 9] = [
+    pub const ALL: [(&str, Self); 11] = [
         ("thermal", Self::Thermal),
         ("power", Self::Power),
         ("system", Self::System),
@@ -44,6 +50,8 @@ impl Group {
         ("memory", Self::Memory),
         ("processors", Self::Processors),
         ("network", Self::Network),
+        ("devices", Self::Devices),
+        ("inventory", Self::Inventory),
         ("logs", Self::Logs),
         ("telemetry", Self::Telemetry),
     ];
@@ -71,6 +79,8 @@ pub struct Report {
     pub events: Vec<HardwareEvent>,
     /// The resources that exist but could not be read.
     pub missed: Vec<MissedItem>,
+    /// The additional resources that the BMC declines to show.
+    pub notes: Vec<String>,
     /// The error that ended the collection early, if any.
     pub fatal_error: Option<Error>,
     /// The current entries of each log, to pass to the next collection.
@@ -115,13 +125,18 @@ pub(crate) struct Walk<'a> {
     pub(crate) options: &'a CollectOptions,
     expand: Option<ExpandSupport>,
     pub(crate) report: Report,
+    pub(crate) discovery: Discovery,
+    /// Set while a denied request is only noted. See [`is_denied`].
+    pub(crate) notes_denials: bool,
 }
 
 impl<'a> Walk<'a> {
     /// Starts a walk at the service root, which tells whether the BMC supports `$expand`.
     pub(crate) fn new(source: &'a dyn Source, options: &'a CollectOptions, root: &Value) -> Self {
         let expand = if options.expand { ExpandSupport::from_service_root(root) } else { None };
-        Self { source, options, expand, report: Report::default() }
+        let mut discovery = Discovery::default();
+        discovery.observe("/redfish/v1", root);
+        Self { source, options, expand, report: Report::default(), discovery, notes_denials: false }
     }
 
     pub(crate) fn wants(&self, group: Group) -> bool {
@@ -158,6 +173,15 @@ impl<'a> Walk<'a> {
         let mut page = first_page;
         for page_index in 0..MAX_PAGES {
             let Some(collection) = page else { break };
+            if !collection["Members"].is_array()
+                && collection["Members@odata.count"].as_u64().is_some_and(|count| count > 0)
+            {
+                self.record_missed(
+                    resource_path(field).unwrap_or(name),
+                    "protocol",
+                    "it counts members, but lists none",
+                );
+            }
             let page_members = array_items(&collection["Members"]).iter();
             members.extend(
                 page_members
@@ -172,10 +196,12 @@ impl<'a> Walk<'a> {
             // If the order changes between pages, some members appear twice and others not at all.
             if page_index > 0 && next_link.is_none() && (members.len() as u64) < reported_count {
                 let message = format!("it listed {} of {reported_count} members", members.len());
-                let id = resource_path(field).unwrap_or(name).to_owned();
-                self.report.missed.push(MissedItem { id, error: "incomplete".into(), why: message });
+                self.record_missed(resource_path(field).unwrap_or(name), "incomplete", &message);
             }
-            page = next_link.and_then(|next_link| self.get(next_link));
+            page = next_link.and_then(|next_link| {
+                let result = self.get_all(&[next_link]).pop()?;
+                self.record_listed(next_link, result)
+            });
         }
         self.resolve(&members)
     }
@@ -186,27 +212,31 @@ impl<'a> Walk<'a> {
         let results = self.get_all(&paths);
         let mut resources: Vec<_> = links.iter().filter(|link| !is_link(link)).cloned().collect();
         for (path, result) in paths.iter().zip(results) {
-            resources.extend(self.record_result(path, result));
+            resources.extend(self.record_listed(path, result));
         }
         resources.sort_by_cached_key(|resource| resource_path(resource).map(str::to_owned));
         resources
+    }
+
+    fn fetch(&self, path: &str) -> Result<Value> {
+        self.source.get(path).and_then(check_error_body)
     }
 
     pub(crate) fn get(&mut self, path: &str) -> Option<Value> {
         if self.report.fatal_error.is_some() {
             return None;
         }
-        let fetch_result = self.source.get(path);
+        let fetch_result = self.fetch(path);
         self.record_result(path, fetch_result)
     }
 
-    fn get_expanded(&mut self, path: &str, levels: u64) -> Option<Value> {
+    pub(crate) fn get_expanded(&mut self, path: &str, levels: u64) -> Option<Value> {
         let Some(expand) = self.expand.filter(|_| self.report.fatal_error.is_none()) else {
             return self.get(path);
         };
-        match self.source.get(&format!("{path}?{}", expand.query(levels.min(expand.max_levels)))) {
-            Ok(value) => Some(value),
+        match self.fetch(&format!("{path}?{}", expand.query(levels.min(expand.max_levels)))) {
             Err(error) if error.is_not_found() || is_fatal(&error) => self.record_result(path, Err(error)),
+            Ok(value) => self.record_result(path, Ok(value)),
             // The BMC advertises `$expand` but fails at it, or at large responses. Fetch resources one by one
             // from here on.
             Err(_) => {
@@ -217,13 +247,13 @@ impl<'a> Walk<'a> {
     }
 
     /// Fetches several resources with the configured concurrency. The results are in the order of `paths`.
-    fn get_all(&self, paths: &[&str]) -> Vec<Result<Value>> {
+    pub(crate) fn get_all(&self, paths: &[&str]) -> Vec<Result<Value>> {
         let workers = self.options.concurrency.clamp(1, 64).min(paths.len());
         if workers <= 1 {
             let mut fatal_error = self.report.fatal_error.clone();
             let fetch = |path: &&str| match &fatal_error {
                 Some(error) => Err(error.clone()),
-                None => self.source.get(path).inspect_err(|error| {
+                None => self.fetch(path).inspect_err(|error| {
                     fatal_error = is_fatal(error).then(|| error.clone());
                 }),
             };
@@ -236,7 +266,7 @@ impl<'a> Walk<'a> {
                 while let Some((index, path)) = Some(next_index.fetch_add(1, Ordering::Relaxed))
                     .and_then(|index| paths.get(index).map(|path| (index, path)))
                 {
-                    results.push((index, self.source.get(path)));
+                    results.push((index, self.fetch(path)));
                 }
                 results
             };
@@ -247,20 +277,40 @@ impl<'a> Walk<'a> {
         results.into_iter().map(|(_, result)| result).collect()
     }
 
+    pub(crate) fn record_missed(&mut self, id: &str, code: &str, message: &str) {
+        self.report.missed.push(MissedItem {
+            id: id.to_owned(),
+            error: code.to_owned(),
+            why: message.to_owned(),
+        });
+    }
+
+    /// Like [`Self::record_result`], for a resource that the BMC itself lists, and that must therefore exist.
+    pub(crate) fn record_listed(&mut self, path: &str, result: Result<Value>) -> Option<Value> {
+        if result.as_ref().is_err_and(Error::is_not_found) && self.report.fatal_error.is_none() {
+            self.record_missed(path, "absent", "it is listed, but not found");
+        }
+        self.record_result(path, result)
+    }
+
     /// Returns the resource, or records the failure in the report. An absent resource is not a failure, and
     /// nothing is recorded after a fatal error.
-    fn record_result(&mut self, path: &str, result: Result<Value>) -> Option<Value> {
+    pub(crate) fn record_result(&mut self, path: &str, result: Result<Value>) -> Option<Value> {
+        self.discovery.mark_visited(path);
         match result {
-            Ok(value) => return Some(value),
+            Ok(mut value) => {
+                if resource_path(&value).is_none() && !is_link(&value) {
+                    value = with_id(&value, path);
+                }
+                self.discovery.observe(path, &value);
+                return Some(value);
+            }
             Err(error) if error.is_not_found() || self.report.fatal_error.is_some() => {}
             Err(error) if is_fatal(&error) => self.report.fatal_error = Some(error),
-            Err(error) => {
-                self.report.missed.push(MissedItem {
-                    id: path.to_owned(),
-                    error: error.code.to_owned(),
-                    why: error.message,
-                });
+            Err(error) if self.notes_denials && is_denied(&error) => {
+                self.report.notes.push(format!("{path} is not read: {}", error.message));
             }
+            Err(error) => self.record_missed(path, error.code, &error.message),
         }
         None
     }

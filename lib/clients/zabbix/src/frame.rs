@@ -6,8 +6,9 @@ use flate2::Compression;
 use flate2::read::ZlibDecoder;
 use flate2::write::ZlibEncoder;
 use serde::Deserialize;
+use values::Address;
 
-use crate::{Error, Result};
+use crate::{DEFAULT_PORT, Error, Result};
 
 const ZABBIX_MAGIC: &[u8; 4] = b"ZBXD";
 /// The header flags: the Zabbix protocol, a compressed payload, and eight-byte lengths.
@@ -88,6 +89,40 @@ struct SenderResponse {
     response: String,
     #[serde(default)]
     info: String,
+    redirect: Option<Redirect>,
+}
+
+#[derive(Deserialize)]
+struct Redirect {
+    /// Absent if the proxy only tells the sender to start again with its configured servers.
+    address: Option<String>,
+}
+
+/// The response to a batch of values.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Reply {
+    /// The server has processed the batch.
+    Counts(Counts),
+    /// The server has processed nothing, because this proxy of a proxy group monitors the batch's first host.
+    Redirect(Address),
+}
+
+impl Reply {
+    /// Parses the response to a batch of `sent` values.
+    ///
+    /// # Errors
+    /// Fails as [`Counts::parse`] does, or if the proxy group has no proxy for the host.
+    pub fn parse(payload: &[u8], sent: usize) -> Result<Self> {
+        let redirect =
+            serde_json::from_slice(payload).ok().and_then(|response: SenderResponse| response.redirect);
+        match redirect.map(|redirect| redirect.address) {
+            None => Counts::parse(payload, sent).map(Self::Counts),
+            Some(None) => Err(io::Error::other("its proxy group has no proxy for the host now").into()),
+            Some(Some(address)) => Address::with_default_port(&address, DEFAULT_PORT)
+                .map(Self::Redirect)
+                .map_err(|error| Error::MalformedResponse(format!("it redirects to `{address}`: {error}"))),
+        }
+    }
 }
 
 impl Counts {
@@ -96,7 +131,7 @@ impl Counts {
     /// # Errors
     /// Fails if the server rejected the whole batch, or its counts do not add up to `sent`.
     pub fn parse(payload: &[u8], sent: usize) -> Result<Self> {
-        let SenderResponse { response, info } =
+        let SenderResponse { response, info, .. } =
             serde_json::from_slice(payload).map_err(|error| Error::MalformedResponse(error.to_string()))?;
         if response != "success" {
             return Err(Error::Rejected(if info.is_empty() { response } else { info }));

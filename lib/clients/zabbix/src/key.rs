@@ -16,7 +16,7 @@ fn quoted(text: &str) -> Option<String> {
     (!text.ends_with('\\')).then(|| format!("\"{}\"", text.replace('"', "\\\"")))
 }
 
-/// A text template whose `{name}` placeholders stand for fields of a record.
+/// A text template whose `{name}` placeholders stand for fields of a record. `{{name}}` is the text `{name}`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Template(Vec<Segment>);
 
@@ -32,20 +32,27 @@ impl FromStr for Template {
     fn from_str(text: &str) -> Result<Self, String> {
         let (mut segments, mut unparsed_text) = (Vec::new(), text);
         while let Some((before, after)) = unparsed_text.split_once('{') {
-            let (name, after) = after.split_once('}').ok_or_else(|| format!("`{text}` lacks a `}}`"))?;
-            // Zabbix macros, `{$…}` and `{#…}`, are kept as literal text.
-            let segment = if name.starts_with(['$', '#']) {
-                Segment::Text(format!("{{{name}}}"))
-            } else {
-                Segment::Field(name.to_owned())
+            segments.push(Segment::Text(before.to_owned()));
+            let (name, rest) = after.split_once('}').ok_or_else(|| format!("`{text}` lacks a `}}`"))?;
+            let escaped =
+                name.strip_prefix('{').zip(rest.strip_prefix('}')).filter(|(name, _)| is_placeholder(name));
+            let (segment, rest) = match escaped {
+                Some((name, rest)) => (Segment::Text(format!("{{{name}}}")), rest),
+                None if is_placeholder(name) => (Segment::Field(name.to_owned()), rest),
+                None => (Segment::Text("{".to_owned()), after),
             };
-            segments.extend([Segment::Text(before.to_owned()), segment]);
-            unparsed_text = after;
+            segments.push(segment);
+            unparsed_text = rest;
         }
         segments.push(Segment::Text(unparsed_text.to_owned()));
         segments.retain(|segment| *segment != Segment::Text(String::new()));
         Ok(Self(segments))
     }
+}
+
+/// Whether text in braces names a field. Zabbix's macros, JSON and the `{12}` of a regular expression do not.
+fn is_placeholder(name: &str) -> bool {
+    !name.starts_with(['$', '#', '{', '"', '?']) && !name.chars().all(|c| c.is_ascii_digit() || c == ',')
 }
 
 impl Template {
@@ -128,6 +135,17 @@ impl KeyTemplate {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn braces_that_name_no_field_stay_text() {
+        for (text, expected) in [
+            ("[a-z]{12}-{rack}", "[a-z]{12}-7"),
+            ("{{HOST.NAME}} {$A} {#B}", "{HOST.NAME} {$A} {#B}"),
+            (r#"{"a":{"b":{rack}}}"#, r#"{"a":{"b":7}}"#),
+        ] {
+            assert_eq!(text.parse::<Template>().unwrap().render(|_| "7".to_owned()), expected);
+        }
+    }
 
     #[test]
     fn quotes_parameters_only_where_zabbix_does() {

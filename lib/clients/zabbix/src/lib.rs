@@ -25,7 +25,7 @@ mod verify;
 pub use api::{Api, Login, RetryPolicy};
 pub use bisect::find_rejected;
 pub use error::{Error, Result};
-pub use frame::{Counts, encode_frame, read_frame};
+pub use frame::{Counts, Reply, encode_frame, read_frame};
 pub use key::{KeyTemplate, Template, quote_parameter};
 pub use metric_item::MetricItem;
 pub use name::DistinguishedName;
@@ -36,3 +36,5 @@ pub use verify::ServerIdentity;
 
 /// The key of the item that receives low-level discovery data.
 pub const DISCOVERY_KEY: &str = "bareplane.discovery";
+/// The port on which servers and proxies receive values.
+pub const DEFAULT_PORT: u16 = 10051;

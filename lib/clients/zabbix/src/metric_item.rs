@@ -1,6 +1,6 @@
 //! Maps a metric to the fields that identify its Zabbix item.
 
-use monitoring_records::{Metric, Scrape};
+use monitoring_records::{Metric, Scrape, UNRATED};
 
 /// A view of a metric that provides the fields used in keys (`{id}`) and discovery macros (`{#ID}`).
 #[derive(Clone, Copy, Debug)]
@@ -27,9 +27,17 @@ impl MetricItem<'_> {
         }
     }
 
-    /// Whether the component is absent or disabled, and so has no value.
+    /// Whether the metric has no item, because its component is absent, disabled or does not measure it. A
+    /// component that reports no health keeps its item, and with it its history and its problems.
     pub fn is_inactive(self) -> bool {
-        self.0.value.is_none() && self.0.state.as_deref().is_some_and(|state| state != "enabled")
+        self.0.is_inactive() && self.0.state.as_deref() != Some(UNRATED)
+    }
+
+    /// Returns the `part_health` metric that carries a sensor's own health. It has the sensor's ID.
+    pub fn sensor_health(self) -> Option<Metric> {
+        let mut health = self.0.sensor_health()?;
+        health.labels.insert("id".to_owned(), self.id());
+        Some(health)
     }
 
     /// Builds the `scrape_complete` metric, which is 1 if the whole target was read.

@@ -7,8 +7,9 @@ use std::time::Duration;
 use fault::{Fault, FaultKind};
 use openssl::ssl::SslConnector;
 use process::{InterruptibleSocket, StopSignal};
+use values::Address;
 
-use crate::{Counts, Error, Result, Tls, frame, tls};
+use crate::{Error, Reply, Result, Tls, frame, tls};
 
 /// Sends values to the first server that accepts the request, and tries that server first from then on.
 #[derive(Debug)]
@@ -36,22 +37,29 @@ impl Sender {
         Ok(Self { servers, tls, compress, timeout, stop: Arc::clone(stop) })
     }
 
-    /// Sends `value_count` values, encoded by [`encode_request`](crate::encode_request).
+    /// Sends `value_count` values, encoded by [`encode_request`](crate::encode_request), to `proxy` or else
+    /// to the configured servers.
     ///
     /// # Errors
     /// Returns each server's address and error if none accepted the request.
     pub fn send(
         &mut self,
+        proxy: Option<&Address>,
         json: &[u8],
         value_count: usize,
-    ) -> std::result::Result<Counts, Vec<(String, Error)>> {
+    ) -> std::result::Result<Reply, Vec<(String, Error)>> {
+        if let Some(proxy) = proxy {
+            let response = self.send_to(&proxy.host, proxy.port, json);
+            let reply = response.and_then(|response| Reply::parse(&response, value_count));
+            return reply.map_err(|error| vec![(proxy.to_string(), error)]);
+        }
         let mut failures = Vec::new();
         for index in 0..self.servers.len() {
             let (host, port) = &self.servers[index];
-            match self.send_to(host, *port, json).and_then(|response| Counts::parse(&response, value_count)) {
-                Ok(counts) => {
+            match self.send_to(host, *port, json).and_then(|response| Reply::parse(&response, value_count)) {
+                Ok(reply) => {
                     self.servers.swap(0, index);
-                    return Ok(counts);
+                    return Ok(reply);
                 }
                 Err(error) => failures.push((format!("{host}:{port}"), error)),
             }

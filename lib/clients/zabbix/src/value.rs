@@ -18,6 +18,9 @@ pub struct Value {
     /// 1 if there is no value: the item becomes "not supported", with the text as the reason.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub state: u8,
+    /// Whether the value may be dropped without a report if Zabbix has no item for it. Zabbix ignores this field.
+    #[serde(default, rename = "optional", skip_serializing_if = "std::ops::Not::not")]
+    pub is_optional: bool,
 }
 
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]

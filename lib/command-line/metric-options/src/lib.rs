@@ -20,8 +20,10 @@
 mod group;
 mod logins;
 mod output;
+mod page;
 mod reading;
 mod scrape;
+mod server;
 mod targets;
 
 pub use group::choice_parser;

@@ -1,12 +1,15 @@
 //! Output formats for scraped metrics: records, Prometheus or `OpenMetrics`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::sync::{Arc, OnceLock};
 
 use clap::ValueEnum;
 use cli::{Context, Out, Result};
-use exposition::MetricsPage;
-use monitoring_records::{Metric, Scrape};
+
+use crate::page::PageCache;
+use crate::server;
 
 /// The options that choose the output format and file.
 #[derive(Clone, Debug, clap::Args)]
@@ -17,6 +20,12 @@ pub struct MetricOutputArgs {
     /// Write Prometheus metrics to FILE instead of standard output; each run replaces it
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
+    /// Serve the latest readings to Prometheus at /metrics, without TLS; needs --every
+    #[arg(long, value_name = "ADDRESS:PORT", requires = "every")]
+    listen: Option<SocketAddr>,
+    /// The latest page of each target. It outlives a repetition, for the server.
+    #[arg(skip)]
+    cache: OnceLock<Arc<PageCache>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -30,9 +39,6 @@ enum OutputFormat {
     /// OpenMetrics 1.0
     Openmetrics,
 }
-
-/// The samples of each metric name, as labels and value.
-type SamplesByMetric<'a> = BTreeMap<&'a str, Vec<(Vec<(&'a str, &'a str)>, f64)>>;
 
 impl MetricOutputArgs {
     /// Whether the output is a Prometheus or `OpenMetrics` page, which can hold only metrics.
@@ -50,58 +56,37 @@ impl MetricOutputArgs {
     }
 
     /// Returns the exposition format of the output; `None` if the output is records.
-    pub(crate) fn exposition_format(&self) -> Option<exposition::Format> {
+    fn exposition_format(&self) -> Option<exposition::Format> {
         match self.form {
             OutputFormat::Openmetrics => Some(exposition::Format::OpenMetrics),
             OutputFormat::Prometheus => Some(exposition::Format::Prometheus),
             OutputFormat::Json | OutputFormat::Text => {
-                self.out.is_some().then_some(exposition::Format::Prometheus)
+                (self.out.is_some() || self.listen.is_some()).then_some(exposition::Format::Prometheus)
             }
         }
     }
 
-    /// Writes all metrics as one exposition page. A metric without a value is omitted.
-    pub(crate) fn write_exposition(
-        &self,
-        format: exposition::Format,
-        help: &[(&str, &str)],
-        metrics: &[Metric],
-        scrapes: &[Scrape],
-        out: &mut Out,
-    ) -> Result<()> {
-        let mut families = SamplesByMetric::new();
-        for metric in metrics {
-            let Some(value) = metric.value else { continue };
-            let labels = metric.labels.iter().map(|(label, value)| (label.as_str(), value.as_str()));
-            let labels = [("target", metric.target.as_str())].into_iter().chain(labels).collect();
-            families.entry(&metric.name).or_default().push((labels, value));
+    /// Returns the cache for the targets' pages, or `None` if the output is records. The first call starts the
+    /// server of `--listen`.
+    pub(crate) fn page_cache(&self) -> Result<Option<&PageCache>> {
+        let Some(format) = self.exposition_format() else { return Ok(None) };
+        let is_first_call = self.cache.get().is_none();
+        let cache = self.cache.get_or_init(|| Arc::new(PageCache::new(format)));
+        if let Some(address) = self.listen.filter(|_| is_first_call) {
+            server::spawn(address, Arc::clone(cache))?;
         }
-        let mut page = MetricsPage::new(format);
-        for (name, series) in families {
-            let help_entry = help.iter().find(|(metric_name, _)| *metric_name == name);
-            let help_text = help_entry.map_or("What the machine itself measures.", |(_, text)| text);
-            page.add_family(&format!("bareplane_{name}"), help_text, series);
-        }
-        let samples = |value: fn(&Scrape) -> f64| {
-            let value = move |scrape| value(scrape);
-            scrapes
-                .iter()
-                .map(move |scrape| ([("target", &scrape.target), ("source", &scrape.source)], value(scrape)))
-        };
-        let completeness_samples = samples(|scrape| f64::from(u8::from(scrape.complete)));
-        page.add_family(
-            "bareplane_scrape_complete",
-            "1 if everything was read, else 0.",
-            completeness_samples,
-        );
-        #[expect(clippy::cast_precision_loss, reason = "no scrape lasts 2^53 milliseconds")]
-        let durations = samples(|scrape| scrape.elapsed_ms as f64 / 1000.0);
-        page.add_family("bareplane_scrape_seconds", "How long the reading took.", durations);
-        let page_text = page.finish();
+        Ok(Some(cache))
+    }
+
+    /// Writes the page of all targets to `--out`, or to standard output unless it is served.
+    pub(crate) fn write_page(&self, cache: &PageCache, out: &mut Out) -> Result<()> {
         match &self.out {
-            Some(file) => files::replace(file, page_text.as_bytes(), &files::Attributes::mode(0o644))
-                .context(format!("writing {}", file.display())),
-            None => out.write(page_text.as_bytes()),
+            Some(file) => {
+                files::replace(file, cache.render(None).as_bytes(), &files::Attributes::mode(0o644))
+                    .context(format!("writing {}", file.display()))
+            }
+            None if self.listen.is_some() => Ok(()),
+            None => out.write(cache.render(None).as_bytes()),
         }
     }
 }

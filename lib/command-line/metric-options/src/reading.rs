@@ -14,6 +14,8 @@ pub struct Reading {
     pub events: Vec<HardwareEvent>,
     /// The items that exist on the target but could not be read.
     pub missed_items: Vec<MissedItem>,
+    /// Data that the target does not offer in a known form. It does not make the scrape incomplete.
+    pub notes: Vec<String>,
     /// The number of requests sent.
     pub requests: u64,
     /// The reason that the scrape ended early; `None` if it did not.

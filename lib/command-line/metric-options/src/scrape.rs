@@ -41,17 +41,19 @@ pub fn scrape_all(
     out: &mut Out,
     read: impl Fn(&ScrapeTarget) -> Reading + Sync,
 ) -> Result {
-    let exposition_format = output.exposition_format();
-    let (mut metrics, mut scrapes, mut failures) = (Vec::new(), Vec::new(), Vec::new());
-    let mut has_data = false;
+    let page_cache = output.page_cache()?;
+    let (mut failures, mut has_data, mut all_complete) = (Vec::new(), false, true);
     let next_index = AtomicUsize::new(0);
-    let (sender, receiver) = mpsc::channel();
+    // The bound keeps the memory low if the output is slow.
+    let (sender, receiver) = mpsc::sync_channel(jobs.into());
     std::thread::scope(|scope| {
         for _ in 0..targets.len().min(jobs.into()) {
             let (sender, next_index, read) = (sender.clone(), &next_index, &read);
             scope.spawn(move || {
                 while let Some(target) = targets.get(next_index.fetch_add(1, Ordering::Relaxed)) {
-                    let _ = sender.send(scrape_one(job, target, ctx, read));
+                    if sender.send(scrape_one(job, target, ctx, read)).is_err() {
+                        break;
+                    }
                 }
             });
         }
@@ -63,24 +65,22 @@ pub fn scrape_all(
             for missed in &scrape.missed {
                 cli::warn(format!("reading {}: {}: {}", scrape.target, missed.id, missed.why));
             }
-            if exposition_format.is_some() {
-                metrics.extend(reading.metrics);
+            scrape.notes.iter().for_each(|note| cli::warn(format!("reading {}: {note}", scrape.target)));
+            if let Some(cache) = page_cache {
+                cache.update(job.help, &reading.metrics, &scrape);
             } else {
                 reading.metrics.iter().try_for_each(|metric| out.emit(metric))?;
                 reading.events.iter().try_for_each(|event| out.emit(event))?;
                 out.emit(&scrape)?;
                 out.flush()?;
             }
-            scrapes.push(scrape);
+            all_complete &= scrape.complete;
         }
         Ok::<_, Error>(())
     })?;
-    if let Some(format) = exposition_format {
-        metrics.sort_by(|a, b| (&a.target, &a.labels).cmp(&(&b.target, &b.labels)));
-        scrapes.sort_by(|a, b| a.target.cmp(&b.target));
-        output.write_exposition(format, job.help, &metrics, &scrapes, out)?;
+    if let Some(cache) = page_cache {
+        output.write_page(cache, out)?;
     }
-    let all_complete = scrapes.iter().all(|scrape| scrape.complete);
     if has_data || failures.len() < targets.len() {
         failures.iter().for_each(|(target, failure)| warn_failure(target, failure));
         return Ok(Answer::from(all_complete));
@@ -128,6 +128,7 @@ fn scrape_one(
         error: failure.map(|failure| failure.code.to_owned()),
         why: failure.map(|failure| failure.message.clone()),
         missed: std::mem::take(&mut reading.missed_items),
+        notes: std::mem::take(&mut reading.notes),
         metrics: reading.metrics.len() as u64,
         requests: reading.requests,
         elapsed_ms: u64::try_from(started_at.elapsed().as_millis()).unwrap_or(u64::MAX),

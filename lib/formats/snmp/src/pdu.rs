@@ -114,14 +114,16 @@ impl V1Trap {
     pub(crate) fn decode(mut fields: Reader) -> Result<Self> {
         let enterprise = Oid::decode(&fields.read_tagged(ber::OID)?)?;
         let (tag, address) = fields.read_any()?;
-        let Value::IpAddress(address) = Value::decode(tag, &address)? else {
-            return Err(Error("a trap without its source"));
+        let address = match Value::decode(tag, &address) {
+            Value::IpAddress(address) => address,
+            _ => Ipv4Addr::UNSPECIFIED,
         };
-        let (generic, specific) = (fields.read_integer()?, fields.read_integer()?);
-        let (tag, ticks) = fields.read_any()?;
-        let Value::TimeTicks(ticks) = Value::decode(tag, &ticks)? else {
-            return Err(Error("a trap without its time"));
-        };
+        let generic = fields.read_integer()?;
+        // Agents disagree on the sign of a code whose highest bit is set.
+        let specific = fields.read_integer::<i64>()? & i64::from(u32::MAX);
+        let specific = u32::try_from(specific).unwrap_or_default();
+        let (_, ticks) = fields.read_any()?;
+        let ticks = ticks.bytes().iter().fold(0, |ticks, byte| ticks << 8 | u32::from(*byte));
         Ok(Self {
             enterprise,
             agent_address: address,
@@ -174,7 +176,7 @@ fn decode_bindings(fields: &mut Reader) -> Result<Vec<VarBind>> {
         let mut binding = bindings_reader.read_tagged(ber::SEQUENCE)?;
         let oid = Oid::decode(&binding.read_tagged(ber::OID)?)?;
         let (tag, content) = binding.read_any()?;
-        bindings.push(VarBind { oid, value: Value::decode(tag, &content)? });
+        bindings.push(VarBind { oid, value: Value::decode(tag, &content) });
     }
     Ok(bindings)
 }

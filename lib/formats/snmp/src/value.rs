@@ -85,9 +85,17 @@ impl Value {
         text.chars().all(is_printable).then_some(text)
     }
 
-    pub(crate) fn decode(tag: u8, value: &Reader) -> Result<Self> {
+    /// Decodes a value. One that does not fit its type is opaque, so that it does not spoil its message.
+    pub(crate) fn decode(tag: u8, value: &Reader) -> Self {
+        Self::decode_strict(tag, value).unwrap_or_else(|_| Self::Opaque(value.bytes().to_vec()))
+    }
+
+    fn decode_strict(tag: u8, value: &Reader) -> Result<Self> {
         let read_u32 =
             || u32::try_from(value.decode_unsigned()?).map_err(|_| Error("a number is out of its range"));
+        // Counters and clocks wrap, so the lower 32 bits of a wider one are right. net-snmp keeps them too.
+        let read_wrapping =
+            || value.bytes().last_chunk().map_or_else(read_u32, |bytes| Ok(u32::from_be_bytes(*bytes)));
         Ok(match tag {
             ber::INTEGER => Self::Integer(value.decode_signed()?),
             ber::OCTET_STRING => Self::OctetString(value.bytes().to_vec()),
@@ -98,9 +106,9 @@ impl Value {
                     value.bytes().try_into().map_err(|_| Error("an address is not of four bytes"))?;
                 Self::IpAddress(bytes.into())
             }
-            COUNTER32_TAG => Self::Counter32(read_u32()?),
+            COUNTER32_TAG => Self::Counter32(read_wrapping()?),
             GAUGE32_TAG | UINTEGER32_TAG => Self::Gauge32(read_u32()?),
-            TIME_TICKS_TAG => Self::TimeTicks(read_u32()?),
+            TIME_TICKS_TAG => Self::TimeTicks(read_wrapping()?),
             COUNTER64_TAG => Self::Counter64(value.decode_unsigned()?),
             OPAQUE_TAG => decode_opaque(value.bytes()),
             0x80 => Self::NoSuchObject,
@@ -201,15 +209,29 @@ mod tests {
         let decode = |tag| Value::decode(tag, &Reader::new(b"ap"));
         assert_eq!(
             (decode(0x0c), decode(0x01)),
-            (Ok(Value::OctetString(b"ap".into())), Ok(Value::Opaque(b"ap".into())))
+            (Value::OctetString(b"ap".into()), Value::Opaque(b"ap".into()))
         );
+    }
+
+    #[test]
+    fn a_value_that_does_not_fit_its_type_wraps_or_is_opaque() {
+        let decode = |tag, bytes: &[u8]| Value::decode(tag, &Reader::new(bytes));
+        assert_eq!(decode(COUNTER32_TAG, &[1, 0, 0, 0, 5]), Value::Counter32(5));
+        for (tag, bytes) in [
+            (GAUGE32_TAG, &[1; 5][..]),
+            (IP_ADDRESS_TAG, &[1; 16]),
+            (ber::INTEGER, &[]),
+            (ber::OID, &[0x2b, 0x80]),
+        ] {
+            assert_eq!(decode(tag, bytes), Value::Opaque(bytes.to_vec()));
+        }
     }
 
     #[test]
     fn decodes_floats_wrapped_in_opaque() {
         let encoded_float = Value::Float(0.25).encode();
         let (tag, bytes) = Reader::new(&encoded_float).read_any().unwrap();
-        assert_eq!(Value::decode(tag, &bytes), Ok(Value::Float(0.25)));
+        assert_eq!(Value::decode(tag, &bytes), Value::Float(0.25));
         assert_eq!(decode_opaque(&[0x9f, 0x78, 4, 0x3e, 0x80, 0, 0]), Value::Float(0.25));
         assert_eq!(decode_opaque(&[0x9f, 0x78, 4, 0]), Value::Opaque(vec![0x9f, 0x78, 4, 0]));
     }

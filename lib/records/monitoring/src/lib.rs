@@ -8,6 +8,9 @@ mod metric;
 mod snmp;
 mod zabbix;
 
-pub use metric::{HardwareEvent, Health, Metric, MissedItem, Scrape, Thresholds};
+pub use metric::{
+    HardwareEvent, Health, Metric, MissedItem, NOT_MEASURED, PART_HEALTH, PART_INFO, Scrape, Thresholds,
+    UNRATED, is_placeholder,
+};
 pub use snmp::{SnmpKind, SnmpValue, Trap, VariableBinding};
 pub use zabbix::{ZabbixItem, ZabbixValue};

@@ -21,8 +21,8 @@ pub struct Metric {
     pub labels: BTreeMap<String, String>,
     /// Time of the measurement.
     pub time: String,
-    /// The sensor's state in the vendor's terms: `enabled`, `absent`, `disabled`. Only for hardware
-    /// components.
+    /// The sensor's state in the vendor's terms: `enabled`, `absent`, `disabled`; or `not_measured`, or
+    /// `unrated` for a component without a health. Only for hardware components.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state: Option<String>,
     /// The health that the hardware reports. Only for hardware components.
@@ -49,7 +49,44 @@ impl Metric {
             ..Self::default()
         }
     }
+
+    /// Returns the hardware's verdict on the component. An empty slot has none, whatever health it reports.
+    pub fn verdict(&self) -> Option<Health> {
+        let part_health = || self.value.filter(|_| self.name == PART_HEALTH).and_then(Health::from_value);
+        self.health.or_else(part_health).filter(|_| self.state.as_deref() != Some("absent"))
+    }
+
+    /// Whether the metric lacks a value for a harmless reason: the component is absent, off or does not
+    /// measure this, and reports no fault.
+    pub fn is_inactive(&self) -> bool {
+        self.value.is_none()
+            && self.state.as_deref().is_some_and(|state| state != "enabled")
+            && self.verdict().is_none_or(|health| health == Health::Ok)
+    }
+
+    /// Returns a reading's health as a `part_health` metric, for consumers that store only numbers.
+    pub fn sensor_health(&self) -> Option<Self> {
+        let health = self.verdict().filter(|_| self.name != PART_HEALTH && !self.is_inactive())?;
+        let mut metric = Self {
+            name: PART_HEALTH.to_owned(),
+            value: Some(health.value()),
+            unit: None,
+            limits: None,
+            ..self.clone()
+        };
+        metric.labels.entry("part".to_owned()).or_insert_with(|| "sensor".to_owned());
+        Some(metric)
+    }
 }
+
+/// The name of the metric that rates a whole component.
+pub const PART_HEALTH: &str = "part_health";
+/// The name of the metric whose labels hold a component's model, serial number and firmware.
+pub const PART_INFO: &str = "part_info";
+/// The state of a component that is present, but reports no health.
+pub const UNRATED: &str = "unrated";
+/// The state of a value that a working component does not measure.
+pub const NOT_MEASURED: &str = "not_measured";
 
 /// The health of a hardware component.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -68,6 +105,25 @@ impl Health {
     /// Returns the value of the metric `part_health`: 0, 1 or 2.
     pub fn value(self) -> f64 {
         f64::from(self as u8)
+    }
+
+    /// Converts a value of the metric `part_health`.
+    pub fn from_value(value: f64) -> Option<Self> {
+        [Self::Ok, Self::Warning, Self::Critical]
+            .into_iter()
+            .find(|health| health.value().total_cmp(&value).is_eq())
+    }
+
+    /// Parses the words that vendors use for a health, in any case.
+    pub fn from_word(word: &str) -> Option<Self> {
+        let letters: String = word.chars().filter(char::is_ascii_alphabetic).collect();
+        match letters.to_ascii_lowercase().as_str() {
+            "ok" | "normal" | "good" | "healthy" | "optimal" => Some(Self::Ok),
+            "warning" | "warn" | "caution" | "degraded" | "minor" | "noncritical" => Some(Self::Warning),
+            "critical" | "major" | "error" | "fail" | "failed" | "failure" | "fault" | "fatal"
+            | "nonrecoverable" => Some(Self::Critical),
+            _ => None,
+        }
     }
 }
 
@@ -90,6 +146,55 @@ pub struct Thresholds {
     pub upper_fatal: Option<f64>,
 }
 
+impl Thresholds {
+    /// The names of the thresholds, lowest first.
+    pub const NAMES: [&str; 6] =
+        ["lower_fatal", "lower_critical", "lower_caution", "upper_caution", "upper_critical", "upper_fatal"];
+
+    /// Builds the thresholds of the metric `name` from a device's numbers, in the order of [`Self::NAMES`].
+    /// Drops placeholders, and returns `None` if the rest is empty or leaves no good value.
+    pub fn from_device(name: &str, numbers: [Option<f64>; 6]) -> Option<Self> {
+        let mut numbers = numbers.map(|number| number.filter(|number| !is_placeholder(name, *number)));
+        let (lower, upper) = numbers.split_at_mut(3);
+        upper.iter_mut().for_each(|limit| *limit = limit.filter(|limit| *limit != 0.0));
+        // Zero is a real limit only below a temperature's upper one.
+        if !name.ends_with("_celsius") || upper.iter().all(Option::is_none) {
+            lower.iter_mut().for_each(|limit| *limit = limit.filter(|limit| *limit != 0.0));
+        }
+        let has_overlap = lower.iter().flatten().any(|low| upper.iter().flatten().any(|high| low >= high));
+        let [lower_fatal, lower_critical, lower_caution, upper_caution, upper_critical, upper_fatal] =
+            numbers;
+        let limits =
+            Self { lower_fatal, lower_critical, lower_caution, upper_caution, upper_critical, upper_fatal };
+        (!has_overlap && limits != Self::default()).then_some(limits)
+    }
+
+    /// Returns the name and value of each threshold that exists.
+    pub fn named(self) -> impl Iterator<Item = (&'static str, f64)> {
+        let limits = [
+            self.lower_fatal,
+            self.lower_critical,
+            self.lower_caution,
+            self.upper_caution,
+            self.upper_critical,
+            self.upper_fatal,
+        ];
+        Self::NAMES.into_iter().zip(limits).filter_map(|(name, limit)| Some((name, limit?)))
+    }
+}
+
+/// Whether devices use `number` to say that a reading or limit of the metric `name` does not exist.
+pub fn is_placeholder(name: &str, number: f64) -> bool {
+    const ANY_UNIT: [f64; 5] = [-1.0, -32_768.0, -2_147_483_648.0, 2_147_483_647.0, 4_294_967_295.0];
+    let by_unit: &[f64] = match name.rsplit('_').next() {
+        Some("celsius") => &[-128.0, -127.0, -99.0, 255.0, 32_767.0, 65_535.0],
+        Some("percent") => &[255.0, 65_535.0],
+        Some("rpm" | "volts" | "amperes" | "watts" | "reading") => &[65_535.0],
+        _ => &[],
+    };
+    ANY_UNIT.contains(&number) || by_unit.contains(&number)
+}
+
 /// The result of scraping one target. It is each target's last record, even if nothing could be read.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -108,6 +213,10 @@ pub struct Scrape {
     pub why: Option<String>,
     /// Items that could not be read although the rest could.
     pub missed: Vec<MissedItem>,
+    /// Data that the target does not offer in a known form, such as hardware that no SNMP profile reads. It
+    /// does not make the scrape incomplete. Left out if empty.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
     /// Number of metrics that precede this record.
     pub metrics: u64,
     /// Number of requests sent.
@@ -152,4 +261,38 @@ pub struct HardwareEvent {
     pub part: Option<String>,
     /// The vendor's event code; null if there is none.
     pub code: Option<String>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn placeholders_and_overlapping_limits_are_none() {
+        let limits = |name, numbers: [f64; 6]| {
+            let limits = Thresholds::from_device(name, numbers.map(Some));
+            limits.into_iter().flat_map(Thresholds::named).map(|(_, limit)| limit).collect::<Vec<_>>()
+        };
+        assert_eq!(limits("temperature_celsius", [0.0, 0.0, 0.0, -1.0, -1.0, -1.0]), [0.0; 0]);
+        assert_eq!(limits("voltage_volts", [65_535.0; 6]), [0.0; 0]);
+        assert_eq!(limits("fan_speed_rpm", [500.0; 6]), [0.0; 0]);
+        assert_eq!(
+            limits("temperature_celsius", [-128.0, 0.0, 5.0, 0.0, 90.0, 90.0]),
+            [0.0, 5.0, 90.0, 90.0]
+        );
+        assert_eq!(limits("voltage_volts", [0.0, -13.0, 0.0, 0.0, -11.0, 0.0]), [-13.0, -11.0]);
+    }
+
+    #[test]
+    fn an_offline_sensor_keeps_its_fault_but_an_empty_slot_has_none() {
+        let fan = |state: &str, health| Metric {
+            state: Some(state.to_owned()),
+            health: Some(health),
+            ..Metric::new("fan_speed_rpm", None, "rpm", [])
+        };
+        let health_value = |metric: Metric| metric.sensor_health().and_then(|metric| metric.value);
+        assert_eq!(health_value(fan("unavailable_offline", Health::Critical)), Some(2.0));
+        assert_eq!(health_value(fan("enabled", Health::Ok)), Some(0.0));
+        assert!(fan("absent", Health::Critical).is_inactive() && fan("disabled", Health::Ok).is_inactive());
+    }
 }

@@ -6,7 +6,7 @@ use clap::ValueEnum;
 use cli::{Duration, Error, Result, RunContext, read_secret};
 use fault::SecretRef;
 use ipmi::{Cipher, Privilege, SessionOptions};
-use metric_options::TargetLogin;
+use metric_options::ScrapeTarget;
 
 /// Login options. They hold only references to secrets, never the secrets themselves.
 #[derive(Clone, Debug, clap::Args)]
@@ -18,7 +18,7 @@ pub(crate) struct Options {
     /// Password, from a variable or a file
     #[arg(long, value_name = "env:NAME|file:PATH")]
     password: Option<SecretRef>,
-    /// Key of the controller (Kg), if it has one, from a variable or a file
+    /// Key of the controller (Kg), if it has one, from a variable or a file: text, or hexadecimal digits
     #[arg(long, value_name = "env:NAME|file:PATH")]
     kg: Option<SecretRef>,
     /// Privilege level to request
@@ -62,8 +62,13 @@ enum CipherSuite {
 }
 
 impl Options {
-    /// Returns the user of a machine: its own, or else that of the options. Fails unless it has a password too.
-    pub(crate) fn user<'a>(&'a self, login: &'a TargetLogin) -> Result<&'a str> {
+    /// Returns the user of a machine: its own, or else that of the options. Fails unless it has a password too,
+    /// or needs no login.
+    pub(crate) fn user<'a>(&'a self, target: &'a ScrapeTarget) -> Result<&'a str> {
+        if ipmi::is_local(&target.address) {
+            return Ok("");
+        }
+        let login = &target.login;
         let missing = |name| {
             Error::invalid("reading arguments", format!("no {name} given"))
                 .hint("use --user with --password, or --logins FILE")
@@ -81,7 +86,7 @@ impl Options {
     /// Builds the session settings of one machine for one collection cycle.
     pub(crate) fn to_session_options(
         &self,
-        login: &TargetLogin,
+        target: &ScrapeTarget,
         secrets: &Secrets,
         cycle: &RunContext,
     ) -> Result<SessionOptions> {
@@ -89,9 +94,9 @@ impl Options {
             own.as_ref().map(read_secret).transpose().map(|own| own.or_else(|| shared.clone()))
         };
         Ok(SessionOptions {
-            user: self.user(login)?.to_owned(),
-            password: read_or(&login.password, &secrets.password)?.unwrap_or_default(),
-            kg: read_or(&login.kg, &secrets.kg)?,
+            user: self.user(target)?.to_owned(),
+            password: read_or(&target.login.password, &secrets.password)?.unwrap_or_default(),
+            kg: read_or(&target.login.kg, &secrets.kg)?.as_deref().map(parse_key),
             cipher: match self.cipher {
                 CipherSuite::Auto => None,
                 CipherSuite::Seventeen => Some(Cipher::Suite17),
@@ -107,5 +112,28 @@ impl Options {
             deadline: cycle.deadline,
             stop: Arc::clone(&cycle.stop),
         })
+    }
+}
+
+/// Decodes a key. It is hexadecimal after `0x`, or if it is too long to be text.
+fn parse_key(text: &str) -> Vec<u8> {
+    const MAX_TEXT_BYTES: usize = 20;
+    let digits =
+        text.strip_prefix("0x").or(text.strip_prefix("0X")).or((text.len() > MAX_TEXT_BYTES).then_some(text));
+    let bytes =
+        digits.and_then(|digits| data_encoding::HEXLOWER_PERMISSIVE.decode(digits.trim().as_bytes()).ok());
+    bytes.unwrap_or_else(|| text.into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_is_hexadecimal_with_a_prefix_or_if_it_is_too_long_for_text() {
+        assert_eq!(parse_key("0x9F00c4"), [0x9f, 0, 0xc4]);
+        assert_eq!(parse_key(&"a0".repeat(20)), [0xa0; 20]);
+        assert_eq!(parse_key("cafe"), b"cafe");
+        assert_eq!(parse_key("0xylophone"), b"0xylophone");
     }
 }

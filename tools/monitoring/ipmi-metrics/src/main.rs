@@ -34,7 +34,12 @@
 //!   10.0.9.12: {password: "env:BMC2", kg: "env:KG2"}
 //! ```
 //!
-//! The same file serves redfish-metrics(1) and snmp-metrics(1).
+//! The same file serves redfish-metrics(1) and snmp-metrics(1). A key is hexadecimal if it begins with `0x` or
+//! has more than 20 digits.
+//!
+//! # In-band
+//! `--target cp1=/dev/ipmi0` reads the machine's own controller through the kernel, without network or login.
+//! It needs the modules `ipmi_si` and `ipmi_devintf`, and usually root.
 //!
 //! # Values
 //! A measuring sensor has a metric such as `temperature_celsius`, with its limits and, in `health`, the
@@ -43,6 +48,8 @@
 //!
 //! A part that is absent, disabled or unreadable has no value; `state` gives the cause. Names can
 //! repeat: the label `id`, the sensor number, does not.
+//!
+//! redfish-metrics(1) describes the output for Prometheus, and `--listen`.
 //!
 //! # Groups
 //! - `sensors`
@@ -111,7 +118,6 @@ struct MachineState {
 const STATE_VERSION: u32 = 1;
 
 const METRIC_HELP: &[(&str, &str)] = &[
-    ("part_health", "State of a part: 0 ok, 1 warning, 2 critical."),
     ("power_on", "1 if the machine is on."),
     ("event_log_entries", "Entries of the event log."),
     ("event_log_free_bytes", "Free space in the event log."),
@@ -123,8 +129,8 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let machines = args.targets.resolve(|host| host.bmc.as_ref().map(|bmc| bmc.address.to_string()))?;
-    if machines.iter().all(|machine| args.access.user(&machine.login).is_err()) {
-        args.access.user(&machines[0].login)?;
+    if machines.iter().all(|machine| args.access.user(machine).is_err()) {
+        args.access.user(&machines[0])?;
     }
     let mut saved_state: SavedState = args.state.load(STATE_VERSION)?.unwrap_or_default();
     let groups = selected_groups(args);
@@ -133,7 +139,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         let new_state = Mutex::new(saved_state.clone());
         let job = ScrapeJob { source: "ipmi", help: METRIC_HELP };
         let answer = scrape_all(&job, &machines, args.targets.jobs, &args.output, cycle, out, |target| {
-            let session_options = match args.access.to_session_options(&target.login, &secrets, cycle) {
+            let session_options = match args.access.to_session_options(target, &secrets, cycle) {
                 Ok(session_options) => session_options,
                 Err(error) => return Reading::failed(login_failure(&error)),
             };
@@ -175,6 +181,7 @@ fn read_machine(
         missed_items: bmc_reading.missed,
         requests: bmc.requests(),
         failure: bmc_reading.fatal_error.map(|error| error.reason),
+        ..Reading::default()
     }
 }
 

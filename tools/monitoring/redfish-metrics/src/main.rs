@@ -47,14 +47,29 @@
 //!
 //! # Values
 //! A part that is absent or off has no value, even if the machine reports a number; `state` gives the
-//! cause. `health` and `limits` are the machine's own. The metric `part_health` rates a whole part: 0
-//! ok, 1 warning, 2 critical.
+//! cause. Placeholders such as -1 and 65535 are no values or limits either. A sensor's stated unit takes
+//! precedence over its type.
+//!
+//! `health` and `limits` are the machine's own. The metric `part_health` rates a whole part: 0 ok, 1 warning,
+//! 2 critical. The whole tree is searched for parts with a health, except for settings, schemas, accounts
+//! and log entries. A drive, module, fan or power supply without a health has no value; its state is
+//! `unrated` if none of its kind has one. A resource that is listed but not found makes the scrape incomplete.
+//! An additional one that needs a licence or a privilege is named in a warning and in the scrape's `notes`.
+//!
+//! `part_info` is 1, and has a part's model, serial number and firmware as labels.
 //!
 //! Names can repeat: the label `id`, the place in the machine's tree, does not.
 //!
 //! # Groups
-//! `thermal`, `power`, `system`, `storage`, `memory`, `processors`, `network`; only on request `logs`
-//! and `telemetry`. Logs can take minutes.
+//! `thermal` (with leak detection), `power`, `system`, `storage`, `memory`, `processors`, `network`,
+//! `devices` (all other parts), `inventory`; only on request `logs` and `telemetry`. Logs can take minutes.
+//! `devices` needs the most requests: leave it out if a machine is too slow for `--timeout`.
+//!
+//! # Prometheus
+//! A page has each sensor's health as `bareplane_part_health{part="sensor"}`, its limits as
+//! `bareplane_sensor_limit`, and the reason for a missing value as `bareplane_sensor_state`. With
+//! `--every 1m --listen ADDRESS:PORT`, `/metrics` has the latest readings of all machines, and
+//! `/metrics?target=NAME` those of one. A request never waits for a machine.
 //!
 //! # State
 //! `--state` saves which log entries were printed, so that each is printed once.
@@ -127,7 +142,6 @@ struct SavedState {
 const STATE_VERSION: u32 = 1;
 
 const METRIC_HELP: &[(&str, &str)] = &[
-    ("part_health", "State of a part: 0 ok, 1 warning, 2 critical."),
     ("power_on", "1 if the system is on."),
     ("link_up", "1 if the network interface has a link."),
     ("drive_failure_predicted", "1 if the drive expects to fail."),
@@ -183,8 +197,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 }
 
 fn build_collect_options(args: &Args) -> CollectOptions {
-    use Group::{Memory, Network, Power, Processors, Storage, System, Thermal};
-    let default_groups = [Thermal, Power, System, Storage, Memory, Processors, Network];
+    use Group::{Devices, Inventory, Memory, Network, Power, Processors, Storage, System, Thermal};
+    let default_groups = [Thermal, Power, System, Storage, Memory, Processors, Network, Devices, Inventory];
     let mut groups =
         if args.groups.is_empty() { default_groups.into() } else { args.groups.iter().copied().collect() };
     args.output.skip_logs_on_page(&mut groups, &Group::Logs);
@@ -236,8 +250,9 @@ fn read_source(
         metrics: collection.metrics,
         events: collection.events,
         missed_items: collection.missed,
-        requests: 0,
+        notes: collection.notes,
         failure: collection.fatal_error,
+        ..Reading::default()
     };
     (reading, collection.seen_entries)
 }

@@ -48,3 +48,13 @@ groups:
       part_health: {oid: 9, enum_values: {1: absent, 2: critical, 3: warning, 4: ok, 5: warning, 6: critical}}
       temperature_celsius: {oid: 8, unit: celsius, scale: 0.1, none: [-1]}
       humidity_percent: {oid: 10, unit: percent, none: [-1]}
+  power_supply:
+    table: 1.3.6.1.4.1.318.1.1.26.4.3.1
+    part: power_supply
+    optional: true
+    metrics:
+      part_health: {oid: 12, enum_values: {1: ok, 2: critical}}
+  identity:
+    table: 1.3.6.1.4.1.318.1.1.26.2.1
+    part: pdu
+    info: {model: 8, serial_number: 9, firmware: 6}

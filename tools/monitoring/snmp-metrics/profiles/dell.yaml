@@ -68,3 +68,94 @@ groups:
     metrics:
       part_health: {oid: 24, enum_values: {1: other, 2: unknown, 3: ok, 4: warning, 5: critical, 6: critical}}
       drive_failure_predicted: {oid: 31, enum_values: {0: 0, 1: 1}}
+  volume:
+    table: 1.3.6.1.4.1.674.10892.5.5.1.20.140.1.1
+    labels: {name: 2}
+    part: volume
+    optional: true
+    metrics:
+      part_health: {oid: 20, enum_values: {1: other, 2: unknown, 3: ok, 4: warning, 5: critical, 6: critical}}
+  controller:
+    table: 1.3.6.1.4.1.674.10892.5.5.1.20.130.1.1
+    labels: {name: 2}
+    part: storage_controller
+    info: {firmware: 8}
+    optional: true
+    metrics:
+      part_health: {oid: 38, enum_values: {1: other, 2: unknown, 3: ok, 4: warning, 5: critical, 6: critical}}
+  controller_battery:
+    table: 1.3.6.1.4.1.674.10892.5.5.1.20.130.15.1
+    labels: {name: 21}
+    part: battery
+    optional: true
+    metrics:
+      part_health: {oid: 6, enum_values: {1: other, 2: unknown, 3: ok, 4: warning, 5: critical, 6: critical}}
+  enclosure:
+    table: 1.3.6.1.4.1.674.10892.5.5.1.20.130.3.1
+    labels: {name: 2}
+    part: enclosure
+    optional: true
+    metrics:
+      part_health: {oid: 24, enum_values: {1: other, 2: unknown, 3: ok, 4: warning, 5: critical, 6: critical}}
+  memory:
+    table: 1.3.6.1.4.1.674.10892.5.4.1100.50.1
+    labels: {name: 8}
+    part: memory
+    optional: true
+    metrics:
+      part_health: {oid: 5, enum_values: {1: other, 2: unknown, 3: ok, 4: warning, 5: critical, 6: critical}}
+  processor:
+    table: 1.3.6.1.4.1.674.10892.5.4.1100.30.1
+    labels: {name: 26}
+    part: processor
+    optional: true
+    metrics:
+      part_health: {oid: 5, enum_values: {1: other, 2: unknown, 3: ok, 4: warning, 5: critical, 6: critical}}
+  battery:
+    table: 1.3.6.1.4.1.674.10892.5.4.600.50.1
+    labels: {name: 7}
+    part: battery
+    optional: true
+    metrics:
+      part_health: {oid: 5, enum_values: {1: other, 2: unknown, 3: ok, 4: warning, 5: critical, 6: critical}}
+  network:
+    table: 1.3.6.1.4.1.674.10892.5.4.1100.90.1
+    labels: {name: 30}
+    part: network_interface
+    optional: true
+    metrics:
+      part_health: {oid: 3, enum_values: {1: other, 2: unknown, 3: ok, 4: warning, 5: critical, 6: critical}}
+  intrusion:
+    table: 1.3.6.1.4.1.674.10892.5.4.300.70.1
+    labels: {name: 8}
+    part: chassis
+    optional: true
+    metrics:
+      part_health: {oid: 5, enum_values: {1: other, 2: unknown, 3: ok, 4: warning, 5: critical, 6: critical}}
+  power_redundancy:
+    table: 1.3.6.1.4.1.674.10892.5.4.600.10.1
+    labels: {name: 7}
+    part: redundancy
+    optional: true
+    metrics:
+      part_health: {oid: 5, enum_values: {1: other, 2: unknown, 3: ok, 4: warning, 5: critical, 6: disabled, 7: disabled}}
+  fan_redundancy:
+    table: 1.3.6.1.4.1.674.10892.5.4.700.10.1
+    labels: {name: 7}
+    part: redundancy
+    optional: true
+    metrics:
+      part_health: {oid: 5, enum_values: {1: other, 2: unknown, 3: ok, 4: warning, 5: critical, 6: disabled, 7: disabled}}
+  machine:
+    at: 1.3.6.1.4.1.674.10892.5.1
+    part: system
+    info: {model: 3.12, serial_number: 3.2}
+  bios:
+    table: 1.3.6.1.4.1.674.10892.5.4.300.50.1
+    part: firmware
+    info: {firmware: 8}
+  firmware:
+    table: 1.3.6.1.4.1.674.10892.5.4.300.60.1
+    labels: {name: 8}
+    part: firmware
+    info: {firmware: 11}

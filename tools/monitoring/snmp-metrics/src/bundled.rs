@@ -8,8 +8,8 @@ macro_rules! profiles {
     ($($name:literal)*) => { &[$(($name, include_str!(concat!("../profiles/", $name, ".yaml")))),*] };
 }
 
-const PROFILES: &[(&str, &str)] =
-    profiles!("host" "ucd" "interfaces" "ups" "apc-pdu" "apc-pdu-old" "hpe" "dell" "supermicro");
+const PROFILES: &[(&str, &str)] = profiles!("host" "ucd" "interfaces" "entity" "entity-sensor" "cisco-sensor" "ups" "apc-ups" "eaton-ups"
+        "apc-pdu" "apc-pdu-old" "eaton-pdu" "raritan" "sentry3" "sentry4" "hpe" "dell" "lenovo" "lenovo-imm" "supermicro");
 
 /// Returns the YAML text of the bundled profile `name`.
 pub(crate) fn profile_yaml(name: &str) -> Result<&'static str> {

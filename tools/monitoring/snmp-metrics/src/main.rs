@@ -8,7 +8,7 @@
 //!
 //! ```console
 //! $ snmp-metrics --show-profile interfaces | grep 64
-//! # What every network interface counts: IF-MIB (RFC 2863), its counters of 64 bits.
+//! # Network interfaces: IF-MIB (RFC 2863). Counters have 64 bits, or 32 where the agent or SNMP v1 has no others.
 //! $ snmp-metrics --target 127.0.0.1:9
 //! {"record":"scrape","target":"127.0.0.1:9","source":"snmp","complete":false,"error":"refused","why":"no service on this port",[..]}
 //! snmp-metrics: asking 127.0.0.1:9: no service on this port
@@ -37,8 +37,15 @@
 //! The same file serves redfish-metrics(1) and ipmi-metrics(1).
 //!
 //! # Profiles
-//! Bundled are `host`, `ucd` (load, memory and sensors of Linux), `interfaces`, `ups`, `apc-pdu`,
-//! `apc-pdu-old`, `hpe`, `dell` and `supermicro`. Your own is a YAML file in the same format:
+//! - hosts and network devices: `host`, `ucd`, `interfaces`, `entity`, `entity-sensor`, `cisco-sensor`
+//! - servers: `dell`, `hpe`, `lenovo`, `lenovo-imm`, `supermicro`
+//! - UPSes: `ups`, `apc-ups`, `eaton-ups`
+//! - power strips: `apc-pdu`, `apc-pdu-old`, `eaton-pdu`, `raritan`, `sentry3`, `sentry4`
+//!
+//! If none of them reads a machine's hardware, a warning and `notes` of its `scrape` record say so. A counter of
+//! 32 bits wraps every 34 seconds at 1 Gbit/s, so prefer v2c or v3 to v1.
+//!
+//! Your own profile is a YAML file in the same format:
 //!
 //! ```yaml
 //! version: 1
@@ -53,13 +60,22 @@
 //! ```
 //!
 //! - `at` instead of `table`: for single values
-//! - `oid`: complete if it begins with `1.3.6.`, otherwise below the table
-//! - `enum_values` (or `means`): the state or number that each value of the column stands for
-//! - `times`: a column to multiply with
+//! - `oid`: complete if it begins with `1.3.6.` or a dot, otherwise below the table. A label may come from a
+//!   parent table or a scalar.
+//! - `enum_values` (or `means`): the health, state or number that each value of the column stands for. Words
+//!   such as `Normal`, `Degraded` and `Failed` are healths too, also as the column's own text.
+//! - `none`: numbers that stand for no value; the state is then `not_measured`
+//! - `times`, `decimals`, `si_prefix`: a column with a factor, the decimal places, or RFC 3433's scale
+//! - `fallback`: a column to use, unscaled, where `oid` is missing or 0
+//! - `fahrenheit: {oid: 9, is: [1]}`: the rows to convert to Celsius
+//! - `info: {model: 2, firmware: 3}`: labels of the row's metric `part_info`
 //! - `key`: the label that ids are made of, instead of the index
 //! - `state`: a column that says if a row is `enabled`; other rows have no values
-//! - `only: {oid: 7, is: [24, "*Temp*"], not: ["VRM*"]}`: use some rows only
+//! - `only: {oid: 7, is: [24, "*Temp*"], not: ["VRM*"]}`: use some rows only, for a group or a metric
 //! - `optional: true`: not missing if the machine does not have it
+//!
+//! On a page for Prometheus, a label `rack-row` becomes `rack_row`, and `target` becomes `exported_target`.
+//! redfish-metrics(1) describes the page, and `--listen`.
 //!
 //! # Failures
 //! With SNMP v2c a wrong community looks like a machine that is off: both are `timeout`. With v3 a
@@ -114,11 +130,8 @@ struct Args {
     access: access::Options,
 }
 
-const METRIC_HELP: &[(&str, &str)] = &[
-    ("part_health", "State of a part: 0 ok, 1 warning, 2 critical."),
-    ("link_up", "1 if the network interface has a link."),
-    ("power_on", "1 if the outlet is on."),
-];
+const METRIC_HELP: &[(&str, &str)] =
+    &[("link_up", "1 if the network interface has a link."), ("power_on", "1 if the outlet is on.")];
 
 fn main() -> ExitCode {
     cli::main(&cli::tool!(), run)

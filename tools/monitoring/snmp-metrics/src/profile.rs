@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use cli::{Error, Input, Result};
-use monitoring_records::Health;
+use monitoring_records::{Health, PART_HEALTH, Thresholds};
 use snmp::Oid;
 use yaml::{Field, MappingReader, Problem, Problems, Value};
 
@@ -23,10 +23,13 @@ pub(crate) struct Profile {
 pub(crate) struct Group {
     /// Group name; part of each metric's `id` label.
     pub(crate) name: String,
-    pub(crate) is_table: bool,
+    /// The OID of the table's entry; `None` for scalars.
+    pub(crate) table: Option<Oid>,
     /// Kind of hardware in each row; becomes the `part` label of `part_health`.
     pub(crate) part: Option<String>,
     pub(crate) labels: Vec<(String, Column)>,
+    /// The labels of the row's `part_info`.
+    pub(crate) info_labels: Vec<(String, Column)>,
     /// Name of the label whose value replaces the row index in the `id` label.
     pub(crate) key_label: Option<String>,
     /// Column that shows whether a row is enabled.
@@ -71,6 +74,16 @@ pub(crate) struct MetricSpec {
     pub(crate) scale: f64,
     /// Column whose value multiplies the reading (`times`).
     pub(crate) multiplier: Option<Oid>,
+    /// Column with the number of decimal places.
+    pub(crate) decimals: Option<Oid>,
+    /// Column with an SI prefix, numbered as in `EntitySensorDataScale` (RFC 3433).
+    pub(crate) si_prefix: Option<Oid>,
+    /// Column that is used, unscaled, where `column` is missing or 0.
+    pub(crate) fallback: Option<Oid>,
+    /// Selects the rows that have this metric (`only`).
+    pub(crate) filter: Option<RowFilter>,
+    /// Selects the rows whose reading is in degrees Fahrenheit.
+    pub(crate) fahrenheit: Option<RowFilter>,
     /// Sentinel values that mean "no reading" (`none`).
     pub(crate) null_values: Vec<f64>,
     /// Columns with the device's own thresholds, from `lower_fatal` to `upper_fatal`.
@@ -122,46 +135,65 @@ fn parse_group(name: &str, field: &Field) -> Option<Group> {
     let is_table = table.is_some();
     let base = BaseOid { oid: parse_oid(&table.or(scalars)?, None)?, is_table };
     let is_optional = keys.optional_or("optional", false, Field::boolean);
-    let labels = keys.optional("labels", |field| {
-        let columns = field.entries()?.into_iter().filter_map(|(label, field)| {
-            // A row without a label value still yields its metrics.
-            Some((label.to_owned(), Column { is_optional: true, ..parse_column(&field, &base)? }))
-        });
-        Some(columns.collect::<Vec<_>>())
-    });
-    let labels = labels.unwrap_or_default();
+    let labels = keys.optional_or("labels", Vec::new(), |field| parse_labels(field, &base));
+    let info_labels = keys.optional_or("info", Vec::new(), |field| parse_labels(field, &base));
     let key_label = keys.optional("key", |field| {
         let names: Vec<_> = labels.iter().map(|(name, _)| (name.as_str(), name.clone())).collect();
         field.one_of(&names)
     });
-    let filter = keys.optional("only", |field| {
-        let mut keys = field.mapping()?;
-        let column = keys.required("oid", |field| parse_oid(field, Some(&base)));
-        let include = keys.required("is", |field| field.list(scalar_text));
-        let exclude = keys.optional_or("not", Vec::new(), |field| field.list(scalar_text));
-        keys.finish();
-        Some(RowFilter { oid: column?, include: include?, exclude })
-    });
+    let filter = keys.optional("only", |field| parse_filter(field, &base));
     let part = keys.optional("part", Field::text);
     let state_column = keys.optional("state", |field| {
-        let column = parse_column(field, &base)?;
+        let mut column = parse_column(field, &base)?;
+        for (_, meaning) in &mut column.enum_values {
+            let MappedValue::Text(state) = meaning else { continue };
+            state.make_ascii_lowercase();
+            if Health::from_word(state).is_some() {
+                field.report(format!(
+                    "`{state}` would switch the row off: use `enabled`, or map it in `part_health`"
+                ));
+            }
+        }
         Some(Column { is_optional: column.is_optional || is_optional, ..column })
     });
-    let metrics = keys.required("metrics", |field| {
+    let parse_metrics = |field: &Field| {
         let entries = field.entries()?.into_iter();
         Some(entries.filter_map(|(name, field)| parse_metric(name, &field, &base, is_optional)).collect())
-    });
+    };
+    let metrics = if info_labels.is_empty() {
+        keys.required("metrics", parse_metrics)
+    } else {
+        Some(keys.optional_or("metrics", Vec::new(), parse_metrics))
+    };
     keys.finish();
     Some(Group {
         name: name.to_owned(),
-        is_table,
+        table: is_table.then_some(base.oid),
         part,
         labels,
+        info_labels,
         key_label,
         state_column,
         filter,
         metrics: metrics?,
     })
+}
+
+fn parse_labels(field: &Field, base: &BaseOid) -> Option<Vec<(String, Column)>> {
+    let columns = field.entries()?.into_iter().filter_map(|(label, field)| {
+        // A row without a label value still yields its metrics.
+        Some((label.to_owned(), Column { is_optional: true, ..parse_column(&field, base)? }))
+    });
+    Some(columns.collect())
+}
+
+fn parse_filter(field: &Field, base: &BaseOid) -> Option<RowFilter> {
+    let mut keys = field.mapping()?;
+    let column = keys.required("oid", |field| parse_oid(field, Some(base)));
+    let include = keys.required("is", |field| field.list(scalar_text));
+    let exclude = keys.optional_or("not", Vec::new(), |field| field.list(scalar_text));
+    keys.finish();
+    Some(RowFilter { oid: column?, include: include?, exclude })
 }
 
 fn parse_metric(name: &str, field: &Field, base: &BaseOid, is_optional: bool) -> Option<MetricSpec> {
@@ -170,29 +202,36 @@ fn parse_metric(name: &str, field: &Field, base: &BaseOid, is_optional: bool) ->
         field.report(format!("`{name}` is not a valid metric name: use lower-case letters, digits and `_`"));
     }
     let mut keys = field.mapping()?;
-    let column = parse_column_keys(&mut keys, base);
+    for (_, field) in field.entries()?.iter().filter(|(_, field)| *field.value() == Value::Null) {
+        field.report("has no value");
+    }
+    let mut column = parse_column_keys(&mut keys, base);
+    for (_, meaning) in column.iter_mut().flat_map(|column| &mut column.enum_values) {
+        let health = match &*meaning {
+            MappedValue::Text(word) => Health::from_word(word),
+            MappedValue::Number(number) if name == PART_HEALTH => Health::from_value(*number),
+            _ => None,
+        };
+        health.into_iter().for_each(|health| *meaning = MappedValue::Health(health));
+    }
     let scale = keys.optional_or("scale", 1.0, |field| {
-        scalar_text(field)?.parse().map_err(|_| field.report("not a number")).ok()
+        let scale = scalar_text(field)?.parse().ok().filter(|scale: &f64| scale.is_normal());
+        scale.ok_or_else(|| field.report("expected a number other than 0")).ok()
     });
     let null_values = keys.optional_or("none", Vec::new(), |field| {
         field.list(|item| scalar_text(item)?.parse().map_err(|_| item.report("not a number")).ok())
     });
     let limits = keys.optional("limits", |field| {
         let mut keys = field.mapping()?;
-        let oids = [
-            "lower_fatal",
-            "lower_critical",
-            "lower_caution",
-            "upper_caution",
-            "upper_critical",
-            "upper_fatal",
-        ]
-        .map(|limit| keys.optional(limit, |field| parse_oid(field, Some(base))));
+        let oids = Thresholds::NAMES.map(|limit| keys.optional(limit, |field| parse_oid(field, Some(base))));
         keys.finish();
         Some(oids)
     });
     let unit = keys.optional_or("unit", String::new(), Field::text);
-    let multiplier = keys.optional("times", |field| parse_oid(field, Some(base)));
+    let [multiplier, decimals, si_prefix, fallback] = ["times", "decimals", "si_prefix", "fallback"]
+        .map(|key| keys.optional(key, |field| parse_oid(field, Some(base))));
+    let [filter, fahrenheit] =
+        ["only", "fahrenheit"].map(|key| keys.optional(key, |field| parse_filter(field, base)));
     keys.finish();
     let column = column.map(|column| Column { is_optional: column.is_optional || is_optional, ..column })?;
     Some(MetricSpec {
@@ -201,6 +240,11 @@ fn parse_metric(name: &str, field: &Field, base: &BaseOid, is_optional: bool) ->
         column,
         scale,
         multiplier,
+        decimals,
+        si_prefix,
+        fallback,
+        filter,
+        fahrenheit,
         null_values,
         limits: limits.unwrap_or_default(),
     })
@@ -244,12 +288,8 @@ fn parse_column_keys(keys: &mut MappingReader, base: &BaseOid) -> Option<Column>
 }
 
 fn parse_mapped_value(text: &str) -> MappedValue {
-    match text {
-        "ok" => MappedValue::Health(Health::Ok),
-        "warning" => MappedValue::Health(Health::Warning),
-        "critical" => MappedValue::Health(Health::Critical),
-        other => other.parse().map_or_else(|_| MappedValue::Text(other.to_owned()), MappedValue::Number),
-    }
+    let number = text.parse().ok().filter(|number: &f64| number.is_finite());
+    number.map_or_else(|| MappedValue::Text(text.to_owned()), MappedValue::Number)
 }
 
 /// Returns a YAML number or string as its source text.
@@ -262,7 +302,8 @@ fn scalar_text(field: &Field) -> Option<String> {
 
 fn parse_oid(field: &Field, base: Option<&BaseOid>) -> Option<Oid> {
     let oid_text = scalar_text(field)?;
-    let is_absolute = oid_text.starts_with("1.3.6.");
+    let is_absolute = oid_text.starts_with("1.3.6.") || oid_text.starts_with('.');
+    let oid_text = oid_text.trim_start_matches('.').to_owned();
     let oid_text = match base {
         Some(base) if !is_absolute => {
             format!("{}.{oid_text}{}", base.oid, if base.is_table { "" } else { ".0" })
@@ -283,11 +324,11 @@ groups:
     table: 1.3.6.1.4.1.9.1
     labels: {name: 2}
     metrics:
-      fan_speed_rpm: {oid: 3.10, unit: rpm, limits: {lower_critical: 4}}
+      fan_speed_rpm: {oid: 3.10, times: .1.3.6.1.4.1.9.7, unit: rpm, limits: {lower_critical: 4}}
   system:
     at: 1.3.6.1.4.1.9.2
     metrics:
-      part_health: {oid: 1, enum_values: {1: ok, 2: absent, 3: 1}}
+      part_health: {oid: 1, enum_values: {1: ok, 2: absent, 3: 1, 4: Failed}}
 ";
 
     #[test]
@@ -295,11 +336,16 @@ groups:
         let profile = parse_profile("x", VALID_PROFILE).unwrap();
         let [fan, system] = &profile.groups[..] else { panic!("two groups") };
         assert_eq!(fan.metrics[0].column.oid.to_string(), "1.3.6.1.4.1.9.1.3.10");
+        assert_eq!(fan.metrics[0].multiplier.as_ref().unwrap().to_string(), "1.3.6.1.4.1.9.7");
         assert_eq!(system.metrics[0].column.oid.to_string(), "1.3.6.1.4.1.9.2.1.0");
         let mapped_values: Vec<_> =
             system.metrics[0].column.enum_values.iter().map(|(_, meaning)| meaning.clone()).collect();
-        let expected =
-            [MappedValue::Health(Health::Ok), MappedValue::Text("absent".into()), MappedValue::Number(1.0)];
+        let expected = [
+            MappedValue::Health(Health::Ok),
+            MappedValue::Text("absent".into()),
+            MappedValue::Health(Health::Warning),
+            MappedValue::Health(Health::Critical),
+        ];
         assert_eq!(mapped_values, expected);
     }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
 use metric_options::Reading;
-use monitoring_records::Metric;
+use monitoring_records::{Metric, PART_HEALTH};
 use snmp::Oid;
 use snmp_agent::{Agent, Result};
 
@@ -33,6 +33,19 @@ pub(crate) fn read_profiles(
         for profile in applicable_profiles {
             read_profile(agent, profile, reading)?;
         }
+        let is_hardware = |metric: &Metric| {
+            metric.name == PART_HEALTH
+                || ["_celsius", "_rpm", "_volts", "_watts"].iter().any(|unit| metric.name.ends_with(unit))
+        };
+        if !reading.metrics.is_empty() && !reading.metrics.iter().any(is_hardware) {
+            reading.notes.push(
+                "no profile reads its hardware; write one, or name the others with --profile".to_owned(),
+            );
+        }
+    }
+    let count = |name| reading.metrics.iter().filter(|metric| metric.name == name).count();
+    if count("link_up") > 0 && count("interface_received_bytes") == 0 {
+        reading.notes.push("its interfaces have no traffic counters".to_owned());
     }
     Ok(())
 }
@@ -69,8 +82,9 @@ fn read_profile(agent: &mut Agent, profile: &Profile, reading: &mut Reading) -> 
     for group in &profile.groups {
         let columns = group_columns(group);
         let oids: Vec<_> = columns.keys().map(|oid| (*oid).clone()).collect();
-        let (rows, mut failed_columns) =
-            if group.is_table { fetch_table(agent, &oids)? } else { fetch_scalars(agent, &oids)? };
+        let (mut rows, mut failed_columns) =
+            if group.table.is_some() { fetch_table(agent, &oids)? } else { fetch_scalars(agent, &oids)? };
+        inherit_cells(group, &oids, &mut rows);
         for (oid, is_optional) in &columns {
             let is_present = rows.values().any(|cells| cells.contains_key(oid));
             if !is_optional
@@ -94,19 +108,43 @@ fn read_profile(agent: &mut Agent, profile: &Profile, reading: &mut Reading) -> 
 fn group_columns(group: &Group) -> BTreeMap<&Oid, bool> {
     let mut columns = BTreeMap::new();
     let mut add_column = |oid, is_optional| *columns.entry(oid).or_insert(true) &= is_optional;
-    let labels = group.labels.iter().map(|(_, column)| column);
+    let labels = group.labels.iter().chain(&group.info_labels).map(|(_, column)| column);
     labels
         .chain(&group.state_column)
         .for_each(|Column { oid, is_optional, .. }| add_column(oid, *is_optional));
     for spec in &group.metrics {
         let is_optional = spec.column.is_optional;
         add_column(&spec.column.oid, is_optional);
-        spec.multiplier.iter().for_each(|oid| add_column(oid, is_optional));
+        [&spec.multiplier, &spec.decimals, &spec.si_prefix]
+            .into_iter()
+            .flatten()
+            .for_each(|oid| add_column(oid, is_optional));
+        spec.fallback.iter().for_each(|oid| add_column(oid, true));
+        spec.filter.iter().chain(&spec.fahrenheit).for_each(|filter| add_column(&filter.oid, true));
         // Threshold columns are always optional: many devices have none.
         spec.limits.iter().flatten().for_each(|oid| add_column(oid, true));
     }
     group.filter.iter().for_each(|only| add_column(&only.oid, true));
     columns
+}
+
+/// Copies the labels and settings of other tables into the rows that they apply to: those whose index starts
+/// with their own, or all rows for a scalar.
+fn inherit_cells<'a>(group: &Group, oids: &'a [Oid], rows: &mut BTreeMap<Vec<u32>, Cells<'a>>) {
+    let Some(table) = &group.table else { return };
+    let is_reading = |oid: &Oid| group.metrics.iter().any(|spec| spec.column.oid == *oid);
+    for oid in oids.iter().filter(|oid| oid.strip_prefix(table).is_none() && !is_reading(oid)) {
+        let values: BTreeMap<_, _> =
+            rows.iter().filter_map(|(index, cells)| Some((index.clone(), cells.get(oid)?.clone()))).collect();
+        let scalar = values.get([0].as_slice()).filter(|_| values.len() == 1);
+        for (index, cells) in rows.iter_mut() {
+            if let Some(value) =
+                (1..=index.len()).rev().find_map(|length| values.get(&index[..length])).or(scalar)
+            {
+                cells.insert(oid, value.clone());
+            }
+        }
+    }
 }
 
 /// Rows by index, and the OID, error code and message of each column that could not be read completely.

@@ -2,16 +2,20 @@
 
 use std::collections::BTreeMap;
 
-use monitoring_records::{Metric, Thresholds};
+use monitoring_records::{Health, Metric, NOT_MEASURED, PART_HEALTH, PART_INFO, Thresholds, is_placeholder};
 use snmp::{Oid, Value};
 
-use crate::profile::{Column, Group, MappedValue, MetricSpec};
+use crate::profile::{Column, Group, MappedValue, MetricSpec, RowFilter};
 
 /// The values of a row, by column.
 pub(crate) type Cells<'a> = BTreeMap<&'a Oid, Value>;
 
-/// A column whose value is not in the profile's `enum_values`, with a message.
+/// A column whose value the profile does not explain, with a message.
 pub(crate) type UnknownValue = (Oid, String);
+
+/// The words that `part_health` may have instead of a health. Any other may be a misspelled fault.
+const HARMLESS_STATES: [&str; 9] =
+    ["absent", "disabled", "not_ready", "off", "other", "standby", "testing", "unavailable", "unknown"];
 
 /// Returns the metrics of a row. Their `id` label is only the row index, which the caller completes.
 pub(crate) fn metrics(
@@ -20,126 +24,177 @@ pub(crate) fn metrics(
     cells: &Cells,
     unknown_values: &mut Vec<UnknownValue>,
 ) -> Vec<Metric> {
-    let column_text = |column: &Column| {
-        let raw_text = value_text(cells.get(&column.oid)?)?;
-        let mapping = column.enum_values.iter().find(|(number, _)| *number == raw_text);
-        Some(match mapping {
-            Some((_, MappedValue::Text(mapped))) => mapped.clone(),
-            _ => raw_text,
-        })
-    };
-    if let Some(filter) = &group.filter {
-        let cell_text = cells.get(&filter.oid).and_then(value_text).unwrap_or_default();
-        let matches_any =
-            |patterns: &[String]| patterns.iter().any(|pattern| matches_pattern(&cell_text, pattern));
-        if !matches_any(&filter.include) || matches_any(&filter.exclude) {
-            return Vec::new();
-        }
+    let is_selected =
+        |filter: &Option<RowFilter>| filter.as_ref().is_none_or(|filter| matches_filter(filter, cells));
+    if !is_selected(&group.filter) {
+        return Vec::new();
     }
-    let mut labels: BTreeMap<_, _> = group
-        .labels
-        .iter()
-        .filter_map(|(label, column)| {
-            Some((label.clone(), column_text(column).filter(|column_text| !column_text.is_empty())?))
-        })
-        .collect();
+    let mut labels = label_values(&group.labels, cells);
     let default_name = format!("{} {index}", group.name.replace('_', " ")).trim_end().to_owned();
     labels.entry("name".to_owned()).or_insert(default_name);
     labels.insert("id".to_owned(), index.to_owned());
-    let state = group.state_column.as_ref().and_then(column_text);
+    let state = group.state_column.as_ref().and_then(|column| row_state(column, cells));
     let is_off = state.as_ref().is_some_and(|state| state != "enabled");
     let mut metrics = Vec::new();
-    for spec in &group.metrics {
-        let Some(cell) = cells.get(&spec.column.oid) else { continue };
-        let mut metric = cell_to_metric(spec, cell, cells, unknown_values);
+    for spec in group.metrics.iter().filter(|spec| is_selected(&spec.filter)) {
+        let Some(mut metric) = cell_to_metric(spec, cells, unknown_values) else { continue };
         metric.labels.clone_from(&labels);
-        if is_off {
+        // A part that has failed may also be offline.
+        let is_faulty = metric.health > Some(Health::Ok) && state.as_deref() != Some("absent");
+        if is_off && !is_faulty {
             (metric.value, metric.health, metric.state) = (None, None, None);
         }
         metric.state = metric.state.or_else(|| state.clone());
         metrics.push(metric);
     }
+    let part_label = || group.part.iter().map(|part| ("part".to_owned(), part.clone()));
     // The row's `part_health` applies to all its metrics.
-    let row_health = metrics.iter().find(|metric| metric.name == "part_health");
+    let row_health = metrics.iter().find(|metric| metric.name == PART_HEALTH);
     if let Some((health, state)) = row_health.map(|metric| (metric.health, metric.state.clone())) {
         for metric in &mut metrics {
-            if metric.name == "part_health" {
-                metric.labels.extend(group.part.iter().map(|part| ("part".to_owned(), part.clone())));
+            if metric.name == PART_HEALTH {
+                metric.labels.extend(part_label());
             }
             metric.health = health;
-            // An absent part has no reading, whatever number the device reports.
-            if state.as_deref() == Some("absent") {
+            // Such a part has no reading, whatever number the device reports.
+            if matches!(state.as_deref(), Some("absent" | "unavailable")) && health.is_none() {
                 (metric.value, metric.state) = (None, state.clone());
             }
         }
     }
+    let info_labels = label_values(&group.info_labels, cells);
+    if !info_labels.is_empty() && state.as_deref() != Some("absent") {
+        labels.extend(info_labels.into_iter().chain(part_label()));
+        metrics.push(Metric { labels, ..Metric::new(PART_INFO, Some(1.0), "", []) });
+    }
     metrics
 }
 
+fn meaning<'a>(column: &'a Column, text: &str) -> Option<&'a MappedValue> {
+    column.enum_values.iter().find(|(value, _)| value.eq_ignore_ascii_case(text)).map(|(_, meaning)| meaning)
+}
+
+fn label_values(columns: &[(String, Column)], cells: &Cells) -> BTreeMap<String, String> {
+    let label_value = |column: &Column| {
+        let text = value_text(cells.get(&column.oid)?).filter(|text| !text.is_empty())?;
+        Some(if let Some(MappedValue::Text(mapped)) = meaning(column, &text) { mapped.clone() } else { text })
+    };
+    columns.iter().filter_map(|(label, column)| Some((label.clone(), label_value(column)?))).collect()
+}
+
+/// Returns a row's state. A value that the profile does not list must not switch the row off.
+fn row_state(column: &Column, cells: &Cells) -> Option<String> {
+    let text = value_text(cells.get(&column.oid)?)?;
+    match meaning(column, &text) {
+        Some(MappedValue::Text(state)) => Some(state.clone()),
+        _ => column.enum_values.is_empty().then(|| text.to_ascii_lowercase()),
+    }
+}
+
+fn matches_filter(filter: &RowFilter, cells: &Cells) -> bool {
+    let text = cells.get(&filter.oid).and_then(value_text).unwrap_or_default();
+    let matches_any = |patterns: &[String]| patterns.iter().any(|pattern| matches_pattern(&text, pattern));
+    matches_any(&filter.include) && !matches_any(&filter.exclude)
+}
+
+/// Converts a metric's cell. Returns `None` if the row has none.
 fn cell_to_metric(
     spec: &MetricSpec,
-    cell: &Value,
     cells: &Cells,
     unknown_values: &mut Vec<UnknownValue>,
-) -> Metric {
+) -> Option<Metric> {
     let mut metric = Metric::new(&spec.name, None, &spec.unit, []);
+    let cell = cells.get(&spec.column.oid);
+    let fallback = spec.fallback.as_ref().and_then(|column| cells.get(column));
+    if let Some(fallback) =
+        fallback.filter(|_| cell.and_then(Value::to_f64).is_none_or(|number| number == 0.0))
+    {
+        set_number(&mut metric, fallback, |number| (!spec.null_values.contains(&number)).then_some(number));
+        return Some(metric);
+    }
+    let cell = cell?;
     if is_absent(spec, cell, cells) {
         metric.state = Some("absent".to_owned());
-        return metric;
+        return Some(metric);
     }
-    if spec.column.enum_values.is_empty() {
-        let multiplier = match &spec.multiplier {
-            Some(column) => cells.get(column).and_then(Value::to_f64),
-            None => Some(1.0),
-        };
-        let number = cell.to_f64().filter(|number| !spec.null_values.contains(number));
-        metric.value =
-            number.zip(multiplier).map(|(number, multiplier)| apply_scale(number * multiplier, spec.scale));
-        // A size that overflowed 31 bits is negative, and its real value is unknown.
-        metric.value = metric.value.filter(|value| spec.unit != "bytes" || *value >= 0.0);
-    } else {
-        let raw_text = value_text(cell).unwrap_or_default();
-        match spec
-            .column
-            .enum_values
-            .iter()
-            .find(|(number, _)| *number == raw_text)
-            .map(|(_, meaning)| meaning)
-        {
-            Some(MappedValue::Number(number)) => metric.value = Some(*number),
-            Some(MappedValue::Health(health)) => {
-                (metric.value, metric.health) = (Some(health.value()), Some(*health));
-            }
-            Some(MappedValue::Text(state)) => metric.state = Some(state.clone()),
-            None => {
-                let message = format!("{} is `{raw_text}`, which the profile does not list", spec.name);
-                unknown_values.push((spec.column.oid.clone(), message));
-            }
+    let convert = |number| convert(spec, cells, number);
+    if spec.column.enum_values.is_empty() && (spec.name != PART_HEALTH || cell.to_f64().is_some()) {
+        set_number(&mut metric, cell, convert);
+    } else if let Err(message) = set_meaning(&mut metric, &spec.column, &value_text(cell).unwrap_or_default())
+    {
+        unknown_values.push((spec.column.oid.clone(), message));
+    }
+    let limit =
+        |column: &Option<Oid>| convert(cells.get(column.as_ref()?)?.to_f64().filter(|limit| *limit != 0.0)?);
+    metric.limits = Thresholds::from_device(&spec.name, spec.limits.each_ref().map(limit));
+    Some(metric)
+}
+
+/// Sets a metric's value from a number, or from text that starts with one, such as `26% of maximum`.
+fn set_number(metric: &mut Metric, cell: &Value, convert: impl Fn(f64) -> Option<f64>) {
+    let leading_number = || {
+        let text = cell.as_text()?.trim_start();
+        text[..text.find(|c: char| !c.is_ascii_digit() && !".-".contains(c))?].parse().ok()
+    };
+    metric.value = cell.to_f64().or_else(leading_number).and_then(convert);
+    // Only a value that does not fit its type is unreadable. Text such as `N/A` stands for none.
+    if metric.value.is_none() && !matches!(cell, Value::Opaque(_)) {
+        metric.state = Some(NOT_MEASURED.to_owned());
+    }
+}
+
+/// Sets a metric from an enumerated value. A health may also be a word that the profile does not list.
+fn set_meaning(metric: &mut Metric, column: &Column, text: &str) -> Result<(), String> {
+    let is_health = metric.name == PART_HEALTH;
+    let health_word = Health::from_word(text).filter(|_| is_health).map(MappedValue::Health);
+    match meaning(column, text).or(health_word.as_ref()) {
+        Some(MappedValue::Number(number)) => metric.value = Some(*number),
+        Some(MappedValue::Health(health)) => {
+            (metric.value, metric.health) = (Some(health.value()), Some(*health));
         }
+        Some(MappedValue::Text(word)) => {
+            let state = word.to_ascii_lowercase();
+            if is_health && !HARMLESS_STATES.contains(&state.as_str()) {
+                return Err(format!(
+                    "`{word}` is neither ok, warning or critical, nor one of {}",
+                    HARMLESS_STATES.join(", ")
+                ));
+            }
+            metric.state = Some(state);
+        }
+        None => return Err(format!("{} is `{text}`, which the profile does not list", metric.name)),
     }
-    let limit = |index: usize| {
-        let limit = spec.limits[index].as_ref().and_then(|column| cells.get(column)?.to_f64());
-        // Devices report 0 for a threshold that is not set.
-        limit
-            .filter(|limit| *limit != 0.0 && !spec.null_values.contains(limit))
-            .map(|raw_limit| apply_scale(raw_limit, spec.scale))
+    Ok(())
+}
+
+/// Converts a device's number to the metric's unit. Returns `None` for one that stands for none.
+fn convert(spec: &MetricSpec, cells: &Cells, number: f64) -> Option<f64> {
+    const UNITS_PREFIX: f64 = 9.0;
+    let factor = |column: &Option<Oid>, default| {
+        column.as_ref().map_or(Some(default), |column| cells.get(column)?.to_f64())
     };
-    let limits = Thresholds {
-        lower_fatal: limit(0),
-        lower_critical: limit(1),
-        lower_caution: limit(2),
-        upper_caution: limit(3),
-        upper_critical: limit(4),
-        upper_fatal: limit(5),
-    };
-    metric.limits = (limits != Thresholds::default()).then_some(limits);
-    metric
+    // Counters and sizes use their whole range; so do numbers that are scaled down.
+    let is_physical =
+        ["celsius", "percent", "rpm", "volts", "amperes", "watts"].contains(&spec.unit.as_str());
+    let is_scaled = spec.scale.total_cmp(&1.0).is_ne() || spec.decimals.is_some();
+    if spec.null_values.contains(&number)
+        || is_physical && is_placeholder(if is_scaled { "" } else { &spec.name }, number)
+    {
+        return None;
+    }
+    let exponent =
+        3.0 * (factor(&spec.si_prefix, UNITS_PREFIX)? - UNITS_PREFIX) - factor(&spec.decimals, 0.0)?.max(0.0);
+    let value = apply_scale(number * factor(&spec.multiplier, 1.0)?, spec.scale * 10_f64.powf(exponent));
+    let is_fahrenheit = spec.fahrenheit.as_ref().is_some_and(|filter| matches_filter(filter, cells));
+    let value = if is_fahrenheit { ((value - 32.0) * 500.0 / 9.0).round() / 100.0 } else { value };
+    // A size that overflowed 31 bits is negative, and its real value is unknown.
+    (value.is_finite() && (spec.unit != "bytes" || value >= 0.0)).then_some(value)
 }
 
 /// Returns whether the reading equals all its thresholds, which is how some devices report a missing sensor.
 fn is_absent(spec: &MetricSpec, cell: &Value, cells: &Cells) -> bool {
     let limits: Vec<_> = spec.limits.iter().flatten().filter_map(|column| cells.get(column)).collect();
-    limits.len() > 1 && limits.iter().all(|limit| limit.to_f64() == cell.to_f64())
+    limits.len() > 1 && cell.to_f64().is_some() && limits.iter().all(|limit| limit.to_f64() == cell.to_f64())
 }
 
 /// Applies `scale`. For a scale such as 0.1 it divides by 10, which avoids rounding error: 235 gives exactly
@@ -241,6 +296,52 @@ groups:
     fn unmapped_value_is_reported_and_has_no_health() {
         let (metrics, unknown_count) = convert_row([1, 9, 0], "CPU Temp");
         assert_eq!((metrics[1].value, metrics[1].health, unknown_count), (None, None, 1));
+    }
+
+    /// Converts a row of a table with one metric. `values` are those of columns 1, 2 and so on.
+    fn convert_metric(definition: &str, values: &[Option<Value>]) -> (Metric, usize) {
+        let text = format!(
+            "version: 1\nbelow: 1.3.6.1\ngroups: {{g: {{table: 1.3.6.1, metrics: {{{definition}}}}}}}"
+        );
+        let profile = Profile::parse("x", &text).unwrap();
+        let columns = [1, 2, 3].map(|number| profile.root.join(&[number]));
+        let cells =
+            columns.iter().zip(values).filter_map(|(column, value)| Some((column, value.clone()?))).collect();
+        let mut unknown_values = Vec::new();
+        (metrics(&profile.groups[0], "1", &cells, &mut unknown_values).remove(0), unknown_values.len())
+    }
+
+    #[test]
+    fn converts_prefixes_decimals_fahrenheit_text_and_narrow_counters() {
+        let (number, text) =
+            (|number| Some(Value::Integer(number)), |text: &str| Some(Value::OctetString(text.into())));
+        for (definition, values, expected) in [
+            (
+                "current_amperes: {oid: 1, si_prefix: 2, decimals: 3}",
+                vec![number(713), number(8), number(2)],
+                0.007_13,
+            ),
+            (
+                "temperature_celsius: {oid: 1, scale: 0.1, fahrenheit: {oid: 2, is: [1]}}",
+                vec![number(770), number(1)],
+                25.0,
+            ),
+            ("fan_speed_percent: {oid: 1}", vec![text(" 26% of maximum")], 26.0),
+            ("part_health: {oid: 1}", vec![text("NonRecoverable")], 2.0),
+            ("sent_bytes: {oid: 1, fallback: 2}", vec![None, number(7)], 7.0),
+            ("sent_bytes: {oid: 1, fallback: 2}", vec![number(9), number(7)], 9.0),
+        ] {
+            assert_eq!(convert_metric(definition, &values).0.value, Some(expected), "{definition}");
+        }
+    }
+
+    #[test]
+    fn a_placeholder_is_harmless_but_a_misspelled_health_is_not() {
+        let (metric, _) = convert_metric("power_watts: {oid: 1, unit: watts}", &[Some(Value::Integer(-1))]);
+        assert!(metric.is_inactive());
+        let (metric, unknown_count) =
+            convert_metric("part_health: {oid: 1, means: {3: critcal}}", &[Some(Value::Integer(3))]);
+        assert!(!metric.is_inactive() && unknown_count == 1);
     }
 
     #[test]

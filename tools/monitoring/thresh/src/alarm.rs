@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use monitoring_records::{Health, Metric};
+use monitoring_records::{Health, Metric, Scrape, UNRATED};
 use records::{Finding, Severity, Status};
 use serde::{Deserialize, Serialize};
 
@@ -41,58 +41,85 @@ enum Level {
 /// A series without a value for this long is dropped from the state.
 const SERIES_RETENTION: Duration = Duration::from_hours(7 * 24);
 
+/// The name of the metric that stands for a `scrape` record: 1 unless the scrape ended early.
+const SCRAPE_METRIC: &str = "scrape_up";
+
+/// Converts a `scrape` record, so that a dead machine has a delay and an end of its alarm like any value.
+pub(crate) fn scrape_metric(scrape: &Scrape) -> Metric {
+    let is_up = scrape.error.is_none();
+    Metric {
+        target: scrape.target.clone(),
+        time: scrape.time.clone(),
+        health: Some(if is_up { Health::Ok } else { Health::Critical }),
+        ..Metric::new(SCRAPE_METRIC, Some(u8::from(is_up).into()), "", [("id", scrape.source.clone())])
+    }
+}
+
 impl AlarmState {
+    /// Rewrites the keys of earlier releases, which had all labels also if there was an `id`.
+    pub(crate) fn migrate_keys(&mut self) {
+        let mut entries: Vec<_> = std::mem::take(&mut self.series).into_iter().collect();
+        // Of two series with the same new key, the later one stays.
+        entries.sort_by_key(|(_, series)| series.last_value_at);
+        for (key, series) in entries {
+            let lines: Vec<_> = key.split('\n').collect();
+            let id = lines.iter().skip(2).find(|line| line.starts_with("id="));
+            let new_key = id.map(|id| format!("{}\n{}\n{id}", lines[0], lines[1]));
+            self.series.insert(new_key.unwrap_or(key), series);
+        }
+    }
+
     /// Evaluates one value and updates its series. Returns `None` if there is nothing to report.
     pub(crate) fn evaluate(&mut self, metric: &Metric, limit: &Limit) -> Option<Finding> {
-        // Skip parts that the machine reports as absent or disabled.
-        let is_absent =
-            metric.value.is_none() && metric.state.as_deref().is_some_and(|state| state != "enabled");
-        if limit.ignore || is_absent {
-            return None;
+        let key = series_key(metric);
+        let has_lost_health = metric.state.as_deref() == Some(UNRATED) && self.series.contains_key(&key);
+        if limit.ignore || metric.is_inactive() && !has_lost_health {
+            let series = self.series.remove(&key).filter(|series| series.level > Level::Ok)?;
+            let reason = if limit.ignore { "it is no longer checked" } else { "it is no longer in use" };
+            let finding =
+                Finding { why: reason.to_owned(), current: metric.state.clone(), ..series.finding() };
+            return Some(Finding { status: Status::Pass, severity: Severity::Info, ..finding });
         }
-        let (series_id, now) =
-            (series_key(metric), values::time::parse_system_time(&metric.time).map_or(0, unix_seconds));
-        let series = self.series.entry(series_id).or_default();
+        let now = values::time::parse_system_time(&metric.time).map_or(0, unix_seconds);
+        let series = self.series.entry(key).or_default();
         series.target = finding_target(metric);
         series.check = metric.name.replace('_', "-");
-        let Some(value) = metric.value else {
+        let verdict = verdict(metric).filter(|_| !limit.ignore_health);
+        let is_rated = verdict.is_some_and(|health| limit.from_machine || health > Health::Ok);
+        if metric.value.is_none() && !is_rated {
+            let why = "the machine could not read it".to_owned();
             return Some(Finding {
                 status: Status::Unknown,
                 severity: Severity::High,
-                why: "the machine could not read it".to_owned(),
+                why,
                 ..series.finding()
             });
-        };
-        series.last_value_at = now;
-        let (level, violated_limit) = alarm_level(value, metric, limit, series.level);
-        if level > series.level && limit.alarm_delay > Duration::ZERO {
-            let since = *series.worse_since.get_or_insert(now);
-            if now.saturating_sub(since) < limit.alarm_delay.as_secs() {
-                return None;
-            }
         }
-        series.worse_since = None;
-        let previous_level = std::mem::replace(&mut series.level, level);
-        if level == Level::Ok && previous_level == Level::Ok {
+        series.last_value_at = now;
+        let violation = |previous_level, max_level| violated_limit(metric, limit, previous_level, max_level);
+        let level = violation(series.level, Level::Critical).map_or(Level::Ok, |(level, _)| level);
+        let level = level.max(verdict.map_or(Level::Ok, Level::from));
+        let previous_level = series.level;
+        series.advance(level, limit.alarm_delay, now);
+        if series.level == Level::Ok && previous_level == Level::Ok {
             return None;
         }
-        let unit = metric.unit.as_deref().map(|unit| format!(" {unit}")).unwrap_or_default();
+        let violated_limit =
+            violation(previous_level, series.level).filter(|(level, _)| *level == series.level);
         let cause =
             if violated_limit.is_some() { "it is beyond its limit" } else { "the machine reports a fault" };
-        let (status, severity, reason) = match level {
+        let (status, severity, why) = match series.level {
             Level::Ok => (Status::Pass, Severity::Info, "back to normal".to_owned()),
+            Level::Warning if is_failure_predicted(metric) => {
+                (Status::Warn, Severity::Medium, "the drive expects to fail".to_owned())
+            }
             Level::Warning => (Status::Warn, Severity::Medium, cause.to_owned()),
             Level::Critical => (Status::Fail, Severity::Critical, format!("{cause}, and critical")),
         };
-        let current_value = Some(format!("{value}{unit}"));
-        Some(Finding {
-            status,
-            severity,
-            current: current_value,
-            want: violated_limit,
-            why: reason,
-            ..series.finding()
-        })
+        let unit = metric.unit.as_deref().map(|unit| format!(" {unit}")).unwrap_or_default();
+        let current = metric.value.map(|value| format!("{value}{unit}")).or_else(|| metric.state.clone());
+        let want = violated_limit.map(|(_, description)| description);
+        Some(Finding { status, severity, current, want, why, ..series.finding() })
     }
 
     /// Returns a finding for each series that has had no value for longer than `after`. Drops expired series
@@ -117,7 +144,26 @@ impl AlarmState {
     }
 }
 
+impl From<Health> for Level {
+    fn from(health: Health) -> Self {
+        match health {
+            Health::Ok => Self::Ok,
+            Health::Warning => Self::Warning,
+            Health::Critical => Self::Critical,
+        }
+    }
+}
+
 impl Series {
+    /// Moves to `level`: at once if it is better, and after `delay` if it is worse.
+    fn advance(&mut self, level: Level, delay: Duration, now: u64) {
+        let is_pending =
+            level > self.level && now.saturating_sub(*self.worse_since.get_or_insert(now)) < delay.as_secs();
+        if !is_pending {
+            (self.level, self.worse_since) = (level, None);
+        }
+    }
+
     fn finding(&self) -> Finding {
         let tool = env!("CARGO_PKG_NAME").to_owned();
         Finding { tool, target: self.target.clone(), check: self.check.clone(), ..Finding::default() }
@@ -128,9 +174,11 @@ fn unix_seconds(time: SystemTime) -> u64 {
     time.duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs())
 }
 
-/// Returns the unique key of a metric's series: its target, name and labels.
+/// Returns the unique key of a metric's series: its target, its name, and the label `id` or else all labels.
 fn series_key(metric: &Metric) -> String {
-    let labels: Vec<_> = metric.labels.iter().map(|(label, text)| format!("{label}={text}")).collect();
+    let labels =
+        metric.labels.iter().filter(|(label, _)| *label == "id" || !metric.labels.contains_key("id"));
+    let labels: Vec<_> = labels.map(|(label, text)| format!("{label}={text}")).collect();
     format!("{}\n{}\n{}", metric.target, metric.name, labels.join("\n"))
 }
 
@@ -140,32 +188,34 @@ fn finding_target(metric: &Metric) -> String {
     part.map_or_else(|| metric.target.clone(), |part| format!("{}/{part}", metric.target))
 }
 
-/// Returns the alarm level of `value` and a description of the violated limit. An active alarm lasts until
-/// the value is back within the limit by `hysteresis`.
-fn alarm_level(value: f64, metric: &Metric, limit: &Limit, previous_level: Level) -> (Level, Option<String>) {
+fn is_failure_predicted(metric: &Metric) -> bool {
+    metric.name == "drive_failure_predicted" && metric.value.is_some_and(|value| value > 0.0)
+}
+
+/// Returns the machine's verdict. A predicted failure is a warning.
+fn verdict(metric: &Metric) -> Option<Health> {
+    metric.verdict().max(is_failure_predicted(metric).then_some(Health::Warning))
+}
+
+/// Returns the level and a description of the worst violated limit, up to `max_level`. An active alarm lasts
+/// until the value is back within the limit by `hysteresis`.
+fn violated_limit(
+    metric: &Metric,
+    limit: &Limit,
+    previous_level: Level,
+    max_level: Level,
+) -> Option<(Level, String)> {
+    let value = metric.value?;
     let (above, below) =
         if limit.from_machine { machine_thresholds(metric) } else { (limit.above, limit.below) };
-    let margin_for = |level: Level| if previous_level >= level { limit.hysteresis } else { 0.0 };
-    let exceeded_upper =
-        |threshold: Option<f64>, level| threshold.filter(|threshold| value > threshold - margin_for(level));
-    let exceeded_lower =
-        |threshold: Option<f64>, level| threshold.filter(|threshold| value < threshold + margin_for(level));
-    for (level, high, low) in
-        [(Level::Critical, above.critical, below.critical), (Level::Warning, above.warning, below.warning)]
-    {
-        if let Some(threshold) = exceeded_upper(high, level) {
-            return (level, Some(format!("at most {threshold}")));
-        }
-        if let Some(threshold) = exceeded_lower(low, level) {
-            return (level, Some(format!("at least {threshold}")));
-        }
-    }
-    let reported_level = match metric.health.filter(|_| limit.from_machine) {
-        Some(Health::Critical) => Level::Critical,
-        Some(Health::Warning) => Level::Warning,
-        _ => Level::Ok,
-    };
-    (reported_level, None)
+    let levels =
+        [(Level::Critical, above.critical, below.critical), (Level::Warning, above.warning, below.warning)];
+    levels.into_iter().filter(|(level, ..)| *level <= max_level).find_map(|(level, high, low)| {
+        let margin = if previous_level >= level { limit.hysteresis } else { 0.0 };
+        let too_high = high.filter(|high| value > high - margin).map(|high| format!("at most {high}"));
+        let too_low = low.filter(|low| value < low + margin).map(|low| format!("at least {low}"));
+        Some((level, too_high.or(too_low)?))
+    })
 }
 
 /// Returns the upper and lower thresholds that the machine reported with `metric`.
@@ -237,6 +287,66 @@ mod tests {
             [Some(Status::Fail), None, Some(Status::Fail)]
         );
         assert_eq!(status(&Metric { health: Some(Health::Warning), ..with_value(20.0) }), Some(Status::Warn));
+    }
+
+    #[test]
+    fn a_warning_stands_while_a_critical_alarm_is_pending() {
+        let values = [32.0, 32.0, 32.0, 40.0, 45.0, 45.0].map(Some);
+        let (warn, fail) = (Some(Status::Warn), Some(Status::Fail));
+        let expected = [None, None, warn, warn, warn, fail];
+        assert_eq!(statuses("{above: {warning: 30, critical: 35}, after: 2m}", &values), expected);
+    }
+
+    fn evaluate_all(limits: &str, metrics: &[Metric]) -> Vec<Option<Status>> {
+        let limits = parse(&format!("version: 1\nlimits: [{limits}]\n")).unwrap();
+        let mut alarms = AlarmState::default();
+        metrics.iter().map(|metric| Some(alarms.evaluate(metric, &limits.entries[0])?.status)).collect()
+    }
+
+    fn rated(value: Option<f64>, state: &str, health: Option<Health>) -> Metric {
+        Metric { state: Some(state.into()), health, ..metric(value, 0) }
+    }
+
+    #[test]
+    fn an_offline_part_alarms_until_it_is_removed() {
+        let critical = Some(Health::Critical);
+        let metrics = ["unavailable_offline", "absent", "absent"].map(|state| rated(None, state, critical));
+        for limit in ["{from: machine}", "{above: {critical: 35}}"] {
+            assert_eq!(evaluate_all(limit, &metrics), [Some(Status::Fail), Some(Status::Pass), None]);
+        }
+    }
+
+    #[test]
+    fn the_verdict_counts_beside_own_limits_unless_it_is_ignored() {
+        let metrics = [rated(Some(20.0), "enabled", Some(Health::Critical))];
+        assert_eq!(evaluate_all("{above: {critical: 35}}", &metrics), [Some(Status::Fail)]);
+        assert_eq!(evaluate_all("{above: {critical: 35}, ignore_health: true}", &metrics), [None]);
+    }
+
+    #[test]
+    fn a_part_without_health_is_unknown_only_if_it_had_one() {
+        let (unrated, healthy) = (rated(None, UNRATED, None), rated(Some(0.0), "enabled", Some(Health::Ok)));
+        let statuses = evaluate_all("{from: machine}", &[unrated.clone(), healthy, unrated]);
+        assert_eq!(statuses, [None, None, Some(Status::Unknown)]);
+    }
+
+    #[test]
+    fn a_predicted_failure_is_a_warning() {
+        let drive = |value| Metric::new("drive_failure_predicted", Some(value), "", []);
+        assert_eq!(evaluate_all("{from: machine}", &[drive(0.0), drive(1.0)]), [None, Some(Status::Warn)]);
+    }
+
+    #[test]
+    fn a_series_keeps_its_alarm_across_the_key_migration_and_a_new_description() {
+        let stored = r#"{"series": {"sw\nlink_up\nalias=to web1\nid=Eth1\nname=Eth1":
+            {"target": "sw/Eth1", "check": "link-up", "level": "critical", "worse_since": null, "seen": 1}}}"#;
+        let mut alarms: AlarmState = serde_json::from_str(stored).unwrap();
+        alarms.migrate_keys();
+        let labels = [("id", "Eth1".to_owned()), ("alias", "to web2".to_owned())];
+        let port = Metric { target: "sw".into(), ..Metric::new("link_up", Some(1.0), "", labels) };
+        let limits = parse("version: 1\nlimits: [{below: {critical: 1}}]\n").unwrap();
+        assert_eq!(alarms.evaluate(&port, &limits.entries[0]).unwrap().status, Status::Pass);
+        assert_eq!(alarms.series.len(), 1);
     }
 
     #[test]

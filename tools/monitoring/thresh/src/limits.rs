@@ -23,6 +23,7 @@ pub(crate) struct Limit {
     pub(crate) below: AlarmThresholds,
     pub(crate) from_machine: bool,
     pub(crate) ignore: bool,
+    pub(crate) ignore_health: bool,
     pub(crate) hysteresis: f64,
     pub(crate) alarm_delay: Duration,
     /// Line of the entry in the file, starting at 1.
@@ -49,6 +50,7 @@ pub(crate) fn parse(text: &str) -> Result<Limits, Vec<Problem>> {
 
 fn decode(root: &Field) -> Option<Limits> {
     let mut keys = root.mapping()?;
+    report_empty_values(root, &["missing"]);
     keys.required("version", |field| field.integer(1..=1_u8));
     let entries = keys.required("limits", |field| field.list(parse_limit));
     let missing_after = keys.optional("missing", parse_duration);
@@ -58,6 +60,10 @@ fn decode(root: &Field) -> Option<Limits> {
 
 fn parse_limit(field: &Field) -> Option<Limit> {
     let mut keys = field.mapping()?;
+    report_empty_values(
+        field,
+        &["metric", "target", "above", "below", "from", "ignore", "hysteresis", "margin", "after"],
+    );
     let limit = Limit {
         metric: keys.optional("metric", Field::text),
         target: keys.optional("target", Field::text),
@@ -69,6 +75,7 @@ fn parse_limit(field: &Field) -> Option<Limit> {
         below: keys.optional_or("below", AlarmThresholds::default(), parse_thresholds),
         from_machine: keys.optional_or("from", false, |field| field.one_of(&[("machine", true)])),
         ignore: keys.optional_or("ignore", false, Field::boolean),
+        ignore_health: keys.optional_or("ignore_health", false, Field::boolean),
         hysteresis: keys.optional_with_alias("hysteresis", "margin", Field::float).unwrap_or(0.0),
         alarm_delay: keys.optional_or("after", Duration::ZERO, parse_duration),
         line: field.line(),
@@ -79,11 +86,32 @@ fn parse_limit(field: &Field) -> Option<Limit> {
     if modes.iter().filter(|is_used| **is_used).count() != 1 {
         field.report("use one of: above and below, from: machine, ignore: true");
     }
+    if limit.hysteresis < 0.0 {
+        field.report("`hysteresis` must not be negative");
+    }
+    let AlarmThresholds { warning, critical } = limit.above;
+    if warning.zip(critical).is_some_and(|(warning, critical)| warning > critical) {
+        field.report("`above`: the warning limit is above the critical one, so it is never used");
+    }
+    let AlarmThresholds { warning, critical } = limit.below;
+    if warning.zip(critical).is_some_and(|(warning, critical)| warning < critical) {
+        field.report("`below`: the warning limit is below the critical one, so it is never used");
+    }
     Some(limit)
+}
+
+/// Reports those of `keys` that have no value. A template with an unset variable would switch a check off.
+fn report_empty_values(mapping: &Field, keys: &[&str]) {
+    for (key, field) in mapping.entries().unwrap_or_default() {
+        if keys.contains(&key) && *field.value() == Value::Null {
+            field.report("has no value");
+        }
+    }
 }
 
 fn parse_thresholds(field: &Field) -> Option<AlarmThresholds> {
     let mut keys = field.mapping()?;
+    report_empty_values(field, &["warning", "critical"]);
     let thresholds = AlarmThresholds {
         warning: keys.optional("warning", Field::float),
         critical: keys.optional("critical", Field::float),
@@ -118,6 +146,11 @@ impl Limits {
 }
 
 impl Limit {
+    /// Returns the limit `from: machine`.
+    pub(crate) fn of_machine() -> Self {
+        Self { from_machine: true, ..Self::default() }
+    }
+
     fn matches(&self, metric: &Metric) -> bool {
         let field_matches = |pattern: &Option<String>, text: &str| {
             pattern.as_deref().is_none_or(|pattern| matches_glob(pattern, text))
@@ -171,6 +204,20 @@ mod tests {
             ("cp", "cp1", false),
         ] {
             assert_eq!(matches_glob(pattern, text), expected, "{pattern} {text}");
+        }
+    }
+
+    #[test]
+    fn empty_values_and_limits_in_the_wrong_order_are_refused() {
+        for entry in [
+            "{above: {critical: }}",
+            "{above: }",
+            "{metric: , from: machine}",
+            "{above: {warning: 40, critical: 35}}",
+            "{below: {warning: 3, critical: 5}}",
+            "{from: machine, hysteresis: -1}",
+        ] {
+            assert!(parse(&format!("version: 1\nlimits: [{entry}]\n")).is_err(), "{entry}");
         }
     }
 

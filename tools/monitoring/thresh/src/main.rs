@@ -28,37 +28,48 @@
 //!
 //! - `metric`, `target`, `labels`: which metrics; `*` matches any text
 //! - `above`, `below`: `{warning: N, critical: N}`, or one of them
-//! - `from: machine`: the limits and the health that come with each value
+//! - `from: machine`: the limits that come with each value
 //! - `hysteresis: N` (or `margin`): an alarm ends only when the value is back within the limit by N
 //! - `after: 5m`: an alarm begins only after this time
+//! - `ignore_health: true`: only the limits count, not the machine's verdict
 //! - `ignore: true`: not checked, and not counted
 //!
-//! `missing: 10m`, beside `limits`, gives a finding `unknown` when no value came for this long. So does
-//! a value that the machine could not read, but not an absent part.
+//! A value that equals its limit is within it.
+//!
+//! # The machine's verdict
+//! A `health` other than ok is a finding, also for a part that is offline and has no value, but not for an
+//! absent part. A drive that expects to fail is a warning. A `scrape` record with an error is critical; entries
+//! match it as the metric `scrape_up`.
+//!
+//! A value that the machine could not read is `unknown`, and so is a part that has lost its health.
+//!
+//! # State
+//! `missing: 10m`, beside `limits`, gives a finding `unknown` when no value came for this long, unless the part
+//! was reported as absent. A series is identified by its target, name and label `id`, or else all labels.
 //!
 //! `hysteresis`, `after` and `missing` need `--state`. With it, the end of an alarm is a finding `pass`.
 //! The state is saved only after the reader has consumed the findings; otherwise the next run repeats them.
 //!
 //! # Exit status
 //! 0 no problems, or warnings only; 1 a finding is critical or unknown; 2 invalid arguments, limits or
-//! records.
+//! records, or a line of more than 16 MiB.
 
 // `limits` parses the limits file. `LimitChecker` matches each metric of the input to a `Limit`, and
 // `AlarmState` (`alarm`) evaluates it against the series' previous level.
 mod alarm;
 mod limits;
 
-use std::io::{BufRead, BufReader};
 use std::process::ExitCode;
 use std::sync::Arc;
 
 use alarm::AlarmState;
 use clap::Parser;
 use cli::{Answer, ClockArgs, Context, Input, Out, StateArgs};
-use limits::Limits;
-use monitoring_records::Metric;
+use limits::{Limit, Limits};
+use monitoring_records::{Metric, PART_INFO, Scrape};
+use ndjson::{Line, LineReader};
 use process::StopSignal;
-use records::Finding;
+use records::{Finding, Status};
 use serde::Deserialize;
 
 #[derive(Parser)]
@@ -86,6 +97,7 @@ struct RecordHeader {
 
 /// Newest format version of [`AlarmState`].
 const STATE_VERSION: u32 = 1;
+const MAX_LINE_BYTES: usize = 16 << 20;
 
 fn main() -> ExitCode {
     cli::main(&cli::tool!(), run)
@@ -101,54 +113,91 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             .hint("keep them with --state FILE"));
     }
     let mut alarms: AlarmState = args.state.load(STATE_VERSION)?.unwrap_or_default();
+    alarms.migrate_keys();
     let stop = Arc::new(StopSignal::on_signals().context("catching signals")?);
     let context = format!("reading {}", args.metrics);
-    let mut rows = BufReader::with_capacity(64 << 10, args.metrics.rows(&stop)?);
+    let mut lines = LineReader::new(args.metrics.rows(&stop)?, MAX_LINE_BYTES);
     let mut checker = LimitChecker {
+        args,
         limits: &limits,
         alarms: &mut alarms,
         entry_has_matched: vec![false; limits.entries.len()],
         unchecked_metrics: 0,
+        dropped_events: 0,
         is_ok: true,
     };
-    let mut line = Vec::new();
-    let mut dropped_events = 0_u64;
-    while rows.read_until(b'\n', &mut line).context(&context)? > 0 {
-        let header: RecordHeader = serde_json::from_slice(&line).invalid(&context)?;
-        if !args.findings_only {
-            out.write_rows(&line)?;
+    while lines.fill().context(&context)? {
+        while let Some(line) = lines.next_line() {
+            checker.check_line(&line, out)?;
         }
-        match header.record.as_str() {
-            "metric" => checker.check_metric(&serde_json::from_slice(&line).invalid(&context)?, out)?,
-            // A `scrape` record ends one machine's metrics, so flush them to the next command.
-            "scrape" => out.flush()?,
-            "hardware-event" if args.findings_only => dropped_events += 1,
-            _ => {}
-        }
-        line.clear();
     }
-    if dropped_events > 0 {
-        let message = format!("--findings-only drops {dropped_events} log entries");
-        cli::warn_with_hint(message, "read --groups logs in a run of its own, whose output is stored");
+    if let Some(line) = lines.unterminated_line() {
+        checker.check_line(&line, out)?;
     }
-    let answer = checker.finish(args, out)?;
+    let answer = checker.finish(out)?;
     args.state.commit(out, STATE_VERSION, &alarms)?;
     Ok(answer)
 }
 
 struct LimitChecker<'a> {
+    args: &'a Args,
     limits: &'a Limits,
     alarms: &'a mut AlarmState,
     /// Whether each entry of `limits` has matched a metric.
     entry_has_matched: Vec<bool>,
     unchecked_metrics: u64,
+    dropped_events: u64,
     is_ok: bool,
 }
 
 impl LimitChecker<'_> {
+    fn check_line(&mut self, line: &Line, out: &mut Out) -> cli::Result<()> {
+        let context = format!("reading {} line {}", self.args.metrics, line.number);
+        if line.is_too_long() {
+            return Err(cli::Error::invalid(context, "longer than 16 MiB"));
+        }
+        if line.bytes.trim_ascii().is_empty() {
+            return Ok(());
+        }
+        let header: RecordHeader = serde_json::from_slice(line.bytes).invalid(&context)?;
+        if !self.args.findings_only {
+            out.write_rows(&[line.bytes, b"\n"].concat())?;
+        }
+        match header.record.as_str() {
+            "metric" => self.check_metric(&serde_json::from_slice(line.bytes).invalid(&context)?, out)?,
+            "scrape" => {
+                self.check_scrape(&serde_json::from_slice(line.bytes).invalid(&context)?, out)?;
+                // A `scrape` record ends one machine's metrics, so flush them to the next command.
+                out.flush()?;
+            }
+            "hardware-event" if self.args.findings_only => self.dropped_events += 1,
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Reports a machine that could not be read, also if no entry matches it.
+    fn check_scrape(&mut self, scrape: &Scrape, out: &mut Out) -> cli::Result<()> {
+        let (metric, default_limit) = (alarm::scrape_metric(scrape), Limit::of_machine());
+        let entry = self.limits.find_match(&metric);
+        entry.iter().for_each(|(index, _)| self.entry_has_matched[*index] = true);
+        // Limits for the values of a target do not apply to this one.
+        let limit = entry.map(|(_, limit)| limit).filter(|limit| limit.from_machine || limit.ignore);
+        let finding = self.alarms.evaluate(&metric, limit.unwrap_or(&default_limit)).map(|finding| {
+            let reason = scrape.why.as_deref().or(scrape.error.as_deref()).unwrap_or_default();
+            match finding.status {
+                Status::Fail => {
+                    Finding { why: format!("it could not be read: {reason}"), current: None, ..finding }
+                }
+                _ => finding,
+            }
+        });
+        self.emit_findings(finding, out)
+    }
+
     fn check_metric(&mut self, metric: &Metric, out: &mut Out) -> cli::Result<()> {
-        let Some((index, limit)) = self.limits.find_match(metric) else {
-            self.unchecked_metrics += 1;
+        let Some((index, limit)) = self.limits.find_match(metric).filter(|_| metric.name != PART_INFO) else {
+            self.unchecked_metrics += u64::from(metric.name != PART_INFO);
             return Ok(());
         };
         self.entry_has_matched[index] = true;
@@ -165,7 +214,12 @@ impl LimitChecker<'_> {
         Ok(())
     }
 
-    fn finish(mut self, args: &Args, out: &mut Out) -> cli::Result {
+    fn finish(mut self, out: &mut Out) -> cli::Result {
+        let args = self.args;
+        if self.dropped_events > 0 {
+            let message = format!("--findings-only drops {} log entries", self.dropped_events);
+            cli::warn_with_hint(message, "read --groups logs in a run of its own, whose output is stored");
+        }
         if let Some(missing) = self.limits.missing_after {
             let findings = self.alarms.find_missing(args.at.time(), missing);
             self.emit_findings(findings, out)?;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use monitoring_records::{Metric, Scrape, Thresholds};
+use monitoring_records::{Metric, PART_INFO, Scrape, Thresholds};
 use zabbix::MetricItem;
 
 use crate::display_name;
@@ -18,6 +18,8 @@ pub(crate) struct Targets(BTreeMap<String, Target>);
 struct Target {
     /// Rows by metric name and ID, which together form the item key.
     rows: BTreeMap<(String, String), Row>,
+    /// Rows for the health of sensors. A `part_health` metric with the same ID takes precedence.
+    sensor_health_rows: BTreeMap<(String, String), Row>,
     scrape_count: usize,
     /// Set if the target's metrics are incomplete or ambiguous.
     skip_reason: Option<SkipReason>,
@@ -40,6 +42,15 @@ impl Targets {
         let metric_item = MetricItem(metric);
         if metric_item.is_inactive() {
             return;
+        }
+        if let Some(health) = metric_item.sensor_health() {
+            // One ID may have several readings: the choice among them must not depend on their order.
+            let row = metric_row(&health);
+            let known_row = target
+                .sensor_health_rows
+                .entry((health.name, metric_item.id()))
+                .or_insert_with(|| row.clone());
+            *known_row = row.min(known_row.clone());
         }
         if target.rows.insert((metric.name.clone(), metric_item.id()), metric_row(metric)).is_some() {
             target.skip_reason = Some(SkipReason {
@@ -82,7 +93,10 @@ impl Targets {
             });
             match target.skip_reason.or(unconfirmed_reason).or(empty_reason) {
                 Some(reason) => (name, Err(reason)),
-                None => (name, Ok(rows_to_json(target.rows))),
+                None => (
+                    name,
+                    Ok(rows_to_json(target.sensor_health_rows.into_iter().chain(target.rows).collect())),
+                ),
             }
         })
     }
@@ -103,8 +117,14 @@ fn metric_row(metric: &Metric) -> Row {
     if name.is_empty() {
         *name = Some(metric_item.id()).filter(|id| !id.is_empty()).unwrap_or_else(|| metric.target.clone());
     }
+    // Zabbix would expand a user macro in an item's name.
+    *name = name.replace("{$", "{ $");
     let metric_unit = metric.unit.as_deref().unwrap_or_default();
-    let measure = display_name::quantity_name(&metric.name, metric_unit);
+    let measure = if metric.name == PART_INFO {
+        display_name::inventory(metric)
+    } else {
+        display_name::quantity_name(&metric.name, metric_unit)
+    };
     // Strip the part's name from the measure, to avoid "Event log: event log entries".
     let name_prefix = format!("{} ", row["{#NAME}"].to_lowercase());
     row.insert(lld_macro("measure"), measure.strip_prefix(&name_prefix).unwrap_or(&measure).to_owned());
@@ -132,16 +152,15 @@ fn lld_macro(label: &str) -> String {
     format!("{{#{}}}", name.collect::<String>())
 }
 
-fn limit_macros(thresholds: &Thresholds) -> impl Iterator<Item = (String, String)> {
-    let named_limits = [
-        ("lower_fatal", thresholds.lower_fatal),
-        ("lower_critical", thresholds.lower_critical),
-        ("lower_caution", thresholds.lower_caution),
-        ("upper_caution", thresholds.upper_caution),
-        ("upper_critical", thresholds.upper_critical),
-        ("upper_fatal", thresholds.upper_fatal),
-    ];
-    named_limits.into_iter().filter_map(|(name, limit)| Some((lld_macro(name), limit?.to_string())))
+/// Returns the macros of the thresholds. A fatal one also serves as the critical one if there is no other, so
+/// that it gets a trigger.
+fn limit_macros(thresholds: &Thresholds) -> impl Iterator<Item = (String, String)> + use<> {
+    let thresholds = Thresholds {
+        lower_critical: thresholds.lower_critical.or(thresholds.lower_fatal),
+        upper_critical: thresholds.upper_critical.or(thresholds.upper_fatal),
+        ..*thresholds
+    };
+    thresholds.named().map(|(name, limit)| (lld_macro(name), limit.to_string()))
 }
 
 /// Returns whether the metric is a monotonic counter, which is shown as a rate.

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use monitoring_records::Metric;
+
 use crate::discovery::Row;
 
 /// Appends the shortest distinguishing suffix of the ID to the names of rows that share a metric and a name.
@@ -28,6 +30,15 @@ pub(crate) fn quantity_name(name: &str, unit: &str) -> String {
     };
     let short_name = name.strip_suffix(unit).and_then(|name| name.strip_suffix('_')).unwrap_or(name);
     short_name.strip_prefix("interface_").unwrap_or(short_name).replace('_', " ")
+}
+
+/// Describes a `part_info` metric by its labels, since its value is always 1.
+pub(crate) fn inventory(metric: &Metric) -> String {
+    let labels = ["model", "serial_number", "firmware"].into_iter();
+    let details: Vec<_> = labels
+        .filter_map(|name| Some(format!("{} {}", name.replace('_', " "), metric.labels.get(name)?)))
+        .collect();
+    if details.is_empty() { "inventory".to_owned() } else { details.join(", ").replace("{$", "{ $") }
 }
 
 /// Returns the shortest suffixes of `ids`, in path segments, that are all distinct, minus the trailing

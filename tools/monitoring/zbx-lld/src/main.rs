@@ -19,10 +19,11 @@
 //! The item key is `bareplane[METRIC,ID]`, where ID is the label `id`, or else all labels. The macros
 //! are `{#METRIC}`, `{#ID}`, `{#NAME}`, `{#MEASURE}`, `{#UNIT}`, one for each other label such as
 //! `{#CHASSIS}`, and the machine's own limits such as `{#UPPER_CRITICAL}`. The metric `scrape_complete`
-//! says if the machine was read completely.
+//! says if the machine was read completely. A sensor with a health of its own also gets a `part_health` item.
+//! A fatal limit stands in for a missing critical one.
 //!
 //! The template needs Zabbix 6.0 or later. It has items, and triggers for the machine's own limits and
-//! health, for incomplete readings, and for silent machines. Interface counters are shown as rates,
+//! health, for incomplete readings, and for silent machines; a value equal to a limit is within it. Interface counters are shown as rates,
 //! from the second reading on. The second template in the file, `Bareplane checks`, is for
 //! `scripts/monitor-check`.
 //!

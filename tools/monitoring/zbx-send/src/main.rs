@@ -25,9 +25,20 @@
 //! `id`, or else all labels; unit, target and any label work too. A `scrape` record becomes the metric
 //! `scrape_complete`. Other records are skipped and counted; skipped log entries get a warning.
 //!
+//! A sensor's own health is also sent as the metric `part_health`, whose item zbx-lld(1) discovers. If that item
+//! is missing, only a fault is reported.
+//!
 //! A Zabbix value has `host`, `key`, `value`, and optionally `clock` and `ns`, or `time`. `"state": 1`
 //! makes the item "not supported", with the value as the reason; so does a value that could not be read
 //! (null). Parts that are absent or off send nothing. Values of one second keep their order.
+//!
+//! # Sender lines
+//! An input file of `zabbix_sender(1)` is recognised by its first line, `HOST KEY VALUE`. Fields may be in double
+//! quotes, and the host `-` stands for `--host`. `--with-timestamps` and `--with-ns` mean what they mean there.
+//!
+//! # Clusters and proxy groups
+//! Separate servers with `,`, and the nodes of a cluster with `;`. For a proxy group, name any of its proxies:
+//! each host's values go to the proxy that monitors it.
 //!
 //! # Unknown items
 //! Zabbix drops their values, and says only how many. zbx-send finds out which items, without sending a
@@ -61,6 +72,8 @@
 // the frontend for items that became unsupported.
 mod delivery;
 mod parser;
+mod sender_line;
+mod sensor_health;
 mod shipper;
 mod spool;
 mod support;
@@ -80,6 +93,7 @@ use zabbix::{DistinguishedName, KeyTemplate, Sender, ServerIdentity, Template, T
 use crate::shipper::Shipper;
 
 #[derive(Parser)]
+#[expect(clippy::struct_excessive_bools, reason = "each is an independent command-line flag")]
 struct Args {
     /// File with values; `-` is standard input
     #[arg(value_name = "FILE", default_value = "-")]
@@ -90,9 +104,15 @@ struct Args {
     /// Item key for a metric
     #[arg(long, value_name = "TEXT", default_value = "bareplane[{metric},{id}]")]
     key: KeyTemplate,
-    /// Zabbix host for a metric
+    /// Zabbix host for a metric, and for `-` in a sender line
     #[arg(long, value_name = "TEXT", default_value = "{target}")]
     host: Template,
+    /// Read sender lines that have a Unix time before the value
+    #[arg(long)]
+    with_timestamps: bool,
+    /// Read sender lines that also have nanoseconds
+    #[arg(long, requires = "with_timestamps")]
+    with_ns: bool,
     /// Save values in DIR until Zabbix has accepted them
     #[arg(long, value_name = "DIR")]
     spool: Option<std::path::PathBuf>,
@@ -141,7 +161,7 @@ impl FromStr for Server {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         text.split(';')
-            .map(|node| HostPort::with_default_port(node, 10051))
+            .map(|node| HostPort::with_default_port(node, zabbix::DEFAULT_PORT))
             .collect::<Result<_, _>>()
             .map(Self)
     }

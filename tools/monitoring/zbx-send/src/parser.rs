@@ -2,11 +2,14 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use monitoring_records::{Metric, Scrape};
+use monitoring_records::{Health, Metric, PART_HEALTH, Scrape};
 use records::RowError;
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
 use zabbix::{KeyTemplate, MetricItem, Template, Value};
+
+use crate::sender_line::split_fields;
+use crate::sensor_health::SensorHealths;
 
 /// Result of parsing one input line.
 #[derive(Debug, PartialEq, Eq)]
@@ -55,6 +58,11 @@ pub(crate) struct ValueParser {
     host_template: Template,
     /// Running number of the value. It goes into the nanoseconds, to order values with the same timestamp.
     sequence: u32,
+    /// The target and time of the latest metric, and the sensor healths of that scrape.
+    current_scrape: (String, String),
+    healths: SensorHealths,
+    /// The sensor healths of earlier scrapes.
+    finished_healths: Vec<Value>,
 }
 
 const NANOS_PER_SECOND: u32 = 1_000_000_000;
@@ -63,7 +71,57 @@ const UNREADABLE_REASON: &str = "the machine has no value for it";
 
 impl ValueParser {
     pub(crate) fn new(key: &KeyTemplate, host: &Template) -> Self {
-        Self { key_template: key.clone(), host_template: host.clone(), sequence: 0 }
+        Self {
+            key_template: key.clone(),
+            host_template: host.clone(),
+            sequence: 0,
+            current_scrape: Default::default(),
+            healths: SensorHealths::default(),
+            finished_healths: Vec::new(),
+        }
+    }
+
+    /// Ends the current scrape, whose sensor healths then count as finished.
+    pub(crate) fn finish_scrape(&mut self) {
+        self.finished_healths.extend(std::mem::take(&mut self.healths).into_values());
+    }
+
+    pub(crate) fn take_finished_healths(&mut self) -> Vec<Value> {
+        std::mem::take(&mut self.finished_healths)
+    }
+
+    /// Parses a line of `zabbix_sender` that has `time_fields` fields between its key and its value.
+    pub(crate) fn parse_sender_line(
+        &mut self,
+        line: &[u8],
+        time_fields: usize,
+    ) -> Result<ParsedLine, RowError> {
+        let line = std::str::from_utf8(line).map_err(|_| RowError::whole_row("not UTF-8"))?;
+        let layout = ["HOST KEY VALUE", "HOST KEY CLOCK VALUE", "HOST KEY CLOCK NS VALUE"][time_fields];
+        let fields = split_fields(line, 3 + time_fields);
+        let Some([host, key, time @ .., value]) = fields.as_deref() else {
+            return Err(RowError::whole_row(format!("expected {layout}")));
+        };
+        let host = match host.as_str() {
+            "-" => self.host_template.render(|_| String::new()),
+            name => name.to_owned(),
+        };
+        if host.is_empty() {
+            return Err(invalid_field("host", "`-` needs --host NAME"));
+        }
+        let ns = time
+            .get(1)
+            .map(|ns| ns.parse().map_err(|_| invalid_field("ns", "not a whole number")))
+            .transpose()?;
+        let (clock, ns) = self.timestamp(None, time.first().map(String::as_str), ns)?;
+        Ok(ParsedLine::Value(Value {
+            host,
+            key: key.clone(),
+            value: value.clone(),
+            clock,
+            ns,
+            ..Value::default()
+        }))
     }
 
     pub(crate) fn parse_line(&mut self, line: &[u8]) -> Result<ParsedLine, RowError> {
@@ -74,9 +132,11 @@ impl ValueParser {
             Some("metric") => {
                 self.convert_metric(&serde_json::from_slice::<Metric>(line).map_err(invalid_line)?)
             }
-            Some("scrape") => self.convert_metric(&MetricItem::scrape_metric(
-                &serde_json::from_slice::<Scrape>(line).map_err(invalid_line)?,
-            )),
+            Some("scrape") => {
+                self.finish_scrape();
+                let scrape = serde_json::from_slice::<Scrape>(line).map_err(invalid_line)?;
+                self.metric_value(&MetricItem::scrape_metric(&scrape)).map(ParsedLine::Value)
+            }
             None | Some("zabbix-value") => self.convert_value(row).map(ParsedLine::Value),
             Some("hardware-event") => Ok(ParsedLine::LogEntry),
             Some(_) => Ok(ParsedLine::Other),
@@ -88,6 +148,26 @@ impl ValueParser {
         if metric_item.is_inactive() {
             return Ok(ParsedLine::Absent);
         }
+        if (&self.current_scrape.0, &self.current_scrape.1) != (&metric.target, &metric.time) {
+            self.finish_scrape();
+            self.current_scrape = (metric.target.clone(), metric.time.clone());
+        }
+        let value = self.metric_value(metric)?;
+        if metric.name == PART_HEALTH {
+            self.healths.add_rated(&value);
+        } else if let Some(health) = metric_item.sensor_health()
+            && let Ok(health_value) = self.metric_value(&health)
+            // A `--key` without `{metric}` has no item for the health.
+            && health_value.key != value.key
+        {
+            self.healths
+                .add_derived(Value { is_optional: health.verdict() == Some(Health::Ok), ..health_value });
+        }
+        Ok(ParsedLine::Value(value))
+    }
+
+    fn metric_value(&mut self, metric: &Metric) -> Result<Value, RowError> {
+        let metric_item = MetricItem(metric);
         let key = self
             .key_template
             .render(|name| metric_item.field(name))
@@ -99,14 +179,15 @@ impl ValueParser {
             Some(value) => (value.to_string(), 0),
             None => (UNREADABLE_REASON.to_owned(), 1),
         };
-        Ok(ParsedLine::Value(Value {
+        Ok(Value {
             host: self.host_template.render(|name| metric_item.field(name)),
             key,
             value,
             clock,
             ns,
             state,
-        }))
+            is_optional: false,
+        })
     }
 
     fn convert_value(&mut self, row: Row) -> Result<Value, RowError> {
@@ -124,7 +205,7 @@ impl ValueParser {
             Some("null") => (UNREADABLE_REASON.to_owned(), 1),
             Some(text) => (unquote(text), state),
         };
-        Ok(Value { host, key, value, clock, ns, state })
+        Ok(Value { host, key, value, clock, ns, state, is_optional: false })
     }
 
     /// Returns a value's timestamp in seconds and nanoseconds: from `clock`, else `time`, else the current
@@ -197,6 +278,31 @@ mod tests {
     fn unreadable_metric_is_unsupported_and_absent_part_is_skipped() {
         assert_eq!(value(&metric("null", "enabled")).state, 1);
         assert_eq!(parser().parse_line(metric("null", "absent").as_bytes()).unwrap(), ParsedLine::Absent);
+    }
+
+    #[test]
+    fn a_part_gets_the_worst_health_of_its_sensors_unless_it_has_its_own() {
+        let mut parser = parser();
+        for (name, id, health) in [
+            ("voltage_volts", "psu", "ok"),
+            ("power_watts", "psu", "critical"),
+            ("current_amperes", "psu", "ok"),
+            ("fan_speed_rpm", "fan", "ok"),
+            ("temperature_celsius", "disk", "ok"),
+            ("part_health", "disk", "warning"),
+        ] {
+            let line = serde_json::json!({"record": "metric", "name": name, "target": "cp1", "value": 1, "unit": null,
+                "labels": {"id": id}, "time": "2026-01-01T00:00:00Z", "health": health});
+            parser.parse_line(line.to_string().as_bytes()).unwrap();
+        }
+        parser.finish_scrape();
+        let healths = parser.take_finished_healths();
+        let healths: Vec<_> =
+            healths.iter().map(|value| (&*value.key, &*value.value, value.is_optional)).collect();
+        assert_eq!(
+            healths,
+            [("bareplane[part_health,fan]", "0", true), ("bareplane[part_health,psu]", "2", false)]
+        );
     }
 
     #[test]

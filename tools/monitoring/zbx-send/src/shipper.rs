@@ -15,6 +15,7 @@ use zabbix::{Sender, Value};
 use crate::Args;
 use crate::delivery::Delivery;
 use crate::parser::{ParsedLine, ValueParser};
+use crate::sender_line;
 use crate::spool::{self, Spool};
 use crate::support::SupportChecker;
 
@@ -30,6 +31,9 @@ const AWAIT_ITEMS_BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Durat
 pub(crate) struct Counts {
     lines_read: u64,
     from_spool: u64,
+    sensor_healths: u64,
+    /// Values for healthy sensors that have no health item.
+    optional_without_item: u64,
     accepted: u64,
     without_item: u64,
     spooled: u64,
@@ -50,6 +54,7 @@ struct Batch {
 pub(crate) struct Shipper<'a> {
     args: &'a Args,
     parser: ValueParser,
+    is_sender_input: bool,
     delivery: Delivery,
     spool: Option<Spool>,
     rejects: Option<RejectWriter>,
@@ -75,6 +80,7 @@ impl<'a> Shipper<'a> {
         Ok(Self {
             args,
             parser: ValueParser::new(&args.key, &args.host),
+            is_sender_input: false,
             delivery: Delivery::new(sender, args.access.tries, stop),
             spool: args.spool.as_deref().map(Spool::open).transpose()?,
             rejects: args.reject_options.open()?,
@@ -96,14 +102,17 @@ impl<'a> Shipper<'a> {
     pub(crate) fn ship_all(&mut self, input: &Input) -> Result<()> {
         self.send_spooled()?;
         let context = format!("reading {input}");
-        let mut lines = LineReader::new(input.rows(&self.stop)?, MAX_LINE_BYTES);
+        let reader;
+        (reader, self.is_sender_input) = sender_line::open(input, self.args.with_timestamps, &self.stop)?;
+        let mut lines = LineReader::new(reader, MAX_LINE_BYTES);
         loop {
             while let Some(line) = lines.next_line() {
                 self.process_line(&line, &context)?;
             }
             // Send a partial batch if no more input arrives within the linger time.
-            if !lines.input().is_ready_within(self.linger.remaining()) {
-                self.flush()?;
+            let reader = lines.input();
+            if !reader.has_buffered_data() && !reader.input().is_ready_within(self.linger.remaining()) {
+                self.flush_all()?;
             }
             if !lines.fill().context(&context)? {
                 break;
@@ -112,7 +121,7 @@ impl<'a> Shipper<'a> {
         if let Some(line) = lines.unterminated_line() {
             self.process_line(&line, &context)?;
         }
-        self.flush()?;
+        self.flush_all()?;
         self.rejects.as_mut().map_or(Ok(()), RejectWriter::sync)
     }
 
@@ -147,9 +156,13 @@ impl<'a> Shipper<'a> {
         self.counts.lines_read += 1;
         let parsed_line = if line.is_too_long() {
             Err(RowError::whole_row("longer than 16 MiB"))
+        } else if self.is_sender_input {
+            let time_fields = usize::from(self.args.with_timestamps) + usize::from(self.args.with_ns);
+            self.parser.parse_sender_line(line.bytes, time_fields)
         } else {
             self.parser.parse_line(line.bytes)
         };
+        self.batch_sensor_healths();
         match parsed_line {
             Ok(ParsedLine::Value(value)) => {
                 self.batch.push(value);
@@ -167,7 +180,7 @@ impl<'a> Shipper<'a> {
                     return rejects.write(&invalid.into_reject(line.number, line.bytes, line.length_bytes));
                 }
                 // Send the values before the invalid line, then fail.
-                self.flush()?;
+                self.flush_all()?;
                 let field = invalid.field.as_ref().map(|field| format!(": {field}")).unwrap_or_default();
                 return Err(Error::invalid(
                     format!("{context} line {}{field}", line.number),
@@ -181,6 +194,19 @@ impl<'a> Shipper<'a> {
         } else {
             Ok(())
         }
+    }
+
+    fn batch_sensor_healths(&mut self) {
+        let healths = self.parser.take_finished_healths();
+        self.counts.sensor_healths += healths.len() as u64;
+        self.batch.extend(healths);
+    }
+
+    /// Sends the batch, with the sensor healths of an unfinished scrape.
+    fn flush_all(&mut self) -> Result<()> {
+        self.parser.finish_scrape();
+        self.batch_sensor_healths();
+        self.flush()
     }
 
     fn flush(&mut self) -> Result<()> {
@@ -231,11 +257,12 @@ impl<'a> Shipper<'a> {
     }
 
     /// Handles Zabbix's response to `batch`: only the `dropped` values stay in memory and in the spool.
-    fn complete_batch(&mut self, batch: Batch, dropped: Vec<Value>) -> Result<()> {
+    fn complete_batch(&mut self, batch: Batch, mut dropped: Vec<Value>) -> Result<()> {
         self.counts.accepted += (batch.values.len() - dropped.len()) as u64;
         if let Some(support) = &mut self.support_checker {
             support.record_sent(&batch.values);
         }
+        self.counts.optional_without_item += dropped.extract_if(.., |value| value.is_optional).count() as u64;
         if dropped.is_empty() {
             return batch.file.as_deref().map_or(Ok(()), spool::remove);
         }
@@ -325,6 +352,8 @@ impl Counts {
         let Self {
             lines_read,
             from_spool,
+            sensor_healths,
+            optional_without_item,
             accepted,
             without_item,
             spooled,
@@ -333,9 +362,12 @@ impl Counts {
             other_records,
             rejected,
         } = self;
+        let term = |count: &u64, what| if *count == 0 { String::new() } else { format!(" + {count} {what}") };
+        let derived = term(sensor_healths, "sensor healths");
+        let optional = term(optional_without_item, "healthy sensors without a health item");
         cli::verbose(format!(
-            "{lines_read} in + {from_spool} from the spool = {accepted} taken + {without_item} without an item + {spooled} in the spool \
-             + {unsent} not sent + {absent} absent + {other_records} other records + {rejected} rejected"
+            "{lines_read} in + {from_spool} from the spool{derived} = {accepted} taken + {without_item} without an item + {spooled} in the spool \
+             + {unsent} not sent + {absent} absent + {other_records} other records + {rejected} rejected{optional}"
         ));
     }
 

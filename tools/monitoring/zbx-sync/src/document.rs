@@ -45,11 +45,15 @@ pub(crate) fn desired_host(
             host.add_tag(&tag.name, &value);
         }
     }
+    let secret =
+        if options.renew_secrets { json!({"secret": true, "renew": true}) } else { json!({"secret": true}) };
+    for (name, _) in options.snmp_v3.secrets() {
+        host.insert(Section::Macros, name, &secret);
+    }
     for user_macro in &options.macros {
-        let entry = match (&user_macro.secret, options.renew_secrets) {
-            (Some(_), true) => json!({"secret": true, "renew": true}),
-            (Some(_), false) => json!({"secret": true}),
-            (None, _) => {
+        let entry = match &user_macro.secret {
+            Some(_) => secret.clone(),
+            None => {
                 json!({"value": user_macro.value_template.render(|name| placeholder_value(record, name))})
             }
         };
@@ -61,7 +65,11 @@ pub(crate) fn desired_host(
     for &interface in &options.interfaces {
         let (kind, _, port) = INTERFACE_TYPES[interface as usize];
         if let Some(address) = interface_address(interface, record) {
-            host.add_interface(kind, true, &json!({"address": address, "port": port}));
+            let mut entry = json!({"address": address, "port": port});
+            if let Some(details) = options.snmp_v3.details().filter(|_| interface == InterfaceType::Snmp) {
+                entry["details"] = details;
+            }
+            host.add_interface(kind, true, &entry);
         }
     }
     Ok(host)

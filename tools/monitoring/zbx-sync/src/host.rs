@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value, json};
 
-use crate::psk;
+use crate::{psk, snmp_v3};
 
 /// The tag of managed hosts; its value is the cluster.
 pub(crate) const OWNER_TAG: &str = "bareplane";
@@ -182,7 +182,9 @@ impl Host {
     /// lacks.
     pub(crate) fn satisfies(&self, desired: &Self) -> bool {
         desired.managed_entries().all(|(key, entry)| {
-            self.entries.get(key).is_some_and(|live| key.0.managed_fields_match(live, entry))
+            self.entries.get(key).is_some_and(|live| {
+                key.0.managed_fields_match(live, entry) && snmp_v3::details_match(live, entry)
+            })
         }) && self.managed_entries().all(|(key, _)| desired.entries.contains_key(key))
             && (psk::fingerprint(desired).is_none() || psk::is_enforced(self))
     }
@@ -200,7 +202,8 @@ impl Host {
             if !is_up_to_date {
                 fields.retain(|field, _| !section.managed_fields().contains(&field.as_str()));
             }
-            fields.extend(entry.clone());
+            snmp_v3::merge_details(&mut fields, entry);
+            fields.extend(entry.clone().into_iter().filter(|(field, _)| field != "details"));
             merged_host.entries.insert(key.clone(), fields);
             // An entry that the administrator added first stays unmanaged.
             if !is_up_to_date || self.is_managed(*section, name) {
@@ -238,6 +241,7 @@ impl Host {
         let entries = self.manual_entries().map(|((section, name), _)| format!("{} {name}", section.name()));
         let fields = self.managed_entries().flat_map(|((section, name), entry)| {
             let fields = entry.keys().filter(|field| !section.managed_fields().contains(&field.as_str()));
+            let fields = fields.filter(|field| *field != "details" || !snmp_v3::is_managed(entry));
             fields.map(move |field| format!("{field} of {name}"))
         });
         // New hosts get their inventory mode from Zabbix's settings.

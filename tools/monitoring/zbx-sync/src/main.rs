@@ -35,8 +35,8 @@
 //! them; `plan` shows both. The macro `{$BAREPLANE_MANAGED}` records which they are. On a host of an earlier
 //! release, which lacks it, all of these count as managed until the first change.
 //!
-//! Everything else stays: other entries, SNMP versions and credentials, DNS names, descriptions, proxy,
-//! inventory, IPMI settings, and encryption without `--psk`. A disabled host stays disabled, and is a finding.
+//! Everything else stays: other entries, DNS names, descriptions, proxy, inventory, IPMI settings, SNMP
+//! settings without `--snmp-user`, and encryption without `--psk`. A disabled host stays disabled, and is a finding.
 //!
 //! The items of an unlinked template stay on the host with their history, and are a finding until you delete
 //! them. The macro `{$BAREPLANE_UNLINKED}` names such templates. Host groups are never deleted.
@@ -49,7 +49,8 @@
 //! # Placeholders
 //! Groups, tags and macros can contain fields of the record: `{name}`, `{cluster}`, `{role}`, `{os}`
 //! and any label. A group or tag with `{role}` exists once per role. An empty macro value is
-//! refused, since it usually comes from an unset variable; `--macro NAME`, without `=`, sets one.
+//! refused, since it usually comes from an unset variable; `--macro NAME`, without `=`, sets one. Braces around
+//! anything but a name, as in `[a-z]{12}`, are text; write `{{name}}` for the text `{name}`.
 //!
 //! # Secrets
 //! A macro with the value `env:NAME` or `file:PATH` is a secret macro. Zabbix does not show its text,
@@ -60,6 +61,11 @@
 //! `{$BAREPLANE_PSK}` holds a fingerprint, since Zabbix does not show keys; so a key that is changed by hand is
 //! not noticed. When the option is left out again, the hosts return to unencrypted connections.
 //! Zabbix 7 allows one key for each identity, so give a new key a new identity.
+//!
+//! # SNMP
+//! An `snmp` interface uses v2c with the macro `{$SNMP_COMMUNITY}`. With `--snmp-user` it uses v3, and the
+//! passwords become the secret macros `{$BAREPLANE_SNMP_AUTH}` and `{$BAREPLANE_SNMP_PRIVACY}`. When the option
+//! is left out again, the interface returns to v2c.
 //!
 //! # Templates
 //! `--import` creates and updates the file's templates, and deletes nothing in them. `undo` leaves them.
@@ -79,6 +85,7 @@ mod psk;
 mod reply;
 mod request;
 mod server;
+mod snmp_v3;
 mod store;
 
 use std::collections::BTreeMap;
@@ -99,6 +106,7 @@ use crate::host::{MANAGED_MACRO, UNLINKED_MACRO};
 use crate::import::Import;
 use crate::psk::{PSK_MACRO, Psk};
 use crate::server::Server;
+use crate::snmp_v3::{AUTH_MACRO, PRIVACY_MACRO, SnmpV3Args};
 use crate::store::Store;
 
 const TEMPLATE_RULE: Rule = Rule::new(
@@ -138,6 +146,8 @@ struct SyncOptions {
     /// Interfaces of the hosts: `agent`, `snmp`, or `ipmi` at their management controllers
     #[arg(long, visible_alias = "reach", value_name = "TYPE", value_delimiter = ',')]
     interfaces: Vec<InterfaceType>,
+    #[command(flatten)]
+    snmp_v3: SnmpV3Args,
     /// Import the templates of this file first, such as the output of `zbx-lld --template`
     #[arg(long, value_name = "FILE")]
     import: Option<Input>,
@@ -190,7 +200,9 @@ fn parse_macro(text: &str) -> Result<Assignment, String> {
         return format!("{text}=").parse();
     }
     let assignment: Assignment = text.parse()?;
-    if [MANAGED_MACRO, UNLINKED_MACRO, PSK_MACRO].contains(&assignment.name.as_str()) {
+    if [MANAGED_MACRO, UNLINKED_MACRO, PSK_MACRO, AUTH_MACRO, PRIVACY_MACRO]
+        .contains(&assignment.name.as_str())
+    {
         return Err("zbx-sync sets this macro itself".to_owned());
     }
     if text.len() == assignment.name.len() + 1 {
@@ -248,13 +260,16 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 fn open_store(options: &SyncOptions, cycle: &cli::RunContext, is_undoing: bool) -> cli::Result<Store> {
     let url = options.url.to_string();
     let mut secrets = BTreeMap::new();
-    for user_macro in &options.macros {
-        let Some(source) = &user_macro.secret else { continue };
+    let macro_secrets =
+        options.macros.iter().filter_map(|entry| Some((entry.name.as_str(), entry.secret.as_ref()?)));
+    for (name, source) in
+        macro_secrets.chain(options.snmp_v3.secrets().map(|(name, source)| (name as &str, source)))
+    {
         let secret_text = read_secret(source)?;
         if secret_text.is_empty() {
             return Err(Error::invalid(format!("reading the secret {source}"), "it is empty"));
         }
-        secrets.insert(user_macro.name.clone(), secret_text);
+        secrets.insert(name.to_owned(), secret_text);
     }
     let server =
         Server { api: zabbix_options::connect(&url, &options.access, cycle.deadline, &cycle.stop)?, url };
@@ -275,6 +290,9 @@ fn desired_hosts(input: &Input, options: Option<&SyncOptions>) -> cli::Result<Ve
     let records = input.records::<HostEntry>()?.collect::<cli::Result<Vec<_>>>()?;
     if records.is_empty() {
         return Err(Error::invalid(format!("reading {input}"), "no hosts"));
+    }
+    if options.snmp_v3.details().is_some() && !options.interfaces.contains(&InterfaceType::Snmp) {
+        return Err(Error::invalid("reading arguments", "--snmp-user needs `--interfaces snmp`"));
     }
     if let Some(name) = document::find_unknown_placeholder(options, &records) {
         return Err(Error::invalid("reading arguments", format!("no host has a field or a label `{name}`")));

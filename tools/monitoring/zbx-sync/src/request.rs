@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use crate::host::{Fields, Host, INTERFACE_TYPES, Section, field_text};
 use crate::psk::{self, Psk};
 use crate::reply::{LiveHost, REDACTED, default_snmp_details};
+use crate::snmp_v3;
 
 /// The bit of `tls_connect` and `tls_accept` for a pre-shared key.
 const TLS_PSK: u8 = 2;
@@ -108,7 +109,7 @@ impl Request<'_> {
     }
 
     /// Builds an interface's parameters. An existing interface keeps its ID, to which items refer, and every
-    /// field but its address and port.
+    /// field but its address, its port and managed SNMP v3 settings.
     fn interface(&mut self, name: &str, entry: &Fields) -> Value {
         let kind =
             INTERFACE_TYPES.iter().find(|(kind, ..)| name.starts_with(kind)).map_or("4", |(_, kind, _)| kind);
@@ -125,7 +126,12 @@ impl Request<'_> {
         });
         if let Some(id) = self.entry_id(Section::Interfaces, name) {
             params["interfaceid"] = id.into();
-        } else if name.starts_with("snmp") {
+        }
+        let needs_details = live_interface.is_none_or(|live| {
+            live.get("details") != entry.get("details")
+                && (snmp_v3::is_managed(live) || snmp_v3::is_managed(entry))
+        });
+        if name.starts_with("snmp") && needs_details {
             params["details"] = default_snmp_details();
             let mut details = entry.get("details").and_then(Value::as_object).cloned().unwrap_or_default();
             self.drop_redacted(&mut details);

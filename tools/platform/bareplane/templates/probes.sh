@@ -34,7 +34,7 @@ hardware() {
   local readings=/var/lib/bareplane/monitor/readings
   [ -e $readings ] || return 0
   grep -h '^{"record":"scrape"' $readings
-  thresh -q --findings-only /etc/bareplane/agents/bmc-limits.yaml $readings
+  grep -v '^{"record":"scrape"' $readings | thresh -q --findings-only /etc/bareplane/agents/bmc-limits.yaml
 }
 
 # list KINDS FIELD…: prints the kind, namespace, name and these fields of each object, between bars.

@@ -237,8 +237,9 @@ fn local_commands(
 fn run_local(area: &str, argv: Vec<OsString>, timeout: Duration) -> Probe {
     let mut probe = run_command(argv, Vec::new(), timeout);
     if area == "hardware" && probe.status.is_some() {
-        let metrics: String =
-            probe.lines.iter().filter(|line| line.starts_with('{')).map(|line| format!("{line}\n")).collect();
+        // The status reports failed scrapes itself.
+        let is_reading = |line: &&String| line.starts_with('{') && !line.starts_with(r#"{"record":"scrape""#);
+        let metrics: String = probe.lines.iter().filter(is_reading).map(|line| format!("{line}\n")).collect();
         probe.lines.extend(judge_readings(&metrics).lines);
     }
     probe
