@@ -11,9 +11,12 @@
 //! ```
 
 mod case;
+mod counters;
+mod outcome;
 mod read;
 mod write;
 
 pub use case::{Cause, Outcome, TestCase};
-pub use read::{CounterMismatch, Error, Report, parse};
+pub use counters::CounterMismatch;
+pub use read::{Error, Report, parse};
 pub use write::write;

@@ -3,12 +3,14 @@
 //! Test runners write many variants of the format. The test cases are authoritative; the counters of each
 //! suite are only checked against them.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
 use fault::{Fault, FaultKind};
 use xml::{Node, non_empty_attribute};
 
-use crate::{Cause, Outcome, TestCase};
+use crate::TestCase;
+use crate::counters::{self, CounterMismatch, Counts};
+use crate::outcome::{self, FAILURE_ELEMENTS, RETRY_ELEMENTS, SKIP_ELEMENTS};
 
 /// A parsed test report.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -17,19 +19,8 @@ pub struct Report {
     pub cases: Vec<TestCase>,
     /// The suite counters that disagree with the test cases.
     pub mismatches: Vec<CounterMismatch>,
-}
-
-/// A suite counter that disagrees with the suite's test cases.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct CounterMismatch {
-    /// The name of the suite.
-    pub suite: String,
-    /// The attribute name: `tests`, `failures`, `errors` or `skipped`.
-    pub counter: &'static str,
-    /// The value of the attribute.
-    pub declared_count: u64,
-    /// The actual number of matching test cases.
-    pub actual_count: u64,
+    /// The elements of unknown meaning, such as `<crash> in <testcase>`. They may report failures.
+    pub unknown_elements: BTreeSet<String>,
 }
 
 /// An error from parsing a report.
@@ -41,6 +32,9 @@ pub enum Error {
     /// The root element, named here, is not a test suite.
     #[error("not a JUnit report: it begins with <{0}>")]
     UnexpectedRoot(String),
+    /// The document has test results in the format of the runner named here.
+    #[error("test results in the format of {0}: make the runner write JUnit XML")]
+    UnsupportedFormat(&'static str),
 }
 
 impl Fault for Error {
@@ -52,11 +46,47 @@ impl Fault for Error {
 /// The elements that can contain test cases.
 const SUITE_ELEMENTS: [&str; 3] = ["testsuites", "testsuite", "testrun"];
 
+/// The elements that hold output or metadata, whatever their content.
+const DETAIL_ELEMENTS: [&str; 20] = [
+    "system-out",
+    "system-err",
+    "system.out",
+    "system.err",
+    "stdout",
+    "stderr",
+    "output",
+    "log",
+    "logs",
+    "properties",
+    "property",
+    "attachments",
+    "attachment",
+    "artifacts",
+    "description",
+    "desc",
+    "links",
+    "tags",
+    "warning",
+    "statistics",
+];
+
+/// The root elements of other formats of test results, with their runners. `TestNG` is not among them: it
+/// writes `JUnit` XML beside its own format.
+const OTHER_FORMATS: [(&str, &str); 6] = [
+    ("test-run", "NUnit"),
+    ("test-results", "NUnit"),
+    ("assemblies", "xUnit.net"),
+    ("TestRun", "Visual Studio or CppUnit"),
+    ("Catch2TestRun", "Catch2"),
+    ("Catch", "Catch2"),
+];
+
 /// Parses a report. If the XML contains invalid characters, they are replaced and parsing is retried.
 ///
 /// # Errors
 /// Fails if the text is not XML, has a document type declaration, or is not a `JUnit` report.
 pub fn parse(text: &str) -> Result<Report, Error> {
+    let text = text.trim_start();
     let report = parse_strict(text);
     if matches!(report, Err(Error::Xml(xml::Error::Invalid(_))))
         && let Some(repaired_xml) = xml::replace_invalid_chars(text)
@@ -75,30 +105,43 @@ fn parse_strict(text: &str) -> Result<Report, Error> {
     })?;
     let root = document.root_element();
     if !is_suite(root) {
-        return Err(Error::UnexpectedRoot(root.tag_name().name().to_owned()));
+        let name = root.tag_name().name();
+        let other_format = OTHER_FORMATS.iter().find(|(element, _)| *element == name);
+        return Err(other_format.map_or_else(
+            || Error::UnexpectedRoot(name.to_owned()),
+            |(_, runner)| Error::UnsupportedFormat(runner),
+        ));
     }
     let mut report = Report::default();
     let mut suites: Vec<Suite> = Vec::new();
+    // For each element whose children are read, the index of the suite that they belong to.
     let mut suite_indices = HashMap::new();
     for node in root.descendants().filter(Node::is_element) {
         let parent_index = node.parent().and_then(|parent| suite_indices.get(&parent.id()).copied());
         if is_suite(node) {
             suite_indices.insert(node.id(), suites.len());
-            suites.push(Suite {
-                node,
-                parent_index,
-                direct_counts: Counts::default(),
-                total_counts: Counts::default(),
-            });
-            let index = suites.len() - 1;
+            let mut direct_counts = Counts::default();
             // Ant and Jenkins put the error of a class that failed to start directly in the suite.
-            if let Some(cause) = parse_failure(node) {
-                add_suite_failure(&mut report, &mut suites[index], self::suite_name(node).to_owned(), cause);
+            if let Some(failure) = outcome::parse_failure(node) {
+                direct_counts.record(node, &failure);
+                report.cases.push(TestCase::new(suite_name(node), "(the suite itself)", failure));
             }
-        } else if let (Some(parent_index), "testcase") = (parent_index, node.tag_name().name()) {
-            let (case, runs) = parse_case(node, self::suite_name(suites[parent_index].node));
-            suites[parent_index].direct_counts.record(&case.outcome, runs);
-            report.cases.push(case);
+            suites.push(Suite { node, parent_index, direct_counts, total_counts: Counts::default() });
+            continue;
+        }
+        let Some(index) = parent_index else { continue };
+        match node.tag_name().name() {
+            "testcase" => {
+                let case = parse_case(node, suite_name(suites[index].node));
+                suites[index].direct_counts.record(node, &case.outcome);
+                report.cases.push(case);
+                suite_indices.insert(node.id(), index);
+            }
+            name if is_outcome_element(name) || DETAIL_ELEMENTS.contains(&name) => {}
+            name => {
+                let parent = node.parent().map(|parent| parent.tag_name().name()).unwrap_or_default();
+                report.unknown_elements.insert(format!("<{name}> in <{parent}>"));
+            }
         }
     }
     for index in (0..suites.len()).rev() {
@@ -109,97 +152,11 @@ fn parse_strict(text: &str) -> Result<Report, Error> {
             suites[parent_index].total_counts.merge(total);
         }
     }
-    report.mismatches = suites.iter().flat_map(Suite::mismatches).collect();
+    report.mismatches = suites
+        .iter()
+        .flat_map(|suite| counters::mismatches(suite.node, suite.direct_counts, suite.total_counts))
+        .collect();
     Ok(report)
-}
-
-/// Records a suite-level failure as a synthetic test case.
-fn add_suite_failure(report: &mut Report, suite: &mut Suite, class: String, outcome: Outcome) {
-    suite.direct_counts.record(&outcome, [1, 0]);
-    report.cases.push(TestCase::new(class, "(the suite itself)", outcome));
-}
-
-fn is_suite(node: Node) -> bool {
-    SUITE_ELEMENTS.contains(&node.tag_name().name())
-}
-
-fn suite_name<'a>(node: Node<'a, '_>) -> &'a str {
-    non_empty_attribute(node, "name").unwrap_or_default()
-}
-
-/// Parses a test case. Also returns its number of runs and of failed reruns.
-fn parse_case(node: Node, suite: &str) -> (TestCase, [u64; 2]) {
-    let flaky_cause = retry_elements(node, &["flakyFailure", "flakyError"]).next().map(parse_cause);
-    let reruns =
-        retry_elements(node, &["flakyFailure", "flakyError", "rerunFailure", "rerunError"]).count() as u64;
-    let outcome =
-        parse_failure(node).or_else(|| parse_skipped(node)).or_else(|| flaky_cause.map(Outcome::Flaky));
-    let name = non_empty_attribute(node, "name").unwrap_or_default();
-    // Some runners put the class into the test name and omit the attribute; use the suite name then.
-    let class = non_empty_attribute(node, "classname")
-        .or_else(|| non_empty_attribute(node, "class"))
-        .unwrap_or(suite);
-    let case = TestCase {
-        class: class.to_owned(),
-        name: name.to_owned(),
-        file: non_empty_attribute(node, "file").map(str::to_owned),
-        time_s: node.attribute("time").and_then(parse_seconds),
-        outcome: outcome.unwrap_or(Outcome::Passed(String::new())),
-    };
-    (case, [1 + reruns, reruns])
-}
-
-/// Returns the child elements with the given names, which record the other attempts of a retried test.
-fn retry_elements<'a, 'b>(node: Node<'a, 'b>, names: &'static [&str]) -> impl Iterator<Item = Node<'a, 'b>> {
-    node.children().filter(|child| names.contains(&child.tag_name().name()))
-}
-
-/// Returns the error or failure that an element reports, if any.
-fn parse_failure(node: Node) -> Option<Outcome> {
-    let child_cause = |name| xml::children(node, name).next().map(parse_cause);
-    if let Some(outcome) =
-        child_cause("error").map(Outcome::Error).or_else(|| child_cause("failure").map(Outcome::Failed))
-    {
-        return Some(outcome);
-    }
-    // Some runners report the result only in an attribute.
-    let status = non_empty_attribute(node, "result")
-        .or_else(|| non_empty_attribute(node, "status"))
-        .filter(|_| !is_suite(node))?;
-    match status.to_ascii_lowercase().as_str() {
-        "fail" | "failed" | "failure" => Some(Outcome::Failed(Cause::new("", status, ""))),
-        "error" => Some(Outcome::Error(Cause::new("", status, ""))),
-        _ => None,
-    }
-}
-
-/// Returns the outcome of a skipped test. Google Test uses an attribute instead of an element.
-fn parse_skipped(node: Node) -> Option<Outcome> {
-    let element = xml::children(node, "skipped").chain(xml::children(node, "ignored")).next();
-    let statuses = ["status", "result"].into_iter().filter_map(|name| non_empty_attribute(node, name));
-    let status = statuses
-        .map(str::to_ascii_lowercase)
-        .find(|status| ["notrun", "skipped", "suppressed", "disabled", "ignored"].contains(&status.as_str()));
-    element.map(parse_cause).or(status.map(|status| Cause::new("", status, ""))).map(Outcome::Skipped)
-}
-
-fn parse_cause(node: Node) -> Cause {
-    // Surefire puts the trace of a rerun in a `stackTrace` element.
-    let details = xml::children(node, "stackTrace").next().map_or_else(|| xml::text(node), xml::text);
-    let message = non_empty_attribute(node, "message")
-        .map_or_else(|| details.lines().next().unwrap_or_default(), str::trim);
-    Cause {
-        kind: non_empty_attribute(node, "type").unwrap_or_default().to_owned(),
-        message: message.to_owned(),
-        details,
-    }
-}
-
-/// Parses a duration such as `0.063`, `2,503.1`, or `0,063` with a decimal comma. Rejects negative values.
-fn parse_seconds(text: &str) -> Option<f64> {
-    let text = text.trim();
-    let normalized_number = if text.contains('.') { text.replace(',', "") } else { text.replace(',', ".") };
-    normalized_number.parse().ok().filter(|time: &f64| time.is_finite() && *time >= 0.0)
 }
 
 struct Suite<'a, 'b> {
@@ -212,68 +169,44 @@ struct Suite<'a, 'b> {
     total_counts: Counts,
 }
 
-/// The numbers of tests, failures, errors and skipped tests, in the order of `COUNTER_ATTRIBUTES`.
-#[derive(Clone, Copy, Default)]
-struct Counts {
-    cases: [u64; 4],
-    /// The same counts with each rerun counted as a test.
-    runs: [u64; 4],
+fn is_outcome_element(name: &str) -> bool {
+    FAILURE_ELEMENTS.contains(&name) || RETRY_ELEMENTS.contains(&name) || SKIP_ELEMENTS.contains(&name)
 }
 
-const COUNTER_ATTRIBUTES: [&str; 4] = ["tests", "failures", "errors", "skipped"];
+fn is_suite(node: Node) -> bool {
+    SUITE_ELEMENTS.contains(&node.tag_name().name())
+}
 
-impl Counts {
-    fn record(&mut self, outcome: &Outcome, [runs, failed_reruns]: [u64; 2]) {
-        let index = match outcome {
-            Outcome::Failed(_) => Some(1),
-            Outcome::Error(_) => Some(2),
-            Outcome::Skipped(_) => Some(3),
-            Outcome::Passed(_) | Outcome::Flaky(_) => None,
-        };
-        self.cases[0] += 1;
-        self.runs[0] += runs;
-        self.runs[1] += failed_reruns;
-        if let Some(index) = index {
-            self.cases[index] += 1;
-            self.runs[index] += 1;
-        }
-    }
+fn suite_name<'a>(node: Node<'a, '_>) -> &'a str {
+    non_empty_attribute(node, "name").unwrap_or_default()
+}
 
-    fn merge(&mut self, other: Self) {
-        for index in 0..4 {
-            self.cases[index] += other.cases[index];
-            self.runs[index] += other.runs[index];
-        }
+fn parse_case(node: Node, suite: &str) -> TestCase {
+    let name = non_empty_attribute(node, "name").unwrap_or_default();
+    // Some runners put the class into the test name and omit the attribute; use the suite name then.
+    let class = non_empty_attribute(node, "classname")
+        .or_else(|| non_empty_attribute(node, "class"))
+        .unwrap_or(suite);
+    TestCase {
+        class: class.to_owned(),
+        name: name.to_owned(),
+        file: non_empty_attribute(node, "file").map(str::to_owned),
+        time_s: node.attribute("time").and_then(parse_seconds),
+        outcome: outcome::parse(node),
     }
 }
 
-impl Suite<'_, '_> {
-    /// Returns the counters that match no known way of counting: with or without nested suites, and with or
-    /// without reruns.
-    fn mismatches(&self) -> impl Iterator<Item = CounterMismatch> {
-        (0..4).filter_map(|index| {
-            let declared_count: u64 = self.node.attribute(COUNTER_ATTRIBUTES[index])?.trim().parse().ok()?;
-            let plausible_counts = [
-                self.total_counts.cases,
-                self.direct_counts.cases,
-                self.total_counts.runs,
-                self.direct_counts.runs,
-            ]
-            .map(|counts| counts[index]);
-            let suite = suite_name(self.node).to_owned();
-            (!plausible_counts.contains(&declared_count)).then_some(CounterMismatch {
-                suite,
-                counter: COUNTER_ATTRIBUTES[index],
-                declared_count,
-                actual_count: plausible_counts[0],
-            })
-        })
-    }
+/// Parses a duration such as `0.063`, `2,503.1`, or `0,063` with a decimal comma. Rejects negative values.
+fn parse_seconds(text: &str) -> Option<f64> {
+    let text = text.trim();
+    let normalized_number = if text.contains('.') { text.replace(',', "") } else { text.replace(',', ".") };
+    normalized_number.parse().ok().filter(|time: &f64| time.is_finite() && *time >= 0.0)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::{Cause, Outcome};
 
     fn cases(inner: &str) -> Vec<TestCase> {
         parse(&format!("<testsuite name='s'>{inner}</testsuite>")).unwrap().cases
@@ -379,5 +312,52 @@ mod tests {
         let nested_xml =
             "<testsuite>".repeat(100_000) + "<testcase name='a'/>" + &"</testsuite>".repeat(100_000);
         assert_eq!(parse(&nested_xml).unwrap().cases.len(), 1);
+    }
+
+    #[test]
+    fn counters_may_count_assertions_or_mix_failures_and_errors() {
+        let excess = |attributes: &str, content: &str| {
+            let report = parse(&format!(
+                "<testsuite {attributes}><testcase name='a'>{content}</testcase></testsuite>"
+            ))
+            .unwrap();
+            report.mismatches.iter().any(|mismatch| mismatch.declared_count > mismatch.actual_count)
+        };
+        assert!(!excess("failures='2' errors='1'", "<failure/><failure/><error/>"));
+        assert!(!excess("failures='0' errors='1'", "<failure/>"));
+        assert!(!excess("name='Mocha Tests' failures='1' errors='1'", "<failure/>"));
+        assert!(excess("failures='1' errors='1'", "<failure/>"));
+        assert!(excess("failures='3'", "<failure/><failure/>"));
+        assert!(excess("failures='1'", "<skipped message='TEST_CASE tagged with !mayfail'/><failure/>"));
+    }
+
+    #[test]
+    fn only_an_allowed_failure_is_skipped() {
+        let outcome = |skipped: &str| {
+            cases(&format!("<testcase name='a'><skipped {skipped}/><failure/></testcase>")).remove(0).outcome
+        };
+        assert!(matches!(outcome("message='TEST_CASE tagged with !mayfail'"), Outcome::Skipped(_)));
+        assert!(matches!(outcome("type='todo'"), Outcome::Skipped(_)));
+        assert!(matches!(outcome("type='pytest.skip'"), Outcome::Failed(_)));
+    }
+
+    #[test]
+    fn content_of_unknown_meaning_is_never_a_pass() {
+        for attributes in
+            ["status='timedout'", "status='run' result='wedged'", "result='completed' status='FAILED'"]
+        {
+            let outcome = cases(&format!("<testcase name='a' {attributes}/>")).remove(0).outcome;
+            assert!(matches!(outcome, Outcome::Error(_) | Outcome::Failed(_)), "{attributes}");
+        }
+        let report = parse(
+            "<testsuite><properties><any/></properties><group><testcase name='a'><failure/></testcase></group>\
+             <testcase name='b'><crash/><system-out><b/></system-out><testcase name='c'><error/></testcase></testcase></testsuite>",
+        ).unwrap();
+        assert_eq!(
+            Vec::from_iter(report.unknown_elements),
+            ["<crash> in <testcase>", "<group> in <testsuite>"]
+        );
+        assert!(matches!(report.cases[1].outcome, Outcome::Error(_)));
+        assert!(matches!(parse("<test-run failed='1'/>"), Err(Error::UnsupportedFormat("NUnit"))));
     }
 }

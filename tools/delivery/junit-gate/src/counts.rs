@@ -1,13 +1,10 @@
 //! Totals the test reports, and compares the totals with the limits.
 
-use std::collections::BTreeSet;
-
 use delivery_records::{CounterMismatch, TestCounts, TestFailure, TestOutcome};
 use gate_options::{Cause, Outcome, TestCase, UnreadReports};
 use junit::Report;
 
-/// Tests that failed before, by class and name.
-pub(crate) type KnownFailures = BTreeSet<(String, String)>;
+use crate::baseline::Baseline;
 
 /// Thresholds on failed, skipped and flaky tests, and on the number of tests, beyond which the build fails.
 pub(crate) struct Limits {
@@ -25,29 +22,32 @@ pub(crate) struct Tally {
 }
 
 impl Tally {
-    pub(crate) fn add(&mut self, file: &str, report: Report, is_stale: bool, known_failures: &KnownFailures) {
+    pub(crate) fn add(&mut self, file: &str, report: Report, is_stale: bool, baseline: &mut Baseline) {
         let counts = &mut self.counts;
         counts.reports += 1;
         if is_stale {
             counts.why.push(format!("{file} is from an earlier run"));
         }
+        let unknown_elements = report.unknown_elements.iter();
+        counts.why.extend(
+            unknown_elements.map(|element| format!("{file} has {element}, whose meaning is unknown")),
+        );
         for mismatch in report.mismatches {
-            // A failure that appears only in a counter still fails the build.
-            if mismatch.declared_count > mismatch.actual_count
-                && matches!(mismatch.counter, "failures" | "errors")
-            {
-                counts.why.push(format!(
-                    "{file} claims {} {}, but contains {}",
-                    mismatch.declared_count, mismatch.counter, mismatch.actual_count
-                ));
-            }
-            counts.mismatches.push(CounterMismatch {
+            let mismatch = CounterMismatch {
                 file: file.to_owned(),
                 suite: mismatch.suite,
                 counter: mismatch.counter.to_owned(),
                 said: mismatch.declared_count,
                 counted: mismatch.actual_count,
-            });
+            };
+            // A failure that appears only in a counter still fails the build.
+            if !baseline.accept_unlisted(&mismatch) {
+                counts.why.push(format!(
+                    "{file} claims {} {}, but contains {}",
+                    mismatch.said, mismatch.counter, mismatch.counted
+                ));
+            }
+            counts.mismatches.push(mismatch);
         }
         for case in report.cases {
             counts.tests += 1;
@@ -64,7 +64,7 @@ impl Tally {
             *count += 1;
             let Some((outcome, cause)) = outcome else { continue };
             let is_flaky = outcome == TestOutcome::Flaky;
-            let is_known = !is_flaky && known_failures.contains(&(case.class.clone(), case.name.clone()));
+            let is_known = !is_flaky && baseline.tests.contains(&(case.class.clone(), case.name.clone()));
             counts.flaky += u64::from(is_flaky);
             counts.known += u64::from(is_known);
             self.failures.push((failure_record(&case, outcome, cause, file, is_known), case));
@@ -151,13 +151,14 @@ mod tests {
 
     fn evaluate(inner: &str, known_failures: &[(&str, &str)], limits: &Limits) -> TestCounts {
         let mut tally = Tally::default();
-        let known_failures =
+        let mut baseline = Baseline::default();
+        baseline.tests =
             known_failures.iter().map(|(class, name)| ((*class).to_owned(), (*name).to_owned())).collect();
         tally.add(
             "a.xml",
             junit::parse(&format!("<testsuite name='s'>{inner}</testsuite>")).unwrap(),
             false,
-            &known_failures,
+            &mut baseline,
         );
         tally.evaluate(limits, &UnreadReports::default()).0
     }
@@ -214,10 +215,36 @@ mod tests {
     fn fails_on_an_error_that_appears_only_in_a_counter() {
         let mut tally = Tally::default();
         let report = junit::parse("<testsuite errors='1'><testcase name='a'/></testsuite>").unwrap();
-        tally.add("a.xml", report, false, &KnownFailures::new());
+        tally.add("a.xml", report, false, &mut Baseline::default());
         assert_eq!(
             tally.evaluate(&LIMITS, &UnreadReports::default()).0.why,
             ["a.xml claims 1 errors, but contains 0"]
         );
+    }
+
+    #[test]
+    fn the_baseline_accepts_as_many_unlisted_failures_as_it_had() {
+        let run = |failures: &[u8], baseline: &mut Baseline| {
+            let mut tally = Tally::default();
+            for count in failures {
+                let report = junit::parse(&format!(
+                    "<testsuite name='s' failures='{count}'><testcase name='a'/></testsuite>"
+                ));
+                tally.add("a.xml", report.unwrap(), false, baseline);
+            }
+            tally.evaluate(&LIMITS, &UnreadReports::default()).0
+        };
+        let earlier_run = run(&[2], &mut Baseline::default());
+        for (failures, is_accepted) in [(&[2][..], true), (&[1], true), (&[3], false), (&[2, 1], false)] {
+            let mut baseline = Baseline::default();
+            baseline.add_unlisted(&earlier_run.mismatches[0]);
+            assert_eq!(run(failures, &mut baseline).pass, Some(is_accepted), "{failures:?}");
+        }
+    }
+
+    #[test]
+    fn fails_on_an_element_of_unknown_meaning() {
+        let counts = evaluate("<testcase name='a'><crash/></testcase>", &[], &LIMITS);
+        assert_eq!(counts.why, ["a.xml has <crash> in <testcase>, whose meaning is unknown"]);
     }
 }

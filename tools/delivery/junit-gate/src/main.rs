@@ -27,12 +27,17 @@
 //! $ junit-gate --baseline known.ndjson reports
 //! ```
 //!
+//! A test counts once, however many of its assertions or subtests failed. One that may fail (Catch2's
+//! `[!mayfail]`, `todo` in Node.js) counts as skipped.
+//!
 //! # Failures
 //!
 //! - no tests at all, unless you set `--min-tests 0`
 //! - a file name or pattern that matches no report
 //! - a report older than `--newer-than`
-//! - a report whose counters show more failures than its test cases
+//! - a report whose counters show more failures than it lists, unless the baseline had as many in that suite
+//! - an element of unknown meaning in a suite or test case; an unknown `status` makes the test an error
+//! - test results in another format, such as those of .NET's runners
 //! - a file that is truncated or has a document type
 //!
 //! Other XML files, such as Failsafe's summary, are named and skipped.
@@ -43,6 +48,7 @@
 
 // Each report is parsed by the `junit` crate and added to a `Tally`, which compares the totals with the
 // `Limits` and the baseline, and yields the records to print.
+mod baseline;
 mod counts;
 
 use std::fs;
@@ -51,11 +57,11 @@ use std::process::ExitCode;
 use std::time::SystemTime;
 
 use clap::{Parser, ValueEnum};
-use cli::{Context, Error, Input, Out};
+use cli::{Context, Input, Out};
 use gate_options::{JunitArgs, ReportArgs, TestCase};
-use serde_json::Value;
 
-use counts::{KnownFailures, Limits, Tally};
+use baseline::Baseline;
+use counts::{Limits, Tally};
 
 #[derive(Parser)]
 struct Args {
@@ -101,7 +107,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 
 fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
     let oldest_allowed = args.newer_than.as_deref().map(modified_at).transpose()?;
-    let known_failures = args.baseline.as_ref().map(read_baseline).transpose()?.unwrap_or_default();
+    let mut baseline = args.baseline.as_ref().map(Baseline::read).transpose()?.unwrap_or_default();
     let mut tally = Tally::default();
     let is_foreign = |error: &junit::Error| matches!(error, junit::Error::UnexpectedRoot(_));
     let unread_reports = args.reports.read(&["xml"], junit::parse, is_foreign, |parsed| {
@@ -109,7 +115,7 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
         let is_stale = oldest_allowed
             .zip(report_time)
             .is_some_and(|(oldest_allowed, report_time)| report_time < oldest_allowed);
-        tally.add(&parsed.name, parsed.report, is_stale, &known_failures);
+        tally.add(&parsed.name, parsed.report, is_stale, &mut baseline);
     })?;
     let limits = Limits {
         max_failures: args.max_failures,
@@ -131,27 +137,4 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
 /// Returns the modification time of a file.
 fn modified_at(file: &Path) -> cli::Result<SystemTime> {
     fs::metadata(file).and_then(|metadata| metadata.modified()).context(format!("reading {}", file.display()))
-}
-
-/// Reads the tests that failed in an earlier run.
-fn read_baseline(input: &Input) -> cli::Result<KnownFailures> {
-    let mut known_failures = KnownFailures::new();
-    for record in input.records::<Value>()? {
-        let record = record?;
-        match (record["record"].as_str(), record["class"].as_str(), record["name"].as_str()) {
-            (Some("test-failure"), Some(class), Some(name)) => {
-                if record["outcome"] != "flaky" {
-                    known_failures.insert((class.to_owned(), name.to_owned()));
-                }
-            }
-            (Some("tests"), ..) => {}
-            _ => {
-                let hint = "create it with: junit-gate REPORT… >FILE";
-                return Err(
-                    Error::invalid(format!("reading {input}"), "this is not output of junit-gate").hint(hint)
-                );
-            }
-        }
-    }
-    Ok(known_failures)
 }
