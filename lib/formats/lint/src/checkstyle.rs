@@ -7,7 +7,9 @@ use crate::{Diagnostic, FileLocation, Level, Report, parse_line_number};
 
 pub(crate) fn parse(root: Node) -> Report {
     let mut report = Report::default();
+    report.check_children(root, &["file", "exception"]);
     for file in children(root, "file") {
+        report.check_children(file, &["error", "exception"]);
         let location = FileLocation {
             path: non_empty_attribute(file, "name").unwrap_or_default().to_owned(),
             source_roots: Vec::new(),

@@ -6,7 +6,9 @@ use crate::{Diagnostic, FileLocation, Level, Report, parse_line_number};
 
 pub(crate) fn parse(root: Node) -> Report {
     let mut report = Report::default();
+    report.check_children(root, &["file", "suppressedviolation", "error", "configerror"]);
     for file in children(root, "file") {
+        report.check_children(file, &["violation"]);
         let location = parse_location(file, "name");
         report.findings.extend(children(file, "violation").map(|violation| Diagnostic {
             rule: non_empty_attribute(violation, "rule").unwrap_or("unnamed").to_owned(),
@@ -33,15 +35,38 @@ pub(crate) fn parse(root: Node) -> Report {
             )
         }
     }));
-    let processing_errors = children(root, "error")
-        .map(|error| (non_empty_attribute(error, "filename"), non_empty_attribute(error, "msg")));
-    let config_errors = children(root, "configerror")
-        .map(|error| (non_empty_attribute(error, "rule"), non_empty_attribute(error, "msg")));
-    let analysis_errors = processing_errors
-        .chain(config_errors)
-        .map(|(subject, message)| format!("{}: {}", subject.unwrap_or("PMD"), message.unwrap_or("an error")));
-    report.analysis_errors.extend(analysis_errors);
+    report.analysis_errors.extend(describe_errors(root, "error", "filename"));
+    // PMD drops a misconfigured rule and runs the others.
+    report.warnings.extend(
+        describe_errors(root, "configerror", "rule").map(|error| format!("PMD did not run the rule {error}")),
+    );
     report
+}
+
+/// Parses a report of CPD, the detector of copied code: one finding for each place that has a copy.
+pub(crate) fn parse_duplications(root: Node) -> Report {
+    let mut report = Report::default();
+    report.check_children(root, &["file", "duplication", "error"]);
+    for duplication in children(root, "duplication") {
+        let message =
+            format!("{} duplicated lines", non_empty_attribute(duplication, "lines").unwrap_or("some"));
+        report.findings.extend(children(duplication, "file").map(|file| Diagnostic {
+            tool: "cpd".to_owned(),
+            rule: "duplication".to_owned(),
+            level: Level::Warning,
+            line: parse_line_number(non_empty_attribute(file, "line")),
+            ..base_finding(message.clone(), parse_location(file, "path"))
+        }));
+    }
+    report.analysis_errors.extend(describe_errors(root, "error", "filename"));
+    report
+}
+
+fn describe_errors(root: Node, element: &'static str, subject: &'static str) -> impl Iterator<Item = String> {
+    children(root, element).map(move |error| {
+        let (subject, message) = (non_empty_attribute(error, subject), non_empty_attribute(error, "msg"));
+        format!("{}: {}", subject.unwrap_or("PMD"), message.unwrap_or("an error"))
+    })
 }
 
 fn parse_location(node: Node, attribute: &str) -> FileLocation {
@@ -85,5 +110,26 @@ mod tests {
         );
         assert_eq!(suppressed.suppression_reason.as_deref(), Some("later"));
         assert_eq!(report.analysis_errors, ["/w/C.java: cannot be parsed"]);
+    }
+
+    #[test]
+    fn a_misconfigured_rule_is_a_warning() {
+        let report =
+            parse("<pmd><configerror rule='LoosePackageCoupling' msg='No packages specified'/></pmd>")
+                .unwrap();
+        assert!(report.analysis_errors.is_empty());
+        assert_eq!(report.warnings, ["PMD did not run the rule LoosePackageCoupling: No packages specified"]);
+    }
+
+    #[test]
+    fn each_copy_of_duplicated_code_is_a_finding() {
+        let copies = "<file line='3' path='A.java'/><file line='9' path='B.java'/>";
+        let report = parse(&format!(
+            "<pmd-cpd><file path='A.java'/><duplication lines='20'>{copies}</duplication></pmd-cpd>"
+        ))
+        .unwrap();
+        let places: Vec<_> =
+            report.findings.iter().map(|copy| (copy.location.path.as_str(), copy.line)).collect();
+        assert_eq!(places, [("A.java", Some(3)), ("B.java", Some(9))]);
     }
 }

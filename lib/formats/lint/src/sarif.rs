@@ -1,5 +1,7 @@
 //! Parses SARIF 2.1.0 logs: <https://docs.oasis-open.org/sarif/sarif/v2.1.0/>.
 
+use std::collections::BTreeSet;
+
 use percent_encoding::percent_decode_str;
 use serde_json::Value;
 
@@ -7,6 +9,13 @@ use crate::{Diagnostic, Error, FileLocation, Level, Report};
 
 pub(crate) fn parse(log: &Value) -> Result<Report, Error> {
     let Some(runs) = log["runs"].as_array() else {
+        // §3.13.4: `runs` is null if the producer failed before it could start one.
+        if log.get("runs").is_some() && log["version"] == "2.1.0" {
+            return Ok(Report {
+                analysis_errors: vec!["the log has no runs".to_owned()],
+                ..Report::default()
+            });
+        }
         return Err(Error::UnknownFormat("it is JSON without `runs`".to_owned()));
     };
     let mut report = Report::default();
@@ -19,11 +28,52 @@ pub(crate) fn parse(log: &Value) -> Result<Report, Error> {
             // §3.14.23: a run without `results` did not analyze anything.
             None => report.analysis_errors.push(format!("{tool}: the run has no results")),
         }
-        let failed_invocations =
-            array_items(&run["invocations"]).filter(|invocation| invocation["executionSuccessful"] == false);
-        report.analysis_errors.extend(failed_invocations.map(|_| format!("{tool}: the run failed")));
+        if array_items(&run["externalPropertyFileReferences"]["results"]).next().is_some() {
+            report.analysis_errors.push(format!("{tool}: the run has results in other files"));
+        }
+        let unknown_values: BTreeSet<_> =
+            array_items(&run["results"]).filter_map(find_unknown_value).collect();
+        report
+            .analysis_errors
+            .extend(unknown_values.iter().map(|value| format!("{tool}: the meaning of {value} is unknown")));
+        array_items(&run["invocations"])
+            .for_each(|invocation| check_invocation(tool, invocation, &mut report));
     }
     Ok(report)
+}
+
+/// Describes a `kind` or `level` of a result that SARIF does not define.
+fn find_unknown_value(result: &Value) -> Option<String> {
+    let kinds = &["fail", "pass", "notApplicable", "review", "open", "informational"][..];
+    [("kind", kinds), ("level", &["error", "warning", "note", "none"])].into_iter().find_map(
+        |(key, known)| {
+            let value = &result[key];
+            (!value.is_null() && !known.iter().any(|name| value == name))
+                .then(|| format!("the {key} {value}"))
+        },
+    )
+}
+
+/// Reports an invocation that did not analyze everything.
+fn check_invocation(tool: &str, invocation: &Value, report: &mut Report) {
+    let notifications = |key: &str| array_items(&invocation[key]).collect::<Vec<_>>();
+    let (execution, configuration) =
+        (notifications("toolExecutionNotifications"), notifications("toolConfigurationNotifications"));
+    let describe =
+        |notification: &&Value| format!("{tool}: {}", format_message(&notification["message"], &Value::Null));
+    let has_failed = invocation["executionSuccessful"] == false;
+    // As in their XML reports, a misconfigured rule of PMD and a dependency that SpotBugs lacks leave the
+    // other findings complete. Both call such a run unsuccessful.
+    if has_failed && matches!(tool, "PMD" | "SpotBugs") && execution.is_empty() && !configuration.is_empty() {
+        report.warnings.extend(configuration.iter().map(describe));
+    } else if has_failed {
+        report.analysis_errors.push(format!("{tool}: the run failed"));
+    } else {
+        // §3.20.21: a notification of this level means that the run failed.
+        report
+            .analysis_errors
+            .extend(execution.iter().filter(|notification| notification["level"] == "error").map(describe));
+    }
 }
 
 fn array_items(value: &Value) -> impl Iterator<Item = &Value> {
@@ -42,8 +92,10 @@ fn parse_finding(run: &Value, tool: &str, result: &Value) -> Option<Diagnostic> 
         "pass" | "notApplicable" => return None,
         // §3.27.10: the level defaults to the rule's level, and then to `warning`.
         "fail" => {
-            let configured_level =
-                result["level"].as_str().or_else(|| rule["defaultConfiguration"]["level"].as_str());
+            let configured_level = result["level"]
+                .as_str()
+                .or_else(|| overridden_level(run, result, rule))
+                .or_else(|| rule["defaultConfiguration"]["level"].as_str());
             match configured_level.unwrap_or("warning") {
                 "error" => Level::Error,
                 "note" | "none" => Level::Note,
@@ -67,6 +119,22 @@ fn parse_finding(run: &Value, tool: &str, result: &Value) -> Option<Diagnostic> 
         suppression_reason: suppression_reason(result),
         is_in_baseline: baseline_state.map(|baseline_state| baseline_state != "new"),
     })
+}
+
+/// Returns the level to which the result's invocation has set its rule (§3.20.5).
+fn overridden_level<'a>(run: &'a Value, result: &Value, rule: &Value) -> Option<&'a str> {
+    let invocation =
+        &run["invocations"][to_index(result["provenance"]["invocationIndex"].as_u64().unwrap_or(0))];
+    let is_for_rule = |entry: &&Value| {
+        let descriptor = &entry["descriptor"];
+        let indexed_id = || {
+            &run["tool"]["driver"]["rules"][to_index(descriptor["index"].as_u64().unwrap_or(u64::MAX))]["id"]
+        };
+        let id = descriptor.get("id").unwrap_or_else(indexed_id);
+        id.is_string() && (*id == rule["id"] || *id == result["ruleId"])
+    };
+    array_items(&invocation["ruleConfigurationOverrides"]).find(is_for_rule)?["configuration"]["level"]
+        .as_str()
 }
 
 /// Returns the descriptor of the result's rule, or null if the run has none.
@@ -208,5 +276,30 @@ mod tests {
         let log = json!({"runs": [{"tool": {"driver": {"name": "t"}}}]});
         assert_eq!(parse(&log).unwrap().analysis_errors, ["t: the run has no results"]);
         assert!(parse(&json!([])).is_err());
+    }
+
+    #[test]
+    fn an_invocation_can_override_the_level_of_a_rule() {
+        for descriptor in [json!({"id": "r"}), json!({"index": 0})] {
+            let log = json!({"runs": [{
+                "tool": {"driver": {"rules": [{"id": "r", "defaultConfiguration": {"level": "note"}}]}},
+                "invocations": [{"ruleConfigurationOverrides": [{"descriptor": descriptor, "configuration": {"level": "error"}}]}],
+                "results": [{"ruleId": "r"}],
+            }]});
+            assert_eq!(parse(&log).unwrap().findings[0].level, Level::Error);
+        }
+    }
+
+    #[test]
+    fn notifications_show_whether_the_analysis_is_complete() {
+        let problems = |tool: &str, is_successful: bool, key: &str| {
+            let invocation = json!({"executionSuccessful": is_successful, key: [{"level": "error", "message": {"text": "m"}}]});
+            let report = parse(&json!({"runs": [{"tool": {"driver": {"name": tool}}, "results": [], "invocations": [invocation]}]})).unwrap();
+            (report.analysis_errors.len(), report.warnings.len())
+        };
+        assert_eq!(problems("PMD", false, "toolConfigurationNotifications"), (0, 1));
+        assert_eq!(problems("PMD", false, "toolExecutionNotifications"), (1, 0));
+        assert_eq!(problems("ESLint", false, "toolConfigurationNotifications"), (1, 0));
+        assert_eq!(problems("t", true, "toolExecutionNotifications"), (1, 0));
     }
 }

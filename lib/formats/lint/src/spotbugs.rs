@@ -1,9 +1,28 @@
 //! Parses `SpotBugs` reports: `<BugCollection><Project><SrcDir/></Project><BugInstance type
 //! priority>…</BugInstance></BugCollection>`.
+//!
+//! The Maven plugin derives a second format from it, `spotbugs.xml`, which has the bugs in
+//! `<file classname>` elements and their details in attributes.
 
 use xml::{Node, children, non_empty_attribute};
 
 use crate::{Diagnostic, FileLocation, Level, Report, parse_line_number};
+
+/// The children of the root element, in either format.
+const ROOT_CHILDREN: [&str; 12] = [
+    "Project",
+    "BugInstance",
+    "BugCategory",
+    "BugPattern",
+    "BugCode",
+    "Errors",
+    "FindBugsSummary",
+    "SummaryHTML",
+    "ClassFeatures",
+    "History",
+    "file",
+    "Error",
+];
 
 pub(crate) fn parse(root: Node) -> Report {
     let source_dirs = children(root, "Project").flat_map(|project| children(project, "SrcDir"));
@@ -21,7 +40,33 @@ pub(crate) fn parse(root: Node) -> Report {
             analysis_errors.push("SpotBugs could not analyse all classes".to_owned());
         }
     }
-    Report { findings, analysis_errors }
+    let derived_errors = children(root, "Error").flat_map(|errors| children(errors, "AnalysisError"));
+    analysis_errors.extend(derived_errors.map(|error| format!("SpotBugs: {}", xml::text(error))));
+    let mut report = Report { findings, analysis_errors, ..Report::default() };
+    report.check_children(root, &ROOT_CHILDREN);
+    for file in children(root, "file") {
+        report.is_derived = true;
+        report.check_children(file, &["BugInstance"]);
+        let class = non_empty_attribute(file, "classname");
+        report.findings.extend(
+            children(file, "BugInstance").map(|bug| parse_derived_finding(bug, class, &source_roots)),
+        );
+    }
+    report
+}
+
+/// Parses a bug of the Maven plugin's format. It names no source file, so that of the outermost class is
+/// assumed.
+fn parse_derived_finding(bug: Node, class: Option<&str>, roots: &[String]) -> Diagnostic {
+    let mut finding = parse_finding(bug, roots);
+    if let Some(outer_class) = class.and_then(|class| class.split('$').next()) {
+        finding.location.path = format!("{}.java", outer_class.replace('.', "/"));
+    }
+    if let Some(message) = non_empty_attribute(bug, "message") {
+        message.trim().clone_into(&mut finding.message);
+    }
+    finding.line = parse_line_number(non_empty_attribute(bug, "lineNumber"));
+    finding
 }
 
 fn parse_finding(bug: Node, roots: &[String]) -> Diagnostic {
@@ -35,9 +80,9 @@ fn parse_finding(bug: Node, roots: &[String]) -> Diagnostic {
         tool: "spotbugs".to_owned(),
         rule: rule.to_owned(),
         level: match non_empty_attribute(bug, "priority").unwrap_or_default() {
-            "1" => Level::Error,
-            "3" | "4" | "5" => Level::Note,
-            _ => Level::Warning,
+            "2" | "Normal" | "Medium" => Level::Warning,
+            "3" | "4" | "5" | "Low" | "Exp" | "Ignore" => Level::Note,
+            _ => Level::Error,
         },
         message: message.map_or_else(|| rule.to_owned(), xml::text),
         location: FileLocation { path: path.unwrap_or_default().to_owned(), source_roots: roots.to_vec() },
@@ -91,5 +136,20 @@ mod tests {
         let errors_with_message =
             "<Errors errors='1'><Error><ErrorMessage>Unable to read a/B</ErrorMessage></Error></Errors>";
         assert_eq!(analysis_errors(errors_with_message), ["SpotBugs: Unable to read a/B"]);
+    }
+
+    #[test]
+    fn parses_the_format_of_the_maven_plugin() {
+        let report = parse(
+            "<BugCollection><file classname='a.B$1'><BugInstance type='NP' priority='High' message='null' lineNumber='12'/>\
+             <BugInstance type='SE' priority='Low' lineNumber='-1'/></file><Error><AnalysisError>a.C</AnalysisError></Error></BugCollection>",
+        ).unwrap();
+        let [high, low] = &report.findings[..] else { panic!("{report:?}") };
+        assert_eq!(
+            (high.level, high.location.path.as_str(), high.line, high.message.as_str()),
+            (Level::Error, "a/B.java", Some(12), "null")
+        );
+        assert_eq!((low.level, low.line), (Level::Note, None));
+        assert_eq!(report.analysis_errors, ["SpotBugs: a.C"]);
     }
 }

@@ -55,12 +55,22 @@ pub(crate) struct FindingCollector {
     occurrences: HashMap<String, u32>,
     /// The locations of findings whose source line was not found.
     missing_lines: Vec<String>,
+    /// The findings of derived reports, which wait until all original reports are read.
+    derived_findings: Vec<Diagnostic>,
 }
 
 impl FindingCollector {
     pub(crate) fn new(sources: Sources, baseline: Option<Baseline>) -> Self {
         let (counts, findings, occurrences) = (LintCounts::default(), Vec::new(), HashMap::new());
-        Self { counts, sources, baseline, findings, occurrences, missing_lines: Vec::new() }
+        Self {
+            counts,
+            sources,
+            baseline,
+            findings,
+            occurrences,
+            missing_lines: Vec::new(),
+            derived_findings: Vec::new(),
+        }
     }
 
     pub(crate) fn add(&mut self, name: &str, report: Report) {
@@ -68,9 +78,34 @@ impl FindingCollector {
         self.counts
             .why
             .extend(report.analysis_errors.iter().map(|missed| format!("{name} is incomplete: {missed}")));
+        if report.is_derived {
+            self.derived_findings.extend(report.findings);
+            return;
+        }
         for diagnostic in report.findings {
             let finding = self.normalize(diagnostic);
             self.findings.push(finding);
+        }
+    }
+
+    /// Adds the findings of derived reports that no original report has. Call it after the last report.
+    pub(crate) fn add_derived_findings(&mut self) {
+        if self.derived_findings.is_empty() {
+            return;
+        }
+        let mut originals: HashMap<_, u32> = HashMap::new();
+        for LintFinding { finding, .. } in &self.findings {
+            *originals.entry((finding.check.clone(), finding.why.clone())).or_default() += 1;
+        }
+        for diagnostic in std::mem::take(&mut self.derived_findings) {
+            if let Some(count @ 1..) =
+                originals.get_mut(&(diagnostic.rule.clone(), diagnostic.message.clone()))
+            {
+                *count -= 1;
+            } else {
+                let finding = self.normalize(diagnostic);
+                self.findings.push(finding);
+            }
         }
     }
 
@@ -219,5 +254,20 @@ mod tests {
         let lines = [(1, "info"), (1, "warning"), (1, "error")];
         assert_eq!(evaluate(&lines, "x\n", None, 2).0.pass, Some(true));
         assert_eq!(evaluate(&lines, "x\n", None, 1).0.pass, Some(false));
+    }
+
+    #[test]
+    fn a_bug_in_both_reports_of_the_maven_plugin_counts_once() {
+        let derived = "<file classname='A'><BugInstance type='NP' priority='High' message='null'/></file>";
+        let native = "<BugInstance type='NP' priority='1'><LongMessage>null</LongMessage></BugInstance>";
+        for reports in [&[derived][..], &[derived, native]] {
+            let mut collector = FindingCollector::new(Sources::new(std::path::Path::new(".")), None);
+            for report in reports {
+                collector
+                    .add("r.xml", lint::parse(&format!("<BugCollection>{report}</BugCollection>")).unwrap());
+            }
+            collector.add_derived_findings();
+            assert_eq!(collector.evaluate(LintLevel::Error, 0, &UnreadReports::default()).0.counted, 1);
+        }
     }
 }

@@ -1,6 +1,7 @@
 //! Passes or fails a build by its linter reports.
 //!
-//! It reads reports of SpotBugs and PMD, and any report in Checkstyle or SARIF format.
+//! It reads reports of SpotBugs, PMD and CPD, and any report in Checkstyle or SARIF format. A bug that is in
+//! both of Maven's SpotBugs reports, `spotbugsXml.xml` and `spotbugs.xml`, counts once.
 //!
 //! To fail on any warning or error:
 //!
@@ -38,13 +39,17 @@
 //! # Levels
 //!
 //! `error`, `warning`, `note`. These are priorities 1, 2 and 3 of SpotBugs, and priorities 1 and 2, 3, and 4
-//! and 5 of PMD. A SARIF result without a level has that of its rule, or is a warning. Results that a SARIF
-//! report marks as suppressed or known do not count.
+//! and 5 of PMD. Duplicated code is a warning. A SARIF result without a level has that of its rule, or is a
+//! warning. Results that a SARIF report marks as suppressed or known do not count.
 //!
 //! # Failures
 //!
 //! - a file name or pattern that matches no report
 //! - a report that lists files or classes the linter could not read
+//! - a report with an element, or a SARIF `kind` or `level`, of unknown meaning
+//! - findings in the own format of `eslint`, `cppcheck`, `codenarc` or Android Lint
+//!
+//! A rule that PMD did not run because it is misconfigured is named, and does not fail the gate.
 //!
 //! # Exit status
 //!
@@ -119,8 +124,14 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
     let mut collector = FindingCollector::new(Sources::new(&args.source), baseline);
     let is_foreign = |error: &lint::Error| matches!(error, lint::Error::UnknownFormat(_));
     let unread_reports = args.reports.read(&["xml", "sarif", "json"], lint::parse, is_foreign, |parsed| {
+        parsed
+            .report
+            .warnings
+            .iter()
+            .for_each(|warning| cli::warn(format!("reading {}: {warning}", parsed.name)));
         collector.add(&parsed.name, parsed.report);
     })?;
+    collector.add_derived_findings();
     if let [first_location, ..] = collector.missing_lines() {
         let count = collector.missing_lines().len();
         let message = format!(
