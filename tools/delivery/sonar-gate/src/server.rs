@@ -1,5 +1,7 @@
 //! The scanner's `report-task.txt`, and the responses of the `SonarQube` API.
 
+use std::collections::BTreeSet;
+
 use delivery_records::{GateCondition, QualityGate};
 use serde::Deserialize;
 
@@ -12,15 +14,29 @@ pub(crate) struct ReportTask {
 }
 
 impl ReportTask {
-    /// Parses lines of `NAME=VALUE`; the last value of a name wins.
+    /// Parses lines of `NAME=VALUE`; the last value of a name wins, but there must be only one task.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
+        let properties = text.lines().filter_map(|line| line.split_once('='));
+        let task_ids: BTreeSet<_> =
+            properties.filter(|(key, _)| key.trim() == "ceTaskId").map(|(_, id)| id.trim()).collect();
+        if task_ids.len() > 1 {
+            return Err(format!(
+                "it names {} tasks: run sonar-gate once for each report-task.txt",
+                task_ids.len()
+            ));
+        }
         let property = |name: &str| {
             let lines = text.lines().filter_map(|line| line.split_once('='));
             let last_value =
                 lines.filter(|(key, _)| key.trim() == name).map(|(_, value)| value.trim()).next_back();
             last_value.filter(|value| !value.is_empty()).map(str::to_owned)
         };
-        let task_id_from_url = || property("ceTaskUrl")?.split_once("id=").map(|(_, id)| id.to_owned());
+        let task_id_from_url = || {
+            property("ceTaskUrl")?
+                .split_once("id=")
+                .and_then(|(_, id)| id.split('&').next())
+                .map(str::to_owned)
+        };
         Ok(Self {
             task_id: property("ceTaskId")
                 .or_else(task_id_from_url)
@@ -109,7 +125,11 @@ mod tests {
         let report_task = ReportTask::parse(report_task_text).unwrap();
         assert_eq!((report_task.task_id.as_str(), report_task.project.as_deref()), ("AX1", Some("shop")));
         assert_eq!(report_task.dashboard_url.as_deref(), Some("http://sonar.lan/dashboard?id=shop"));
-        assert_eq!(ReportTask::parse("ceTaskUrl=http://s/api/ce/task?id=AX2").unwrap().task_id, "AX2");
+        assert_eq!(
+            ReportTask::parse("ceTaskUrl=http://s/api/ce/task?id=AX2&organization=o").unwrap().task_id,
+            "AX2"
+        );
+        assert!(ReportTask::parse("ceTaskId=AX1\nceTaskId=AX2\n").unwrap_err().contains("2 tasks"));
         assert!(ReportTask::parse("sonar.projectKey=shop\n").is_err());
     }
 
