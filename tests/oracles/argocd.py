@@ -2,6 +2,7 @@
 
 Its responses were recorded from a real server (tests/slow-oracles/argocd). FOLDER/now holds the current application and
 may be replaced at any time; FOLDER/busy is the number of requests still to reject with 503; FOLDER/cut ends watch streams.
+FOLDER/syncs gets the body of each sync request. The list and sync endpoints follow Argo CD's source, not a recording.
 """
 
 import json
@@ -38,9 +39,20 @@ class Handler(BaseHTTPRequestHandler):
             return self.respond(401, b'{"error":"no session information","code":16,"message":"no session information"}')
         if url.path == "/api/v1/stream/applications" and parse_qs(url.query).get("name") == ["shop"]:
             return self.stream()
+        if url.path == "/api/v1/applications":
+            is_selected = parse_qs(url.query).get("selector") == ["team=shop"]
+            return self.respond(200, b'{"items":%s}' % (b"[%s]" % (FOLDER / "now").read_bytes() if is_selected else b"null"))
         if url.path == "/api/v1/applications/shop":
             return self.respond(200, (FOLDER / "now").read_bytes())
         return self.respond(403, (RECORDED / "unknown.json").read_bytes())
+
+    def do_POST(self) -> None:
+        body = self.rfile.read(int(self.headers["content-length"]))
+        if self.path != "/api/v1/applications/shop/sync":
+            return self.respond(403, (RECORDED / "unknown.json").read_bytes())
+        with (FOLDER / "syncs").open("ab") as syncs:
+            syncs.write(body + b"\n")
+        return self.respond(200, (FOLDER / "now").read_bytes())
 
     def stream(self) -> None:
         """Streams the current state, then every change; sends nothing while the application is unchanged."""

@@ -95,3 +95,22 @@ assert_stderr 'main is not a commit'
 TOKEN=other expect 2 wait_for_shop
 assert_stderr 'answered 401'
 proved "a timeout reports the current revision; a branch name or a wrong token is rejected"
+
+set_app synced ".status.sync += {status: \"OutOfSync\", revision: \"$new\"} | .status.health.status = \"Degraded\""
+wait_for_shop --revision $new --start-sync --fail-on-degraded 0s >later 2>"$ERR" &
+wait_pid=$!
+within 20 test -s server/syncs
+set_synced_at $new .
+wait $wait_pid || fail "the sync is not awaited: $(cat later "$ERR")"
+expect 0 wait_for_shop --revision $new --start-sync
+jq -es ". == [{prune: false, revision: \"$new\"}]" server/syncs >/dev/null || fail "sync requests: $(cat server/syncs)"
+proved "--start-sync syncs the revision once, although the previous release is degraded"
+
+wait_for_labels() { argo-wait --url "http://127.0.0.1:$port" --token env:TOKEN --selector "$@"; }
+expect 0 wait_for_labels team=shop --revision $new
+assert_records 'map(.target) == ["shop"]'
+expect 1 wait_for_labels team=blog --wait 1s
+assert_records 'last.error == "not_found"'
+expect 3 argo-wait blog --url "http://127.0.0.1:$port" --token env:TOKEN --wait 1h --timeout 3s
+assert_stderr 'it was not found'
+proved "applications are selected by label, and --wait waits for one that is missing"

@@ -6,57 +6,38 @@ use serde::Deserialize;
 use serde_json::Value;
 use values::time;
 
-/// The annotation that lists an application's files; Argo CD skips commits that touch none of them.
-const GENERATE_PATHS_ANNOTATION: &str = "argocd.argoproj.io/manifest-generate-paths";
+use crate::source::{Hydrator, HydratorStatus, Sources};
 
 /// The annotation that requests a refresh from the repository; the controller removes it when done.
 pub(crate) const REFRESH_ANNOTATION: &str = "argocd.argoproj.io/refresh";
+/// The same for the source hydrator. It stays on applications that have none.
+pub(crate) const HYDRATE_ANNOTATION: &str = "argocd.argoproj.io/hydrate";
 
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct Application {
     pub(crate) metadata: ObjectMeta,
-    spec: Spec,
+    pub(crate) spec: Spec,
     /// The requested operation, until it has finished.
     pub(crate) operation: Option<Value>,
     pub(crate) status: Status,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default)]
-struct Spec {
-    source: Option<Source>,
-    sources: Option<Vec<Source>>,
-}
-
-#[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-struct Source {
-    #[serde(rename = "repoURL")]
-    repo_url: String,
-    chart: String,
-    path: String,
-    helm: Option<Helm>,
-}
-
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct Helm {
-    value_files: Option<Vec<String>>,
-}
-
-/// The repository paths from which an application's manifests are generated.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct ManifestPaths {
-    /// Git pathspecs; an empty list means the whole repository.
-    pub(crate) paths: Vec<String>,
-    /// Whether the paths come from the `manifest-generate-paths` annotation.
-    pub(crate) is_annotated: bool,
+pub(crate) struct Spec {
+    #[serde(flatten)]
+    pub(crate) sources: Sources,
+    pub(crate) source_hydrator: Option<Hydrator>,
+    pub(crate) sync_policy: Value,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct Status {
+    /// The namespace of the Argo CD installation that manages the application.
+    pub(crate) controller_namespace: Option<String>,
+    pub(crate) source_hydrator: HydratorStatus,
     pub(crate) sync: SyncStatus,
     pub(crate) health: Health,
     pub(crate) operation_state: Option<OperationState>,
@@ -67,8 +48,9 @@ pub(crate) struct Status {
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default)]
+#[serde(default, rename_all = "camelCase")]
 pub(crate) struct SyncStatus {
+    pub(crate) compared_to: Sources,
     pub(crate) status: String,
     revision: String,
     revisions: Option<Vec<String>>,
@@ -87,17 +69,29 @@ pub(crate) struct Health {
 pub(crate) struct OperationState {
     pub(crate) phase: String,
     pub(crate) message: String,
+    started_at: Option<String>,
     finished_at: Option<String>,
     sync_result: Option<SyncResult>,
     #[serde(rename = "operation")]
     request: OperationRequest,
 }
 
+/// The start, the end and the revisions of an operation.
+pub(crate) type OperationIdentity = (Option<String>, Option<String>, Vec<String>);
+
 /// The sync request that started an operation.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 struct OperationRequest {
-    sync: SyncResult,
+    sync: SyncRequest,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct SyncRequest {
+    revision: String,
+    revisions: Option<Vec<String>>,
+    dry_run: bool,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -118,6 +112,8 @@ struct Resource {
     status: String,
     message: String,
     hook_phase: String,
+    /// The phase in which a hook runs, such as `PreSync`; empty for other resources.
+    hook_type: String,
     health: Option<Health>,
 }
 
@@ -153,42 +149,27 @@ impl OperationState {
     pub(crate) fn has_failed(&self) -> bool {
         ["Failed", "Error"].contains(&self.phase.as_str())
     }
+
+    pub(crate) fn is_dry_run(&self) -> bool {
+        self.request.sync.dry_run
+    }
+
+    /// Returns a value that differs between two operations of an application, which have no IDs.
+    pub(crate) fn identity(&self) -> OperationIdentity {
+        (self.started_at.clone(), self.finished_at.clone(), self.revisions())
+    }
+
+    /// Whether the operation is waiting for a hook that runs before the release is complete.
+    pub(crate) fn is_running_early_hook(&self) -> bool {
+        let mut resources = self.sync_result.iter().filter_map(|result| result.resources.as_ref()).flatten();
+        self.finished_at.is_none()
+            && resources.any(|resource| {
+                ["PreSync", "Sync"].contains(&resource.hook_type.as_str()) && resource.hook_phase == "Running"
+            })
+    }
 }
 
 impl Application {
-    /// Whether every source is a Git repository, so that all revisions are commits.
-    pub(crate) fn has_only_git_sources(&self) -> bool {
-        let listed_sources = self.spec.sources.iter().flatten();
-        let mut sources = self.spec.source.iter().chain(listed_sources).peekable();
-        sources.peek().is_some()
-            && sources.all(|source| source.chart.is_empty() && !source.repo_url.starts_with("oci://"))
-    }
-
-    /// Returns the annotated paths if there are any, otherwise each source's directory and values files.
-    pub(crate) fn manifest_paths(&self) -> ManifestPaths {
-        let annotation =
-            self.metadata.annotations.get(GENERATE_PATHS_ANNOTATION).filter(|paths| !paths.trim().is_empty());
-        let sources = self.spec.source.iter().chain(self.spec.sources.iter().flatten());
-        let mut paths = Vec::new();
-        for source in sources.filter(|source| source.chart.is_empty() || source.helm.is_some()) {
-            if let Some(annotation) = annotation {
-                paths.extend(annotation.split(';').map(|path| resolve_path(&source.path, path.trim())));
-                continue;
-            }
-            if source.chart.is_empty() && !source.path.is_empty() {
-                paths.push(resolve_path("", &source.path));
-            }
-            let value_files = source.helm.iter().filter_map(|helm| helm.value_files.as_ref()).flatten();
-            paths.extend(
-                value_files.filter(|path| !path.contains("://")).map(|path| resolve_path(&source.path, path)),
-            );
-        }
-        if paths.iter().any(String::is_empty) {
-            paths.clear();
-        }
-        ManifestPaths { paths, is_annotated: annotation.is_some() }
-    }
-
     /// Whether a sync is requested, is running, or finished after the last reconciliation. In these cases the
     /// rest of the status is stale.
     pub(crate) fn is_syncing(&self) -> bool {
@@ -196,12 +177,23 @@ impl Application {
         let parse_time = |text: &Option<String>| text.as_deref().and_then(time::parse_system_time);
         let (finished_at, reconciled_at) =
             (parse_time(&last_operation.finished_at), parse_time(&self.status.reconciled_at));
-        self.operation.is_some() || finished_at.is_none() || reconciled_at < finished_at
+        // No reconciliation follows a dry run.
+        self.operation.is_some()
+            || finished_at.is_none()
+            || !last_operation.is_dry_run() && reconciled_at < finished_at
     }
 
     /// Whether a refresh from the repository is pending.
     pub(crate) fn is_refreshing(&self) -> bool {
-        self.metadata.annotations.contains_key(REFRESH_ANNOTATION)
+        let annotations = &self.metadata.annotations;
+        annotations.contains_key(REFRESH_ANNOTATION)
+            || self.spec.source_hydrator.is_some() && annotations.contains_key(HYDRATE_ANNOTATION)
+    }
+
+    /// Whether Argo CD syncs the application on its own.
+    pub(crate) fn has_auto_sync(&self) -> bool {
+        let automated = &self.spec.sync_policy["automated"];
+        automated.is_object() && automated["enabled"] != false
     }
 
     /// Builds the output record for the application.
@@ -256,26 +248,6 @@ impl Resource {
     }
 }
 
-/// Resolves a path relative to the repository root: `/a` and `$values/a` start at the root, others in `dir`.
-fn resolve_path(dir: &str, path: &str) -> String {
-    let from_root = if path.starts_with('$') { path.find('/').map(|at| &path[at..]) } else { Some(path) };
-    let joined_path = match from_root {
-        Some(path) if path.starts_with('/') => path.to_owned(),
-        path => format!("{dir}/{}", path.unwrap_or_default()),
-    };
-    let mut parts = Vec::new();
-    for part in joined_path.split('/') {
-        match part {
-            "" | "." => {}
-            ".." => {
-                parts.pop();
-            }
-            part => parts.push(part),
-        }
-    }
-    parts.join("/")
-}
-
 /// Converts a status to the spelling of records: `OutOfSync` becomes `out-of-sync`. Returns `None` if it is
 /// empty.
 pub(crate) fn kebab_case(name: &str) -> Option<String> {
@@ -287,39 +259,4 @@ pub(crate) fn kebab_case(name: &str) -> Option<String> {
         kebab_name.push(letter.to_ascii_lowercase());
     }
     (!kebab_name.is_empty()).then_some(kebab_name)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use serde_json::json;
-
-    fn manifest_paths(application: &Value) -> ManifestPaths {
-        serde_json::from_value::<Application>(application.clone()).unwrap().manifest_paths()
-    }
-
-    #[test]
-    fn manifest_paths_are_the_directory_and_values_files_unless_annotated() {
-        let helm =
-            json!({"valueFiles": ["prod.yaml", "../common/v.yaml", "/all.yaml", "https://a.lan/v.yaml"]});
-        let mut app = json!({"spec": {"source": {"path": "./api/chart", "helm": helm}}});
-        let paths = ["api/chart", "api/chart/prod.yaml", "api/common/v.yaml", "all.yaml"];
-        assert_eq!(manifest_paths(&app).paths, paths);
-        app["metadata"] = json!({"annotations": {"argocd.argoproj.io/manifest-generate-paths": ".;/base"}});
-        let annotated_paths = manifest_paths(&app);
-        assert_eq!(
-            (annotated_paths.paths, annotated_paths.is_annotated),
-            (vec!["api/chart".to_owned(), "base".to_owned()], true)
-        );
-        assert_eq!(manifest_paths(&json!({"spec": {"source": {"path": "."}}})), ManifestPaths::default());
-    }
-
-    #[test]
-    fn values_may_come_from_another_source_than_the_chart() {
-        let sources = json!([
-            {"chart": "redis", "helm": {"valueFiles": ["$values/redis/prod.yaml"]}},
-            {"repoURL": "https://git.lan/values.git", "ref": "values"},
-        ]);
-        assert_eq!(manifest_paths(&json!({"spec": {"sources": sources}})).paths, ["redis/prod.yaml"]);
-    }
 }

@@ -1,4 +1,4 @@
-//! Reads, refreshes and watches an application through the Argo CD API server or the Kubernetes API.
+//! Reads, refreshes, syncs and watches applications through the Argo CD API server or the Kubernetes API.
 
 use std::time::{Duration, Instant};
 
@@ -11,7 +11,8 @@ use ndjson::LineReader;
 use serde::Deserialize;
 use serde_json::json;
 
-use crate::application::{Application, REFRESH_ANNOTATION};
+use crate::application::{Application, HYDRATE_ANNOTATION, REFRESH_ANNOTATION};
+use crate::sync::SyncRequest;
 
 /// The size limit of a response, far above the size of any application.
 const MAX_RESPONSE_BYTES: u64 = 64 << 20;
@@ -19,7 +20,7 @@ const MAX_LINE_BYTES: usize = 64 << 20;
 /// The timeout of a request to the cluster, and the interval at which a watch is renewed.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// The namespace in which Argo CD keeps its applications by default.
-const DEFAULT_NAMESPACE: &str = "argocd";
+pub(crate) const DEFAULT_NAMESPACE: &str = "argocd";
 
 /// The API that serves applications.
 pub(crate) enum Backend {
@@ -28,7 +29,7 @@ pub(crate) enum Backend {
 }
 
 /// An application's name, and its namespace if it is not Argo CD's own.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct AppName {
     pub(crate) namespace: Option<String>,
     pub(crate) name: String,
@@ -38,6 +39,12 @@ pub(crate) struct AppName {
 pub(crate) enum AppStream {
     Server(Box<LineReader<BodyReader>>),
     Cluster(Box<WatchStream<Application>>),
+}
+
+#[derive(Deserialize)]
+struct AppList {
+    /// Null if no application matches.
+    items: Option<Vec<Application>>,
 }
 
 /// A line of the Argo CD server's watch stream.
@@ -54,16 +61,19 @@ struct AppEvent {
 }
 
 impl AppName {
-    /// Returns the `appNamespace` query parameter, or an empty string for the default namespace.
-    fn namespace_param(&self) -> String {
-        let namespace = self.namespace.as_ref();
-        namespace.map(|name| format!("appNamespace={}", percent_encode(name, ""))).unwrap_or_default()
+    fn path(&self) -> String {
+        format!("{}/{}", collection_path(self.namespace.as_deref()), percent_encode(&self.name, ""))
     }
+}
 
-    fn collection_path(&self) -> String {
-        let namespace = self.namespace.as_deref().unwrap_or(DEFAULT_NAMESPACE);
-        format!("/apis/argoproj.io/v1alpha1/namespaces/{}/applications", percent_encode(namespace, ""))
-    }
+/// Returns the `appNamespace` query parameter, or an empty string for the default namespace.
+fn namespace_param(namespace: Option<&str>) -> String {
+    namespace.map(|name| format!("appNamespace={}", percent_encode(name, ""))).unwrap_or_default()
+}
+
+fn collection_path(namespace: Option<&str>) -> String {
+    let namespace = percent_encode(namespace.unwrap_or(DEFAULT_NAMESPACE), "");
+    format!("/apis/argoproj.io/v1alpha1/namespaces/{namespace}/applications")
 }
 
 impl Backend {
@@ -72,9 +82,8 @@ impl Backend {
         match self {
             Self::Server(client) => get_from_server(client, name, ""),
             Self::Cluster(client, run_context) => {
-                let path = format!("{}/{}", name.collection_path(), percent_encode(&name.name, ""));
                 let context = format!("asking {}", client.server());
-                match client.get(&path, request_deadline(run_context.deadline)) {
+                match client.get(&name.path(), request_deadline(run_context.deadline)) {
                     Err(kubernetes::Error::Api { status: 404, reason, .. }) if reason.is_empty() => {
                         Err(Error::invalid(context, "Argo CD is not installed in this cluster"))
                     }
@@ -85,8 +94,58 @@ impl Backend {
         }
     }
 
+    /// Fetches the applications that match a label selector.
+    pub(crate) fn list(&self, selector: &str, namespace: Option<&str>) -> Result<Vec<Application>> {
+        let selector = percent_encode(selector, "");
+        match self {
+            Self::Server(client) => {
+                let query = query_string(&[&format!("selector={selector}"), &namespace_param(namespace)]);
+                let list: AppList = client.get(&format!("/api/v1/applications{query}"))?;
+                Ok(list.items.unwrap_or_default())
+            }
+            Self::Cluster(client, run_context) => client
+                .list(
+                    &collection_path(namespace),
+                    &format!("labelSelector={selector}"),
+                    request_deadline(run_context.deadline),
+                )
+                .context(format!("asking {}", client.server())),
+        }
+    }
+
+    /// Starts a sync. Returns false if another one is in progress, or the application has changed.
+    pub(crate) fn sync(&self, name: &AppName, request: &SyncRequest) -> Result<bool> {
+        match self {
+            Self::Server(client) => {
+                let url =
+                    client.url_of(&format!("/api/v1/applications/{}/sync", percent_encode(&name.name, "")));
+                let body = request.to_server_body(name.namespace.as_deref()).to_string();
+                let request =
+                    Request::new("POST", &url).header("content-type", "application/json").body(body);
+                client.send_once(&request, |response| match response.error_for_status() {
+                    Err(http_client::Error::Status { text, .. })
+                        if text.contains("another operation is already in progress") =>
+                    {
+                        Ok(false)
+                    }
+                    result => result.map(|_| true),
+                })
+            }
+            Self::Cluster(client, run_context) => {
+                match client.patch::<Application>(
+                    &name.path(),
+                    &request.to_patch(),
+                    request_deadline(run_context.deadline),
+                ) {
+                    Err(kubernetes::Error::Api { status: 409, .. }) => Ok(false),
+                    result => result.map(|_| true).context(format!("asking {} for a sync", client.server())),
+                }
+            }
+        }
+    }
+
     /// Makes Argo CD check the repository immediately; on its own it does so every few minutes.
-    pub(crate) fn refresh(&self, name: &AppName) -> Result<()> {
+    pub(crate) fn refresh(&self, name: &AppName, app: &Application) -> Result<()> {
         match self {
             Self::Server(client) => {
                 // The server responds only after the refresh, which may take long. After a timeout the
@@ -101,9 +160,15 @@ impl Backend {
                 }
             }
             Self::Cluster(client, run_context) => {
-                let path = format!("{}/{}", name.collection_path(), percent_encode(&name.name, ""));
-                let patch = json!({"metadata": {"annotations": {REFRESH_ANNOTATION: "normal"}}});
-                match client.patch::<Application>(&path, &patch, request_deadline(run_context.deadline)) {
+                let mut patch = json!({"metadata": {"annotations": {REFRESH_ANNOTATION: "normal"}}});
+                if app.spec.source_hydrator.is_some() {
+                    patch["metadata"]["annotations"][HYDRATE_ANNOTATION] = json!("normal");
+                }
+                match client.patch::<Application>(
+                    &name.path(),
+                    &patch,
+                    request_deadline(run_context.deadline),
+                ) {
                     Err(error) if error.is_not_found() => Ok(()),
                     result => result.map(drop).context(format!("asking {} for a refresh", client.server())),
                 }
@@ -125,7 +190,7 @@ impl Backend {
                 let parts = [
                     format!("name={encoded_name}"),
                     format!("resourceVersion={resource_version}"),
-                    name.namespace_param(),
+                    namespace_param(name.namespace.as_deref()),
                 ];
                 let query = query_string(&parts.each_ref().map(String::as_str));
                 let request = Request::get(&client.url_of(&format!("/api/v1/stream/applications{query}")));
@@ -137,7 +202,7 @@ impl Backend {
             Self::Cluster(client, _) => {
                 let selector = format!("fieldSelector=metadata.name%3D{encoded_name}");
                 let events = client.watch(
-                    &name.collection_path(),
+                    &collection_path(name.namespace.as_deref()),
                     &selector,
                     resource_version,
                     request_deadline(deadline),
@@ -164,7 +229,7 @@ fn get_from_server(client: &ApiClient, name: &AppName, extra_param: &str) -> Res
     let path = format!(
         "/api/v1/applications/{}{}",
         percent_encode(&name.name, ""),
-        query_string(&[extra_param, &name.namespace_param()])
+        query_string(&[extra_param, &namespace_param(name.namespace.as_deref())])
     );
     let request = Request::get(&client.url_of(&path));
     client.send_with_retries(&request, |response| {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use cli::{Error, Result};
 use process::RunOptions;
 
-use crate::application::ManifestPaths;
+use crate::source::ManifestPaths;
 
 /// The timeout of a Git command, which reads the local disk or fetches a few commits.
 const GIT_TIMEOUT: Duration = Duration::from_mins(1);
@@ -28,7 +28,7 @@ pub(crate) enum CommitRelation {
 #[derive(Debug)]
 pub(crate) struct GitClone {
     dir: PathBuf,
-    relations: HashMap<(String, String), CommitRelation>,
+    relations: HashMap<(String, String, ManifestPaths), CommitRelation>,
 }
 
 impl GitClone {
@@ -52,12 +52,12 @@ impl GitClone {
         actual: &str,
         files: &ManifestPaths,
     ) -> CommitRelation {
-        let commit_pair = (requested.to_owned(), actual.to_owned());
-        if let Some(relation) = self.relations.get(&commit_pair) {
+        let cache_key = (requested.to_owned(), actual.to_owned(), files.clone());
+        if let Some(relation) = self.relations.get(&cache_key) {
             return *relation;
         }
         let relation = self.compare(requested, actual, files);
-        self.relations.insert(commit_pair, relation);
+        self.relations.insert(cache_key, relation);
         relation
     }
 
@@ -149,7 +149,6 @@ mod tests {
         let mut git_clone = GitClone::open(dir.path().to_owned(), &hashes).unwrap();
         let mut relation = |requested: usize, actual: usize, is_annotated| {
             let files = ManifestPaths { paths: vec!["api".to_owned()], is_annotated };
-            git_clone.relations.clear();
             git_clone.relation(&hashes[requested][..9], &hashes[actual], &files)
         };
         assert_eq!(

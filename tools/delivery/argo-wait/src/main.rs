@@ -24,7 +24,31 @@
 //! - `--operation`: no sync is pending or running, and the last one succeeded
 //!
 //! The default is all three. With `--revision`, they must hold for that commit. If the application has
-//! several sources, one of them must be at the revision. For a chart, the revision is its version.
+//! several sources, one of them must be at the revision. For a chart, the revision is its version. For an
+//! `oci://` source it is the digest, or the tag that the source names; use the digest if the tag moves. With the
+//! source hydrator it is the commit that you pushed, and the hydrated commit must be the one that is synced.
+//!
+//! Only the new release is judged. The previous one may be degraded while hooks and earlier waves run, and a
+//! dry run or the failed sync of another revision does not count. Without `--revision`, the new release is the
+//! one that Argo CD last read from the application's current sources.
+//!
+//! # Starting the sync
+//! `--start-sync` refreshes the application, waits for the revision, and then starts one sync, with its hooks.
+//! It starts none if a sync of that revision is running, or has succeeded and the application is still synced.
+//!
+//! ```sh
+//! $ argo-wait shop --revision "$COMMIT" --start-sync --prune --url https://argocd.lan --token env:ARGOCD_AUTH_TOKEN
+//! ```
+//!
+//! # Generated applications
+//! An `ApplicationSet` or an app of apps creates applications some time after the push; `--wait` allows for
+//! that. To wait for all applications with a label, of which there must be at least three:
+//!
+//! ```sh
+//! $ argo-wait --selector team=shop --min-apps 3 --wait 5m --revision "$COMMIT" --kubeconfig ci.conf
+//! ```
+//!
+//! One application that fails does not end the wait for the others.
 //!
 //! # A repository of many applications
 //! Argo CD may never report your commit: a commit for another application can arrive first, or the annotation
@@ -40,27 +64,32 @@
 //! Older commits count only with the annotation. If a newer commit has changed the files again, the run ends
 //! with status 1 (`replaced`). Missing commits are fetched from `origin`.
 //!
-//! Once the revision has arrived, the application may be degraded for the time of `--fail-on-degraded`.
+//! Once the revision is deployed, the application may be degraded for the time of `--fail-on-degraded`.
 //!
 //! # API requests
 //! Argo CD's server (`--url` and `--token`), or the cluster that holds the applications (found as by
-//! kubectl; see bareplane(7)). There the account needs the rights to `get` and `watch` applications, and to
-//! `patch` them for `--refresh`. Since Argo CD 3, only the server tells which objects are degraded.
+//! kubectl; see bareplane(7)). There the account needs the rights to `get` and `watch` applications, to
+//! `list` them for `--selector`, and to `patch` them for `--refresh` and `--start-sync`.
+//! Since Argo CD 3, only the server tells which objects are degraded.
 //!
 //! For an application outside Argo CD's namespace, write `NAMESPACE/NAME`.
 //!
 //! # Exit status
-//! 0 the application is in the wanted state; 1 the sync failed, the application stays degraded, a newer
+//! 0 the application is in the wanted state; 1 the hydration or sync failed, it stays degraded, a newer
 //! commit has replaced yours, or there is no such application or you may not see it (Argo CD does not tell
 //! these apart); 2 invalid argument or token; 3 time limit reached, or unavailable: try again.
 
-// `Waiter` reads and watches the `Application` through a `Backend` (the Argo CD API server or the Kubernetes
-// API). `progress::evaluate` compares each state with the `Conditions` to wait for, and `GitClone` determines
-// which other commits are equivalent to the requested one.
+// `Waiter` reads and watches each `Application` through a `Backend` (the Argo CD API server or the Kubernetes
+// API), and passes its states to a `Tracker`. That starts the sync, and has `progress::evaluate` compare each
+// state with the `Conditions` to wait for. `GitClone` determines which other commits are equivalent to the
+// requested one.
 mod application;
 mod backend;
 mod git_clone;
 mod progress;
+mod source;
+mod sync;
+mod tracker;
 mod wait;
 
 use std::path::PathBuf;
@@ -79,8 +108,20 @@ use crate::wait::Waiter;
 #[derive(Parser)]
 struct Args {
     /// Name of the application
-    #[arg(value_name = "[NAMESPACE/]NAME", value_parser = parse_app_name)]
-    app: AppName,
+    #[arg(value_name = "[NAMESPACE/]NAME", value_parser = parse_app_name, required_unless_present = "selector")]
+    app: Option<AppName>,
+    /// Wait for all applications with these labels, such as team=shop,env!=test
+    #[arg(long, value_name = "LABELS", conflicts_with = "app")]
+    selector: Option<String>,
+    /// Namespace for --selector [default: argocd in the cluster, all through the server]
+    #[arg(long, value_name = "NAME", requires = "selector", conflicts_with = "app")]
+    namespace: Option<String>,
+    /// Number of applications that --selector must match
+    #[arg(long, value_name = "N", default_value = "1", conflicts_with = "app", value_parser = clap::value_parser!(u16).range(1..))]
+    min_apps: u16,
+    /// How long to wait for the applications to appear
+    #[arg(long, value_name = "TIME", default_value = "0s")]
+    wait: Duration,
     #[command(flatten)]
     conditions: Conditions,
     /// Clone of the repository; accept other commits with the same application files
@@ -89,6 +130,12 @@ struct Args {
     /// Make Argo CD check the repository now
     #[arg(long)]
     refresh: bool,
+    /// Start the sync once Argo CD has read the revision; implies --refresh, and waits for its end
+    #[arg(long)]
+    start_sync: bool,
+    /// Let that sync delete resources that the repository no longer has
+    #[arg(long, requires = "start_sync")]
+    prune: bool,
     /// How long the application may be degraded
     #[arg(long, value_name = "TIME", default_value = "30s")]
     fail_on_degraded: Duration,
@@ -132,15 +179,9 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let commits: Vec<_> =
         args.conditions.revisions.iter().filter(|revision| is_commit(revision)).cloned().collect();
     let git_clone = args.clone.clone().map(|dir| GitClone::open(dir, &commits)).transpose()?;
-    if args.refresh {
-        backend.refresh(&args.app)?;
+    let waiter = Waiter::new(args, &backend, git_clone, run_context);
+    match &args.app {
+        Some(name) => waiter.wait_for_name(name, out),
+        None => waiter.wait_for_selector(args.selector.as_deref().unwrap_or_default(), out),
     }
-    Waiter::new(
-        &args.app,
-        args.conditions.clone().all_if_none_set(),
-        git_clone,
-        *args.fail_on_degraded,
-        run_context,
-    )
-    .run(&backend, out)
 }

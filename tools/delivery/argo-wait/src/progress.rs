@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use crate::application::{Application, kebab_case};
+use crate::application::{Application, OperationState, kebab_case};
 
 /// The revisions, sync state and health that the application must reach.
 #[derive(Clone, Debug, Default, clap::Args)]
 #[expect(clippy::struct_excessive_bools, reason = "each is an option")]
 pub(crate) struct Conditions {
-    /// Wait for this commit; may be repeated for several sources
+    /// Wait for this commit, chart version, or OCI tag or digest; may be repeated for several sources
     #[arg(long = "revision", value_name = "COMMIT")]
     pub(crate) revisions: Vec<String>,
     /// Wait until the cluster matches the repository
@@ -33,7 +33,7 @@ pub(crate) struct Conditions {
 pub(crate) enum Progress {
     /// All conditions hold.
     Reached,
-    /// The sync of the requested revision has failed.
+    /// The hydration or the sync of the requested revision has failed.
     Failed(String),
     /// The requested revision is deployed, but degraded.
     Degraded(String),
@@ -62,14 +62,69 @@ impl Conditions {
         status == "Healthy" || self.suspended && status == "Suspended"
     }
 
-    /// Whether every requested revision, or an equivalent commit, is among `reported`.
-    fn matches_revisions(&self, reported: &[String]) -> bool {
-        let is_accepted = |requested: &String, actual: &String| {
-            is_same_revision(actual, requested)
-                || self.equivalent_commits.contains(&(requested.clone(), actual.clone()))
-        };
-        self.revisions.iter().all(|requested| reported.iter().any(|actual| is_accepted(requested, actual)))
+    /// Whether `actual` is the requested revision or an equivalent commit.
+    fn accepts(&self, requested: &str, actual: &str) -> bool {
+        is_same_revision(actual, requested)
+            || self.equivalent_commits.contains(&(requested.to_owned(), actual.to_owned()))
     }
+
+    /// Whether every requested revision is among those that Argo CD has `reported` for the application.
+    fn matches_revisions(&self, app: &Application, reported: &[String]) -> bool {
+        let aliases = app.revision_aliases().into_iter().filter(|(_, actual)| reported.contains(actual));
+        let candidates: Vec<_> = aliases.map(|(pushed, _)| pushed).chain(reported.iter().cloned()).collect();
+        self.revisions.iter().all(|requested| candidates.iter().any(|actual| self.accepts(requested, actual)))
+    }
+
+    /// Whether Argo CD has compared the cluster with the release to wait for.
+    pub(crate) fn has_arrived(&self, app: &Application) -> bool {
+        let revisions = app.status.sync.revisions();
+        if self.revisions.is_empty() {
+            return !revisions.is_empty() && outdated_status(app).is_none();
+        }
+        self.matches_revisions(app, &revisions)
+    }
+
+    /// Returns the last sync, unless it was a dry run or for another release. Without requested revisions,
+    /// the release is the one that Argo CD last read.
+    pub(crate) fn release_operation<'a>(&self, app: &'a Application) -> Option<&'a OperationState> {
+        let operation = app.status.operation_state.as_ref().filter(|operation| !operation.is_dry_run())?;
+        let (synced, compared) = (operation.revisions(), app.status.sync.revisions());
+        let is_for_release = if self.revisions.is_empty() {
+            // A sync that was requested for a branch has no commit until it has a result.
+            let is_resolved = |revision: &String| is_commit(revision) || revision.contains(['.', ':']);
+            compared.is_empty() || synced == compared || !synced.iter().any(is_resolved)
+        } else {
+            self.matches_revisions(app, &synced)
+        };
+        is_for_release.then_some(operation)
+    }
+
+    /// Returns the reason why the source hydrator could not render the release.
+    fn hydration_failure(&self, app: &Application) -> Option<String> {
+        app.spec.source_hydrator.as_ref()?;
+        let hydration = app.status.source_hydrator.current_operation.as_ref()?;
+        let is_for_release =
+            self.revisions.iter().all(|requested| self.accepts(requested, &hydration.dry_commit));
+        (hydration.phase == "Failed" && is_for_release && !app.is_refreshing())
+            .then(|| format!("hydration failed: {}", hydration.message))
+    }
+}
+
+/// Returns the reason why the status does not describe the newest content of the sources yet.
+fn outdated_status(app: &Application) -> Option<&'static str> {
+    if app.is_refreshing() {
+        return Some("Argo CD has not read the repository yet");
+    }
+    if app.has_uncompared_sources() {
+        return Some("Argo CD has not read the changed source yet");
+    }
+    let hydrator = app.spec.source_hydrator.as_ref()?;
+    let hydration = app.status.source_hydrator.current_operation.as_ref();
+    let is_hydrated = hydration.is_some_and(|hydration| hydration.phase == "Hydrated");
+    let is_compared =
+        hydration.is_some_and(|hydration| app.status.sync.revisions().contains(&hydration.hydrated_commit));
+    (!is_hydrated || !is_compared && hydrator.hydrate_to.is_none())
+        .then_some("the hydrated commit has not arrived yet")
 }
 
 pub(crate) fn is_commit(text: &str) -> bool {
@@ -87,30 +142,32 @@ pub(crate) fn evaluate(app: &Application, conditions: &Conditions) -> Progress {
     let status = &app.status;
     let revisions = status.sync.revisions();
     let is_synced = status.sync.status == "Synced";
-    // The last sync may have been for another revision.
-    let last_operation = status
-        .operation_state
-        .as_ref()
-        .filter(|last_operation| conditions.matches_revisions(&last_operation.revisions()));
+    if let Some(reason) = conditions.hydration_failure(app) {
+        return Progress::Failed(reason);
+    }
+    if let Some(reason) = outdated_status(app).filter(|_| conditions.revisions.is_empty()) {
+        return Progress::Pending(reason.to_owned());
+    }
+    let needs_sync = conditions.sync || !conditions.revisions.is_empty();
+    let last_operation = conditions.release_operation(app);
     if let Some(last_operation) = last_operation
-        && conditions.operation
+        && (conditions.operation || needs_sync && !is_synced && !app.is_syncing())
         && app.operation.is_none()
         && last_operation.has_failed()
     {
-        return Progress::Failed(last_operation.message.clone());
+        return Progress::Failed(format!("its sync failed: {}", last_operation.message));
     }
-    let has_arrived = conditions.matches_revisions(&revisions);
-    if conditions.health
-        && status.health.status == "Degraded"
-        && (last_operation.is_some() || has_arrived && is_synced)
-    {
+    let has_arrived = conditions.matches_revisions(app, &revisions);
+    // While hooks and earlier waves run, the health is still that of the previous release.
+    let is_deployed =
+        has_arrived && is_synced && !last_operation.is_some_and(OperationState::is_running_early_hook)
+            || last_operation.is_some() && !app.is_syncing();
+    if conditions.health && status.health.status == "Degraded" && is_deployed {
         return Progress::Degraded(status.health.message.clone());
     }
-    let revision_text = if revisions.is_empty() { "nothing yet".to_owned() } else { revisions.join(", ") };
+    let revision_text = describe_revisions(app);
     let describe = |text: &str| kebab_case(text).unwrap_or_else(|| "not known yet".to_owned());
-    if conditions.revisions.is_empty() && app.is_refreshing() {
-        Progress::Pending("Argo CD has not read the repository yet".to_owned())
-    } else if !has_arrived {
+    if !has_arrived {
         Progress::Pending(format!("it is {} with {revision_text}", describe(&status.sync.status)))
     } else if conditions.operation && app.is_syncing() {
         let last_operation =
@@ -118,13 +175,22 @@ pub(crate) fn evaluate(app: &Application, conditions: &Conditions) -> Progress {
         let detail =
             last_operation.map(|last_operation| format!(": {}", last_operation.message)).unwrap_or_default();
         Progress::Pending(format!("its sync is not finished{detail}"))
-    } else if (conditions.sync || !conditions.revisions.is_empty()) && !is_synced {
+    } else if needs_sync && !is_synced {
         Progress::Pending(format!("it is {} with {revision_text}", describe(&status.sync.status)))
     } else if conditions.health && !conditions.is_healthy(&status.health.status) {
         Progress::Pending(format!("its health is {}", describe(&status.health.status)))
     } else {
         Progress::Reached
     }
+}
+
+/// Lists the revisions that Argo CD last read, and what they were generated from.
+fn describe_revisions(app: &Application) -> String {
+    let revisions = app.status.sync.revisions();
+    let listed = if revisions.is_empty() { "nothing yet".to_owned() } else { revisions.join(", ") };
+    app.revision_aliases()
+        .iter()
+        .fold(listed, |text, (pushed, actual)| format!("{text}; {pushed} is {actual}"))
 }
 
 #[cfg(test)]
@@ -220,7 +286,10 @@ mod tests {
     fn reports_a_failed_sync_unless_another_is_requested() {
         let mut change =
             json!({"status": {"operationState": {"phase": "Failed", "message": "no such hook"}}});
-        assert_eq!(progress(NEW_COMMIT, &change), Progress::Failed("no such hook".to_owned()));
+        assert_eq!(
+            progress(NEW_COMMIT, &change),
+            Progress::Failed("its sync failed: no such hook".to_owned())
+        );
         change["operation"] = json!({"sync": {}});
         assert!(matches!(progress(NEW_COMMIT, &change), Progress::Pending(_)));
         // The operation failed before it had a sync result.
@@ -301,5 +370,107 @@ mod tests {
             assert_eq!(conditions(name).first_non_commit().is_none(), expected, "{name}");
         }
         assert!(!is_same_revision("1.4.2", "1.4"), "a version does not match by prefix");
+    }
+
+    #[test]
+    fn the_previous_release_may_be_degraded_while_hooks_run() {
+        let running_hook = |sync: &str, hook_type: &str| {
+            let hook = json!({"hookType": hook_type, "hookPhase": "Running"});
+            let operation =
+                json!({"phase": "Running", "finishedAt": null, "syncResult": {"resources": [hook]}});
+            progress(
+                NEW_COMMIT,
+                &json!({"status": {"sync": {"status": sync}, "health": {"status": "Degraded"}, "operationState": operation}}),
+            )
+        };
+        assert!(matches!(running_hook("OutOfSync", "PreSync"), Progress::Pending(_)));
+        assert!(matches!(running_hook("OutOfSync", ""), Progress::Pending(_)));
+        assert!(matches!(running_hook("Synced", "PreSync"), Progress::Pending(_)));
+        assert!(matches!(running_hook("Synced", "PostSync"), Progress::Degraded(_)));
+    }
+
+    #[test]
+    fn without_a_revision_the_release_is_the_one_last_read() {
+        let broken =
+            json!({"status": {"health": {"status": "Degraded"}, "operationState": {"phase": "Failed"}}});
+        let with = |change: Value| {
+            let mut combined = broken.clone();
+            merge(&mut combined, &change);
+            evaluate(&app(OLD_COMMIT, &combined), &conditions(""))
+        };
+        assert!(matches!(with(json!({})), Progress::Failed(_)));
+        for change in [
+            json!({"status": {"sync": {"status": "OutOfSync", "revision": NEW_COMMIT}}}),
+            json!({"metadata": {"annotations": {"argocd.argoproj.io/refresh": "normal"}}}),
+            json!({"status": {"sync": {"comparedTo": {"source": {"repoURL": "https://git.lan/charts", "targetRevision": "v1"}}}}}),
+        ] {
+            assert!(matches!(with(change.clone()), Progress::Pending(_)), "{change}");
+        }
+    }
+
+    #[test]
+    fn empty_settings_are_not_a_changed_source() {
+        let with_helm = |helm: Value| {
+            let compared_to = json!({"source": {"repoURL": "https://git.lan/charts"}});
+            evaluate(
+                &app(
+                    OLD_COMMIT,
+                    &json!({"spec": {"source": {"helm": helm}}, "status": {"sync": {"comparedTo": compared_to}}}),
+                ),
+                &conditions(""),
+            )
+        };
+        assert_eq!(with_helm(json!({"valueFiles": [], "skipCrds": false})), Progress::Reached);
+        assert!(matches!(
+            with_helm(json!({"parameters": [{"name": "tag", "value": "2"}]})),
+            Progress::Pending(_)
+        ));
+    }
+
+    #[test]
+    fn a_dry_run_neither_delays_nor_fails_the_release() {
+        let operation = json!({"phase": "Failed", "finishedAt": "2026-01-31T12:00:11Z", "operation": {"sync": {"dryRun": true}}});
+        assert_eq!(
+            progress(NEW_COMMIT, &json!({"status": {"operationState": operation}})),
+            Progress::Reached
+        );
+    }
+
+    #[test]
+    fn an_oci_tag_counts_once_argo_cd_has_compared_with_it() {
+        let source = |tag: &str| json!({"source": {"repoURL": "oci://r.lan/shop", "targetRevision": tag}});
+        let oci_app = |compared_tag: &str| {
+            app(
+                "sha256:5b1d",
+                &json!({"spec": source("1.5.0"), "status": {"sync": {"comparedTo": source(compared_tag)}}}),
+            )
+        };
+        assert!(matches!(evaluate(&oci_app("1.4.0"), &conditions("1.5.0")), Progress::Pending(_)));
+        assert_eq!(evaluate(&oci_app("1.5.0"), &conditions("1.5.0")), Progress::Reached);
+        assert_eq!(evaluate(&oci_app("1.5.0"), &conditions("sha256:5b1d")), Progress::Reached);
+        assert!(
+            !oci_app("1.5.0").reports_no_versions()
+                && app("", &json!({"spec": source("1.x")})).reports_no_versions()
+        );
+    }
+
+    #[test]
+    fn a_dry_commit_counts_once_its_hydrated_commit_is_synced() {
+        let hydrated = |synced: &str, phase: &str, revision: &str| {
+            let run = json!({"phase": phase, "message": "no chart", "drySHA": NEW_COMMIT, "hydratedSHA": "abcdef12"});
+            let status = json!({"currentOperation": run, "lastSuccessfulOperation": if phase == "Hydrated" { run.clone() } else { Value::Null }});
+            let change = json!({"spec": {"sourceHydrator": {"drySource": {"path": "shop"}}}, "status": {"sourceHydrator": status}});
+            evaluate(&app(synced, &change), &conditions(revision))
+        };
+        for revision in [NEW_COMMIT, ""] {
+            assert_eq!(hydrated("abcdef12", "Hydrated", revision), Progress::Reached);
+            assert!(matches!(hydrated("12345678", "Hydrated", revision), Progress::Pending(_)));
+            assert!(matches!(hydrated("12345678", "Hydrating", revision), Progress::Pending(_)));
+            assert_eq!(
+                hydrated("12345678", "Failed", revision),
+                Progress::Failed("hydration failed: no chart".to_owned())
+            );
+        }
+        assert!(matches!(hydrated("12345678", "Failed", OLD_COMMIT), Progress::Pending(_)));
     }
 }

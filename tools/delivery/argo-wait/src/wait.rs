@@ -1,230 +1,231 @@
-//! The wait loop: fetches and watches the application until it is ready, has failed or times out.
+//! The wait loops: fetch the applications until they are ready, have failed or time out.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use cli::{Answer, Error, Out, Result, RunContext};
 use delivery_records::App;
 use fault::FaultKind;
 
-use crate::application::{Application, OperationState};
-use crate::backend::{AppName, Backend};
-use crate::git_clone::{CommitRelation, GitClone};
-use crate::progress::{Conditions, Progress, evaluate, is_same_revision};
+use crate::Args;
+use crate::backend::{AppName, Backend, DEFAULT_NAMESPACE};
+use crate::git_clone::GitClone;
+use crate::tracker::Tracker;
 
 /// The initial and the maximum delay between polls.
 const POLL_BACKOFF: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(5));
 
-/// The state of the wait for one application.
+/// The state that the waits for all applications share.
 pub(crate) struct Waiter<'a> {
-    name: &'a AppName,
-    /// The application's name in records and messages.
-    target: String,
-    conditions: Conditions,
+    args: &'a Args,
+    backend: &'a Backend,
     /// The clone that finds commits equivalent to the requested ones.
     git_clone: Option<GitClone>,
-    /// The time for which the application may be degraded.
-    degraded_timeout: Duration,
     run_context: RunContext,
-    degraded_since: Option<Instant>,
-    /// The record that was printed last.
-    last_record: Option<App>,
-    /// The reason why the conditions do not hold yet, for the timeout message.
-    pending_reason: String,
+    /// The end of `--wait`, until which applications may be missing.
+    missing_deadline: Instant,
+    connection: Connection,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Connection {
+    Untried,
+    Working,
+    Interrupted,
 }
 
 impl<'a> Waiter<'a> {
     pub(crate) fn new(
-        name: &'a AppName,
-        conditions: Conditions,
+        args: &'a Args,
+        backend: &'a Backend,
         git_clone: Option<GitClone>,
-        degraded_timeout: Duration,
         run_context: RunContext,
     ) -> Self {
-        let target = name.namespace.iter().chain([&name.name]).cloned().collect::<Vec<_>>().join("/");
-        let pending_reason = String::new();
-        Self {
-            name,
-            target,
-            conditions,
-            git_clone,
-            degraded_timeout,
-            run_context,
-            degraded_since: None,
-            last_record: None,
-            pending_reason,
-        }
+        let missing_deadline = Instant::now() + *args.wait;
+        Self { args, backend, git_clone, run_context, missing_deadline, connection: Connection::Untried }
     }
 
-    /// Fetches the application before each watch, since one that is already ready sends no event
-    /// (argo-cd#12211).
-    pub(crate) fn run(mut self, backend: &Backend, out: &mut Out) -> Result {
+    /// Waits for one application. It is fetched before each watch, since one that is already ready sends no
+    /// event (argo-cd#12211).
+    pub(crate) fn wait_for_name(mut self, name: &AppName, out: &mut Out) -> Result {
+        let target = name.namespace.iter().chain([&name.name]).cloned().collect::<Vec<_>>().join("/");
+        let mut tracker = Tracker::new(self.args, self.backend, name.clone(), target);
         let mut short_watches = 0;
         while !self.should_stop() {
-            let started_at = Instant::now();
-            match backend.get(self.name) {
-                Ok(Some(app)) => {
-                    if let Some(verdict) = self.watch(backend, &app, out)? {
+            let (started_at, mut wake_at) = (Instant::now(), None);
+            match self.tolerate_outage(self.backend.get(name))? {
+                Some(Some(app)) if tracker.refresh_once(&app)? => continue,
+                Some(Some(app)) => {
+                    tracker.update(&app, self.git_clone.as_mut(), out)?;
+                    let deadline = self.next_deadline(tracker.degraded_deadline());
+                    let stream = tracker.verdict.is_none().then(|| self.backend.watch(name, &app, deadline));
+                    for app in stream.flatten().into_iter().flatten() {
+                        tracker.update(&app, self.git_clone.as_mut(), out)?;
+                        // The degraded timeout may expire before the watch ends.
+                        if tracker.verdict.is_some()
+                            || self.next_deadline(tracker.degraded_deadline()) < deadline
+                            || self.should_stop()
+                        {
+                            break;
+                        }
+                    }
+                    if let Some(verdict) = tracker.verdict {
                         return Ok(verdict);
                     }
+                    wake_at = tracker.degraded_deadline();
                 }
-                Ok(None) => return self.report_not_found(out),
-                // A server that has responded before may be restarting.
-                Err(error) if self.last_record.is_some() && error.kind() == FaultKind::Unavailable => {
-                    if short_watches == 0 && !self.should_stop() {
-                        cli::warn(error.to_string());
-                    }
+                Some(None) if Instant::now() >= self.missing_deadline => {
+                    return report_not_found(
+                        &tracker.target,
+                        "no such application, or no permission to see it",
+                        out,
+                    );
                 }
-                Err(error) => return Err(error),
+                Some(None) => wake_at = Some(self.missing_deadline),
+                None => {}
             }
             // Back off while watches keep ending immediately.
             short_watches = if started_at.elapsed() < POLL_BACKOFF.1 { short_watches + 1 } else { 0 };
-            let pause = process::backoff_delay(POLL_BACKOFF.0, POLL_BACKOFF.1, short_watches.max(1));
-            self.run_context
-                .stop
-                .sleep(pause.min(self.next_deadline().saturating_duration_since(Instant::now())));
+            self.pause(short_watches, wake_at);
         }
-        self.report_timeout(out)
+        let target = tracker.target.clone();
+        self.report_timeout(&target, vec![&mut tracker], out)
     }
 
-    /// Evaluates the current state and then every change. Returns `None` if the application must be fetched
-    /// again.
-    fn watch(&mut self, backend: &Backend, app: &Application, out: &mut Out) -> Result<Option<Answer>> {
-        if let Some(name) = self.conditions.first_non_commit().filter(|_| app.has_only_git_sources()) {
-            let reason = format!("{name} is not a commit, and Argo CD only reports commits");
-            return Err(Error::invalid("reading arguments", reason).hint(format!("git rev-parse {name}")));
-        }
-        if let Some(verdict) = self.handle_update(app, out)? {
-            return Ok(Some(verdict));
-        }
-        let deadline = self.next_deadline();
-        for app in backend.watch(self.name, app, deadline).into_iter().flatten() {
-            let verdict = self.handle_update(&app, out)?;
-            // The degraded timeout may expire before the watch ends.
-            if verdict.is_some() || self.next_deadline() < deadline || self.should_stop() {
-                return Ok(verdict);
-            }
-        }
-        Ok(None)
-    }
-
-    /// Evaluates one state and prints its record; returns the verdict once there is one.
-    fn handle_update(&mut self, app: &Application, out: &mut Out) -> Result<Option<Answer>> {
-        let replaced_commit = self.compare_commits(app);
-        let progress = evaluate(app, &self.conditions);
-        let mut record = app.to_record(&self.target);
-        let (verdict, reason) = match (progress, replaced_commit) {
-            (Progress::Pending(_), Some((requested, replacement))) => {
-                record.error = Some("replaced".to_owned());
-                (
-                    Some(Answer::No),
-                    format!("{requested} will never run: {replacement} has changed the files again"),
-                )
-            }
-            (Progress::Reached, _) => (Some(Answer::Yes), String::new()),
-            (Progress::Failed(reason), _) => {
-                record.error = Some("failed".to_owned());
-                (Some(Answer::No), format!("its sync failed: {reason}"))
-            }
-            (Progress::Degraded(reason), _) => {
-                let degraded_since = *self.degraded_since.get_or_insert_with(Instant::now);
-                let has_expired = degraded_since.elapsed() >= self.degraded_timeout;
-                record.error = has_expired.then(|| "degraded".to_owned());
-                (has_expired.then_some(Answer::No), format!("it is degraded: {reason}"))
-            }
-            (Progress::Pending(reason), None) => {
-                self.degraded_since = None;
-                (None, reason)
-            }
-        };
-        if verdict == Some(Answer::No) {
-            cli::warn(format!(
-                "{}: {}{}",
-                self.target,
-                reason.trim_end_matches(": "),
-                describe_bad_resources(&record)
-            ));
-        }
-        self.pending_reason = with_error_conditions(app, reason);
-        self.emit_if_changed(record, out)?;
-        Ok(verdict)
-    }
-
-    /// Records which of the application's commits are equivalent to requested ones. If a requested commit was
-    /// replaced, returns it with its replacement.
-    fn compare_commits(&mut self, app: &Application) -> Option<(String, String)> {
-        let git_clone = self.git_clone.as_mut()?;
-        let (files, current_revisions) = (app.manifest_paths(), app.status.sync.revisions());
-        let last_synced = app.status.operation_state.iter().flat_map(OperationState::revisions);
-        let mut replaced_commit = None;
-        for actual in current_revisions.iter().cloned().chain(last_synced) {
-            for requested in
-                self.conditions.revisions.iter().filter(|requested| !is_same_revision(&actual, requested))
-            {
-                match git_clone.relation(requested, &actual, &files) {
-                    CommitRelation::Equivalent => {
-                        self.conditions.equivalent_commits.insert((requested.clone(), actual.clone()));
+    /// Waits for all applications with these labels. It polls the list, which may grow and shrink.
+    pub(crate) fn wait_for_selector(mut self, selector: &str, out: &mut Out) -> Result {
+        let mut trackers = BTreeMap::new();
+        let mut polls = 0;
+        while !self.should_stop() {
+            let listing = self.backend.list(selector, self.args.namespace.as_deref());
+            let mut wake_at = None;
+            if let Some(apps) = self.tolerate_outage(listing)? {
+                let mut listed_names = BTreeSet::new();
+                for app in &apps {
+                    let (namespace, name) = (&app.metadata.namespace, &app.metadata.name);
+                    let app_name = AppName {
+                        namespace: Some(namespace.clone()).filter(|name| !name.is_empty()),
+                        name: name.clone(),
+                    };
+                    let own_namespace =
+                        app.status.controller_namespace.as_deref().unwrap_or(DEFAULT_NAMESPACE);
+                    let target = if namespace.is_empty() || namespace == own_namespace {
+                        name.clone()
+                    } else {
+                        format!("{namespace}/{name}")
+                    };
+                    listed_names.insert(app_name.clone());
+                    let tracker = trackers
+                        .entry(app_name.clone())
+                        .or_insert_with(|| Tracker::new(self.args, self.backend, app_name, target));
+                    if tracker.verdict.is_none() && !tracker.refresh_once(app)? {
+                        tracker.update(app, self.git_clone.as_mut(), out)?;
                     }
-                    CommitRelation::Replaced if current_revisions.contains(&actual) => {
-                        replaced_commit = Some((requested.clone(), actual.clone()));
+                }
+                trackers.retain(|name, tracker| {
+                    let is_gone = !listed_names.contains(name) && tracker.verdict.is_none();
+                    if is_gone {
+                        cli::warn(format!(
+                            "{}: it was deleted, or no longer has these labels",
+                            tracker.target
+                        ));
                     }
-                    CommitRelation::Replaced | CommitRelation::Other => {}
+                    !is_gone
+                });
+                if trackers.len() < usize::from(self.args.min_apps) {
+                    if Instant::now() >= self.missing_deadline {
+                        let reason = format!(
+                            "{} visible applications have these labels, --min-apps is {}",
+                            trackers.len(),
+                            self.args.min_apps
+                        );
+                        return report_not_found(selector, &reason, out);
+                    }
+                    wake_at = Some(self.missing_deadline);
+                } else if trackers.values().all(|tracker| tracker.verdict.is_some()) {
+                    return Ok(Answer::from(
+                        trackers.values().all(|tracker| tracker.verdict == Some(Answer::Yes)),
+                    ));
                 }
             }
+            polls += 1;
+            self.pause(polls, wake_at);
         }
-        replaced_commit
+        let has_failure = trackers.values().any(|tracker| tracker.verdict == Some(Answer::No));
+        let pending = trackers.values_mut().filter(|tracker| tracker.verdict.is_none()).collect();
+        match self.report_timeout(selector, pending, out) {
+            // Trying again would not undo the failure.
+            Err(timeout) if has_failure => {
+                cli::warn(timeout.to_string());
+                Ok(Answer::No)
+            }
+            result => result,
+        }
     }
 
-    fn emit_if_changed(&mut self, record: App, out: &mut Out) -> Result<()> {
-        if self.last_record.as_ref() != Some(&record) {
-            out.emit(&record)?;
-            out.flush()?;
-            self.last_record = Some(record);
+    /// Returns `None` instead of an error if a server that has responded before is unavailable: it may be
+    /// restarting.
+    fn tolerate_outage<T>(&mut self, response: Result<T>) -> Result<Option<T>> {
+        match response {
+            Err(error)
+                if self.connection != Connection::Untried && error.kind() == FaultKind::Unavailable =>
+            {
+                if self.connection == Connection::Working && !self.should_stop() {
+                    cli::warn(error.to_string());
+                }
+                self.connection = Connection::Interrupted;
+                Ok(None)
+            }
+            response => {
+                self.connection = Connection::Working;
+                response.map(Some)
+            }
         }
-        Ok(())
     }
 
-    /// Returns the end of the degraded timeout or of the whole run, whichever is earlier.
-    fn next_deadline(&self) -> Instant {
-        let degraded_deadline = self.degraded_since.map(|since| since + self.degraded_timeout);
-        degraded_deadline.map_or(self.run_context.deadline, |end| end.min(self.run_context.deadline))
+    /// Sleeps before the next poll, but not beyond `wake_at`.
+    fn pause(&self, attempts: u32, wake_at: Option<Instant>) {
+        let pause = process::backoff_delay(POLL_BACKOFF.0, POLL_BACKOFF.1, attempts.max(1));
+        self.run_context
+            .stop
+            .sleep(pause.min(self.next_deadline(wake_at).saturating_duration_since(Instant::now())));
+    }
+
+    /// Returns `deadline` or the end of the whole run, whichever is earlier.
+    fn next_deadline(&self, deadline: Option<Instant>) -> Instant {
+        deadline.map_or(self.run_context.deadline, |end| end.min(self.run_context.deadline))
     }
 
     fn should_stop(&self) -> bool {
         self.run_context.stop.is_requested() || Instant::now() >= self.run_context.deadline
     }
 
-    fn report_not_found(mut self, out: &mut Out) -> Result {
-        let record =
-            App { target: self.target.clone(), error: Some("not_found".to_owned()), ..App::default() };
-        cli::warn(format!("{}: no such application, or no permission to see it", self.target));
-        self.emit_if_changed(record, out)?;
-        Ok(Answer::No)
-    }
-
-    fn report_timeout(mut self, out: &mut Out) -> Result {
-        let context = format!("waiting for {}", self.target);
+    fn report_timeout(&self, subject: &str, pending: Vec<&mut Tracker>, out: &mut Out) -> Result {
+        let context = format!("waiting for {subject}");
         if self.run_context.stop.is_requested() {
             return Err(Error::unavailable(context, self.run_context.stop.reason()));
         }
-        if let Some(record) = self.last_record.clone() {
-            self.emit_if_changed(App { error: Some("timeout".to_owned()), ..record }, out)?;
+        let mut reasons = Vec::new();
+        for tracker in pending {
+            tracker.emit_timeout(out)?;
+            let prefix =
+                if tracker.target == subject { String::new() } else { format!("{}: ", tracker.target) };
+            reasons.push(format!("{prefix}{}", tracker.pending_reason));
         }
-        Err(Error::unavailable(context, format!("time limit reached: {}", self.pending_reason)))
+        let reason = if reasons.is_empty() {
+            "too few applications have these labels".to_owned()
+        } else {
+            reasons.join("; ")
+        };
+        Err(Error::unavailable(context, format!("time limit reached: {reason}")))
     }
 }
 
-/// Formats the failed and degraded resources as a suffix for a message.
-fn describe_bad_resources(record: &App) -> String {
-    let names = record.bad_resources.iter().map(|resource| match resource.why.as_str() {
-        "" => format!("{} {}", resource.kind, resource.name),
-        reason => format!("{} {} ({reason})", resource.kind, resource.name),
-    });
-    let names = names.collect::<Vec<_>>().join(", ");
-    if names.is_empty() { names } else { format!("; {names}") }
-}
-
-/// Appends the application's error conditions, such as an unreachable repository or invalid manifests.
-fn with_error_conditions(app: &Application, reason: String) -> String {
-    let errors = app.status.conditions.iter().flatten().filter(|condition| condition.kind.ends_with("Error"));
-    errors.fold(reason, |reason, condition| format!("{reason}; {}: {}", condition.kind, condition.message))
+fn report_not_found(target: &str, reason: &str, out: &mut Out) -> Result {
+    cli::warn_with_hint(
+        format!("{target}: {reason}"),
+        "if an ApplicationSet or another application generates it, use --wait",
+    );
+    out.emit(&App { target: target.to_owned(), error: Some("not_found".to_owned()), ..App::default() })?;
+    Ok(Answer::No)
 }
