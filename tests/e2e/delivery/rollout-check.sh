@@ -102,6 +102,25 @@ DEPLOYMENT=apii expect 1 check --wait 1s
 assert_records 'last.error == "not_found"'
 proved "the pushed image is recognized under every form of image ID, and another image is reported"
 
+crash() { set_container_status "{ready: false, imageID: \"$PLAIN_REGISTRY/shop/api@$1\", state: {waiting: {reason: \"CrashLoopBackOff\"}}}"; }
+crash "$DIGEST"
+expect 1 check --wait 1h --timeout 2h
+assert_records 'last.error == "stuck"'
+crash "$OTHER"
+(sleep 2 && set_running_image "$PLAIN_REGISTRY/shop/api@$DIGEST") &
+expect 0 check --wait 5m
+wait $!
+proved "with --wait, a crash of the new image fails at once, and a crash of the previous one does not"
+
+check_selected() { rollout-check --kubeconfig "$KUBECONFIG" --plain-http "$PLAIN_REGISTRY" --image "$PLAIN_REGISTRY/shop/api@$DIGEST" --selector "$1"; }
+kubectl create deployment cache --image registry.lan/cache:1 --replicas 0 >/dev/null
+expect 0 check_selected 'app in (api,cache)'
+assert_records 'map(select(.record == "rollout").target) == ["default/api"]'
+assert_stderr 'skipping the deployment default/cache'
+expect 1 check_selected app=cache
+assert_records 'last.error == "not_found"'
+proved "--selector checks the workloads that use the image's repository, and names the others"
+
 # DaemonSets and StatefulSets report their progress in other status fields than Deployments.
 queue_workload() {
   jq -n --arg kind "$1" --arg image "$2" '{apiVersion: "apps/v1", $kind, metadata: {name: "queue"}, spec: {selector: {matchLabels: {app: "queue"}},

@@ -1,6 +1,6 @@
 //! Determines which digests identify the same image.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 
 use fault::{Fault, FaultKind};
 use oci::{Digest, Index, Manifest, Reference};
@@ -15,6 +15,8 @@ pub(crate) struct ImageDigests {
     registry_config: RegistryConfig,
     registries: Option<Registries>,
     platforms: Option<Vec<PlatformDigests>>,
+    /// The results of comparisons with other references, so that polling does not repeat registry requests.
+    comparisons: HashMap<String, bool>,
 }
 
 /// The digests of one platform of an index, or of a single-platform image.
@@ -27,7 +29,14 @@ struct PlatformDigests {
 impl ImageDigests {
     pub(crate) fn new(image: &Reference, pushed: &Digest, registry_config: RegistryConfig) -> Self {
         let (image, pushed) = (image.clone(), pushed.clone());
-        Self { image, pushed_digest: pushed, registry_config, registries: None, platforms: None }
+        Self {
+            image,
+            pushed_digest: pushed,
+            registry_config,
+            registries: None,
+            platforms: None,
+            comparisons: HashMap::new(),
+        }
     }
 
     /// Whether a container runs the image, or one of its platforms.
@@ -45,17 +54,35 @@ impl ImageDigests {
         // containerd identifies images by their config. If two images share one, it may report the name and
         // digest of either (tests/fixtures/image-ids.json: twin).
         let Some(reported_image) = &running.image else { return Ok(false) };
+        if let Some(is_same) = self.comparisons.get(&reported_image.to_string()) {
+            return Ok(*is_same);
+        }
         let running_platforms = match self.fetch_platforms(reported_image) {
             // The other image may be inaccessible, or deleted.
             Err(error) if error.kind() == FaultKind::Invalid => {
                 cli::warn(format!("comparing with {reported_image}: {error}"));
-                return Ok(false);
+                Vec::new()
             }
             running_platforms => running_platforms.map_err(|error| registry_error(reported_image, error))?,
         };
-        Ok(running_platforms
-            .iter()
-            .any(|platform| pushed_platforms.iter().any(|pushed| pushed.config == platform.config)))
+        let is_same = shares_config(&running_platforms, &pushed_platforms);
+        self.comparisons.insert(reported_image.to_string(), is_same);
+        Ok(is_same)
+    }
+
+    /// Whether a reference is known to name the image. One that the registry cannot resolve is not.
+    pub(crate) fn is_named_by(&mut self, reference: &Reference) -> bool {
+        if reference.digest.as_ref() == Some(&self.pushed_digest) {
+            return true;
+        }
+        if let Some(is_same) = self.comparisons.get(&reference.to_string()) {
+            return *is_same;
+        }
+        let named_platforms = self.fetch_platforms(reference).unwrap_or_default();
+        let is_same =
+            self.platforms().is_ok_and(|pushed_platforms| shares_config(&named_platforms, &pushed_platforms));
+        self.comparisons.insert(reference.to_string(), is_same);
+        is_same
     }
 
     /// Whether `digests` contains the pushed digest, or the manifest digests of all its platforms.
@@ -99,6 +126,10 @@ impl ImageDigests {
         }
         Ok(platforms)
     }
+}
+
+fn shares_config(first: &[PlatformDigests], second: &[PlatformDigests]) -> bool {
+    first.iter().any(|platform| second.iter().any(|other| other.config == platform.config))
 }
 
 fn registry_error(image: &Reference, error: Error) -> cli::Error {

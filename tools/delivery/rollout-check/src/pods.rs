@@ -150,13 +150,31 @@ impl Snapshot {
     /// Returns the names of the containers to check: the named one, or those with an image of the same
     /// repository.
     fn checked_containers(&self, image: &Reference, container_name: Option<&str>) -> Vec<String> {
-        let is_checked = |container: &Container| match container_name {
-            Some(name) => container.name == name,
-            None => container.image.parse::<Reference>().is_ok_and(|reference| {
-                (&reference.registry, &reference.repository) == (&image.registry, &image.repository)
-            }),
-        };
-        self.all_containers().into_iter().filter(is_checked).map(|container| container.name).collect()
+        let containers = self.all_containers().into_iter();
+        containers
+            .filter(|container| is_checked(container, image, container_name))
+            .map(|container| container.name)
+            .collect()
+    }
+
+    /// Whether the newest template is known to be a release of `image`. The image IDs of its pods decide,
+    /// since a tag may have moved; if nothing was pulled yet, the registry resolves the template's reference.
+    pub(crate) fn is_release_of(
+        &self,
+        image: &Reference,
+        container: Option<&str>,
+        digests: &mut ImageDigests,
+    ) -> bool {
+        let Ok(mut running_images) = self.images(image, container, digests) else { return false };
+        running_images.retain(|running| running.digest.is_some());
+        if !running_images.is_empty() {
+            return running_images.iter().any(|running| running.pass);
+        }
+        let containers = self.all_containers();
+        let checked = containers.iter().filter(|candidate| is_checked(candidate, image, container));
+        checked
+            .filter_map(|container| container.image.parse().ok())
+            .any(|reference| digests.is_named_by(&reference))
     }
 
     /// Returns the containers of the pod template, or those of a pod if another object holds the template.
@@ -177,6 +195,16 @@ impl Snapshot {
             .map(|container| format!("{} runs {}", container.name, container.image))
             .collect();
         format!("no container runs an image of this repository: {}", descriptions.join(", "))
+    }
+}
+
+/// Whether a container is the named one or, without a name, has an image of the same repository.
+pub(crate) fn is_checked(container: &Container, image: &Reference, container_name: Option<&str>) -> bool {
+    match container_name {
+        Some(name) => container.name == name,
+        None => container.image.parse::<Reference>().is_ok_and(|reference| {
+            (&reference.registry, &reference.repository) == (&image.registry, &image.repository)
+        }),
     }
 }
 

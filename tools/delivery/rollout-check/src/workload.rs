@@ -17,9 +17,8 @@ const REVISION_HASH_LABEL: &str = "controller-revision-hash";
 const ROLLOUT_HASH_LABEL: &str = "rollouts-pod-template-hash";
 
 /// A kind of object that creates pods, and replaces them when its template changes.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum WorkloadKind {
-    #[default]
     Deployment,
     StatefulSet,
     DaemonSet,
@@ -28,7 +27,7 @@ pub(crate) enum WorkloadKind {
 }
 
 impl WorkloadKind {
-    const ALL: [Self; 4] = [Self::Deployment, Self::StatefulSet, Self::DaemonSet, Self::Rollout];
+    pub(crate) const ALL: [Self; 4] = [Self::Deployment, Self::StatefulSet, Self::DaemonSet, Self::Rollout];
 
     /// Returns the kind in lower case, which is also the name of its option.
     pub(crate) fn name(self) -> &'static str {
@@ -40,10 +39,13 @@ impl WorkloadKind {
         }
     }
 
-    fn path(self, namespace: &str, name: &str) -> String {
+    fn collection_path(self, namespace: &str) -> String {
         let api = if self == Self::Rollout { "argoproj.io/v1alpha1" } else { "apps/v1" };
-        let (namespace, name) = (percent_encode(namespace, ""), percent_encode(name, ""));
-        format!("/apis/{api}/namespaces/{namespace}/{}s/{name}", self.name())
+        format!("/apis/{api}/namespaces/{}/{}s", percent_encode(namespace, ""), self.name())
+    }
+
+    fn path(self, namespace: &str, name: &str) -> String {
+        format!("{}/{}", self.collection_path(namespace), percent_encode(name, ""))
     }
 }
 
@@ -240,7 +242,27 @@ impl Workload {
         };
         let (new_pods, old_pods) =
             pods.into_iter().filter(|pod| is_active(pod) && belongs_to_workload(pod)).partition(is_new);
-        Ok(Some((Self::new(kind, &object), [new_pods, old_pods])))
+        let mut workload = Self::new(kind, &object);
+        // After a rollback, the controller keeps the condition of the failed replica set until pods change.
+        if let Some(set) = &newest_set {
+            workload.failure_reason.take_if(|reason| {
+                reason.starts_with("ReplicaSet \"") && !reason.contains(&format!("\"{set}\""))
+            });
+        }
+        Ok(Some((workload, [new_pods, old_pods])))
+    }
+
+    /// Lists the workloads of a kind that match a label selector, with their names.
+    pub(crate) fn list(
+        client: &Client,
+        kind: WorkloadKind,
+        namespace: &str,
+        selector: &str,
+        deadline: Instant,
+    ) -> kubernetes::Result<Vec<(String, Self)>> {
+        let query = format!("labelSelector={}", percent_encode(selector, ""));
+        let objects: Vec<WorkloadObject> = client.list(&kind.collection_path(namespace), &query, deadline)?;
+        Ok(objects.iter().map(|object| (object.metadata.name.clone(), Self::new(kind, object))).collect())
     }
 
     /// Returns the other kinds that have an object of this name.
