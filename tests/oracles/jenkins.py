@@ -1,6 +1,7 @@
 """Mock of the Jenkins API for running builds, with injected faults: jenkins.py PORT STATE
 
-The jobs are shop/api, with the parameters RUN and END (the build's result), and shop/off, which is disabled. POST requests
+The jobs are shop/api, with the parameters RUN and END (the build's result), and shop/off, which is disabled. shop is a
+multibranch project, shop/blocked is never queued, and shop/typed has a choice and a parameter that a plugin validates. POST requests
 need a crumb and its session cookie. A queue item waits for a second, and expires two seconds after its build has started
 (minutes in Jenkins). The console log grows for some seconds; some requests for it get 503, a truncated body or a closed
 connection, and an offset past its end returns the entire log. STATE/log holds a build's complete log, STATE/asked every
@@ -120,6 +121,20 @@ class Handler(http.server.BaseHTTPRequestHandler):
                 return self.respond(404, "no such item")
             item = {"cancelled": build["end"] == "CANCELLED", "why": "In the quiet period"}
             return self.respond(200, item | ({"executable": {"number": build["number"]}} if build in started else {}))
+        if url.path == "/job/shop/api/json":
+            return self.respond(200, {"_class": "WorkflowMultiBranchProject", "buildable": True, "jobs": [{"name": "api"}, {"name": "off"}]})
+        if url.path == "/job/shop/job/blocked/api/json":
+            return self.respond(200, {"_class": "WorkflowJob", "buildable": True, "property": []})
+        if url.path in ("/job/shop/build", "/job/shop/job/blocked/build"):
+            return self.respond(302, "", location=".")
+        if url.path == "/job/shop/job/typed/api/json":
+            definitions = [
+                {"name": "STAGE", "type": "ChoiceParameterDefinition", "choices": ["test", "prod"]},
+                {"name": "TICKET", "type": "ValidatingStringParameterDefinition"},
+            ]
+            return self.respond(200, {"buildable": True, "property": [{"parameterDefinitions": definitions}], "builds": []})
+        if url.path == "/job/shop/job/typed/buildWithParameters":
+            return self.respond(500, "A problem occurred while processing the request")
         if url.path == "/job/shop/job/off/api/json":
             return self.respond(200, {"buildable": False, "property": []})
         if not (match := re.fullmatch(r"/job/shop/job/api(?:/(\d+))?/(\w+/?\w*)", url.path)):

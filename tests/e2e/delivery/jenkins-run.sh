@@ -60,6 +60,21 @@ expect 2 run shop/api --param RUM=1
 assert_stderr 'hint: it has END, RUN'
 proved "each build result has its exit status, and an unknown job or parameter is reported"
 
+expect 2 run shop
+assert_stderr 'name one of its jobs, such as shop/api, shop/off'
+[ "$(request_count 'POST /job/shop/build')" = 0 ] || fail "the project was asked to scan for branches"
+expect 2 run shop/blocked
+assert_stderr 'the server queued no build'
+proved "a multibranch project is not a job, and a redirect is not a queued build"
+
+expect 2 run shop/typed --param STAGE=prd
+assert_stderr 'STAGE must be one of "test", "prod"'
+expect 2 run shop/typed --param TICKET=x --once TICKET
+assert_stderr 'an invalid value of TICKET'
+# The first request lacks the crumb.
+[ "$(request_count 'typed/buildWithParameters')" = 2 ] || fail "an invalid request was sent or repeated"
+proved "an invalid parameter is status 2, and is not retried"
+
 # The server accepts a build, but the response is lost.
 expect 3 run shop/api --param RUN=5 --param END=LOST
 assert_stderr 'the build may have started'

@@ -1,7 +1,5 @@
 //! A client for the Jenkins REST API.
 
-use std::collections::BTreeSet;
-use std::fmt::Write;
 use std::time::Duration;
 
 use cli::{Context, Error, Result};
@@ -12,6 +10,8 @@ use process::{Retry, StopSignal};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+
+use crate::job::{JOB_FIELDS, Job, is_same_job};
 
 /// The initial and the maximum delay between retries while the server is unavailable.
 const RETRY_BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(15));
@@ -26,21 +26,7 @@ pub(crate) struct JenkinsClient<'a> {
     pub(crate) job_path: String,
 }
 
-/// The definition of a job: whether it can be built, and its parameters.
-#[derive(Debug, Deserialize)]
-pub(crate) struct Job {
-    pub(crate) buildable: Option<bool>,
-    #[serde(default)]
-    property: Vec<Property>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Property {
-    #[serde(rename = "parameterDefinitions")]
-    parameters: Option<Vec<Parameter>>,
-}
-
-/// A parameter definition, or a parameter of a build with its value.
+/// A parameter of a build, with its value.
 #[derive(Debug, Deserialize)]
 struct Parameter {
     name: String,
@@ -124,6 +110,10 @@ pub(crate) enum TriggerResponse {
     Queued(u64),
     /// The request was accepted, but the response names no queue item.
     Accepted,
+    /// The server redirects to this location instead of a queue item: it has not scheduled a build.
+    Redirected(String),
+    /// The server responded with status 500, as it does if a plugin rejects the value of this parameter.
+    Rejected(String),
     /// The server requires a CSRF crumb.
     NeedsCrumb,
     /// The server accepts no builds at the moment.
@@ -169,22 +159,6 @@ struct Crumb {
     field: String,
 }
 
-/// Converts a job name such as `shop/api` to its URL path.
-pub(crate) fn job_url_path(job: &str) -> String {
-    job.split('/').filter(|part| !part.is_empty()).fold(String::new(), |mut path, part| {
-        let _ = write!(path, "/job/{}", percent_encode(part, ""));
-        path
-    })
-}
-
-impl Job {
-    /// Returns the names of the job's parameters.
-    pub(crate) fn parameters(&self) -> BTreeSet<&str> {
-        let lists = self.property.iter().filter_map(|property| property.parameters.as_ref());
-        lists.flatten().map(|parameter| parameter.name.as_str()).collect()
-    }
-}
-
 impl JenkinsClient<'_> {
     /// Retries a request while the server is unavailable, up to the retry timeout.
     pub(crate) fn with_retries<T>(&self, mut request: impl FnMut() -> Result<T>) -> Result<T> {
@@ -222,7 +196,7 @@ impl JenkinsClient<'_> {
 
     /// Fetches the job's definition.
     pub(crate) fn job(&self) -> Result<Job> {
-        let path = format!("{}/api/json?tree=buildable,property[parameterDefinitions[name]]", self.job_path);
+        let path = format!("{}/api/json?tree={JOB_FIELDS}", self.job_path);
         let job = self.find(&path)?;
         job.ok_or_else(|| {
             Error::invalid(
@@ -236,10 +210,10 @@ impl JenkinsClient<'_> {
     pub(crate) fn trigger(
         &self,
         parameters: &[(String, String)],
-        is_parameterized: bool,
+        job: &Job,
         crumb: &[(String, String)],
     ) -> Result<TriggerResponse> {
-        let (endpoint, body) = if is_parameterized {
+        let (endpoint, body) = if job.is_parameterized() {
             ("buildWithParameters", encode_form(parameters))
         } else {
             ("build", String::new())
@@ -249,9 +223,16 @@ impl JenkinsClient<'_> {
         for (name, value) in crumb {
             request = request.header(name, value);
         }
+        let unvalidated_names = job.unvalidated(parameters);
         self.client.send_once(&request, |response| {
             let item_id = response.header("location").and_then(parse_queue_id);
             match response.status() {
+                302 | 303 if item_id.is_none() && job.reports_queue_items() => Ok(
+                    TriggerResponse::Redirected(response.header("location").unwrap_or_default().to_owned()),
+                ),
+                500 if !unvalidated_names.is_empty() => {
+                    Ok(TriggerResponse::Rejected(unvalidated_names.join(" or ")))
+                }
                 200 | 201 | 302 | 303 => {
                     Ok(item_id.map_or(TriggerResponse::Accepted, TriggerResponse::Queued))
                 }
@@ -314,9 +295,7 @@ impl JenkinsClient<'_> {
         let path = "/queue/api/json?tree=items[id,task[url],actions[parameters[name,value]]]";
         let queue: Queue = self.get(path)?;
         let job_url = self.client.url_of(&self.job_path);
-        let is_this_job = |task: &Task| {
-            task.url.as_ref().is_some_and(|url| strip_server_url(url) == strip_server_url(&job_url))
-        };
+        let is_this_job = |task: &Task| task.url.as_ref().is_some_and(|url| is_same_job(url, &job_url));
         let mut items = queue.items.into_iter();
         if let Some(item) = items.find(|item| {
             item.task.as_ref().is_some_and(is_this_job) && has_parameter(&item.actions, parameter)
@@ -361,11 +340,6 @@ impl JenkinsClient<'_> {
     }
 }
 
-/// Returns the part of a job's URL that names the job and its folders, without the server's address.
-fn strip_server_url(url: &str) -> &str {
-    url.find("/job/").map_or(url, |index| &url[index..]).trim_end_matches('/')
-}
-
 fn parameters(actions: &[Option<Action>]) -> impl Iterator<Item = &Parameter> {
     actions.iter().flatten().filter_map(|action| action.parameters.as_ref()).flatten()
 }
@@ -396,12 +370,6 @@ mod tests {
     use super::*;
 
     #[test]
-    fn job_path_includes_encoded_folders() {
-        assert_eq!(job_url_path("shop/api"), "/job/shop/job/api");
-        assert_eq!(job_url_path("/my shop/feature%2Fa/"), "/job/my%20shop/job/feature%252Fa");
-    }
-
-    #[test]
     fn parses_the_queue_id_with_any_server_address() {
         for location in ["http://localhost:8080/queue/item/17/", "/ci/queue/item/17"] {
             assert_eq!(parse_queue_id(location), Some(17));
@@ -422,18 +390,6 @@ mod tests {
             has_value("RUN", "7") && has_value("N", "5") && !has_value("RUN", "5") && !has_value("WHO", "7")
         );
         assert_eq!(build.result(), Some(BuildResult::Success));
-    }
-
-    #[test]
-    fn a_job_of_the_same_name_in_a_folder_is_another_job() {
-        assert_eq!(
-            strip_server_url("http://ci.lan/jenkins/job/api/"),
-            strip_server_url("https://proxy/job/api")
-        );
-        assert_ne!(
-            strip_server_url("http://ci.lan/job/shop/job/api/"),
-            strip_server_url("http://ci.lan/job/api")
-        );
     }
 
     #[test]

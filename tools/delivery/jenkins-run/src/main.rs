@@ -26,18 +26,24 @@
 //!
 //! # Jobs
 //! Name a job with its folders, `shop/api`, and a branch of a multibranch job as Jenkins writes it,
-//! `shop/api/feature%2Fcart`. `--param` accepts only parameters that the job has; Jenkins would silently drop
-//! others. An empty value, which mostly comes from an unset variable, is refused: use `--empty-param`.
+//! `shop/api/feature%2Fcart`. A folder or a multibranch project itself is refused, with the names of its jobs.
+//!
+//! # Parameters
+//! `--param` accepts only parameters that the job has; Jenkins would silently drop others. A choice must be one
+//! of the job's choices, and a boolean `true` or `false`. An empty value, which mostly comes from an unset
+//! variable, is refused: use `--empty-param`. Only the server can validate a parameter whose type comes from a
+//! plugin: if you set one, the response 500 counts as an invalid value.
 //!
 //! # Exit status
 //! 0 the build succeeded, or, without `--follow`, is queued; 1 the build failed, was aborted, cancelled or
-//! never created, or is unstable without `--allow-unstable`; 2 no such job or parameter, the job is disabled,
-//! or login refused; 3 the server is unavailable, `--timeout` is over, or a signal arrived: the build
+//! never created, or is unstable without `--allow-unstable`; 2 no such job, an invalid parameter, the job is
+//! disabled or blocked, or login refused; 3 the server is unavailable, `--timeout` is over, or a signal arrived: the build
 //! continues, unless `--cancel-on-signal` stopped it.
 
-// `run` triggers or finds the build, waits for it to leave the queue, and follows it. `JenkinsClient` wraps the
+// `Job` validates the request. `run` triggers or finds the build, waits for it to leave the queue, and follows it. `JenkinsClient` wraps the
 // REST API of one job with retries, and `LogFollower` copies the console log without duplicates.
 mod jenkins;
+mod job;
 mod log;
 mod run;
 
@@ -100,6 +106,9 @@ impl Args {
 fn parse_job(text: &str) -> Result<String, &'static str> {
     if text.split('/').any(str::is_empty) {
         return Err("a part of the name is empty: is a variable unset?");
+    }
+    if text.split('/').any(|part| matches!(part, "." | "..")) {
+        return Err("name the job by its full path, without . or ..");
     }
     Ok(text.to_owned())
 }

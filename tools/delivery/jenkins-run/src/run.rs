@@ -11,7 +11,8 @@ use fault::FaultKind;
 use process::{InterruptibleWriter, StopSignal};
 
 use crate::Args;
-use crate::jenkins::{self, BuildRef, JenkinsClient, Job, TriggerResponse};
+use crate::jenkins::{BuildRef, JenkinsClient, TriggerResponse};
+use crate::job::{Job, job_url_path};
 use crate::log::{LogFollower, LogStatus};
 
 /// The time allowed for cancelling the build after a signal.
@@ -26,14 +27,13 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> Result {
     let jenkins = connect(args, &run_context)?;
     let idempotency_key = idempotency_parameter(args)?;
     let job = jenkins.job()?;
-    validate_job(args, &job)?;
+    job.validate(&args.job, &args.all_parameters())?;
     let mut log: Box<dyn Write> = match &args.out {
         Some(path) => Box::new(File::create(path).context(format!("writing {}", path.display()))?),
         None => Box::new(InterruptibleWriter::new(io::stderr())),
     };
 
-    let (build_ref, attached) =
-        start_or_attach(&jenkins, args, idempotency_key, !job.parameters().is_empty())?;
+    let (build_ref, attached) = start_or_attach(&jenkins, args, idempotency_key, &job)?;
     let queue_id = if let Some(BuildRef::Queued(id)) = build_ref { Some(id) } else { None };
     let number = if let Some(BuildRef::Started(number)) = build_ref { Some(number) } else { None };
     let job = args.job.clone();
@@ -57,7 +57,7 @@ fn connect<'a>(args: &Args, run_context: &'a RunContext) -> Result<JenkinsClient
         client,
         stop: &run_context.stop,
         retry_timeout: *args.retry_timeout,
-        job_path: jenkins::job_url_path(&args.job),
+        job_path: job_url_path(&args.job),
     })
 }
 
@@ -78,28 +78,6 @@ fn idempotency_parameter(args: &Args) -> Result<Option<&(String, String)>> {
     })
 }
 
-fn validate_job(args: &Args, job: &Job) -> Result<()> {
-    let context = format!("starting {}", args.job);
-    if job.buildable == Some(false) {
-        return Err(Error::invalid(context, "the job is disabled, or a folder"));
-    }
-    let defined_parameters = job.parameters();
-    let requested_parameters = args.all_parameters();
-    let unknown_parameters =
-        requested_parameters.iter().filter(|(name, _)| !defined_parameters.contains(name.as_str()));
-    let unknown_parameters: Vec<_> =
-        unknown_parameters.map(|(name, _)| format!("the job has no parameter {name}")).collect();
-    if unknown_parameters.is_empty() {
-        return Ok(());
-    }
-    let hint = if defined_parameters.is_empty() {
-        "it has none; a pipeline's own parameters exist after its first run".to_owned()
-    } else {
-        format!("it has {}", defined_parameters.into_iter().collect::<Vec<_>>().join(", "))
-    };
-    Err(Error::invalid_all(context, unknown_parameters).hint(hint))
-}
-
 fn is_success(result: BuildResult, allow_unstable: bool) -> bool {
     result == BuildResult::Success || result == BuildResult::Unstable && allow_unstable
 }
@@ -110,7 +88,7 @@ fn start_or_attach(
     jenkins: &JenkinsClient,
     args: &Args,
     idempotency_key: Option<&(String, String)>,
-    is_parameterized: bool,
+    job: &Job,
 ) -> Result<(Option<BuildRef>, bool)> {
     let context = format!("starting {}", args.job);
     let parameters = args.all_parameters();
@@ -134,7 +112,7 @@ fn start_or_attach(
             return Ok((Some(existing_build.build_ref), !has_triggered));
         }
         if !is_accepted {
-            let response = jenkins.trigger(&parameters, is_parameterized, &crumb);
+            let response = jenkins.trigger(&parameters, job, &crumb);
             has_triggered = true;
             match response {
                 Ok(TriggerResponse::Queued(id)) => return Ok((Some(BuildRef::Queued(id)), false)),
@@ -146,6 +124,20 @@ fn start_or_attach(
                         "the server accepted it, but did not return its place in the queue",
                     )
                     .hint("use --idempotency-param with a parameter that identifies the build"));
+                }
+                Ok(TriggerResponse::Redirected(location)) => {
+                    return Err(Error::invalid(
+                        context,
+                        format!("the server queued no build, and redirects to {location}"),
+                    )
+                    .hint("check the login, and whether a plugin blocks the job"));
+                }
+                Ok(TriggerResponse::Rejected(names)) => {
+                    return Err(Error::invalid(
+                        context,
+                        format!("the server answered 500, as it does for an invalid value of {names}"),
+                    )
+                    .hint("the server's log has the reason"));
                 }
                 Ok(TriggerResponse::NeedsCrumb) => {
                     crumb = jenkins.crumb_headers()?;
