@@ -41,6 +41,7 @@ targets! {
     jq
     junit
     keepalived
+    kube_yaml
     kubeadm
     kubeconfig
     lake

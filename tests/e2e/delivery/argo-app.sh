@@ -76,3 +76,64 @@ within 30 set_status synced .
 wait $wait_pid || fail "it does not see the change: $(cat later "$ERR")"
 wait_output_matches 'last | .sync == "synced" and .health == "healthy"' || fail "it ended too early: $(cat later)"
 proved "argo-wait sees the sync through the Kubernetes API, even across an API server restart"
+
+# No controller runs, so the test finishes the operation that argo-wait requests.
+live() { kubectl get --namespace argocd "$1" "$2" --output json | jq -ceS "$3"; }
+render --path shop --sync-option CreateNamespace=true | sed 's/^  name: shop/  name: late\n  labels: {team: shop}/' >late.yaml
+argo-wait --selector team=shop --wait 5m --start-sync --revision "$commit" --kubeconfig "$KUBECONFIG" >later 2>wait.err &
+wait_pid=$!
+expect 0 in_cluster apply --journal journal late.yaml
+patch_late() { kubectl patch --namespace argocd application late --type merge --patch "$(jq -c "$2" "$ROOT/tests/fixtures/argocd/$1.json")" >/dev/null; }
+patch_late synced '{status: (.status | .sync.status = "OutOfSync" | .operationState.phase = "Failed")}'
+within 30 live application late ".operation.sync | .revision == \"$commit\" and .syncOptions == [\"CreateNamespace=true\"]"
+patch_late synced '{operation: null, status: (.status | .operationState.startedAt = "2026-01-01T00:00:00Z")}'
+wait $wait_pid || fail "the sync is not awaited: $(cat later wait.err)"
+wait_output_matches 'last | .target == "late" and .operation == "succeeded"' || fail "it ended too early: $(cat later)"
+expect 1 argo-wait --selector team=shop --min-apps 2 --kubeconfig "$KUBECONFIG"
+assert_records 'last.error == "not_found"'
+proved "argo-wait finds a later application by its label, and starts a sync after a failed one"
+
+kubectl apply --server-side -f "$ARGOCD_CRDS/applicationset-crd.yaml" >/dev/null
+within 30 kubectl get applicationsets --namespace argocd
+cat >set.yaml <<'END'
+apiVersion: argoproj.io/v1alpha1
+kind: ApplicationSet
+metadata: {name: shop, namespace: argocd}
+spec:
+  generators: [{clusters: {}}]
+  template:
+    metadata: {name: 'shop-{{name}}'}
+    spec:
+      project: default
+      destination: {server: '{{server}}'}
+      source:
+        repoURL: https://git.lan/charts.git
+        helm:
+          valuesObject:
+            base: &base {debug: no, public: off, country: "no", mode: 0644, tag: !!str 1.10}
+            merged: {debug: y, <<: *base, public: on}
+            other: [0x1F, 1_000, 08, 1.0, 1e3, .5, .5_0, 12:30, 2026-01-31, 12e4567, nO, {on: 1, 010: 2}]
+END
+expect 0 in_cluster apply --journal journal set.yaml
+assert_records 'length == 1'
+expect 0 in_cluster check set.yaml
+[ "$(live applicationset shop .spec)" = "$(kubectl create --dry-run=client --filename set.yaml --output json | jq -cS .spec)" ] ||
+  fail "kubectl reads the file differently: $(live applicationset shop .spec)"
+proved "an ApplicationSet is applied beside an application of its name, with the values that kubectl reads"
+
+# own APPLICATION SET
+own() {
+  kubectl patch --namespace argocd application "$1" --type merge \
+    --patch "$(live applicationset "$2" '{metadata: {ownerReferences: [{apiVersion, kind, name: .metadata.name, uid: .metadata.uid, controller: true}]}}')" >/dev/null
+}
+own late shop
+# The garbage collector handles a new kind only after its next discovery. A plain deletion shows when it does.
+sed 's/name: shop,/name: probe,/' set.yaml | kubectl create --filename - >/dev/null
+own shop probe
+kubectl delete --namespace argocd applicationset probe >/dev/null
+is_collected() { ! kubectl get --namespace argocd application shop; }
+within 120 is_collected
+expect 0 in_cluster undo --journal journal
+expect 1 kubectl get --namespace argocd applicationset shop
+expect 0 live application late '.metadata | .ownerReferences == null and .deletionTimestamp == null'
+proved "undo removes an ApplicationSet, and leaves its applications"

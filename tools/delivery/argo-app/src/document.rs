@@ -1,4 +1,6 @@
-//! Parses, inspects and prints Application manifests.
+//! Parses, inspects and prints the manifests of applications and application sets.
+
+use std::collections::HashSet;
 
 use serde_json::{Value, json};
 use yaml::Problem;
@@ -8,6 +10,9 @@ use crate::metadata::BOOKKEEPING_ANNOTATIONS;
 
 pub(crate) const API_VERSION: &str = "argoproj.io/v1alpha1";
 pub(crate) const KIND: &str = "Application";
+pub(crate) const SET_KIND: &str = "ApplicationSet";
+/// The prefix that distinguishes an application set from an application of the same name.
+pub(crate) const SET_PREFIX: &str = "applicationset/";
 /// The namespace in which Argo CD keeps its applications by default.
 pub(crate) const DEFAULT_NAMESPACE: &str = "argocd";
 /// The finalizer that makes Argo CD delete an application's resources too. It also has `/background` and
@@ -16,16 +21,17 @@ pub(crate) const CASCADE_FINALIZER: &str = "resources-finalizer.argocd.argoproj.
 /// The annotation that tells Argo CD Image Updater where to write new tags.
 const WRITE_BACK_ANNOTATION: &str = "argocd-image-updater.argoproj.io/write-back-method";
 
-/// Parses the applications in a YAML file, and reports every invalid document.
+/// Parses the applications and application sets in a YAML file, and reports every invalid document.
 pub(crate) fn parse_applications(text: &str) -> Result<Vec<Value>, Vec<Problem>> {
     let mut applications = Vec::new();
     let mut problems = Vec::new();
-    for node in yaml::parse_all(text)? {
-        let mut document = node.value.to_json();
+    let mut names = HashSet::new();
+    for node in kube_yaml::parse_all(text)? {
+        let mut document = node.value;
         let app_name = document["metadata"]["name"].as_str().unwrap_or_default();
         let reason = match () {
-            () if document["apiVersion"] != API_VERSION || document["kind"] != KIND => {
-                format!("not a {KIND} of {API_VERSION}")
+            () if document["apiVersion"] != API_VERSION || document["kind"] != KIND && !is_set(&document) => {
+                format!("not an {KIND} or {SET_KIND} of {API_VERSION}")
             }
             () if app_name.is_empty() => "an application needs a name".to_owned(),
             () => find_unset_field(&document).unwrap_or_default(),
@@ -44,7 +50,7 @@ pub(crate) fn parse_applications(text: &str) -> Result<Vec<Value>, Vec<Problem>>
         if document["metadata"]["namespace"].is_null() {
             document["metadata"]["namespace"] = json!(DEFAULT_NAMESPACE);
         }
-        if applications.iter().any(|other| qualified_name(other) == qualified_name(&document)) {
+        if !names.insert(qualified_name(&document)) {
             problems.push(problem(format!("the file has {} twice", qualified_name(&document))));
         }
         // A manifest that was exported from a cluster carries these annotations.
@@ -59,7 +65,7 @@ pub(crate) fn parse_applications(text: &str) -> Result<Vec<Value>, Vec<Problem>>
 
 /// Describes a field that an unset variable has probably left empty, where Argo CD would use a default.
 pub(crate) fn find_unset_field(document: &Value) -> Option<String> {
-    let spec = &document["spec"];
+    let spec = &application(document)["spec"];
     let mut revisions = sources(document).filter_map(|source| source.get("targetRevision"));
     if revisions.any(|revision| revision.is_null() || revision.as_str().is_some_and(version::is_incomplete)) {
         return Some(
@@ -74,21 +80,32 @@ pub(crate) fn find_unset_field(document: &Value) -> Option<String> {
     (document["metadata"]["namespace"] == "").then(|| "the namespace is empty: is a variable unset?".into())
 }
 
-/// The sources of an application, whether it has one or several.
-pub(crate) fn sources(document: &Value) -> impl Iterator<Item = &Value> {
-    let spec = &document["spec"];
-    spec.get("source").into_iter().chain(spec["sources"].as_array().into_iter().flatten())
+pub(crate) fn is_set(document: &Value) -> bool {
+    document["kind"] == SET_KIND
 }
 
-/// Returns the application's `NAMESPACE/NAME`.
+/// Returns the application itself, or the template of an application set.
+pub(crate) fn application(document: &Value) -> &Value {
+    if is_set(document) { &document["spec"]["template"] } else { document }
+}
+
+/// The sources of an application, whether it has one, several, or that of the source hydrator.
+pub(crate) fn sources(document: &Value) -> impl Iterator<Item = &Value> {
+    let spec = &application(document)["spec"];
+    let listed_sources = spec["sources"].as_array().into_iter().flatten();
+    spec.get("source").into_iter().chain(listed_sources).chain(spec["sourceHydrator"].get("drySource"))
+}
+
+/// Returns `NAMESPACE/NAME` for an application, and `applicationset/NAMESPACE/NAME` for a set.
 pub(crate) fn qualified_name(document: &Value) -> String {
     let metadata_field = |key: &str| document["metadata"][key].as_str().unwrap_or_default();
-    format!("{}/{}", metadata_field("namespace"), metadata_field("name"))
+    let prefix = if is_set(document) { SET_PREFIX } else { "" };
+    format!("{prefix}{}/{}", metadata_field("namespace"), metadata_field("name"))
 }
 
 /// Returns the tag or commit that a source is pinned to, if an image updater writes new tags to Git.
 pub(crate) fn pinned_write_back_revision(document: &Value) -> Option<&str> {
-    let method = document["metadata"]["annotations"][WRITE_BACK_ANNOTATION].as_str()?;
+    let method = application(document)["metadata"]["annotations"][WRITE_BACK_ANNOTATION].as_str()?;
     let mut git_sources = sources(document).filter(|source| source["chart"].is_null());
     let pinned_revision =
         git_sources.find_map(|source| source["targetRevision"].as_str().filter(|source| is_pinned(source)));
@@ -231,7 +248,7 @@ mod tests {
         fn yaml_output_round_trips(value in arbitrary_value()) {
             let value = json!({"a": value});
             let yaml_text = to_yaml(&value);
-            prop_assert_eq!(yaml::parse(&yaml_text).expect(&yaml_text).value.to_json(), value, "{}", yaml_text);
+            prop_assert_eq!(kube_yaml::parse_all(&yaml_text).expect(&yaml_text).remove(0).value, value, "{}", yaml_text);
         }
     }
 }

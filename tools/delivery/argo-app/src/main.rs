@@ -45,6 +45,13 @@
 //!     --source repo=https://git.lan/values.git,revision=main,ref=own --dest-namespace db
 //! ```
 //!
+//! # The file
+//! A file can hold several `Application` and `ApplicationSet` manifests. Records name a set as
+//! `applicationset/NAMESPACE/NAME`. All that this page says about applications holds for sets too.
+//!
+//! YAML is read as kubectl and Helm read it: `no`, `off` and `n` are false, `yes`, `on` and `y` are true, `0644`
+//! is 420, and aliases and `<<` are expanded. Quote such a value to keep it as text.
+//!
 //! # Checks
 //! The cluster's API server first validates each document in a strict dry run. For this, the account needs
 //! the right to create applications. Then `spec` must match the file exactly. Labels, annotations and
@@ -66,7 +73,8 @@
 //! # Undo
 //! `undo` refuses any other cluster than that of the apply. It knows a cluster by the UID of the namespace
 //! `kube-system`, or by its URL if the account may not read that. It removes an application that the apply
-//! created, but never the resources, even with `--cascade`.
+//! created, but never the resources, even with `--cascade`; and a set, but never its applications. If `apply` or
+//! `undo` changes the generators of a set, Argo CD deletes the applications that they no longer yield.
 //!
 //! # A revision that never moves
 //! An image updater that writes back to Git (annotation `argocd-image-updater.argoproj.io/write-back-method`)

@@ -20,7 +20,8 @@ const FINALIZERS: &str = "finalizers";
 
 /// Prefixes of the annotations that comparisons ignore: kubectl's copy of the object, requests that the
 /// controller removes, and its record of sent notifications.
-const VOLATILE_PREFIXES: [&str; 4] = [
+const VOLATILE_PREFIXES: [&str; 5] = [
+    "argocd.argoproj.io/application-set-refresh",
     "kubectl.kubernetes.io/last-applied",
     "argocd.argoproj.io/refresh",
     "argocd.argoproj.io/hydrate",

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::document::sources;
+use crate::document::{application, is_set, sources};
 use crate::metadata::FILE_ANNOTATION;
 
 /// The label by which a file claims its applications.
@@ -29,7 +29,7 @@ fn owner_by_file_annotation(live: &Value, document: &Value) -> Option<String> {
     let live_file = live["metadata"]["annotations"][FILE_ANNOTATION].as_str()?;
     let document_file = document["metadata"]["annotations"][FILE_ANNOTATION].as_str()?;
     let destination = |object: &Value, key: &str| {
-        object["spec"]["destination"][key].as_str().unwrap_or_default().to_owned()
+        application(object)["spec"]["destination"][key].as_str().unwrap_or_default().to_owned()
     };
     let is_moved = ["server", "name", "namespace"]
         .iter()
@@ -44,6 +44,7 @@ fn owner_by_file_annotation(live: &Value, document: &Value) -> Option<String> {
 /// Detects an owner by its owner reference, label or annotation. Markers that the document has too are
 /// ignored.
 fn owner_by_marker(live: &Value, document: &Value) -> Option<String> {
+    let is_set = is_set(live);
     let (live, document) = (&live["metadata"], &document["metadata"]);
     let references = |metadata: &Value| metadata["ownerReferences"].as_array().cloned().unwrap_or_default();
     let controller = references(live).into_iter().find(|reference| {
@@ -59,7 +60,8 @@ fn owner_by_marker(live: &Value, document: &Value) -> Option<String> {
         // A tracking ID is APPLICATION:GROUP/KIND:NAMESPACE/NAME.
         let owner = marker.split(':').next().unwrap_or(marker);
         // The root of an app of apps is bootstrapped from its file, and then tracks itself.
-        let is_itself = key.starts_with("argocd.") && owner.rsplit('_').next() == live["name"].as_str();
+        let is_itself =
+            key.starts_with("argocd.") && !is_set && owner.rsplit('_').next() == live["name"].as_str();
         (!is_itself).then(|| format!("{kind} {owner}"))
     })
 }

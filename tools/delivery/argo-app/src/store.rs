@@ -1,4 +1,4 @@
-//! Reads and writes a cluster's applications for the plan/apply engine.
+//! Reads and writes a cluster's applications and application sets for the plan/apply engine.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant, SystemTime};
@@ -11,9 +11,11 @@ use records::{Finding, Rule, Severity};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-use crate::document::{API_VERSION, CASCADE_FINALIZER, KIND, qualified_name};
+use crate::document::{API_VERSION, CASCADE_FINALIZER, SET_KIND, SET_PREFIX, qualified_name};
 use crate::{metadata, owner};
 
+const APPLICATIONS: &str = "applications";
+const SETS: &str = "applicationsets";
 /// The timeout of one request to the API server.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Argo CD's controller writes the status at any time, which makes a patch conflict.
@@ -23,6 +25,11 @@ const CLOCK_SKEW: Duration = Duration::from_mins(5);
 /// Argo CD adds these finalizers to an application that has such hooks.
 const HOOK_FINALIZERS: [&str; 2] =
     ["pre-delete-finalizer.argocd.argoproj.io", "post-delete-finalizer.argocd.argoproj.io"];
+
+/// The finalizer that makes the garbage collector release an object's dependents instead of deleting them.
+const ORPHAN_FINALIZER: &str = "orphan";
+/// The delay between checks whether a deleted application set is gone.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The field of a live object's metadata that a deletion needs as its precondition.
 #[derive(Deserialize)]
@@ -56,9 +63,11 @@ impl ApplicationStore {
                     errors.push(format!("{}: {message}", qualified_name(document)));
                 }
                 Err(kubernetes::Error::Api { status: 404, reason, .. }) if reason.is_empty() => {
+                    let missing =
+                        if document["kind"] == SET_KIND { "Argo CD's ApplicationSet" } else { "Argo CD" };
                     return Err(Error::invalid(
                         self.error_context(),
-                        "Argo CD is not installed in this cluster",
+                        format!("{missing} is not installed in this cluster"),
                     ));
                 }
                 result => result.context(self.error_context())?,
@@ -101,10 +110,22 @@ impl ApplicationStore {
     }
 }
 
-/// Returns the API path of the applications in the namespace of `NAMESPACE/NAME`.
+/// Splits a qualified name into the resource and the namespace. A namespace may be called `applicationset`.
+fn resource_and_namespace(name: &str) -> (&'static str, &str) {
+    match name.strip_prefix(SET_PREFIX).and_then(|rest| rest.split_once('/')) {
+        Some((namespace, _)) => (SETS, namespace),
+        None => (APPLICATIONS, name.split('/').next().unwrap_or_default()),
+    }
+}
+
+fn resource_path(resource: &str, namespace: &str) -> String {
+    format!("/apis/{API_VERSION}/namespaces/{}/{resource}", percent_encode(namespace, ""))
+}
+
+/// Returns the API path of the collection that holds the object with this qualified name.
 fn collection_path(name: &str) -> String {
-    let namespace = name.split('/').next().unwrap_or_default();
-    format!("/apis/argoproj.io/v1alpha1/namespaces/{}/applications", percent_encode(namespace, ""))
+    let (resource, namespace) = resource_and_namespace(name);
+    resource_path(resource, namespace)
 }
 
 fn object_path(name: &str) -> String {
@@ -153,23 +174,43 @@ impl ObjectServer for ApplicationStore {
         }
     }
 
-    /// Deletes an application, which only undo does. Its resources may predate it, so they are never deleted.
+    /// Deletes an application or set, which only undo does. Its resources or applications may predate it, so
+    /// they are never deleted.
     fn remove(&mut self, name: &str) -> Result<()> {
+        let is_set = resource_and_namespace(name).0 == SETS;
         let without_cascade = |live: &Value| {
-            let (cascade_finalizers, other_finalizers): (Vec<_>, Vec<_>) =
-                metadata::finalizers(live).into_iter().partition(|name| name.starts_with(CASCADE_FINALIZER));
-            (!cascade_finalizers.is_empty()).then(|| json!({"metadata": {"finalizers": other_finalizers}}))
+            let mut finalizers = metadata::finalizers(live);
+            finalizers.retain(|name| !name.starts_with(CASCADE_FINALIZER));
+            if is_set && !finalizers.contains(&ORPHAN_FINALIZER) {
+                finalizers.push(ORPHAN_FINALIZER);
+            }
+            (finalizers != metadata::finalizers(live))
+                .then(|| json!({"metadata": {"finalizers": finalizers}}))
         };
         let Some(live_object) = self.update(name, without_cascade)? else { return Ok(()) };
-        if without_cascade(&live_object).is_some() {
+        if is_set {
+            cli::warn(format!("{name}: removing the set without its applications, which keep running"));
+        } else if without_cascade(&live_object).is_some() {
             cli::warn(format!("{name}: removing the application without its resources, which keep running"));
         }
         let ObjectMeta { uid } = ObjectMeta::deserialize(&live_object["metadata"])
             .unavailable(format!("reading the response to GET {}", object_path(name)))?;
         match self.client.delete(&object_path(name), &uid, None, self.request_deadline()) {
-            Err(error) if error.is_not_found() => Ok(()),
-            result => result.context(format!("removing {name}")),
+            Err(error) if error.is_not_found() => return Ok(()),
+            result => result.context(format!("removing {name}"))?,
         }
+        // The set stays until the garbage collector has released its applications.
+        let deadline = self.request_deadline();
+        while is_set && self.get(name)?.is_some_and(|live| is_terminating(&live)) {
+            if Instant::now() + POLL_INTERVAL >= deadline {
+                return Err(Error::unavailable(
+                    format!("removing {name}"),
+                    "the cluster has not released its applications yet",
+                ));
+            }
+            std::thread::sleep(POLL_INTERVAL);
+        }
+        Ok(())
     }
 
     fn is_up_to_date(&self, live: &Value, desired: &Value) -> bool {
@@ -206,30 +247,38 @@ impl ObjectServer for ApplicationStore {
         Ok(merged_object)
     }
 
-    /// Reports applications that have the file's owner label but are no longer in the file.
+    /// Reports applications and sets that have the file's owner label but are no longer in the file.
     fn unresolved_findings(&mut self, desired: &[DesiredObject]) -> Result<Vec<Finding>> {
         let reason = "it has the owner label of this file, which no longer names it";
         let rule = Rule::new(env!("CARGO_PKG_NAME"), "left-over", Severity::Medium, reason)
             .fix("delete the application, or remove its label");
         let owner_scopes = desired.iter().filter_map(|entry| {
-            Some((
-                collection_path(&entry.name),
-                entry.object.as_ref()?["metadata"]["labels"][owner::OWNER_LABEL].as_str()?,
-            ))
+            let owner = entry.object.as_ref()?["metadata"]["labels"][owner::OWNER_LABEL].as_str()?;
+            Some((resource_and_namespace(&entry.name).1, owner))
         });
+        let desired_names: BTreeSet<_> = desired.iter().map(|entry| &entry.name).collect();
         let mut findings = Vec::new();
-        for (collection, owner) in owner_scopes.collect::<BTreeSet<_>>() {
+        for (namespace, owner) in owner_scopes.collect::<BTreeSet<_>>() {
             let query =
                 format!("labelSelector={}", percent_encode(&format!("{}={owner}", owner::OWNER_LABEL), ""));
-            let owned_applications: Vec<Value> = self
-                .client
-                .list(&collection, &query, self.request_deadline())
-                .context(self.error_context())?;
-            let left_over_names = owned_applications
-                .iter()
-                .map(qualified_name)
-                .filter(|name| desired.iter().all(|entry| entry.name != *name));
-            findings.extend(left_over_names.map(|name| rule.pass_if(&name, false)));
+            for resource in [APPLICATIONS, SETS] {
+                let is_in_file = desired_names.iter().any(|name| resource_and_namespace(name).0 == resource);
+                let owned_objects: Vec<Value> = match self.client.list(
+                    &resource_path(resource, namespace),
+                    &query,
+                    self.request_deadline(),
+                ) {
+                    Err(error) if !is_in_file && (error.is_not_found() || error.is_denied()) => continue,
+                    objects => objects.context(self.error_context())?,
+                };
+                // A set's template may pass the label on to its applications.
+                let left_over_names = owned_objects
+                    .iter()
+                    .filter(|object| !is_generated(object))
+                    .map(qualified_name)
+                    .filter(|name| !desired_names.contains(name));
+                findings.extend(left_over_names.map(|name| rule.pass_if(&name, false)));
+            }
         }
         Ok(findings)
     }
@@ -261,6 +310,12 @@ impl ObjectServer for ApplicationStore {
     }
 }
 
+fn is_generated(object: &Value) -> bool {
+    object["metadata"]["ownerReferences"]
+        .as_array()
+        .is_some_and(|owners| owners.iter().any(|owner| owner["kind"] == SET_KIND))
+}
+
 fn is_terminating(object: &Value) -> bool {
     object["metadata"]["deletionTimestamp"].is_string()
 }
@@ -276,7 +331,7 @@ fn strip_server_fields(live: &Value) -> Value {
         ["name", "namespace", "labels", "annotations", "finalizers", "ownerReferences", "deletionTimestamp"];
     let metadata_fields =
         keys.into_iter().filter_map(|key| Some((key.to_owned(), live["metadata"].get(key)?.clone())));
-    json!({"apiVersion": API_VERSION, "kind": KIND, "metadata": metadata_fields.collect::<Map<_, _>>(), "spec": live["spec"]})
+    json!({"apiVersion": API_VERSION, "kind": live["kind"], "metadata": metadata_fields.collect::<Map<_, _>>(), "spec": live["spec"]})
 }
 
 /// Returns a spec without its empty fields, which Argo CD omits when it writes one (argo-cd#15898).
@@ -286,14 +341,23 @@ fn without_empty_fields(value: &Value) -> Value {
         Value::Bool(flag) => *flag || key == "enabled",
         Value::String(text) => !text.is_empty(),
         Value::Array(items) => !items.is_empty(),
-        Value::Object(fields) => !fields.is_empty() || key == "automated",
+        Value::Object(fields) => !fields.is_empty() || ["automated", "clusters"].contains(&key),
         Value::Number(_) => true,
     };
     match value {
         Value::Object(fields) => {
             // These maps hold user data, so an empty value is significant.
-            let verbatim_keys =
-                ["valuesObject", "labels", "annotations", "commonLabels", "commonAnnotations"];
+            let verbatim_keys = [
+                "valuesObject",
+                "labels",
+                "annotations",
+                "commonLabels",
+                "commonAnnotations",
+                "elements",
+                "values",
+                "matchLabels",
+                "input",
+            ];
             let normalize = |key: &str, value| {
                 if verbatim_keys.contains(&key) { Value::clone(value) } else { without_empty_fields(value) }
             };
@@ -340,6 +404,7 @@ mod tests {
         for significant in [
             json!({"automated": {"enabled": false}}),
             json!({"revisionHistoryLimit": 0}),
+            json!({"generators": [{"clusters": {}}, {"list": {"elements": [{"debug": false, "suffix": ""}]}}]}),
             json!({"managedNamespaceMetadata": {"labels": {"istio-injection": ""}}}),
             json!({"helm": {"valuesObject": {"debug": false, "nodeSelector": {}}}}),
         ] {
