@@ -22,10 +22,25 @@ pub const UNKNOWN: char = '\0';
 pub struct Script {
     /// The top-level pipelines in source order. Nested pipelines are in [`Stage::nested`].
     pub pipelines: Vec<Pipeline>,
+    /// The top-level separators in source order.
+    pub separators: Vec<Separator>,
     /// The names of the functions that the script defines.
     pub functions: Vec<String>,
     /// The line and message of the syntax error at which parsing stopped, if any.
     pub syntax_error: Option<(u32, String)>,
+}
+
+/// A newline, `;` or `&` at the top level. It ends an AND-OR list, such as `a && b | c`, which may be empty.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Separator {
+    /// The separator itself.
+    pub symbol: char,
+    /// The offset, in characters, after the separator and the here-documents that follow it.
+    pub end: usize,
+    /// The indices of the list's pipelines in [`Script::pipelines`].
+    pub pipelines: std::ops::Range<usize>,
+    /// Whether the list can fail without triggering `set -e`, which ignores `!` and the left side of `&&`.
+    pub bypasses_errexit: bool,
 }
 
 /// One or more commands connected by pipes.

@@ -1,6 +1,6 @@
 //! A single-pass tokenizer and recursive-descent parser for shell scripts.
 
-use crate::{Pipefail, Pipeline, Script, Stage, UNKNOWN};
+use crate::{Pipefail, Pipeline, Script, Separator, Stage, UNKNOWN};
 
 /// The maximum nesting depth, far above that of handwritten scripts.
 const MAX_DEPTH: usize = 60;
@@ -35,6 +35,9 @@ struct Parser {
     /// Pipelines from command substitutions that are not yet attached to a stage.
     substitutions: Vec<Pipeline>,
     depth: usize,
+    separators: Vec<Separator>,
+    /// Set if the current top-level list has a `!` or `&&` that can determine its status.
+    bypasses_errexit: bool,
 }
 
 pub(crate) fn parse_script(text: &str) -> Script {
@@ -46,7 +49,7 @@ pub(crate) fn parse_script(text: &str) -> Script {
     };
     // Keep the substitutions of a command that a syntax error interrupted.
     pipelines.append(&mut parser.substitutions);
-    Script { pipelines, functions: parser.functions, syntax_error }
+    Script { pipelines, separators: parser.separators, functions: parser.functions, syntax_error }
 }
 
 impl Parser {
@@ -64,6 +67,8 @@ impl Parser {
             functions,
             substitutions,
             depth,
+            separators: Vec::new(),
+            bypasses_errexit: false,
         }
     }
 
@@ -429,12 +434,15 @@ impl Parser {
     ) -> Result<&'static str> {
         self.enter_nesting()?;
         let mut follows_or = false;
+        let outer_bypasses_errexit = self.bypasses_errexit;
         loop {
-            while matches!(self.peek()?, Token::Newline | Token::Operator(";" | "&")) {
-                self.lookahead = None;
-            }
+            self.skip_separators(pipelines.len())?;
             for &end in terminators {
                 if self.accept(end)? {
+                    // A condition is no failure, and `set -e` does see the status of a subshell.
+                    if matches!(end, "then" | "do" | ")") {
+                        self.bypasses_errexit = outer_bypasses_errexit;
+                    }
                     self.depth -= 1;
                     return Ok(end);
                 }
@@ -458,6 +466,7 @@ impl Parser {
             pipelines.push(pipeline);
             follows_or = self.accept("||")?;
             if follows_or || self.accept("&&")? {
+                self.bypasses_errexit = !follows_or || (self.depth > 1 && self.bypasses_errexit);
                 while *self.peek()? == Token::Newline {
                     self.lookahead = None;
                 }
@@ -465,8 +474,36 @@ impl Parser {
         }
     }
 
+    /// Consumes separators, and records those at the top level.
+    fn skip_separators(&mut self, pipeline_count: usize) -> Result<()> {
+        loop {
+            let symbol = match self.peek()? {
+                Token::Newline => '\n',
+                Token::Operator(";") => ';',
+                Token::Operator("&") => '&',
+                _ => return Ok(()),
+            };
+            self.lookahead = None;
+            if self.depth == 1 {
+                let first = self.separators.last().map_or(0, |previous| previous.pipelines.end);
+                self.separators.push(Separator {
+                    symbol,
+                    end: self.position,
+                    pipelines: first..pipeline_count,
+                    bypasses_errexit: std::mem::take(&mut self.bypasses_errexit) && symbol != '&',
+                });
+            }
+        }
+    }
+
     fn parse_pipeline(&mut self) -> Result<Pipeline> {
-        while self.accept("!")? || self.accept("time")? {}
+        loop {
+            if self.accept("!")? {
+                self.bypasses_errexit = true;
+            } else if !self.accept("time")? {
+                break;
+            }
+        }
         self.peek()?;
         let mut pipeline = Pipeline {
             line: self.line,
