@@ -88,7 +88,8 @@ class ChartPushWithMergeRequest(ChartPush):
         self.repository.commit_values("main", lambda values: f"{values}# round {len(self.api('?state=all'))}\n")
 
     def destination(self):
-        return ["--repo", f"{os.environ['GIT_SERVER']}/shop/charts.git", "--token", "env:TOKEN", "--merge-request"]
+        # `reset` and `drift` close requests whose edits must then be proposed again.
+        return ["--repo", f"{os.environ['GIT_SERVER']}/shop/charts.git", "--token", "env:TOKEN", "--merge-request", "--allow-closed"]
 
     def branch(self):
         return next((request["source_branch"] for request in self.api("?state=opened")), "main")

@@ -86,6 +86,24 @@ assert_proposed_files chart-push-main--2 mail.yaml
 [ "$(tip chart-push-main)" = "$before" ] || fail "the closed request's branch has changed"
 proved "the changes of a closed request appear in no later request, and its branch is kept"
 
+# GitLab keeps the commits of a closed request, even if its branch is deleted.
+git -C "$REPO" update-ref refs/keep-around/closed chart-push-main
+git -C "$REPO" branch -qD chart-push-main
+commit_manually main cart 23
+before=$(git -C "$REPO" for-each-ref)
+expect 1 push cart 31 --merge-request
+assert_records 'length == 1 and (.[0] | .error == "closed" and .commit == null and (.merge_request | endswith("/1")))'
+expect 1 push search 2 --merge-request --plan
+assert_stderr 'merge_requests/1, which was closed'
+[ "$(git -C "$REPO" for-each-ref)" = "$before" ] || fail "a rejected edit was pushed"
+expect 1 push cart 31 --merge-request --allow-closed --plan
+assert_records '.[0].path == "cart.yaml"'
+expect 1 chart-push --repo "http://127.0.0.1:$port/shop/charts.git" --token env:TOKEN --branch main -m both --merge-request --plan -- \
+  helm-bump apply --set tag=31 cart.yaml mail.yaml
+assert_records 'length == 2'
+assert_stderr 'cart.yaml: repeats a change'
+proved "the edit of a closed request is not proposed again, also after the target has moved"
+
 # The request is squash-merged, and its change is later reverted.
 end_request merge
 commit_manually main mail 2
@@ -110,3 +128,28 @@ assert_proposed_files "$(jq -r 'select(.branch).branch' "$OUT")" cart.yaml
 expect 2 push cart 34 --merge-request=main
 TARGET=release/ expect 2 push cart 34
 proved "the branch of another target's request is not reused"
+
+git -C person fetch -q "$REPO" main && git -C person reset -q --hard FETCH_HEAD
+printf 'apiVersion: v2\nname: cart\nversion: 0.1.0\n' >person/Chart.yaml
+git -C person add . && git -C person commit -qm chart && git -C person push -q "$REPO" HEAD:main
+# release TAG [OPTION…]
+release() {
+  chart-push --repo "http://127.0.0.1:$port/shop/charts.git" --token env:TOKEN --branch main -m "cart $1" "${@:2}" -- \
+    helm-bump apply --set "tag=$1" --bump patch cart.yaml Chart.yaml
+}
+expect 0 release 40 --merge-request=release
+end_request close
+expect 1 release 41 --merge-request=release --plan
+[ ! -s "$ERR" ] || fail "the same chart version counts as a repeated change"
+expect 0 release 24
+expect 1 release 40 --merge-request=release
+assert_records '.[0].error == "closed"'
+proved "the raised chart version does not decide whether an edit was rejected"
+
+message=$'#7 serve /items/{id} and {files}\n\n---\n/merge\n\nChart-Push: 0123\n\n# last'
+GIT_CONFIG_COUNT=1 GIT_CONFIG_KEY_0=commit.cleanup GIT_CONFIG_VALUE_0=strip expect 0 chart-push --repo "http://127.0.0.1:$port/shop/charts.git" \
+  --token env:TOKEN --branch main --merge-request=text --literal-message -m "$message" -- helm-bump apply --set tag=50 cart.yaml
+[[ $(git -C "$REPO" log -1 --format=%B text) = "$message"$'\n\nChart-Push: '* ]] || fail "the message has changed: $(git -C "$REPO" log -1 text)"
+expect 0 curl -sSf -H "authorization: Bearer $TOKEN" "http://127.0.0.1:$port/api/v4/projects/shop%2Fcharts/merge_requests?source_branch=text"
+assert_records '.[0][0] | .title == "#7 serve /items/{id} and {files}" and (.description | startswith("---\n\\/merge\n"))'
+proved "a message stays text in the commit and in the merge request"

@@ -96,6 +96,13 @@ impl Git<'_> {
         self.run_local_text(&["rev-parse", "FETCH_HEAD"])
     }
 
+    /// Fetches commit IDs or full ref names with their history, and returns the commit of the first.
+    pub(crate) fn fetch_revisions(&self, revisions: &[&str]) -> Result<String, FailureReason> {
+        let options = ["fetch", "--quiet", "--no-tags", "--depth=2147483647", "--", &self.remote_url];
+        self.run_remote(&[&options, revisions].concat())?;
+        self.run_local_text(&["rev-parse", "FETCH_HEAD"])
+    }
+
     /// Makes the clone an exact copy of a commit.
     pub(crate) fn checkout(&self, commit: &str) -> Result<(), FailureReason> {
         self.run_local(&["reset", "--hard", "--quiet", commit])?;
@@ -111,7 +118,7 @@ impl Git<'_> {
     ) -> Result<Vec<String>, FailureReason> {
         let args = [&["merge", "--quiet", "--ff", "--no-edit", "--no-verify-signatures"], options, &[commit]];
         let Err(reason) = self.run_authoring(&args.concat(), sign, b"") else { return Ok(Vec::new()) };
-        let conflicts = self.changed_files("--diff-filter=U")?;
+        let conflicts = self.changed_files(&["--diff-filter=U"])?;
         if conflicts.is_empty() { Err(reason) } else { Ok(conflicts) }
     }
 
@@ -129,26 +136,24 @@ impl Git<'_> {
     pub(crate) fn stage(&self, base: &str) -> Result<Vec<String>, FailureReason> {
         self.run_local(&["reset", "--soft", base])?;
         self.run_local(&["add", "--all"])?;
-        self.changed_files("--cached")
+        self.changed_files(&["--cached"])
     }
 
-    fn changed_files(&self, option: &str) -> Result<Vec<String>, FailureReason> {
-        let names = self.run_local(&["diff", option, "--name-only", "--no-renames", "-z"])?;
+    /// Returns the names of the files that `git diff` shows with these arguments.
+    pub(crate) fn changed_files(&self, args: &[&str]) -> Result<Vec<String>, FailureReason> {
+        let names = self.run_local(&[&["diff", "--name-only", "--no-renames", "-z"], args].concat())?;
         let names = names.split(|byte| *byte == 0).filter(|name| !name.is_empty());
         Ok(names.map(|name| String::from_utf8_lossy(name).into_owned()).collect())
     }
 
     /// Commits the staged changes, and returns the commit hash.
-    pub(crate) fn commit(
-        &self,
-        message: &str,
-        trailers: &[String],
-        sign: bool,
-    ) -> Result<String, FailureReason> {
-        let mut args = vec!["interpret-trailers", "--if-exists=add"];
-        args.extend(trailers.iter().flat_map(|trailer| ["--trailer", trailer]));
-        let message = self.run_with_input(&args, format!("{message}\n").as_bytes())?;
-        self.run_authoring(&["commit", "--quiet", "--file=-"], sign, &message)?;
+    pub(crate) fn commit(&self, message: &str, sign: bool) -> Result<String, FailureReason> {
+        // With `commit.cleanup=strip` in its configuration, Git would drop lines that start with `#`.
+        self.run_authoring(
+            &["commit", "--quiet", "--cleanup=whitespace", "--file=-"],
+            sign,
+            message.as_bytes(),
+        )?;
         self.head()
     }
 

@@ -74,7 +74,9 @@ impl Pipeline {
     /// Reads the variables of GitLab or Jenkins. `branches` are those that get the commits of chart-push.
     pub(crate) fn detect(variable: impl Fn(&str) -> Option<String>, branches: [&str; 2]) -> Option<Self> {
         let variable = |name: &str| variable(name).filter(|value| !value.is_empty());
-        if let Some(commit) = variable("CI_COMMIT_SHA") {
+        // A Jenkinsfile of ci-render also sets GitLab's variables for the commit.
+        let is_jenkins = variable("GIT_COMMIT").is_some() && variable("CI_PIPELINE_SOURCE").is_none();
+        if let Some(commit) = variable("CI_COMMIT_SHA").filter(|_| !is_jenkins) {
             let is_other_ref = variable("CI_COMMIT_TAG").is_some()
                 || variable("CI_COMMIT_BRANCH").is_some_and(|branch| !branches.contains(&branch.as_str()));
             let trigger = match variable("CI_PIPELINE_SOURCE").as_deref() {
@@ -182,6 +184,8 @@ mod tests {
         );
         assert_eq!(verdict("GIT_COMMIT=a1", "99900 files", false), LoopVerdict::Repeat);
         assert_eq!(verdict("GIT_COMMIT=a1 GIT_PREVIOUS_COMMIT=a1", RECENT_COMMIT_LOG, false), FIRST_PUSH);
+        let rendered_variables = "GIT_COMMIT=a1 GIT_PREVIOUS_COMMIT=a1 CI_COMMIT_SHA=a1";
+        assert_eq!(verdict(rendered_variables, RECENT_COMMIT_LOG, false), FIRST_PUSH);
         assert_eq!(verdict("GIT_COMMIT=a1 BUILD_CAUSE=TIMERTRIGGER", RECENT_COMMIT_LOG, false), FIRST_PUSH);
         assert_eq!(verdict("GIT_COMMIT=a1", "13600 files command 0", false), FIRST_PUSH);
     }

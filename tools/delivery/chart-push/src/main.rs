@@ -21,7 +21,12 @@
 //!
 //! # Messages
 //! In `--message`, `{files}` stands for the changed files, and `{changes}` for the values that helm-bump(1)
-//! set, such as `image.tag 1.4.2`. Use shell variables for the rest: `"api $TAG, $CI_JOB_URL"`.
+//! set, such as `image.tag 1.4.2`. Use shell variables for the rest: `"api $TAG, $CI_JOB_URL"`. Another name
+//! in braces is an error. For text that you do not control, such as `"$CI_COMMIT_TITLE"`, add
+//! `--literal-message`: it has no placeholders.
+//!
+//! Lines that start with `#` or `---` stay in the commit. In a merge request, a line that starts with `/` is
+//! text, not a quick action.
 //!
 //! # Loops
 //! The commit may start a pipeline that runs chart-push again. `--skip-ci` prevents that: it adds `[skip ci]`
@@ -42,6 +47,11 @@
 //! The branch of a request that was closed, or squashed and not deleted, is left as it is. The next request
 //! starts from the target, on a new branch: `chart-push-main--2`. No branch is ever force-pushed.
 //!
+//! A request that was closed without merging stays closed: if it has all changes of your edit, nothing is
+//! pushed (`closed`). Reopen it, or use `--allow-closed`. Changes are compared by file, key and new value,
+//! apart from a raised chart version, with the target's 100 most recently updated closed requests. An edit
+//! that repeats only some changes is pushed, with a warning.
+//!
 //! # Credentials
 //! For HTTP, use `--token` and `--user`. Otherwise, Git's own credential helpers and SSH keys apply. The
 //! token never appears in arguments, URLs or commits. The author comes from Git's configuration, or from
@@ -54,14 +64,15 @@
 //!
 //! # Exit status
 //! 0 pushed, or nothing to change; 1 the server refused the push (`refused`: a hook, a protected branch),
-//! `conflict`, `loop`, or `--plan` found changes; 2 invalid argument, login refused (`auth`), or no such
+//! `conflict`, `closed`, `loop`, or `--plan` found changes; 2 invalid argument, login refused (`auth`), or no such
 //! repository or branch (`not_found`); 3 the server is unavailable, or others were faster each time
 //! (`race_lost`): try again. If your command fails, its status.
 
 // `push` drives the retry loop: fetch the branch into a `TempClone`, run the user's command, commit and push
 // through `Git`. `git_output` classifies Git's errors, `loop_guard` detects pipeline loops, and
-// `source_branch` and `merge_request` handle GitLab merge requests.
+// `source_branch`, `merge_request` and `closed_requests` handle GitLab merge requests.
 mod changes;
+mod closed_requests;
 mod git;
 mod git_output;
 mod loop_guard;
@@ -79,10 +90,10 @@ use std::process::ExitCode;
 use clap::Parser;
 use cli::{Duration, Out};
 
-use crate::message::Template;
 use crate::server::ServerArgs;
 
 #[derive(Parser)]
+#[expect(clippy::struct_excessive_bools, reason = "each is an independent command-line flag")]
 struct Args {
     /// URL or folder of the repository
     #[arg(long, value_name = "URL")]
@@ -91,8 +102,11 @@ struct Args {
     #[arg(long, value_name = "NAME")]
     branch: String,
     /// Commit message; {files} and {changes} stand for what changed
-    #[arg(short, long, value_name = "TEXT")]
-    message: Template,
+    #[arg(short, long, value_name = "TEXT", value_parser = message::parse_text, allow_hyphen_values = true)]
+    message: String,
+    /// Take the message as it is, without placeholders
+    #[arg(long)]
+    literal_message: bool,
     /// Dry run: show the changes, push nothing
     #[arg(long)]
     plan: bool,
@@ -109,6 +123,9 @@ struct Args {
     #[arg(long, value_name = "BRANCH", num_args = 0..=1, require_equals = true, requires = "token")]
     #[expect(clippy::option_option, reason = "clap's type for an option whose value is optional")]
     merge_request: Option<Option<String>>,
+    /// Also propose an edit whose merge request was closed
+    #[arg(long, requires = "merge_request")]
+    allow_closed: bool,
     /// Time limit
     #[arg(long, value_name = "TIME", default_value = "10m")]
     timeout: Duration,

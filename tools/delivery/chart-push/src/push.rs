@@ -9,11 +9,12 @@ use fault::{FailureReason, FaultKind};
 use process::{ProcessExit, Retry};
 
 use crate::Args;
+use crate::closed_requests;
 use crate::git::{Git, History};
 use crate::git_output::PushResult;
 use crate::loop_guard::{self, Fingerprint, LoopVerdict, MAX_REPEATS, Pipeline};
 use crate::merge_request::{MergeRequest, MergeRequestClient};
-use crate::message;
+use crate::message::{self, Template};
 use crate::server::Repository;
 use crate::source_branch::{self, StartPoint};
 use crate::temp_clone::TempClone;
@@ -30,6 +31,8 @@ enum PushOutcome {
     Planned(Commit),
     /// There is nothing to push.
     Unchanged,
+    /// The closed merge request at this URL has the edit.
+    Closed(String),
     /// The command failed with this status.
     CommandFailed(u8),
     /// The server or a safety check rejected the edit.
@@ -67,6 +70,7 @@ struct Commit {
 
 struct Pusher<'a> {
     args: &'a Args,
+    template: Template,
     git: Git<'a>,
     merge_requests: Option<MergeRequestClient<'a>>,
     /// The branch that the arguments name for the edit.
@@ -83,6 +87,9 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
     // Not parsed by clap, whose error message would repeat a password in the URL.
     let repository: Repository =
         args.repo.parse().map_err(|reason| Error::invalid("reading --repo", reason))?;
+    let template = Template::new(&args.message, args.literal_message).map_err(|reason| {
+        Error::invalid("reading --message", reason).hint("--literal-message takes the text as it is")
+    })?;
     let run_context = RunContext::with_timeout(*args.timeout)?;
     let merge_requests = match args.merge_request {
         Some(_) => Some(MergeRequestClient::new(&repository, &args.server, &run_context)?),
@@ -109,6 +116,7 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
     };
     let mut pusher = Pusher {
         args,
+        template,
         git,
         merge_requests,
         branch_name,
@@ -191,10 +199,23 @@ impl Pusher<'_> {
                 return Ok(PushOutcome::Rejected { error: "loop", reason, hint });
             }
         };
-        let message =
-            self.args.message.render(&files, &message::parse_chart_values(&stdout), self.args.skip_ci);
-        let commit_id = self.git.commit(&message, &fingerprint.trailers(repeats), self.args.sign)?;
+        let message = self.template.render(&files, &message::parse_chart_values(&stdout), self.args.skip_ci);
+        let commit_id = self
+            .git
+            .commit(&message::with_trailers(&message, &fingerprint.trailers(repeats)), self.args.sign)?;
         let commit = Commit { id: commit_id, base_revision, files, message };
+        if let Some(requests) = self.merge_requests.as_ref().filter(|_| !self.args.allow_closed) {
+            let mut closed = requests.list_closed(&self.args.branch)?;
+            closed.retain(|request| {
+                source_branch::branch_number(&self.branch_name, &request.source_branch).is_some()
+            });
+            let edit = [commit.base_revision.as_str(), &commit.id];
+            if let Some(request) =
+                closed_requests::find_rejection(&self.git, &closed, &self.args.branch, edit)?
+            {
+                return Ok(PushOutcome::Closed(request.web_url.clone()));
+            }
+        }
         if self.args.plan {
             return Ok(PushOutcome::Planned(commit));
         }
@@ -338,6 +359,20 @@ impl Pusher<'_> {
                 Ok(Answer::No)
             }
             Ok(PushOutcome::Unchanged) => self.open_missing_merge_request(record, out),
+            Ok(PushOutcome::Closed(url)) => {
+                cli::warn_with_hint(
+                    format!("nothing pushed: this edit was proposed in {url}, which was closed"),
+                    "reopen that request, or use --allow-closed",
+                );
+                if !self.args.plan {
+                    out.emit(&ChartPush {
+                        merge_request: Some(url),
+                        error: Some("closed".to_owned()),
+                        ..record
+                    })?;
+                }
+                Ok(Answer::No)
+            }
             Ok(PushOutcome::CommandFailed(status)) => {
                 cli::warn(format!("nothing pushed: {} answered {status}", self.args.command[0].display()));
                 Ok(Answer::ChildStatus(status))

@@ -83,8 +83,8 @@ fn numbered_name(name: &str, number: u32) -> String {
     if number == 1 { name.to_owned() } else { format!("{name}{NUMBER_SEPARATOR}{number}") }
 }
 
-/// The inverse of [`numbered_name`].
-fn branch_number(name: &str, branch: &str) -> Option<u32> {
+/// Returns the number of a source branch of this name; the inverse of [`numbered_name`].
+pub(crate) fn branch_number(name: &str, branch: &str) -> Option<u32> {
     let suffix = branch.strip_prefix(name)?;
     let number = if suffix.is_empty() { 1 } else { suffix.strip_prefix(NUMBER_SEPARATOR)?.parse().ok()? };
     (number > 0 && numbered_name(name, number) == branch).then_some(number)
