@@ -1,81 +1,114 @@
 #!/bin/bash
-# ci-render writes a Jenkinsfile that Groovy parses and a pipeline that GitLab's schema accepts. Both contain the
-# document's commands verbatim.
+# ci-render writes a pipeline that GitLab's schema accepts and a Jenkinsfile that Groovy runs, with the same rules for
+# failures, secrets and refs. ci-render-generated compares the two on generated documents.
 # Weight: 1
-# Needs: need_yaml, need busybox=busybox-static, need_groovy, need_gitlab_schema
+# Needs: need busybox=busybox-static, need_ci_systems, need_gitlab_schema
 . "$(dirname "$0")/../lib.sh"
-uses oracles
+uses oracles ci_systems
 PATH=$BAREPLANE_BIN:$PATH
 requires java jq dash busybox
-need_groovy || skip "Groovy is missing"
+need_ci_systems || skip "gitlab-ci-local or Groovy is missing"
 need_gitlab_schema || skip "check-jsonschema is missing"
-python3 -c 'import yaml' 2>/dev/null || skip "PyYAML is missing"
+export GIT_CONFIG_GLOBAL=/dev/null GIT_{AUTHOR,COMMITTER}_NAME=person GIT_{AUTHOR,COMMITTER}_EMAIL=person@lan TRACE=$WORK/trace
 cd "$WORK"
 
 gitlab_accepts() { "$CHECK_JSONSCHEMA" -m check_jsonschema --builtin-schema vendor.gitlab-ci "$@" >"$OUT" 2>"$ERR"; }
-as_json() { python3 -c 'import json, sys, yaml; print(json.dumps(yaml.safe_load(sys.stdin)))' <"$1"; }
+git init -q project
+# commit_pipeline: renders the document on standard input into the project.
+commit_pipeline() {
+  cat >ci.yaml
+  ci-render --target jenkins --out project/Jenkinsfile ci.yaml && ci-render --target gitlab --out project/.gitlab-ci.yml ci.yaml &&
+    git -C project add . && git -C project commit -qm pipeline
+}
+# assert_build SYSTEM REF STATUS TRACE: the build ends with the status, and its stages write these lines.
+assert_build() {
+  : >"$TRACE"
+  expect "$3" run_pipeline "$1" project "$2" secrets.json state
+  [ "$(LC_ALL=C sort "$TRACE" | paste -sd ,)" = "$4" ] || fail "$1 wrote $(paste -sd , "$TRACE") for $2, not $4: $(tail -n 20 "$OUT")"
+}
+cat >secrets.json <<'END'
+{"jenkins": {"kube-test": "test", "kube-live": "live"},
+ "gitlab": {"KUBE_TEST": {"type": "file", "values": {"staging": "test"}}, "KUBE_LIVE": {"type": "file", "values": {"production": "live"}}}}
+END
 
-# Realistic commands, plus characters that end a string or are interpolated in Groovy or YAML.
+# All keys, and characters that end a string or are interpolated in Groovy or YAML.
 cat >hard.yaml <<'END'
+agent: linux
+cache: .m2
 environment: {TEXT: 'it''s "so" \ n', "ON": "on"}
 stages:
-  - {name: "on", run: "echo 'a' \"$HOME\" \\n ${x:-'''} # no: comment"}
-  - name: pipe
-    run: "docker run --rm \\\n  alpine cat /etc/os-release |\n  grep ID"
-  - name: image
-    run: ["cat <<'E'\n  two: \\t $(date) '''\n\n# end\nE", "printf '%s\\n' über", "- x", "a: b", "* y"]
-    secrets: {A: a-1, B: {file: b}, C: {login: c}}
-    branches: ["feature/**", "a.b"]
+  - {name: "on", run: "echo 'a' \"$HOME\" \\n # no: comment", approval: true, junit: reports/}
+  - name: "true"
+    parallel:
+      - name: image
+        run: ["cat <<'E'\n  two: \\t $(date) '''\n\n# end\nE", "printf '%s\\n' über", "- x", "a: b", "* y"]
+        secrets: {A: a-1, B: {file: b}, C: {login: c}}
+        branches: ["feature/**", "a.b"]
+        approval: true
+        deployment: production/eu
+      - {name: b, run: make, image: alpine, services: {"no": redis, db: {image: postgres, environment: {A: b}}}, tries: 3, artifacts: .}
 END
-cp "$ROOT/tests/fixtures/examples/ci.yaml" .
-for document in ci hard; do
-  expect 0 ci-render --target jenkins --out Jenkinsfile $document.yaml
-  expect 0 ci-render --target gitlab --out gitlab.yml $document.yaml
-  gitlab_accepts gitlab.yml || fail "GitLab rejects it: $(cat "$OUT")"
-  groovy_do "$ROOT/tests/oracles/jenkinsfile.groovy" Jenkinsfile >directives 2>"$ERR" || fail "Groovy rejects it"
-  as_json $document.yaml | jq -c '.stages[] | [.run] | flatten | map(rtrimstr("\n")) | join("\n")' >wanted
-  jq -c 'select(.[0] | endswith(".sh")) | .[1] | rtrimstr("\n") | sub("^[^\n]*set -o pipefail[^\n]*\n"; "")' directives >jenkins
-  as_json gitlab.yml | jq -c 'to_entries[].value | objects | select(.script) | .script | join("\n")' >gitlab
-  cmp wanted jenkins || fail "Jenkins would run something else: $(diff wanted jenkins)"
-  cmp wanted gitlab || fail "GitLab would run something else: $(diff wanted gitlab)"
-  as_json $document.yaml | jq -c '.environment | to_entries[] | [.key, .value]' >wanted
-  jq -c 'select(.[0] | startswith("pipeline.environment.")) | [(.[0] | ltrimstr("pipeline.environment.")), .[1]]' directives | cmp wanted - || fail "Jenkins has other variables"
-  as_json gitlab.yml | jq -c '.variables | to_entries[] | [.key, .value]' | cmp wanted - || fail "GitLab has other variables"
-done
+expect 0 ci-render --target gitlab --out example.yml "$ROOT/tests/fixtures/examples/ci.yaml"
+expect 0 ci-render --target gitlab --out gitlab.yml hard.yaml
+expect 0 ci-render --target jenkins --out Jenkinsfile hard.yaml
+gitlab_accepts example.yml gitlab.yml || fail "GitLab rejects it: $(cat "$OUT")"
 echo '{a: {script: 1}}' >broken
 ! gitlab_accepts broken || fail "the schema validator accepts an invalid pipeline"
-proved "both files are valid, and contain the document's commands verbatim"
+proved "GitLab's schema accepts the example, and a pipeline with all keys"
 
-cat >refs.yaml <<'END'
+commit_pipeline <<'END'
 stages:
-  - {name: deploy, run: make, branches: main}
-  - {name: preview, run: make, branches: '*'}
-  - {name: release, run: make, branches: 'v*/**', tags: '*'}
+  - {name: deploy, run: echo deploy >>"$TRACE", branches: main}
+  - {name: preview, run: echo preview >>"$TRACE", branches: '*'}
+  - {name: release, run: 'echo "release $CI_COMMIT_BRANCH|$CI_COMMIT_TAG" >>"$TRACE"', branches: 'v*/**', tags: '*'}
 END
-expect 0 ci-render --target jenkins --out refs refs.yaml
-expect 0 groovy_do "$ROOT/tests/oracles/jenkins_when.groovy" refs branch:main branch:Main tag:main request:MR-4 branch:v2/a/b
-diff - "$OUT" <<'END' || fail "Jenkins would run other stages"
-branch:main checkout deploy preview
-branch:Main checkout preview
-tag:main checkout release
-request:MR-4 checkout
-branch:v2/a/b checkout release
-END
-expect 0 ci-render --target gitlab --out refs refs.yaml
-as_json refs >"$OUT"
-assert_records '.[0] | (.preview.rules[0].if | startswith("$CI_COMMIT_BRANCH && ")) and (.release.rules[1].if | startswith("$CI_COMMIT_TAG && "))'
+for system in jenkins gitlab; do
+  assert_build $system branch:Main 0 preview
+  assert_build $system tag:main 0 'release |main'
+  assert_build $system branch:v2/a/b 0 'release v2/a/b|'
+done
+assert_build jenkins request:MR-4 0 ''
 proved "a stage for branches runs for no tag and no merge request"
 
-# Jenkins runs scripts with `sh -xe`, so the script must set pipefail. GitLab's runner sets it itself.
-for run in 'false | cat' 'true | cat'; do
-  expect 0 ci-render --target jenkins --out piped - <<<"stages: [{name: a, run: '$run'}]"
-  groovy_do "$ROOT/tests/oracles/jenkinsfile.groovy" piped | jq -r 'select(.[0] | endswith(".sh"))[1]' >script
-  for shell in dash bash 'busybox sh'; do
-    # shellcheck disable=SC2086 # a program and its word
-    expect "$([ "${run%% *}" = true ] && echo 0 || echo 1)" $shell -xe script
-  done
-done
-proved "a failure inside a pipe fails the stage, in every shell"
+commit_pipeline <<'END'
+stages:
+  - {name: staging, run: 'echo "staging $(cat "$KUBECONFIG")" >>"$TRACE"', secrets: {KUBECONFIG: {file: kube-test}}, deployment: staging}
+  - {name: production, run: 'echo "production $(cat "$KUBECONFIG")" >>"$TRACE"', secrets: {KUBECONFIG: {file: kube-live}}, deployment: production}
+  - {name: missing, run: echo missing >>"$TRACE", secrets: {KUBECONFIG: {file: kube-other}}}
+END
+for system in jenkins gitlab; do assert_build $system branch:main 1 'production live,staging test'; done
+proved "two stages get one variable from two secrets, and a missing secret fails its stage"
+
+commit_pipeline <<'END'
+stages:
+  - name: release
+    parallel:
+      - {name: items, run: ['test -e installable && echo tested >>"$TRACE"', 'echo published >>"$TRACE"']}
+      - {name: lines, run: "! echo checked >>\"$TRACE\"\necho published >>\"$TRACE\""}
+  - {name: later, run: echo later >>"$TRACE"}
+END
+for system in jenkins gitlab; do assert_build $system branch:main 1 checked; done
+proved "a failure to the left of && or after ! stops the stage and the pipeline"
+
+mkdir dash-as-sh && ln -s "$(command -v dash)" dash-as-sh/sh
+echo TARGET=live >project/settings
+commit_pipeline <<'END'
+stages:
+  - {name: deploy, run: [source ./settings, 'if [[ -f settings ]]; then echo "$TARGET $# $GIT_COMMIT $CI_COMMIT_SHA" >>"$TRACE"; fi']}
+END
+commit=$(git -C project rev-parse HEAD)
+PATH=$WORK/dash-as-sh:$PATH assert_build jenkins branch:main 0 "live 0 $commit $commit"
+proved "Jenkins runs the commands in bash, with the variables of the checkout"
+
+# An image without bash. The model leaves the script of the last step in the build's directory.
+commit_pipeline <<<"stages: [{name: a, run: ['\$FIRST | true', '\$SECOND && true', 'true']}]"
+rm -r state
+FIRST=true SECOND=true assert_build jenkins branch:main 0 ''
+without_bash() { env PATH=/nonexistent "FIRST=$1" "SECOND=$2" "$(command -v busybox)" sh -xe state/jenkins-build-*/script.sh; }
+expect 0 without_bash true true
+expect 1 without_bash false true
+expect 1 without_bash true false
+proved "the same failures stop a stage in BusyBox's shell"
 
 expect 0 ci-render --target gitlab --check gitlab.yml hard.yaml
 sed -i 's/$/\r/' gitlab.yml

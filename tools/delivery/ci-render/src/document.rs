@@ -1,63 +1,14 @@
 //! Parses and validates the pipeline document.
 
+use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use yaml::{Field, Problem, Problems, Value};
+use yaml::{Field, MappingReader, Problem, Problems, Value};
 
 use crate::pattern;
-
-/// A CI pipeline, independent of the system that runs it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Pipeline {
-    pub(crate) agent: Option<String>,
-    pub(crate) timeout: Duration,
-    pub(crate) environment: Vec<(String, String)>,
-    pub(crate) stages: Vec<Stage>,
-}
-
-/// A named group of commands, rendered as one Jenkins stage or one GitLab job.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Stage {
-    pub(crate) name: String,
-    pub(crate) commands: Vec<String>,
-    pub(crate) image: Option<String>,
-    pub(crate) environment: Vec<(String, String)>,
-    pub(crate) secrets: Vec<Secret>,
-    pub(crate) artifacts: Vec<String>,
-    pub(crate) junit: Vec<String>,
-    pub(crate) timeout: Option<Duration>,
-    pub(crate) tries: u8,
-    pub(crate) branches: Vec<String>,
-    pub(crate) tags: Vec<String>,
-}
-
-/// A secret that a stage needs: the name of its variable, and its ID in the credential store.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Secret {
-    pub(crate) name: String,
-    pub(crate) id: String,
-    pub(crate) kind: SecretKind,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum SecretKind {
-    Text,
-    File,
-    Login,
-}
-
-impl Secret {
-    /// Returns the names of the environment variables that hold the secret.
-    pub(crate) fn variables(&self) -> Vec<String> {
-        match self.kind {
-            SecretKind::Login => {
-                ["USER", "PASSWORD"].iter().map(|suffix| format!("{}_{suffix}", self.name)).collect()
-            }
-            SecretKind::Text | SecretKind::File => vec![self.name.clone()],
-        }
-    }
-}
+use crate::pipeline::{Group, Pipeline, Secret, SecretKind, Service, Stage, Variables, Workspace};
+use crate::script::Script;
 
 /// Parses a document, and reports all of its problems at once.
 pub(crate) fn parse(text: &str) -> Result<Pipeline, Vec<Problem>> {
@@ -73,67 +24,147 @@ pub(crate) fn parse(text: &str) -> Result<Pipeline, Vec<Problem>> {
 fn parse_pipeline(root: &Field) -> Option<Pipeline> {
     let mut keys = root.mapping()?;
     let agent = keys.optional("agent", parse_name);
-    let timeout = keys.optional_or("timeout", Duration::from_hours(1), parse_duration);
-    let environment = keys.optional_or("environment", Vec::new(), parse_environment);
-    let stage_names = std::cell::RefCell::new(BTreeSet::new());
-    let stages = keys.required("stages", |list| {
-        let stages = list.list(|field| {
-            let stage = parse_stage(field)?;
-            if !stage_names.borrow_mut().insert(stage.name.clone()) {
-                field.report(format!("two stages are named {}", stage.name));
-            }
-            Some(stage)
-        })?;
-        if stages.is_empty() {
-            list.report("no stage");
-        }
-        Some(stages)
+    let workspace = keys.optional_or("workspace", Workspace::Shared, |field| {
+        field.one_of(&[("shared", Workspace::Shared), ("fresh", Workspace::Fresh)])
     });
+    let environment = keys.optional_or("environment", Vec::new(), parse_environment);
+    let parser = StageParser {
+        default_timeout: keys.optional_or("timeout", Duration::from_hours(1), parse_duration),
+        default_cache: keys.optional_or("cache", Vec::new(), parse_paths),
+        names: RefCell::default(),
+    };
+    let groups = keys.required("stages", |list| parse_stages(list, |field| parser.parse_group(field)));
     keys.finish();
-    Some(Pipeline { agent, timeout, environment, stages: stages? })
+    Some(Pipeline { agent, workspace, environment, groups: groups? })
 }
 
-fn parse_stage(field: &Field) -> Option<Stage> {
-    let mut keys = field.mapping()?;
-    let name = keys.required("name", parse_stage_name);
-    let commands = keys.required("run", parse_commands);
-    let image = keys.optional("image", |field| {
-        field.parse::<oci::Reference>()?;
-        field.text()
-    });
-    let environment = keys.optional_or("environment", Vec::new(), parse_environment);
-    let secrets = keys.optional_or("secrets", Vec::new(), parse_secrets);
-    for secret in &secrets {
-        if let Some((name, _)) = environment.iter().find(|(name, _)| secret.variables().contains(name)) {
-            field.report(format!("{name} is in environment and in secrets"));
-        }
+fn parse_stages<T>(list: &Field, parse_item: impl Fn(&Field) -> Option<T>) -> Option<Vec<T>> {
+    let stages = list.list(parse_item)?;
+    if stages.is_empty() {
+        list.report("no stage");
     }
-    let artifacts = keys.optional_or("artifacts", Vec::new(), parse_paths);
-    let junit = keys.optional_or("junit", Vec::new(), parse_paths);
-    let timeout = keys.optional("timeout", parse_duration);
-    let tries = keys.optional_or("tries", 1, |field| field.integer(1..=3));
-    let branches = keys.optional_or("branches", Vec::new(), parse_ref_patterns);
-    let tags = keys.optional_or("tags", Vec::new(), parse_ref_patterns);
-    keys.finish();
-    Some(Stage {
-        name: name?,
-        commands: commands?,
-        image,
-        environment,
-        secrets,
-        artifacts,
-        junit,
-        timeout,
-        tries,
-        branches,
-        tags,
-    })
+    Some(stages)
+}
+
+/// Parses stages with the pipeline's defaults, and checks that their names are unique.
+struct StageParser {
+    default_timeout: Duration,
+    default_cache: Vec<String>,
+    names: RefCell<BTreeSet<String>>,
+}
+
+impl StageParser {
+    fn parse_group(&self, field: &Field) -> Option<Group> {
+        let mut keys = field.mapping()?;
+        let Some(members) = keys.get("parallel") else {
+            return self.parse_stage(field, keys).map(|stage| Group { name: None, stages: vec![stage] });
+        };
+        let name = self.parse_unique_name(field, &mut keys);
+        keys.finish();
+        let stages = parse_stages(&members, |member| self.parse_stage(member, member.mapping()?));
+        Some(Group { name: Some(name?), stages: stages? })
+    }
+
+    fn parse_unique_name(&self, field: &Field, keys: &mut MappingReader) -> Option<String> {
+        let name = keys.required("name", parse_stage_name)?;
+        if !self.names.borrow_mut().insert(name.clone()) {
+            field.report(format!("two stages are named {name}"));
+        }
+        Some(name)
+    }
+
+    fn parse_stage(&self, field: &Field, mut keys: MappingReader) -> Option<Stage> {
+        let name = self.parse_unique_name(field, &mut keys);
+        let commands = keys.required("run", parse_commands);
+        let image = keys.optional("image", parse_image);
+        let environment = keys.optional_or("environment", Vec::new(), parse_environment);
+        let secrets = keys.optional_or("secrets", Vec::new(), parse_secrets);
+        let mut secret_names = BTreeSet::new();
+        for name in secrets.iter().flat_map(Secret::variables) {
+            if environment.iter().any(|(other, _)| *other == name) {
+                field.report(format!("{name} is in environment and in secrets"));
+            }
+            if !secret_names.insert(name.clone()) {
+                field.report(format!("two secrets set {name}"));
+            }
+        }
+        let services = keys.optional_or("services", Vec::new(), |services| {
+            if image.is_none() {
+                services.report_with_hint("only a container can reach services", "give the stage an `image`");
+            }
+            parse_services(services)
+        });
+        let artifacts = keys.optional_or("artifacts", Vec::new(), parse_paths);
+        let junit = keys.optional_or("junit", Vec::new(), parse_report_paths);
+        let cache = keys.optional_or("cache", self.default_cache.clone(), parse_paths);
+        let timeout = keys.optional_or("timeout", self.default_timeout, parse_duration);
+        let tries = keys.optional_or("tries", 1, |field| field.integer(1..=3));
+        let branches = keys.optional_or("branches", Vec::new(), parse_ref_patterns);
+        let tags = keys.optional_or("tags", Vec::new(), parse_ref_patterns);
+        let needs_approval = keys.optional_or("approval", false, Field::boolean);
+        let deployment = keys.optional("deployment", parse_deployment);
+        keys.finish();
+        Some(Stage {
+            name: name?,
+            script: Script::new(&commands?),
+            image,
+            environment,
+            secrets,
+            services,
+            artifacts,
+            junit,
+            cache,
+            timeout,
+            tries,
+            branches,
+            tags,
+            needs_approval,
+            deployment,
+        })
+    }
+}
+
+fn parse_image(field: &Field) -> Option<String> {
+    field.parse::<oci::Reference>()?;
+    field.text()
+}
+
+fn parse_services(field: &Field) -> Option<Vec<Service>> {
+    let services = field.entries()?.into_iter().filter_map(|(host, field)| {
+        if !is_label(host) || host.ends_with('-') || host.len() > 63 {
+            field.report("a service's name is its host name: lower-case letters, digits and hyphens");
+        }
+        let (image, environment) = if let Value::Map(_) = field.value() {
+            let mut keys = field.mapping()?;
+            let image = keys.required("image", parse_image);
+            let environment = keys.optional_or("environment", Vec::new(), parse_environment);
+            keys.finish();
+            (image, environment)
+        } else {
+            (parse_image(&field), Vec::new())
+        };
+        Some(Service { host: host.to_owned(), image: image?, environment })
+    });
+    Some(services.collect())
+}
+
+fn parse_deployment(field: &Field) -> Option<String> {
+    let name = field.text()?;
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+    if name.len() > 255 || !name.split('/').all(|part| !part.is_empty() && part.chars().all(is_allowed)) {
+        field.report("expected the name of an environment, such as staging or production/eu");
+    }
+    Some(name)
+}
+
+fn is_label(name: &str) -> bool {
+    let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
+    name.chars().all(is_allowed) && name.starts_with(|c: char| c.is_ascii_lowercase())
 }
 
 fn parse_stage_name(field: &Field) -> Option<String> {
     let name = field.text()?;
-    let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
-    if !name.chars().all(is_allowed) || !name.starts_with(|c: char| c.is_ascii_lowercase()) {
+    if !is_label(&name) {
         field.report("a stage's name has lower-case letters, digits and hyphens");
         return None;
     }
@@ -171,7 +202,7 @@ fn parse_commands(field: &Field) -> Option<Vec<String>> {
     Some(commands.iter().map(|command| command.trim_end().to_owned()).collect())
 }
 
-fn parse_environment(field: &Field) -> Option<Vec<(String, String)>> {
+fn parse_environment(field: &Field) -> Option<Variables> {
     let entries = field.entries()?.into_iter().filter_map(|(name, field)| {
         let variable_value = field.text()?;
         check_variable_name(name, &field);
@@ -232,7 +263,7 @@ fn parse_duration(field: &Field) -> Option<Duration> {
     duration
 }
 
-fn parse_paths(field: &Field) -> Option<Vec<String>> {
+fn parse_raw_paths(field: &Field) -> Option<Vec<String>> {
     let paths = parse_strings(field)?;
     for path in &paths {
         if path.contains([',', '$', '\\']) || path.contains(char::is_whitespace) {
@@ -242,6 +273,22 @@ fn parse_paths(field: &Field) -> Option<Vec<String>> {
         }
     }
     Some(paths)
+}
+
+fn parse_paths(field: &Field) -> Option<Vec<String>> {
+    Some(parse_raw_paths(field)?.iter().map(|path| normalize_path(path)).collect())
+}
+
+/// Parses the paths of test reports. `DIR/` stands for the reports in it, since GitLab accepts no directory.
+fn parse_report_paths(field: &Field) -> Option<Vec<String>> {
+    let expand = |path: &String| if path.ends_with('/') { format!("{path}**/*.xml") } else { path.clone() };
+    Some(parse_raw_paths(field)?.iter().map(|path| normalize_path(&expand(path))).collect())
+}
+
+/// Removes `./` and empty components, which GitLab ignores and Jenkins compares literally.
+fn normalize_path(path: &str) -> String {
+    let components: Vec<_> = path.split('/').filter(|part| !matches!(*part, "" | ".")).collect();
+    if components.is_empty() { ".".to_owned() } else { components.join("/") }
 }
 
 fn parse_ref_patterns(field: &Field) -> Option<Vec<String>> {
@@ -303,5 +350,22 @@ mod tests {
             errors("stages: [{name: a, run: x, environment: {A: b}, secrets: {A: c}}]")[0]
                 .contains("in secrets")
         );
+    }
+
+    #[test]
+    fn rejects_invalid_groups_services_and_deployments() {
+        for (stages, expected) in [
+            ("{name: a, parallel: []}", "no stage"),
+            ("{name: a, parallel: [{name: a, run: x}]}", "two stages are named a"),
+            ("{name: a, run: x, parallel: [{name: b, run: x}]}", "run: unknown key"),
+            ("{name: a, parallel: [{name: b, run: x, parallel: []}]}", "parallel: unknown key"),
+            ("{name: a, run: x, services: {db: redis}}", "only a container"),
+            ("{name: a, run: x, image: alpine, services: {my_db: redis}}", "host name"),
+            ("{name: a, run: x, deployment: $X}", "name of an environment"),
+            ("{name: a, run: x, secrets: {A: {login: a}, A_USER: b}}", "two secrets set A_USER"),
+        ] {
+            let messages = errors(&format!("stages: [{stages}]"));
+            assert!(messages.len() == 1 && messages[0].contains(expected), "{messages:?}");
+        }
     }
 }

@@ -4,11 +4,13 @@ use std::time::Duration;
 
 use quoting::yaml_string;
 
-use crate::document::{Pipeline, Secret, Stage};
+use crate::gitlab_secrets::ProjectVariables;
 use crate::pattern;
+use crate::pipeline::{Pipeline, Stage, Variable};
+use crate::script;
 
 /// Top-level keywords, which cannot be job names.
-const RESERVED_KEYWORDS: [&str; 14] = [
+const RESERVED_KEYWORDS: [&str; 16] = [
     "image",
     "services",
     "stages",
@@ -23,6 +25,8 @@ const RESERVED_KEYWORDS: [&str; 14] = [
     "pages",
     "spec",
     "nil",
+    "true",
+    "false",
 ];
 
 /// The start of every file. Branch pushes and new tags start a pipeline; a merge request shows the pipeline
@@ -35,54 +39,112 @@ workflow:
     - if: $CI_COMMIT_TAG
 ";
 
-pub(crate) fn render(pipeline: &Pipeline) -> String {
+/// Renders the pipeline. Fails with the reason if two secrets would need the same project variable.
+pub(crate) fn render(pipeline: &Pipeline) -> Result<String, String> {
+    let project_variables = ProjectVariables::new(pipeline)?;
     let mut gitlab_yaml = FILE_HEADER.to_owned();
-    let stage_names: Vec<_> = pipeline.stages.iter().map(|stage| name_scalar(&stage.name)).collect();
+    let stage_names: Vec<_> = pipeline.groups.iter().map(|group| name_scalar(group.name())).collect();
     gitlab_yaml += &format!("stages: [{}]\n", stage_names.join(", "));
-    gitlab_yaml += &format!("default:\n  timeout: {}\n", format_duration(pipeline.timeout));
     if let Some(label) = &pipeline.agent {
-        gitlab_yaml += &format!("  tags: [{}]\n", yaml_string(label));
+        gitlab_yaml += &format!("default:\n  tags: [{}]\n", yaml_string(label));
     }
-    gitlab_yaml += &render_variables("", &pipeline.environment);
-    pipeline.stages.iter().for_each(|stage| gitlab_yaml += &render_stage(stage));
-    gitlab_yaml
+    // Jenkins clones all commits and tags, which `git describe` and SonarQube need; GitLab only the last 20.
+    let full_clone = [("GIT_DEPTH".to_owned(), "0".to_owned())];
+    let variables = crate::pipeline::merge(&[&full_clone, &pipeline.environment]);
+    gitlab_yaml +=
+        &render_variables("", variables.iter().filter(|(name, _)| !project_variables.contains(name)));
+    for group in &pipeline.groups {
+        for stage in &group.stages {
+            gitlab_yaml += &render_job(pipeline, group.name(), stage, &project_variables);
+        }
+    }
+    Ok(gitlab_yaml)
 }
 
-fn render_stage(stage: &Stage) -> String {
+fn render_job(
+    pipeline: &Pipeline,
+    group: &str,
+    stage: &Stage,
+    project_variables: &ProjectVariables,
+) -> String {
     let job = if RESERVED_KEYWORDS.contains(&stage.name.as_str()) {
         format!("{}:job", stage.name)
     } else {
         name_scalar(&stage.name)
     };
-    let mut job_yaml = format!("\n{job}:\n  stage: {}\n", name_scalar(&stage.name));
+    let mut job_yaml = format!("\n{job}:\n  stage: {}\n", name_scalar(group));
     if let Some(image) = &stage.image {
         job_yaml += &format!("  image:\n    name: {}\n    entrypoint: [\"\"]\n", yaml_string(image));
     }
-    if let Some(limit) = stage.timeout {
-        job_yaml += &format!("  timeout: {}\n", format_duration(limit));
-    }
+    job_yaml += &render_services(stage);
+    // GitLab ignores `timeout` below `default`.
+    job_yaml += &format!("  timeout: {}\n", format_duration(stage.timeout));
     if stage.tries > 1 {
         job_yaml += &format!("  retry: {}\n", stage.tries - 1);
     }
+    if let Some(name) = &stage.deployment {
+        job_yaml += &format!("  environment: {}\n", yaml_string(name));
+    }
+    job_yaml += &render_conditions(stage);
+    job_yaml += &render_cache(&stage.cache);
+    job_yaml += &render_variables(
+        "  ",
+        stage.environment.iter().filter(|(name, _)| !project_variables.contains(name)),
+    );
+
+    let mut setup = project_variables.import_commands(stage);
+    // A project variable overrides `variables`, also in a job that does not name it as a secret.
+    setup.extend(script::export(
+        pipeline.variables_of(stage).iter().filter(|(name, _)| project_variables.contains(name)),
+    ));
+    // The runner sets this option only if the shell has it, and would let a failure pass otherwise.
+    setup.extend(stage.script.has_pipe.then(|| "set -o pipefail".to_owned()));
+    let scalars =
+        |commands: &[String]| commands.iter().map(|command| command_scalar(command)).collect::<Vec<_>>();
+    job_yaml += &render_list("  ", "before_script", &scalars(&setup));
+    job_yaml += &render_list("  ", "script", &scalars(&stage.script.commands));
+    job_yaml + &render_artifacts(stage)
+}
+
+fn render_services(stage: &Stage) -> String {
+    let services = stage.services.iter().map(|service| {
+        let variables = render_variables("      ", service.environment.iter());
+        let item = format!(
+            "name: {}\n      alias: {}\n{variables}",
+            yaml_string(&service.image),
+            name_scalar(&service.host)
+        );
+        item.trim_end().to_owned()
+    });
+    render_list("  ", "services", &services.collect::<Vec<_>>())
+}
+
+fn render_conditions(stage: &Stage) -> String {
+    let when = if stage.needs_approval { "\n      when: manual" } else { "" };
     let ref_patterns = [("BRANCH", &stage.branches), ("TAG", &stage.tags)];
     let rules: Vec<_> = ref_patterns
         .iter()
-        .flat_map(|(kind, patterns)| patterns.iter().map(|pattern| render_rule(kind, pattern)))
+        .flat_map(|(kind, patterns)| patterns.iter().map(|pattern| render_rule(kind, pattern) + when))
         .collect();
-    job_yaml += &render_list("  ", "rules", &rules);
-    job_yaml += &render_variables("  ", &stage.environment);
-    // The shell's error names the missing variable, and never prints a secret's value.
-    let require_variable =
-        |name: &String| format!("test \"${{{name}:?is no variable of this project, or a protected one}}\"");
-    let secrets: Vec<_> = stage.secrets.iter().flat_map(Secret::variables).collect();
-    job_yaml +=
-        &render_list("  ", "before_script", &secrets.iter().map(require_variable).collect::<Vec<_>>());
-    job_yaml += &render_list(
-        "  ",
-        "script",
-        &stage.commands.iter().map(|run| command_scalar(run)).collect::<Vec<_>>(),
-    );
-    job_yaml + &render_artifacts(stage)
+    let mut conditions = render_list("  ", "rules", &rules);
+    if stage.needs_approval {
+        if rules.is_empty() {
+            conditions += "  when: manual\n";
+        }
+        // Later stages do not wait for a manual job that may fail.
+        conditions += "  allow_failure: false\n";
+    }
+    conditions
+}
+
+/// Renders a cache for each branch, which the jobs with the same paths share.
+fn render_cache(paths: &[String]) -> String {
+    if paths.is_empty() {
+        return String::new();
+    }
+    let key = format!("$CI_COMMIT_REF_SLUG-{}", &files::sha256_hex(paths.join("\n").as_bytes())[..8]);
+    let paths: Vec<_> = paths.iter().map(|path| yaml_string(path)).collect();
+    format!("  cache:\n    key: {key}\n    when: always\n{}", render_list("    ", "paths", &paths))
 }
 
 fn render_rule(kind: &str, pattern: &str) -> String {
@@ -114,10 +176,9 @@ fn render_artifacts(stage: &Stage) -> String {
     artifacts_yaml
 }
 
-fn render_variables(indent: &str, variables: &[(String, String)]) -> String {
-    let lines = variables
-        .iter()
-        .map(|(key, value)| format!("{indent}  {}: {}\n", name_scalar(key), yaml_string(value)));
+fn render_variables<'a>(indent: &str, variables: impl Iterator<Item = &'a Variable>) -> String {
+    let lines =
+        variables.map(|(key, value)| format!("{indent}  {}: {}\n", name_scalar(key), yaml_string(value)));
     let lines: String = lines.collect();
     if lines.is_empty() { lines } else { format!("{indent}variables:\n{lines}") }
 }
@@ -160,5 +221,18 @@ fn format_duration(time: Duration) -> String {
     match time.as_secs() {
         seconds if seconds % 60 == 0 => format!("{} minutes", seconds / 60),
         seconds => format!("{seconds} seconds"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_job_has_its_own_timeout() {
+        let document = "{timeout: 3h, stages: [{name: a, run: make}, {name: b, run: make, timeout: 90s}]}";
+        let rendered = render(&crate::document::parse(document).unwrap()).unwrap();
+        assert!(rendered.contains("stage: a\n  timeout: 180 minutes\n"), "{rendered}");
+        assert!(rendered.contains("stage: b\n  timeout: 90 seconds\n"), "{rendered}");
     }
 }

@@ -1,4 +1,34 @@
-//! Quotes Groovy string literals. Single quotes are used, so Groovy never interpolates their content.
+//! Writes Groovy. String literals have single quotes, so Groovy never interpolates their content.
+
+/// Writes nested, indented blocks.
+#[derive(Default)]
+pub(crate) struct BlockWriter {
+    pub(crate) output: String,
+    depth: usize,
+}
+
+impl BlockWriter {
+    pub(crate) fn line(&mut self, line: &str) {
+        self.output += &format!("{:1$}{line}\n", "", self.depth * 4);
+    }
+
+    pub(crate) fn block(&mut self, head: &str, inner: impl FnOnce(&mut Self)) {
+        self.nested(&[format!("{head} {{")], inner);
+    }
+
+    /// Writes blocks inside each other. Each of `openers` is a line that opens one.
+    pub(crate) fn nested(&mut self, openers: &[String], inner: impl FnOnce(&mut Self)) {
+        for opener in openers {
+            self.line(opener);
+            self.depth += 1;
+        }
+        inner(self);
+        for _ in openers {
+            self.depth -= 1;
+            self.line("}");
+        }
+    }
+}
 
 /// Quotes a string on one line.
 pub(crate) fn quote(text: &str) -> String {

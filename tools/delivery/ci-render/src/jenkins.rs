@@ -2,115 +2,261 @@
 
 use std::time::Duration;
 
-use crate::document::{Pipeline, Secret, SecretKind, Stage};
-use crate::{groovy, pattern};
+use quoting::shell_word;
 
-/// The first line of a script with a pipe.
-const PIPEFAIL_PRELUDE: &str =
-    "(set -o pipefail) 2>/dev/null && set -o pipefail || exec bash -xeo pipefail \"$0\"\n";
+use crate::groovy::{self, BlockWriter};
+use crate::pipeline::{self, Pipeline, Secret, SecretKind, Stage, Variable, Workspace};
+use crate::{pattern, script};
 
-/// Writes nested, indented blocks.
-#[derive(Default)]
-struct BlockWriter {
-    output: String,
-    depth: usize,
-}
+/// Jenkins runs a script with `sh -xe`. GitLab's runner prefers bash, so the script restarts itself in bash;
+/// the argument marks the restart.
+const SWITCH_TO_BASH: &str =
+    r#"[ $# = 1 ] || ! command -v bash >/dev/null || exec bash -xe "$0" bash; set --"#;
+const OPTIONAL_PIPEFAIL: &str = "! (set -o pipefail) 2>/dev/null || set -o pipefail";
 
-impl BlockWriter {
-    fn line(&mut self, line: &str) {
-        self.output += &format!("{:1$}{line}\n", "", self.depth * 4);
-    }
+/// The image has no account for Jenkins' user, and without a home directory npm and others write to `/`.
+const CONTAINER_OPTIONS: &str = "--entrypoint= -e HOME=/tmp";
 
-    fn block(&mut self, head: &str, inner: impl FnOnce(&mut Self)) {
-        self.line(&format!("{head} {{"));
-        self.depth += 1;
-        inner(self);
-        self.depth -= 1;
-        self.line("}");
-    }
-}
+/// GitLab's predefined variables, as Groovy expressions. `BRANCH_NAME` is also set for tags and merge requests.
+const BUILD_VARIABLES: [(&str, &str); 4] = [
+    ("CI_COMMIT_BRANCH", "(env.TAG_NAME || env.CHANGE_ID) ? '' : (env.BRANCH_NAME ?: '')"),
+    ("CI_COMMIT_TAG", "env.TAG_NAME ?: ''"),
+    ("CI_COMMIT_REF_NAME", "env.CHANGE_BRANCH ?: env.BRANCH_NAME ?: ''"),
+    ("CI_PIPELINE_URL", "env.BUILD_URL ?: ''"),
+];
+/// The predefined variables that need an agent: its default checkout sets `GIT_COMMIT`.
+const CHECKOUT_VARIABLES: [(&str, &str); 2] =
+    [("CI_COMMIT_SHA", "env.GIT_COMMIT"), ("CI_COMMIT_SHORT_SHA", "env.GIT_COMMIT.take(8)")];
 
 pub(crate) fn render(pipeline: &Pipeline) -> String {
+    let renderer = Renderer {
+        pipeline,
+        is_fresh: pipeline.workspace == Workspace::Fresh,
+        clean_step: clean_step(pipeline),
+    };
     let mut writer = BlockWriter::default();
     writer.line("// Rendered by ci-render: change its document, not this file.");
-    writer.block("pipeline", |writer| {
-        match &pipeline.agent {
-            Some(label) => writer.line(&format!("agent {{ label {} }}", groovy::quote(label))),
-            None => writer.line("agent any"),
-        }
-        writer.block("options", |writer| {
-            writer.line(&timeout_option(pipeline.timeout));
-            writer.line("disableConcurrentBuilds()");
-            writer.line("timestamps()");
-            writer.line("skipDefaultCheckout()");
-        });
-        write_environment(writer, &pipeline.environment);
-        writer.block("stages", |writer| {
-            writer.block("stage('checkout')", |writer| {
-                writer.block("steps", |writer| writer.line("checkout scm"));
-            });
-            pipeline.stages.iter().for_each(|stage| write_stage(writer, stage));
-        });
-    });
+    writer.block("pipeline", |writer| renderer.write_pipeline(writer));
     writer.output
 }
 
-fn write_stage(writer: &mut BlockWriter, stage: &Stage) {
-    writer.block(&format!("stage({})", groovy::quote(&stage.name)), |writer| {
-        if let Some(image) = &stage.image {
-            writer.block("agent", |writer| {
-                writer.block("docker", |writer| {
-                    writer.line(&format!("image {}", groovy::quote(image)));
-                    // The image has no account for Jenkins' user, and without a home directory npm and others
-                    // write to `/`.
-                    writer.line("args '--entrypoint= -e HOME=/tmp'");
-                    writer.line("reuseNode true");
+struct Renderer<'a> {
+    pipeline: &'a Pipeline,
+    /// Whether each stage has its own agent and checkout.
+    is_fresh: bool,
+    clean_step: String,
+}
+
+impl Renderer<'_> {
+    fn write_pipeline(&self, writer: &mut BlockWriter) {
+        writer.line(&if self.is_fresh { "agent none".to_owned() } else { self.agent_directive() });
+        writer.block("options", |writer| {
+            // A build that waits for approval must not hold up the builds of later commits.
+            if !self.pipeline.stages().any(|stage| stage.needs_approval) {
+                writer.line("disableConcurrentBuilds()");
+            }
+            if self.is_fresh {
+                writer.line("preserveStashes()");
+            }
+            writer.line("timestamps()");
+        });
+        let checkout_variables: &[_] = if self.is_fresh { &[] } else { &CHECKOUT_VARIABLES };
+        self.write_environment(
+            writer,
+            &[&BUILD_VARIABLES, checkout_variables].concat(),
+            &self.pipeline.environment,
+        );
+        writer.block("stages", |writer| {
+            if !self.is_fresh {
+                writer.block("stage('checkout')", |writer| {
+                    writer.block("steps", |writer| writer.line(&self.clean_step));
                 });
+            }
+            let mut producers = Vec::new();
+            for group in &self.pipeline.groups {
+                let openers =
+                    group.name.iter().flat_map(|name| [stage_opener(name), "parallel {".to_owned()]);
+                writer.nested(&openers.collect::<Vec<_>>(), |writer| {
+                    group.stages.iter().for_each(|stage| self.write_stage(writer, stage, &producers));
+                });
+                producers.extend(group.stages.iter().filter(|stage| !stage.artifacts.is_empty()));
+            }
+        });
+    }
+
+    fn agent_directive(&self) -> String {
+        match &self.pipeline.agent {
+            Some(label) => format!("agent {{ label {} }}", groovy::quote(label)),
+            None => "agent any".to_owned(),
+        }
+    }
+
+    /// Writes a stage; `producers` are the earlier stages that have artifacts.
+    fn write_stage(&self, writer: &mut BlockWriter, stage: &Stage, producers: &[&Stage]) {
+        if !stage.needs_approval {
+            return writer.nested(&[stage_opener(&stage.name)], |writer| {
+                write_when(writer, stage, "beforeAgent");
+                self.write_stage_body(writer, stage, producers);
             });
         }
-        write_when(writer, stage);
-        if stage.timeout.is_some() || stage.tries > 1 {
-            writer.block("options", |writer| {
-                if let Some(time) = stage.timeout {
-                    writer.line(&timeout_option(time));
-                }
-                if stage.tries > 1 {
-                    writer.line(&format!("retry({})", stage.tries));
-                }
+        // In a single stage, the timeout would include the wait, and a retry would repeat the question.
+        writer.nested(&[stage_opener(&format!("approve {}", stage.name))], |writer| {
+            write_when(writer, stage, "beforeInput");
+            writer.line(&format!("input {{ message {} }}", groovy::quote(&format!("Run {}?", stage.name))));
+            writer.nested(&["stages {".to_owned(), stage_opener(&stage.name)], |writer| {
+                self.write_stage_body(writer, stage, producers);
             });
+        });
+    }
+
+    fn write_stage_body(&self, writer: &mut BlockWriter, stage: &Stage, producers: &[&Stage]) {
+        // A `docker` agent starts its container before any step, such as cleaning or starting services.
+        let agent_image = stage.image.as_ref().filter(|_| !self.is_fresh && stage.services.is_empty());
+        if let Some(image) = agent_image {
+            writer.nested(&["agent {".to_owned(), "docker {".to_owned()], |writer| {
+                writer.line(&format!("image {}", groovy::quote(image)));
+                writer.line(&format!("args '{CONTAINER_OPTIONS}'"));
+                writer.line("reuseNode true");
+            });
+        } else if self.is_fresh {
+            writer.line(&self.agent_directive());
         }
-        write_environment(writer, &stage.environment);
+        // The first option is the outer one: each try gets the full timeout, as in GitLab.
+        writer.block("options", |writer| {
+            if stage.tries > 1 {
+                writer.line(&format!("retry({})", stage.tries));
+            }
+            writer.line(&timeout_option(stage.timeout));
+        });
+        self.write_environment(
+            writer,
+            if self.is_fresh { &CHECKOUT_VARIABLES } else { &[] },
+            &stage.environment,
+        );
         writer.block("steps", |writer| {
-            let sh_step = format!("sh {}", groovy::quote_script(&stage_script(stage)));
-            if stage.secrets.is_empty() {
-                writer.line(&sh_step);
-            } else {
-                let secrets: Vec<_> = stage.secrets.iter().map(credential_binding).collect();
-                writer.block(&format!("withCredentials([{}])", secrets.join(", ")), |writer| {
-                    writer.line(&sh_step);
-                });
+            if self.is_fresh {
+                writer.line(&self.clean_step);
+                producers.iter().for_each(|producer| writer.line(&unstash_step(producer, stage)));
+            }
+            let mut openers = if agent_image.is_none() { self.container_openers(stage) } else { Vec::new() };
+            if !stage.secrets.is_empty() {
+                let bindings: Vec<_> = stage.secrets.iter().map(credential_binding).collect();
+                openers.push(format!("withCredentials([{}]) {{", bindings.join(", ")));
+            }
+            writer.nested(&openers, |writer| {
+                writer.line(&format!("sh {}", groovy::quote_script(&self.shell_script(stage))));
+            });
+            if self.is_fresh && !stage.artifacts.is_empty() {
+                writer.line(&format!(
+                    "stash name: {}, includes: {}, allowEmpty: true, useDefaultExcludes: false",
+                    groovy::quote(&stage.name),
+                    ant_includes(&stage.artifacts)
+                ));
             }
         });
         write_post(writer, stage);
-    });
+    }
+
+    /// Returns the lines that start the stage's services and enter its image.
+    fn container_openers(&self, stage: &Stage) -> Vec<String> {
+        let Some(image) = &stage.image else { return Vec::new() };
+        let mut openers = vec!["script {".to_owned()];
+        let mut links = String::new();
+        for (index, service) in stage.services.iter().enumerate() {
+            // As in GitLab, a service also gets the variables of the stage. A shell parses these options.
+            let variables = pipeline::merge(&[&self.pipeline.variables_of(stage), &service.environment]);
+            let options: Vec<_> = variables
+                .iter()
+                .map(|(name, value)| format!("-e {}", shell_word(&format!("{name}={value}"))))
+                .collect();
+            let (image, options) = (groovy::quote(&service.image), groovy::quote(&options.join(" ")));
+            openers.push(format!("docker.image({image}).withRun({options}) {{ service{index} ->"));
+            links += &format!(" --link ${{service{index}.id}}:{}", service.host);
+        }
+        openers.push(format!(
+            "docker.image({}).inside(\"{CONTAINER_OPTIONS}{links}\") {{",
+            groovy::quote(image)
+        ));
+        openers
+    }
+
+    fn shell_script(&self, stage: &Stage) -> String {
+        let pipefail = if stage.script.has_pipe { "set -o pipefail" } else { OPTIONAL_PIPEFAIL };
+        let mut lines = vec![SWITCH_TO_BASH.to_owned(), pipefail.to_owned()];
+        lines.extend(script::export(
+            self.pipeline.variables_of(stage).iter().filter(|variable| needs_export(variable)),
+        ));
+        lines.extend_from_slice(&stage.script.commands);
+        lines.join("\n")
+    }
+
+    fn write_environment(
+        &self,
+        writer: &mut BlockWriter,
+        predefined: &[(&str, &str)],
+        variables: &[Variable],
+    ) {
+        let is_overridden =
+            |name: &str| variables.iter().chain(&self.pipeline.environment).any(|(other, _)| other == name);
+        let predefined = predefined.iter().filter(|(name, _)| !is_overridden(name));
+        let literals = variables.iter().filter(|variable| !needs_export(variable));
+        let lines: Vec<_> = predefined
+            .map(|(name, expression)| format!("{name} = \"${{{expression}}}\""))
+            .chain(literals.map(|(name, value)| format!("{name} = {}", groovy::quote(value))))
+            .collect();
+        if !lines.is_empty() {
+            writer.block("environment", |writer| lines.iter().for_each(|line| writer.line(line)));
+        }
+    }
 }
 
-/// Returns the stage's shell script. GitLab's shell fails if any command in a pipe fails; Jenkins' needs
-/// `pipefail` for that. Debian's `sh` lacks the option, so the script then switches to bash.
-fn stage_script(stage: &Stage) -> String {
-    let commands = stage.commands.join("\n");
-    let has_pipe = commands.replace("||", "").contains('|');
-    let prelude = if has_pipe { PIPEFAIL_PRELUDE } else { "" };
-    format!("{prelude}{commands}")
+fn stage_opener(name: &str) -> String {
+    format!("stage({}) {{", groovy::quote(name))
 }
 
-/// Writes the `when` block, which Jenkins evaluates before it pulls the image.
-fn write_when(writer: &mut BlockWriter, stage: &Stage) {
-    if stage.branches.is_empty() && stage.tags.is_empty() {
+/// Whether the `environment` directive would lose a variable. Jenkins unsets empty variables, ignores the
+/// case of names (`http_proxy`, `HTTP_PROXY`), and does not pass `PATH` to a container.
+fn needs_export((name, value): &Variable) -> bool {
+    value.is_empty() || name == "PATH" || name.contains(|c: char| c.is_ascii_lowercase())
+}
+
+/// Returns the step that removes the files of earlier builds, except caches.
+fn clean_step(pipeline: &Pipeline) -> String {
+    let caches: std::collections::BTreeSet<_> = pipeline.stages().flat_map(|stage| &stage.cache).collect();
+    let exclusions: String = caches
+        .iter()
+        .map(|path| format!(" -e {}", shell_word(&format!("/{}", if *path == "." { "*" } else { path }))))
+        .collect();
+    format!("sh {}", groovy::quote(&format!("git clean -ffdxq{exclusions}")))
+}
+
+/// Returns the step that restores the artifacts of `producer`. `unstash` fails if that stage was skipped.
+fn unstash_step(producer: &Stage, consumer: &Stage) -> String {
+    let step = format!("unstash {}", groovy::quote(&producer.name));
+    if producer.is_unconditional()
+        || (&producer.branches, &producer.tags) == (&consumer.branches, &consumer.tags)
+    {
+        return step;
+    }
+    let subjects = [
+        ("!env.TAG_NAME && !env.CHANGE_ID && env.BRANCH_NAME", &producer.branches),
+        ("env.TAG_NAME", &producer.tags),
+    ];
+    let conditions =
+        subjects.iter().filter(|(_, patterns)| !patterns.is_empty()).map(|(subject, patterns)| {
+            let regexes: Vec<_> = patterns.iter().map(|pattern| pattern::to_regex(pattern)).collect();
+            format!("{subject} ==~ {}", groovy::quote(&regexes.join("|")))
+        });
+    format!("script {{ if ({}) {{ {step} }} }}", conditions.collect::<Vec<_>>().join(" || "))
+}
+
+/// Writes the `when` block; `order` is the option that has Jenkins evaluate it before the agent or the input.
+fn write_when(writer: &mut BlockWriter, stage: &Stage, order: &str) {
+    if stage.is_unconditional() {
         return;
     }
     writer.block("when", |writer| {
-        writer.line("beforeAgent true");
+        writer.line(&format!("{order} true"));
         writer.block("anyOf", |writer| {
             if !stage.branches.is_empty() {
                 // `branch` compares BRANCH_NAME, which tags and merge requests have too.
@@ -140,31 +286,38 @@ fn ref_condition(kind: &str, pattern: &str) -> String {
     format!("{kind} pattern: {}, comparator: '{comparator}'", groovy::quote(&pattern))
 }
 
+/// Keeps reports and artifacts. As in GitLab, only the commands decide whether the stage fails: neither a
+/// missing file nor a failed test does.
 fn write_post(writer: &mut BlockWriter, stage: &Stage) {
     if stage.junit.is_empty() && stage.artifacts.is_empty() {
         return;
     }
-    writer.block("post", |writer| {
+    let condition = if stage.junit.is_empty() { "success {" } else { "always {" };
+    writer.nested(&["post {".to_owned(), condition.to_owned()], |writer| {
         if !stage.junit.is_empty() {
-            writer.block("always", |writer| {
-                writer.line(&format!("junit {}", groovy::quote(&stage.junit.join(","))));
-            });
+            writer.line(&format!(
+                "junit testResults: {}, allowEmptyResults: true, skipMarkingBuildUnstable: true",
+                groovy::quote(&stage.junit.join(","))
+            ));
         }
         if !stage.artifacts.is_empty() {
-            let paths = groovy::quote(&stage.artifacts.join(","));
-            writer.block("success", |writer| writer.line(&format!("archiveArtifacts {paths}")));
+            writer.line(&format!(
+                "archiveArtifacts artifacts: {}, allowEmptyArchive: true, defaultExcludes: false",
+                ant_includes(&stage.artifacts)
+            ));
         }
     });
 }
 
-fn write_environment(writer: &mut BlockWriter, variables: &[(String, String)]) {
-    if !variables.is_empty() {
-        writer.block("environment", |writer| {
-            for (name, value) in variables {
-                writer.line(&format!("{name} = {}", groovy::quote(value)));
-            }
-        });
-    }
+/// Translates paths into Ant patterns. These match only files, while GitLab keeps a matching directory with
+/// its contents.
+fn ant_includes(paths: &[String]) -> String {
+    let patterns = paths.iter().map(|path| match path.as_str() {
+        "." => "**".to_owned(),
+        _ if path.rsplit('/').next() == Some("**") => path.clone(),
+        _ => format!("{path},{path}/**"),
+    });
+    groovy::quote(&patterns.collect::<Vec<_>>().join(","))
 }
 
 fn credential_binding(secret: &Secret) -> String {
@@ -182,5 +335,17 @@ fn timeout_option(time: Duration) -> String {
     match time.as_secs() {
         seconds if seconds % 60 == 0 => format!("timeout(time: {}, unit: 'MINUTES')", seconds / 60),
         seconds => format!("timeout(time: {seconds}, unit: 'SECONDS')"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_artifact_may_be_a_directory() {
+        let document = "stages: [{name: a, run: make, artifacts: [./dist/, '*/target', docs/**]}]";
+        let rendered = render(&crate::document::parse(document).unwrap());
+        assert!(rendered.contains("artifacts: 'dist,dist/**,*/target,*/target/**,docs/**',"), "{rendered}");
     }
 }

@@ -7,7 +7,7 @@
 //!
 //! ```console
 //! $ ci-render --target jenkins --out Jenkinsfile ci.yaml && grep -c "stage('" Jenkinsfile
-//! 5
+//! 4
 //! $ ci-render --target jenkins --check Jenkinsfile ci.yaml && echo the same
 //! the same
 //! $ ci-render --target gitlab ci.yaml | grep '^stages:'
@@ -17,64 +17,98 @@
 //! # Document
 //! Unknown keys, and stages that could never run, are errors.
 //!
-//! - `stages`: a list; stages run one after the other.
+//! - `stages`: a list; stages run one after the other. An item `{name: NAME, parallel: [STAGE…]}` runs its
+//!   stages at the same time. If one fails, the others finish, and no later stage starts.
+//! - `workspace`: with `fresh`, each stage starts from a clean checkout and the `artifacts` of earlier stages.
+//!   With `shared`, Jenkins runs all stages in one directory; GitLab cannot [default: shared].
 //! - `agent`: label of the machines to run on: a Jenkins label, or a GitLab tag.
-//! - `timeout`: time limit for the pipeline, such as `90m` [default: 1h]. GitLab applies it to each stage.
+//! - `timeout` [default: 1h], `cache`: for the stages that do not set their own.
 //! - `environment`: variables for all stages, `NAME: text`.
 //!
 //! Each stage has:
 //!
-//! - `name`: lower-case letters, digits and hyphens. A `checkout` stage is added automatically.
-//! - `run`: a command or a list of commands, for one shell that stops at the first failure, also in a pipe.
+//! - `name`: lower-case letters, digits and hyphens. The checkout is automatic.
+//! - `run`: a command or a list of commands, for one shell that stops at the first failure.
 //! - `image`: container image to run in [default: none, run on the machine]. Its entry point is ignored.
 //! - `environment`: more variables.
 //! - `secrets`: `NAME: ID` is a text, `NAME: {file: ID}` the path of a file, `NAME: {login: ID}` sets
 //!   `NAME_USER` and `NAME_PASSWORD`.
-//! - `artifacts`: files to keep. In GitLab, also list files that later stages need: stages share no folder.
-//! - `junit`: test reports, also kept if the stage fails.
-//! - `timeout`, and `tries`: how often to try the stage, 1 to 3.
+//! - `services`: containers that run during the stage, `HOST: IMAGE` or `HOST: {image: IMAGE, environment:
+//!   …}`. They get the stage's variables, but no secrets. The stage needs an `image`, and should wait until
+//!   they answer.
+//! - `artifacts`: files and directories to keep, and to pass to later stages.
+//! - `junit`: test reports. They and the artifacts are also kept if the stage fails. A failed test or a
+//!   missing file does not fail the stage: use junit-gate(1).
+//! - `cache`: paths to keep for the next build of the branch, such as `.m2`. They may be missing.
+//! - `timeout`: time limit for each try, such as `90m`. `tries`: how often to try the stage, 1 to 3.
 //! - `branches`, `tags`: where the stage runs [default: everywhere]. `*` matches anything but a slash, `**`
 //!   anything; case matters. `branches` never matches a tag or a merge request, whatever its name or target.
+//! - `approval`: if `true`, the stage and all later ones wait until a person starts it.
+//! - `deployment`: the GitLab environment that the stage deploys to, such as `production`.
 //!
 //! ```yaml
+//! workspace: fresh
 //! stages:
-//!   - name: test
-//!     image: maven:3.9-eclipse-temurin-21
-//!     run: mvn -B verify
-//!     junit: target/surefire-reports/*.xml
-//!   - name: sonar
-//!     run: mvn -B sonar:sonar
-//!     secrets: {SONAR_TOKEN: sonar-token}
+//!   - name: checks
+//!     parallel:
+//!       - name: test
+//!         image: maven:3.9-eclipse-temurin-21
+//!         services: {db: {image: "postgres:17", environment: {POSTGRES_PASSWORD: test}}}
+//!         run: mvn -B -Dmaven.repo.local=.m2 verify
+//!         cache: .m2
+//!         junit: target/surefire-reports/*.xml
+//!       - {name: lint, run: make lint}
+//!   - name: deploy
+//!     run: ./deploy "$CI_COMMIT_SHA"
+//!     secrets: {KUBECONFIG: {file: kube-live}}
+//!     deployment: production
+//!     approval: true
 //!     branches: [main, release/*]
 //! ```
 //!
+//! # Commands
+//! The shell is bash if the image or machine has it, otherwise sh. A failure stops the stage, also in a pipe,
+//! after `!` and to the left of `&&`: for a condition, use `if`. `TEST && exit` does not count as a failure.
+//! Inside loops, functions and other compound commands, the rules of `set -e` apply.
+//!
+//! Both systems set `CI_COMMIT_SHA`, `CI_COMMIT_SHORT_SHA`, `CI_COMMIT_BRANCH` (not for a tag),
+//! `CI_COMMIT_TAG` (only for a tag), `CI_COMMIT_REF_NAME` (either) and `CI_PIPELINE_URL`. Both clone the full
+//! history; on GitLab, `GIT_DEPTH` in `environment` limits it.
+//!
 //! # Secrets
-//! The rendered files contain no secrets. In Jenkins, ID is the ID of a credential. In GitLab, secrets are
-//! project variables (Settings, CI/CD): mark them as masked, and as protected if only protected branches may
-//! use them. A stage fails with a message if one is missing. Only the shell expands variables in commands.
+//! The rendered files contain no secrets. A stage fails with a message if one is missing. In Jenkins, ID is
+//! the ID of a credential. In GitLab, a secret is the project variable NAME (Settings, CI/CD). If stages take
+//! one NAME from different IDs, each variable is named after its ID instead: `KUBE_LIVE` for `kube-live`.
+//!
+//! GitLab gives every job all project variables. Mark them as masked, protect those that only protected
+//! branches may use, and set the environment scope of a deployment's secrets to its `deployment`.
 //!
 //! # Jenkins
-//! Needs the plugins Pipeline, Docker Pipeline, Credentials Binding, JUnit and Timestamper. `branches` and
-//! `tags` need a multibranch job. In an image, commands run as Jenkins' own user, whose home is `/tmp`; in
-//! GitLab, they mostly run as root.
+//! Needs a multibranch job, Git on the agents, and the plugins Pipeline, Docker Pipeline, Credentials Binding,
+//! JUnit and Timestamper. In an image, commands run as Jenkins' own user, whose home is `/tmp`; in GitLab,
+//! they mostly run as root. A cache stays in the agent's workspace. With `workspace: shared`, a build keeps
+//! its executor while it waits for approval; with `fresh`, a stage's timeout includes the wait for one.
 //!
 //! # Exit status
 //! 0 rendered, or the file of `--check` is up to date; 1 the file differs (the difference is printed); 2
 //! invalid document or argument.
 
-// `document` parses and validates the YAML into a `Pipeline`, which `jenkins` or `gitlab` renders. `groovy`
-// quotes strings for Jenkins, and `pattern` translates branch and tag patterns for both.
+// `document` parses and validates the YAML into a `Pipeline`, which `jenkins` or `gitlab` renders. `script`
+// prepares the commands for both, and `pattern` the branch and tag patterns.
 mod document;
 mod gitlab;
+mod gitlab_secrets;
 mod groovy;
 mod jenkins;
 mod pattern;
+mod pipeline;
+mod script;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Parser, ValueEnum};
-use cli::{Answer, Context, Input, Out};
+use cli::{Answer, Context, Error, Input, Out};
 use files::Attributes;
 
 #[derive(Parser)]
@@ -112,8 +146,19 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let pipeline = args.document.parse_document(document::parse)?;
     let rendered_text = match args.target {
         Target::Jenkins => jenkins::render(&pipeline),
-        Target::Gitlab => gitlab::render(&pipeline),
+        Target::Gitlab => gitlab::render(&pipeline)
+            .map_err(|reason| Error::invalid("rendering for GitLab", reason).hint("rename one of them"))?,
     };
+    for stage in pipeline.stages() {
+        stage
+            .script
+            .warnings
+            .iter()
+            .for_each(|warning| cli::warn(format!("stage {}: {warning}", stage.name)));
+        for path in stage.artifacts.iter().chain(&stage.junit).filter(|path| path.contains(['[', '{'])) {
+            cli::warn(format!("stage {}: {path}: only GitLab reads brackets as a pattern", stage.name));
+        }
+    }
     if let Some(path) = &args.check {
         // Ignore line endings and a byte order mark, which an editor may have changed.
         let existing_text = Input::File(path.clone()).read_text(MAX_FILE_BYTES)?.replace("\r\n", "\n");

@@ -1,0 +1,155 @@
+//! Prepares a stage's commands so that they stop at the first failure in both CI systems.
+//!
+//! Both run them with `set -e`, which ignores a failure after `!` or to the left of `&&`. A status check
+//! follows each such command.
+
+use shell_script::{Pipeline, Separator};
+
+use crate::pipeline::Variable;
+
+/// Turns a failure into one that `set -e` sees. It keeps `$?`, and does nothing after `set +e`.
+const STATUS_CHECK: &str = "(exit $?)";
+
+/// The commands of a stage.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Script {
+    /// Complete shell commands, with status checks. GitLab runs an `echo` before each.
+    pub(crate) commands: Vec<String>,
+    pub(crate) has_pipe: bool,
+    pub(crate) warnings: Vec<String>,
+}
+
+impl Script {
+    /// Prepares the items of `run`. Items that depend on each other are joined.
+    pub(crate) fn new(items: &[String]) -> Self {
+        let source = items.join("\n") + "\n";
+        let parsed = shell_script::parse(&source);
+        let mut script =
+            Self { commands: Vec::new(), has_pipe: has_pipe(&parsed.pipelines), warnings: Vec::new() };
+        let mut separators = parsed.separators.iter().peekable();
+        let (mut command, mut offset) = (String::new(), 0);
+        for (index, item) in items.iter().enumerate() {
+            let mut is_complete = false;
+            for character in item.chars().chain(['\n']) {
+                command.push(character);
+                offset += 1;
+                let separator = separators.next_if(|separator| separator.end == offset);
+                is_complete = separator.is_some();
+                let Some(separator) = separator.filter(|it| needs_check(it, &parsed.pipelines)) else {
+                    continue;
+                };
+                command += &match separator.symbol {
+                    ';' => format!(" {STATUS_CHECK};"),
+                    _ => format!("{STATUS_CHECK}\n"),
+                };
+                script.warnings.extend(condition_warning(&parsed.pipelines[separator.pipelines.clone()]));
+            }
+            // GitLab's `echo` between two commands would overwrite the status.
+            let reads_status =
+                |next: &String| ["$?", "${?", "PIPESTATUS"].iter().any(|name| next.contains(name));
+            if items.get(index + 1).is_none_or(|next| is_complete && !reads_status(next)) {
+                command.pop();
+                script.commands.push(std::mem::take(&mut command));
+            }
+        }
+        if let Some((line, message)) = parsed.syntax_error {
+            script.warnings.push(format!(
+                "line {line} of `run`: {message}; from there on, a failure to the left of && may be ignored"
+            ));
+        }
+        script
+    }
+}
+
+fn needs_check(separator: &Separator, pipelines: &[Pipeline]) -> bool {
+    // With a check after `TEST && exit 1`, the commands that follow could never run.
+    let list = &pipelines[separator.pipelines.clone()];
+    let is_guard_clause = list.len() > 1 && ends_with_exit(list) && separator.pipelines.end < pipelines.len();
+    separator.bypasses_errexit && !is_guard_clause
+}
+
+fn ends_with_exit(list: &[Pipeline]) -> bool {
+    list.last().and_then(|pipeline| pipeline.stages.last()).is_some_and(|command| {
+        command.words.first().map_or_else(|| ends_with_exit(&command.nested), |name| name == "exit")
+    })
+}
+
+/// Warns about `[ … ] && COMMAND`, which is usually meant as a condition.
+fn condition_warning(list: &[Pipeline]) -> Option<String> {
+    let [first, _, ..] = list else { return None };
+    // The parser keeps no words of `[[ … ]]`.
+    let command = first.stages.first()?;
+    command.words.first().map_or(command.nested.is_empty(), |name| name == "[").then(|| {
+        format!(
+            "line {} of `run`: a false test before && fails the stage; use `if` for a condition",
+            first.line
+        )
+    })
+}
+
+fn has_pipe(pipelines: &[Pipeline]) -> bool {
+    pipelines.iter().any(|pipeline| {
+        pipeline.stages.len() > 1 || pipeline.stages.iter().any(|stage| has_pipe(&stage.nested))
+    })
+}
+
+/// Returns the command that exports the variables, if there are any.
+pub(crate) fn export<'a>(variables: impl Iterator<Item = &'a Variable>) -> Option<String> {
+    let assignments: String =
+        variables.map(|(name, value)| format!(" {name}={}", quoting::shell_word(value))).collect();
+    (!assignments.is_empty()).then(|| format!("export{assignments}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn script(items: &[&str]) -> Script {
+        Script::new(&items.iter().map(ToString::to_string).collect::<Vec<_>>())
+    }
+
+    #[test]
+    fn checks_each_command_that_errexit_ignores() {
+        for (command, expected) in [
+            ("a && b", "a && b\n(exit $?)"),
+            ("! grep ü x # no\nc", "! grep ü x # no\n(exit $?)\nc"),
+            ("a &&\n  b; c", "a &&\n  b; (exit $?); c"),
+            ("a && cat <<E\nx && y\nE\nc", "a && cat <<E\nx && y\nE\n(exit $?)\nc"),
+            ("if t; then\n  a && b\nfi", "if t; then\n  a && b\nfi\n(exit $?)"),
+            ("a && exit 0", "a && exit 0\n(exit $?)"),
+        ] {
+            assert_eq!(script(&[command]).commands, [expected]);
+        }
+    }
+
+    #[test]
+    fn leaves_other_commands_as_they_are() {
+        for command in [
+            "a | b",
+            "echo 'a && b'",
+            "a && b || true",
+            "a && b &",
+            "x=$(a && b)",
+            "if a && ! b; then c; fi",
+            "[ -z \"$A\" ] && { echo missing; exit 1; }\nb",
+        ] {
+            let script = script(&[command]);
+            assert_eq!((script.commands, script.warnings), (vec![command.to_owned()], Vec::new()));
+        }
+    }
+
+    #[test]
+    fn joins_items_that_depend_on_each_other() {
+        assert_eq!(script(&["if a; then", "b", "fi", "c"]).commands, ["if a; then\nb\nfi", "c"]);
+        assert_eq!(script(&["set +e", "a", "echo $?"]).commands, ["set +e", "a\necho $?"]);
+    }
+
+    #[test]
+    fn warns_about_a_condition_and_a_syntax_error() {
+        assert!(script(&["a", "[ -f x ] && b"]).warnings[0].starts_with("line 2 "));
+        assert!(script(&["[[ -f x ]] && b"]).warnings[0].contains("use `if`"));
+        let unparsed = script(&["a", "echo 'b", "c"]);
+        assert_eq!(unparsed.commands, ["a", "echo 'b\nc"]);
+        assert!(unparsed.warnings[0].contains("has no end"));
+    }
+}
