@@ -1,11 +1,11 @@
 # Weight: 0.5
-# Needs: need ipmitool=ipmitool ipmi_sim=openipmi
+# Needs: need ipmitool=ipmitool ipmi_sim=openipmi cc=gcc
 # shellcheck shell=bash
 # ipmi-metrics reports the same values, limits, states and log entries as ipmitool, from OpenIPMI's simulator and over
 # both cipher suites. It then handles stand-in BMCs with the faults of real ones, and never leaves a session open.
 . "$(dirname "$0")/../lib.sh"
 uses ipmi
-requires ipmitool ipmi_sim jq python3
+requires cc ipmitool ipmi_sim jq python3
 trap 'status=$?; ipmi_down "$WORK"; end_test "$status"' EXIT
 cd "$WORK"
 export MONITOR=monpw WRONG=wrong
@@ -116,6 +116,7 @@ check_faults 2 '.error == "auth"' kg
 assert_stderr '--kg'
 echo 'the key' >kg
 check_faults 0 "$is_complete" kg -- --kg file:kg
+KG=0x$(printf 'the key' | od -An -tx1 | tr -d ' ')0000 check_faults 0 "$is_complete" kg -- --kg env:KG
 check_faults 1 '(.complete | not) and .error == null and .metrics == 26 and [.missed[].id] == ["0x05"]' stuck
 expect 2 ipmi-metrics --target "m=$FAULTY_IPMI" --user monitor --password env:WRONG
 assert_records '.[-1].error == "auth"'
@@ -149,5 +150,19 @@ assert_records 'map(select(.record == "scrape" and .error != null) | .target) ==
 [ "$(cat sessions)" = 0 ] || fail "one of many left a session"
 expect 0 scrape "$FAULTY_IPMI" --format prometheus
 grep -q '^bareplane_fan_speed_rpm{target="m",id="0x04",name="Fan 2"} 240$' "$OUT" || fail "no fan for Prometheus"
+grep -q '^bareplane_part_health{target="m",id="0x04",name="Fan 2",part="sensor"} 2$' "$OUT" || fail "no health for Prometheus"
 [ -z "$(grep -v '^#' "$OUT" | sed 's/ [^ ]*$//' | sort | uniq -d)" ] || fail "two series have the same labels"
 proved "forty machines and a dead one are scraped at once; Prometheus output has each series once"
+
+cc -shared -fPIC -o driver.so "$ROOT/tests/oracles/ipmi_device.c"
+python3 -B "$ROOT/tests/oracles/ipmi_device.py" device >device.log 2>&1 &
+echo $! >"ipmi-$!.pid"
+within 20 test -S device
+values() { jq -c 'select(.record != "scrape") | del(.time)' "$OUT"; }
+expect 0 scrape "$FAULTY_IPMI" --groups sensors,power,system,logs
+values >over-lan
+expect 0 env IPMI_DEVICE=device LD_PRELOAD="$WORK/driver.so" ipmi-metrics --target m=/dev/ipmi0 --groups sensors,power,system,logs
+diff over-lan <(values) || fail "in-band values differ"
+expect 2 ipmi-metrics --target m=/dev/null
+assert_stderr 'not a working IPMI device'
+proved "in-band, without a login, the values are the same as over the network"

@@ -3,10 +3,13 @@
 //! A BMC has only a few sessions, and leaked ones eventually block all logins. Dropping a [`LanSession`]
 //! therefore always closes it, even after an error.
 
+use std::time::Duration;
+
 use fault::FaultKind;
 
 use crate::bmc::{Destination, NETFN_APP, SessionOptions};
 use crate::cipher::Cipher;
+use crate::error::code;
 use crate::login::{Session, log_in};
 use crate::transport::Transport;
 use crate::wire::{BMC_ADDRESS, MessageHeader, Packet, session_packet, sessionless_packet};
@@ -14,6 +17,9 @@ use crate::{Error, Result};
 
 /// The number of attempts with the first cipher suite before falling back to the other one.
 const FIRST_CIPHER_TRIES: u32 = 2;
+/// How often, and after what delay, a busy BMC is asked to close the session.
+const CLOSE_TRIES: u32 = 4;
+const CLOSE_RETRY_DELAY: Duration = Duration::from_millis(100);
 /// IPMI's length limits for user names and passwords.
 const MAX_USER_BYTES: usize = 16;
 const MAX_PASSWORD_BYTES: usize = 20;
@@ -167,7 +173,13 @@ impl Drop for LanSession<'_> {
         let Some(session) = &self.session else { return };
         let session_id = session.bmc_id.to_le_bytes();
         self.transport.start_closing();
-        let _ = self.exchange(Destination::BMC, NETFN_APP, 0x3c, &session_id);
+        for _ in 0..CLOSE_TRIES {
+            let response = self.exchange(Destination::BMC, NETFN_APP, 0x3c, &session_id);
+            if !matches!(response, Ok((code::BUSY, _))) {
+                return;
+            }
+            std::thread::sleep(CLOSE_RETRY_DELAY);
+        }
     }
 }
 
