@@ -74,7 +74,12 @@ assert_counters "$dead" '.sessions == 0'
 scrape 3 --target "web1=$dead" --timeout 2s --attempt 60s
 assert_records '.[0] | .error == "deadline"'
 assert_counters "$dead" '.sessions == 0'
-proved "the session is also closed after a signal and after the timeout"
+# The timeout ends while the BMC works on the login, its second request.
+bmc late delay=1
+scrape 3 --target "web1=$late" --timeout 1500ms
+within 20 counters_match "$late" '.open <= 1'
+assert_counters "$late" '.sessions == 0'
+proved "the session is also closed after a signal and after the timeout, even during the login"
 
 closed_url=http://127.0.0.1:$(free_port)
 BMC=wrong scrape 2 --target "web1=$plain"

@@ -27,6 +27,8 @@ const MAX_RESOURCE_BYTES: u64 = 32 << 20;
 /// The initial and the maximum delay between retries.
 const BACKOFF_RANGE: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(5));
 const LOGIN_HINT: &str = "--user NAME --password file:PATH";
+/// How long after the deadline a login may still finish.
+const LOGIN_GRACE_PERIOD: Duration = Duration::from_secs(3);
 /// The timeout for deleting the session, which applies even after the deadline.
 const LOGOUT_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -184,7 +186,7 @@ impl<'a> Bmc<'a> {
         let login_body = json!({"UserName": user, "Password": password}).to_string();
         let response = self.with_retries(|| {
             let request = Request::post_json(&format!("{}{collection_path}", self.url), login_body.clone());
-            let response = self.send(&request)?;
+            let response = self.send_login(&request)?;
             match response.status() {
                 // Some BMCs respond to a wrong password with 400.
                 400 | 401 | 403 => Err(bad_credentials()),
@@ -209,6 +211,18 @@ impl<'a> Bmc<'a> {
         self.request_count.fetch_add(1, Ordering::Relaxed);
         let deadline = self.options.deadline.min(Instant::now() + self.options.request_timeout);
         self.stoppable_client.send(request, deadline).map_err(|error| self.transport_error(&error))
+    }
+
+    /// Sends a login. Once it is sent, neither a signal nor the deadline abandons it at once: without the
+    /// response, the session that it opens could not be deleted.
+    fn send_login(&self, request: &Request) -> Result<Response> {
+        let now = Instant::now();
+        if now >= self.options.deadline || self.options.stop.is_requested() {
+            return self.send(request);
+        }
+        self.request_count.fetch_add(1, Ordering::Relaxed);
+        let deadline = (self.options.deadline + LOGIN_GRACE_PERIOD).min(now + self.options.request_timeout);
+        self.options.client.send(request, deadline).map_err(|error| self.transport_error(&error))
     }
 
     fn transport_error(&self, error: &http_client::Error) -> Error {

@@ -111,7 +111,7 @@ fn is_followed(path: &str) -> bool {
     let Some(relative_path) = path.strip_prefix("/redfish/v1/") else { return false };
     let segments: Vec<_> = relative_path.split('/').collect();
     match segments[..] {
-        [.., "powersupplies" | "batteries", _, "metrics"] => true,
+        [.., "powersupplies" | "batteries", _, "metrics"] | [.., "firmwareinventory", _] => true,
         [.., "metrics"] => false,
         _ => !segments.iter().any(|segment| SKIPPED_SEGMENTS.contains(segment)),
     }
