@@ -123,7 +123,7 @@ stage_package() (
       data scripts/ansible scripts/ansible/*
       ;;
     monitoring)
-      data scripts scripts/monitor-grafana.json
+      data scripts scripts/monitor-alerts.yaml scripts/monitor-grafana.json
       for unit in scripts/units/bareplane-bmc.*; do write "lib/systemd/system/${unit##*/}" <"$unit"; done
       ;;
     logging)
