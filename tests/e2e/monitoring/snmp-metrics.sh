@@ -137,6 +137,8 @@ END
 42 1.059 0.942 0.897 1.194 1.221 1.05V PCH
 END
 } | sort -V >data/servers.snmprec
+# A switch with only 32-bit counters, a port of unknown speed, and no hardware that a profile reads.
+printf '1.3.6.1.2.1.2.2.1.%s\n' '2.1|4|eth0' '5.1|66|0' '7.1|2|1' '8.1|2|1' '10.1|65|1234' '16.1|65|5678' >data/switch.snmprec
 recorded=127.0.0.1:$(free_port)
 background snmpsim "$SNMPSIM" --data-dir=data --cache-dir=cache \
   --agent-udpv4-endpoint="$recorded"
@@ -177,6 +179,13 @@ assert_metric temperature_celsius supermicro/temperature/2 '.value == null and .
 assert_metric fan_speed_rpm supermicro/fan/21 '.value == 0 and .limits.lower_critical == 300'
 assert_metric fan_speed_rpm supermicro/fan/22 '.state == "absent"'
 assert_records 'map(select(.name == "voltage_volts" and (.labels.id | startswith("supermicro"))) | [.labels.name, .value]) == [["Vcpu2", null], ["1.05V PCH", 1.059]]'
+printf 'version: 1\nlimits:\n- from: machine\n' >limits.yaml
+for version_flag in '' --v1; do
+  MACHINE=switch expect 0 snmp-metrics --target "$recorded" --community env:MACHINE ${version_flag:+"$version_flag"}
+  assert_records 'map(select(.unit == "bytes") | .value) == [1234, 5678]'
+  assert_stderr 'no profile reads its hardware'
+  [ -z "$(thresh limits.yaml "$OUT" --findings-only)" ] || fail "a value that is not measured is a finding"
+done
 expect 1 scrape --profile ups
 assert_records '.[-1].missed | length > 0 and all(.error == "absent")'
 expect 1 snmp-metrics --target "$agent" --target "127.0.0.1:$(free_port)"

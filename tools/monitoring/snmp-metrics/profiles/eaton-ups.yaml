@@ -11,7 +11,7 @@ groups:
     part: battery
     optional: true
     metrics:
-      part_health: {oid: 5, enum_values: {1: ok, 2: warning, 3: ok, 4: ok, 5: unknown, 6: critical, 7: testing, 8: warning}}
+      part_health: {oid: 5, enum_values: {0: unknown, 1: ok, 2: warning, 3: ok, 4: ok, 5: unknown, 6: critical, 7: testing, 8: warning}}
       battery_runtime_seconds: {oid: 1, unit: s, none: [-1]}
       voltage_volts: {oid: 2, unit: volts}
       battery_charge_percent: {oid: 4, unit: percent}
