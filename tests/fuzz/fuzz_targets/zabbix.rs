@@ -1,5 +1,5 @@
-//! Fuzzes the Zabbix protocol: frames round-trip, response counts add up, and item key parameters are quoted
-//! correctly.
+//! Fuzzes the Zabbix protocol: frames round-trip, response counts add up, item key parameters are quoted
+//! correctly, and a sender line's quoted value round-trips.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
@@ -13,6 +13,9 @@ libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
         assert!(bytes.len() > 1 << 20 || zabbix::read_frame(&mut &*frame).unwrap() == bytes);
     }
     let Ok(text) = std::str::from_utf8(bytes) else { return };
+    assert!(zabbix::split_fields(text, 3).is_none_or(|fields| fields.len() == 3));
+    let quoted = text.replace('\\', "\\\\").replace('"', "\\\"");
+    assert_eq!(zabbix::split_fields(&format!("host key \"{quoted}\""), 3).unwrap()[2], text);
     if let Some(parameter) = zabbix::quote_parameter(text) {
         match parameter.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')) {
             Some(quoted) if parameter.len() > 1 => assert_eq!(quoted.replace("\\\"", "\""), text),

@@ -6,9 +6,8 @@ use monitoring_records::{Health, Metric, PART_HEALTH, Scrape};
 use records::RowError;
 use serde::{Deserialize, Deserializer};
 use serde_json::value::RawValue;
-use zabbix::{KeyTemplate, MetricItem, Template, Value};
+use zabbix::{KeyTemplate, MetricItem, Template, Value, split_fields};
 
-use crate::sender_line::split_fields;
 use crate::sensor_health::SensorHealths;
 
 /// Result of parsing one input line.

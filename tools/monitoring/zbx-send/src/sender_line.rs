@@ -1,4 +1,4 @@
-//! Reads the input lines of `zabbix_sender --input-file`: `HOST KEY [CLOCK [NS]] VALUE`.
+//! Recognises the input lines of `zabbix_sender --input-file`: `HOST KEY [CLOCK [NS]] VALUE`.
 
 use std::fs::File;
 use std::io::{self, Cursor, Read};
@@ -8,46 +8,10 @@ use std::time::Duration;
 use cli::{Context, Input, Result};
 use process::{InterruptibleReader, StopSignal};
 use text_input::InputReader;
+use zabbix::split_fields;
 
 /// How much of the input is read to tell sender lines from records.
 const MAX_HEAD_BYTES: usize = 4096;
-const BLANKS: [char; 2] = [' ', '\t'];
-
-/// Splits a line into `count` fields. An unquoted last field is the rest of the line. Returns `None` if the line
-/// has fewer or more fields, or an open quote.
-pub(crate) fn split_fields(line: &str, count: usize) -> Option<Vec<String>> {
-    let (mut fields, mut rest) = (Vec::new(), line.trim_end_matches('\r'));
-    while fields.len() < count {
-        rest = Some(rest.trim_start_matches(BLANKS)).filter(|rest| !rest.is_empty())?;
-        let (field, tail) = match rest.strip_prefix('"') {
-            Some(quoted) => unquote(quoted)?,
-            None if fields.len() + 1 == count => (rest.to_owned(), ""),
-            None => rest.split_once(BLANKS).map(|(field, tail)| (field.to_owned(), tail))?,
-        };
-        fields.push(field);
-        rest = tail;
-    }
-    rest.trim_matches(BLANKS).is_empty().then_some(fields)
-}
-
-/// Reads up to the closing quote, and returns the text and the rest. Other backslashes stay.
-fn unquote(quoted: &str) -> Option<(String, &str)> {
-    let (mut text, mut chars) = (String::new(), quoted.chars());
-    loop {
-        match chars.next()? {
-            '"' => {
-                return (chars.as_str().is_empty() || chars.as_str().starts_with(BLANKS))
-                    .then_some((text, chars.as_str()));
-            }
-            '\\' => match chars.next()? {
-                'n' => text.push('\n'),
-                escaped @ ('"' | '\\') => text.push(escaped),
-                other => text.extend(['\\', other]),
-            },
-            other => text.push(other),
-        }
-    }
-}
 
 /// Whether the input starts with a sender's line, rather than with JSON, YAML or a table.
 fn starts_with_sender_line(head: &[u8]) -> bool {
@@ -113,16 +77,6 @@ pub(crate) fn open(
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn splits_quoted_and_unquoted_fields() {
-        let fields = |line| split_fields(line, 3).map(|fields| fields.join("|"));
-        assert_eq!(fields("cp1\tload  0.5 and more\r").as_deref(), Some("cp1|load|0.5 and more"));
-        assert_eq!(fields(r#""Web 1" "k[\"a\"]" "x\ny\z""#).as_deref(), Some("Web 1|k[\"a\"]|x\ny\\z"));
-        for line in ["cp1 load", "cp1 load \"open", "cp1 load \"1\" 2", "\"a\"b k 1"] {
-            assert_eq!(fields(line), None, "{line}");
-        }
-    }
 
     #[test]
     fn tells_sender_lines_from_other_formats() {
