@@ -40,7 +40,7 @@ ipmi_tool() {
 ipmi_down() {
   local file
   for file in "$1"/ipmi-*.pid; do
-    [ ! -e "$file" ] || kill "$(cat "$file")" 2>/dev/null || true
+    [ ! -e "$file" ] || { kill "$(cat "$file")" && wait_child 20 "$(cat "$file")"; } 2>/dev/null || true
     rm -f "$file"
   done
 }

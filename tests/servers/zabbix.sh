@@ -4,6 +4,8 @@
 #   need_zabbix                      installs both into the cache, with initialised databases
 #   zabbix_up DIR VERSION [LINE…]    starts one in an absolute DIR; the lines are added to its configuration
 #   zabbix_down DIR
+#   need_zabbix_proxy                also installs the proxy of 7.0
+#   zabbix_proxy DIR SERVER_DIR      starts an active proxy with the name of DIR; zabbix_end DIR/proxy.job stops it
 #   zabbix_template DIR VERSION      imports the template that zbx-lld prints
 #   zabbix_do DIR METHOD [PARAMS]    calls the API as Admin, and prints the result
 #   zabbix_send DIR [ARGUMENT…]      runs zabbix_sender
@@ -30,6 +32,13 @@ need_zabbix() {
   done
 }
 
+need_zabbix_proxy() {
+  local prefix=$ZABBIX_CACHE/proxy
+  need_zabbix || return 1
+  [ ! -x "$prefix/usr/sbin/zabbix_proxy" ] || return 0
+  mkdir -p "$prefix/packages" && zabbix_backports "$prefix" zabbix-proxy-sqlite3 && dpkg-deb -x "$prefix"/packages/*.deb "$prefix"
+}
+
 zabbix_install() {
   local prefix=$ZABBIX_CACHE/$1 package dir status=0 missing=()
   say "fetching Zabbix $1 into $prefix"
@@ -37,7 +46,7 @@ zabbix_install() {
   if [ "$1" = 6.0 ]; then
     (cd "$prefix/packages" && quietly apt-get -q download zabbix-server-pgsql zabbix-agent zabbix-frontend-php) || return 1
   else
-    zabbix_backports "$prefix" || return 1
+    zabbix_backports "$prefix" zabbix-server-pgsql zabbix-frontend-php || return 1
   fi
   for package in "$prefix"/packages/*.deb; do dpkg-deb -x "$package" "$prefix" || return 1; done
   # Install the dependencies that the machine lacks.
@@ -55,7 +64,7 @@ zabbix_install() {
   return $status
 }
 
-# Downloads 7.0 from Debian's backports, without changing the machine's package lists.
+# zabbix_backports PREFIX PACKAGE…: downloads 7.0 from Debian's backports, without changing the machine's package lists.
 zabbix_backports() {
   local lists=$1/lists apt
   mkdir -p "$lists/partial"
@@ -63,7 +72,7 @@ zabbix_backports() {
   apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' 'Release: bookworm' | head -1 |
     sed 's|.*|deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] & bookworm-backports main|' >"$1/sources.list"
   apt=(apt-get -q -o "Dir::Etc::SourceList=$1/sources.list" -o Dir::Etc::SourceParts=- -o "Dir::State::Lists=$lists")
-  quietly "${apt[@]}" update && (cd "$1/packages" && quietly "${apt[@]}" download zabbix-server-pgsql zabbix-frontend-php)
+  quietly "${apt[@]}" update && (cd "$1/packages" && quietly "${apt[@]}" download "${@:2}")
 }
 
 # Loads the schema and initial data into a new database, stops it and archives it.
@@ -97,6 +106,15 @@ zabbix_server() {
     "FpingLocation=$(command -v fping)" Fping6Location= "${@:3}" >"$dir/server.conf"
   setsid "$ZABBIX_CACHE/$version/usr/sbin/zabbix_server" -f -c "$dir/server.conf" >"$dir/server.out" 2>&1 </dev/null &
   echo $! >"$dir/server.job"
+}
+
+zabbix_proxy() {
+  mkdir -p "$1" && zabbix_port >"$1/port"
+  printf '%s\n' "Hostname=${1##*/}" "Server=127.0.0.1:$(cat "$2/port")" "ListenPort=$(cat "$1/port")" ListenIP=127.0.0.1 "DBName=$1/proxy.db" \
+    "LogFile=$1/proxy.log" "PidFile=$1/proxy.pid" "SocketDir=$1" AllowRoot=1 ProxyConfigFrequency=1 StartPollers=1 StartPingers=0 \
+    StartDiscoverers=0 StartHTTPPollers=0 StartTrappers=2 StartDBSyncers=1 StartPreprocessors=1 >"$1/proxy.conf"
+  setsid "$ZABBIX_CACHE/proxy/usr/sbin/zabbix_proxy" -f -c "$1/proxy.conf" >"$1/proxy.out" 2>&1 </dev/null &
+  echo $! >"$1/proxy.job"
 }
 
 # Zabbix accepts no port above 32767, which rules out the ephemeral range.

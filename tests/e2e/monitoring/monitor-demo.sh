@@ -32,7 +32,8 @@ assert_latest_data 'Fan 1' 'Fan 1: fan speed' '5640 rpm'
 assert_latest_data 'port 1' 'port 1: link up' 'yes \(1\)'
 assert_latest_data 'port 1' 'port 1: receive errors' '0 /s'
 assert_latest_data 'PSU2' 'Health of PSU2 Status' 'critical \(2\)'
-assert_latest_data 'Sensor 1 (main)' 'Sensor 1 \(main\): temperature' '21 °C'
+assert_latest_data 'Health of Sensor 1 (main)' 'Health of Sensor 1 \(main\)' 'ok \(0\)'
+assert_latest_data 'Sensor 1 (main): temperature' 'Sensor 1 \(main\): temperature' '21 °C'
 proved "Latest data shows readable names, units and value maps"
 
 item=$(grep -oE 'showgraph[^"]*itemids[^"]*=[0-9]+' page.html | head -1 | grep -oE '[0-9]+$')

@@ -83,6 +83,30 @@ sum=$(awk '!/^#/ {sub(/.*traps_/, ""); n[$1] = $2} END {print n["received_total"
 [ "$sum" = 0 ] || fail "the counts do not add up: $(cat counts)"
 ! grep -rE 'authpass|privpass' "$OUT" "$ERR" traps || fail "a secret was printed"
 
+start_receiver --listen 0.0.0.0:0
+port=$(sed -n 's/.*listening on 0.0.0.0://p' "$ERR")
+# A connected socket drops a response from another address. The inform has a Counter32 of five bytes, then a text.
+python3 - "$port" <<'END' || fail "the inform is not acknowledged from the address that it was sent to"
+import socket, sys
+
+def tlv(tag, content):
+    return bytes([tag, len(content)]) + content
+
+def binding(oid, tag, value):
+    return tlv(0x30, tlv(6, bytes.fromhex(oid)) + tlv(tag, value))
+
+bindings = binding("2b06010201010300", 0x43, b"\7") + binding("2b060106030101040100", 6, bytes.fromhex("2b0601060301010503"))
+bindings += binding("2b060101", 0x41, bytes([1, 0, 0, 0, 5])) + binding("2b060102", 4, b"eth0")
+sender = socket.socket(type=socket.SOCK_DGRAM)
+sender.settimeout(30)
+sender.connect(("127.0.0.2", int(sys.argv[1])))
+sender.send(tlv(0x30, tlv(2, b"\1") + tlv(4, b"public") + tlv(0xA6, tlv(2, b"\1") + tlv(2, b"\0") * 2 + tlv(0x30, bindings))))
+sender.recv(512)
+END
+stop_receiver
+assert_records '.[0].variables | map(.value) == [5, "eth0"]'
+proved "a counter that is too wide wraps, and an inform to a second address is acknowledged from it"
+
 start_receiver --rate 5/1h
 for _ in $(seq 8); do snmptrap -v2c -c public "$address" 7 $LINK_DOWN; done
 within 20 has_records 'true' 5

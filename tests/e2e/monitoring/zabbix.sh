@@ -32,7 +32,10 @@ machine() {
     metric("temperature_celsius"; "celsius"; 90; "cpu"; {limits: {upper_critical: 80, upper_caution: null,
       lower_caution: null, lower_critical: null, lower_fatal: null, upper_fatal: null}}),
     metric("part_health"; null; 2; "psu"; {}),
-    {record: "scrape", $target, source: "redfish", $complete, error: null, why: null, missed: [], metrics: 13, requests: 1, elapsed_ms: 1, time: (now | todate)}'
+    metric("temperature_celsius"; "celsius"; 110; "fatal"; {labels: {id: "fatal", name: "GPU"}, limits: {upper_fatal: 100}}),
+    metric("temperature_celsius"; "celsius"; 45; "caution"; {labels: {id: "caution", name: "Inlet"}, limits: {upper_caution: 40}}),
+    metric("fan_speed_rpm"; "rpm"; 600; "slow"; {labels: {id: "slow", name: "{$PLACE}"}, health: "warning"}),
+    {record: "scrape", $target, source: "redfish", $complete, error: null, why: null, missed: [], metrics: 16, requests: 1, elapsed_ms: 1, time: (now | todate)}'
 }
 host() { jq -nc --arg name "$1" '{cluster: "prod", $name, roles: ["worker", "etcd"], ip: "10.0.0.1", ip6: null, interface: null, priority: null,
   bmc: {address: "10.0.9.1", kind: "redfish"}, labels: {rack: "r7"}, os: null, kubernetes: "1.35.0", ssh: {user: null, port: 22, key: null}}'; }
@@ -77,7 +80,7 @@ check_server() {
   expect 0 zbx-lld --pass m1.ndjson
   cp "$OUT" everything
   expect 0 "${send[@]}" --await-items 60s -v everything
-  assert_stderr '15 in .* = 14 taken .* 1 absent'
+  assert_stderr '18 in .* = 18 taken .* 1 absent'
   for id in Fans/0 '"Fan 1, left"' 'say "hi"' '"\"both\", even"' '"Lüfter [2]"' '"[3"' '" 4"' 'a\b' 'a=b c=d'; do
     within 20 history_is "$dir" "bareplane[fan_speed_rpm,$id]" '["4200.5"]'
   done
@@ -85,9 +88,11 @@ check_server() {
   proved "${dir##*/}: items are discovered and get their values, whatever their names are"
 
   "${send[@]}" m1.ndjson
-  has_alarms() { zabbix_do "$dir" trigger.get '{"host": "m1", "filter": {"value": "1"}, "output": ["description"]}' | jq -e 'map(.description) | sort == ["Fan has reached its upper critical limit of 80 °C", "Fan is in a critical state"]'; }
+  has_alarms() { zabbix_do "$dir" trigger.get '{"host": "m1", "filter": {"value": "1"}, "output": ["description"], "expandDescription": true}' | tee alarms | jq -e 'map(.description) | sort | length == 5
+    and .[:4] == ["Fan is above its upper critical limit of 80 °C", "Fan is in a critical state", "GPU is above its upper critical limit of 100 °C",
+      "Inlet is above its only upper limit of 40 °C"] and (.[4] | test("PLACE. is not well"))'; }
   within 20 has_alarms
-  proved "${dir##*/}: the machine's own limits and health raise alarms"
+  proved "${dir##*/}: a part's or sensor's health, and a critical, fatal or caution limit alone, raise alarms"
 
   # One batch has 500 valid values and two for unknown items. zabbix_sender must count the same.
   jq -nc --argjson day "$DAY" 'range(500) | {host: "m1", key: "bareplane[fan_speed_rpm,Fans/0]", value: ., clock: $day}, if . % 250 == 7 then {host: "m1", key: "no[\(.)]", value: 1} else empty end' >some
@@ -102,6 +107,16 @@ check_server() {
   zabbix_send "$dir" -T -i theirs >counts || true
   [ "$(grep -oE '(processed|failed): [0-9]+' counts | awk '{sum[$1] += $2} END {print sum["processed:"], sum["failed:"]}')" = "500 2" ] || fail "zabbix_sender counts differently: $(cat counts)"
   proved "${dir##*/}: unknown items are reported, and the other values are stored once and in order"
+
+  zabbix_do "$dir" host.get '{"filter": {"host": ["m1"]}}' | jq -c '.[0] | {hostid, name: "text", key_: "text[\"a b\"]", type: 2, value_type: 4}' >items
+  zabbix_do "$dir" item.create "$(cat items)" >/dev/null
+  # sender_lines CLOCK
+  sender_lines() { printf '%s\n' "m1 \"text[\\\"a b\\\"]\" $1 plain words" "-  \"text[\\\"a b\\\"]\"	$(($1 + 1)) \"a \\\"b\\\"\\nc\\d\""; }
+  expect 0 "${send[@]}" --host m1 --with-timestamps --discovery-timeout 60s <(sender_lines "$DAY")
+  zabbix_send "$dir" -s m1 -T -i <(sender_lines $((DAY + 2))) >counts
+  are_texts_equal() { history "$dir" 'text["a b"]' | jq -e 'length == 4 and .[:2] == .[2:] and .[0] == "plain words"'; }
+  within 20 are_texts_equal
+  proved "${dir##*/}: zabbix_sender's input lines give the same values as with zabbix_sender"
 
   jq -nc '{host: "m1", key: "bareplane[part_health,psu]", value: "well"}' >odd
   expect 1 "${send[@]}" --url "$(cat "$dir/url")" "${LOGIN[@]}" odd

@@ -1,5 +1,5 @@
 #!/bin/bash
-# zbx-sync imports templates and sets a pre-shared key, against the real API of Zabbix 6.0 and 7.0.
+# zbx-sync imports templates and sets a pre-shared key and SNMP v3, against the real API of Zabbix 6.0 and 7.0.
 # Weight: 1
 # Needs: need_zabbix
 . "$(dirname "$0")/../lib.sh"
@@ -43,4 +43,16 @@ for version in 6.0 7.0; do
   expect 0 sync undo "${journal[@]}" --psk-identity lab-SECOND --psk env:SECOND
   assert_encryption "2|2|$SECOND"
   proved "$version: unencrypted connections are noticed; the key is rotated, removed and restored"
+
+  kept=(--reach snmp --template 'Bareplane checks' --bmc-template 'Bareplane machine')
+  snmp=("${kept[@]}" --snmp-user monitor --snmp-auth sha256 --snmp-password env:FIRST --snmp-privacy aes256 --snmp-privacy-password env:SECOND)
+  snmp_details() { zabbix_sql "$zabbix" 'SELECT DISTINCT version, securityname, securitylevel, authprotocol, privprotocol, authpassphrase FROM interface_snmp'; }
+  expect 0 sync apply "${journal[@]}" "${snmp[@]}" hosts
+  ! grep -q "$FIRST" "$OUT" || fail "the password was printed"
+  [ "$(snmp_details)" = '3|monitor|2|3|3|{$BAREPLANE_SNMP_AUTH}' ] || fail "$version: the interfaces have $(snmp_details)"
+  [ "$(zabbix_sql "$zabbix" "SELECT DISTINCT type, value FROM hostmacro WHERE macro = '{\$BAREPLANE_SNMP_AUTH}'")" = "1|$FIRST" ] || fail "$version: no secret macro"
+  expect 0 sync plan "${snmp[@]}" hosts
+  expect 0 sync apply "${journal[@]}" "${kept[@]}" hosts
+  [[ $(snmp_details) = 2\|* ]] || fail "$version: the interfaces have $(snmp_details)"
+  proved "$version: SNMP v3 is set once, with secret macros, and removed with its options"
 done
