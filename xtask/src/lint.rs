@@ -48,7 +48,7 @@ const RESTRICTED_DEPENDENCIES: &[(&str, &[&str])] = &[
         ],
     ),
     ("x509-parser", &["x509"]),
-    ("saphyr-parser", &["yaml", "yaml-edit"]),
+    ("saphyr-parser", &["kube-yaml", "yaml", "yaml-edit"]),
     ("toml_edit", &["runtime-config", "advisories", "image-packages", "registry"]),
     (
         "memchr",
