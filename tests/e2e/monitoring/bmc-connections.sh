@@ -10,7 +10,7 @@ need_net_snmp || skip "net-snmp is missing"
 [ "$(id -u)" = 0 ] || skip "network namespaces need root"
 PATH=$BAREPLANE_BIN:$PATH
 SERVERS=()
-trap 'status=$?; proxy_down; ipmi_down "$WORK"; kill "${SERVERS[@]}" 2>/dev/null || true; end_test $status' EXIT
+trap 'status=$?; proxy_down; ipmi_down "$WORK"; { kill "${SERVERS[@]}"; wait "${SERVERS[@]}"; } 2>/dev/null || true; end_test $status' EXIT
 cd "$WORK"
 proxy_up "$WORK"
 

@@ -1,6 +1,6 @@
 //! Converts sensor readings and their thresholds to metrics, for both current and legacy schemas.
 
-use monitoring_records::{Metric, NOT_MEASURED, Thresholds, is_placeholder};
+use monitoring_records::{Metric, Thresholds, is_placeholder};
 use serde_json::Value;
 
 use crate::chassis::health_metric;
@@ -126,11 +126,8 @@ pub(crate) fn build_metric(resource: &Value, name: &str, reading: &Value, id: &s
         name: name.to_owned(),
         value,
         unit: unit.or(name.ends_with("_percent").then_some("percent")).map(str::to_owned),
-        state: if is_unmeasured && name != "part_health" {
-            Some(NOT_MEASURED.to_owned())
-        } else {
-            status.state
-        },
+        state: status.state,
+        not_measured: is_unmeasured && name != "part_health",
         health: status.health,
         ..Metric::default()
     };

@@ -99,7 +99,8 @@ fn samples(metrics: &[Metric], scrape: &Scrape) -> BTreeMap<String, Vec<(Labels,
                 add("sensor_limit", labels(metric, &[name, ("limit", limit)]), value);
             }
         } else {
-            let state = metric.state.as_deref().filter(|state| *state != "enabled").unwrap_or("unreadable");
+            let reason = if metric.not_measured { "not_measured" } else { "unreadable" };
+            let state = metric.state.as_deref().filter(|state| *state != "enabled").unwrap_or(reason);
             add("sensor_state", labels(metric, &[name, ("state", state)]), 1.0);
         }
         if let Some(health) = metric.sensor_health() {

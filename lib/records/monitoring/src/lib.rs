@@ -9,8 +9,8 @@ mod snmp;
 mod zabbix;
 
 pub use metric::{
-    HardwareEvent, Health, Metric, MissedItem, NOT_MEASURED, PART_HEALTH, PART_INFO, Scrape, Thresholds,
-    UNRATED, is_placeholder,
+    HardwareEvent, Health, Metric, MissedItem, PART_HEALTH, PART_INFO, Scrape, Thresholds, UNRATED,
+    is_placeholder,
 };
 pub use snmp::{SnmpKind, SnmpValue, Trap, VariableBinding};
 pub use zabbix::{ZabbixItem, ZabbixValue};

@@ -21,10 +21,13 @@ pub struct Metric {
     pub labels: BTreeMap<String, String>,
     /// Time of the measurement.
     pub time: String,
-    /// The sensor's state in the vendor's terms: `enabled`, `absent`, `disabled`; or `not_measured`, or
+    /// The sensor's state in the vendor's terms: `enabled`, `absent`, `disabled`; or
     /// `unrated` for a component without a health. Only for hardware components.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state: Option<String>,
+    /// Whether a working component has no such value, as opposed to one that could not be read.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub not_measured: bool,
     /// The health that the hardware reports. Only for hardware components.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub health: Option<Health>,
@@ -60,7 +63,7 @@ impl Metric {
     /// measure this, and reports no fault.
     pub fn is_inactive(&self) -> bool {
         self.value.is_none()
-            && self.state.as_deref().is_some_and(|state| state != "enabled")
+            && (self.not_measured || self.state.as_deref().is_some_and(|state| state != "enabled"))
             && self.verdict().is_none_or(|health| health == Health::Ok)
     }
 
@@ -72,6 +75,7 @@ impl Metric {
             value: Some(health.value()),
             unit: None,
             limits: None,
+            not_measured: false,
             ..self.clone()
         };
         metric.labels.entry("part".to_owned()).or_insert_with(|| "sensor".to_owned());
@@ -85,8 +89,6 @@ pub const PART_HEALTH: &str = "part_health";
 pub const PART_INFO: &str = "part_info";
 /// The state of a component that is present, but reports no health.
 pub const UNRATED: &str = "unrated";
-/// The state of a value that a working component does not measure.
-pub const NOT_MEASURED: &str = "not_measured";
 
 /// The health of a hardware component.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

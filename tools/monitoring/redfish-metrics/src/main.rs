@@ -47,8 +47,8 @@
 //!
 //! # Values
 //! A part that is absent or off has no value, even if the machine reports a number; `state` gives the
-//! cause. Placeholders such as -1 and 65535 are no values or limits either. A sensor's stated unit takes
-//! precedence over its type.
+//! cause. Placeholders such as -1 and 65535 are no values (`not_measured`) or limits either. A sensor's
+//! stated unit takes precedence over its type.
 //!
 //! `health` and `limits` are the machine's own. The metric `part_health` rates a whole part: 0 ok, 1 warning,
 //! 2 critical. The whole tree is searched for parts with a health, except for settings, schemas, accounts

@@ -64,7 +64,7 @@
 //!   parent table or a scalar.
 //! - `enum_values` (or `means`): the health, state or number that each value of the column stands for. Words
 //!   such as `Normal`, `Degraded` and `Failed` are healths too, also as the column's own text.
-//! - `none`: numbers that stand for no value; the state is then `not_measured`
+//! - `none`: numbers that stand for no value; the metric then has `not_measured`
 //! - `times`, `decimals`, `si_prefix`: a column with a factor, the decimal places, or RFC 3433's scale
 //! - `fallback`: a column to use, unscaled, where `oid` is missing or 0
 //! - `fahrenheit: {oid: 9, is: [1]}`: the rows to convert to Celsius

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use monitoring_records::{Health, Metric, NOT_MEASURED, PART_HEALTH, PART_INFO, Thresholds, is_placeholder};
+use monitoring_records::{Health, Metric, PART_HEALTH, PART_INFO, Thresholds, is_placeholder};
 use snmp::{Oid, Value};
 
 use crate::profile::{Column, Group, MappedValue, MetricSpec, RowFilter};
@@ -138,9 +138,7 @@ fn set_number(metric: &mut Metric, cell: &Value, convert: impl Fn(f64) -> Option
     };
     metric.value = cell.to_f64().or_else(leading_number).and_then(convert);
     // Only a value that does not fit its type is unreadable. Text such as `N/A` stands for none.
-    if metric.value.is_none() && !matches!(cell, Value::Opaque(_)) {
-        metric.state = Some(NOT_MEASURED.to_owned());
-    }
+    metric.not_measured = metric.value.is_none() && !matches!(cell, Value::Opaque(_));
 }
 
 /// Sets a metric from an enumerated value. A health may also be a word that the profile does not list.
