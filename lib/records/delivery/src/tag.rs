@@ -20,11 +20,12 @@ pub struct TagChoice {
     /// Number of eligible tags.
     pub candidates: u64,
     /// Number of ineligible tags by reason: `no_version`, `prerelease`, `constraint`, `ignored`,
-    /// `not_allowed`, `not_extracted`, `no_number`, `attached`, `gone`, `platform`, `no_date`.
+    /// `not_allowed`, `not_extracted`, `no_number`, `attached`, `gone`, `platform`, `no_date`, `series`,
+    /// `too_new`.
     pub skipped: BTreeMap<String, u64>,
     /// Whether the selection differs from the deployed version, or the deployed version is unknown.
     pub changed: bool,
-    /// Error code if no tag was selected: `no_match`, `older`, `too_many`, `not_found`, `denied`, `timeout`,
-    /// `remote`, …; otherwise null.
+    /// Error code if no tag was selected: `no_match`, `older`, `no_series`, `no_date`, `too_many`, `not_found`,
+    /// `denied`, `timeout`, `remote`, …; otherwise null.
     pub error: Option<String>,
 }

@@ -1,13 +1,16 @@
 //! Selects the tag that should run for one image.
 
 use std::collections::{BTreeMap, BinaryHeap};
+use std::time::{Duration, SystemTime};
 
 use cli::Error;
 use delivery_records::TagChoice;
-use oci::{Config, Index, Manifest, Platform, Reference};
+use oci::{Platform, Reference};
 use registry::{Permission, Registries, Repository};
 
+use crate::inspect::{available_since, fetch_image_info};
 use crate::rules::{Candidate, Rank, Rules, Strategy, misordered_prerelease};
+use crate::series::Series;
 use crate::state::{ImageInfo, ImageState};
 
 /// The selection options that apply to every image.
@@ -16,7 +19,12 @@ pub(crate) struct SelectOptions<'a> {
     pub(crate) rules: &'a Rules,
     pub(crate) platform: Option<&'a Platform>,
     pub(crate) allow_downgrade: bool,
+    pub(crate) any_series: bool,
     pub(crate) max_inspect: usize,
+    pub(crate) min_age: Option<Duration>,
+    pub(crate) now: SystemTime,
+    /// Whether the state is saved, so that a later run knows when an image was first seen.
+    pub(crate) has_state: bool,
 }
 
 /// The reason why no tag was selected.
@@ -33,12 +41,6 @@ pub(crate) enum SelectError {
 impl From<registry::Error> for SelectError {
     fn from(error: registry::Error) -> Self {
         Self::Registry(error)
-    }
-}
-
-impl From<oci::Error> for SelectError {
-    fn from(error: oci::Error) -> Self {
-        Self::Registry(error.into())
     }
 }
 
@@ -102,7 +104,7 @@ impl TagSelector<'_> {
         let tag = self.image.tag.clone().unwrap_or_else(|| "latest".to_owned());
         self.choice.candidates = 1;
         let Some(digest) = self.usable_digest(repository, &tag)? else {
-            return Err(self.no_match_error());
+            return if self.is_waiting() { Ok(()) } else { Err(self.no_match_error()) };
         };
         self.choice.changed = self.choice.current.as_ref() != Some(&digest);
         self.choice.selected = Some(tag);
@@ -116,10 +118,8 @@ impl TagSelector<'_> {
             return Err(SelectError::NoTag { code, reason: "there is no such repository".into(), hint });
         };
         let current_tag = self.choice.current.clone();
-        let variant = current_tag
-            .as_deref()
-            .and_then(|current_tag| self.options.rules.variant_suffix(current_tag, &tags));
-        let mut candidates = self.candidates(tags);
+        let series = self.running_series(&tags)?;
+        let mut candidates = self.candidates(tags, series.as_ref());
         let running_rank = if self.options.rules.strategy == Strategy::Newest {
             candidates = self.with_creation_times(repository, candidates)?;
             current_tag
@@ -136,6 +136,9 @@ impl TagSelector<'_> {
             let Some(best_candidate) = candidates.pop() else { break };
             let is_older =
                 running_rank.as_ref().is_some_and(|running_rank| *running_rank > best_candidate.rank);
+            if is_older && self.is_waiting() {
+                break;
+            }
             if is_older && !self.options.allow_downgrade {
                 let (running_tag, best_tag) = (current_tag.unwrap_or_default(), best_candidate.tag);
                 let reason = format!("{running_tag} is running, and the best match is older: {best_tag}");
@@ -145,10 +148,10 @@ impl TagSelector<'_> {
                     hint: "accept it with --allow-downgrade",
                 });
             }
-            if self.options.platform.is_some() && inspected_count == self.options.max_inspect {
-                return Err(
-                    self.too_many_error(&format!("none of the best {inspected_count} is for the platform"))
-                );
+            let inspects = self.options.platform.is_some() || self.options.min_age.is_some();
+            if inspects && inspected_count == self.options.max_inspect {
+                let need = if self.options.min_age.is_some() { "usable yet" } else { "for the platform" };
+                return Err(self.too_many_error(&format!("none of the best {inspected_count} is {need}")));
             }
             let Some(digest) = self.usable_digest(repository, &best_candidate.tag)? else { continue };
             if let Some(later_tag) = misordered_prerelease(&best_candidate.rank, candidates.as_slice()) {
@@ -186,32 +189,70 @@ impl TagSelector<'_> {
                 );
                 cli::warn_with_hint(message, "select the part to compare with --extract");
             }
-            if let Some(variant) = variant.filter(|variant| !best_candidate.tag.ends_with(variant)) {
-                let message = format!(
-                    "{}: {} is not one of the images that end in {variant}",
-                    self.choice.image, best_candidate.tag
-                );
-                cli::warn_with_hint(message, format!("to keep that ending, use --extract '^(.+){variant}$'"));
-            }
             self.choice.selected = Some(best_candidate.tag);
             self.choice.digest = Some(digest);
             return Ok(());
         }
-        Err(self.no_match_error())
+        if self.is_waiting() { Ok(()) } else { Err(self.no_match_error()) }
     }
 
-    /// Returns the digest of a tag, if its image exists and supports the required platform.
+    /// Whether the running version stays because its successors are younger than `--min-age`.
+    fn is_waiting(&self) -> bool {
+        self.choice.current.is_some() && self.choice.skipped.contains_key("too_new")
+    }
+
+    /// Returns the series that the selection must stay in. Fails if the running tag has numbers that the
+    /// strategy cannot read, since any other tag might then be a downgrade or another variant.
+    fn running_series(&self, tags: &[String]) -> Result<Option<Series>, SelectError> {
+        let rules = self.options.rules;
+        let Some(tag) = self.choice.current.as_deref().filter(|_| !self.options.any_series) else {
+            return Ok(None);
+        };
+        let series = rules.series(tag);
+        let has_filter = rules.extract.is_some() || !rules.allow.is_empty();
+        if series.is_some() || has_filter || !matches!(rules.strategy, Strategy::Semver | Strategy::Numeric) {
+            return Ok(series);
+        }
+        let series = Series::of_floating_tag(tag, tags).filter(|_| rules.strategy == Strategy::Semver);
+        if series.is_none() && tag.contains(|c: char| c.is_ascii_digit()) {
+            return Err(SelectError::NoTag {
+                code: "no_series",
+                reason: format!("{tag} is running, and cannot be compared with other tags"),
+                hint: "use --strategy numeric for dates and builds, --extract for a part of the tag, or --any-series",
+            });
+        }
+        Ok(series)
+    }
+
+    /// Returns the digest of a tag, if its image exists, supports the required platform and is old enough.
     fn usable_digest(&mut self, repository: &Repository, tag: &str) -> Result<Option<String>, SelectError> {
         // Registries also list tags whose image is gone.
         let Some(digest) = repository.digest(tag)?.map(|digest| digest.to_string()) else {
             self.skip("gone");
             return Ok(None);
         };
-        if self.options.platform.is_some() && !self.image_info(repository, &digest)?.supports_platform {
-            self.skip("platform");
-            return Ok(None);
+        let is_running =
+            self.choice.current.as_ref().is_some_and(|current| current == tag || *current == digest);
+        let min_age = self.options.min_age.filter(|_| !is_running);
+        if self.options.platform.is_none() && min_age.is_none() {
+            return Ok(Some(digest));
         }
-        Ok(Some(digest))
+        let info = self.image_info(repository, &digest)?;
+        let age =
+            available_since(&info).map(|since| self.options.now.duration_since(since).unwrap_or_default());
+        match (min_age, age) {
+            _ if !info.supports_platform => self.skip("platform"),
+            (Some(min_age), Some(age)) if age < min_age => self.skip("too_new"),
+            (Some(_), None) => {
+                return Err(SelectError::NoTag {
+                    code: "no_date",
+                    reason: format!("{tag} has no real creation time, so its age is unknown"),
+                    hint: "with --state, the age counts from the run that first saw the image",
+                });
+            }
+            _ => return Ok(Some(digest)),
+        }
+        Ok(None)
     }
 
     fn no_match_error(&self) -> SelectError {
@@ -223,8 +264,12 @@ impl TagSelector<'_> {
             format!("no tag matches: {skip_summary}")
         };
         let has_skipped = |code: &str| self.choice.skipped.contains_key(code);
-        let hint = if has_skipped("prerelease") {
+        let hint = if has_skipped("too_new") {
+            "wait, or lower --min-age"
+        } else if has_skipped("prerelease") {
             "include pre-releases such as 1.5.0-rc.1 with --prereleases"
+        } else if has_skipped("series") {
+            "allow another variant or count of numbers with --any-series"
         } else if has_skipped("no_version") {
             "use --strategy numeric for dates, builds and 1.2.3.10; select the part to compare with --extract"
         } else {
@@ -234,19 +279,26 @@ impl TagSelector<'_> {
     }
 
     /// Returns the tags that the rules allow, and counts the others as skipped.
-    fn candidates(&mut self, tags: Vec<String>) -> Vec<Candidate> {
+    fn candidates(&mut self, tags: Vec<String>, series: Option<&Series>) -> Vec<Candidate> {
         let mut candidates = Vec::with_capacity(tags.len());
+        let has_v = self.choice.current.as_ref().map(|current| current.starts_with('v'));
         for tag in tags {
-            match self.options.rules.rank(&tag) {
+            match self.options.rules.rank(&tag, series) {
                 Ok(rank) => {
-                    let precision = if let Rank::Version(version) = &rank { version.precision } else { 0 };
+                    let precision =
+                        if let Rank::Version(version) = &rank { version.number_count() } else { 0 };
                     let is_running = self.choice.current.as_ref() == Some(&tag);
-                    candidates.push(Candidate { rank, is_running, precision, tag });
+                    let has_same_spelling = has_v == Some(tag.starts_with('v'));
+                    candidates.push(Candidate { rank, is_running, precision, has_same_spelling, tag });
                 }
                 Err(code) => *self.choice.skipped.entry(code.to_owned()).or_default() += 1,
             }
         }
         self.choice.candidates = candidates.len() as u64;
+        // Beside versions with dots, a single number is a build, or an alias of one of them.
+        if candidates.iter().any(|candidate| candidate.precision > 1) {
+            candidates.extract_if(.., |candidate| candidate.precision == 1).for_each(|_| self.skip("series"));
+        }
         candidates
     }
 
@@ -306,34 +358,11 @@ impl TagSelector<'_> {
         let cache_key = platform.map_or(digest.to_owned(), |platform| format!("{digest} {platform}"));
         let cached_info =
             self.state.inspected.get(&cache_key).or_else(|| self.previous_info.get(&cache_key)).cloned();
-        let info = cached_info.map_or_else(|| fetch_image_info(repository, digest, platform), Ok)?;
+        let mut info = cached_info.map_or_else(|| fetch_image_info(repository, digest, platform), Ok)?;
+        if self.options.has_state && self.options.min_age.is_some() {
+            info.first_seen_at.get_or_insert_with(|| cli::rfc3339(self.options.now).to_string());
+        }
         self.state.inspected.insert(cache_key, info.clone());
         Ok(info)
     }
-}
-
-/// Fetches an image's metadata. For a multi-platform image, uses the requested platform or else the first.
-fn fetch_image_info(
-    repository: &Repository,
-    digest: &str,
-    platform: Option<&Platform>,
-) -> Result<ImageInfo, SelectError> {
-    // Charts and other artifacts have neither a platform nor a time.
-    let no_info = ImageInfo { supports_platform: platform.is_none(), created: None };
-    let Some(source) = repository.source(digest)? else { return Ok(no_info) };
-    let is_suitable = |actual: &Platform| platform.is_none_or(|required| actual.satisfies(required));
-    let mut descriptor = source.root.clone();
-    if descriptor.is_index() {
-        let index = Index::parse(&source.read_document(&descriptor)?)?;
-        // Attestation manifests are listed with the platform `unknown`.
-        let is_image = |actual: &Platform| actual.os != "unknown" && is_suitable(actual);
-        let mut images = index.manifests.into_iter();
-        match images.find(|image| image.platform.as_ref().is_none_or(is_image)) {
-            Some(image) => descriptor = image,
-            None => return Ok(no_info),
-        }
-    }
-    let Ok(manifest) = Manifest::parse(&source.read_document(&descriptor)?) else { return Ok(no_info) };
-    let Ok(config) = Config::parse(&source.read_document(&manifest.config)?) else { return Ok(no_info) };
-    Ok(ImageInfo { supports_platform: is_suitable(&config.platform), created: config.created })
 }

@@ -1,6 +1,7 @@
 //! Finds the newest allowed tag of an image.
 //!
-//! It reads the tags of each image from its registry, and selects the best one that your rules allow.
+//! It reads the tags of each image from its registry, and selects the best one that your rules allow, in the
+//! series of the running tag.
 //!
 //! To find the latest 1.x release:
 //!
@@ -28,8 +29,26 @@
 //!
 //! ```sh
 //! $ tag-watch --strategy numeric --extract '^main-[0-9a-f]+-(\d+)$' registry.lan/shop/api:main-3f2c1ab-1767225600
-//! $ tag-watch --extract '^(.+)-alpine$' docker.io/library/redis:7.2.4-alpine
+//! $ tag-watch --extract '^(.+)-alpine$' docker.io/library/redis
 //! ```
+//!
+//! # Series
+//! The next tag has the same variant and the same count of numbers as the running one, as in Renovate:
+//! - `1.4.1` is followed by `1.5.0`, not by `1.6`, the build `87` or the date `2026.01.31`.
+//! - `8.2.10-fpm` is followed by `8.2.11-fpm`, and `3.1.0-jdk17` never by `3.2.0-jdk21`. A constraint applies
+//!   to the version without the variant.
+//! - A last part that counts builds may rise: `7.4.1-debian-12-r3`, `17.2.0-ce.0`, `3.5.12-0`.
+//! - A pre-release (`-rc.1`, `-beta2`, `-SNAPSHOT`, a commit) is no variant: its release follows it.
+//! - `alpine` and `stable-alpine` are followed by the highest version that ends in `-alpine`.
+//!
+//! `numeric` keeps the count of numbers. `newest` and `lexical` keep the variant of a version, unless you
+//! select tags with `--allow` or `--extract`. Use `--any-series` to move to another series. Without a running
+//! version, every suffix counts as a pre-release, and a single number is selected only if no tag has more.
+//!
+//! # Minimum age
+//! `--min-age 3d` passes over images that were created less than three days ago, which leaves time to withdraw
+//! a bad release. If all successors are younger, the running tag stays, with status 0. A reproducible build has
+//! no real creation time: its age counts from the run that first saw it, which needs `--state`.
 //!
 //! # Constraints
 //! As in Helm, Flux and Argo CD: `^1.4`, `~1.4.2`, `>=1.4 <2`, `1.x || 3.x`, `1.1 - 2`, `!=1.4.3`. The
@@ -41,25 +60,33 @@
 //! run (`--state`). It is kept if the best tag is the same version or an older one. If the registry does not
 //! answer, `selected` is the running tag. A tag with a missing part, such as `v`, `main-` or `null`, is refused.
 //!
+//! The state is kept for each series: each strategy, set of rules and series of a given tag has its own entry
+//! in the file.
+//!
 //! The state is saved once the output has been read, so a new tag is reported again after a failed output.
 //! It cannot know whether the reader then succeeds: to retry a failed deployment, give the running tag.
 //!
 //! # Exit status
-//! 0 a tag was found for each image; 1 no tag fits, the best one is older than the running one, one of
-//! several images failed (see the records), or with `--check`, another tag should run; 2 invalid argument, or
+//! 0 a tag was found for each image; 1 no tag fits, the best one is older than the running one, the running one
+//! cannot be compared (`no_series`), one of several images failed (see the records), or with `--check`, another tag should run; 2 invalid argument, or
 //! access denied; 3 the registry is unavailable, or asks to wait longer than `--timeout`.
 
-// For each image, a `TagSelector` lists the registry's tags, ranks them by the `Rules`, and fills in a
-// `TagChoice` record. `WatchState` stores the selected tags and the inspected image metadata between runs.
+// For each image, a `TagSelector` lists the registry's tags, ranks those of the running tag's `Series` by the
+// `Rules`, and fills in a `TagChoice` record. `WatchState` stores the selected tags and the inspected image
+// metadata between runs.
 mod choice;
+mod inspect;
 mod rules;
+mod series;
 mod state;
+mod tag;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 use std::str::FromStr;
 
-use clap::Parser;
+use clap::builder::PossibleValue;
+use clap::{Parser, ValueEnum};
 use cli::{Answer, Context, Error, Out};
 use delivery_records::TagChoice;
 use fault::FaultKind;
@@ -70,9 +97,11 @@ use version::Constraint;
 
 use crate::choice::{SelectError, SelectOptions, TagSelector};
 use crate::rules::{Rules, Strategy, parse_glob};
+use crate::series::Series;
 use crate::state::{ImageState, STATE_VERSION, WatchState};
 
 #[derive(Parser)]
+#[expect(clippy::struct_excessive_bools, reason = "independent options")]
 struct Args {
     /// Images to check, with the running tag if there is one
     #[arg(required = true, value_name = "NAME[:TAG]")]
@@ -82,7 +111,7 @@ struct Args {
     strategy: Strategy,
     /// Allow only these versions, such as ^1.4 or ">=2 <4"
     #[arg(long, value_name = "VERSIONS")]
-    constraint: Option<Constraint>,
+    constraint: Option<ConstraintArg>,
     /// Allow pre-releases, such as 1.5.0-rc.1
     #[arg(long)]
     prereleases: bool,
@@ -104,6 +133,12 @@ struct Args {
     /// Allow a tag older than the running one if nothing else fits
     #[arg(long)]
     allow_downgrade: bool,
+    /// Allow tags with another variant or count of numbers than the running one
+    #[arg(long)]
+    any_series: bool,
+    /// Allow only images that are at least this old, such as 3d
+    #[arg(long, value_name = "DURATION")]
+    min_age: Option<cli::Duration>,
     /// Exit with status 1 if another tag should run
     #[arg(long)]
     check: bool,
@@ -114,6 +149,8 @@ struct Args {
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     rate: Option<u32>,
     #[command(flatten)]
+    clock: cli::ClockArgs,
+    #[command(flatten)]
     state: cli::StateArgs,
     #[command(flatten)]
     registries: registry_options::RegistryArgs,
@@ -121,6 +158,18 @@ struct Args {
 
 /// The error for an incomplete tag, which cannot be compared, so that any other tag would count as newer.
 const INCOMPLETE_TAG_MESSAGE: &str = "the tag is incomplete: is a variable unset?";
+
+/// A constraint with its text, which identifies it in the state file.
+#[derive(Clone, Debug)]
+struct ConstraintArg(Constraint, String);
+
+impl FromStr for ConstraintArg {
+    type Err = version::ParseError;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        Ok(Self(text.parse()?, text.to_owned()))
+    }
+}
 
 /// An image from the command line, and whether the user gave a tag.
 #[derive(Clone, Debug)]
@@ -151,6 +200,18 @@ impl ImageArg {
             return digest.or(from_option).or_else(|| saved.digest.clone());
         }
         self.reference.tag.clone().filter(|_| self.has_tag).or(from_option).or_else(|| saved.selected.clone())
+    }
+
+    /// Returns the saved state of the series that is watched for this image.
+    fn saved_state<'s>(&self, args: &Args, rules: &Rules, state: &'s mut WatchState) -> &'s mut ImageState {
+        if args.strategy == Strategy::Digest {
+            let watched_tag = self.reference.tag.as_deref().unwrap_or("latest");
+            return state.entry(&self.name(), watched_tag, |tag| tag == watched_tag);
+        }
+        let given_tag = self.running_version(args, &ImageState::default()).filter(|_| !args.any_series);
+        let series = given_tag.and_then(|tag| rules.series(&tag));
+        let key = args.series_key(series.as_ref());
+        state.entry(&self.name(), &key, |tag| rules.rank(tag, series.as_ref()).is_ok())
     }
 
     /// Returns the image's name without tag and digest.
@@ -189,15 +250,17 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         rules: &rules,
         platform: args.require_platform.as_ref(),
         allow_downgrade: args.allow_downgrade,
+        any_series: args.any_series,
         max_inspect: args.max_inspect,
+        min_age: args.min_age.map(Into::into),
+        now: args.clock.time(),
+        has_state: args.state.path().is_some(),
     };
     let mut state: WatchState = args.state.load(STATE_VERSION)?.unwrap_or_default();
     let (mut verdict, mut errors, mut unavailable_registries) = (Answer::Yes, Vec::new(), BTreeSet::new());
     for image in &args.images {
         let (name, registry) = (image.name(), &image.reference.registry);
-        let is_digest = args.strategy == Strategy::Digest;
-        let saved_state =
-            state.entry(&name, is_digest.then(|| image.reference.tag.as_deref().unwrap_or("latest")));
+        let saved_state = image.saved_state(args, &rules, &mut state);
         let mut choice = image.initial_choice(args, saved_state);
         let select_result = if unavailable_registries.contains(registry) {
             Err(SelectError::Skipped)
@@ -256,12 +319,28 @@ impl Args {
         let any_release = || (self.strategy == Strategy::Semver).then(Constraint::default);
         Rules {
             strategy: self.strategy,
-            constraint: self.constraint.clone().or_else(any_release),
+            constraint: self.constraint.as_ref().map(|constraint| constraint.0.clone()).or_else(any_release),
             prereleases: self.prereleases,
             allow: self.allow.clone(),
             ignore: self.ignore.clone(),
             extract: self.extract.clone(),
         }
+    }
+
+    /// Returns the text that identifies these rules and a series in the state file. It starts with `=`, unlike
+    /// the watched tag that identifies an entry of `--strategy digest`.
+    fn series_key(&self, series: Option<&Series>) -> String {
+        let strategy = self.strategy.to_possible_value();
+        let mut parts = vec![format!("={}", strategy.as_ref().map_or("", PossibleValue::get_name))];
+        parts.extend(series.map(Series::to_string));
+        parts.extend(self.constraint.iter().map(|constraint| format!("constraint={}", constraint.1)));
+        parts.extend(self.prereleases.then(|| "prereleases".to_owned()));
+        parts.extend(self.allow.iter().map(|rule| format!("allow={rule}")));
+        parts.extend(self.ignore.iter().map(|rule| format!("ignore={rule}")));
+        parts.extend(self.extract.iter().map(|rule| format!("extract={rule}")));
+        parts.extend(self.require_platform.iter().map(|platform| format!("platform={platform}")));
+        parts.extend(self.min_age.map(|age| format!("min-age={}", age.as_secs())));
+        parts.join(" ")
     }
 
     /// Rejects options that would have no effect, or that lack a required input.

@@ -4,7 +4,10 @@ use std::borrow::Cow;
 use std::time::SystemTime;
 
 use regex::Regex;
-use version::{Constraint, SemanticVersion};
+use version::Constraint;
+
+use crate::series::Series;
+use crate::tag::{self, Version};
 
 /// The way tags are ranked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -35,25 +38,27 @@ pub(crate) struct Rules {
 /// The key by which tags are ordered; the greatest is the best.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Rank {
-    Version(SemanticVersion),
+    Version(Version),
     Numbers(Vec<u64>),
     Text(String),
     CreatedAt(SystemTime),
 }
 
 /// A tag that may be selected. Among tags of equal rank the running one wins, and then the more precise one:
-/// 1.20.0 rather than 1.20, which may move to another image.
+/// 1.20.0 rather than 1.20, which may move to another image. Then the one that is spelled like the running tag.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Candidate {
     pub(crate) rank: Rank,
     pub(crate) is_running: bool,
     pub(crate) precision: usize,
+    /// Whether it has a leading `v` exactly if the running tag has one.
+    pub(crate) has_same_spelling: bool,
     pub(crate) tag: String,
 }
 
 impl Rules {
     /// Returns the rank of a tag, or the code of the reason to skip it.
-    pub(crate) fn rank(&self, tag: &str) -> Result<Rank, &'static str> {
+    pub(crate) fn rank(&self, tag: &str, series: Option<&Series>) -> Result<Rank, &'static str> {
         let is_match = |rule: &Regex| rule.is_match(tag);
         if is_attachment(tag) {
             return Err("attached");
@@ -65,43 +70,44 @@ impl Rules {
             return Err("not_allowed");
         }
         let comparable_part = self.extract_part(tag).ok_or("not_extracted")?;
+        let version = series.map(|series| series.member_version(&comparable_part)).transpose()?.flatten();
+        let version = version.or_else(|| Version::parse_semantic(&comparable_part));
         if let Some(constraint) = &self.constraint {
-            let version = parse_version(&comparable_part).ok_or("no_version")?;
-            if !constraint.allows(&version, self.prereleases) {
-                let is_prerelease = constraint.allows(&version, true);
+            let version = version.as_ref().ok_or("no_version")?;
+            let prereleases = self.prereleases || series.is_some_and(|series| series.is_rebuild(version));
+            if !constraint.allows(&version.semantic, prereleases) {
+                let is_prerelease = constraint.allows(&version.semantic, true);
                 return Err(if is_prerelease { "prerelease" } else { "constraint" });
             }
         }
-        self.parse_rank(&comparable_part)
+        self.to_rank(&comparable_part, version)
     }
 
     /// Returns the rank of the running tag, even if the rules exclude it; `None` if it cannot be compared.
     pub(crate) fn rank_current(&self, tag: &str) -> Option<Rank> {
-        self.parse_rank(self.extract_part(tag).as_deref().unwrap_or(tag)).ok()
+        let comparable_part = self.extract_part(tag).unwrap_or(tag.into());
+        self.to_rank(&comparable_part, tag::split(&comparable_part).map(|(version, _)| version)).ok()
     }
 
-    /// Returns the variant suffix of a tag, such as `-alpine` in 1.25.3-alpine. Semver orders that tag before
-    /// 1.25.3, but it is a separate image that is built for every version.
-    pub(crate) fn variant_suffix<'t>(&self, current: &'t str, tags: &[String]) -> Option<&'t str> {
-        if self.strategy != Strategy::Semver || self.extract.is_some() || self.prereleases {
-            return None;
-        }
-        let suffix = &current[current.find('-')?..];
-        let label = suffix[1..].trim_end_matches(|letter: char| letter.is_ascii_digit() || letter == '.');
-        let is_name = label.len() > 2 && label.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'-');
-        let same_variant = tags
-            .iter()
-            .filter(|tag| *tag != current && tag.ends_with(suffix) && parse_version(tag).is_some());
-        (is_name
-            && parse_version(current).is_some()
-            && !PRERELEASE_LABELS.contains(&label)
-            && same_variant.count() > 0)
-            .then_some(suffix)
-    }
-
-    fn parse_rank(&self, text: &str) -> Result<Rank, &'static str> {
+    /// Returns the series of the running tag, if the strategy has series and the tag belongs to one.
+    pub(crate) fn series(&self, running_tag: &str) -> Option<Series> {
+        let comparable_part = self.extract_part(running_tag)?;
         match self.strategy {
-            Strategy::Semver => parse_version(text).map(Rank::Version).ok_or("no_version"),
+            Strategy::Semver => Series::of_version(&comparable_part),
+            Strategy::Numeric => {
+                parse_numbers(&comparable_part).map(|numbers| Series::Numbers(numbers.len()))
+            }
+            // These strategies have no notion of a version, so a filter is the user's definition of the series.
+            Strategy::Newest | Strategy::Lexical if self.allow.is_empty() && self.extract.is_none() => {
+                Series::of_variant(running_tag)
+            }
+            Strategy::Newest | Strategy::Lexical | Strategy::Digest => None,
+        }
+    }
+
+    fn to_rank(&self, text: &str, version: Option<Version>) -> Result<Rank, &'static str> {
+        match self.strategy {
+            Strategy::Semver => version.map(Rank::Version).ok_or("no_version"),
             Strategy::Numeric => parse_numbers(text).map(Rank::Numbers).ok_or("no_number"),
             Strategy::Lexical | Strategy::Newest | Strategy::Digest => Ok(Rank::Text(text.to_owned())),
         }
@@ -116,22 +122,6 @@ impl Rules {
     }
 }
 
-/// Suffixes that mark a pre-release rather than an image variant.
-const PRERELEASE_LABELS: [&str; 12] = [
-    "alpha",
-    "beta",
-    "rc",
-    "pre",
-    "preview",
-    "dev",
-    "snapshot",
-    "canary",
-    "nightly",
-    "next",
-    "test",
-    "milestone",
-];
-
 /// Whether a tag holds a signature or SBOM. These are stored next to images as `sha256-…`, and cannot run.
 fn is_attachment(tag: &str) -> bool {
     let digest = ["sha256-", "sha512-"].iter().find_map(|algorithm| tag.strip_prefix(algorithm));
@@ -139,16 +129,8 @@ fn is_attachment(tag: &str) -> bool {
         .is_some_and(|digest| digest.len() >= 64 && digest[..64].bytes().all(|byte| byte.is_ascii_hexdigit()))
 }
 
-/// A lone number of this size or more is a date, a build or an all-digit commit, not a version: 20260131,
-/// 1234567.
-const MIN_BUILD_NUMBER: u64 = 100_000;
-
-fn parse_version(text: &str) -> Option<SemanticVersion> {
-    let version: SemanticVersion = text.parse().ok()?;
-    (version.precision > 1 || version.numbers[0] < MIN_BUILD_NUMBER).then_some(version)
-}
-
-fn parse_numbers(text: &str) -> Option<Vec<u64>> {
+/// Parses a tag that consists of numbers, separated by dots, hyphens or underscores.
+pub(crate) fn parse_numbers(text: &str) -> Option<Vec<u64>> {
     let text = text.strip_prefix('v').unwrap_or(text);
     let is_number = |part: &str| part.bytes().all(|byte| byte.is_ascii_digit());
     text.split(['.', '-', '_']).map(|part| part.parse().ok().filter(|_| is_number(part))).collect()
@@ -156,31 +138,35 @@ fn parse_numbers(text: &str) -> Option<Vec<u64>> {
 
 /// Translates a shell glob (`*`, `?`, `[a-z]`, `[!0-9]`) into a regular expression.
 pub(crate) fn parse_glob(text: &str) -> Result<Regex, String> {
+    let invalid_error = || format!("`{text}` is not a pattern such as *-debug");
     let (mut pattern, mut chars) = (String::from("^"), text.chars());
     while let Some(c) = chars.next() {
         match c {
             '*' => pattern.push_str(".*"),
             '?' => pattern.push('.'),
             '[' => {
-                let bracket_text: String = chars.by_ref().take_while(|c| *c != ']').collect();
+                let (bracket_text, rest) = chars.as_str().split_once(']').ok_or_else(invalid_error)?;
+                chars = rest.chars();
                 let (negation, set) =
-                    bracket_text.strip_prefix(['!', '^']).map_or(("", &*bracket_text), |set| ("^", set));
+                    bracket_text.strip_prefix(['!', '^']).map_or(("", bracket_text), |set| ("^", set));
                 pattern.push_str(&format!("[{negation}{}]", regex::escape(set).replace("\\-", "-")));
             }
             _ => pattern.push_str(&regex::escape(&c.to_string())),
         }
     }
-    Regex::new(&(pattern + "$")).map_err(|_| format!("`{text}` is not a pattern such as *-debug"))
+    Regex::new(&(pattern + "$")).map_err(|_| invalid_error())
 }
 
 /// Finds a pre-release that looks newer than the chosen one but ranks lower: semver compares letter by
 /// letter, so `rc9` comes after `rc10`.
 pub(crate) fn misordered_prerelease<'c>(chosen: &Rank, other_candidates: &'c [Candidate]) -> Option<&'c str> {
     let Rank::Version(chosen) = chosen else { return None };
-    let (name, number) = split_prerelease(&chosen.prerelease)?;
+    let (name, number) = split_prerelease(&chosen.semantic.prerelease)?;
     let is_later = |other: &&Candidate| match &other.rank {
-        Rank::Version(other) if other.numbers == chosen.numbers => split_prerelease(&other.prerelease)
-            .is_some_and(|(other_name, other_number)| other_name == name && other_number > number),
+        Rank::Version(other) if other.numbers == chosen.numbers => {
+            split_prerelease(&other.semantic.prerelease)
+                .is_some_and(|(other_name, other_number)| other_name == name && other_number > number)
+        }
         _ => false,
     };
     other_candidates.iter().find(is_later).map(|other| &*other.tag)
@@ -204,7 +190,7 @@ mod tests {
     }
 
     fn best_tag<'t>(rules: &Rules, tags: &[&'t str]) -> &'t str {
-        let ranked_tags = tags.iter().filter_map(|tag| Some((rules.rank(tag).ok()?, *tag)));
+        let ranked_tags = tags.iter().filter_map(|tag| Some((rules.rank(tag, None).ok()?, *tag)));
         ranked_tags.max().map_or("", |(_, tag)| tag)
     }
 
@@ -212,7 +198,7 @@ mod tests {
     fn a_date_a_build_and_a_commit_are_no_versions() {
         let tags = ["1.9.0", "1.10.0", "20260131", "1234567", "latest", "1.11.0-rc.1", "12e4567"];
         assert_eq!(best_tag(&rules(Strategy::Semver), &tags), "1.10.0");
-        let codes = tags.map(|tag| rules(Strategy::Semver).rank(tag).err().unwrap_or_default());
+        let codes = tags.map(|tag| rules(Strategy::Semver).rank(tag, None).err().unwrap_or_default());
         assert_eq!(codes, ["", "", "no_version", "no_version", "no_version", "prerelease", "no_version"]);
     }
 
@@ -222,7 +208,7 @@ mod tests {
         let extract = Some(Regex::new(r"^main-[0-9a-f]+-(\d+)$").unwrap());
         let rules = Rules { extract, ..rules(Strategy::Numeric) };
         assert_eq!(best_tag(&rules, &["main-ffff-9", "main-0000-10", "fix-1-99", "11"]), "main-0000-10");
-        assert_eq!(rules.rank("11"), Err("not_extracted"));
+        assert_eq!(rules.rank("11", None), Err("not_extracted"));
     }
 
     #[test]
@@ -236,26 +222,65 @@ mod tests {
     fn never_selects_a_signature_tag() {
         let signature = format!("sha256-{}.sig", "f".repeat(64));
         assert_eq!(best_tag(&rules(Strategy::Lexical), &["main-1", "main-2", &signature]), "main-2");
-        assert_eq!(rules(Strategy::Lexical).rank("sha256-of-x"), Ok(Rank::Text("sha256-of-x".into())));
+        assert_eq!(rules(Strategy::Lexical).rank("sha256-of-x", None), Ok(Rank::Text("sha256-of-x".into())));
+    }
+
+    fn successor<'t>(strategy: Strategy, running: &str, tags: &[&'t str]) -> &'t str {
+        let rules = rules(strategy);
+        let series = rules.series(running);
+        let ranked_tags = tags.iter().filter_map(|tag| Some((rules.rank(tag, series.as_ref()).ok()?, *tag)));
+        ranked_tags.max().map_or("", |(_, tag)| tag)
     }
 
     #[test]
-    fn detects_variant_suffixes_but_not_prereleases() {
+    fn a_version_is_followed_by_one_of_its_own_series() {
         let tags = [
-            "1.25.3",
-            "1.25.3-alpine",
-            "1.25.4-alpine",
-            "1.25.4",
-            "1.25.3-beta",
-            "1.25.4-beta",
-            "1.25.3-fix",
+            "1.4.1",
+            "1.5.0",
+            "1.6",
+            "87",
+            "2026.01.31",
+            "1.5.0.2",
+            "1.7.0-rc.1",
+            "1.4.5-fpm",
+            "1.8.0-rc1-fpm",
+            "1.9.0-fpm-alpine",
+            "1.4.9-jdk17",
+            "1.5.0-jdk21",
+            "1.4.2-debian-12-r10",
+            "1.4.2-debian-12-r9",
+            "1.5.0-debian-13-r0",
+            "alpine-1.4.7",
         ];
-        let tags = tags.map(str::to_owned);
-        let variant = |current| rules(Strategy::Semver).variant_suffix(current, &tags);
-        assert_eq!(variant("1.25.3-alpine"), Some("-alpine"));
-        for current in ["1.25.3", "1.25.3-beta", "1.25.3-fix", "latest-alpine", "latest"] {
-            assert_eq!(variant(current), None, "{current}");
+        for (running, expected) in [
+            ("1.4.1", "1.5.0"),
+            ("v1.4.1", "1.5.0"),
+            ("1.5.0-rc.1", "1.5.0"),
+            ("1.4", "1.6"),
+            ("16", "87"),
+            ("2025.12.01", "2026.01.31"),
+            ("1.4.1.9", "1.5.0.2"),
+            ("1.4.1-fpm", "1.4.5-fpm"),
+            ("1.4.1-jdk17", "1.4.9-jdk17"),
+            ("1.4.1-debian-12-r3", "1.4.2-debian-12-r10"),
+            ("alpine-1.4.1", "alpine-1.4.7"),
+            ("1.4.1-slim", ""),
+        ] {
+            assert_eq!(successor(Strategy::Semver, running, &tags), expected, "{running}");
         }
+    }
+
+    #[test]
+    fn a_numbered_build_is_followed_by_later_builds_only_if_one_runs() {
+        let tags = ["3.5.12", "3.5.12-0", "3.5.13-0", "3.5.13-1", "3.6.0-rc.1"];
+        assert_eq!(successor(Strategy::Semver, "3.5.12-0", &tags), "3.5.13-1");
+        assert_eq!(successor(Strategy::Semver, "3.5.11", &tags), "3.5.12");
+    }
+
+    #[test]
+    fn other_strategies_keep_the_count_of_numbers_or_the_variant() {
+        assert_eq!(successor(Strategy::Numeric, "1.2.3.9", &["1.2.3.10", "87"]), "1.2.3.10");
+        assert_eq!(successor(Strategy::Lexical, "1.0-fpm", &["1.1-fpm", "1.2", "latest"]), "1.1-fpm");
     }
 
     #[test]
@@ -266,14 +291,19 @@ mod tests {
             let pattern = parse_glob(pattern).unwrap();
             assert!(pattern.is_match(matching) && !pattern.is_match(non_matching), "{pattern}");
         }
-        assert!(parse_glob("[").is_err() && parse_glob("[z-a]").is_err());
+        assert!(["[", "v[0-9", "[z-a]"].iter().all(|text| parse_glob(text).is_err()));
     }
 
     #[test]
     fn detects_release_candidates_that_semver_misorders() {
-        let rank = |text: &str| Rank::Version(text.parse().unwrap());
-        let candidate =
-            |tag: &str| Candidate { rank: rank(tag), is_running: false, precision: 3, tag: tag.into() };
+        let rank = |text: &str| Rank::Version(Version::parse_semantic(text).unwrap());
+        let candidate = |tag: &str| Candidate {
+            rank: rank(tag),
+            is_running: false,
+            precision: 3,
+            has_same_spelling: true,
+            tag: tag.into(),
+        };
         let other_candidates = ["1.0.0-rc10", "1.0.0-beta11", "1.1.0-rc12"].map(candidate);
         assert_eq!(misordered_prerelease(&rank("1.0.0-rc9"), &other_candidates), Some("1.0.0-rc10"));
         assert_eq!(misordered_prerelease(&rank("1.0.0-rc.9"), &other_candidates), None);
