@@ -17,4 +17,7 @@ pub struct ChartValue {
     pub before: Option<String>,
     /// The value that the release writes into the file.
     pub after: String,
+    /// Whether `helm template` showed that the change sets the requested image, and no other.
+    #[serde(default)]
+    pub verified: bool,
 }

@@ -3,6 +3,7 @@
 use oci::Reference;
 
 use crate::path::Path;
+use crate::policy::Policy;
 use crate::unset;
 
 const INCOMPLETE_MESSAGE: &str = "it is incomplete: is a variable unset?";
@@ -10,10 +11,22 @@ const INCOMPLETE_MESSAGE: &str = "it is incomplete: is a variable unset?";
 /// Parses the `PATH=TEXT` of `--set` and `--set-literal`.
 pub(crate) fn parse_assignment(text: &str) -> Result<(Path, String), String> {
     // An equals sign in brackets belongs to the path, as in `containers[name=api].image`.
-    let is_in_brackets =
-        |index: usize| text[..index].matches('[').count() > text[..index].matches(']').count();
-    let index = text.match_indices('=').map(|(index, _)| index).find(|index| !is_in_brackets(*index));
-    let index = index.ok_or("use PATH=TEXT, such as image.tag=1.4.2")?;
+    let (mut is_escaped, mut is_in_brackets) = (false, false);
+    let index = text.find(|character| {
+        match character {
+            _ if std::mem::take(&mut is_escaped) => {}
+            '\\' => is_escaped = !is_in_brackets,
+            '[' | ']' => is_in_brackets = character == '[',
+            '=' => return !is_in_brackets,
+            _ => {}
+        }
+        false
+    });
+    let index = index.ok_or(if text.contains('=') {
+        "the path has a `[` without a `]`"
+    } else {
+        "use PATH=TEXT, such as image.tag=1.4.2"
+    })?;
     Ok((text[..index].parse()?, text[index + 1..].to_owned()))
 }
 
@@ -32,10 +45,11 @@ pub(crate) fn parse_image(text: &str) -> Result<Reference, String> {
 }
 
 /// Parses the `NAMESPACE:NAME=IMAGE` of `--policy`.
-pub(crate) fn parse_policy(text: &str) -> Result<(String, Reference), String> {
+pub(crate) fn parse_policy(text: &str) -> Result<Policy, String> {
     let (name, image) = text.split_once('=').ok_or("use NAMESPACE:NAME=IMAGE")?;
     if name.split(':').any(str::is_empty) {
         return Err(INCOMPLETE_MESSAGE.to_owned());
     }
-    Ok((name.to_owned(), parse_image(image)?))
+    parse_image(image)?;
+    Ok(Policy { name: name.to_owned(), image: image.to_owned() })
 }

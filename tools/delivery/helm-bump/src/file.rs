@@ -1,28 +1,34 @@
 //! Reads input files, holds their text before and after editing, and writes them back.
 
-use cli::{Context, Input, Out};
+use std::collections::HashMap;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+
+use cli::{Context, Error, Input, Out};
 use delivery_records::ChartValue;
 
+use crate::document::Documents;
 use crate::edit::Editor;
-use crate::pending;
+use crate::{chart, pending};
 
 const MAX_FILE_BYTES: u64 = yaml_edit::MAX_BYTES as u64;
 
 const BYTE_ORDER_MARK: &str = "\u{feff}";
 
-/// An input file. Its text includes any byte order mark, since an edit in place keeps every other byte.
-pub(crate) struct SourceFile {
+/// A file's text before and after editing, with a record of each changed value. Both texts include any byte order
+/// mark, since an edit in place keeps every other byte.
+#[derive(Clone)]
+pub(crate) struct EditedFile {
     pub(crate) name: String,
-    pub(crate) text: String,
-}
-
-impl SourceFile {
-    pub(crate) fn read(input: &Input) -> cli::Result<Self> {
-        let text = String::from_utf8(input.read(MAX_FILE_BYTES)?)
-            .invalid(format!("reading {input}"))
-            .map_err(|error| error.hint("only UTF-8 is edited in place: iconv -f UTF-16 -t UTF-8 FILE"))?;
-        Ok(Self { name: input.to_string(), text })
-    }
+    /// The path with its directory resolved; `None` for standard input.
+    pub(crate) path: Option<PathBuf>,
+    pub(crate) original_text: Rc<str>,
+    pub(crate) edited_text: Rc<str>,
+    pub(crate) changed_values: Vec<ChartValue>,
+    /// Whether it is a `Chart.yaml`.
+    pub(crate) is_chart: bool,
+    /// Whether a requested edit applies to it, even if the value was already right.
+    pub(crate) is_matched: bool,
 }
 
 /// Splits a text into its byte order mark, which may be empty, and the rest.
@@ -30,27 +36,72 @@ pub(crate) fn split_bom(text: &str) -> (&str, &str) {
     text.split_at(if text.starts_with(BYTE_ORDER_MARK) { BYTE_ORDER_MARK.len() } else { 0 })
 }
 
-/// A file's text before and after editing, with a record of each changed value.
-pub(crate) struct EditedFile {
-    pub(crate) name: String,
-    pub(crate) original_text: String,
-    pub(crate) edited_text: String,
-    pub(crate) changed_values: Vec<ChartValue>,
-    pub(crate) is_chart: bool,
+/// Resolves the directory of a path. The file itself may be a link, and still belongs to the chart it is in.
+fn resolve_directory(path: &Path) -> Option<PathBuf> {
+    let path = std::path::absolute(path).ok()?;
+    Some(path.parent()?.canonicalize().ok()?.join(path.file_name()?))
 }
 
 impl EditedFile {
-    /// Applies the editor's changes to the file, and keeps its byte order mark.
-    pub(crate) fn new(source: &SourceFile, editor: Editor, is_chart: bool) -> cli::Result<Self> {
-        let (body, values) = editor.finish()?;
-        let edited_text = format!("{}{body}", split_bom(&source.text).0);
-        Ok(Self {
-            name: source.name.clone(),
-            original_text: source.text.clone(),
-            edited_text,
-            changed_values: values,
+    pub(crate) fn read(input: &Input) -> cli::Result<Self> {
+        let text = String::from_utf8(input.read(MAX_FILE_BYTES)?)
+            .invalid(format!("reading {input}"))
+            .map_err(|error| error.hint("only UTF-8 is edited in place: iconv -f UTF-16 -t UTF-8 FILE"))?;
+        let path = if let Input::File(path) = input { resolve_directory(path) } else { None };
+        Ok(Self::new(input.to_string(), path, &text))
+    }
+
+    pub(crate) fn new(name: String, path: Option<PathBuf>, text: &str) -> Self {
+        let is_chart = chart::is_chart(split_bom(text).1);
+        let text: Rc<str> = text.into();
+        Self {
+            name,
+            path,
+            original_text: Rc::clone(&text),
+            edited_text: text,
+            changed_values: Vec::new(),
             is_chart,
-        })
+            is_matched: false,
+        }
+    }
+
+    /// Parses the text as edited so far.
+    pub(crate) fn parse(&self) -> cli::Result<Documents<'_>> {
+        Documents::parse(self.body()).context(format!("reading {}", self.name))
+    }
+
+    /// Applies the batch of edits that `collect` makes.
+    pub(crate) fn edit<T>(
+        &mut self,
+        collect: impl FnOnce(&mut Editor, &Documents) -> cli::Result<T>,
+    ) -> cli::Result<T> {
+        let documents = self.parse()?;
+        let mut editor = Editor::new(&self.name, &documents.stream);
+        let result = collect(&mut editor, &documents)?;
+        let edited = self.with_edits(editor)?;
+        *self = edited;
+        Ok(result)
+    }
+
+    /// Returns the file with the editor's changes.
+    pub(crate) fn with_edits(&self, editor: Editor) -> cli::Result<Self> {
+        let (body, values) = editor.finish()?;
+        let mut edited = self.clone();
+        edited.edited_text = format!("{}{body}", split_bom(&self.original_text).0).into();
+        edited.changed_values.extend(values);
+        Ok(edited)
+    }
+
+    /// Fails if two options gave one value different texts.
+    pub(crate) fn check_conflicts(&self) -> cli::Result<()> {
+        let mut new_texts = HashMap::new();
+        for ChartValue { field, line, after, .. } in &self.changed_values {
+            if let Some(other) = new_texts.insert((field, line), after).filter(|other| *other != after) {
+                let reason = format!("{field} would be set to both `{other}` and `{after}`");
+                return Err(Error::invalid(format!("editing {}", self.name), reason));
+            }
+        }
+        Ok(())
     }
 
     pub(crate) fn is_changed(&self) -> bool {

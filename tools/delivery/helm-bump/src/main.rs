@@ -27,17 +27,42 @@
 //! `containers[name=api].image`. Write a dot inside a key as `\.`. Numbers stay numbers, and text is quoted
 //! where YAML needs it: `1.10`, `012`, `1e5`, `on`, dates.
 //!
-//! `--image NAME:TAG` finds the image by its name: in `repository` and `tag`, in `image: NAME:TAG`, or in a
-//! Kustomize file. If there are several, use `--all`. A `digest` beside the tag overrides the tag, so give
-//! the new one as well: `NAME:TAG@sha256:…`.
-//!
 //! `--policy NAMESPACE:NAME=IMAGE` sets the values that Flux marks for an image policy:
-//! `# {"$imagepolicy": "NAMESPACE:NAME:tag"}`.
+//! `# {"$imagepolicy": "NAMESPACE:NAME:tag"}`. Like Flux, it writes the name as you give it.
 //!
-//! In `.argocd-source-*.yaml` files and Argo CD applications, `--set` and `--image` also find Helm parameters
-//! and Kustomize images.
+//! In Argo CD's applications and `.argocd-source-*.yaml` files, `--set` and `--image` change the Helm value that
+//! takes effect: a parameter, else `valuesObject`, else the block `values: |`. They look in `spec.source` or in
+//! all of `spec.sources`, and also in the values of a `HelmRelease` or `HelmChart`.
 //!
 //! Setting a value with an anchor changes all its aliases. You cannot set a value through an alias.
+//!
+//! # Images
+//! `--image NAME:TAG` finds the image by its name. If it is in several places, use `--all`. It knows:
+//! - a whole reference, in `image`, `sidecarImage` or `images`, and Kustomize's `images`
+//! - `repository`, `repo`, `image` or `name`, beside `tag`, `imageTag` or `version`
+//! - a registry or namespace beside them or further up: `registry`, `hub`, `global.imageRegistry`,
+//!   `global.image.registry`, `imageNamespace`
+//! - a file with only the tag, such as `values-prod.yaml`, if the chart's `values.yaml` has the name
+//!
+//! A `digest` or `sha` beside the tag overrides the tag, so give the new one as well: `NAME:TAG@sha256:…`.
+//! A missing `tag` is added if the chart's defaults, a comment (`# tag:`) or the rendering show that the chart
+//! reads it. Otherwise it needs `--create`.
+//!
+//! # Verification
+//! If a values file is inside a chart and `helm` is installed, `--image` runs `helm template` before and after
+//! the edit. Every container of that image must get the new version, and no other image may change. If the
+//! known layouts fail this test, it renders the chart with a marker in each possible key to find the right one,
+//! also in a dependency. If no edit passes, nothing is written. The records of a proven edit have
+//! `"verified":true`.
+//!
+//! Each values file is rendered on its own, over the chart's defaults. Name the chart of a file that is kept
+//! elsewhere with `--chart`, and further values that the chart requires with `--values`. If the chart cannot be
+//! rendered, or does not use the image with these values, the edit follows the known layouts, with a warning.
+//! `--render always` refuses such an edit, and `--render never` does not run helm.
+//!
+//! ```sh
+//! $ helm-bump apply --render always --chart charts/api --image registry.lan/shop/api:1.4.2 env/prod.yaml
+//! ```
 //!
 //! # Unset variables
 //! An empty value is refused. So is a version or image with a missing part, such as `v`, `main-`, `null`,
@@ -50,26 +75,43 @@
 //!
 //! # Charts
 //! `--app-version` sets the `appVersion` of `Chart.yaml`. `--bump` raises its `version` once, and only if
-//! something else changes.
+//! something else changes. Among several charts, both apply only to those whose files have the value or image.
+//!
+//! `--set` changes `Chart.yaml` if no values file has the key: `--set 'dependencies[name=api].version=1.4.2'`.
 //!
 //! # Exit status
-//! 0 done, or nothing to change; 1 `plan` found changes; 2 invalid argument or file, a refused edit, no such
-//! place, or several such images (`ambiguous`). If a run is killed between two files, run it again to
-//! complete it; until then, the file `.Chart.yaml.helm-bump` records that the version has to be raised.
+//! 0 done, or nothing to change; 1 `plan` found changes; 2 invalid argument or file, a refused edit, a failed
+//! verification, no such place, or several such images (`ambiguous`); 3 helm was killed or took over two minutes.
+//! If a run is killed between two files, run it again to complete it; until then, the file
+//! `.Chart.yaml.helm-bump` records that the version has to be raised.
 
-// The options become `ValueEdits` and `ChartEdits`. `plan` applies them in memory to each `SourceFile` with
-// an `Editor`, which locates values through `path` and `image`. `unset` and `readers` reject unsafe edits,
-// and `file` prints or writes the resulting `EditedFile`s.
+// `plan` applies the options in memory to each `EditedFile`: `assign` the values, `policy` Flux's markers, `image`
+// the images and `chart` the versions. `image` finds each `Place` through `layout`, and `verify` proves
+// the edit through `helm`, `rendering` and `probe`. `unset` and `readers` reject unsafe edits, and `file` writes
+// the result.
 mod arguments;
+mod assign;
 mod chart;
+mod create;
+mod document;
 mod edit;
 mod file;
+mod helm;
 mod image;
+mod key;
+mod layout;
 mod path;
 mod pending;
+mod place;
 mod plan;
+mod policy;
+mod probe;
 mod readers;
+mod rendering;
+mod scope;
 mod unset;
+mod values;
+mod verify;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -78,11 +120,13 @@ use clap::{Parser, Subcommand};
 use cli::{Answer, Input, Out};
 use oci::Reference;
 
-use crate::chart::Bump;
-use crate::edit::{Assignment, ValueEdits};
-use crate::file::{EditedFile, SourceFile};
+use crate::assign::Assignment;
+use crate::chart::{Bump, ChartEdits};
+use crate::file::EditedFile;
+use crate::helm::{Helm, RenderMode};
 use crate::path::Path;
-use crate::plan::ChartEdits;
+use crate::plan::ValueEdits;
+use crate::policy::Policy;
 
 #[derive(Parser)]
 struct Args {
@@ -132,11 +176,11 @@ struct EditArgs {
     images: Vec<Reference>,
     /// Set the values that Flux comments mark for this policy; may be repeated
     #[arg(long = "policy", value_name = "NAMESPACE:NAME=IMAGE", value_parser = arguments::parse_policy)]
-    policies: Vec<(String, Reference)>,
-    /// Change every occurrence of the image
+    policies: Vec<Policy>,
+    /// Change every occurrence of the image, and every source of an application
     #[arg(long)]
     all: bool,
-    /// Create missing keys of --set
+    /// Create missing keys of --set, and a missing tag of --image
     #[arg(long)]
     create: bool,
     /// New `appVersion` of the chart
@@ -145,6 +189,15 @@ struct EditArgs {
     /// Raise this part of the chart's own version if anything changes
     #[arg(long, value_name = "PART")]
     bump: Option<Bump>,
+    /// When to verify --image with `helm template`
+    #[arg(long, value_name = "WHEN", value_enum, default_value = "auto")]
+    render: RenderMode,
+    /// Directory of the chart that the values are for [default: the chart that contains the file]
+    #[arg(long, value_name = "DIR")]
+    chart: Option<PathBuf>,
+    /// Further values to render the chart with; may be repeated
+    #[arg(long, value_name = "FILE")]
+    values: Vec<PathBuf>,
 }
 
 impl EditArgs {
@@ -179,15 +232,16 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         return Err(cli::Error::invalid("reading arguments", "no edit given")
             .hint("use --set, --image, --policy, --app-version or --bump"));
     }
-    let files = match &args.command {
-        Command::Edit { file, .. } => vec![SourceFile::read(file)?],
+    let mut edited_files = match &args.command {
+        Command::Edit { file, .. } => vec![EditedFile::read(file)?],
         Command::Plan { files, .. } | Command::Apply { files, .. } => files
             .iter()
-            .map(|path| SourceFile::read(&Input::File(path.clone())))
+            .map(|path| EditedFile::read(&Input::File(path.clone())))
             .collect::<cli::Result<_>>()?,
     };
     let chart_edits = ChartEdits { app_version: edits.app_version.as_deref(), bump: edits.bump };
-    let mut edited_files = plan::edit_files(&files, &edits.value_edits(), chart_edits)?;
+    let helm = Helm::new(edits.render, edits.chart.as_deref(), &edits.values)?;
+    plan::edit_files(&mut edited_files, &edits.value_edits(), chart_edits, &helm)?;
     match &args.command {
         Command::Edit { .. } => {
             edited_files.iter().try_for_each(|file| out.write(file.edited_text.as_bytes()))?;

@@ -7,10 +7,10 @@ use std::str::FromStr;
 use yaml_edit::{Node, Value};
 
 /// A path from the root of a document to a value.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Path(pub(crate) Vec<Step>);
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Step {
     Key(String),
     /// The list item at this index, from 0.
@@ -24,7 +24,7 @@ pub(crate) enum Step {
 pub(crate) enum LookupError<'n> {
     /// The step at this index does not exist in this node.
     Missing(usize, &'n Node),
-    /// The path crosses an alias or a duplicate key, which cannot be edited.
+    /// The path crosses an alias, a duplicate key or an ambiguous selector, which cannot be edited.
     Uneditable(String),
 }
 
@@ -40,7 +40,7 @@ impl FromStr for Path {
         let mut expects_key = true;
         while let Some(c) = chars.next() {
             match c {
-                '\\' => key.push(chars.next().ok_or_else(invalid_error)?),
+                '\\' if expects_key => key.push(chars.next().ok_or_else(invalid_error)?),
                 '.' | '[' => {
                     if !key.is_empty() {
                         steps.push(Step::Key(std::mem::take(&mut key)));
@@ -49,7 +49,9 @@ impl FromStr for Path {
                     }
                     expects_key = c == '.';
                     if c == '[' {
-                        let bracket_text: String = chars.by_ref().take_while(|c| *c != ']').collect();
+                        let (bracket_text, rest) =
+                            chars.as_str().split_once(']').ok_or_else(invalid_error)?;
+                        chars = rest.chars();
                         steps.push(match (bracket_text.parse(), bracket_text.split_once('=')) {
                             (Ok(index), _) => Step::Index(index),
                             (_, Some((key, value))) if !key.is_empty() => {
@@ -96,6 +98,31 @@ impl Path {
         Self(self.0.iter().cloned().chain([step]).collect())
     }
 
+    /// Returns this path extended by a key.
+    pub(crate) fn join_key(&self, key: &str) -> Self {
+        self.join(Step::Key(key.to_owned()))
+    }
+
+    /// Returns this path followed by another.
+    pub(crate) fn concat(&self, rest: &Self) -> Self {
+        Self([self.0.as_slice(), &rest.0].concat())
+    }
+
+    /// Returns the last step, if it is a key.
+    pub(crate) fn last_key(&self) -> Option<&str> {
+        if let Some(Step::Key(key)) = self.0.last() { Some(key) } else { None }
+    }
+
+    /// Returns this path without its last step.
+    pub(crate) fn parent(&self) -> Option<Self> {
+        self.0.split_last().map(|(_, steps)| Self(steps.to_vec()))
+    }
+
+    /// Whether the first step is one of these keys.
+    pub(crate) fn starts_with_any(&self, keys: &[&str]) -> bool {
+        matches!(self.0.first(), Some(Step::Key(key)) if keys.contains(&key.as_str()))
+    }
+
     /// Returns the node at this path below `root`.
     pub(crate) fn find<'n>(&self, root: &'n Node) -> Result<&'n Node, LookupError<'n>> {
         let mut node = root;
@@ -114,7 +141,15 @@ impl Path {
                 }
                 Step::Index(index) => node.items().get(*index),
                 Step::Selector(key, value) => {
-                    node.items().iter().find(|index| index.get(key).and_then(Node::text) == Some(value))
+                    let mut items =
+                        node.items().iter().filter(|item| item.get(key).and_then(Node::text) == Some(value));
+                    let first_item = items.next();
+                    if let Some(other) = items.next() {
+                        let reason =
+                            format!("line {}: ambiguous: several items have {key}={value}", other.line);
+                        return Err(LookupError::Uneditable(reason));
+                    }
+                    first_item
                 }
             };
             node = child.ok_or(LookupError::Missing(position, node))?;
@@ -124,6 +159,25 @@ impl Path {
             }
         }
         Ok(node)
+    }
+}
+
+/// A node with its path in the document.
+pub(crate) type LocatedNode<'n> = (Path, &'n Node);
+
+/// Returns the values of a mapping or the items of a list, each with its step.
+pub(crate) fn children(node: &Node) -> impl Iterator<Item = (Step, &Node)> {
+    let keys = node.entries().iter().filter_map(|(key, value)| Some((Step::Key(key.text()?.into()), value)));
+    keys.chain(node.items().iter().enumerate().map(|(index, item)| (Step::Index(index), item)))
+}
+
+/// Visits every node with its path, parents first.
+pub(crate) fn walk<'n>(node: &'n Node, path: &mut Path, visit: &mut impl FnMut(&Path, &'n Node)) {
+    visit(path, node);
+    for (step, child) in children(node) {
+        path.0.push(step);
+        walk(child, path, visit);
+        path.0.pop();
     }
 }
 
@@ -143,9 +197,20 @@ mod tests {
         {
             assert_eq!(path(text).to_string(), text);
         }
-        for invalid in ["", ".", "a.", ".a", "a..b", "a[", "a[]", "a[x]", "a[0]b", "a.[0]", "a\\"] {
+        for invalid in [
+            "", ".", "a.", ".a", "a..b", "a[", "a[0", "a[name=x", "a[0]\\b", "a[]", "a[x]", "a[0]b", "a.[0]",
+            "a\\",
+        ] {
             assert!(invalid.parse::<Path>().is_err(), "{invalid}");
         }
+    }
+
+    #[test]
+    fn a_selector_must_match_one_item() {
+        let stream = Stream::parse("[{name: db, alias: a}, {name: db, alias: b}]").unwrap();
+        let root = &stream.documents[0].root;
+        assert!(matches!(path("[name=db].alias").find(root), Err(LookupError::Uneditable(_))));
+        assert!(path("[alias=b].name").find(root).is_ok());
     }
 
     #[test]

@@ -1,129 +1,235 @@
 //! Applies the requested edits to all files in memory. Nothing is written here, so a failed edit changes no file.
 
-use cli::{Context, Error};
+use std::cmp::Reverse;
+use std::collections::HashSet;
+
+use cli::Error;
 use oci::Reference;
-use yaml_edit::Stream;
 
-use crate::chart::{self, Bump};
-use crate::edit::{self, Assignment, Editor, MatchedEdits, ValueEdits};
-use crate::file::{EditedFile, SourceFile, split_bom};
-use crate::path::{LookupError, Path, Step};
-use crate::{image, pending, readers};
+use crate::assign::{Assignment, SetOptions};
+use crate::chart::{self, ChartEdits};
+use crate::file::{EditedFile, split_bom};
+use crate::helm::{Helm, Overrides};
+use crate::image::{self, ImageRequest, Outcome};
+use crate::key::{self, Role};
+use crate::place::{DIGEST_DIGITS, Place};
+use crate::policy::Policy;
+use crate::readers;
+use crate::rendering::image_name;
+use crate::values::Values;
 
-/// The requested edits of `Chart.yaml`.
-#[derive(Clone, Copy)]
-pub(crate) struct ChartEdits<'a> {
-    pub(crate) app_version: Option<&'a str>,
-    pub(crate) bump: Option<Bump>,
+/// The requested edits of values.
+pub(crate) struct ValueEdits {
+    pub(crate) assignments: Vec<Assignment>,
+    pub(crate) images: Vec<Reference>,
+    pub(crate) policies: Vec<Policy>,
+    /// Whether to change every occurrence of an image, instead of requiring exactly one.
+    pub(crate) all_occurrences: bool,
+    /// Whether to create missing keys.
+    pub(crate) create_missing: bool,
 }
 
-/// Edits the values files and then the charts, and returns them with the charts first.
+/// Edits the values and then the charts' versions, and moves the charts to the front.
 pub(crate) fn edit_files(
-    files: &[SourceFile],
-    value_edits: &ValueEdits,
-    chart_edits: ChartEdits,
-) -> cli::Result<Vec<EditedFile>> {
-    value_edits.assignments.iter().try_for_each(|assignment| assignment.check(None))?;
-    let mut matched_edits = MatchedEdits::new(value_edits);
-    let (mut edited_files, mut charts) = (Vec::new(), Vec::new());
-    for file in files {
-        let stream = parse_yaml(file)?;
-        if stream.documents.first().is_some_and(|document| chart::is_chart(&document.root)) {
-            charts.push(file);
-            continue;
-        }
-        let mut editor = Editor::new(&file.name, &stream);
-        editor.apply(value_edits, &mut matched_edits)?;
-        edited_files.push(EditedFile::new(file, editor, false)?);
-    }
-    resolve_unmatched(files, value_edits, &matched_edits, &mut edited_files)?;
-    edit_charts(&charts, chart_edits, &mut edited_files)?;
-    for file in edited_files.iter().filter(|file| file.is_changed()) {
-        readers::check(&file.name, split_bom(&file.original_text).1, file.body())?;
-    }
-    edited_files.sort_by_key(|file| !file.is_chart);
-    Ok(edited_files)
-}
-
-fn parse_yaml(file: &SourceFile) -> cli::Result<Stream<'_>> {
-    Stream::parse(split_bom(&file.text).1).context(format!("reading {}", file.name))
-}
-
-/// Sets each chart's `appVersion`, and bumps its `version` if anything changes or an earlier bump is still due.
-fn edit_charts(charts: &[&SourceFile], edits: ChartEdits, edited: &mut Vec<EditedFile>) -> cli::Result<()> {
-    if charts.is_empty() && (edits.bump.is_some() || edits.app_version.is_some()) {
-        let reason = "--bump and --app-version need the chart's Chart.yaml among the files";
-        return Err(Error::invalid("reading arguments", reason));
-    }
-    let has_changed_values = edited.iter().any(EditedFile::is_changed);
-    for file in charts {
-        let stream = parse_yaml(file)?;
-        let Some(document) = stream.documents.first() else { continue };
-        let old_app_version = document.root.get("appVersion").and_then(yaml_edit::Node::text);
-        let has_new_app_version = edits.app_version.is_some_and(|version| old_app_version != Some(version));
-        let mut editor = Editor::new(&file.name, &stream);
-        let bump = edits.bump.filter(|_| {
-            has_changed_values || has_new_app_version || pending::has_pending_bump(&file.name, &file.text)
-        });
-        chart::edit(&mut editor, &document.root, edits.app_version, bump)?;
-        edited.push(EditedFile::new(file, editor, true)?);
-    }
-    Ok(())
-}
-
-/// Handles the edits that matched in no file. With `--create`, a missing key is added to the first values file.
-/// Every other unmatched edit is an error.
-fn resolve_unmatched(
-    files: &[SourceFile],
+    files: &mut [EditedFile],
     edits: &ValueEdits,
-    matched: &MatchedEdits,
-    edited: &mut [EditedFile],
+    chart_edits: ChartEdits,
+    helm: &Helm,
 ) -> cli::Result<()> {
+    edits.assignments.iter().try_for_each(|assignment| assignment.check(None))?;
     let names: Vec<_> = files.iter().map(|file| file.name.as_str()).collect();
-    let context = format!("looking in {}", names.join(", "));
-    let first_unmatched = |list: &[bool]| list.iter().position(|is_matched| !is_matched);
-    if let Some(index) = first_unmatched(&matched.images) {
-        let image = &edits.images[index];
-        if let Some(path) = edited.iter().find_map(|file| find_untagged(file, image)) {
-            let reason = format!("{path} has {} without a tag", edit::image_name(image));
-            let tag = path.join(Step::Key("tag".to_owned()));
-            return Err(Error::invalid(context, reason)
-                .hint(format!("--create --set {tag}={}", image.digest_or_tag())));
+    let planner = Planner { context: format!("looking in {}", names.join(", ")), edits, chart_edits, helm };
+    let sets_chart_version = planner.set_values(files)?;
+    edits.assignments.iter().try_for_each(|assignment| planner.quote_long_number(files, assignment))?;
+    edits.policies.iter().try_for_each(|policy| planner.set_policy(files, policy))?;
+    edits.images.iter().try_for_each(|image| planner.set_image(files, image))?;
+    chart::edit_charts(files, chart_edits, sets_chart_version)?;
+    for file in files.iter().filter(|file| file.is_changed()) {
+        file.check_conflicts()?;
+        readers::check(&file.name, split_bom(&file.original_text).1, file.body())?;
+        chart::warn_about_lock(file);
+        if edits.images.is_empty() {
+            warn_about_pins(file)?;
         }
-        let reason = format!("no value has the image {}", edit::image_name(image));
-        return Err(Error::invalid(context, reason)
-            .hint("give its place with --set image.tag=…; add --create if the key is new"));
     }
-    if let Some(index) = first_unmatched(&matched.policies) {
-        let reason = format!("no comment marks a value for the policy {}", edits.policies[index].0);
-        return Err(Error::invalid(context, reason));
-    }
-    let unmatched_assignments =
-        matched.assignments.iter().zip(&edits.assignments).filter(|(is_matched, _)| !**is_matched);
-    for (_, Assignment { path, new_value, .. }) in unmatched_assignments {
-        let Some(file) = edited.first_mut() else {
-            return Err(Error::invalid(context, format!("no file has values for {path}")));
-        };
-        let stream = Stream::parse(file.body()).context(&context)?;
-        if !edits.create_missing {
-            let existing_keys = match stream.documents.first().map(|document| path.find(&document.root)) {
-                Some(Err(LookupError::Missing(_, node))) => edit::describe_content(node),
-                _ => "the file is empty".to_owned(),
-            };
-            let reason = format!("no key {path}; {existing_keys}");
-            return Err(Error::invalid(context, reason).hint("add a missing key with --create"));
-        }
-        let mut editor = Editor::new(&file.name, &stream);
-        editor.create(path, new_value)?;
-        let (edited_body, values) = editor.finish()?;
-        file.edited_text = format!("{}{edited_body}", split_bom(&file.original_text).0);
-        file.changed_values.extend(values);
-    }
+    files.sort_by_key(|file| !file.is_chart);
     Ok(())
 }
 
-/// Returns the path at which the file names the image without a tag.
-fn find_untagged(file: &EditedFile, image: &Reference) -> Option<Path> {
-    let stream = Stream::parse(file.body()).ok()?;
-    stream.documents.iter().find_map(|document| image::find_untagged(&document.root, image))
+struct Planner<'a> {
+    /// The context of errors that concern all files.
+    context: String,
+    edits: &'a ValueEdits,
+    chart_edits: ChartEdits<'a>,
+    helm: &'a Helm,
+}
+
+impl Planner<'_> {
+    /// Applies the assignments, and returns whether one of them gives a chart's own version.
+    fn set_values(&self, files: &mut [EditedFile]) -> cli::Result<bool> {
+        let options = SetOptions { all_sources: self.edits.all_occurrences, as_string: false };
+        let mut is_matched = vec![false; self.edits.assignments.len()];
+        for file in files.iter_mut().filter(|file| !file.is_chart) {
+            let name = file.name.clone();
+            file.is_matched = file.edit(|editor, documents| {
+                for line in &documents.unread_lines {
+                    let message = format!("{name}: line {line}: the inline values are not read");
+                    cli::warn_with_hint(message, "write them as YAML in a literal block: `values: |`");
+                }
+                let mut has_match = false;
+                for (assignment, is_matched) in self.edits.assignments.iter().zip(&mut is_matched) {
+                    if assignment.apply(editor, documents, options)? {
+                        (*is_matched, has_match) = (true, true);
+                    }
+                }
+                Ok(has_match)
+            })?;
+        }
+        let first_values_file = files.iter().position(|file| !file.is_chart);
+        let mut sets_chart_version = false;
+        for (assignment, _) in
+            self.edits.assignments.iter().zip(is_matched).filter(|(_, is_matched)| !is_matched)
+        {
+            // `name` and `version` are also common keys of values.
+            let is_for_charts = !self.edits.create_missing
+                || first_values_file.is_none()
+                || assignment.path.starts_with_any(&["dependencies"]);
+            let mut is_matched = false;
+            for chart in files.iter_mut().filter(|file| file.is_chart && is_for_charts) {
+                if chart.edit(|editor, documents| assignment.apply(editor, documents, options))? {
+                    (chart.is_matched, is_matched) = (true, true);
+                }
+            }
+            let file = &mut files[first_values_file.unwrap_or(0)];
+            if is_matched {
+                sets_chart_version |= assignment.path.starts_with_any(&["version"]);
+            } else if self.edits.create_missing {
+                assignment.create(file)?;
+            } else {
+                let reason = format!("no key {}; {}", assignment.path, assignment.describe_missing(file)?);
+                return Err(Error::invalid(&self.context, reason).hint("add a missing key with --create"));
+            }
+        }
+        Ok(sets_chart_version)
+    }
+
+    /// Quotes a long number in the files whose chart would print it with an exponent.
+    fn quote_long_number(&self, files: &mut [EditedFile], assignment: &Assignment) -> cli::Result<()> {
+        let Some(exponent_form) = assignment.exponent_form() else { return Ok(()) };
+        let (overrides, field) = (self.overrides(files)?, assignment.path.to_string());
+        for file in
+            files.iter_mut().filter(|file| file.changed_values.iter().any(|value| value.field == field))
+        {
+            let rendering =
+                self.helm.find_chart(file, &overrides).and_then(|chart| chart.render(file, None).ok());
+            if rendering.is_some_and(|rendering| rendering.text.contains(&exponent_form)) {
+                let record_count = file.changed_values.len();
+                let options = SetOptions { all_sources: true, as_string: true };
+                file.edit(|editor, documents| assignment.apply(editor, documents, options))?;
+                file.changed_values.truncate(record_count);
+            }
+        }
+        Ok(())
+    }
+
+    fn set_policy(&self, files: &mut [EditedFile], policy: &Policy) -> cli::Result<()> {
+        let mut is_matched = false;
+        for file in files {
+            if file.edit(|editor, _| policy.apply(editor))? {
+                (file.is_matched, is_matched) = (true, true);
+            }
+        }
+        let reason = format!("no comment marks a value for the policy {}", policy.name);
+        if is_matched { Ok(()) } else { Err(Error::invalid(&self.context, reason)) }
+    }
+
+    /// Sets the image in the files that have it, or else in those whose chart has it among its defaults.
+    fn set_image(&self, files: &mut [EditedFile], image: &Reference) -> cli::Result<()> {
+        // Defaults come before the files that override them: those of dependencies first.
+        let mut order: Vec<_> = (0..files.len()).filter(|index| !files[*index].is_chart).collect();
+        order.sort_by_key(|index| {
+            let defaults_path = files[*index].path.as_ref().filter(|path| path.ends_with("values.yaml"));
+            Reverse(defaults_path.map(|path| path.components().count()))
+        });
+        let (mut overrides, mut errors) = (self.overrides(files)?, Vec::new());
+        for overrides_defaults in [false, true] {
+            let request = ImageRequest {
+                image,
+                all_images: &self.edits.images,
+                all_occurrences: self.edits.all_occurrences,
+                create_missing: self.edits.create_missing,
+                render_mode: self.helm.mode,
+                overrides_defaults,
+            };
+            let mut is_matched = false;
+            errors.clear();
+            for index in &order {
+                let file = &mut files[*index];
+                match image::update(file, self.helm.find_chart(file, &overrides).as_ref(), request)? {
+                    Outcome::Updated(edited) => {
+                        overrides.extend(edited.path.clone().zip(Some(edited.edited_text.clone())));
+                        (*file, is_matched) = (edited, true);
+                    }
+                    Outcome::NoKey(error) => errors.push(error),
+                    Outcome::NotFound => {}
+                }
+            }
+            if is_matched {
+                errors.iter().for_each(image::warn);
+                return Ok(());
+            }
+        }
+        Err(errors.into_iter().next().unwrap_or_else(|| {
+            Error::invalid(&self.context, format!("no value has the image {}", image_name(image)))
+                .hint("give its place with --set image.tag=…; add --create if the key is new")
+        }))
+    }
+
+    /// Returns the files as a chart is to be rendered with them: as edited so far, and with the new `appVersion`.
+    fn overrides(&self, files: &[EditedFile]) -> cli::Result<Overrides> {
+        let mut overrides = Overrides::new();
+        for mut file in files.iter().cloned() {
+            if let Some(version) = self.chart_edits.app_version.filter(|_| file.is_chart) {
+                chart::set_app_version(&mut file, version)?;
+            }
+            overrides.extend(file.path.zip(Some(file.edited_text)));
+        }
+        Ok(overrides)
+    }
+}
+
+/// Warns about each new tag that an unchanged digest overrides.
+fn warn_about_pins(file: &EditedFile) -> cli::Result<()> {
+    let changed_lines = |role: Role| -> HashSet<u32> {
+        let values = file
+            .changed_values
+            .iter()
+            .filter(|value| value.field.rsplit('.').next().and_then(key::role) == Some(role));
+        values.map(|value| value.line).collect()
+    };
+    let tag_lines = changed_lines(Role::Tag);
+    let has_digest = || {
+        file.body().as_bytes().split(|byte| !byte.is_ascii_hexdigit()).any(|run| run.len() >= DIGEST_DIGITS)
+    };
+    if tag_lines.is_empty() || !changed_lines(Role::Digest).is_empty() || !has_digest() {
+        return Ok(());
+    }
+    let documents = file.parse()?;
+    for values in documents.roots().flat_map(|root| Values::from_document(0, root, None)) {
+        for section in &values.sections {
+            for (key, scalar) in section.scalars.iter().filter(|(key, _)| key::role(key) == Some(Role::Tag)) {
+                let is_changed = scalar.node.as_ref().is_some_and(|(_, node)| tag_lines.contains(&node.line));
+                if let Some(pin) = Place::split(&values, section, None, key).pin_path().filter(|_| is_changed)
+                {
+                    let message =
+                        format!("{}: {pin} pins the old image, so the new tag has no effect", file.name);
+                    cli::warn_with_hint(
+                        message,
+                        format!("set it too, or clear it with --set-literal {pin}="),
+                    );
+                }
+            }
+        }
+    }
+    Ok(())
 }

@@ -3,7 +3,7 @@
 use cli::Error;
 use yaml_edit::{Node, Stream};
 
-use crate::path::{Path, Step};
+use crate::path::Path;
 
 /// Fails if the edit changes a file that SOPS has encrypted, or makes a pod label differ from its workload's
 /// selector.
@@ -52,6 +52,7 @@ fn unmatched_selectors(text: &str) -> Vec<String> {
 /// Returns the kind of a document that keeps Helm values below `spec`, if `path` would add a key beside it.
 pub(crate) fn rejects_top_level_key<'n>(root: &'n Node, path: &Path) -> Option<&'n str> {
     let kind = root.get("apiVersion").and(root.get("kind")).and_then(Node::text)?;
-    let is_known = matches!(path.0.first(), Some(Step::Key(key)) if key == "spec" || key == "metadata");
-    (["Application", "ApplicationSet", "HelmRelease"].contains(&kind) && !is_known).then_some(kind)
+    let is_known = path.starts_with_any(&["spec", "metadata"]);
+    (["Application", "ApplicationSet", "HelmRelease", "HelmChart"].contains(&kind) && !is_known)
+        .then_some(kind)
 }

@@ -6,7 +6,7 @@ use version::is_incomplete;
 use crate::path::{Path, Step};
 
 /// Whether the key's name suggests that it holds a version.
-pub(crate) fn is_version_key(path: &Path) -> bool {
+fn is_version_key(path: &Path) -> bool {
     key_ends_with(path, &["tag", "version", "revision", "digest", "sha"])
 }
 
@@ -31,6 +31,12 @@ pub(crate) fn is_incomplete_image(text: &str) -> bool {
     }
     let (name, tag, digest) = Reference::split(text);
     name == "null" || name.split('/').any(str::is_empty) || tag.into_iter().chain(digest).any(is_incomplete)
+}
+
+/// Whether the key's name suggests that a number in it is an identifier rather than a quantity.
+pub(crate) fn is_identifier_key(path: &Path) -> bool {
+    is_version_key(path)
+        || key_ends_with(path, &["build", "buildnumber", "buildid", "commit", "release", "ref"])
 }
 
 fn key_ends_with(path: &Path, endings: &[&str]) -> bool {

@@ -1,0 +1,175 @@
+//! Reads the images in the output of `helm template`, and compares two outputs.
+//!
+//! The output is scanned as text, since operators get images in arguments, variables and configuration files.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use oci::Reference;
+
+/// The start of the comment line in which the chart's merged values are rendered, as JSON.
+pub(crate) const VALUES_PREFIX: &str = "# helm-bump-values: ";
+
+/// The output of `helm template`.
+pub(crate) struct Rendering {
+    pub(crate) text: String,
+    pub(crate) images: BTreeSet<RenderedImage>,
+}
+
+/// An image reference as a template wrote it, which may be malformed.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct RenderedImage {
+    /// The registry and repository, normalized if they are valid.
+    pub(crate) name: String,
+    pub(crate) tag: Option<String>,
+    pub(crate) digest: Option<String>,
+    /// Whether it is the value of a key `image`, outside the chart's tests.
+    is_container: bool,
+}
+
+/// Returns an image's full name, without tag and digest.
+pub(crate) fn image_name(image: &Reference) -> String {
+    format!("{}/{}", image.registry, image.repository)
+}
+
+impl RenderedImage {
+    fn new(text: &str, is_container: bool) -> Self {
+        let (name, tag, digest) = Reference::split(text);
+        let reference = name.parse().ok().filter(|_| Reference::split(name).1.is_none());
+        let name = reference.map_or_else(|| name.to_owned(), |reference| image_name(&reference));
+        Self { name, tag: tag.map(str::to_owned), digest: digest.map(str::to_owned), is_container }
+    }
+
+    /// Whether it has the requested version. With a digest, the tag may be left out.
+    pub(crate) fn has_version(&self, image: &Reference) -> bool {
+        let has_tag =
+            self.tag == image.tag || image.tag.is_none() || self.tag.is_none() && self.digest.is_some();
+        has_tag && self.digest.as_deref() == image.digest.as_ref().map(oci::Digest::as_str)
+    }
+}
+
+impl fmt::Display for RenderedImage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.name)?;
+        self.tag.iter().try_for_each(|tag| write!(f, ":{tag}"))?;
+        self.digest.iter().try_for_each(|digest| write!(f, "@{digest}"))
+    }
+}
+
+impl Rendering {
+    pub(crate) fn new(text: String) -> Self {
+        let mut images = BTreeSet::new();
+        for document in text.split("\n---") {
+            let lines = || document.lines().map(str::trim).filter(|line| !line.starts_with('#'));
+            let is_test = lines().any(|line| line.contains("helm.sh/hook") && line.contains("test"));
+            for line in lines() {
+                let container = container_image(line);
+                images.extend(container.map(|image| RenderedImage::new(image, !is_test)));
+                images.extend(
+                    mentioned_images(line)
+                        .filter(|image| Some(*image) != container)
+                        .map(|image| RenderedImage::new(image, false)),
+                );
+            }
+        }
+        Self { text, images }
+    }
+
+    /// Returns the chart's values, merged with those of its dependencies, as JSON.
+    pub(crate) fn values(&self) -> &str {
+        self.text.lines().find_map(|line| line.strip_prefix(VALUES_PREFIX)).unwrap_or("{}")
+    }
+
+    /// Returns the references to an image that decide what runs: those of containers, or else all.
+    pub(crate) fn uses(&self, name: &str) -> Vec<&RenderedImage> {
+        let mut uses: Vec<_> = self.images.iter().filter(|image| image.name == name).collect();
+        if uses.iter().any(|image| image.is_container) {
+            uses.retain(|image| image.is_container);
+        }
+        uses
+    }
+
+    /// Returns an image other than `name` that differs from the earlier rendering without being `requested`.
+    pub(crate) fn find_side_effect<'r>(
+        &'r self,
+        before: &'r Self,
+        name: &str,
+        requested: &[Reference],
+    ) -> Option<&'r RenderedImage> {
+        let request =
+            |rendered: &RenderedImage| requested.iter().find(|image| image_name(image) == rendered.name);
+        let added = self
+            .images
+            .difference(&before.images)
+            .filter(|image| !request(image).is_some_and(|wanted| image.has_version(wanted)));
+        let removed = before.images.difference(&self.images).filter(|image| request(image).is_none());
+        added.chain(removed).find(|image| image.name != name)
+    }
+}
+
+/// Returns the value of a line `image: …`.
+fn container_image(line: &str) -> Option<&str> {
+    let value = line.trim_start_matches(['-', ' ']).strip_prefix("image: ")?;
+    Some(value.split(" #").next()?.trim().trim_matches(['"', '\'']))
+        .filter(|value| value.starts_with(char::is_alphanumeric))
+}
+
+/// Returns the words of a line that are references with a version: with a path, or after a key `image`.
+fn mentioned_images(line: &str) -> impl Iterator<Item = &str> {
+    let words = line.split(|c: char| !c.is_ascii_alphanumeric() && !"._-/:@".contains(c));
+    let mut follows_key = false;
+    words.filter(|word| word.len() > 1).filter(move |word| {
+        let is_value = std::mem::replace(&mut follows_key, word.trim_end_matches(':').ends_with("image"));
+        let (name, tag, digest) = Reference::split(word);
+        tag.or(digest).is_some_and(|version| !version.is_empty())
+            && (is_value || name.contains('/'))
+            && name.parse::<Reference>().is_ok()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn uses(text: &str, name: &str) -> Vec<String> {
+        Rendering::new(text.to_owned()).uses(name).iter().map(ToString::to_string).collect()
+    }
+
+    #[test]
+    fn containers_count_before_tests_and_mentions() {
+        let test = "\n---\n\"helm.sh/hook\": test\nimage: x/y:3\n";
+        let mentions = "# x/y:0\nargs: [--sidecar=x/y:2, http://x/y:80]\napp.io/name: x\n";
+        assert_eq!(
+            uses(&format!("- image: \"x/y:1\" # c\n{mentions}{test}"), "docker.io/x/y"),
+            ["docker.io/x/y:1"]
+        );
+        assert_eq!(
+            uses(&format!("{mentions}{test}"), "docker.io/x/y"),
+            ["docker.io/x/y:2", "docker.io/x/y:3"]
+        );
+        assert_eq!(uses(r#"[{"image": "redis:7"}]"#, "docker.io/library/redis").len(), 1);
+    }
+
+    #[test]
+    fn another_image_may_change_only_as_requested() {
+        let render = |a: &str, b: &str| Rendering::new(format!("image: r.lan/a:{a}\nimage: r.lan/b:{b}\n"));
+        let effect = |after: Rendering, requested: &str| {
+            after
+                .find_side_effect(&render("1", "1"), "r.lan/a", &[requested.parse().unwrap()])
+                .map(ToString::to_string)
+        };
+        assert_eq!(effect(render("2", "1"), "r.lan/a:2"), None);
+        assert_eq!(effect(render("2", "2"), "r.lan/b:2"), None);
+        assert_eq!(effect(render("2", "2"), "r.lan/b:3").as_deref(), Some("r.lan/b:2"));
+        assert_eq!(effect(render("2:1", "1"), "r.lan/a:2").as_deref(), Some("r.lan/a:2:1"));
+    }
+
+    proptest::proptest! {
+        #![proptest_config(proptest::test_runner::Config { failure_persistence: None, ..Default::default() })]
+
+        #[test]
+        fn any_output_is_scanned_without_a_panic(text in "(image: |[a/:@é\"# \n-]){0,30}") {
+            assert!(Rendering::new(text).images.iter().all(|image| !image.name.contains('\n')));
+        }
+    }
+}
