@@ -5,8 +5,10 @@ tag, and a new digest if it had one: once with helm-bump's own rendering, once w
 `helm template` then shows that version in all containers of the image, and all other images as before. It is wrong if
 the status is 0 and that does not hold, or if the status is not 0 and the file changed.
 
-An image that a template spells out has no value to edit. It is counted apart, and must be refused.
-Prints each result that is not right, then the counts. Exits 1 if a verified edit is wrong, or under 99 % are right.
+Three kinds of refusal are counted apart: a template spells the image out (literal), the edit is right together with
+the images of the same tag (shared), or it is right with --app-version (appVersion).
+Prints each result that is not right, then the counts. Exits 1 if a verified edit is wrong, or if under 99 % of the
+other images are right.
 """
 
 import re
@@ -68,34 +70,70 @@ def is_literal(chart: Path, image: str) -> bool:
     return any(pattern.search(path.read_text(errors="replace")) for path in templates if "test" not in path.name)
 
 
-def is_expected(before: list[str], after: list[str] | None, wanted: str) -> bool:
-    name, _, digest = split(wanted)
-    # With a digest, a chart may leave out the tag.
-    spellings = [wanted, f"{name}@{digest}"]
-    return any(after == sorted(new if split(old)[0] == name else old for old in before) for new in spellings)
+def is_expected(before: list[str], after: list[str] | None, requests: dict[str, str]) -> bool:
+    """Checks the rendered images. `requests` has the requested reference for each old one."""
+    remaining = Counter(after or [])
+    for old in before:
+        name, tag, _ = split(old)
+        accepted = [old]
+        for running, wanted in requests.items():
+            if name != split(running)[0]:
+                continue
+            # With a digest, a chart may leave out the tag.
+            accepted = [wanted, f"{name}@{split(wanted)[2]}"]
+            # Another variant of the same version keeps its suffix: 1.4-jobs beside 1.4-web.
+            if tag != split(running)[1] and tag.partition("-")[0] == split(running)[1].partition("-")[0]:
+                accepted = [f"{name}:{next_tag(tag)}", old]
+        match = next((image for image in accepted if remaining[image] > 0), None)
+        if match is None:
+            return False
+        remaining[match] -= 1
+    return remaining.total() == 0
 
 
-def bump(chart: Path, before: list[str], image: str) -> Iterator[tuple[str, str, str]]:
-    """Yields the mode, result and message of each way to bump the image."""
+def next_image(image: str) -> str:
     name, tag, digest = split(image)
-    wanted = f"{name}:{next_tag(tag)}" + (f"@{NEW_DIGEST}" if digest else "")
-    values = chart / "values.yaml"
-    original = values.read_bytes()
-    renderings: dict[bytes, list[str] | None] = {original: before}
-    for mode in MODES:
-        command = ["helm-bump", "apply", "--all", "--render", mode, "--image", wanted, str(values)]
-        run = subprocess.run(command, capture_output=True, text=True, check=False)
-        edited = values.read_bytes()
-        if edited not in renderings:
-            renderings[edited] = render(chart)
-        values.write_bytes(original)
+    return f"{name}:{next_tag(tag)}" + (f"@{NEW_DIGEST}" if digest else "")
+
+
+class Chart:
+    """A copy of a chart, which is restored after each edit."""
+
+    def __init__(self, directory: Path, images: list[str]) -> None:
+        self.directory, self.images = directory, images
+        self.files = [directory / "values.yaml", directory / "Chart.yaml"]
+        self.original = self.read()
+        self.renderings: dict[tuple[bytes, ...], list[str] | None] = {self.original: images}
+
+    def read(self) -> tuple[bytes, ...]:
+        return tuple(file.read_bytes() for file in self.files)
+
+    def bump(self, images: list[str], *options: str) -> tuple[str, str]:
+        """Returns right, refused or wrong, and the first message."""
+        requests = {image: next_image(image) for image in images}
+        command = ["helm-bump", "apply", "--all", *options, *(f"--image={image}" for image in requests.values())]
+        run = subprocess.run([*command, *self.files], capture_output=True, text=True, check=False)
+        edited = self.read()
+        if edited not in self.renderings:
+            self.renderings[edited] = render(self.directory)
+        for file, content in zip(self.files, self.original, strict=True):
+            file.write_bytes(content)
         if run.returncode == 0:
-            result = "right" if is_expected(before, renderings[edited], wanted) else "wrong"
-        elif run.returncode != 2 or edited != original:
-            result = "wrong"
+            result = "right" if is_expected(self.images, self.renderings[edited], requests) else "wrong"
         else:
-            result = "literal" if is_literal(chart, image) else "refused"
-        yield mode, result, run.stderr.partition("\n")[0]
+            result = "refused" if run.returncode == 2 and edited == self.original else "wrong"
+        return result, run.stderr.partition("\n")[0]
+
+    def explain_refusal(self, image: str) -> str:
+        """Returns the reason why no value can set this image alone, or `refused` if none is found."""
+        if is_literal(self.directory, image):
+            return "literal"
+        tag = split(image)[1]
+        group = sorted({other for other in self.images if split(other)[1] == tag})
+        if len(group) > 1 and self.bump(group)[0] == "right":
+            return "shared"
+        result, _ = self.bump([image], "--app-version", next_tag(tag).partition("-")[0])
+        return "appVersion" if result == "right" else "refused"
 
 
 def main() -> int:
@@ -103,19 +141,22 @@ def main() -> int:
     chart_count = 0
     for source in sorted(path.parent for path in Path(sys.argv[1]).glob("*/values.yaml")):
         with tempfile.TemporaryDirectory() as work:
-            chart = Path(shutil.copytree(source, Path(work, "chart"), ignore_dangling_symlinks=True))
-            before = render(chart)
-            if not before:
-                print(f"{source.name}: {'no images' if before == [] else 'does not render with its defaults'}")
+            directory = Path(shutil.copytree(source, Path(work, "chart"), ignore_dangling_symlinks=True))
+            images = render(directory)
+            if not images:
+                print(f"{source.name}: {'no images' if images == [] else 'does not render with its defaults'}")
                 continue
-            chart_count += 1
-            for image in {split(image)[0]: image for image in before}.values():
-                for mode, result, message in bump(chart, before, image):
+            chart, chart_count = Chart(directory, images), chart_count + 1
+            for image in {split(image)[0]: image for image in images}.values():
+                for mode in MODES:
+                    result, message = chart.bump([image], "--render", mode)
+                    if result == "refused" and mode == "auto":
+                        result = chart.explain_refusal(image)
                     counts[mode, result] += 1
                     if result != "right":
                         print(f"{source.name}: {image}: --render {mode}: {result} {message}", flush=True)
     for mode in MODES:
-        summary = ", ".join(f"{counts[mode, result]} {result}" for result in ("right", "refused", "wrong", "literal"))
+        summary = ", ".join(f"{count} {result}" for (own_mode, result), count in counts.items() if own_mode == mode)
         print(f"{chart_count} charts, --render {mode}: {summary}")
     right, refused = counts["auto", "right"], counts["auto", "refused"]
     return int(counts["auto", "wrong"] > 0 or right == 0 or right < 0.99 * (right + refused))

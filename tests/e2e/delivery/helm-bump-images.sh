@@ -65,6 +65,9 @@ assert_images $api:1.10
 chart c "image: {}" "$api:{{ .Values.image.tag | default .Chart.AppVersion }}"
 bump --image $api:2 c/values.yaml
 assert_images $api:2
+chart c "jobs: {replicas: 1}" "$api:{{ .Values.jobs.imageTag | default 1 }}"
+bump --image $api:2 c/values.yaml
+assert_images $api:2
 proved "a tag that the chart reads is added"
 
 chart c "image: {repository: $api, tag: unused}\nrelease: '1.0'" '{{ .Values.image.repository }}:v{{ .Values.release }}-slim'
@@ -72,6 +75,10 @@ bump --image $api:v2.0-slim c/values.yaml
 assert_images $api:v2.0-slim
 grep -q 'tag: unused' c/values.yaml || fail "a key without effect was changed"
 refuse "would render $api:v3.0-slim" --image $api:3.0
+chart c "tag: 1.0.0" "$api:{{ .Values.tag }}-web{{ if semverCompare \">=2\" .Values.tag }}{{ fail \"too new\" }}{{ end }}" "$api:{{ .Values.tag }}-jobs"
+bump --image $api:1.1.0-web c/values.yaml
+assert_images "$api:1.1.0-jobs $api:1.1.0-web"
+refuse 'too new' --image $api:2.0.0-web
 proved "the key in effect is found, with the text that the template puts around it"
 
 shared='{{ .Values.api.tag | default .Values.tag }}'
@@ -88,7 +95,7 @@ proved "no other image changes unless it is requested"
 chart c "image: {repository: $api, tag: '1'}" "$api:1"
 refuse "would render $api:1" --image $api:2
 chart c "replicas: 1" "$api:{{ .Chart.AppVersion }}"
-refuse 'no value sets its version' --image $api:2
+refuse 'no key was found that sets its version' --image $api:2
 expect 0 helm-bump apply --image $api:2 --app-version 2 c/values.yaml c/Chart.yaml
 assert_images $api:2
 proved "an edit without effect is refused"

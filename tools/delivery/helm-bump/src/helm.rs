@@ -180,6 +180,21 @@ impl Chart<'_> {
         Ok(rendering)
     }
 
+    /// Returns the text of the chart's own templates. Those that cannot be read are left out.
+    pub(crate) fn read_templates(&self) -> String {
+        let (mut text, mut directories) = (String::new(), vec![self.directory.join("templates")]);
+        while let Some(directory) = directories.pop() {
+            for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
+                if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+                    directories.push(entry.path());
+                } else if let Ok(template) = fs::read_to_string(entry.path()) {
+                    text.extend([template.as_str(), "\n"]);
+                }
+            }
+        }
+        text
+    }
+
     fn run_helm(
         &self,
         program: &Path,

@@ -73,7 +73,7 @@ pub(crate) fn update(
 #[derive(Clone, Copy)]
 pub(crate) struct Updater<'a> {
     pub(crate) file: &'a EditedFile,
-    documents: &'a Documents<'a>,
+    pub(crate) documents: &'a Documents<'a>,
     pub(crate) request: ImageRequest<'a>,
 }
 

@@ -55,6 +55,9 @@
 //! also in a dependency. If no edit passes, nothing is written. The records of a proven edit have
 //! `"verified":true`.
 //!
+//! Images that share a tag must be given together. Only other variants of the image, such as `1.4.2-migrations`, and
+//! the images of the chart's tests may follow on their own.
+//!
 //! Each values file is rendered on its own, over the chart's defaults. Name the chart of a file that is kept
 //! elsewhere with `--chart`, and further values that the chart requires with `--values`. If the chart cannot be
 //! rendered, or does not use the image with these values, the edit follows the known layouts, with a warning.

@@ -23,8 +23,17 @@ pub(crate) struct RenderedImage {
     pub(crate) name: String,
     pub(crate) tag: Option<String>,
     pub(crate) digest: Option<String>,
-    /// Whether it is the value of a key `image`, outside the chart's tests.
-    is_container: bool,
+    usage: Usage,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Usage {
+    /// The value of a key `image`.
+    Container,
+    /// A word in an argument, a variable or a configuration file.
+    Mention,
+    /// Either of these, in a hook of `helm test`.
+    Test,
 }
 
 /// Returns an image's full name, without tag and digest.
@@ -33,11 +42,11 @@ pub(crate) fn image_name(image: &Reference) -> String {
 }
 
 impl RenderedImage {
-    fn new(text: &str, is_container: bool) -> Self {
+    fn new(text: &str, usage: Usage) -> Self {
         let (name, tag, digest) = Reference::split(text);
         let reference = name.parse().ok().filter(|_| Reference::split(name).1.is_none());
         let name = reference.map_or_else(|| name.to_owned(), |reference| image_name(&reference));
-        Self { name, tag: tag.map(str::to_owned), digest: digest.map(str::to_owned), is_container }
+        Self { name, tag: tag.map(str::to_owned), digest: digest.map(str::to_owned), usage }
     }
 
     /// Whether it has the requested version. With a digest, the tag may be left out.
@@ -62,13 +71,14 @@ impl Rendering {
         for document in text.split("\n---") {
             let lines = || document.lines().map(str::trim).filter(|line| !line.starts_with('#'));
             let is_test = lines().any(|line| line.contains("helm.sh/hook") && line.contains("test"));
+            let parse = |text, usage| RenderedImage::new(text, if is_test { Usage::Test } else { usage });
             for line in lines() {
                 let container = container_image(line);
-                images.extend(container.map(|image| RenderedImage::new(image, !is_test)));
+                images.extend(container.map(|image| parse(image, Usage::Container)));
                 images.extend(
                     mentioned_images(line)
                         .filter(|image| Some(*image) != container)
-                        .map(|image| RenderedImage::new(image, false)),
+                        .map(|image| parse(image, Usage::Mention)),
                 );
             }
         }
@@ -80,16 +90,40 @@ impl Rendering {
         self.text.lines().find_map(|line| line.strip_prefix(VALUES_PREFIX)).unwrap_or("{}")
     }
 
-    /// Returns the references to an image that decide what runs: those of containers, or else all.
+    /// Returns the references to an image that decide what runs: those of containers, else mentions, else tests.
     pub(crate) fn uses(&self, name: &str) -> Vec<&RenderedImage> {
         let mut uses: Vec<_> = self.images.iter().filter(|image| image.name == name).collect();
-        if uses.iter().any(|image| image.is_container) {
-            uses.retain(|image| image.is_container);
-        }
+        let usage = uses.iter().map(|image| image.usage).min();
+        uses.retain(|image| Some(image.usage) == usage);
         uses
     }
 
+    /// Returns a use of the image `name` that lacks the requested version.
+    ///
+    /// A chart may run several variants of a repository, such as `1.4` and `1.4-migrations`. The other variants may
+    /// stay as they were `before`, or follow to the new version.
+    pub(crate) fn find_outdated(
+        &self,
+        before: &Self,
+        name: &str,
+        requested: &Reference,
+    ) -> Option<&RenderedImage> {
+        let (uses, old_uses) = (self.uses(name), before.uses(name));
+        let (version, variant) = split_variant(requested.tag.as_deref());
+        let had_variant =
+            |variant| old_uses.iter().any(|image| split_variant(image.tag.as_deref()).1 == variant);
+        let allows_variants = had_variant(variant) && uses.iter().any(|image| image.has_version(requested));
+        uses.into_iter().find(|image| {
+            let (own_version, own_variant) = split_variant(image.tag.as_deref());
+            let has_followed = own_version == version && image.digest.is_none() && had_variant(own_variant);
+            let is_other_variant =
+                allows_variants && own_variant != variant && (has_followed || old_uses.contains(image));
+            !image.has_version(requested) && !is_other_variant
+        })
+    }
+
     /// Returns an image other than `name` that differs from the earlier rendering without being `requested`.
+    /// The images of tests may follow the tested one.
     pub(crate) fn find_side_effect<'r>(
         &'r self,
         before: &'r Self,
@@ -103,8 +137,14 @@ impl Rendering {
             .difference(&before.images)
             .filter(|image| !request(image).is_some_and(|wanted| image.has_version(wanted)));
         let removed = before.images.difference(&self.images).filter(|image| request(image).is_none());
-        added.chain(removed).find(|image| image.name != name)
+        added.chain(removed).find(|image| image.name != name && image.usage != Usage::Test)
     }
+}
+
+/// Splits a tag at its first hyphen.
+fn split_variant(tag: Option<&str>) -> (&str, &str) {
+    let tag = tag.unwrap_or_default();
+    tag.split_once('-').unwrap_or((tag, ""))
 }
 
 /// Returns the value of a line `image: …`.
@@ -143,10 +183,8 @@ mod tests {
             uses(&format!("- image: \"x/y:1\" # c\n{mentions}{test}"), "docker.io/x/y"),
             ["docker.io/x/y:1"]
         );
-        assert_eq!(
-            uses(&format!("{mentions}{test}"), "docker.io/x/y"),
-            ["docker.io/x/y:2", "docker.io/x/y:3"]
-        );
+        assert_eq!(uses(&format!("{mentions}{test}"), "docker.io/x/y"), ["docker.io/x/y:2"]);
+        assert_eq!(uses(test, "docker.io/x/y"), ["docker.io/x/y:3"]);
         assert_eq!(uses(r#"[{"image": "redis:7"}]"#, "docker.io/library/redis").len(), 1);
     }
 
@@ -159,9 +197,25 @@ mod tests {
                 .map(ToString::to_string)
         };
         assert_eq!(effect(render("2", "1"), "r.lan/a:2"), None);
+        assert_eq!(effect(render("2", "1\n---\nhelm.sh/hook: test\nimage: r.lan/b:2"), "r.lan/a:2"), None);
         assert_eq!(effect(render("2", "2"), "r.lan/b:2"), None);
         assert_eq!(effect(render("2", "2"), "r.lan/b:3").as_deref(), Some("r.lan/b:2"));
         assert_eq!(effect(render("2:1", "1"), "r.lan/a:2").as_deref(), Some("r.lan/a:2:1"));
+    }
+
+    #[test]
+    fn another_variant_may_stay_or_follow() {
+        let render =
+            |tags: [&str; 2]| Rendering::new(tags.map(|tag| format!("image: r.lan/a:{tag}\n")).concat());
+        let requested = "r.lan/a:2".parse().unwrap();
+        let is_done =
+            |before, after| render(after).find_outdated(&render(before), "r.lan/a", &requested).is_none();
+        assert!(is_done(["1", "1-jobs"], ["2", "2-jobs"]) && is_done(["1", "1-jobs"], ["2", "1-jobs"]));
+        assert!(!is_done(["1", "0"], ["2", "0"]) && !is_done(["1", "1-jobs"], ["1", "2-jobs"]));
+        assert!(
+            !is_done(["1-web", "1-jobs"], ["2-web", "2-jobs"])
+                && !is_done(["1", "1-jobs"], ["2", "2-1-jobs"])
+        );
     }
 
     proptest::proptest! {

@@ -20,7 +20,7 @@ pub(crate) struct Verifier<'a> {
 impl Verifier<'_> {
     /// Tries the places of the known layouts, and then those that a probe finds.
     pub(crate) fn update<'v>(&self, places: Vec<Place<'v>>, values: &'v Values<'v>) -> cli::Result<Outcome> {
-        let Updater { file, request, .. } = self.updater;
+        let request = self.updater.request;
         let Some(name) = self.rendered_name(!places.is_empty()) else { return self.update_unused(places) };
         let uses = self.before.uses(&name);
         let with_digests = |mut places: Vec<Place<'v>>| {
@@ -41,11 +41,14 @@ impl Verifier<'_> {
             Err(reason) => reason,
         };
         self.updater.check_pins(&known_places)?;
-        let probed_places = with_digests(probe::find_places(self.chart, file, values, self.before, &name));
-        if known_places.is_empty() && probed_places.is_empty() {
-            let reason = format!("the chart renders {}, but no value sets its version", uses[0]);
+        let probed_places = with_digests(self.probe(values, &name));
+        let has_key = |place: &Place| place.has_known_key(self.updater.documents, request.image);
+        if probed_places.is_empty() && !known_places.iter().any(has_key) {
+            let reason = format!("the chart renders {}, but no key was found that sets its version", uses[0]);
             return Ok(Outcome::NoKey(
-                self.updater.error(reason).hint("change the template, or use --app-version"),
+                self.updater
+                    .error(reason)
+                    .hint("if it is the chart's appVersion, add --app-version; else give the key with --set"),
             ));
         }
         let is_in_file = |place: &Place| {
@@ -69,9 +72,22 @@ impl Verifier<'_> {
         self.updater.check_pins(&probed_places)?;
         let places = if probed_places.is_empty() { &known_places } else { &probed_places };
         let paths: Vec<_> = places.iter().map(|place| place.path().to_string()).collect();
-        Err(self.updater.error(format!("with a new {}, {rejection}", paths.join(", "))).hint(
-            "give images that share a tag together, each with --image; --render never skips this check",
-        ))
+        Err(self
+            .updater
+            .error(format!("with a new {}, {rejection}", paths.join(", ")))
+            .hint("if images share a tag, give each with --image; --render never skips this check"))
+    }
+
+    fn probe<'v>(&self, values: &'v Values<'v>, name: &str) -> Vec<Place<'v>> {
+        let Updater { file, request, .. } = self.updater;
+        probe::find_places(
+            self.chart,
+            file,
+            values,
+            self.before,
+            name,
+            request.image.tag.as_deref().unwrap_or_default(),
+        )
     }
 
     /// Whether the chart already renders the version, from other keys than those of the known layouts. An edit of
@@ -83,14 +99,14 @@ impl Verifier<'_> {
         name: &str,
     ) -> cli::Result<bool> {
         let Updater { file, request, .. } = self.updater;
-        let is_rendered = self.before.uses(name).iter().all(|image| image.has_version(request.image));
+        let is_rendered = self.before.find_outdated(self.before, name, request.image).is_none();
         if !is_rendered
             || request.all_occurrences
             || self.updater.write(places, DigestStyle::Usual)?.edited_text == file.edited_text
         {
             return Ok(false);
         }
-        let probed_places = probe::find_places(self.chart, file, values, self.before, name);
+        let probed_places = self.probe(values, name);
         let is_known = |probed: &Place| places.iter().any(|place| place.identity() == probed.identity());
         Ok(!probed_places.is_empty() && !probed_places.iter().any(is_known))
     }
@@ -140,10 +156,11 @@ impl Verifier<'_> {
         let mut rejection = None;
         for mut edited in edits {
             let verdict = self.render_after(&edited, name)?.and_then(|after| {
-                let uses = after.uses(name);
-                match uses.iter().find(|image| !image.has_version(request.image)) {
+                match after.find_outdated(self.before, name, request.image) {
                     Some(image) => Err(format!("the chart would render {image}")),
-                    None if uses.is_empty() => Err(format!("the chart would no longer render {name}")),
+                    None if after.uses(name).is_empty() => {
+                        Err(format!("the chart would no longer render {name}"))
+                    }
                     None => Ok(after),
                 }
             });
@@ -154,7 +171,7 @@ impl Verifier<'_> {
                         .iter()
                         .filter(|image| image.name == name && !image.has_version(request.image))
                     {
-                        cli::warn(format!("{}: a test or setting of the chart still has {image}", file.name));
+                        cli::warn(format!("{}: the chart also renders {image}", file.name));
                     }
                     for value in &mut edited.changed_values[file.changed_values.len()..] {
                         value.verified = true;
