@@ -9,7 +9,7 @@ use yaml_edit::{Node, Stream, Style, Value};
 pub(crate) struct Documents<'t> {
     /// The file as a YAML parser reads it.
     pub(crate) stream: Stream<'t>,
-    /// The roots with their inline values expanded; empty if the file cannot have any.
+    /// The roots with their inline values expanded; empty if the file has none.
     expanded_roots: Vec<Node>,
     /// The lines of inline values that are folded, quoted or not YAML.
     pub(crate) unread_lines: Vec<u32>,
@@ -19,7 +19,7 @@ impl<'t> Documents<'t> {
     pub(crate) fn parse(text: &'t str) -> Result<Self, yaml_edit::Error> {
         let stream = Stream::parse(text)?;
         let (mut expanded_roots, mut unread_lines) = (Vec::new(), Vec::new());
-        if text.contains("helm:") || text.contains("valuesContent:") {
+        if stream.documents.iter().any(|document| has_inline_values(&document.root, "")) {
             expanded_roots = stream.documents.iter().map(|document| document.root.clone()).collect();
             for root in &mut expanded_roots {
                 expand(&stream, root, "", &mut unread_lines);
@@ -34,14 +34,27 @@ impl<'t> Documents<'t> {
     }
 }
 
+fn is_inline_values(parent_key: &str, key: &str, value: &Node) -> bool {
+    matches!((parent_key, key), ("helm", "values") | ("spec", "valuesContent"))
+        && !value.is_null()
+        && value.text().is_some_and(|text| !text.trim().is_empty())
+}
+
+fn has_inline_values(node: &Node, own_key: &str) -> bool {
+    node.items().iter().any(|item| has_inline_values(item, ""))
+        || node.entries().iter().any(|(key, value)| {
+            let key = key.text().unwrap_or_default();
+            is_inline_values(own_key, key, value) || has_inline_values(value, key)
+        })
+}
+
 fn expand(stream: &Stream, node: &mut Node, own_key: &str, unread_lines: &mut Vec<u32>) {
     match &mut node.value {
         Value::List(items) => items.iter_mut().for_each(|item| expand(stream, item, "", unread_lines)),
         Value::Map(entries) => {
             for (key, value) in entries {
                 let name = key.text().unwrap_or_default();
-                let is_inline = matches!((own_key, name), ("helm", "values") | ("spec", "valuesContent"));
-                if !is_inline || value.is_null() || value.text().is_none_or(|text| text.trim().is_empty()) {
+                if !is_inline_values(own_key, name, value) {
                     expand(stream, value, name, unread_lines);
                 } else if let Some(values) = parse_block(stream, key, value) {
                     *value = values;

@@ -68,8 +68,9 @@
 //!
 //! # Exit status
 //! 0 a tag was found for each image; 1 no tag fits, the best one is older than the running one, the running one
-//! cannot be compared (`no_series`), one of several images failed (see the records), or with `--check`, another tag should run; 2 invalid argument, or
-//! access denied; 3 the registry is unavailable, or asks to wait longer than `--timeout`.
+//! cannot be compared (`no_series`), one of several images failed (see the records), or with `--check`, another
+//! tag should run; 2 invalid argument, or access denied; 3 the registry is unavailable, or asks to wait longer than
+//! `--timeout`.
 
 // For each image, a `TagSelector` lists the registry's tags, ranks those of the running tag's `Series` by the
 // `Rules`, and fills in a `TagChoice` record. `WatchState` stores the selected tags and the inspected image
