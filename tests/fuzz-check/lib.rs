@@ -69,6 +69,7 @@ targets! {
     vex
     vulnerabilities
     yaml_documents
+    yaml_events
     zabbix
 }
 

@@ -5,7 +5,7 @@ use manifests::{Editor, ResolvedDocument, objects};
 use yaml_edit::Stream;
 
 libfuzzer_sys::fuzz_target!(|text: &str| {
-    let Ok(stream) = Stream::parse(text) else { return };
+    let Ok(stream) = manifests::parse(text) else { return };
     let mut editor = Editor::new(&stream);
     let label = [("app".to_owned(), "a: b".to_owned())];
     for document in &stream.documents {

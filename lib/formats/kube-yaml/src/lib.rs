@@ -12,6 +12,5 @@
 
 mod parse;
 mod scalar;
-mod surrogates;
 
 pub use parse::{Document, parse_all};

@@ -2,11 +2,12 @@
 
 use std::collections::{HashMap, HashSet};
 
-use saphyr_parser::{Event, Marker, Parser, ScalarStyle, StrInput, Tag};
+use saphyr_parser::{Event, Marker, ScalarStyle, Tag};
 use serde_json::{Map, Value};
 use yaml::{MAX_DEPTH, Problem};
+use yaml_events::Events;
 
-use crate::{scalar, surrogates};
+use crate::scalar;
 
 /// The limit on the approximate memory of the copies that anchors and aliases need.
 const MAX_COPIED_BYTES: usize = 64 << 20;
@@ -27,33 +28,25 @@ pub struct Document {
 /// # Errors
 /// Returns all problems found. A syntax error or an exceeded limit stops parsing, so it is the last one.
 pub fn parse_all(text: &str) -> Result<Vec<Document>, Vec<Problem>> {
-    Builder::run(text, false).or_else(|problems| {
-        let masked_text = surrogates::mask(text);
-        if masked_text == text { Err(problems) } else { Builder::run(&masked_text, true) }
-    })
+    yaml_events::parse(text, |events| Builder::new(events).run())
 }
 
 struct Builder<'a> {
-    events: Parser<'a, StrInput<'a>>,
-    has_masked_surrogates: bool,
+    events: Events<'a>,
     anchors: HashMap<usize, Value>,
     copied_bytes: usize,
     problems: Vec<Problem>,
 }
 
 impl<'a> Builder<'a> {
-    fn run(text: &'a str, has_masked_surrogates: bool) -> Result<Vec<Document>, Vec<Problem>> {
-        let events = Parser::new_from_str(text);
-        let mut builder = Self {
-            events,
-            has_masked_surrogates,
-            anchors: HashMap::new(),
-            copied_bytes: 0,
-            problems: Vec::new(),
-        };
-        match builder.documents() {
-            Ok(documents) if builder.problems.is_empty() => Ok(documents),
-            result => Err(builder.problems.into_iter().chain(result.err()).collect()),
+    fn new(events: Events<'a>) -> Self {
+        Self { events, anchors: HashMap::new(), copied_bytes: 0, problems: Vec::new() }
+    }
+
+    fn run(mut self) -> Result<Vec<Document>, Vec<Problem>> {
+        match self.documents() {
+            Ok(documents) if self.problems.is_empty() => Ok(documents),
+            result => Err(self.problems.into_iter().chain(result.err()).collect()),
         }
     }
 
@@ -86,7 +79,7 @@ impl<'a> Builder<'a> {
                 return Ok(value);
             }
             Event::Scalar(text, style, anchor, tag) => {
-                let value = self.scalar(&text, style, tag.as_deref());
+                let value = Self::scalar(&text, style, tag.as_deref());
                 (self.or_report(value, start), anchor)
             }
             Event::SequenceStart(..) | Event::MappingStart(..) if depth >= MAX_DEPTH => {
@@ -103,14 +96,13 @@ impl<'a> Builder<'a> {
         Ok(value)
     }
 
-    fn scalar(&self, text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Result<Value, String> {
-        let text = if self.has_masked_surrogates { surrogates::unmask(text)? } else { text.to_owned() };
+    fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Result<Value, String> {
         match tag {
-            Some(tag) if tag.is_yaml_core_schema() => scalar::resolve_tagged(&text, &tag.suffix),
+            Some(tag) if tag.is_yaml_core_schema() => scalar::resolve_tagged(text, &tag.suffix),
             Some(_) => {
                 Err("custom tags (!) are not supported; quote the text if it begins with `!`".to_owned())
             }
-            None if style == ScalarStyle::Plain => scalar::resolve_plain(&text),
+            None if style == ScalarStyle::Plain => scalar::resolve_plain(text),
             None => Ok(text.into()),
         }
     }
@@ -178,7 +170,7 @@ impl<'a> Builder<'a> {
     }
 
     fn next_event(&mut self) -> Result<(Event<'a>, Marker), Problem> {
-        match self.events.next_event() {
+        match self.events.next() {
             Some(Ok((event, span))) => Ok((event, span.start)),
             Some(Err(error)) => {
                 let reason = error.info().split_whitespace().collect::<Vec<_>>().join(" ");

@@ -52,6 +52,14 @@ pub enum Error {
         /// The scanner's error message.
         message: String,
     },
+    /// An alias is one that kubectl and Helm refuse to expand.
+    #[error("line {line}: {reason}")]
+    Alias {
+        /// The 1-based line.
+        line: u32,
+        /// The reason that the alias cannot be expanded.
+        reason: &'static str,
+    },
     /// The value is written in a style that cannot be edited.
     #[error("line {line}: {reason}")]
     NotEditable {

@@ -2,7 +2,8 @@
 
 use std::ops::Range;
 
-use saphyr_parser::{Event, Marker, Parser, ScalarStyle, Span, StrInput};
+use saphyr_parser::{Event, Marker, ScalarStyle, Span};
+use yaml_events::Events;
 
 use crate::{Error, Node, Style, Value};
 
@@ -52,17 +53,18 @@ impl<'t> Stream<'t> {
         });
         let multibyte_chars = if text.is_ascii() { Vec::new() } else { multibyte_chars.collect() };
         let newlines = text.match_indices('\n').map(|(n, _)| n + 1);
-        let line_starts = [0].into_iter().chain(newlines).collect();
-        let events = Parser::new_from_str(text);
-        let mut builder =
-            TreeBuilder { text, multibyte_chars, line_starts, events, multiline_scalars: Vec::new() };
-        let documents = builder.parse_documents()?;
-        Ok(Self {
-            text,
-            documents,
-            line_starts: builder.line_starts,
-            multiline_scalars: builder.multiline_scalars,
-        })
+        let line_starts: Vec<_> = [0].into_iter().chain(newlines).collect();
+        let (documents, multiline_scalars) = yaml_events::parse(text, |events| {
+            let mut builder = TreeBuilder {
+                text,
+                multibyte_chars: &multibyte_chars,
+                line_starts: &line_starts,
+                events,
+                multiline_scalars: Vec::new(),
+            };
+            Ok((builder.parse_documents()?, builder.multiline_scalars))
+        })?;
+        Ok(Self { text, documents, line_starts, multiline_scalars })
     }
 
     /// Returns the number of lines.
@@ -109,17 +111,17 @@ impl<'t> Stream<'t> {
     }
 }
 
-struct TreeBuilder<'t> {
-    text: &'t str,
+struct TreeBuilder<'a, 't> {
+    text: &'a str,
     /// The character index of each multibyte character, with the cumulative number of extra bytes. Needed
     /// because the parser's markers count characters.
-    multibyte_chars: Vec<(usize, usize)>,
-    line_starts: Vec<usize>,
-    events: Parser<'t, StrInput<'t>>,
+    multibyte_chars: &'a [(usize, usize)],
+    line_starts: &'a [usize],
+    events: Events<'t>,
     multiline_scalars: Vec<Range<usize>>,
 }
 
-impl<'t> TreeBuilder<'t> {
+impl<'t> TreeBuilder<'_, 't> {
     fn parse_documents(&mut self) -> Result<Vec<Document>, Error> {
         let mut documents = Vec::new();
         loop {
@@ -139,7 +141,7 @@ impl<'t> TreeBuilder<'t> {
     fn parse_node(&mut self, (event, span): (Event<'t>, Span), depth: usize) -> Result<Node, Error> {
         let start = self.byte_offset(span.start);
         // The scanner's line numbers are not used, because it also counts a lone CR as a line break.
-        let line = line_at(&self.line_starts, start);
+        let line = line_at(self.line_starts, start);
         let event_range = start..self.byte_offset(span.end).max(start);
         let is_collection = matches!(event, Event::SequenceStart(..) | Event::MappingStart(..));
         if is_collection && depth >= MAX_DEPTH {
@@ -160,6 +162,10 @@ impl<'t> TreeBuilder<'t> {
                     ScalarStyle::DoubleQuoted => Style::Double,
                     ScalarStyle::Literal | ScalarStyle::Folded => Style::Block,
                 };
+                // The parser sees a lone `-` in brackets with quotes that the text does not have.
+                let is_bare_dash =
+                    text == "-" && self.text[start..].starts_with('-') && style == Style::Single;
+                let style = if is_bare_dash { Style::Plain } else { style };
                 let range = if text.is_empty() && style == Style::Plain {
                     start..start
                 } else {
@@ -243,13 +249,13 @@ impl<'t> TreeBuilder<'t> {
     }
 
     fn next_event(&mut self) -> Result<(Event<'t>, Span), Error> {
-        match self.events.next_event() {
+        match self.events.next() {
             Some(Ok(event)) => Ok(event),
             Some(Err(error)) => {
                 let column = u32::try_from(error.marker().col() + 1).unwrap_or(u32::MAX);
                 let message = error.info().split_whitespace().collect::<Vec<_>>().join(" ");
                 Err(Error::Syntax {
-                    line: line_at(&self.line_starts, self.byte_offset(*error.marker())),
+                    line: line_at(self.line_starts, self.byte_offset(*error.marker())),
                     column,
                     message,
                 })

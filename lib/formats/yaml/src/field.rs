@@ -127,6 +127,15 @@ impl<'a> Field<'a> {
         }
     }
 
+    /// Reads a string, number or boolean as it is written: `0644` and `True` stay as they are.
+    pub fn scalar_text(&self) -> Option<String> {
+        match (&self.node.value, self.node.boolean_spelling) {
+            (Value::Number(number), _) => Some(number.clone()),
+            (_, Some(spelling)) => Some(spelling.to_owned()),
+            _ => self.text(),
+        }
+    }
+
     /// Reads a string and parses it with [`FromStr`].
     pub fn parse<T: FromStr<Err: Display>>(&self) -> Option<T> {
         let text = self.text()?;

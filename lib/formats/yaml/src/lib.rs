@@ -2,7 +2,8 @@
 //!
 //! [`parse`] builds a tree of [`Node`]s with line and column numbers. It accepts one document of at most
 //! [`MAX_BYTES`] and [`MAX_DEPTH`] levels, without anchors, tags or duplicate keys. Plain scalars follow the
-//! YAML 1.2 core schema, so `off`, `no` and `yes` are strings.
+//! YAML 1.2 core schema, so `off`, `no` and `yes` are strings. As in kubectl, the lines inside brackets and quotes
+//! may have any indentation.
 //!
 //! A [`Field`] is a cursor into that tree for building a typed model. Errors are collected in [`Problems`]
 //! while reading continues, so that the author sees all of them in one run:
@@ -27,7 +28,6 @@ mod parse;
 mod problem;
 mod scalar;
 mod suggest;
-mod surrogates;
 mod tree;
 
 pub use field::{Field, MappingReader};

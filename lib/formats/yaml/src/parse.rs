@@ -2,11 +2,12 @@
 
 use std::collections::HashSet;
 
-use saphyr_parser::{Event, Marker, Parser, ScalarStyle, ScanError, Span, StrInput};
+use saphyr_parser::{Event, Marker, ScalarStyle, ScanError, Span};
+use yaml_events::Events;
 
 use crate::problem::{Problem, Problems};
+use crate::scalar;
 use crate::tree::{Entry, Node, Value};
-use crate::{scalar, surrogates};
 
 /// The maximum size of a document: 1 MiB, far above that of handwritten ones.
 pub const MAX_BYTES: u64 = 1 << 20;
@@ -31,12 +32,11 @@ pub fn parse_with_limit(text: &str, max_bytes: u64) -> Result<Node, Vec<Problem>
         let message = format!("the document is longer than {max_bytes} bytes");
         return Err(vec![problem((1, 1), "", message, None)]);
     }
-    build_single(text)
-        .or_else(|problems| surrogates::join_pairs(text).map_or(Err(problems), |text| build_single(&text)))
+    yaml_events::parse(text, build_single)
 }
 
-fn build_single(text: &str) -> Result<Node, Vec<Problem>> {
-    let mut builder = TreeBuilder { events: Parser::new_from_str(text), problems: Problems::default() };
+fn build_single(events: Events) -> Result<Node, Vec<Problem>> {
+    let mut builder = TreeBuilder { events, problems: Problems::default() };
     match builder.single_document() {
         Ok(root) if builder.problems.is_empty() => Ok(root),
         Ok(_) => Err(builder.problems.into_sorted()),
@@ -56,12 +56,11 @@ pub fn parse_all(text: &str) -> Result<Vec<Node>, Vec<Problem>> {
     if text.len() as u64 > MAX_BYTES {
         return parse(text).map(|root| vec![root]);
     }
-    build_all(text)
-        .or_else(|problems| surrogates::join_pairs(text).map_or(Err(problems), |text| build_all(&text)))
+    yaml_events::parse(text, build_all)
 }
 
-fn build_all(text: &str) -> Result<Vec<Node>, Vec<Problem>> {
-    let mut builder = TreeBuilder { events: Parser::new_from_str(text), problems: Problems::default() };
+fn build_all(events: Events) -> Result<Vec<Node>, Vec<Problem>> {
+    let mut builder = TreeBuilder { events, problems: Problems::default() };
     let mut roots = Vec::new();
     let parse_result = loop {
         match builder.next_document() {
@@ -80,7 +79,7 @@ fn build_all(text: &str) -> Result<Vec<Node>, Vec<Problem>> {
 struct Fatal(Problem);
 
 struct TreeBuilder<'a> {
-    events: Parser<'a, StrInput<'a>>,
+    events: Events<'a>,
     problems: Problems,
 }
 
@@ -151,11 +150,15 @@ impl<'a> TreeBuilder<'a> {
                 Some("quote the text if it begins with `!`"),
             );
         }
+        let boolean_spelling = match &event {
+            Event::Scalar(text, ScalarStyle::Plain, ..) => {
+                scalar::BOOLEANS.into_iter().find(|word| word == text)
+            }
+            _ => None,
+        };
         let value = match event {
             Event::Scalar(text, ScalarStyle::Plain, _, _) => scalar::resolve_plain(&text),
-            Event::Scalar(text, style, _, _) => {
-                Value::Text(surrogates::restore_scalar(&text, style == ScalarStyle::DoubleQuoted))
-            }
+            Event::Scalar(text, ..) => Value::Text(text.into_owned()),
             Event::Alias(_) => Value::Null,
             Event::SequenceStart(..) | Event::MappingStart(..) if depth >= MAX_DEPTH => {
                 let message = format!("nested deeper than {MAX_DEPTH} levels");
@@ -165,7 +168,7 @@ impl<'a> TreeBuilder<'a> {
             Event::MappingStart(..) => self.parse_mapping(path, depth)?,
             _ => return Err(syntax_error(start, path, "a value is missing")),
         };
-        Ok(Node { line: start.0, column: start.1, value })
+        Ok(Node { line: start.0, column: start.1, value, boolean_spelling })
     }
 
     fn parse_list(&mut self, path: &str, depth: usize) -> Result<Value, Fatal> {
@@ -188,9 +191,7 @@ impl<'a> TreeBuilder<'a> {
             let (line, column) = line_and_column(span.start);
             let key = match event {
                 Event::MappingEnd => return Ok(Value::Map(entries)),
-                Event::Scalar(key, style, 0, None) => {
-                    surrogates::restore_scalar(&key, style == ScalarStyle::DoubleQuoted)
-                }
+                Event::Scalar(key, _, 0, None) => key.into_owned(),
                 _ => {
                     let message = "a key must be text without anchor or tag".to_owned();
                     return Err(Fatal(problem((line, column), path, message, None)));
@@ -208,7 +209,7 @@ impl<'a> TreeBuilder<'a> {
     }
 
     fn next_event(&mut self, path: &str) -> Result<(Event<'a>, Span), Fatal> {
-        match self.events.next_event() {
+        match self.events.next() {
             Some(Ok(event)) => Ok(event),
             Some(Err(error)) => {
                 Err(syntax_error(line_and_column(*error.marker()), path, &scan_error_message(&error)))
@@ -323,5 +324,23 @@ mod tests {
         assert_eq!(problems.len(), 2);
         assert_eq!(problems[0].path, "a");
         assert!(problems[1].message.starts_with("invalid YAML"), "{}", problems[1]);
+    }
+
+    #[test]
+    fn a_bracket_may_close_under_its_key() {
+        let root = parse("a:\n  b: [\n  x, y\n  ]\n").unwrap();
+        assert_eq!(
+            (root.value.to_json().to_string(), root.locate("a.b[1]")),
+            (r#"{"a":{"b":["x","y"]}}"#.into(), (3, 6))
+        );
+    }
+
+    #[test]
+    fn decodes_surrogate_pairs_and_preserves_columns() {
+        assert_eq!(
+            single_problem(r#"{"a": "\ud83d\uDE80 \u00e9 \\ud83d\\ude80", "b": x, "b": y}"#).column,
+            53
+        );
+        assert_eq!(parse_all("a: \"\\ud83d\\ude80\"\n---\nb: 1\n").unwrap()[0].value.to_json()["a"], "🚀");
     }
 }

@@ -2,12 +2,13 @@
 
 use crate::Value;
 
+pub(crate) const BOOLEANS: [&str; 6] = ["true", "True", "TRUE", "false", "False", "FALSE"];
+
 /// Resolves an unquoted scalar to null, a boolean, a number or a string.
 pub(crate) fn resolve_plain(text: &str) -> Value {
     match text {
         "" | "~" | "null" | "Null" | "NULL" => Value::Null,
-        "true" | "True" | "TRUE" => Value::Boolean(true),
-        "false" | "False" | "FALSE" => Value::Boolean(false),
+        _ if BOOLEANS.contains(&text) => Value::Boolean(text.eq_ignore_ascii_case("true")),
         _ if is_number(text) => Value::Number(text.to_owned()),
         _ => Value::Text(text.to_owned()),
     }

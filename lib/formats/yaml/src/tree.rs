@@ -11,6 +11,8 @@ pub struct Node {
     pub column: u32,
     /// The scalar, sequence or mapping that starts at this position.
     pub value: Value,
+    /// How a boolean is written, such as `True`. `None` for other values.
+    pub boolean_spelling: Option<&'static str>,
 }
 
 /// A YAML value.

@@ -53,7 +53,12 @@ pub(crate) fn rule(field: &Field) -> Option<Rule> {
         _ => {
             // Decode the name as a keyword, to reuse the YAML reader's "did you mean" hint.
             let choices = RULE_NAMES.map(|name| (name, ()));
-            let name_node = yaml::Node { line: 0, column: 0, value: Value::Text((*name).to_owned()) };
+            let name_node = yaml::Node {
+                line: 0,
+                column: 0,
+                value: Value::Text((*name).to_owned()),
+                boolean_spelling: None,
+            };
             let problems = yaml::Problems::default();
             Field::root(&name_node, &problems).one_of(&choices);
             match problems.into_sorted().into_iter().next() {
