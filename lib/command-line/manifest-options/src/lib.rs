@@ -4,6 +4,7 @@
 //! [`FileEdit`] values and passes them to [`plan`] or [`apply`]. Each file is replaced atomically, and not at
 //! all if another program has changed it since it was read.
 
+use std::collections::HashSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -52,7 +53,7 @@ impl ManifestArgs {
     }
 
     fn read_with(&self, read: impl Fn(&Input) -> Result<String>) -> Result<Vec<ManifestFile>> {
-        let mut manifest_files: Vec<ManifestFile> = Vec::new();
+        let (mut manifest_files, mut names) = (Vec::new(), HashSet::new());
         for input in &self.files {
             let inputs = match input {
                 Input::File(path) if path.is_dir() => manifests_below(path)?,
@@ -61,7 +62,7 @@ impl ManifestArgs {
             for input in inputs {
                 let name = input.to_string();
                 // A file that is named twice is edited once.
-                if manifest_files.iter().all(|existing| existing.name != name) {
+                if names.insert(name.clone()) {
                     let content = read(&input)?;
                     let file = if let Input::File(path) = input { Some(path) } else { None };
                     manifest_files.push(ManifestFile { name, file, content });

@@ -1,14 +1,14 @@
 //! Reads and edits Kubernetes manifests: YAML or JSON, with several documents a file and anchors.
 //!
-//! [`ResolvedDocument`] reads a document as Kubernetes does, with aliases and merge keys resolved.
+//! [`parse`] reads a file, with kubectl's limits on aliases. [`ResolvedDocument`] reads a document as kubectl
+//! does, with aliases and merge keys resolved.
 //! [`objects`] returns the [`Object`]s in it, expanding lists, and [`Object::pod_template_path`] locates
 //! their pod templates. An [`Editor`] sets scalars and adds keys, and verifies that no other value changed.
 //!
 //! ```
 //! use manifests::{Editor, ResolvedDocument, objects};
-//! use yaml_edit::Stream;
 //! let text = "apiVersion: v1\nkind: Pod\nmetadata:\n  name: api   # ours\nspec: {containers: []}\n";
-//! let stream = Stream::parse(text)?;
+//! let stream = manifests::parse(text)?;
 //! let values = ResolvedDocument::new(&stream.documents[0].root);
 //! let pod = &objects(&values)[0];
 //! assert_eq!((pod.display_name().as_str(), pod.pod_template_path()), ("Pod api", Some([].as_slice())));
@@ -19,11 +19,13 @@
 //! # Ok::<(), yaml_edit::Error>(())
 //! ```
 
+mod aliases;
 mod editor;
 mod object;
 mod protection;
 mod values;
 
+pub use aliases::parse;
 pub use editor::Editor;
 pub use object::{Object, objects};
 pub use protection::{edit_protection, is_placeholder};

@@ -1,6 +1,6 @@
 //! Detects content that must not be edited: encrypted files, signed files and template placeholders.
 
-use yaml_edit::{Node, Stream, Value};
+use yaml_edit::{Node, Value};
 
 use crate::{ResolvedDocument, objects};
 
@@ -14,7 +14,7 @@ pub fn edit_protection(text: &str) -> Option<(&'static str, &'static str)> {
         ));
     }
     // k8s-manifest-sigstore, whose signatures Kyverno verifies, signs all objects of a file together.
-    let stream = Stream::parse(text).ok().filter(|_| text.contains("/signature"))?;
+    let stream = crate::parse(text).ok().filter(|_| text.contains("/signature"))?;
     let is_signed = stream.documents.iter().any(|document| {
         let resolved_document = ResolvedDocument::new(&document.root);
         objects(&resolved_document).iter().any(|object| {
@@ -39,9 +39,21 @@ pub fn is_placeholder(node: &Node) -> bool {
     }
 }
 
+/// Returns the line of a `{{ … }}` that stands for an entire object, or for its kind. The object would
+/// otherwise be overlooked.
+pub(crate) fn generated_object_line(root: &Node) -> Option<u32> {
+    let nodes = [Some(root), root.get("apiVersion"), root.get("kind")];
+    nodes
+        .into_iter()
+        .flatten()
+        .find(|node| node.text().is_none() && is_placeholder(node))
+        .map(|node| node.line)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+    use yaml_edit::Stream;
 
     #[test]
     fn protects_a_file_only_if_the_signature_is_an_annotation() {

@@ -1,8 +1,9 @@
 //! Looks up values in a YAML document, resolving aliases and merge keys (`<<`).
 
 use std::collections::{HashMap, HashSet};
+use std::slice::Iter;
 
-use yaml_edit::{Node, Value};
+use yaml_edit::{Node, Style, Value};
 
 /// A YAML document whose lookups resolve aliases and merge keys.
 #[derive(Debug)]
@@ -43,26 +44,37 @@ impl<'n> ResolvedDocument<'n> {
 
     /// Returns the keys and values of a mapping, merged ones included, with aliases followed.
     pub fn entries(&self, map: &'n Node) -> Vec<(&'n str, &'n Node)> {
-        let (mut stack, mut visited_anchors) = (vec![map], HashSet::new());
-        let (mut entries, mut keys) = (Vec::new(), HashSet::from(["<<"]));
-        while let Some(map) = stack.pop() {
-            let map = self.resolve_alias(map);
-            if map.anchor_id > 0 && !visited_anchors.insert(map.anchor_id) {
-                continue;
-            }
-            for (key, value) in map.entries().iter().rev() {
-                entries.extend(
-                    key.text().filter(|key| keys.insert(key)).map(|key| (key, self.resolve_alias(value))),
-                );
-            }
-            if let Some(merge_source) = map.get("<<") {
-                match merge_source.items() {
-                    [] => stack.push(merge_source),
-                    sources => stack.extend(sources.iter().rev()),
+        let mut keys = HashSet::new();
+        self.entries_by_precedence(map).filter(|(key, _)| keys.insert(*key)).collect()
+    }
+
+    /// Iterates over all entries, overridden ones after those that override them.
+    ///
+    /// In kubectl and Helm the later entry wins, also if it is a merge key. Of the mappings in one merge key,
+    /// the first wins.
+    fn entries_by_precedence(&self, map: &'n Node) -> impl Iterator<Item = (&'n str, &'n Node)> {
+        let mut entries = self.resolve_alias(map).entries().iter();
+        let (mut pending, mut visited_anchors) = (Vec::<(usize, Iter<_>)>::new(), HashSet::new());
+        std::iter::from_fn(move || {
+            loop {
+                let Some((key, value)) = entries.next_back() else {
+                    let (anchor_id, next_entries) = pending.pop()?;
+                    // Visit each anchored mapping once, so that merge cycles terminate.
+                    if anchor_id == 0 || visited_anchors.insert(anchor_id) {
+                        entries = next_entries;
+                    }
+                    continue;
+                };
+                let value = self.resolve_alias(value);
+                if !is_merge_key(key) {
+                    let Some(key) = self.resolve_alias(key).text() else { continue };
+                    return Some((key, value));
                 }
+                pending.push((0, std::mem::take(&mut entries)));
+                let sources = value.items().iter().rev().map(|item| self.resolve_alias(item)).chain([value]);
+                pending.extend(sources.map(|source| (source.anchor_id, source.entries().iter())));
             }
-        }
-        entries
+        })
     }
 
     /// Returns the node that an alias refers to. Any other node is returned unchanged.
@@ -73,27 +85,9 @@ impl<'n> ResolvedDocument<'n> {
         }
     }
 
-    /// Returns the value of a key. The mapping's own entry wins, then the first merged mapping that has the
-    /// key.
+    /// Returns the value of a key, which may come from a merged mapping.
     pub fn get(&self, map: &'n Node, key: &str) -> Option<&'n Node> {
-        let (mut stack, mut visited_anchors) = (vec![map], HashSet::new());
-        while let Some(map) = stack.pop() {
-            let map = self.resolve_alias(map);
-            // Visit each anchored mapping once, so that merge cycles terminate.
-            if map.anchor_id > 0 && !visited_anchors.insert(map.anchor_id) {
-                continue;
-            }
-            if let Some(value) = map.get(key) {
-                return Some(self.resolve_alias(value));
-            }
-            if let Some(merge_source) = map.get("<<") {
-                match merge_source.items() {
-                    [] => stack.push(merge_source),
-                    sources => stack.extend(sources.iter().rev()),
-                }
-            }
-        }
-        None
+        self.entries_by_precedence(map).find(|(name, _)| *name == key).map(|(_, value)| value)
     }
 
     /// Returns the value at a path of keys.
@@ -110,6 +104,10 @@ impl<'n> ResolvedDocument<'n> {
     pub fn items(&self, map: &'n Node, key: &str) -> impl Iterator<Item = &'n Node> {
         self.get(map, key).map(Node::items).unwrap_or_default().iter().map(|item| self.resolve_alias(item))
     }
+}
+
+fn is_merge_key(key: &Node) -> bool {
+    matches!(&key.value, Value::Scalar(text, Style::Plain) if text == "<<")
 }
 
 #[cfg(test)]
@@ -142,5 +140,14 @@ mod tests {
     #[test]
     fn a_merge_cycle_terminates() {
         assert_eq!(lookup("a: &a {<<: [*a, *a]}\n", &["a", "b"]), None);
+    }
+
+    // The values are those that kubectl 1.32 reads.
+    #[test]
+    fn a_merge_key_overrides_the_entries_before_it() {
+        assert_eq!(lookup("{a: 1, <<: {a: 2}}", &["a"]).as_deref(), Some("2"));
+        assert_eq!(lookup("{<<: {a: 1}, <<: {b: 2}}", &["a"]).as_deref(), Some("1"));
+        assert_eq!(lookup("{'<<': {a: 1}}", &["a"]), None);
+        assert_eq!(lookup("x: &x a\n*x: 2\n", &["a"]).as_deref(), Some("2"));
     }
 }

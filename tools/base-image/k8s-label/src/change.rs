@@ -6,7 +6,7 @@ use cli::{Context, Result};
 use manifest_options::ManifestFile;
 use manifests::{Editor, Object, ResolvedDocument, first_template_line, objects};
 use records::Finding;
-use yaml_edit::{Node, Stream};
+use yaml_edit::Node;
 
 use crate::desired::DesiredMetadata;
 use crate::label_set::{LabelSet, label_sets};
@@ -38,7 +38,7 @@ pub(crate) fn relabel(
     let context = format!("editing {}", manifest.name);
     let mut relabelled_file =
         RelabelledFile { body: manifest.body().to_owned(), ..RelabelledFile::default() };
-    let Ok(stream) = Stream::parse(manifest.body()) else {
+    let Ok(stream) = manifests::parse(manifest.body()) else {
         let line = first_template_line(manifest.body()).unwrap_or(1);
         relabelled_file.refusals.push(validate::refused_change(
             &manifest.name,

@@ -92,6 +92,9 @@ impl<'n> LabelSet<'n> {
             match node.get(step) {
                 Some(next) if matches!(next.value, Value::Alias(_)) => return Some(SHARED_REASON),
                 Some(next) if is_placeholder(next) => return Some(PLACEHOLDER_REASON),
+                Some(next) if !values.get(node, step).is_some_and(|value| std::ptr::eq(value, next)) => {
+                    return Some("a later `<<` overrides it: move that to the top of its mapping");
+                }
                 Some(next) => node = next,
                 // A new mapping would hide the merged one; a new value may override a merged one.
                 None => return (step != key && values.get(node, step).is_some()).then_some(MERGED_REASON),

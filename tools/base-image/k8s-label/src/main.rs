@@ -47,7 +47,8 @@
 //! - the file is encrypted by SOPS, or signed: by a sigstore annotation, or a signature such as `FILE.sig`
 //! - a Kustomize file overrides the label
 //!
-//! Name all files of an application together: selectors in other files are not seen.
+//! Name all files of an application together: selectors in other files are not seen. YAML is read as kubectl
+//! reads it, with the same limit on aliases.
 //!
 //! `--image-from` sets the labels `app.kubernetes.io/version` and `org.opencontainers.image.revision`, and
 //! the annotation `org.opencontainers.image.source`.
@@ -93,7 +94,6 @@ use gate_options::JunitArgs;
 use manifest_options::{FileEdit, ManifestArgs, ManifestFile};
 use manifests::{ResolvedDocument, first_template_line, objects};
 use records::Finding;
-use yaml_edit::Stream;
 
 use crate::desired::LabelArgs;
 use crate::selectors::Selectors;
@@ -182,15 +182,15 @@ struct FileReport {
 
 impl FileReport {
     fn from_text(name: &str, text: &str, require: &[String], with_template: bool) -> Result<Self> {
-        let stream = match (Stream::parse(text), first_template_line(text)) {
+        let stream = match (manifests::parse(text), first_template_line(text)) {
             (Ok(stream), _) => stream,
-            (Err(_), Some(line)) => {
+            (Err(yaml_edit::Error::Syntax { .. }), Some(line)) => {
                 return Ok(Self {
                     findings: vec![validate::unrendered_template(name, line)],
                     ..Self::default()
                 });
             }
-            (Err(error), None) => return Err(error).context(format!("reading {name}")),
+            (Err(error), _) => return Err(error).context(format!("reading {name}")),
         };
         let (mut report, mut has_labels_to_check) = (Self::default(), false);
         for document in &stream.documents {
@@ -262,7 +262,7 @@ impl EditArgs {
         }
         let mut selectors = Selectors::default();
         for manifest in &manifest_files {
-            for document in Stream::parse(manifest.body()).iter().flat_map(|stream| &stream.documents) {
+            for document in manifests::parse(manifest.body()).iter().flat_map(|stream| &stream.documents) {
                 selectors.add(&manifest.name, &ResolvedDocument::new(&document.root));
             }
         }

@@ -43,25 +43,30 @@ pub(crate) fn check_labels(
         finding.fix(format!("`k8s-label apply{template}` with --set {key}=VALUE"));
         Finding { want: Some(key.clone()), why: format!("{key} is missing"), ..finding }
     });
-    let invalid_findings =
-        labels.map(Node::entries).unwrap_or_default().iter().filter_map(|(key, label_value)| {
-            let label_value = values.resolve_alias(label_value);
-            let key = key.text().filter(|key| *key != "<<")?;
-            let reason = match label_value.text() {
-                None => "a label must be a single text".to_owned(),
-                Some(_) if is_non_string(label_value) => {
-                    format!("{key}: {NON_STRING_MESSAGE}")
-                }
-                Some(text) => grammar::key_problem(key).or_else(|| grammar::value_problem(text))?,
-            };
-            let mut finding = LABEL_VALUE_RULE.finding(&label_set.target, Status::Fail);
-            finding
-                .file(file)
-                .line(label_value.line)
-                .current(format!("{key}={}", label_value.text().unwrap_or("…")));
-            Some(Finding { why: reason, ..finding })
-        });
+    let invalid_findings = entries_in_order(values, labels).filter_map(|(key, label_value)| {
+        let reason = match label_value.text() {
+            None => "a label must be a single text".to_owned(),
+            Some(_) if is_non_string(label_value) => {
+                format!("{key}: {NON_STRING_MESSAGE}")
+            }
+            Some(text) => grammar::key_problem(key).or_else(|| grammar::value_problem(text))?,
+        };
+        let mut finding = LABEL_VALUE_RULE.finding(&label_set.target, Status::Fail);
+        finding
+            .file(file)
+            .line(label_value.line)
+            .current(format!("{key}={}", label_value.text().unwrap_or("…")));
+        Some(Finding { why: reason, ..finding })
+    });
     required_findings.chain(invalid_findings).collect()
+}
+
+/// Returns the entries in effect, merged ones included, in the order of the file.
+fn entries_in_order<'n>(
+    values: &ResolvedDocument<'n>,
+    map: Option<&'n Node>,
+) -> impl Iterator<Item = (&'n str, &'n Node)> {
+    map.map(|map| values.entries(map)).unwrap_or_default().into_iter().rev()
 }
 
 /// Reports selector values that are not strings, which the API server rejects as it does in labels.
@@ -70,13 +75,13 @@ pub(crate) fn check_selector_values(file: &str, values: &ResolvedDocument, objec
     let path = ["spec", "selector", "matchLabels"];
     let selector_labels =
         values.get_path(object.node, if object.group().is_none() { &path[..2] } else { &path });
-    let invalid_findings =
-        selector_labels.map(Node::entries).unwrap_or_default().iter().filter_map(|(key, value)| {
-            let value = Some(values.resolve_alias(value)).filter(|value| is_non_string(value))?;
+    let invalid_findings = entries_in_order(values, selector_labels)
+        .filter(|(_, value)| is_non_string(value))
+        .filter_map(|(key, value)| {
             let mut finding =
                 LABEL_VALUE_RULE.finding(&format!("{} spec.selector", object.display_name()), Status::Fail);
-            finding.file(file).line(value.line).current(format!("{}={}", key.text()?, value.text()?));
-            Some(Finding { why: format!("{}: {NON_STRING_MESSAGE}", key.text()?), ..finding })
+            finding.file(file).line(value.line).current(format!("{key}={}", value.text()?));
+            Some(Finding { why: format!("{key}: {NON_STRING_MESSAGE}"), ..finding })
         });
     invalid_findings.collect()
 }
@@ -91,24 +96,22 @@ pub(crate) fn check_selector_matches_pods(
     let selector_labels =
         values.get_path(object.node, &["spec", "selector", "matchLabels"]).filter(|_| label_set.is_template);
     let labels = values.get_path(label_set.owner, &["metadata", "labels"]);
-    let mismatch_findings =
-        selector_labels.map(Node::entries).unwrap_or_default().iter().filter_map(|(key, value)| {
-            let (key, value) = (key.text().filter(|key| *key != "<<")?, values.resolve_alias(value).text()?);
-            let pod_value = labels.and_then(|labels| values.get(labels, key)?.text());
-            if pod_value == Some(value) {
-                return None;
-            }
-            let mut finding = LABEL_VALUE_RULE
-                .finding(&label_set.target, Status::Fail)
-                .with_expected(format!("{key}={value}"));
-            finding.file(file).line(labels.map_or(label_set.line, |labels| labels.line));
-            let reason = format!("spec.selector requires {key}={value}, which the pods do not have");
-            Some(Finding {
-                why: reason,
-                current: pod_value.map(|pod_value| format!("{key}={pod_value}")),
-                ..finding
-            })
-        });
+    let mismatch_findings = entries_in_order(values, selector_labels).filter_map(|(key, value)| {
+        let value = value.text()?;
+        let pod_value = labels.and_then(|labels| values.get(labels, key)?.text());
+        if pod_value == Some(value) {
+            return None;
+        }
+        let mut finding =
+            LABEL_VALUE_RULE.finding(&label_set.target, Status::Fail).with_expected(format!("{key}={value}"));
+        finding.file(file).line(labels.map_or(label_set.line, |labels| labels.line));
+        let reason = format!("spec.selector requires {key}={value}, which the pods do not have");
+        Some(Finding {
+            why: reason,
+            current: pod_value.map(|pod_value| format!("{key}={pod_value}")),
+            ..finding
+        })
+    });
     mismatch_findings.collect()
 }
 

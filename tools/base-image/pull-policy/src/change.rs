@@ -5,7 +5,7 @@ use manifest_options::{FileEdit, ManifestArgs, ManifestFile};
 use manifests::{Editor, ResolvedDocument, is_placeholder};
 use oci::Digest;
 use records::{Finding, Status};
-use yaml_edit::{Node, Stream};
+use yaml_edit::Node;
 
 use crate::image::{DefaultedBy, Image, ImageName, ParsedName};
 use crate::pin::DigestResolver;
@@ -63,12 +63,10 @@ impl EditArgs {
         refusals: &mut Vec<Finding>,
     ) -> Result<String> {
         let context = format!("editing {}", manifest.name);
-        let Ok(stream) = Stream::parse(manifest.body()) else {
-            let line = (1..).zip(manifest.body().lines()).find(|(_, line)| line.contains("image:"));
+        let Ok(stream) = manifests::parse(manifest.body()) else {
+            let line = manifests::first_template_line(manifest.body()).unwrap_or(1);
             let reason = "a template cannot be edited: name only the chart's values";
-            refusals.extend(
-                line.map(|(line, _)| rules::refused_change(&manifest.name, line, &manifest.name, reason)),
-            );
+            refusals.push(rules::refused_change(&manifest.name, line, &manifest.name, reason));
             return Ok(manifest.body().to_owned());
         };
         let protection = manifest.protection();
@@ -85,6 +83,10 @@ impl EditArgs {
                 };
                 let unpinned_reference = match image.parse_name() {
                     ParsedName::Valid(reference) if self.pin && reference.digest.is_none() => Some(reference),
+                    ParsedName::Placeholder if self.pin => {
+                        refusals.push(refusal("not pinned: a template fills in the image"));
+                        None
+                    }
                     _ => None,
                 };
                 if let Some((reason, fix)) = protection {
@@ -143,7 +145,8 @@ impl EditArgs {
     }
 }
 
-/// Warns about the problems that remain after an edit. Returns false if one violates a requested rule.
+/// Warns about the problems that remain after an edit. Returns false if one violates a requested rule, or
+/// if images may have been overlooked.
 fn warn_about_remaining(file: &str, findings: &[Finding]) -> bool {
     let is_unknown_policy =
         |finding: &&Finding| finding.status == Status::Unknown && finding.check == "policy";
@@ -156,8 +159,9 @@ fn warn_about_remaining(file: &str, findings: &[Finding]) -> bool {
             unknown_policies.iter().filter_map(|finding| finding.line).map(|line| line.to_string()).collect();
         cli::warn(format!("{file} line {}: no policy written here: it is set elsewhere", lines.join(", ")));
     }
-    let violates_options =
-        |finding: &&Finding| finding.status == Status::Fail && finding.check != "moving-tag";
+    let violates_options = |finding: &&Finding| {
+        finding.check == "read" || finding.status == Status::Fail && finding.check != "moving-tag"
+    };
     !problems.iter().any(violates_options)
 }
 

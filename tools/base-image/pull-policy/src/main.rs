@@ -45,6 +45,9 @@
 //! The templates of a chart, and values that Kustomize or a script fills in later, are `unknown`, and the
 //! exit status is 1. The admission plugin `AlwaysPullImages` and cluster policies may override the manifests.
 //!
+//! YAML is read as kubectl and Helm read it. Like them, pull-policy refuses a file whose aliases expand to a
+//! hundred times its size.
+//!
 //! # Changes
 //! `--policy` sets the policy where another one is in effect; in Helm values, only if the key exists. `--pin`
 //! adds the current digest of the tag, for all platforms. Existing digests are kept. If a registry does not
@@ -58,7 +61,8 @@
 //!
 //! - a template also uses the tag outside the image's name, as in a label, or no tag is written
 //! - the tag is shared with something else through a YAML alias
-//! - the file is a template, or a template fills in the policy
+//! - the file is a template, or a template fills in the policy or the image to pin
+//! - the file may have images that were not found (`read`)
 //! - the file is encrypted by SOPS, or signed: by a sigstore annotation, or a signature such as `FILE.sig`
 //!
 //! To undo a change, use Git: `git restore FILE`. For changes that are not committed yet, revert the diff

@@ -6,7 +6,7 @@ use base_image_records::PodImage;
 use cli::{Context, Result};
 use manifests::{ResolvedDocument, first_template_line};
 use records::Finding;
-use yaml_edit::{Node, Stream};
+use yaml_edit::Node;
 
 use crate::image::{Image, ParsedName};
 use crate::pods::UncheckedContainers;
@@ -49,10 +49,11 @@ fn kustomize_overrides<'n>(values: &ResolvedDocument<'n>) -> Option<&'n Node> {
 impl FileReport {
     /// Parses and checks a file. A template yields a single `read` finding instead.
     pub(crate) fn from_text(name: &str, text: &str, rules: &Rules) -> Result<Self> {
-        let stream = match Stream::parse(text) {
+        let stream = match manifests::parse(text) {
             Ok(stream) => stream,
             Err(error) => {
-                let Some(line) = first_template_line(text) else {
+                let is_syntax_error = matches!(error, yaml_edit::Error::Syntax { .. });
+                let Some(line) = first_template_line(text).filter(|_| is_syntax_error) else {
                     return Err(error).context(format!("reading {name}"));
                 };
                 let reason = "a template: only its rendered output is a manifest";
