@@ -4,7 +4,7 @@ use cli::{Error, Result};
 use serde_json::{Value, json};
 use yaml::{Field, MappingReader, Problem, Problems};
 
-use crate::script;
+use crate::{schedule, script};
 
 /// A parsed input document: the script, its target instances and its schedule.
 #[derive(Clone, Debug, PartialEq)]
@@ -101,8 +101,8 @@ fn parse_targets(field: &Field) -> Option<Vec<(String, Vec<String>)>> {
     }
     for (key, field) in entries {
         let values = match field.value() {
-            yaml::Value::List(_) => field.list(scalar_string)?,
-            _ => vec![scalar_string(&field)?],
+            yaml::Value::List(_) => field.list(Field::scalar_text)?,
+            _ => vec![field.scalar_text()?],
         };
         let key = match key {
             "instances" => "InstanceIds",
@@ -120,28 +120,18 @@ fn parse_targets(field: &Field) -> Option<Vec<(String, Vec<String>)>> {
     Some(targets)
 }
 
-/// Reads a tag value or amount as a string, even if YAML types it as a number or boolean.
-fn scalar_string(field: &Field) -> Option<String> {
-    match field.value() {
-        yaml::Value::Text(text) | yaml::Value::Number(text) => Some(text.clone()),
-        yaml::Value::Boolean(value) => Some(value.to_string()),
-        _ => field.text(),
-    }
-}
-
 fn parse_schedule(field: &Field) -> Option<String> {
     let schedule = field.text()?;
-    let expression =
-        ["cron(", "rate(", "at("].iter().find_map(|prefix| schedule.strip_prefix(prefix)?.strip_suffix(')'));
-    if expression.is_none_or(|expression| expression.trim().is_empty()) || schedule.len() > 256 {
-        field.report("a schedule must be `cron(…)`, `rate(…)` or `at(…)`, such as cron(0 2 ? * SUN *)");
+    match schedule::validate(&schedule) {
+        Ok(warning) => warning.into_iter().for_each(|warning| cli::warn(format!("{schedule}: {warning}"))),
+        Err(reason) => field.report(reason),
     }
     Some(schedule)
 }
 
 /// Parses an instance count such as `10`, or a percentage such as `10%`.
 fn parse_count_or_percent(field: &Field, min: u32) -> Option<String> {
-    let amount = scalar_string(field)?;
+    let amount = field.scalar_text()?;
     let (number, max) = amount.strip_suffix('%').map_or((&*amount, 999_999), |number| (number, 100));
     let is_canonical = number == "0" || !number.starts_with('0');
     if !number.parse().is_ok_and(|count: u32| is_canonical && (min..=max).contains(&count)) {
@@ -266,5 +256,11 @@ mod tests {
         assert!(parse("version: 1\nname: aws-x\ntargets: {role: web}\n").unwrap_err().len() == 2);
         let oversized_spec = Spec { script: Some("x".repeat(70_000)), ..parse_with("").unwrap() };
         assert_eq!(oversized_spec.ssm_document().unwrap_err().status(), 2);
+    }
+
+    #[test]
+    fn a_tag_value_keeps_its_spelling() {
+        let spec = parse("version: 1\nname: base\ntargets: {\"tag:Patch\": [True, 007]}\n").unwrap();
+        assert_eq!(spec.association()["Targets"][0]["Values"], json!(["True", "007"]));
     }
 }

@@ -22,7 +22,8 @@
 //! - `name`: name of the association, and of the SSM document with the script
 //! - `script`: the script, unless you use `--script`
 //! - `targets`: `all`; or `tag:KEY` or `instances`, each with its values. A machine must match every line
-//! - `schedule`: `cron(…)`, `rate(…)` or `at(…)`, in UTC [default: once]
+//! - `schedule`: `cron(…)`, `rate(…)` or `at(…)`, in UTC, at most every 30 minutes. A rate is less than 31
+//!   days [default: once]
 //! - `now`: also run at once; use `false` to run only on a `cron` schedule [default: true]
 //! - `max_concurrency` (or `at_once`): number or percentage of machines to run on at a time [default: 100%]
 //! - `max_errors` (or `errors`): number or percentage of machines that may fail before no more are started
@@ -66,6 +67,7 @@
 // execution.
 mod api;
 mod document;
+mod schedule;
 mod script;
 mod settings;
 mod status;

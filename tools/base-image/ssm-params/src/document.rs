@@ -102,8 +102,7 @@ fn parse_content(field: &Field, pattern: Option<&str>) -> Option<Content> {
 /// Reads a value as a string, even if YAML types it as a number or boolean.
 fn scalar_string(field: &Field) -> Option<String> {
     match field.value() {
-        Value::Text(text) | Value::Number(text) => Some(text.clone()),
-        Value::Boolean(value) => Some(value.to_string()),
+        Value::Text(_) | Value::Number(_) | Value::Boolean(_) => field.scalar_text(),
         Value::Null => {
             field.report("a parameter cannot be empty");
             None
@@ -160,8 +159,9 @@ fn read_secret(source: &fault::SecretRef) -> Result<String> {
     let fault::SecretRef::File(path) = source else { return cli::read_secret(source) };
     let context = format!("reading the secret {source}");
     let bytes = files::read(Path::new(path), MAX_DOCUMENT_BYTES).context(&context)?;
-    let secret_text = String::from_utf8(bytes).map_err(|_| Error::invalid(&context, "not text"))?;
-    Ok(trim_single_line(&secret_text).to_owned())
+    let secret_text = String::from_utf8(bytes)
+        .map_err(|_| Error::invalid(&context, "not text").hint("save it as UTF-8"))?;
+    Ok(trim_single_line(secret_text.strip_prefix('\u{feff}').unwrap_or(&secret_text)).to_owned())
 }
 
 /// Strips the line ending from a single line. Multi-line text is unchanged, because a private key needs its
@@ -189,13 +189,13 @@ mod tests {
     #[test]
     fn infers_the_parameter_type_from_the_yaml_value() {
         let parameters =
-            parse_with("  a: 0644\n  b: [x, 2]\n  c: {secret: env:C}\n  d: {secret: kept}\n").unwrap();
+            parse_with("  a: 0644\n  b: [x, 2, True]\n  c: {secret: env:C}\n  d: {secret: kept}\n").unwrap();
         let objects: Vec<_> = parameters.iter().map(Parameter::desired_object).collect();
         assert_eq!(
             objects,
             [
                 json!({"Type": "String", "Value": "0644"}),
-                json!({"Type": "StringList", "Value": "x,2"}),
+                json!({"Type": "StringList", "Value": "x,2,True"}),
                 json!({"Type": "SecureString", "Secret": "env:C"}),
                 json!({"Type": "SecureString"}),
             ]
@@ -231,5 +231,13 @@ mod tests {
             ["word\n", "word\r\n", "word", "a\nb\n"].map(trim_single_line),
             ["word", "word", "word", "a\nb\n"]
         );
+    }
+
+    #[test]
+    fn a_byte_order_mark_is_not_part_of_a_secret() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(file.path(), "\u{feff}word\r\n").unwrap();
+        let source = format!("file:{}", file.path().display()).parse().unwrap();
+        assert_eq!(read_secret(&source).unwrap(), "word");
     }
 }
