@@ -59,6 +59,29 @@ expect 0 imagebuilder-render undo --journal undo
 expect 0 imagebuilder-render check image.yaml
 proved "removing the schedule from the document removes it from the pipeline"
 
+expect 0 imagebuilder-render image.yaml
+assert_records '.[-1].request.schedule.pipelineExecutionStartCondition == "EXPRESSION_MATCH_ONLY"'
+assert_stderr "in us-east-1, eu-west-1 the default EBS key"
+proved "a schedule builds without waiting for updates, and sharing with the default key is warned about"
+
+printf 'schemaVersion: 1.0\nparameters:\n- Version: {type: string}\nphases: []\n' >agent.yaml
+sed -e 's|^disk: .*|disk: {size: 20GiB, type: io2, iops: 2000, kms_key: alias/images}|' \
+  -e 's|^distribute: {|&kms_keys: {eu-west-1: alias/images}, |' \
+  -e '/^components:/a\  - {name: agent, document: agent.yaml, parameters: {Version: 1.10}}' image.yaml >keys.yaml
+amazon_clear_requests
+expect 0 imagebuilder-render apply --journal undo keys.yaml
+amazon_requests_match 'map(select(.operation == "CreateImageRecipe").input)[0]
+  | .components[0].parameters == [{name: "Version", value: ["1.10"]}]
+    and (.blockDeviceMappings[0].ebs | .iops == 2000 and .kmsKeyId == "arn:aws:kms:us-east-1:123456789012:alias/images")'
+expect 0 imagebuilder-render check keys.yaml
+expect 0 imagebuilder-render apply --journal undo image.yaml
+amazon_requests_match 'map(select(.operation == "UpdateDistributionConfiguration").input.distributions | map(.amiDistributionConfiguration.kmsKeyId))
+  == [[null, "arn:aws:kms:eu-west-1:123456789012:alias/images"], [null, null]]'
+sed -i 's/, parameters: {Version: 1.10}//' keys.yaml
+expect 2 imagebuilder-render keys.yaml
+assert_stderr "Version has no default"
+proved "IOPS, keys and parameters reach AWS, and a key that is removed from the document is removed there"
+
 sed -i s/us-east-1/eu-central-1/ image.yaml
 expect 2 imagebuilder-render plan image.yaml
 assert_stderr "the document is for 123456789012 in eu-central-1"

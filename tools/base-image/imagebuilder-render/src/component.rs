@@ -28,13 +28,16 @@ pub(crate) fn render(name: &str, script: Option<&str>, test: Option<&str>) -> St
 }
 
 /// Renders a script as a YAML scalar. It is compressed and encoded in Base64 if it is long, or if YAML or the
-/// agent would alter it: the agent substitutes `{{ }}`.
+/// agent would alter it: the agent substitutes `{{ }}`. The agent also ignores the `#!` line, so a script for
+/// another interpreter than Bash is encoded too.
 fn render_command(script: &str) -> String {
     let script = script.replace("\r\n", "\n");
     let script = script.trim_start_matches('\u{feff}').trim_end();
+    let (script, interpreter) = resolve_shebang(script);
     let is_printable = |c: char| c == '\n' || c == '\t' || !c.is_control();
     let starts_unindented = !script.starts_with([' ', '\t', '\n']);
     if starts_unindented
+        && interpreter.is_none()
         && script.len() <= MAX_PLAIN_SCRIPT_BYTES
         && !script.contains("{{")
         && !script.contains(['\u{2028}', '\u{2029}', '\u{85}', '\u{feff}'])
@@ -50,9 +53,36 @@ fn render_command(script: &str) -> String {
     // Reading from memory never fails.
     let _ = GzEncoder::new(script.as_bytes(), Compression::best()).read_to_end(&mut gzip_bytes);
     let base64_script = data_encoding::BASE64.encode(&gzip_bytes);
+    let interpreter = interpreter.as_deref().unwrap_or("bash");
     quoting::yaml_string(&format!(
-        "echo {base64_script} | base64 -d | gzip -d >/tmp/component.sh && bash /tmp/component.sh"
+        "echo {base64_script} | base64 -d | gzip -d >/tmp/component.sh && {interpreter} /tmp/component.sh"
     ))
+}
+
+/// Makes a `#!` line take effect. Returns the script, with a shell's options repeated in a `set` command, and
+/// the command that must run it if Bash cannot.
+fn resolve_shebang(script: &str) -> (String, Option<String>) {
+    let (first_line, body) = script.split_once('\n').unwrap_or((script, ""));
+    let words: Vec<_> = first_line.strip_prefix("#!").unwrap_or_default().split_whitespace().collect();
+    let command = match &words[..] {
+        [env, "-S", command @ ..] | [env, command @ ..] if env.ends_with("/env") => command,
+        command => command,
+    };
+    let Some((program, options)) = command.split_first() else { return (script.to_owned(), None) };
+    let is_set_option = |option: &&str| {
+        option.strip_prefix('-').map_or(*option == "pipefail", |flags| {
+            !flags.is_empty() && flags.chars().all(|flag| "aCeEfuvx".contains(flag) || flag == 'o')
+        })
+    };
+    let is_shell = matches!(program.rsplit('/').next(), Some("bash" | "sh"));
+    if is_shell && options.is_empty() {
+        (script.to_owned(), None)
+    } else if is_shell && options.iter().all(is_set_option) {
+        (format!("{first_line}\nset {}\n{body}", options.join(" ")), None)
+    } else {
+        let quoted_words: Vec<_> = words.iter().map(|word| quoting::shell_word(word)).collect();
+        (script.to_owned(), Some(quoted_words.join(" ")))
+    }
 }
 
 #[cfg(test)]
@@ -90,5 +120,24 @@ mod tests {
             command.replace("&& bash /tmp/component.sh", "").replace(">/tmp/component.sh", "");
         let output = std::process::Command::new("sh").args(["-c", &decode_command]).output().unwrap();
         assert_eq!(String::from_utf8(output.stdout).unwrap(), script);
+    }
+
+    #[test]
+    fn the_shebang_takes_effect_although_bash_runs_the_commands() {
+        let run = |script: &str| {
+            let directory = tempfile::tempdir().unwrap();
+            let document = yaml::parse(&render("x", Some(script), None)).unwrap().value.to_json();
+            let command = document["phases"][0]["steps"][0]["inputs"]["commands"][0].as_str().unwrap();
+            let command = command.replace("/tmp/", &format!("{}/", directory.path().display()));
+            let output = std::process::Command::new("bash").args(["-c", &command]).output().unwrap();
+            (output.status.success(), String::from_utf8(output.stdout).unwrap())
+        };
+        assert_eq!(run("#!/bin/bash\nfalse\necho on"), (true, "on\n".to_owned()));
+        assert_eq!(run("#!/bin/bash -eu\nfalse\necho on"), (false, String::new()));
+        assert_eq!(
+            run("#!/usr/bin/env -S bash -eo pipefail\nfalse | true\necho '{{on}}'"),
+            (false, String::new())
+        );
+        assert_eq!(run("#!/usr/bin/env cat\nany text"), (true, "#!/usr/bin/env cat\nany text\n".to_owned()));
     }
 }

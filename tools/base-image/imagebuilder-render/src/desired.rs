@@ -11,8 +11,9 @@ use plan_apply::DesiredObject;
 use serde_json::{Map, Value, json};
 
 use crate::component::{self, MAX_INLINE_CHARS};
-use crate::document::{Component, CustomComponent, Image, Source};
-use crate::settings::claim_tags;
+use crate::document::{CustomComponent, Image, Origin, Source};
+use crate::parameters;
+use crate::settings::{claim_kms_keys, claim_tags};
 
 /// The size limit for reading a script, far above what a component may hold.
 const MAX_SCRIPT_BYTES: u64 = 1 << 20;
@@ -22,25 +23,38 @@ pub(crate) fn resources(image: &Image, base_dir: &Path) -> cli::Result<Vec<Desir
     let mut resources = Vec::new();
     let mut components = Vec::new();
     for entry in &image.components {
-        let reference = match entry {
-            Component::Arn(arn) => arn.clone(),
-            Component::Custom(custom) => {
+        let reference = match &entry.origin {
+            Origin::Arn(arn) => arn.clone(),
+            Origin::Custom(custom) => {
                 let mut body = component_body(custom, base_dir)?;
+                if let Some(reason) =
+                    body["data"].as_str().and_then(|data| parameters::mismatch(&entry.parameters, data))
+                {
+                    return Err(Error::invalid(format!("making the component {}", custom.name), reason));
+                }
                 body["name"] = custom.name.clone().into();
                 body["platform"] = "Linux".into();
                 add_immutable(&mut resources, "component", &custom.name, with_tags(body, image))
             }
         };
-        components.push(json!({"componentArn": reference}));
+        let mut configuration = json!({"componentArn": reference});
+        if !entry.parameters.is_empty() {
+            configuration["parameters"] = entry
+                .parameters
+                .iter()
+                .map(|(name, value)| json!({"name": name, "value": [value]}))
+                .collect();
+        }
+        components.push(configuration);
     }
     let mut recipe = json!({"name": image.name, "parentImage": image.parent, "components": components});
     if let Some(disk) = &image.disk {
-        let ebs = json!({"volumeSize": disk.size_gib, "volumeType": disk.volume_type, "encrypted": disk.encrypted, "deleteOnTermination": true});
-        recipe["blockDeviceMappings"] = json!([{"deviceName": disk.device, "ebs": ebs}]);
+        recipe["blockDeviceMappings"] = json!([disk.mapping(&image.region, &image.account)]);
     }
     let recipe = add_immutable(&mut resources, "recipe", &image.name, with_tags(recipe, image));
     let mut add_mutable = |kind: &str, body: Value| {
         let mut body = with_tags(body, image);
+        claim_kms_keys(&mut body);
         claim_tags(&mut body);
         body["name"] = image.name.clone().into();
         let name = format!("{kind}/{}", image.name);
@@ -56,7 +70,13 @@ pub(crate) fn resources(image: &Image, base_dir: &Path) -> cli::Result<Vec<Desir
         "status": "ENABLED",
     });
     if let Some(schedule) = &image.schedule {
-        pipeline["schedule"] = json!({"scheduleExpression": schedule});
+        // The default of AWS is to wait for updates, which never come for a fixed AMI.
+        let start_condition = if schedule.needs_updates {
+            "EXPRESSION_MATCH_AND_DEPENDENCY_UPDATES_AVAILABLE"
+        } else {
+            "EXPRESSION_MATCH_ONLY"
+        };
+        pipeline["schedule"] = json!({"scheduleExpression": schedule.expression, "pipelineExecutionStartCondition": start_condition});
     }
     add_mutable("pipeline", pipeline);
     Ok(resources)
@@ -131,7 +151,13 @@ fn distribution_body(image: &Image) -> Value {
     if !image.distribution.accounts.is_empty() {
         ami["launchPermission"] = json!({"userIds": image.distribution.accounts});
     }
-    let for_region = |region: &String| json!({"region": region, "amiDistributionConfiguration": ami});
+    let for_region = |region: &String| {
+        let mut ami = ami.clone();
+        if let Some(key) = image.distribution.kms_keys.get(region) {
+            ami["kmsKeyId"] = key.arn(region, &image.account).into();
+        }
+        json!({"region": region, "amiDistributionConfiguration": ami})
+    };
     json!({"distributions": image.distribution.regions.iter().map(for_region).collect::<Vec<_>>()})
 }
 

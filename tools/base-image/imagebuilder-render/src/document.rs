@@ -1,7 +1,12 @@
 //! Parses and validates the input document.
 
-use units::Size;
+use std::collections::BTreeMap;
+
+use aws_change::{Cron, parse_rate_minutes};
 use yaml::{Field, Problem, Problems};
+
+use crate::disk::{Disk, KmsKey};
+use crate::parameters::{self, Parameters};
 
 /// A parsed input document: an image and the settings of its pipeline.
 #[derive(Debug)]
@@ -14,13 +19,19 @@ pub(crate) struct Image {
     pub(crate) disk: Option<Disk>,
     pub(crate) build: BuildSettings,
     pub(crate) distribution: Distribution,
-    pub(crate) schedule: Option<String>,
+    pub(crate) schedule: Option<Schedule>,
     pub(crate) tags: Vec<(String, String)>,
 }
 
 /// A component of the image recipe.
 #[derive(Debug)]
-pub(crate) enum Component {
+pub(crate) struct Component {
+    pub(crate) origin: Origin,
+    pub(crate) parameters: Parameters,
+}
+
+#[derive(Debug)]
+pub(crate) enum Origin {
     /// An existing component, from Amazon or another owner.
     Arn(String),
     Custom(CustomComponent),
@@ -43,12 +54,14 @@ pub(crate) enum Source {
     Uri(String),
 }
 
+/// The times at which the pipeline starts.
 #[derive(Debug)]
-pub(crate) struct Disk {
-    pub(crate) device: String,
-    pub(crate) size_gib: u64,
-    pub(crate) volume_type: String,
-    pub(crate) encrypted: bool,
+pub(crate) struct Schedule {
+    pub(crate) expression: String,
+    /// Whether a build starts only if the parent or a component has a new version.
+    pub(crate) needs_updates: bool,
+    /// Whether the expression names only past years.
+    pub(crate) has_ended: bool,
 }
 
 /// The settings of the build instance, for the infrastructure configuration.
@@ -62,10 +75,41 @@ pub(crate) struct BuildSettings {
 }
 
 /// The regions that the image is copied to, and the accounts that may launch it.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Distribution {
     pub(crate) regions: Vec<String>,
     pub(crate) accounts: Vec<String>,
+    /// The keys that encrypt the copies, by region.
+    pub(crate) kms_keys: BTreeMap<String, KmsKey>,
+}
+
+impl Image {
+    /// Returns the settings that AWS accepts but that probably do not do what the user meant, each with a hint.
+    pub(crate) fn warnings(&self) -> Vec<(String, &'static str)> {
+        let mut warnings = Vec::new();
+        if self.schedule.as_ref().is_some_and(|schedule| schedule.has_ended) {
+            let message = "schedule: its year is over, so the pipeline never starts";
+            warnings.push((message.to_owned(), "use * for the year"));
+        }
+        let Some(disk) = &self.disk else { return warnings };
+        if disk.misses_root_device_of(&self.parent) {
+            let message =
+                "disk: /dev/xvda is probably not the root device of this parent, so a second disk is added";
+            warnings.push((message.to_owned(), "set `device`, usually to /dev/sda1"));
+        }
+        let Distribution { regions, accounts, kms_keys } = &self.distribution;
+        let has_key =
+            |region: &str| kms_keys.contains_key(region) || region == self.region && disk.kms_key.is_some();
+        let regions: Vec<_> = regions.iter().map(String::as_str).filter(|region| !has_key(region)).collect();
+        if disk.is_encrypted && !accounts.is_empty() && !regions.is_empty() {
+            let message = format!(
+                "distribute: in {} the default EBS key encrypts the image; sharing fails if that is aws/ebs",
+                regions.join(", ")
+            );
+            warnings.push((message, "set disk.kms_key and distribute.kms_keys, or `encrypted: false`"));
+        }
+        warnings
+    }
 }
 
 /// Parses the input document, or returns all its problems.
@@ -95,40 +139,37 @@ fn parse_image(root: &Field) -> Option<Image> {
         Some(parent_image)
     });
     let components = keys.required("components", |field| field.list(parse_component));
-    let disk = keys.optional("disk", parse_disk);
+    let disk = keys.optional("disk", |field| Disk::parse(field, region.as_deref()));
     let build = keys.required("build", parse_build);
-    let regions = region.iter().cloned().collect();
-    let distribution =
-        keys.optional_or("distribute", Distribution { regions, accounts: Vec::new() }, |field| {
-            let mut keys = field.mapping()?;
-            let regions = keys.required("regions", |field| field.list(self::parse_region));
-            let accounts = keys.optional_or("accounts", Vec::new(), |field| field.list(self::parse_account));
-            keys.finish();
-            Some(Distribution { regions: regions?, accounts })
-        });
-    let schedule = keys.optional("schedule", |field| {
-        let expression = field.text()?;
-        if !["cron(", "rate("].iter().any(|prefix| expression.starts_with(prefix))
-            || !expression.ends_with(')')
-        {
-            field.report("a schedule must be cron(…) or rate(…)");
-        } else if expression.strip_prefix("cron(").is_some_and(|fields| !is_cron(fields)) {
+    let disk_key = disk.as_ref().and_then(|disk| disk.kms_key.as_ref());
+    let distribution = keys.optional("distribute", |field| parse_distribution(field, disk_key));
+    let distribution = distribution.unwrap_or_else(|| Distribution {
+        regions: region.iter().cloned().collect(),
+        ..Distribution::default()
+    });
+    let schedule = keys.optional("schedule", parse_schedule);
+    let needs_updates = keys.optional_or("rebuild", false, |field| {
+        let needs_updates = field.one_of(&[("always", false), ("on-updates", true)])?;
+        if schedule.is_none() {
+            field.report("only a pipeline with a `schedule` rebuilds by itself");
+        } else if needs_updates && !can_have_updates(parent.as_deref()?, components.as_deref()?) {
             field.report_with_hint(
-                "cron(…) needs six fields, with `?` for the day of the month or of the week",
-                "for example cron(0 4 ? * mon *)",
+                "the pipeline would never start: the parent and all components have fixed versions",
+                "use `always`, a parent from ssm:PARAMETER, or an ARN with a version such as x.x.x",
             );
         }
-        Some(expression)
+        Some(needs_updates)
     });
+    let schedule = schedule.map(|schedule| Schedule { needs_updates, ..schedule });
     let tags = keys.optional_or("tags", Vec::new(), |field| {
         let entries = field.entries()?.into_iter();
         Some(entries.filter_map(|(name, field)| Some((name.to_owned(), field.text()?))).collect())
     });
     keys.finish();
     let components = components?;
-    let custom_names = components
-        .iter()
-        .filter_map(|entry| if let Component::Custom(custom) = entry { Some(&custom.name) } else { None });
+    let custom_names = components.iter().filter_map(|entry| {
+        if let Origin::Custom(custom) = &entry.origin { Some(&custom.name) } else { None }
+    });
     let mut names: Vec<_> = custom_names.collect();
     names.sort();
     if names.windows(2).any(|pair| pair[0] == pair[1]) {
@@ -151,11 +192,51 @@ fn parse_image(root: &Field) -> Option<Image> {
     })
 }
 
-/// Whether `fields` is a cron expression that Image Builder accepts:
-/// <https://docs.aws.amazon.com/imagebuilder/latest/userguide/cron-expressions.html>
-fn is_cron(fields: &str) -> bool {
-    let fields: Vec<_> = fields.split_whitespace().collect();
-    matches!(fields[..], [_, _, "?", _, _, _] | [_, _, _, _, "?", _])
+fn parse_schedule(field: &Field) -> Option<Schedule> {
+    let expression = field.text()?;
+    let has_ended = match expression.strip_suffix(')').and_then(|call| call.split_once('(')) {
+        Some(("cron", fields)) => {
+            Cron::parse(&fields.split_whitespace().collect::<Vec<_>>()).map(|cron| cron.has_ended())
+        }
+        Some(("rate", rate)) => parse_rate_minutes(rate).map(|_| false),
+        _ => Err("a schedule must be cron(…) or rate(…)".to_owned()),
+    };
+    let has_ended = has_ended.unwrap_or_else(|reason| {
+        field.report_with_hint(reason, "for example cron(0 4 ? * mon *)");
+        false
+    });
+    Some(Schedule { expression, needs_updates: false, has_ended })
+}
+
+/// Whether Image Builder can find a newer dependency: through a parameter, or a wildcard in a version.
+fn can_have_updates(parent: &str, components: &[Component]) -> bool {
+    let has_wildcard = |arn: &str| arn.split('/').nth(2).is_some_and(|version| version.contains('x'));
+    let is_floating =
+        |component: &Component| matches!(&component.origin, Origin::Arn(arn) if has_wildcard(arn));
+    parent.starts_with("ssm:") || has_wildcard(parent) || components.iter().any(is_floating)
+}
+
+fn parse_distribution(field: &Field, disk_key: Option<&KmsKey>) -> Option<Distribution> {
+    let mut keys = field.mapping()?;
+    let regions = keys.required("regions", |field| field.list(parse_region));
+    let accounts = keys.optional_or("accounts", Vec::new(), |field| field.list(parse_account));
+    let kms_keys = keys.optional_or("kms_keys", BTreeMap::new(), |field| {
+        let parse_entry = |(region, field): (&str, Field)| {
+            if !regions.as_ref()?.iter().any(|listed| listed == region) {
+                field.report("this region is not in `regions`");
+            }
+            Some((region.to_owned(), KmsKey::parse(&field, Some(region))?))
+        };
+        Some(field.entries()?.into_iter().filter_map(parse_entry).collect())
+    });
+    keys.finish();
+    if !accounts.is_empty() && kms_keys.values().chain(disk_key).any(KmsKey::is_aws_managed) {
+        field.report_with_hint(
+            "an image that is encrypted with a key of AWS cannot be shared with `accounts`",
+            "use a customer managed key",
+        );
+    }
+    Some(Distribution { regions: regions?, accounts, kms_keys })
 }
 
 /// Parses a resource name. Only names that appear unchanged in ARNs are accepted.
@@ -185,17 +266,26 @@ fn parse_region(field: &Field) -> Option<String> {
     Some(region)
 }
 
+fn parse_component_arn(field: &Field) -> Option<Origin> {
+    let arn = field.text()?;
+    if !arn.starts_with("arn:aws")
+        || !arn.split(':').nth(5).is_some_and(|resource| resource.starts_with("component/"))
+    {
+        field.report("a component is an ARN, or has a name and a script");
+    }
+    Some(Origin::Arn(arn))
+}
+
 fn parse_component(field: &Field) -> Option<Component> {
     if let yaml::Value::Text(_) = field.value() {
-        let arn = field.text()?;
-        if !arn.starts_with("arn:aws")
-            || !arn.split(':').nth(5).is_some_and(|resource| resource.starts_with("component/"))
-        {
-            field.report("a component is an ARN, or has a name and a script");
-        }
-        return Some(Component::Arn(arn));
+        return Some(Component { origin: parse_component_arn(field)?, parameters: Parameters::new() });
     }
     let mut keys = field.mapping()?;
+    let parameters = keys.optional_or("parameters", Parameters::new(), parameters::parse);
+    if let Some(arn) = keys.get("arn") {
+        keys.finish();
+        return Some(Component { origin: parse_component_arn(&arn)?, parameters });
+    }
     let name = keys.required("name", self::parse_name);
     let script = keys.optional("script", Field::text);
     let test = keys.optional("test", Field::text);
@@ -217,25 +307,10 @@ fn parse_component(field: &Field) -> Option<Component> {
             return None;
         }
     };
-    Some(Component::Custom(CustomComponent { name: name?, source }))
-}
-
-fn parse_disk(field: &Field) -> Option<Disk> {
-    let mut keys = field.mapping()?;
-    let device = keys.optional_or("device", "/dev/xvda".to_owned(), Field::text);
-    let size = keys.required("size", |field| {
-        let size = field.parse::<Size>()?;
-        if !(1..=16000).contains(&(size.bytes >> 30)) || size.bytes % (1 << 30) != 0 {
-            field.report("a disk must have 1GiB to 16000GiB, in whole GiB");
-        }
-        Some(size)
-    });
-    let volume_types =
-        ["gp3", "gp2", "io1", "io2", "st1", "sc1", "standard"].map(|name| (name, name.to_owned()));
-    let volume_type = keys.optional_or("type", "gp3".to_owned(), |field| field.one_of(&volume_types));
-    let encrypted = keys.optional_or("encrypted", true, Field::boolean);
-    keys.finish();
-    Some(Disk { device, size_gib: size?.bytes >> 30, volume_type, encrypted })
+    if matches!(source, Source::Scripts { .. }) && !parameters.is_empty() {
+        field.report("a script has no parameters: use a `document`");
+    }
+    Some(Component { origin: Origin::Custom(CustomComponent { name: name?, source }), parameters })
 }
 
 fn parse_build(field: &Field) -> Option<BuildSettings> {
@@ -303,5 +378,29 @@ build: {profile: image-builder}
     fn rejects_a_nested_component_arn() {
         assert!(parse(&IMAGE.replace("- arn:", "- arn:aws:imagebuilder:arn:")).is_err());
         assert!(parse(&IMAGE.replace(":aws:component", ":aws-marketplace:component")).is_ok());
+    }
+
+    #[test]
+    fn rebuilding_on_updates_needs_a_dependency_that_can_change() {
+        let document = format!("{IMAGE}schedule: rate(1 day)\nrebuild: on-updates\n");
+        assert!(parse(&document).unwrap().schedule.unwrap().needs_updates);
+        let fixed_document = document.replace("x.x.x", "1.0.2");
+        assert!(parse(&fixed_document).unwrap_err()[0].message.contains("never start"));
+        assert!(parse(&fixed_document.replace("ami-0123456789abcdef0", "ssm:/base/image")).is_ok());
+    }
+
+    #[test]
+    fn sharing_an_encrypted_image_needs_a_customer_managed_key_in_each_region() {
+        let warnings = |disk: &str, keys: &str| {
+            let distribute = "regions: [eu-west-1, us-east-1], accounts: ['210987654321']";
+            let document =
+                format!("{IMAGE}disk: {{size: 8GiB, {disk}}}\ndistribute: {{{distribute}, {keys}}}\n");
+            parse(&document).map(|image| image.warnings())
+        };
+        assert!(warnings("", "").unwrap()[0].0.contains("in eu-west-1, us-east-1 the default"));
+        assert!(warnings("kms_key: alias/a", "").unwrap()[0].0.contains("in us-east-1 the default"));
+        assert!(warnings("kms_key: alias/a", "kms_keys: {us-east-1: alias/a}").unwrap().is_empty());
+        assert!(warnings("encrypted: false", "").unwrap().is_empty());
+        assert!(warnings("kms_key: alias/aws/ebs", "").is_err());
     }
 }

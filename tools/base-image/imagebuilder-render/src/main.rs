@@ -36,19 +36,25 @@
 //! - `name`: name of the recipe, infrastructure, distribution and pipeline
 //! - `account`, `region`: where to create them
 //! - `parent`: image to start from: `ami-…`, `ssm:PARAMETER`, or an ARN
-//! - `components`: a list, in order. Each is an ARN, or a `name` with one of `script`, `document` or `uri`.
-//!   `script` is a Bash file that runs on the build machine, `document` a component document of your own,
-//!   `uri` its place in S3. `test` is a script that runs on a machine made from the image. Paths are relative
-//!   to the document
-//! - `disk`: `size`, `type` [default: gp3], `device` [default: /dev/xvda], `encrypted` [default: true]
+//! - `components`: a list, in order. Each is an ARN, an `arn` with `parameters`, or a `name` with one of
+//!   `script`, `document` or `uri`. `script` is a file that runs on the build machine: with Bash, unless its
+//!   `#!` line names another interpreter than a shell. `document` is a component document of your own, `uri`
+//!   its place in S3; both take `parameters`, such as `{Version: 1.4}`. `test` is a script that runs on a
+//!   machine made from the image. Paths are relative to the document
+//! - `disk`: `size`, `type` [default: gp3], `iops` (required for io1 and io2), `throughput` in MiB/s,
+//!   `encrypted` [default: true], `kms_key` (an ID, ARN or `alias/NAME`), and `device`, which must be the
+//!   parent's root device, or a second disk is added [default: /dev/xvda]
 //! - `build`: instance `profile`, `types`, `subnet`, `security_groups`, and the bucket for `logs`
-//! - `distribute`: `regions` to copy to, and `accounts` that may use the image [default: only this region and
-//!   account]
+//! - `distribute`: `regions` to copy to, `accounts` that may use the image [default: only this region and
+//!   account], and `kms_keys` for the copies, by region. To share an encrypted image, each region needs a
+//!   customer managed key that these accounts may use
 //! - `schedule`: cron(…) or rate(…) [default: started by hand]
+//! - `rebuild`: `always` builds at each scheduled time, `on-updates` only if the parent or a component has a
+//!   new version [default: always]
 //! - `tags`: for all of them. The tag `bareplane-tags` records them, so that one you remove is removed in AWS
 //!
-//! Instance types, network, logs, regions, accounts and schedule that the document omits are removed. Other
-//! settings and tags are left alone.
+//! Instance types, network, logs, regions, accounts and schedule that the document omits are removed, and so
+//! are keys that an earlier document set. Other settings and tags are left alone.
 //!
 //! # Ownership
 //! Without `--adopt`, nothing is changed if one of the names belongs to a `CloudFormation` stack, has a tag such
@@ -73,8 +79,10 @@
 // plan/apply engine.
 mod component;
 mod desired;
+mod disk;
 mod document;
 mod kind;
+mod parameters;
 mod request;
 mod response;
 mod settings;
@@ -141,6 +149,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 
 fn read_document(input: &Input) -> cli::Result<(Vec<DesiredObject>, AccountRegion)> {
     let image = input.parse_document(document::parse)?;
+    image.warnings().into_iter().for_each(|(message, hint)| cli::warn_with_hint(message, hint));
     let base_dir = match input {
         Input::File(path) => path.parent().unwrap_or(Path::new("")),
         Input::Stdin => Path::new(""),

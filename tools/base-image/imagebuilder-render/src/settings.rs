@@ -13,6 +13,9 @@ const MANAGED_FIELDS: [&str; 5] = ["instanceTypes", "logging", "schedule", "secu
 const CLAIMS_TAG: &str = "bareplane-tags";
 const CLAIM_LENGTH: usize = 5;
 
+/// The tag that lists the regions whose KMS key the document set, hashed in the same way.
+const KMS_CLAIMS_TAG: &str = "bareplane-kms-keys";
+
 fn tag_key_hash(key: &str) -> String {
     format!("{:.CLAIM_LENGTH$}", files::sha256_hex(key.as_bytes()))
 }
@@ -25,13 +28,40 @@ pub(crate) fn claim_tags(object: &mut Value) {
     }
 }
 
+/// Adds the `bareplane-kms-keys` tag to a distribution configuration that has keys.
+pub(crate) fn claim_kms_keys(object: &mut Value) {
+    let distributions = object["distributions"].as_array().into_iter().flatten();
+    let encrypted =
+        distributions.filter(|entry| entry["amiDistributionConfiguration"]["kmsKeyId"].is_string());
+    let region_hashes: String =
+        encrypted.filter_map(|entry| entry["region"].as_str()).map(tag_key_hash).collect();
+    if !region_hashes.is_empty() {
+        object["tags"][KMS_CLAIMS_TAG] = region_hashes.into();
+    }
+}
+
+/// Returns the live object without the KMS keys that an earlier document set.
+fn without_claimed_kms_keys(live: &Value) -> Value {
+    let region_hashes = live["tags"][KMS_CLAIMS_TAG].as_str().unwrap_or_default();
+    let mut object = live.clone();
+    for entry in object.get_mut("distributions").and_then(Value::as_array_mut).into_iter().flatten() {
+        if entry["region"].as_str().is_some_and(|region| is_listed(region_hashes, region))
+            && let Some(Value::Object(ami)) = entry.get_mut("amiDistributionConfiguration")
+        {
+            ami.remove("kmsKeyId");
+        }
+    }
+    object
+}
+
+fn is_listed(hashes: &str, key: &str) -> bool {
+    hashes.as_bytes().chunks(CLAIM_LENGTH).any(|chunk| chunk == tag_key_hash(key).as_bytes())
+}
+
 /// Returns the keys of the live tags that an earlier document set, and `desired` lacks.
 pub(crate) fn dropped_tags(live: &Tags, desired: &Tags) -> Vec<String> {
-    let key_hashes = live.get(CLAIMS_TAG).map(String::as_bytes).unwrap_or_default();
-    let is_claimed = |key: &str| {
-        key == CLAIMS_TAG
-            || key_hashes.chunks(CLAIM_LENGTH).any(|chunk| chunk == tag_key_hash(key).as_bytes())
-    };
+    let key_hashes = live.get(CLAIMS_TAG).map_or("", String::as_str);
+    let is_claimed = |key: &str| key == CLAIMS_TAG || is_listed(key_hashes, key);
     live.keys().filter(|key| !desired.contains_key(*key) && is_claimed(key)).cloned().collect()
 }
 
@@ -70,7 +100,8 @@ fn is_unset(value: &Value) -> bool {
 
 /// Returns the live object as it is after the update, with its foreign settings and tags.
 pub(crate) fn merge(live: &Value, desired: &Value) -> Value {
-    let mut merged_object = deep_merge(&updatable_fields(live), &updatable_fields(desired));
+    let mut merged_object =
+        deep_merge(&updatable_fields(&without_claimed_kms_keys(live)), &updatable_fields(desired));
     let (mut tags, desired_tags) = (parse_tags(&live["tags"]), parse_tags(&desired["tags"]));
     for key in dropped_tags(&tags, &desired_tags) {
         tags.remove(&key);
