@@ -24,6 +24,14 @@ def edit():
     data = ec2.describe_launch_template_versions(LaunchTemplateName="web", Versions=["$Default"])["LaunchTemplateVersions"][0]["LaunchTemplateData"]
     version = ec2.create_launch_template_version(LaunchTemplateName="web", LaunchTemplateData=data | {"KeyName": "new"})["LaunchTemplateVersion"]
     ec2.modify_launch_template(LaunchTemplateName="web", DefaultVersion=str(version["VersionNumber"]))
+def misfits():
+    """Makes a template that configures another root device, and a group that also uses an ARM instance type."""
+    disks = [{"DeviceName": "/dev/sda1", "Ebs": {"VolumeSize": 100}}]
+    ec2.create_launch_template(LaunchTemplateName="disk", LaunchTemplateData={"InstanceType": "t3.micro", "BlockDeviceMappings": disks})
+    template = ec2.describe_launch_templates(LaunchTemplateNames=["web"])["LaunchTemplates"][0]
+    spec = {"LaunchTemplateId": template["LaunchTemplateId"], "Version": "$Default"}
+    policy = {"LaunchTemplate": {"LaunchTemplateSpecification": spec, "Overrides": [{"InstanceType": "t3.small"}, {"InstanceType": "t4g.small"}]}}
+    groups.create_auto_scaling_group(AutoScalingGroupName="mixed", MinSize=0, MaxSize=2, MixedInstancesPolicy=policy, AvailabilityZones=["us-east-1a"])
 def refresh():
     groups.start_instance_refresh(AutoScalingGroupName="blue")
 def state():
@@ -95,3 +103,10 @@ aws edit
 expect 1 ami-deploy undo --journal undo
 assert_records '.[0].error == "changed-since"'
 proved "undo does not drop the settings of a later version"
+
+aws misfits
+expect 1 ami-deploy apply --image "$new" --template disk --journal misfit
+assert_records 'map("\(.check) \(.current) \(.want)") == ["image-root-device /dev/sda1 /dev/xvda"]'
+expect 1 ami-deploy apply --image "$new" --template web --group mixed --journal misfit
+assert_records 'map("\(.check) \(.target) \(.want)") == ["image-architecture mixed arm64"]'
+proved "an image is refused if the template's disk or one of the group's instance types does not fit it"

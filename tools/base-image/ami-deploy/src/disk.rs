@@ -21,6 +21,8 @@ pub(crate) struct BlockDeviceMapping {
 struct EbsBlockDevice {
     /// The size of the EBS volume in GiB.
     volume_size: Option<String>,
+    /// Whether the snapshot is encrypted, as the string `true` or `false`.
+    encrypted: Option<String>,
 }
 
 impl BlockDeviceMapping {
@@ -72,6 +74,37 @@ pub(crate) fn undersized_disks<'a>(template_data: &Value, image: &'a Image) -> V
     small_disks
 }
 
+/// Returns the old and the new name of the root device, if the template configures only the old one. If the
+/// old image is gone, the two usual names are assumed.
+pub(crate) fn orphaned_root_device<'a>(
+    template_data: &'a Value,
+    image: &'a Image,
+    old_image: Option<&Image>,
+) -> Option<(&'a str, &'a str)> {
+    let new_root = image.root_device_name.as_deref()?;
+    let volumes = disks(&template_data["blockDeviceMappingSet"]).filter(|disk| disk["ebs"].is_object());
+    let devices: Vec<_> = volumes.filter_map(|disk| disk["deviceName"].as_str()).collect();
+    let is_old_root = |device: &&str| match old_image.and_then(|image| image.root_device_name.as_deref()) {
+        Some(old_root) => *device == old_root,
+        None => ["/dev/xvda", "/dev/sda1"].contains(device),
+    };
+    let old_root = devices.iter().copied().find(is_old_root)?;
+    (!devices.contains(&new_root)).then_some((old_root, new_root))
+}
+
+/// Returns the devices that the template wants unencrypted, although the image's snapshot is encrypted.
+pub(crate) fn wrongly_unencrypted_disks<'a>(
+    template_data: &'a Value,
+    image: &'a Image,
+) -> impl Iterator<Item = &'a str> {
+    let unencrypted =
+        disks(&template_data["blockDeviceMappingSet"]).filter(|disk| disk["ebs"]["encrypted"] == "false");
+    unencrypted
+        .filter_map(|disk| find_image_mapping(image, disk))
+        .filter(|mapping| mapping.ebs.as_ref().is_some_and(|ebs| ebs.encrypted.as_deref() == Some("true")))
+        .map(|mapping| mapping.device_name.as_str())
+}
+
 fn volume_size_gib(disk: &Value) -> Option<u64> {
     disk["ebs"]["volumeSize"].as_str()?.parse().ok()
 }
@@ -119,5 +152,29 @@ mod tests {
         let template_data = json!({"blockDeviceMappingSet": mappings("20")});
         assert_eq!(undersized_disks(&template_data, &image(&mappings("100"))), [("/dev/xvda", 20, 100)]);
         assert!(undersized_disks(&template_data, &image(&mappings("20"))).is_empty());
+    }
+
+    #[test]
+    fn reports_settings_for_a_root_device_that_the_new_image_lacks() {
+        let new_image = image(&json!(""));
+        let mut old_image = image(&json!(""));
+        let is_orphaned = |devices: &[&str], old_image: Option<&Image>| {
+            let mappings: Value = devices.iter().map(|name| json!({"deviceName": name, "ebs": {}})).collect();
+            orphaned_root_device(&json!({"blockDeviceMappingSet": mappings}), &new_image, old_image).is_some()
+        };
+        assert!(is_orphaned(&["/dev/sda1"], None) && !is_orphaned(&["/dev/sda1"], Some(&old_image)));
+        old_image.root_device_name = Some("/dev/sda1".to_owned());
+        assert!(is_orphaned(&["/dev/sda1", "/dev/sdf"], Some(&old_image)));
+        assert!(!is_orphaned(&["/dev/sdf"], Some(&old_image)));
+        assert!(!is_orphaned(&["/dev/sda1", "/dev/xvda"], Some(&old_image)));
+    }
+
+    #[test]
+    fn reports_an_unencrypted_disk_for_an_encrypted_snapshot() {
+        let mappings =
+            |encrypted: &str| json!([{"deviceName": "/dev/xvda", "ebs": {"encrypted": encrypted}}]);
+        let template_data = json!({"blockDeviceMappingSet": mappings("false")});
+        assert_eq!(wrongly_unencrypted_disks(&template_data, &image(&mappings("true"))).count(), 1);
+        assert_eq!(wrongly_unencrypted_disks(&template_data, &image(&mappings("false"))).count(), 0);
     }
 }

@@ -102,6 +102,13 @@ impl Group {
         number.or(self.template.version.as_deref()).unwrap_or_default()
     }
 
+    /// Returns the instance types that a mixed instances policy uses in place of the template's.
+    pub(crate) fn instance_types(&self) -> BTreeSet<&str> {
+        let overrides =
+            self.policy.iter().filter_map(|policy| policy["LaunchTemplate"]["Overrides"].as_array());
+        overrides.flatten().filter_map(|entry| entry["InstanceType"].as_str()).collect()
+    }
+
     /// Returns the version of the group, and then those of its overrides.
     fn versions(&self) -> impl Iterator<Item = &str> {
         let overrides = self.policy.iter().flat_map(override_templates);

@@ -17,7 +17,11 @@
 //! apply did. It refuses if a template or group has got another version since.
 //!
 //! # Refused changes
-//! - an image that is unavailable or deprecated, or that the template's machines cannot run or hold
+//! - an image that is unavailable or deprecated
+//! - an image that an instance type of the template or of a group cannot boot: by architecture, boot mode,
+//!   virtualization or ENA support; or Windows in place of Linux, and the reverse
+//! - an image that the template's disks do not fit: too small, unencrypted, or set for a root device of
+//!   another name
 //! - a group that uses none of the templates, or a version newer than the default with other settings
 //! - without `--adopt`: a template, or a group with a fixed version, that belongs to a `CloudFormation` stack or
 //!   an EKS node group, or has a tag such as `ManagedBy=Terraform`. Reading a template's tags needs
@@ -45,6 +49,7 @@ mod disk;
 mod fleet;
 mod group;
 mod image;
+mod instance_type;
 mod refresh;
 mod template;
 
@@ -163,7 +168,7 @@ impl DeployArgs {
         if !self.ownership.adopt {
             findings.extend(self.check_owners(&mut fleet)?);
         }
-        findings.extend(image::validate(&mut fleet, &self.image, &self.template)?);
+        findings.extend(image::validate(&mut fleet, &self.image, &self.template, &self.group)?);
         if findings.is_empty() { action(&mut fleet, out) } else { out.emit_findings(findings) }
     }
 
