@@ -77,3 +77,12 @@ expect 0 check oci:own:1
 assert_records 'all(.state == "current" and (.base | endswith("/base:12")))'
 skopeo_do "$WORK" inspect --raw --tls-verify=false "docker://$R/base@$(jq -r .used_digest "$OUT")" >/dev/null || fail "the recorded base digest is not in the registry"
 proved "img-build records the digest of the base that it pulled"
+
+build_on java "$R/base:12" --platform linux/amd64
+build_base 3.0.11-1 2026-01-01
+expect 1 check "$R/java:1"
+assert_records 'all(.state == "unknown" and .rebuild_rank == null and (.why | contains("newer than the current")))'
+curl -fsS -X DELETE "http://$R/v2/base/manifests/$(jq -r .used_digest "$OUT")"
+expect 1 check "$R/java:1"
+assert_records 'all(.state == "unknown" and (.why | contains("newer than the current")))'
+proved "an image on a newer base is not stale, also if that base is gone"

@@ -49,7 +49,7 @@ impl Checker<'_> {
         let source = self.registries.source(location)?.drop_missing_platforms()?.0;
         let mut records = Vec::new();
         for image in open_images(&source, self.platform)? {
-            records.push(self.check_image(&location.to_string(), &image)?);
+            records.push(self.check_image(&location.to_string(), &image, &source)?);
         }
         if records.is_empty() {
             let suffix = self.platform.map(|platform| format!(" for {platform}")).unwrap_or_default();
@@ -58,7 +58,7 @@ impl Checker<'_> {
         Ok(CheckedImage { name, records })
     }
 
-    fn check_image(&mut self, name: &str, image: &Image) -> Result<Base> {
+    fn check_image(&mut self, name: &str, image: &Image, image_source: &ImageSource) -> Result<Base> {
         let platform = image.config.as_ref().map(|config| config.platform.clone()).unwrap_or_default();
         let declared_base = self.declared_base(image);
         let mut record = Base {
@@ -109,6 +109,18 @@ impl Checker<'_> {
             layers::classify(&image_layers, &(&current_base).into(), used_layers.as_ref());
         if record.state == BaseState::Current && self.base.is_none() && annotated_base.is_none() {
             record.why.push_str("; a label names it, which may be inherited from an image in between");
+        }
+        if record.state == BaseState::Stale {
+            let used_at = used_base
+                .as_ref()
+                .map_or_else(|| layer_created_at(image, image_source, current_base.layers.len()), created_at);
+            if used_at
+                .zip(created_at(&current_base))
+                .is_some_and(|(used_at, current_at)| used_at > current_at)
+            {
+                record.state = BaseState::Unknown;
+                record.why = "its base is newer than the current one: a rebuild would go back".into();
+            }
         }
         if record.state == BaseState::Stale {
             record.behind_days =
@@ -243,8 +255,20 @@ fn open_images(source: &ImageSource, platform: Option<&Platform>) -> Result<Vec<
 }
 
 fn created_at(image: &Image) -> Option<SystemTime> {
-    let created_text = image.config.as_ref()?.created.as_ref()?;
-    created_text.parse::<Timestamp>().ok().map(SystemTime::from).filter(|time| *time > SystemTime::UNIX_EPOCH)
+    parse_time(image.config.as_ref()?.created.as_ref()?)
+}
+
+/// Returns the time that the image's history records for its layer with this 1-based number.
+fn layer_created_at(image: &Image, source: &ImageSource, number: usize) -> Option<SystemTime> {
+    let config = source.read_document(&image.manifest.as_ref()?.config).ok()?;
+    let config: serde_json::Value = serde_json::from_slice(&config).ok()?;
+    let mut layer_steps = config["history"].as_array()?.iter().filter(|step| step["empty_layer"] != true);
+    parse_time(layer_steps.nth(number.checked_sub(1)?)?["created"].as_str()?)
+}
+
+/// Parses a creation time. Reproducible builds write 1970 or the year 1, which mean unknown.
+fn parse_time(text: &str) -> Option<SystemTime> {
+    text.parse::<Timestamp>().ok().map(SystemTime::from).filter(|time| *time > SystemTime::UNIX_EPOCH)
 }
 
 /// Returns the whole days between two times, or `None` if either is unknown or `to` is before `from`.

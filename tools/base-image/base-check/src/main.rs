@@ -20,7 +20,7 @@
 //! # Method
 //! By the layers, for each platform. An image is `current` if it starts with the layers of today's base
 //! image, and `stale` if it starts with those of an earlier one. Anything else is `unknown`, such as a
-//! squashed image.
+//! squashed image, or one whose base was created after today's: the tag was moved back, or a mirror lags.
 //!
 //! # Order
 //! Rebuild stale images in the order of `rebuild_rank`: a base before the images built on it, then those with
