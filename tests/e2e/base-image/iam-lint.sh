@@ -26,6 +26,9 @@ mv "$OUT" found
 "$CLOUDSPLAINING" "$ROOT/tests/oracles/escalation.py" found managed || fail "Cloudsplaining disagrees"
 proved "of $(files_in managed | wc -w) policies, iam-lint flags all that Cloudsplaining flags, and Cloudsplaining agrees on the rest if conditions and resources are ignored"
 
+python3 "$ROOT/tests/oracles/statement_order.py" managed || fail "findings depend on the order of statements"
+proved "the findings stay the same when statements are reordered"
+
 "$PARLIAMENT" "$ROOT/tests/oracles/unknown_actions.py" found managed || fail "Parliament disagrees"
 proved "Parliament reports the same unknown actions"
 

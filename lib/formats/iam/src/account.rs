@@ -10,14 +10,17 @@ use crate::tree::Node;
 pub struct Account {
     /// All users and roles with their effective policies, and the groups that have no members.
     pub identities: Vec<Identity>,
+    /// Whether the file is a template, plan or state. These hold only some of an account's policies, and their
+    /// policies may be attached elsewhere.
+    pub is_partial: bool,
 }
 
 /// An IAM user, group or role.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Identity {
     /// The type and name, such as `role deploy`.
     pub name: String,
-    /// The ARN of the identity.
+    /// The ARN of the identity; empty if it is not known.
     pub arn: String,
     /// The 1-based line number of the identity's entry.
     pub line: u32,
@@ -28,6 +31,16 @@ pub struct Identity {
     pub boundary: Option<Option<usize>>,
     /// The attached policies that the file does not contain.
     pub missing_policies: Vec<MissingPolicy>,
+    /// The identity itself, its groups and its managed policies, as the last part of their ARNs: `role/deploy`.
+    pub own_resources: Vec<String>,
+}
+
+impl Identity {
+    pub(crate) fn join_group(&mut self, group: &Self) {
+        self.policies.extend(&group.policies);
+        self.missing_policies.extend_from_slice(&group.missing_policies);
+        self.own_resources.extend_from_slice(&group.own_resources);
+    }
 }
 
 /// A managed policy that is attached to an identity but absent from the file.
@@ -66,8 +79,7 @@ impl Account {
                 let group_names = node.get("GroupList").map(Node::items).unwrap_or_default();
                 for name in group_names.iter().filter_map(Node::as_str) {
                     if let Some((_, group)) = groups.get(name) {
-                        identity.policies.extend(&group.policies);
-                        identity.missing_policies.extend(group.missing_policies.iter().cloned());
+                        identity.join_group(group);
                     }
                 }
                 identities.push(identity);
@@ -79,8 +91,12 @@ impl Account {
         let groups_with_members: BTreeSet<_> = groups_with_members.filter_map(Node::as_str).collect();
         let empty_groups = groups.into_iter().filter(|(name, _)| !groups_with_members.contains(name));
         identities.extend(empty_groups.map(|(_, (_, group))| group));
-        Some(Self { identities })
+        Some(Self { identities, is_partial: false })
     }
+}
+
+fn resource_part(arn: &str) -> Option<String> {
+    arn.splitn(6, ':').nth(5).map(str::to_owned)
 }
 
 type PolicyIndex<'a> = BTreeMap<&'a str, usize>;
@@ -114,6 +130,7 @@ fn parse_identities<'a>(
                 boundary.get_str("PermissionsBoundaryArn").and_then(|arn| managed_policies.get(arn).copied())
             }),
             missing_policies: Vec::new(),
+            own_resources: node.get_str("Arn").and_then(resource_part).into_iter().collect(),
         };
         // Inline policies are in `UserPolicyList`, `RolePolicyList` or `GroupPolicyList`.
         let inline_field = list.replace("DetailList", "PolicyList");
@@ -124,6 +141,7 @@ fn parse_identities<'a>(
         identity.policies.extend(inline_policies);
         for attachment in node.get("AttachedManagedPolicies").map(Node::items).unwrap_or_default() {
             let arn = attachment.get_str("PolicyArn").unwrap_or_default();
+            identity.own_resources.extend(resource_part(arn).filter(|_| !arn.contains(":aws:policy/")));
             match managed_policies.get(arn) {
                 Some(policy_index) => identity.policies.push(*policy_index),
                 None => identity

@@ -1,10 +1,12 @@
-//! Searches a JSON document for embedded policies.
+//! Searches a document for embedded policies.
 
 use percent_encoding::percent_decode_str;
 
 use crate::account::Account;
-use crate::policy::{Policy, PolicyKind, escape_pointer_token};
+use crate::policy::{Policy, PolicyKind, ValidationError, escape_pointer_token};
+use crate::terraform::{self, Terraform};
 use crate::tree::{Error, Node, Value};
+use crate::{cloudformation, template, yaml};
 
 /// The maximum depth of JSON nested in JSON strings. Terraform state has two such levels.
 const MAX_QUOTING_DEPTH: usize = 4;
@@ -14,29 +16,48 @@ const MAX_QUOTING_DEPTH: usize = 4;
 pub struct PolicyFile {
     /// All policies in file order.
     pub policies: Vec<Policy>,
-    /// The identities, if the file holds the authorization details of an account.
+    /// The places that hold a policy or statement whose content is not known, each with the reason.
+    pub unreadable_policies: Vec<ValidationError>,
+    /// The identities, if the file holds the authorization details of an account, or declares identities.
     pub account: Option<Account>,
+    /// Whether the file is a Terraform plan or state.
+    pub is_terraform: bool,
 }
 
-/// Finds every policy in a JSON text: a policy document, AWS CLI output, a Terraform state or plan, or a
-/// `CloudFormation` template.
+/// Finds every policy in a JSON or YAML text: a policy document, AWS CLI output, a Terraform state or plan, or
+/// a `CloudFormation` template. Of a plan, only the planned values count.
 ///
 /// # Errors
-/// Fails if the text is not JSON or contains no policy.
+/// Fails if the text is neither JSON nor YAML, or contains no policy.
 pub fn find_policies(text: &str) -> Result<PolicyFile, Error> {
-    let tree = Node::parse(text)?;
+    // Invalid JSON can be valid YAML, but AWS would not accept it.
+    let is_json = text.trim_start().starts_with(['{', '[']);
+    let tree = Node::parse(text).or_else(|error| if is_json { Err(error) } else { yaml::parse(text) })?;
     let mut finder = PolicyFinder::default();
-    finder.visit(&tree, "", &PolicyContext::default(), 0);
-    let account = Account::from_details(&tree, &finder.policies);
-    if finder.policies.is_empty() {
+    let terraform = Terraform::new(&tree);
+    match terraform.as_ref().filter(|terraform| terraform.is_plan) {
+        Some(plan) => finder.visit_plan(plan),
+        None => finder.visit(&tree, "", &PolicyContext::default(), 0),
+    }
+    let PolicyFinder { policies, unreadable_policies } = finder;
+    let account = match &terraform {
+        Some(terraform) => terraform.account(&policies),
+        None => Account::from_details(&tree, &policies).or_else(|| cloudformation::account(&tree, &policies)),
+    };
+    let has_attachments = account
+        .iter()
+        .flat_map(|account| &account.identities)
+        .any(|identity| !identity.missing_policies.is_empty());
+    if policies.is_empty() && unreadable_policies.is_empty() && !has_attachments {
         return Err(Error::NoPolicy);
     }
-    Ok(PolicyFile { policies: finder.policies, account })
+    Ok(PolicyFile { policies, unreadable_policies, account, is_terraform: terraform.is_some() })
 }
 
 #[derive(Default)]
 struct PolicyFinder {
     policies: Vec<Policy>,
+    unreadable_policies: Vec<ValidationError>,
 }
 
 /// The policy kind and name inferred from the JSON around a policy document.
@@ -44,6 +65,7 @@ struct PolicyFinder {
 struct PolicyContext {
     kind: Option<PolicyKind>,
     name: Option<String>,
+    is_aws_managed: bool,
 }
 
 impl PolicyContext {
@@ -56,16 +78,25 @@ impl PolicyContext {
         ];
         let kind =
             inline_owner_fields.iter().find(|(name, _)| node.get(name).is_some()).map(|(_, kind)| *kind);
-        // Fall back to the Terraform resource type.
-        let kind = kind.or_else(|| match node.get_str("type")? {
-            "aws_iam_role_policy" => Some(PolicyKind::Role),
-            "aws_iam_user_policy" => Some(PolicyKind::User),
-            "aws_iam_group_policy" => Some(PolicyKind::Group),
+        // The type of a CloudFormation or Terraform resource.
+        let kind = kind.or_else(|| match node.get_str("type").or(node.get_str("Type"))? {
+            "aws_iam_role" | "aws_iam_role_policy" | "AWS::IAM::Role" | "AWS::IAM::Policy" => {
+                Some(PolicyKind::Role)
+            }
+            "aws_iam_user_policy" | "AWS::IAM::User" => Some(PolicyKind::User),
+            "aws_iam_group_policy" | "AWS::IAM::Group" => Some(PolicyKind::Group),
+            "aws_vpc_endpoint"
+            | "aws_vpc_endpoint_policy"
+            | "aws_organizations_policy"
+            | "AWS::EC2::VPCEndpoint"
+            | "AWS::Organizations::Policy" => Some(PolicyKind::Guardrail),
             _ => None,
         });
+        let is_aws_managed =
+            self.is_aws_managed || node.get_str("Arn").is_some_and(|arn| arn.contains(":aws:policy/"));
         let name = ["PolicyName", "RoleName", "UserName", "GroupName", "name"];
         let name = name.iter().find_map(|name| node.get_str(name)).map(str::to_owned);
-        Self { kind: kind.or(self.kind), name: name.or_else(|| self.name.clone()) }
+        Self { kind: kind.or(self.kind), name: name.or_else(|| self.name.clone()), is_aws_managed }
     }
 
     fn enter_field(&self, name: &str) -> Self {
@@ -74,22 +105,63 @@ impl PolicyContext {
             "PolicyVersionList" | "PolicyVersion" => Some(PolicyKind::Managed),
             _ => self.kind,
         };
-        Self { kind, name: self.name.clone() }
+        Self { kind, ..self.clone() }
     }
 }
 
 impl PolicyFinder {
+    fn report(&mut self, node: &Node, pointer: &str, reason: &str) {
+        let (pointer, message) = (pointer.to_owned(), reason.to_owned());
+        self.unreadable_policies.push(ValidationError { pointer, line: node.line, message });
+    }
+
+    /// Reports the functions that stand for a policy or a statement.
+    fn report_functions(&mut self, node: &Node, pointer: &str) {
+        for (item, pointer) in template::possible_items(node, pointer) {
+            if template::is_function(item) {
+                self.report(item, &pointer, "a function of the template supplies it");
+            }
+        }
+    }
+
+    fn visit_plan(&mut self, plan: &Terraform) {
+        for resource in &plan.resources {
+            let context = PolicyContext::default().enter_object(resource.node);
+            if resource.node.get_str("mode") != Some("data") {
+                self.visit(resource.values, &resource.pointer, &context, 0);
+            }
+            for (attribute, source) in plan.unknown_policies(resource) {
+                let pointer = format!("{}/{attribute}", resource.pointer);
+                if let Some(document) = source.and_then(|source| terraform::policy_document(source.values)) {
+                    self.visit(&document, &pointer, &context.enter_field(attribute), 0);
+                } else {
+                    self.report(resource.values, &pointer, "the policy is known only after the apply");
+                }
+            }
+        }
+    }
+
     fn visit(&mut self, node: &Node, pointer: &str, context: &PolicyContext, quoting_depth: usize) {
         match &node.value {
             Value::Object(_) if is_policy(node) => {
-                self.policies.push(Policy::new(node.clone(), pointer, context.kind, context.name.clone()));
+                let policy = Policy::new(node.clone(), pointer, context.kind, context.name.clone());
+                self.policies.push(Policy { is_aws_managed: context.is_aws_managed, ..policy });
+                if let Some(statements) = node.get("Statement") {
+                    self.report_functions(statements, &format!("{pointer}/Statement"));
+                }
             }
             // Versions that are not the default have no effect.
             Value::Object(fields) if !is_non_default_version(node) => {
                 let context = context.enter_object(node);
                 for (name, value) in fields {
                     let pointer = format!("{pointer}/{}", escape_pointer_token(name));
+                    let found_count = self.policies.len() + self.unreadable_policies.len();
                     self.visit(value, &pointer, &context.enter_field(name), quoting_depth);
+                    let is_policy_field = name.ends_with("PolicyDocument") || name == "KeyPolicy";
+                    if is_policy_field && found_count == self.policies.len() + self.unreadable_policies.len()
+                    {
+                        self.report_functions(value, &pointer);
+                    }
                 }
             }
             Value::Array(items) => {
@@ -98,8 +170,14 @@ impl PolicyFinder {
                 }
             }
             Value::Text(text) if quoting_depth < MAX_QUOTING_DEPTH => {
-                if let Some(embedded_json) = parse_embedded(text) {
+                let is_template = pointer.contains("/Fn::Sub");
+                let text = if is_template { &template::mask_variables(text) } else { text };
+                let nested_template =
+                    || pointer.ends_with("/TemplateBody").then(|| yaml::parse(text).ok())?;
+                if let Some(embedded_json) = parse_embedded(text).or_else(nested_template) {
                     self.visit(&embedded_json.with_line(node.line), pointer, context, quoting_depth + 1);
+                } else if text.trim_start().starts_with('{') && text.contains("\"Statement\"") {
+                    self.report(node, pointer, "the policy in this string is not valid JSON");
                 }
             }
             _ => {}
@@ -112,8 +190,11 @@ fn is_policy(node: &Node) -> bool {
         node.get("Effect").is_some() || node.get("Action").is_some() && node.get("Resource").is_some()
     };
     match node.get("Statement") {
-        Some(Node { value: Value::Array(items), .. }) => items.is_empty() || items.iter().any(is_statement),
-        Some(statement) => is_statement(statement),
+        Some(Node { value: Value::Array(items), .. }) if items.is_empty() => true,
+        Some(statements) => {
+            let has_version = node.get_str("Version").is_some_and(|version| version.ends_with("-10-17"));
+            has_version || template::possible_items(statements, "").iter().any(|(item, _)| is_statement(item))
+        }
         None => {
             node.get("Effect").is_some() && (node.get("Action").is_some() || node.get("NotAction").is_some())
         }
@@ -205,5 +286,18 @@ mod tests {
             pointers_and_kinds(&version_list),
             [("/PolicyVersionList/1/Document".to_owned(), PolicyKind::Managed)]
         );
+    }
+
+    #[test]
+    fn reports_the_policies_that_it_cannot_read() {
+        let template = "
+A: {PolicyDocument: !Ref Document}
+B: {PolicyDocument: {Version: 2012-10-17, Statement: [!FindInMap [a, b, c]]}}
+C: {Policy: !Sub '{\"Statement\": ${Statements}}'}
+D: {PolicyDocument: !Ref AWS::NoValue}
+";
+        let unreadable_policies = find_policies(template).unwrap().unreadable_policies;
+        let pointers: Vec<_> = unreadable_policies.iter().map(|place| &*place.pointer).collect();
+        assert_eq!(pointers, ["/A/PolicyDocument", "/B/PolicyDocument/Statement/0", "/C/Policy/Fn::Sub"]);
     }
 }

@@ -1,7 +1,7 @@
 //! Finds, parses and validates AWS Identity and Access Management (IAM) policies.
 //!
 //! A policy can be a file of its own, or be nested, quoted as a string or URL-encoded in the output of a
-//! command. [`find_policies`] returns each as a [`Policy`] in which every element has its line number and
+//! command, a `CloudFormation` template, or a Terraform plan or state. [`find_policies`] returns each as a [`Policy`] in which every element has its line number and
 //! JSON pointer. [`pattern`] matches action and resource wildcards. [`Account`] maps users, groups and roles
 //! to their policies.
 //!
@@ -14,11 +14,15 @@
 //! ```
 
 mod account;
+mod attachments;
+mod cloudformation;
 mod find;
 pub mod pattern;
 mod policy;
 mod template;
+mod terraform;
 mod tree;
+mod yaml;
 
 pub use account::{Account, Identity, MissingPolicy};
 pub use find::{PolicyFile, find_policies};

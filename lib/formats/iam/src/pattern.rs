@@ -19,6 +19,12 @@ pub fn covers(pattern: &str, other: &str) -> bool {
 /// Whether some text matches both patterns, ignoring case.
 pub fn overlaps(left: &str, right: &str) -> bool {
     let (left, right) = (left.as_bytes(), right.as_bytes());
+    // Most patterns already differ before their first wildcard.
+    let mut literal_pairs =
+        left.iter().zip(right).take_while(|(a, b)| !matches!((a, b), (b'*' | b'?', _) | (_, b'*' | b'?')));
+    if literal_pairs.any(|(a, b)| !a.eq_ignore_ascii_case(b)) {
+        return false;
+    }
     // Dynamic programming: `row[j]` is true if `left[i..]` and `right[j..]` can match the same text.
     let mut row = vec![false; right.len() + 1];
     for i in (0..=left.len()).rev() {

@@ -20,6 +20,8 @@ pub enum PolicyKind {
     Trust,
     /// A resource-based policy, such as that of a bucket, queue or key.
     Resource,
+    /// A policy that only limits what others grant: that of a VPC endpoint or of an organization.
+    Guardrail,
 }
 
 /// A parsed policy and its location in the file.
@@ -33,6 +35,8 @@ pub struct Policy {
     pub kind: PolicyKind,
     /// The name, if the surrounding JSON provides one.
     pub name: Option<String>,
+    /// Whether the surrounding JSON shows that AWS manages the policy. Size quotas do not apply to those.
+    pub is_aws_managed: bool,
     /// The JSON of the policy document.
     pub document: Node,
     /// The policy's `Allow` and `Deny` statements, in document order.
@@ -107,7 +111,7 @@ pub struct Principal {
 }
 
 /// A condition that must hold for a statement to apply.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Condition {
     /// The condition operator, such as `StringEquals`.
     pub operator: String,
@@ -163,8 +167,14 @@ pub(crate) struct PolicyParser {
 
 impl Policy {
     /// Parses a policy document. If `kind` is `None`, it is inferred from the statements.
-    pub(crate) fn new(document: Node, pointer: &str, kind: Option<PolicyKind>, name: Option<String>) -> Self {
+    pub(crate) fn new(
+        mut document: Node,
+        pointer: &str,
+        kind: Option<PolicyKind>,
+        name: Option<String>,
+    ) -> Self {
         let mut parser = PolicyParser { errors: Vec::new(), iam_only_errors: Vec::new() };
+        parser.remove_duplicate_keys(&mut document, pointer);
         let statements = match document.get("Statement") {
             Some(node) => parser.parse_statements(node, &format!("{pointer}/Statement")),
             None => vec![parser.parse_statement(&document, pointer)],
@@ -186,10 +196,10 @@ impl Policy {
             }
         });
         let mut errors = parser.errors;
-        if kind != PolicyKind::Resource {
+        if !matches!(kind, PolicyKind::Resource | PolicyKind::Guardrail) {
             errors.extend(parser.iam_only_errors);
         }
-        if !matches!(kind, PolicyKind::Trust | PolicyKind::Resource) {
+        if !matches!(kind, PolicyKind::Trust | PolicyKind::Resource | PolicyKind::Guardrail) {
             let statements_with_principals =
                 statements.iter().filter(|statement| statement.principals.is_some());
             errors.extend(statements_with_principals.map(|statement| ValidationError {
@@ -199,7 +209,12 @@ impl Policy {
             }));
         }
         let (pointer, line) = (pointer.to_owned(), document.line);
-        Self { pointer, line, kind, name, document, statements, errors }
+        Self { pointer, line, kind, name, is_aws_managed: false, document, statements, errors }
+    }
+
+    /// Whether the policy is identity-based, as opposed to a trust policy, resource policy or guardrail.
+    pub fn is_identity_based(&self) -> bool {
+        !matches!(self.kind, PolicyKind::Trust | PolicyKind::Resource | PolicyKind::Guardrail)
     }
 
     /// Whether any part of the policy depends on a `CloudFormation` condition (`Fn::If`).
@@ -207,9 +222,10 @@ impl Policy {
         template::has_branches(&self.document)
     }
 
-    /// Returns the size as AWS counts it: in characters, excluding whitespace.
+    /// Returns the size as AWS counts it: in characters, excluding whitespace. Of a template's functions, only
+    /// the known text counts.
     pub fn character_count(&self) -> usize {
-        serde_json::Value::from(&self.document).to_string().chars().filter(|c| !c.is_whitespace()).count()
+        template::known_json(&self.document).to_string().chars().filter(|c| !c.is_whitespace()).count()
     }
 }
 
@@ -222,12 +238,47 @@ impl PolicyParser {
         });
     }
 
+    /// Reports each key that occurs twice in an object, and keeps only its last value.
+    fn remove_duplicate_keys(&mut self, node: &mut Node, pointer: &str) {
+        match &mut node.value {
+            Value::Object(fields) => {
+                let mut names = BTreeSet::new();
+                fields.reverse();
+                fields.retain_mut(|(name, value)| {
+                    let is_last = names.insert(name.clone()) || name == "${}";
+                    if is_last && value.as_str().is_some() {
+                        return true;
+                    }
+                    let pointer = format!("{pointer}/{}", escape_pointer_token(name));
+                    if is_last {
+                        self.remove_duplicate_keys(value, &pointer);
+                    } else {
+                        self.add_error(
+                            value,
+                            &pointer,
+                            format!("{name} occurs twice: only the last one counts"),
+                        );
+                    }
+                    is_last
+                });
+                fields.reverse();
+            }
+            Value::Array(items) => {
+                for (index, item) in items.iter_mut().enumerate().filter(|(_, item)| item.as_str().is_none())
+                {
+                    self.remove_duplicate_keys(item, &format!("{pointer}/{index}"));
+                }
+            }
+            Value::Text(_) | Value::Literal(_) => {}
+        }
+    }
+
     fn parse_statements(&mut self, node: &Node, pointer: &str) -> Vec<Statement> {
         match &node.value {
-            Value::Object(_) => vec![self.parse_statement(node, pointer)],
-            Value::Array(items) if !items.is_empty() => {
+            Value::Object(_) if !template::is_function(node) => vec![self.parse_statement(node, pointer)],
+            _ if !node.items().is_empty() || template::is_function(node) => {
                 let mut sids = BTreeSet::new();
-                for (index, item) in items.iter().enumerate() {
+                for (index, item) in node.items().iter().enumerate() {
                     if let Some(name) =
                         item.get_str("Sid").filter(|name| !name.is_empty() && !sids.insert(*name))
                     {
@@ -236,6 +287,8 @@ impl PolicyParser {
                     }
                 }
                 let statement_nodes = template::possible_items(node, pointer).into_iter();
+                // The finder reports a statement that another function supplies.
+                let statement_nodes = statement_nodes.filter(|(item, _)| !template::is_function(item));
                 statement_nodes.map(|(item, pointer)| self.parse_statement(item, &pointer)).collect()
             }
             _ => {
@@ -386,6 +439,11 @@ impl PolicyParser {
         let (name, value) =
             ["Principal", "NotPrincipal"].iter().find_map(|name| Some((*name, node.get(name)?)))?;
         let (is_negated, pointer) = (name == "NotPrincipal", format!("{pointer}/{name}"));
+        let branches = template::branches(value, &pointer).into_iter();
+        Some(branches.flat_map(|(value, pointer)| self.parse_principal(value, pointer, is_negated)).collect())
+    }
+
+    fn parse_principal(&mut self, value: &Node, pointer: String, is_negated: bool) -> Vec<Principal> {
         if let Value::Text(text) = &value.value {
             if text != "*" {
                 self.add_error(
@@ -395,7 +453,7 @@ impl PolicyParser {
                 );
             }
             let identifier = Pattern { text: text.clone(), pointer, line: value.line };
-            return Some(vec![Principal { kind: "AWS".to_owned(), is_negated, identifier }]);
+            return vec![Principal { kind: "AWS".to_owned(), is_negated, identifier }];
         }
         let mut principals = Vec::new();
         for (kind, value) in value.fields() {
@@ -418,32 +476,25 @@ impl PolicyParser {
                 identifier,
             }));
         }
-        Some(principals)
+        principals
     }
 
+    /// Parses the conditions. Of those under `Fn::If`, keeps the ones that every branch has.
     fn parse_conditions(&mut self, node: &Node, pointer: &str) -> Vec<Condition> {
         let Some(element) = node.get("Condition") else { return Vec::new() };
         let pointer = format!("{pointer}/Condition");
-        let mut conditions = Vec::new();
-        for (operator, keys) in element.fields() {
-            if !is_operator(operator) {
-                let pointer = format!("{pointer}/{}", escape_pointer_token(operator));
-                self.add_error(keys, &pointer, format!("`{operator}` compares nothing"));
+        template::common_conditions(element, &mut |element| {
+            let mut conditions = Vec::new();
+            for (operator, keys) in element.fields().iter().filter(|_| !template::is_function(element)) {
+                if !is_operator(operator) {
+                    let pointer = format!("{pointer}/{}", escape_pointer_token(operator));
+                    self.add_error(keys, &pointer, format!("`{operator}` compares nothing"));
+                }
+                conditions
+                    .extend(template::common_conditions(keys, &mut |keys| parse_comparisons(operator, keys)));
             }
-            for (key, values) in keys.fields() {
-                let values = match &values.value {
-                    Value::Array(items) => items.iter().collect(),
-                    _ => vec![values],
-                };
-                let value_strings = values.into_iter().map(|node| match &node.value {
-                    Value::Text(text) | Value::Literal(text) => text.clone(),
-                    _ => "${}".to_owned(),
-                });
-                let (operator, key) = (operator.clone(), key.to_ascii_lowercase());
-                conditions.push(Condition { operator, key, values: value_strings.collect() });
-            }
-        }
-        conditions
+            conditions
+        })
     }
 
     /// Validates `Version`, and reports policy variables such as `${aws:username}`, which are literal text
@@ -458,6 +509,24 @@ impl PolicyParser {
             self.add_error(document, pointer, message);
         }
     }
+}
+
+/// Parses the keys and values of one operator. Keys that a function supplies become one key, `${}`.
+fn parse_comparisons(operator: &str, keys: &Node) -> Vec<Condition> {
+    let condition = |key: &str, values| Condition {
+        operator: operator.to_owned(),
+        key: key.to_ascii_lowercase(),
+        values,
+    };
+    if template::is_function(keys) {
+        return vec![condition("${}", vec!["${}".to_owned()])];
+    }
+    let value_text = |(node, _): (&Node, String)| match &node.value {
+        Value::Text(text) | Value::Literal(text) => text.clone(),
+        _ => template::placeholder_text(node),
+    };
+    let values = |node| template::possible_items(node, "").into_iter().map(value_text).collect();
+    keys.fields().iter().map(|(key, node)| condition(key, values(node))).collect()
 }
 
 /// Whether a principal starts like an ARN but is not a well-formed IAM or STS ARN.
@@ -634,5 +703,32 @@ mod tests {
             ["arn:aws:iam::1:root", "arn:aws:sts::${AWS::AccountId}:assumed-role/a/b", "111111111111"];
         assert_eq!(valid_principals.map(error_count), [0; 3]);
         assert_eq!(["arn:aws:iam::1/role/a", "arn:aws::iam::1:root"].map(error_count), [1; 2]);
+    }
+
+    #[test]
+    fn a_key_that_occurs_twice_is_an_error_and_the_last_one_counts() {
+        let text = r#"{"Effect": "Allow", "Action": "s3:*", "Resource": "*", "Condition": {
+            "StringEquals": {"aws:PrincipalOrgID": "o-1"}, "StringEquals": {"s3:prefix": "a"}}}"#;
+        assert!(validation_errors(text)[0].starts_with("/Condition/StringEquals StringEquals occurs twice"));
+        let conditions = policy(text).statements.remove(0).conditions;
+        assert_eq!(conditions.iter().map(|condition| &*condition.key).collect::<Vec<_>>(), ["s3:prefix"]);
+    }
+
+    #[test]
+    fn only_a_condition_in_both_branches_counts() {
+        let values = |otherwise: &str| {
+            let condition = format!(r#"{{"Fn::If": ["C", {{"StringEquals": {{"k": "a"}}}}, {otherwise}]}}"#);
+            let parsed = policy(&format!(
+                r#"{{"Effect": "Allow", "Action": "*", "Resource": "*", "Condition": {condition}}}"#
+            ));
+            assert_eq!(parsed.errors, []);
+            parsed.statements[0]
+                .conditions
+                .iter()
+                .flat_map(|condition| condition.values.clone())
+                .collect::<Vec<_>>()
+        };
+        assert_eq!(values(r#"{"StringEquals": {"k": "b"}}"#), ["a", "b"]);
+        assert_eq!(values(r#"{"Ref": "AWS::NoValue"}"#), [""; 0]);
     }
 }

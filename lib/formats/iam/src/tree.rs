@@ -7,7 +7,7 @@ use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
 /// The maximum nesting depth. Policies are about ten levels deep, even when embedded.
-const MAX_DEPTH: usize = 64;
+pub(crate) const MAX_DEPTH: usize = 64;
 
 /// An error from reading a policy file.
 #[derive(Debug, thiserror::Error)]
@@ -15,10 +15,18 @@ pub enum Error {
     /// The text is not valid JSON.
     #[error("{0}")]
     Json(#[from] serde_json::Error),
+    /// The text is not valid YAML.
+    #[error("line {line}: invalid YAML: {reason}")]
+    Yaml {
+        /// The 1-based line number.
+        line: u32,
+        /// The parser's error message.
+        reason: String,
+    },
     /// The value on this line is nested too deeply.
     #[error("line {0}: more than {MAX_DEPTH} levels deep")]
     TooDeep(u32),
-    /// The JSON contains no policy.
+    /// The document contains no policy.
     #[error("no policy in it")]
     NoPolicy,
 }
@@ -63,9 +71,9 @@ impl Node {
         parse_node(raw_value, &LineIndex { base_address: text.as_ptr() as usize, newline_offsets }, 0)
     }
 
-    /// Returns the first field with this name.
+    /// Returns the field with this name. Of several, the last one wins, as in Terraform and the AWS CLI.
     pub fn get(&self, name: &str) -> Option<&Self> {
-        self.fields().iter().find(|(key, _)| key == name).map(|(_, node)| node)
+        self.fields().iter().rfind(|(key, _)| key == name).map(|(_, node)| node)
     }
 
     /// Returns the value of a field if it is a string.

@@ -1,7 +1,8 @@
 //! Finds excessive rights in AWS IAM policies.
 //!
 //! It reads policy documents, output of `aws iam get-policy-version`, `get-role` or
-//! `get-account-authorization-details`, and Terraform states and plans. It needs no access to AWS.
+//! `get-account-authorization-details`, `CloudFormation` and SAM templates, and Terraform states and plans, in
+//! JSON or YAML. It needs no access to AWS.
 //!
 //! To check one policy:
 //!
@@ -31,6 +32,28 @@
 //! $ iam-lint account.json --who-can 'imagebuilder:*' | jq -r .who | sort -u
 //! ```
 //!
+//! The order of statements does not matter. A Deny or a permissions boundary counts where it is sure to apply.
+//! A condition counts only if its values keep strangers out: `0.0.0.0/0`, `arn:aws:iam::*:role/reader`,
+//! `repo:*/*:ref:refs/heads/main` and `iam:PolicyARN` with `AdministratorAccess` do not.
+//!
+//! # Templates and plans
+//! The policies of each role, user and group are checked together. Both branches of `Fn::If` count. Of a plan,
+//! only the result counts, not what it replaces:
+//!
+//! ```sh
+//! $ iam-lint stack.yaml
+//! $ terraform plan -out plan && terraform show -json plan | iam-lint -
+//! ```
+//!
+//! The policies of VPC endpoints and organizations grant nothing, so only their syntax is checked.
+//!
+//! Parameters, and values that are known only after the apply, are taken to name one resource. A policy that is
+//! unknown as a whole is `not-read`; an `aws_iam_policy_document` can be read where `jsonencode` cannot.
+//!
+//! In a folder, files named `*.json`, `*.yaml`, `*.yml`, `*.template`, `*.cfn`, `*.policy` or `*.tfstate`, or
+//! without an extension, are read. Every file that is left out is named. Terraform sources and other templates
+//! with policies are `not-read`, unless a plan or state is checked with them.
+//!
 //! # Least privilege
 //! `--cloudtrail` reads `CloudTrail` events and reports unused actions. To get a smaller policy, add
 //! `--minimal`:
@@ -40,57 +63,65 @@
 //! ```
 //!
 //! Most reads and writes of data are recorded only if the trail logs data events, and `iam:PassRole` never
-//! is. Such actions are `unknown`, and the smaller policy keeps them.
+//! is. Such actions are `unknown`, and the smaller policy keeps them. It also keeps what a recorded
+//! call needs without an event of its own, such as `ec2:CreateTags` for a machine that starts with tags.
 //!
 //! # Checks
 //! - `malformed`: AWS would reject the policy, or read it differently
 //! - `full-access`, `action-star`, `resource-star`, `not-action`, `not-resource`: the policy allows more than
 //!   intended. Actions that only work with `*` are fine; `--actions` recognizes all of them
 //! - `pass-role`: any role can be passed to any service; a warning if the role is named
-//! - `escalation`: someone can extend their own rights
+//! - `escalation`: someone can extend their own rights, also by policies on their own user or role
 //! - `public`, `confused-deputy`, `external-id`, `federated-subject`: a condition for access from outside is
-//!   missing
+//!   missing, or keeps nobody out
 //! - `size`: the policy is too long for AWS
 //! - `unknown-action`: no such action (needs `--actions`)
 //! - `unused`: no event shows the action (needs `--cloudtrail`)
-//! - `not-read`: a policy is attached, but not in the file
+//! - `not-read`: a policy cannot be read, or is attached but not in the file; in a template, plan or state,
+//!   the latter is a warning
 //!
 //! # Exit status
 //! 0 no problems found; 1 findings, or something could not be checked, or with `--who-can`, no policy has the
 //! right; 2 invalid argument or file.
 
-// Each file becomes an `InputFile`. `statement` checks single statements, `identity` checks the combined
-// policies of a role or user, and `usage` compares them with the `CloudTrail` events of `trail`. `rules`
-// defines the checks, and `catalogue` knows the AWS actions.
+// `input` turns each file into an `InputFile`. `statement` checks single statements, `escalation` checks the
+// combined policies of an `identity`, and `usage` compares them with the `CloudTrail` events of `trail`.
+// `evaluation`, `condition` and `federation` decide what a statement really allows. `rules` defines the checks,
+// and `catalogue` and `dependent` know the AWS actions.
 mod catalogue;
+mod condition;
+mod dependent;
+mod escalation;
+mod evaluation;
+mod federation;
 mod identity;
+mod input;
 mod rules;
 mod statement;
 mod trail;
 mod usage;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Parser, ValueEnum};
 use cli::{Answer, Input, Out};
-use gate_options::{JunitArgs, ReportArgs, TestCase, UnreadReports};
-use iam::{Policy, PolicyFile, PolicyKind};
-use records::{Finding, Severity, Status};
+use gate_options::{JunitArgs, TestCase};
+use iam::{PolicyFile, PolicyKind, Statement};
+use records::{Finding, Status};
 
 use crate::catalogue::Catalogue;
 use crate::identity::Identity;
+use crate::input::{InputFile, Inputs};
 use crate::rules::Location;
 use crate::trail::Trail;
 
 #[derive(Parser)]
-#[command(mut_arg("reports", |arg| arg.value_name("POLICY").help(
-    "Policies: files, folders, or patterns such as 'iam/**/*.json'; `-` is standard input"
-)))]
 struct Args {
-    #[command(flatten)]
-    policies: ReportArgs,
+    /// Policies: files, folders, or patterns such as 'iam/**/*.json'; `-` is standard input
+    #[arg(value_name = "POLICY", required = true)]
+    policies: Vec<String>,
     /// Treat all policies as those of one role
     #[arg(long)]
     one_role: bool,
@@ -131,12 +162,6 @@ enum PolicyKindArg {
     Role,
 }
 
-/// The policies parsed from one file.
-struct InputFile {
-    name: String,
-    policy_file: PolicyFile,
-}
-
 fn main() -> ExitCode {
     cli::main(&cli::tool!(), run)
 }
@@ -151,27 +176,29 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
         [] => None,
         paths => Some(Trail::read(paths, args.principal.as_deref(), &catalogue)?),
     };
-    let mut sources = Vec::new();
-    let is_foreign = |error: &iam::Error| matches!(error, iam::Error::NoPolicy);
-    let unread_files = args.policies.read(&["json"], iam::find_policies, is_foreign, |file| {
-        sources.push(InputFile { name: file.name, policy_file: file.report });
-    })?;
+    let Inputs { files: mut sources, mut findings, errors, .. } = Inputs::read(&args.policies)?;
     sources.iter_mut().for_each(|source| args.kind.apply_to(&mut source.policy_file));
+    findings.extend(sources.iter().flat_map(check_completeness));
     let identities = identities(&sources, args.one_role);
     if let Some(action) = &args.who_can {
         let access: Vec<_> = identities.iter().flat_map(|identity| identity.access(action)).collect();
         access.iter().try_for_each(|record| out.emit(record))?;
-        let is_unsure = access.is_empty() && !unread_files.is_complete();
-        return unread_files.answer((!is_unsure).then_some(!access.is_empty()));
+        for finding in findings.iter().filter(|finding| !args.skip.contains(&finding.check)) {
+            let detail = finding.current.as_ref().map(|current| format!(" ({current})")).unwrap_or_default();
+            cli::warn(format!("{}: {}{detail}", finding.target, finding.why));
+        }
+        return conclude(Answer::from(!access.is_empty()), !access.is_empty(), errors);
     }
-    let mut findings: Vec<_> =
-        sources.iter().flat_map(|source| check_file(source, trail.as_ref(), &catalogue)).collect();
+    let shared_denies =
+        identities.first().filter(|_| args.one_role).map(Identity::denies).unwrap_or_default();
+    findings.extend(
+        sources.iter().flat_map(|source| check_file(source, &shared_denies, trail.as_ref(), &catalogue)),
+    );
     findings.extend(identities.iter().flat_map(Identity::check_escalation));
-    findings.extend(unmatched_pattern_findings(&unread_files));
     findings.retain(|finding| !args.skip.contains(&finding.check));
     findings.sort_by(|a, b| (&a.file, a.line, &a.check).cmp(&(&b.file, b.line, &b.check)));
     cases.extend(findings.iter().map(TestCase::from));
-    let findings_status = out.emit_findings(&findings)?;
+    let answer = out.emit_findings(&findings)?;
     if let Some(trail) = trail.filter(|_| args.minimal) {
         for InputFile { name, policy_file } in &sources {
             let smaller_policies =
@@ -179,9 +206,14 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
             smaller_policies.into_iter().try_for_each(|policy| out.emit(&policy))?;
         }
     }
-    let verdict =
-        if findings_status == Answer::Yes { unread_files.is_complete().then_some(true) } else { Some(false) };
-    unread_files.answer(verdict)
+    conclude(answer, answer == Answer::No, errors)
+}
+
+/// Logs the errors of unreadable files. The last one ends the run, unless no other file could change the answer.
+fn conclude(answer: Answer, is_final: bool, mut errors: Vec<cli::Error>) -> cli::Result {
+    let last_error = if is_final { None } else { errors.pop() };
+    errors.iter().for_each(|error| cli::warn(error.to_string()));
+    last_error.map_or(Ok(answer), Err)
 }
 
 impl PolicyKindArg {
@@ -202,53 +234,60 @@ impl PolicyKindArg {
     }
 }
 
-/// Groups policies by identity: the users, groups and roles of an account, or one identity per standalone
-/// policy.
+/// Groups policies by identity: the users, groups and roles of an account or template, and one identity per
+/// standalone policy.
 fn identities(sources: &[InputFile], one_role: bool) -> Vec<Identity<'_>> {
     let mut identities = Vec::new();
     for InputFile { name, policy_file } in sources {
-        let policy_at = |index: &usize| (&**name, &policy_file.policies[*index]);
-        match &policy_file.account {
-            Some(account) => identities.extend(account.identities.iter().map(|entity| Identity {
+        let mut attached_indexes = BTreeSet::new();
+        for entity in policy_file.account.iter().flat_map(|account| &account.identities) {
+            attached_indexes.extend(entity.policies.iter().copied().chain(entity.boundary.flatten()));
+            identities.push(Identity {
                 name: entity.name.clone(),
-                policies: entity.policies.iter().map(policy_at).collect(),
+                policies: entity
+                    .policies
+                    .iter()
+                    .map(|index| (&**name, &policy_file.policies[*index]))
+                    .collect(),
                 boundary: entity.boundary.flatten().map(|index| &policy_file.policies[index]),
-            })),
-            None => identities.extend(
-                policy_file.policies.iter().filter(|policy| is_identity_policy(policy)).map(|policy| {
-                    Identity {
-                        name: Location { file: name, pointer: &policy.pointer, line: policy.line }.target(),
-                        policies: vec![(name, policy)],
-                        boundary: None,
-                    }
-                }),
-            ),
+                own_resources: &entity.own_resources,
+            });
+        }
+        if policy_file.account.as_ref().is_none_or(|account| account.is_partial) {
+            let policies = policy_file.policies.iter().enumerate();
+            let standalone = policies
+                .filter(|(index, policy)| policy.is_identity_based() && !attached_indexes.contains(index));
+            identities.extend(standalone.map(|(_, policy)| Identity {
+                name: Location { file: name, pointer: &policy.pointer, line: policy.line }.target(),
+                policies: vec![(name, policy)],
+                boundary: None,
+                own_resources: &[],
+            }));
         }
     }
     if one_role {
         let policies = identities.into_iter().flat_map(|identity| identity.policies).collect();
-        return vec![Identity { name: "the role".to_owned(), policies, boundary: None }];
+        return vec![Identity { name: "the role".to_owned(), policies, boundary: None, own_resources: &[] }];
     }
     identities
 }
 
-/// Returns whether a policy is identity-based, as opposed to a trust or resource policy.
-fn is_identity_policy(policy: &Policy) -> bool {
-    !matches!(policy.kind, PolicyKind::Trust | PolicyKind::Resource)
-}
-
 fn check_file(
     InputFile { name, policy_file }: &InputFile,
+    shared_denies: &[&Statement],
     trail: Option<&Trail>,
     catalogue: &Catalogue,
 ) -> Vec<Finding> {
-    let identities = policy_file.account.iter().flat_map(|account| &account.identities);
-    let account = identities.clone().find_map(|identity| identity.arn.split(':').nth(4));
+    let mut identities = policy_file.account.iter().flat_map(|account| &account.identities);
+    let account = identities.find_map(|identity| identity.arn.split(':').nth(4));
     let mut findings = Vec::new();
     let mut size_by_owner = BTreeMap::new();
     for policy in &policy_file.policies {
-        findings.extend(statement::check(policy, name, account, catalogue));
+        findings.extend(statement::check(policy, name, account, shared_denies, catalogue));
         findings.extend(trail.iter().flat_map(|trail| usage::check(policy, name, trail)));
+        if policy.is_aws_managed {
+            continue;
+        }
         // The size limit applies to the sum of an identity's inline policies.
         let owner = policy.pointer.find("PolicyList/").map_or(&*policy.pointer, |end| &policy.pointer[..end]);
         let owner_size = size_by_owner.entry((owner, policy.kind)).or_insert((policy, 0));
@@ -266,23 +305,29 @@ fn check_file(
             );
         }
     }
-    for identity in identities {
-        for missing_policy in &identity.missing_policies {
-            let is_admin = missing_policy.arn.ends_with(":aws:policy/AdministratorAccess");
-            let rule = if is_admin { &rules::FULL_ACCESS } else { &rules::MISSING_ATTACHED_POLICY };
-            let status = if is_admin { Status::Fail } else { Status::Unknown };
-            let mut finding = Location { file: name, pointer: "", line: missing_policy.line }
-                .finding(rule, status)
-                .with_current(&missing_policy.arn);
-            finding.target.clone_from(&identity.name);
-            findings.push(finding);
-        }
-    }
     findings
 }
 
-/// Returns a finding for each path or pattern that matches no policy.
-fn unmatched_pattern_findings(unread: &UnreadReports) -> impl Iterator<Item = Finding> {
-    let rule = records::Rule::new("iam-lint", "missing", Severity::Unknown, "");
-    unread.unmatched_patterns.iter().map(move |name| rule.unknown(name, "it matches no policy"))
+/// Reports the policies that a file refers to, but whose content it does not have.
+fn check_completeness(InputFile { name, policy_file }: &InputFile) -> Vec<Finding> {
+    let unreadable_policies = policy_file.unreadable_policies.iter().map(|place| {
+        Location { file: name, pointer: &place.pointer, line: place.line }
+            .unknown(&rules::UNREADABLE_POLICY, &place.message)
+    });
+    let mut findings: Vec<_> = unreadable_policies.collect();
+    let Some(account) = &policy_file.account else { return findings };
+    for identity in &account.identities {
+        for policy in &identity.missing_policies {
+            let (rule, status) = match policy.arn.split_once(":aws:policy/") {
+                Some((_, "AdministratorAccess")) => (&rules::FULL_ACCESS, Status::Fail),
+                Some((_, "IAMFullAccess")) => (&rules::ESCALATION, Status::Fail),
+                // A template cannot include the policies that it only attaches.
+                _ if account.is_partial => (&rules::MISSING_ATTACHED_POLICY, Status::Warn),
+                _ => (&rules::MISSING_ATTACHED_POLICY, Status::Unknown),
+            };
+            let finding = Location { file: name, pointer: "", line: policy.line }.finding(rule, status);
+            findings.push(Finding { target: identity.name.clone(), ..finding.with_current(&policy.arn) });
+        }
+    }
+    findings
 }

@@ -82,7 +82,7 @@ pub(crate) const FEDERATED_SUBJECT: Rule = rule(
     "federated-subject",
     Severity::Critical,
     "every identity of this provider can assume the role, such as any foreign repository",
-    "add a condition on the provider's `sub`, limited to one repository or service account",
+    "add a condition on the provider's `sub`, limited to one repository or service account; for Cognito, on `aud`",
 );
 pub(crate) const UNKNOWN_ACTION: Rule = rule(
     "unknown-action",
@@ -95,6 +95,18 @@ pub(crate) const POLICY_SIZE: Rule =
         .reference("https://docs.aws.amazon.com/IAM/latest/UserGuide/reference_iam-quotas.html");
 pub(crate) const MISSING_ATTACHED_POLICY: Rule =
     rule("not-read", Severity::Unknown, "the policy is attached, but not in the file", "");
+pub(crate) const UNREADABLE_POLICY: Rule = rule(
+    "not-read",
+    Severity::Unknown,
+    "",
+    "check it after the deployment, in the account's authorization details",
+);
+pub(crate) const UNRENDERED_SOURCE: Rule = rule(
+    "not-read",
+    Severity::Unknown,
+    "",
+    "for Terraform: terraform plan -out plan && terraform show -json plan | iam-lint -",
+);
 pub(crate) const UNUSED_ACTION: Rule =
     rule("unused", Severity::Low, "no event shows its use", "remove it; --minimal shows the rest");
 
@@ -127,7 +139,7 @@ pub(crate) fn size_limit(kind: PolicyKind) -> Option<usize> {
         PolicyKind::Group => Some(5120),
         PolicyKind::Role => Some(10240),
         // Resource policy quotas differ by service, and the trust policy quota can be raised.
-        PolicyKind::Trust | PolicyKind::Resource => None,
+        PolicyKind::Trust | PolicyKind::Resource | PolicyKind::Guardrail => None,
     }
 }
 

@@ -1,16 +1,23 @@
 //! Checks single policy statements for excessive permissions.
 
+use std::borrow::Cow;
+
 use iam::{Condition, Pattern, Policy, PolicyKind, Principal, Statement, pattern};
 use records::{Finding, Status};
 
 use crate::catalogue::{self, Catalogue};
+use crate::condition::{self, CALLER_KEYS, SOURCE_KEYS};
+use crate::evaluation::{self, PASS_ROLE, Reach, Request, UNLISTED_SERVICE};
+use crate::federation;
 use crate::rules::{self, Location};
 
 /// Checks each statement of a policy. `account` is the ID of the account that owns the policy, if known.
+/// `shared_denies` are the Deny statements of the other policies of the same role.
 pub(crate) fn check(
     policy: &Policy,
     file: &str,
     account: Option<&str>,
+    shared_denies: &[&Statement],
     catalogue: &Catalogue,
 ) -> Vec<Finding> {
     let location = |pointer, line| Location { file, pointer, line };
@@ -20,25 +27,41 @@ pub(crate) fn check(
             .with_current(&fault.message)
     });
     let mut findings: Vec<_> = malformed_findings.collect();
+    let own_denies = policy.statements.iter().filter(|statement| !statement.is_allow);
+    let denies: Vec<_> =
+        own_denies.chain(shared_denies.iter().copied().filter(|_| policy.is_identity_based())).collect();
     for statement in &policy.statements {
-        let mut checker = StatementChecker { file, statement, catalogue, findings: &mut findings };
+        let mut checker =
+            StatementChecker { file, statement, denies: &denies, catalogue, findings: &mut findings };
         checker.check_unknown_actions();
         checker.check_s3_resources();
-        if !statement.is_allow {
-            continue;
-        }
+        let Some(statement) = &effective_allow(statement, &denies) else { continue };
+        let mut checker =
+            StatementChecker { file, statement, denies: &denies, catalogue, findings: &mut findings };
         match policy.kind {
             PolicyKind::Trust => checker.check_trust_policy(account),
             PolicyKind::Resource => checker.check_resource_policy(),
+            PolicyKind::Guardrail => {}
             _ => checker.check_identity_policy(),
         }
     }
     findings
 }
 
+/// Returns an Allow statement without the actions that a Deny cancels, or `None` if nothing is left.
+fn effective_allow<'s>(statement: &'s Statement, denies: &[&Statement]) -> Option<Cow<'s, Statement>> {
+    if !statement.is_allow || denies.is_empty() || statement.actions.is_negated {
+        return statement.is_allow.then_some(Cow::Borrowed(statement));
+    }
+    let mut allow = statement.clone();
+    allow.actions.patterns.retain(|term| !evaluation::is_denied(statement, &term.text, denies));
+    (!allow.actions.patterns.is_empty()).then_some(Cow::Owned(allow))
+}
+
 struct StatementChecker<'a> {
     file: &'a str,
     statement: &'a Statement,
+    denies: &'a [&'a Statement],
     catalogue: &'a Catalogue,
     findings: &'a mut Vec<Finding>,
 }
@@ -177,22 +200,35 @@ impl<'a> StatementChecker<'a> {
     }
 
     fn check_pass_role(&mut self) {
-        let Statement { actions, resources, conditions, .. } = self.statement;
-        let is_limited = conditions
-            .iter()
-            .any(|condition| condition.key == "iam:passedtoservice" && is_restrictive(condition));
-        if !actions.matches("iam:PassRole") || is_limited {
-            return;
-        }
-        // Roles given by name or name prefix are taken to be intended.
-        let is_named =
-            !resources.is_negated && resources.patterns.iter().all(|term| !is_wildcard_resource(&term.text));
-        let status = if is_named { Status::Warn } else { Status::Fail };
+        let Statement { actions, resources, .. } = self.statement;
+        let request = Request { action: PASS_ROLE, service: Some(UNLISTED_SERVICE), own_resources: &[] };
+        let status = match request.reach(self.statement, self.denies) {
+            None => return,
+            // Roles given by name or name prefix are taken to be intended.
+            Some(Reach::Limited) => Status::Warn,
+            Some(Reach::Unlimited) => Status::Fail,
+        };
         let term = actions.patterns.iter().find(|term| pattern::matches_action(&term.text, "iam:PassRole"));
         let location =
             term.map_or(self.location(&actions.pointer, actions.line), |term| self.term_location(term));
         self.findings
             .push(location.finding(&rules::PASS_ROLE, status).with_current(join_terms(&resources.patterns)));
+    }
+
+    /// Returns whether Deny statements keep all but known callers from each action of the statement.
+    fn is_denied_to_strangers(&self) -> bool {
+        let is_denied = |action: &str| {
+            let mut denies = self.denies.iter();
+            denies.any(|deny| {
+                denies_strangers(&deny.conditions) && evaluation::overrides(deny, self.statement, action)
+            })
+        };
+        let actions = &self.statement.actions;
+        if actions.is_negated {
+            is_denied("*")
+        } else {
+            actions.patterns.iter().all(|term| is_denied(&term.text))
+        }
     }
 
     /// Checks which principals a trust policy allows to assume the role.
@@ -202,7 +238,7 @@ impl<'a> StatementChecker<'a> {
             let location = self.term_location(&principal.identifier);
             let principal_id = &*principal.identifier.text;
             if is_public(principal) {
-                if !restricts_caller(conditions) {
+                if !restricts_caller(conditions) && !self.is_denied_to_strangers() {
                     self.findings.push(
                         location.finding(&rules::PUBLIC_ACCESS, Status::Fail).with_current(principal_id),
                     );
@@ -217,10 +253,7 @@ impl<'a> StatementChecker<'a> {
                         location.finding(&rules::CONFUSED_DEPUTY, Status::Warn).with_current(principal_id),
                     );
                 }
-                "Federated"
-                    if principal_id.contains(":oidc-provider/")
-                        && !restricts_subject(conditions, principal_id) =>
-                {
+                "Federated" if federation::admits_strangers(self.statement, principal_id) => {
                     self.findings.push(
                         location.finding(&rules::FEDERATED_SUBJECT, Status::Fail).with_current(principal_id),
                     );
@@ -232,9 +265,7 @@ impl<'a> StatementChecker<'a> {
                     }) =>
                 {
                     let is_restricted = restricts_caller(conditions)
-                        || conditions
-                            .iter()
-                            .any(|condition| condition.key == "sts:externalid" && is_restrictive(condition));
+                        || condition::restricts(conditions, |key| key == "sts:externalid");
                     if !is_restricted {
                         self.findings.push(
                             location.finding(&rules::EXTERNAL_ID, Status::Warn).with_current(principal_id),
@@ -252,7 +283,11 @@ impl<'a> StatementChecker<'a> {
         for principal in self.statement.principals.iter().flatten() {
             let location = self.term_location(&principal.identifier);
             let principal_id = &principal.identifier.text;
-            if is_public(principal) && !restricts_caller(conditions) && !restricts_source(conditions) {
+            if is_public(principal)
+                && !restricts_caller(conditions)
+                && !restricts_source(conditions)
+                && !self.is_denied_to_strangers()
+            {
                 self.findings
                     .push(location.finding(&rules::PUBLIC_ACCESS, Status::Fail).with_current(principal_id));
             } else if principal.kind == "Service" && !principal.is_negated && !restricts_source(conditions) {
@@ -273,64 +308,37 @@ fn starts_with_any(text: &str, prefixes: &[&str]) -> bool {
         .any(|prefix| text.get(..prefix.len()).is_some_and(|head| head.eq_ignore_ascii_case(prefix)))
 }
 
-/// Returns whether a resource matches all of its type, such as `arn:aws:iam::*:role/*` but not `role/app-*`.
-pub(crate) fn is_wildcard_resource(resource: &str) -> bool {
-    let name = resource.splitn(6, ':').nth(5).unwrap_or(resource);
-    name.split_once(['/', ':']).map_or(name, |(_, name)| name).starts_with(['*', '?'])
-        || name.starts_with('*')
-}
-
-/// Returns whether a condition really restricts its statement. One that is true when its key is missing does
-/// not.
-pub(crate) fn is_restrictive(condition: &Condition) -> bool {
-    let operator = condition.operator.to_ascii_lowercase();
-    let passes_without_key = operator.contains("not")
-        || operator == "null"
-        || operator.ends_with("ifexists")
-        || operator.starts_with("forallvalues:");
-    !passes_without_key
-        && !condition.values.is_empty()
-        && condition.values.iter().all(|value| !value.trim_matches('*').is_empty())
-}
-
-fn restricts_any_key(conditions: &[Condition], keys: &[&str]) -> bool {
-    conditions.iter().any(|condition| keys.contains(&&*condition.key) && is_restrictive(condition))
-}
-
 /// Returns whether a condition limits the resources by tag.
 fn restricts_by_tag(conditions: &[Condition]) -> bool {
-    conditions.iter().any(|condition| condition.key.contains("resourcetag/") && is_restrictive(condition))
+    condition::restricts(conditions, |key| key.contains("resourcetag/"))
 }
 
 fn restricts_caller(conditions: &[Condition]) -> bool {
-    let caller_keys = [
-        "aws:principalorgid",
-        "aws:principalorgpaths",
-        "aws:principalaccount",
-        "aws:principalarn",
-        "aws:sourceip",
-        "aws:sourcevpc",
-        "aws:sourcevpce",
-        "kms:calleraccount",
-        "s3:dataaccesspointaccount",
-    ];
-    restricts_any_key(conditions, &caller_keys)
+    condition::restricts(conditions, |key| CALLER_KEYS.contains(&key))
 }
 
 fn restricts_source(conditions: &[Condition]) -> bool {
-    let source_keys = [
-        "aws:sourcearn",
-        "aws:sourceaccount",
-        "aws:sourceowner",
-        "aws:sourceorgid",
-        "aws:sourceorgpaths",
-        "kms:calleraccount",
-    ];
-    restricts_any_key(conditions, &source_keys)
+    condition::restricts(conditions, |key| SOURCE_KEYS.contains(&key))
+}
+
+/// Returns whether a Deny with these conditions spares only known callers, and the services of AWS.
+fn denies_strangers(conditions: &[Condition]) -> bool {
+    let spares_known_callers = |condition: &Condition| {
+        (CALLER_KEYS.contains(&&*condition.key) || SOURCE_KEYS.contains(&&*condition.key))
+            && condition::is_narrow_exception(condition)
+    };
+    let spares_services = |condition: &Condition| {
+        ["aws:principalisawsservice", "aws:viaawsservice"].contains(&&*condition.key)
+            && condition.values.iter().all(|value| value.eq_ignore_ascii_case("false"))
+    };
+    conditions.iter().any(spares_known_callers)
+        && conditions.iter().all(|condition| spares_known_callers(condition) || spares_services(condition))
 }
 
 fn is_public(principal: &Principal) -> bool {
-    principal.is_negated || principal.kind == "AWS" && principal.identifier.text == "*"
+    let identifier = &principal.identifier.text;
+    let account = identifier.split(':').nth(4).unwrap_or(identifier);
+    principal.is_negated || ["AWS", "CanonicalUser"].contains(&&*principal.kind) && account == "*"
 }
 
 /// Extracts the account ID from an ARN such as `arn:aws:iam::123456789012:root`, or from a bare ID.
@@ -338,24 +346,6 @@ fn account_id(principal_id: &str) -> Option<&str> {
     let account_number = principal_id.split(':').nth(4).unwrap_or(principal_id);
     (account_number.len() == 12 && account_number.bytes().all(|byte| byte.is_ascii_digit()))
         .then_some(account_number)
-}
-
-/// Returns whether a condition limits the subjects of an OIDC provider. The `aud` claim does not count,
-/// because all subjects share it.
-fn restricts_subject(conditions: &[Condition], provider: &str) -> bool {
-    let host = provider.rsplit_once(":oidc-provider/").map_or("", |(_, host)| host).to_ascii_lowercase();
-    // `repo:*` and `system:serviceaccount:*:*` match every subject.
-    let matches_any_subject = |value: &String| {
-        let parts = value.split([':', '/', '*', '?']).filter(|part| !part.is_empty());
-        let generic_parts = ["repo", "project_path", "system", "serviceaccount", "org", "organization"];
-        parts.into_iter().all(|part| generic_parts.contains(&part))
-    };
-    conditions.iter().any(|condition| {
-        let claim = condition.key.strip_prefix(&host).and_then(|rest| rest.strip_prefix(':'));
-        claim.is_some_and(|claim| claim != "aud")
-            && is_restrictive(condition)
-            && !condition.values.iter().any(matches_any_subject)
-    })
 }
 
 #[cfg(test)]
@@ -366,7 +356,7 @@ mod tests {
     fn findings_for(statement: &str) -> Vec<String> {
         let policy_json = format!(r#"{{"Version": "2012-10-17", "Statement": [{statement}]}}"#);
         let policy = iam::find_policies(&policy_json).unwrap().policies.remove(0);
-        let findings = check(&policy, "f", Some("111111111111"), &Catalogue::default());
+        let findings = check(&policy, "f", Some("111111111111"), &[], &Catalogue::default());
         findings
             .iter()
             .map(|finding| format!("{} {:?} {}", finding.check, finding.status, finding.target))
@@ -489,5 +479,27 @@ mod tests {
         };
         assert_eq!(role_findings("222222222222"), ["external-id Warn f#/Statement/0/Principal/AWS"]);
         assert_eq!(role_findings("111111111111"), [""; 0]);
+    }
+
+    #[test]
+    fn a_deny_of_the_same_policy_closes_what_a_statement_opens() {
+        let statement = |effect: &str, action: &str, condition: &str| {
+            format!(
+                r#"{{"Effect": "{effect}", "Principal": "*", "Action": "{action}", "Resource": "arn:aws:s3:::x/*", "Condition": {{{condition}}}}}"#
+            )
+        };
+        let count_findings = |action: &str, condition: &str| {
+            findings_for(
+                &[statement("Allow", "s3:GetObject", ""), statement("Deny", action, condition)].join(","),
+            )
+            .len()
+        };
+        let outside = |network: &str| format!(r#""NotIpAddress": {{"aws:SourceIp": "{network}"}}"#);
+        assert_eq!(count_findings("s3:*", &outside("203.0.113.0/24")), 0);
+        assert_eq!(count_findings("s3:*", &outside("0.0.0.0/0")), 1);
+        assert_eq!(count_findings("s3:Put*", &outside("203.0.113.0/24")), 1);
+        assert_eq!(count_findings("s3:*", r#""Bool": {"aws:SecureTransport": "false"}"#), 1);
+        let pass_role = r#"{"Effect": "Allow", "Action": "iam:PassRole", "Resource": "*"}"#;
+        assert_eq!(findings_for(&format!("{pass_role}, {}", pass_role.replace("Allow", "Deny"))), [""; 0]);
     }
 }

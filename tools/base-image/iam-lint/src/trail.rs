@@ -10,12 +10,15 @@ use serde::Deserialize;
 use text_input::InputReader;
 
 use crate::catalogue::Catalogue;
+use crate::dependent;
 
 /// The actions that `CloudTrail` events show in use.
 #[derive(Debug, Default)]
 pub(crate) struct Trail {
     /// Action names, keyed by their lower-case form.
     pub(crate) actions: BTreeMap<String, String>,
+    /// Actions that the recorded calls may have needed, without an event of their own.
+    pub(crate) possible_actions: BTreeSet<String>,
     /// Time of the earliest event. `last_event_at` is that of the latest.
     first_event_at: Option<String>,
     last_event_at: Option<String>,
@@ -53,6 +56,8 @@ struct Event {
     error: Option<String>,
     #[serde(rename = "userIdentity", default)]
     identity: UserIdentity,
+    #[serde(rename = "requestParameters", default)]
+    parameters: serde_json::Value,
 }
 
 #[derive(Default, Deserialize)]
@@ -161,7 +166,11 @@ impl Trail {
         // A denied request did not use a permission of the policy.
         let is_denied = |code: &String| code.contains("AccessDenied") || code.contains("Unauthorized");
         if event.error.as_ref().is_none_or(|code| !is_denied(code)) {
-            let actions = actions_for_event(&event.source, &event.name, catalogue);
+            let mut actions = actions_for_event(&event.source, &event.name, catalogue);
+            for action in actions.clone() {
+                self.possible_actions.extend(dependent::possible_actions(&action, &event.parameters));
+                actions.extend(dependent::tagging_actions(&action, &event.parameters));
+            }
             self.actions.extend(actions.into_iter().map(|name| (name.to_ascii_lowercase(), name)));
         }
     }
@@ -235,6 +244,8 @@ fn actions_for_event(source: &str, name: &str, catalogue: &Catalogue) -> Vec<Str
         "monitoring" => "cloudwatch",
         "email" => "ses",
         "tagging" => "tag",
+        "pinpoint" => "mobiletargeting",
+        "iotdata" => "iot",
         "streams.dynamodb" => "dynamodb",
         other => other.rsplit('.').next().unwrap_or(other),
     };
@@ -249,6 +260,14 @@ fn actions_for_event(source: &str, name: &str, catalogue: &Catalogue) -> Vec<Str
             None => single_action(name),
         },
         "lambda" if name == "Invoke" => single_action("InvokeFunction"),
+        // Application Auto Scaling logs under the source of EC2 Auto Scaling.
+        "autoscaling"
+            if ["ScalableTarget", "ScalingPolic", "ScheduledAction"]
+                .iter()
+                .any(|noun| name.contains(noun)) =>
+        {
+            vec![format!("autoscaling:{name}"), format!("application-autoscaling:{name}")]
+        }
         // The IAM actions of API Gateway are HTTP methods.
         "apigateway" => {
             let methods = [

@@ -5,58 +5,9 @@ use iam::{Pattern, Policy, pattern};
 use records::{Finding, Status};
 use serde_json::Value;
 
-use crate::is_identity_policy;
+use crate::dependent::{UNRECORDED_ACTIONS, has_data_action_name};
 use crate::rules::{self, Location};
 use crate::trail::Trail;
-
-/// Actions that `CloudTrail` does not record, or records only if data events are enabled.
-/// <https://docs.aws.amazon.com/awscloudtrail/latest/userguide/logging-data-events-with-cloudtrail.html>
-const UNRECORDED_ACTIONS: [&str; 44] = [
-    "aoss:APIAccessAll",
-    "appsync:GraphQL",
-    "aps:*",
-    "bedrock:Invoke*",
-    "cassandra:*",
-    "cloudwatch:GetMetric*",
-    "cloudwatch:ListMetrics",
-    "cloudwatch:PutMetricData",
-    "codecommit:Git*",
-    "dynamodb:*Item*",
-    "dynamodb:GetRecords",
-    "dynamodb:GetShardIterator",
-    "dynamodb:PartiQL*",
-    "dynamodb:Query",
-    "dynamodb:Scan",
-    "ebs:*",
-    "ec2messages:*",
-    "elasticfilesystem:Client*",
-    "es:ESHttp*",
-    "execute-api:*",
-    "firehose:PutRecord*",
-    "iam:PassRole",
-    "iot:Connect",
-    "iot:Publish",
-    "iot:Receive",
-    "iot:Subscribe",
-    "kafka-cluster:*",
-    "kinesis:*Record*",
-    "kinesis:GetShardIterator",
-    "kinesis:SubscribeToShard",
-    "lambda:Invoke*",
-    "logs:FilterLogEvents",
-    "logs:GetLogEvents",
-    "logs:PutLogEvents",
-    "neptune-db:*",
-    "rds-db:*",
-    "s3:*MultipartUpload*",
-    "s3:*Object*",
-    "s3:ListBucket*",
-    "sagemaker:InvokeEndpoint*",
-    "sns:Publish*",
-    "sqs:*Message*",
-    "ssmmessages:*",
-    "xray:*",
-];
 
 /// The usage of one action or pattern of a policy.
 enum Usage {
@@ -78,16 +29,24 @@ fn usage(term: &Pattern, trail: &Trail) -> Usage {
     };
     match used_actions.is_empty() {
         false => Usage::Used(used_actions),
-        true if unrecorded_actions(term).is_empty() => Usage::Unused,
+        true if unrecorded_actions(term, trail).is_empty() => Usage::Unused,
         true => Usage::Unknown,
     }
 }
 
 /// Returns the parts of a pattern that `CloudTrail` may not record, or the entire pattern if it cannot be
 /// split.
-fn unrecorded_actions(term: &Pattern) -> Vec<String> {
+fn unrecorded_actions(term: &Pattern, trail: &Trail) -> Vec<String> {
+    if has_data_action_name(&term.text) || term.text.contains("${") {
+        return vec![term.text.clone()];
+    }
+    let service = term.text.split_once(':').map_or("*", |(service, _)| service);
+    let is_of_service = |action: &&str| {
+        action.split_once(':').is_some_and(|(own_service, _)| pattern::matches_action(service, own_service))
+    };
+    let candidates = UNRECORDED_ACTIONS.into_iter().chain(trail.possible_actions.iter().map(String::as_str));
     let overlapping_actions: Vec<_> =
-        UNRECORDED_ACTIONS.into_iter().filter(|action| pattern::overlaps(&term.text, action)).collect();
+        candidates.filter(is_of_service).filter(|action| pattern::overlaps(&term.text, action)).collect();
     if overlapping_actions.iter().all(|action| pattern::covers(&term.text, action)) {
         overlapping_actions.into_iter().map(str::to_owned).collect()
     } else {
@@ -125,7 +84,7 @@ pub(crate) fn check(policy: &Policy, file: &str, trail: &Trail) -> Vec<Finding> 
 }
 
 fn allowed_actions(policy: &Policy) -> impl Iterator<Item = &Pattern> {
-    let is_identity = is_identity_policy(policy);
+    let is_identity = policy.is_identity_based();
     let statements = policy
         .statements
         .iter()
@@ -136,11 +95,19 @@ fn allowed_actions(policy: &Policy) -> impl Iterator<Item = &Pattern> {
 /// Returns the policy reduced to used and unrecorded actions, or `None` if nothing can be removed.
 pub(crate) fn minimize(policy: &Policy, file: &str, trail: &Trail) -> Option<SmallerPolicy> {
     // The conditional branches of a template cannot be merged into one list.
-    if !is_identity_policy(policy) || policy.has_branches() {
+    if !policy.is_identity_based() || policy.has_branches() {
         return None;
     }
     let (mut removed_actions, mut unverified_actions) = (Vec::new(), Vec::new());
     let mut document = Value::from(&policy.document);
+    // Actions and statements that a template fills in, and the unknown values of a plan, would be lost.
+    let statement_count = document["Statement"].as_array().map_or(1, Vec::len);
+    if statement_count != policy.statements.len()
+        || allowed_actions(policy).any(|term| term.text.contains("${"))
+        || document.to_string().contains("${}")
+    {
+        return None;
+    }
     let mut empty_statement_indexes = Vec::new();
     for (index, statement) in policy.statements.iter().enumerate() {
         if !statement.is_allow || statement.actions.is_negated {
@@ -148,7 +115,7 @@ pub(crate) fn minimize(policy: &Policy, file: &str, trail: &Trail) -> Option<Sma
         }
         let mut retained_actions = Vec::new();
         for term in &statement.actions.patterns {
-            let mut unverifiable_actions = unrecorded_actions(term);
+            let mut unverifiable_actions = unrecorded_actions(term, trail);
             if let Usage::Used(used) = usage(term, trail) {
                 if used[0].eq_ignore_ascii_case(&term.text) {
                     retained_actions.push(term.text.clone());
@@ -245,5 +212,11 @@ mod tests {
         let policy = analyze(&json!(["ec2:*"]), &[]).1.unwrap().policy.unwrap();
         assert_eq!(policy["Statement"].as_array().unwrap().len(), 1);
         assert!(analyze(&json!("ec2:RunInstances"), &["ec2:RunInstances"]).1.is_none());
+    }
+
+    #[test]
+    fn keeps_data_actions_also_of_services_that_it_does_not_know() {
+        let actions = json!(["ses:SendEmail", "events:PutEvents", "new:InvokeAgent", "new:DeleteAgent"]);
+        assert_eq!(analyze(&actions, &[]).1.unwrap().denied, ["new:DeleteAgent"]);
     }
 }
