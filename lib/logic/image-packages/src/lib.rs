@@ -49,6 +49,7 @@ use records::PackageType;
 use sbom::{Bom, Purl};
 
 pub use file_scan::FileScan;
+pub use rpm::setuid::rpm_setuid_files;
 
 /// Returns the packages of an image or root directory, and the summary record that ends their list.
 ///

@@ -22,6 +22,7 @@ pub(super) mod tag {
     pub(in crate::rpm) const MODULARITY_LABEL: u32 = 5096;
 }
 
+const TYPE_INT16: u32 = 3;
 const TYPE_INT32: u32 = 4;
 const TYPE_STRING: u32 = 6;
 const TYPE_STRING_ARRAY: u32 = 8;
@@ -74,6 +75,12 @@ impl<'a> Header<'a> {
     pub(super) fn numbers(&self, tag: u32) -> impl Iterator<Item = u32> + use<'a> {
         let (tag_data, count) = self.find_tag(tag, &[TYPE_INT32]).unwrap_or_default();
         tag_data.chunks_exact(4).take(count).filter_map(|number| u32_at(number, 0, ByteOrder::Big))
+    }
+
+    /// Returns all 16-bit integers of a tag.
+    pub(super) fn short_numbers(&self, tag: u32) -> impl Iterator<Item = u16> + use<'a> {
+        let (tag_data, count) = self.find_tag(tag, &[TYPE_INT16]).unwrap_or_default();
+        tag_data.chunks_exact(2).take(count).map(|number| u16::from_be_bytes([number[0], number[1]]))
     }
 
     /// Returns the first integer of a tag.

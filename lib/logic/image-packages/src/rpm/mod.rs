@@ -6,6 +6,7 @@
 mod bdb;
 mod header;
 mod ndb;
+pub(crate) mod setuid;
 mod sqlite;
 
 use image_records::{Package, UnreadableFile};
