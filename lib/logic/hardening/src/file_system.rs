@@ -43,11 +43,12 @@ pub trait Files {
     }
 
     /// Returns the drop-ins of several directories, sorted by name. A file hides those of its name in
-    /// later directories, as in sysctl.d(5).
+    /// later directories, as in sysctl.d(5). Names that start with a dot are skipped.
     fn drop_ins(&self, directories: &[&str], suffix: &str) -> Vec<String> {
         let mut by_name: BTreeMap<String, String> = BTreeMap::new();
         for directory in directories {
-            for name in self.list_directory(directory).into_iter().filter(|name| name.ends_with(suffix)) {
+            let is_drop_in = |name: &String| name.ends_with(suffix) && !name.starts_with('.');
+            for name in self.list_directory(directory).into_iter().filter(is_drop_in) {
                 let path = format!("{directory}/{name}");
                 by_name.entry(name).or_insert(path);
             }

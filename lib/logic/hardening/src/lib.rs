@@ -2,11 +2,14 @@
 //!
 //! os-audit and os-harden share these readers, so that a fix counts as done exactly when its check
 //! passes. A system is anything that implements [`Files`]: a directory, an image, or a tree with
-//! pending changes. [`Scale`] compares values, and [`pod_data`] finds the directories that belong to
-//! containers.
+//! pending changes. [`Scale`] compares values, [`init`] tells distributions and init systems apart, and
+//! [`pod_data`] finds the directories that belong to containers.
 
 mod file_system;
+pub mod init;
 pub mod kernel;
+pub mod mounts;
+pub mod pam;
 pub mod pod_data;
 mod scale;
 pub mod settings;

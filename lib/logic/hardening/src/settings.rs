@@ -1,15 +1,17 @@
 //! Reads key-value configuration files and their drop-ins. The last assignment wins.
 
-use base_image_records::SettingSyntax;
-use conf::apt_conf;
+mod apt;
+mod overrides;
+mod pwquality;
 
+pub use base_image_records::SettingSyntax;
+
+use self::apt::APT_CONF;
+pub use self::overrides::{FileRole, Overrides};
+use self::pwquality::PWQUALITY_CONF;
 use crate::Files;
 
 const DROP_IN_NAME: &str = "99-zz-bareplane-hardening";
-const APT_CONF: &str = "/etc/apt/apt.conf";
-const PWQUALITY_CONF: &str = "/etc/security/pwquality.conf";
-const PAM_PASSWORD_STACKS: [&str; 3] =
-    ["/etc/pam.d/password-auth", "/etc/pam.d/system-auth", "/etc/pam.d/common-password"];
 const SYSTEMD_DIRECTORIES: [&str; 5] =
     ["/etc/systemd", "/run/systemd", "/usr/local/lib/systemd", "/usr/lib/systemd", "/lib/systemd"];
 
@@ -35,8 +37,6 @@ pub struct ConfigValue {
     pub line: u32,
     /// The value as written in the file, without surrounding whitespace or a trailing comment.
     pub text: String,
-    /// Whether the value is an argument of a PAM module, which no configuration file overrides.
-    pub is_pam_argument: bool,
 }
 
 /// Returns the main file to which the result of [`ConfigKey::file_to_edit`] belongs.
@@ -55,21 +55,25 @@ impl ConfigKey<'_> {
         }
     }
 
-    /// Returns the value in effect, or `None` if the default applies.
+    /// Returns the value that the files set, or `None` if the default applies. See also
+    /// [`ConfigKey::overrides`].
     pub fn read<F: Files + ?Sized>(&self, system: &F) -> Result<Option<ConfigValue>, F::Error> {
+        if self.form == SettingSyntax::Apt {
+            return Ok(apt::read_options(system)?.remove(&self.name.to_lowercase()));
+        }
+        if self.file == PWQUALITY_CONF {
+            return pwquality::read(system, self.name);
+        }
         let mut last_value = None;
         for file in self.sources(system) {
             if let Some((line, text)) = self.last_assignment(&system.read_text(&file)?.unwrap_or_default()) {
-                last_value = Some(ConfigValue { file, line, text, is_pam_argument: false });
+                last_value = Some(ConfigValue { file, line, text });
             }
-        }
-        if self.file == PWQUALITY_CONF {
-            return Ok(self.pam_argument(system)?.or(last_value));
         }
         // Without HOME_MODE, useradd(8) derives the mode of a home directory from UMASK.
         if last_value.is_none() && self.name == "HOME_MODE" {
             return Ok(Self { name: "UMASK", ..*self }.read(system)?.and_then(|umask| {
-                let bits = u32::from_str_radix(umask.text.trim_matches('"'), 8).ok()?;
+                let bits = u32::from_str_radix(&umask.text, 8).ok()?;
                 Some(ConfigValue { text: format!("{:04o}", 0o777 & !bits), ..umask })
             }));
         }
@@ -82,12 +86,6 @@ impl ConfigKey<'_> {
 
     /// Lists the files in the order in which the program reads them.
     fn sources<F: Files + ?Sized>(&self, system: &F) -> Vec<String> {
-        if self.form == SettingSyntax::Apt {
-            let is_read =
-                |name: &String| name.rsplit_once('.').is_none_or(|(_, extension)| extension == "conf");
-            let names = system.list_directory(&format!("{APT_CONF}.d")).into_iter().filter(is_read);
-            return names.map(|name| format!("{APT_CONF}.d/{name}")).chain([APT_CONF.to_owned()]).collect();
-        }
         if let Some(name) = self.systemd_name() {
             let main_path = SYSTEMD_DIRECTORIES
                 .iter()
@@ -97,40 +95,10 @@ impl ConfigKey<'_> {
             let drop_ins = system.drop_ins(&directories.each_ref().map(String::as_str), ".conf");
             return main_path.into_iter().chain(drop_ins).collect();
         }
-        let drop_ins = if self.file == PWQUALITY_CONF {
-            system.glob(&format!("{PWQUALITY_CONF}.d/*.conf"))
-        } else {
-            Vec::new()
-        };
-        drop_ins.into_iter().chain([self.file.to_owned()]).collect()
-    }
-
-    fn pam_argument<F: Files + ?Sized>(&self, system: &F) -> Result<Option<ConfigValue>, F::Error> {
-        let mut last_value = None;
-        for file in PAM_PASSWORD_STACKS {
-            for (line, text) in (1..).zip(system.read_text(file)?.unwrap_or_default().lines()) {
-                let text = text.split('#').next().unwrap_or_default();
-                let arguments = text.split_once("pam_pwquality.so").map_or("", |(_, arguments)| arguments);
-                let mut pairs = arguments.split_whitespace().filter_map(|argument| argument.split_once('='));
-                if let Some((_, value)) = pairs.rfind(|(name, _)| *name == self.name) {
-                    last_value = Some(ConfigValue {
-                        file: file.to_owned(),
-                        line,
-                        text: value.to_owned(),
-                        is_pam_argument: true,
-                    });
-                }
-            }
-        }
-        Ok(last_value)
+        vec![self.file.to_owned()]
     }
 
     fn last_assignment(&self, text: &str) -> Option<(u32, String)> {
-        if self.form == SettingSyntax::Apt {
-            let apt_option =
-                apt_conf::parse(text).into_iter().rfind(|option| option.name == self.name.to_lowercase())?;
-            return Some((apt_option.line, apt_option.value));
-        }
         let (mut section, mut last_match) = (None, None);
         for (number, line) in (1..).zip(text.lines().map(str::trim)) {
             if let Some(name) = line.strip_prefix('[').and_then(|line| line.strip_suffix(']')) {
@@ -145,11 +113,19 @@ impl ConfigKey<'_> {
                 && key.trim() == self.name
                 && (self.section.is_none() || self.section == section)
             {
-                let value = value.split(" #").next().unwrap_or(value).split("\t#").next().unwrap_or(value);
-                last_match = Some((number, value.trim().to_owned()));
+                last_match = Some((number, self.plain_value(value.trim()).to_owned()));
             }
         }
         last_match
+    }
+
+    /// Removes a trailing comment, and the quotes of login.defs. To systemd, both are part of the value.
+    fn plain_value<'v>(&self, value: &'v str) -> &'v str {
+        if self.systemd_name().is_some() {
+            return value;
+        }
+        let value = value.split(" #").next().unwrap_or(value).split("\t#").next().unwrap_or(value).trim();
+        if self.form == SettingSyntax::Words { value.trim_matches('"') } else { value }
     }
 }
 
@@ -167,16 +143,30 @@ mod tests {
     }
 
     #[test]
-    fn pwquality_reads_drop_ins_then_its_file_then_arguments() {
-        let files = [
-            ("/etc/security/pwquality.conf.d/site.conf", "minlen = 20\n"),
-            (PWQUALITY_CONF, "minlen=12 # short\n"),
-            ("/etc/pam.d/common-password", "password requisite pam_pwquality.so retry=3 minlen=9\n"),
-        ];
-        let min_lengths = [1, 2, 3].map(|count| {
-            effective_value(&files[..count], PWQUALITY_CONF, SettingSyntax::Equals, "minlen").unwrap()
-        });
-        assert_eq!(min_lengths, ["20", "12", "9"]);
+    fn pwquality_reads_drop_ins_then_its_file_up_to_an_invalid_line() {
+        let min_length = |text| {
+            let files =
+                [("/etc/security/pwquality.conf.d/site.conf", "minlen = 20\n"), (PWQUALITY_CONF, text)];
+            effective_value(&files, PWQUALITY_CONF, SettingSyntax::Equals, "minlen").unwrap()
+        };
+        let texts =
+            ["", "minlen=12# short\n", "enforce_for_root\nMinLen 9\n", "minlength = 7\nminlen = 30\n"];
+        assert_eq!(texts.map(min_length), ["20", "12", "9", "20"]);
+    }
+
+    #[test]
+    fn apt_follows_includes_and_clears_options() {
+        let value = |text| {
+            let files = [
+                ("/etc/apt/apt.conf.d/10a", "A::B \"1\";\n"),
+                ("/etc/apt/apt.conf.d/20a~", "A::B \"2\";\n"),
+                ("/opt/extra", "A { B \"3\"; };\n#include \"/opt/extra\";\n"),
+                (APT_CONF, text),
+            ];
+            effective_value(&files, APT_CONF, SettingSyntax::Apt, "A::B")
+        };
+        let values = ["", "#include \"/opt/extra\";\n", "#clear A;\n"].map(value);
+        assert_eq!(values, [Some("1".to_owned()), Some("3".to_owned()), None]);
     }
 
     #[test]

@@ -1,12 +1,16 @@
 //! Evaluates rules against a system. Each submodule implements one kind of check.
 
 mod accounts;
+mod authentication;
 mod files;
 mod kernel;
+mod mounts;
 mod packages;
 mod release;
+mod repositories;
 mod services;
 mod settings;
+mod setuid;
 mod sshd;
 
 use base_image_records::{AuditFinding, Remedy};
@@ -92,13 +96,19 @@ pub(crate) fn evaluate(rule: &Rule, target: &str, facts: &Facts) -> Vec<AuditFin
         let outcome = Outcome::not_applicable("a running machine has its own");
         return vec![build_finding(rule, target, outcome)];
     }
-    let is_applicable =
-        rule.required_paths.is_empty() || rule.required_paths.iter().any(|path| facts.system.exists(path));
-    let outcomes = if is_applicable {
-        run_check(rule, facts).unwrap_or_else(|reason| vec![Outcome::unknown(reason)])
-    } else {
-        vec![Outcome::not_applicable(format!("no {}", rule.required_paths.join(" or ")))]
-    };
+    let (mut outcomes, access_error) = facts.system.track_access(|| {
+        if rule.required_paths.is_empty() || rule.required_paths.iter().any(|path| facts.system.exists(path))
+        {
+            run_check(rule, facts).unwrap_or_else(|reason| vec![Outcome::unknown(reason)])
+        } else {
+            vec![Outcome::not_applicable(format!("no {}", rule.required_paths.join(" or ")))]
+        }
+    });
+    // A violation may be in the part that could not be read.
+    if let Some(reason) = access_error {
+        outcomes.retain(|outcome| matches!(outcome.status, Status::Fail | Status::Warn));
+        outcomes.push(Outcome::unknown(reason));
+    }
     let may_remediate = !rule.remediate_unless.iter().any(|path| facts.system.exists(path));
     // A record cannot carry a file name that is not UTF-8.
     let has_exact_path = |outcome: &Outcome| {
@@ -119,15 +129,21 @@ fn run_check(rule: &Rule, facts: &Facts) -> Result<Vec<Outcome>, String> {
         Check::Accounts(check) => accounts::check(*check, facts),
         Check::Sshd { keyword, value } => sshd::check(keyword, value, facts),
         Check::Sysctl { key, value } => wrap_in_vec(kernel::check_sysctl(key, value, facts)),
-        Check::Mount { path, options } => wrap_in_vec(kernel::check_mount(path, options, facts)),
+        Check::Mount { path, options } => wrap_in_vec(mounts::check(path, options, facts)),
         Check::Module { name, is_required } => wrap_in_vec(kernel::check_module(name, *is_required, facts)),
         Check::Service { units, state } => services::check(units, *state, facts),
         Check::Package { names, should_be_installed } => {
             wrap_in_vec(packages::check_installed(names, *should_be_installed, facts))
         }
-        Check::Setting(setting) => wrap_in_vec(settings::check(setting, facts)),
+        Check::Setting(setting) => settings::check(setting, facts),
         Check::ForbiddenWords(forbidden) => settings::check_forbidden_words(forbidden, facts),
         Check::Sources(check) => packages::check_sources(*check, facts),
+        Check::Pam { module, forbidden_arguments } => {
+            authentication::check_pam(module, forbidden_arguments, facts)
+        }
+        Check::Sudo(check) => authentication::check_sudo(*check, facts),
+        Check::RpmSignatures => repositories::check_rpm_signatures(facts),
+        Check::ApkRelease => repositories::check_apk_release(facts),
         Check::Release => wrap_in_vec(release::check(facts)),
     }
 }

@@ -6,9 +6,8 @@ use std::time::SystemTime;
 
 use conf::accounts::{self, Group, ShadowEntry, User};
 use conf::os_release::OsRelease;
-use conf::sshd::Directive;
-use hardening::Files;
 use hardening::kernel::SysctlParameters;
+use hardening::{Files, init, sshd};
 
 use crate::rules::AccessRule;
 use crate::system::System;
@@ -39,7 +38,7 @@ pub(crate) struct AccountDatabase {
 
 /// The configuration and OpenSSH version of the SSH daemon.
 pub(crate) struct Sshd {
-    pub(crate) directives: Vec<Directive>,
+    pub(crate) config: sshd::Config,
     pub(crate) version: Option<(u32, u32)>,
 }
 
@@ -101,44 +100,57 @@ impl<'a> Facts<'a> {
     /// Returns the SSH daemon's configuration, or `None` if sshd is not installed.
     pub(crate) fn sshd(&self) -> Option<Result<&Sshd, String>> {
         let cached_sshd = self.sshd.get_or_init(|| {
-            let program = SSHD_PATHS.iter().find(|path| self.system.exists(path))?;
-            Some(self.read_sshd(program))
+            let program = SSHD_PATHS.iter().chain(&sshd::PAM_BUILDS).find(|path| self.system.exists(path))?;
+            Some(self.read_completely(|| self.read_sshd(program)))
         });
         cached_sshd.as_ref().map(|result| result.as_ref().map_err(Clone::clone))
     }
 
     fn read_sshd(&self, program: &str) -> Result<Sshd, String> {
-        let lines = hardening::sshd::read_directives(self.system)?;
-        Ok(Sshd {
-            directives: lines,
-            version: openssh_version(&self.system.read_bytes(program)?.unwrap_or_default()),
-        })
+        let config = sshd::Config::read(self.system)?;
+        if !self.system.exists(&config.path) {
+            return Err(format!("there is no {}, without which sshd does not start", config.path));
+        }
+        Ok(Sshd { config, version: openssh_version(&self.system.read_bytes(program)?.unwrap_or_default()) })
     }
 
     pub(crate) fn sysctl(&self) -> Result<&SysctlParameters, String> {
-        self.sysctl.get_or_init(|| SysctlParameters::read(self.system)).as_ref().map_err(Clone::clone)
+        let read_parameters = || self.read_completely(|| SysctlParameters::read(self.system));
+        self.sysctl.get_or_init(read_parameters).as_ref().map_err(Clone::clone)
+    }
+
+    /// Fails if a reader needs an unreadable directory, so that a partial result is not cached as complete.
+    fn read_completely<T>(&self, read: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
+        let (result, access_error) = self.system.track_access(read);
+        access_error.map_or(result, Err)
+    }
+
+    /// Returns the paths of the package databases. Their directories may be symlinks to each other; each file
+    /// is listed once.
+    pub(crate) fn package_databases(&self) -> Vec<String> {
+        let mut resolved_paths = BTreeSet::new();
+        let paths = PACKAGE_DATABASES.iter().flat_map(|pattern| self.system.glob(pattern));
+        paths
+            .filter(|path| self.system.resolve(path).is_some_and(|path| resolved_paths.insert(path)))
+            .collect()
     }
 
     /// Returns the installed distribution packages with their versions, or `None` if there is no supported
     /// package database.
     pub(crate) fn packages(&self) -> Result<Option<&BTreeMap<String, String>>, String> {
         let cached_packages = self.packages.get_or_init(|| {
-            let (mut read_paths, mut versions) = (BTreeSet::new(), BTreeMap::new());
-            for path in PACKAGE_DATABASES.iter().flat_map(|pattern| self.system.glob(pattern)) {
+            let (paths, mut versions) = (self.package_databases(), BTreeMap::new());
+            for path in &paths {
                 let read_bytes =
                     |path: &str| Ok::<_, String>(self.system.read_bytes(path)?.unwrap_or_default());
-                // Database directories may be symlinks to each other; read each file once.
-                if self.system.find(&path).is_some_and(|(resolved, _)| read_paths.insert(resolved)) {
-                    let wal = read_bytes(&format!("{path}-wal"))?;
-                    let contents = image_packages::scan_file_with_wal(&path[1..], &read_bytes(&path)?, &wal);
-                    if let Some(failure) = contents.unread.first() {
-                        return Err(format!("{path}: {}", failure.why));
-                    }
-                    versions
-                        .extend(contents.packages.into_iter().map(|package| (package.name, package.version)));
+                let wal = read_bytes(&format!("{path}-wal"))?;
+                let contents = image_packages::scan_file_with_wal(&path[1..], &read_bytes(path)?, &wal);
+                if let Some(failure) = contents.unread.first() {
+                    return Err(format!("{path}: {}", failure.why));
                 }
+                versions.extend(contents.packages.into_iter().map(|package| (package.name, package.version)));
             }
-            Ok((!read_paths.is_empty()).then_some(versions))
+            Ok((!paths.is_empty()).then_some(versions))
         });
         cached_packages.as_ref().map(Option::as_ref).map_err(Clone::clone)
     }
@@ -163,17 +175,15 @@ impl<'a> Facts<'a> {
         cached_modules.as_ref().map(Option::as_ref).map_err(Clone::clone)
     }
 
-    /// Returns the `.wants` or `.requires` link that enables a systemd unit, from one of the unit
-    /// directories.
-    pub(crate) fn enabling_link(&self, unit: &str, directories: &[&str]) -> Option<&String> {
+    /// Returns the `.wants` or `.requires` link that enables a systemd unit.
+    pub(crate) fn enabling_link(&self, unit: &str) -> Option<&String> {
         let cached_links = self.unit_links.get_or_init(|| {
             let mut links = BTreeMap::new();
-            for directory in directories {
+            for directory in init::UNIT_DIRECTORIES {
                 let entries = self.system.list_directory(directory);
-                for entry in entries
-                    .iter()
-                    .filter(|name| [".wants", ".requires"].iter().any(|suffix| name.ends_with(suffix)))
-                {
+                for entry in entries.iter().filter(|name| {
+                    [".wants", ".requires", ".upholds"].iter().any(|suffix| name.ends_with(suffix))
+                }) {
                     let links_dir = format!("{directory}/{entry}");
                     for unit in self.system.list_directory(&links_dir) {
                         let link = format!("{links_dir}/{unit}");
@@ -187,26 +197,27 @@ impl<'a> Facts<'a> {
     }
 
     pub(crate) fn release(&self) -> Result<Option<OsRelease>, String> {
-        Ok(self.system.read_text("/etc/os-release")?.map(|text| OsRelease::parse(&text)))
+        init::os_release(self.system)
     }
 }
 
-/// Finds the major and minor version in an OpenSSH binary, from a string such as `OpenSSH_9.2p1`.
+/// Finds the major and minor version in an OpenSSH binary, from a string such as `OpenSSH_9.2p1`. The
+/// binary also names older versions, whose bugs it works around.
 fn openssh_version(binary: &[u8]) -> Option<(u32, u32)> {
     const VERSION_PREFIX: &[u8] = b"OpenSSH_";
-    let mut unscanned_bytes = binary;
+    let (mut unscanned_bytes, mut newest_version) = (binary, None);
     while let Some(start) = unscanned_bytes.iter().position(|byte| *byte == b'O') {
         unscanned_bytes = &unscanned_bytes[start..];
         if let Some(version) = unscanned_bytes.strip_prefix(VERSION_PREFIX) {
             let version: String = version.iter().take(8).map(|byte| char::from(*byte)).collect();
             let mut numbers = version.split(|c: char| !c.is_ascii_digit()).map(str::parse);
             if let (Some(Ok(major)), Some(Ok(minor))) = (numbers.next(), numbers.next()) {
-                return Some((major, minor));
+                newest_version = newest_version.max(Some((major, minor)));
             }
         }
         unscanned_bytes = &unscanned_bytes[1..];
     }
-    None
+    newest_version
 }
 
 #[cfg(test)]
@@ -215,7 +226,7 @@ mod tests {
 
     #[test]
     fn reads_the_openssh_version_from_the_binary() {
-        assert_eq!(openssh_version(b"\x7fELF O OpenSSH_ OpenSSH_9.2p1 Debian"), Some((9, 2)));
+        assert_eq!(openssh_version(b"\x7fELF O OpenSSH_ OpenSSH_7.4* OpenSSH_9.2p1 Debian"), Some((9, 2)));
         assert_eq!(openssh_version(b"\x7fELF"), None);
     }
 }

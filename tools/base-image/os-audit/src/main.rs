@@ -32,18 +32,30 @@
 //!
 //! # Effective settings
 //!
-//! The effective value, across all files involved: for example, sshd uses the first value, with `Include`
-//! files in place, and sysctl the last. If nothing sets a value, the default applies. An exception in a
-//! `Match` block is a warning.
+//! os-audit checks the value that is in effect after a boot, across all files involved. If nothing sets a
+//! value, the default applies. It knows the layouts of Debian, Ubuntu, Rocky and its relatives, Amazon Linux and
+//! Alpine:
 //!
-//! Rules that cannot be checked are `unknown`, which never passes. Rules for software that is not installed
-//! are `not_applicable`.
+//! - sshd: the options of its unit or init script, then the first value of its files, with `Include` files in
+//!   place. An exception in a `Match` block is a warning
+//! - kernel parameters: the last value, in the order of systemd or of Alpine's init script. systemd reads
+//!   `/etc/sysctl.conf` only through a link, which Debian 13 lacks. Some defaults come from `/boot/config-*`
+//! - PAM: every service, with includes and vendor files. Arguments such as `minlen=`, `umask=` and `md5`
+//!   override pwquality.conf and login.defs
+//! - services: systemd units and presets, the runlevels of `OpenRC`, and System V links
+//! - mounts: fstab, mount units, and the init system's own `/dev/shm`
+//! - setuid and setgid programs: rpm or apk must record the bit for that path. dpkg records no modes, so there
+//!   a package must own the file, and its name must be a usual one. Contents are not verified
+//!
+//! Rules that cannot be checked are `unknown`, which never passes: for example, with Dropbear, with runit, or if
+//! they need a directory that you cannot read. Rules for software that is not installed are `not_applicable`.
 //!
 //! A value that is stricter than the rule passes: a umask with more bits, a mode with fewer, a subset of the
 //! algorithms, a stricter `PermitRootLogin`.
 //!
 //! A folder is checked as if it were the root of the system. Mounted file systems are skipped, and the last
-//! record names them. End-of-life dates may come from this machine (distro-info-data).
+//! record names them. End-of-life dates come from os-release, from distro-info-data of the audited system or
+//! of this machine, or from the release schedules of Alpine and Enterprise Linux.
 //!
 //! # Files of containers
 //!
@@ -75,12 +87,15 @@
 //! ```
 //!
 //! A rule checks one of `file` (path, mode, owner, group; `shared_with` allows the group bits for one group
-//! only), `content`, `setuid`, `search`, `accounts`, `sshd`,
-//! `sysctl`, `mount`, `module`, `service`, `package`, `setting`, `words`, `sources` or `release`. Compare the
+//! only; `skip` is `directories` or `empty-directories`), `content`, `setuid` (a list of allowed names and
+//! paths, or `allow` with that list and `packaged` with the usual names for dpkg), `search`, `accounts`, `sshd`,
+//! `sysctl`, `mount`, `module`, `service`, `package`, `setting`, `words`, `pam` (module, lacks), `sudo`
+//! (`password` or `authenticate`), `sources` or `release`. Compare the
 //! value with `is`, `min`, `max` or `without`. `set` is the value that os-harden writes, `default` the value
 //! if nothing sets it. With `warn_only: true` the rule only warns; with `remediate: false` os-harden does not
 //! fix it, and with `remediate_unless` not on a system that has one of these paths. `advice`, `mend` and
-//! `mend_unless` are aliases of these three keys.
+//! `mend_unless` are aliases of these three keys. In the paths of `file` and `content`, `~/` is the home
+//! directory of each user with a shell, except root.
 //!
 //! # Exit status
 //!

@@ -8,7 +8,7 @@ mod disk;
 mod image;
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -34,6 +34,10 @@ pub(crate) struct System {
     pub(crate) origin: AuditTargetKind,
     /// Directories that were not entered: mount points of other file systems, and unreadable directories.
     pub(crate) skipped_dirs: Vec<String>,
+    /// The skipped directories that could not be read, by path without the leading slash.
+    unreadable_dirs: BTreeSet<String>,
+    /// The last unreadable directory that a lookup needed.
+    needed_unreadable_dir: RefCell<Option<String>>,
     /// Directories that belong to containers. Of these, the walk entered only the volumes.
     pub(crate) pod_data: PodData,
     /// Contents of small files of a tree, cached because several rules read the same files.
@@ -69,6 +73,8 @@ impl System {
             root,
             origin,
             skipped_dirs: Vec::new(),
+            unreadable_dirs: BTreeSet::new(),
+            needed_unreadable_dir: RefCell::default(),
             pod_data: PodData::default(),
             content_cache,
         }
@@ -79,8 +85,23 @@ impl System {
         self.origin == AuditTargetKind::Machine
     }
 
+    /// Runs lookups. Also returns an error message if one of them needed a directory that could not be read.
+    pub(crate) fn track_access<T>(&self, lookups: impl FnOnce() -> T) -> (T, Option<String>) {
+        let outer_directory = self.needed_unreadable_dir.take();
+        let result = lookups();
+        let directory = self.needed_unreadable_dir.replace(outer_directory);
+        (result, directory.map(|directory| format!("/{directory} cannot be read")))
+    }
+
+    fn note_access(&self, directory: &str) {
+        if self.unreadable_dirs.contains(directory) {
+            self.needed_unreadable_dir.replace(Some(directory.to_owned()));
+        }
+    }
+
     /// Returns all entries, sorted by path, without the leading slash.
     pub(crate) fn entries(&self) -> impl Iterator<Item = (&str, &Node)> {
+        self.unreadable_dirs.first().into_iter().for_each(|directory| self.note_access(directory));
         self.nodes.iter().map(|(path, node)| (path.as_str(), node))
     }
 
@@ -96,6 +117,7 @@ impl System {
                 continue;
             }
             if parent_len > 0 {
+                self.note_access(&resolved_path);
                 resolved_path.push('/');
             }
             resolved_path.push_str(&component);
@@ -162,6 +184,7 @@ impl Files for System {
             None if reversed_components(directory).is_empty() => String::new(),
             _ => return Vec::new(),
         };
+        self.note_access(prefix.trim_end_matches('/'));
         let paths = self.nodes.range(prefix.clone()..).map(|(path, _)| path);
         let names = paths.take_while(|path| path.starts_with(&prefix)).map(|path| &path[prefix.len()..]);
         names.filter(|name| !name.is_empty() && !name.contains('/')).map(str::to_owned).collect()
@@ -228,6 +251,15 @@ pub(crate) mod tests {
         assert_eq!(system.glob("/etc/*.conf"), ["/etc/a.conf"]);
         assert_eq!(system.glob("/etc/b.txt"), ["/etc/b.txt"]);
         assert_eq!(system.list_directory("/"), ["etc", "home"]);
+    }
+
+    #[test]
+    fn tracks_lookups_in_an_unreadable_directory() {
+        let (_dir, mut system) = temp_system(&[("etc/sudoers.d/a", ""), ("etc/hosts", "")]);
+        system.unreadable_dirs.insert("etc/sudoers.d".to_owned());
+        let errors = ["/etc/sudoers.d/*", "/etc/sudoers.d/b", "/etc/sudoers.d", "/etc/hosts"]
+            .map(|pattern| system.track_access(|| system.glob(pattern)).1.is_some());
+        assert_eq!(errors, [true, true, false, false]);
     }
 
     #[test]

@@ -81,6 +81,12 @@ impl LiveSettings for TreeSettings {
 
 /// Tests the configuration with `sshd -t` before reloading: an invalid one would lock out all users.
 fn reload_sshd() -> Result<(), SettingError> {
+    if Path::new("/run/openrc/started/sshd").exists() {
+        let mut programs = hardening::sshd::PAM_BUILDS.into_iter();
+        let program = programs.find(|path| Path::new(path).exists()).unwrap_or("/usr/sbin/sshd");
+        run_command(Command::new(program).arg("-t"))?;
+        return run_command(Command::new("rc-service").args(["sshd", "reload"]));
+    }
     for unit in ["ssh.service", "sshd.service"] {
         if Kernel.read(&format!("service {unit}"))?.is_some() {
             run_command(Command::new("/usr/sbin/sshd").arg("-t"))?;

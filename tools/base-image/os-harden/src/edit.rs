@@ -1,7 +1,8 @@
 //! Minimal edits of configuration text. All other lines stay byte for byte the same.
 
 use base_image_records::SettingSyntax;
-use conf::fstab;
+use conf::fstab::{self, Fstab};
+use hardening::mounts::SHARED_MEMORY;
 
 /// The prefix of a line that os-harden comments out.
 const COMMENT_PREFIX: &str = "#os-harden# ";
@@ -120,8 +121,15 @@ pub(crate) fn remove_word(text: &str, word: &str, line_filter: Option<&str>) -> 
     lines.collect()
 }
 
-/// Adds the missing mount options to the fstab entry of `path`.
+/// Adds the missing mount options to the fstab entry of `path`. If `/dev/shm` has none, it gets one with the
+/// options of the init system.
 pub(crate) fn add_mount_options(text: &str, path: &str, options: &[String]) -> String {
+    let has_entry = Fstab::new(text)
+        .entries()
+        .any(|entry| fstab::is_same_mount_point(&String::from_utf8_lossy(&entry.target), path));
+    if !has_entry && path == SHARED_MEMORY {
+        return add_mount_options(&append_line(text, "tmpfs /dev/shm tmpfs nosuid,nodev 0 0"), path, options);
+    }
     let lines = text.split_inclusive('\n').map(|line| {
         let fstab_fields: Vec<&str> = line.split_whitespace().collect();
         if line.trim_start().starts_with('#')

@@ -180,8 +180,9 @@ fn set_sshd_keyword(
         tree.edit(sshd::CONFIG_PATHS[0], 0o600, |_| format!("{keyword} {value}\n{existing_config}"))?;
     }
     loop {
-        match sshd::effective(&hardening::sshd::read_directives(tree)?, &lowercase_keyword) {
-            Some(line) if !requirement.accepts(&line.value) => {
+        let config = hardening::sshd::Config::read(tree)?;
+        match sshd::effective(&config.directives, &lowercase_keyword) {
+            Some(line) if !requirement.accepts(&line.value) && !config.is_option(line) => {
                 tree.edit(&line.file, 0o600, |text| edit::comment_out(text, line.line_number))?;
             }
             _ => return Ok(()),
@@ -195,10 +196,7 @@ fn set_key(tree: &mut StagedSystem, key: &ConfigKey, requirement: &Requirement) 
     let edited_file = key.file_to_edit();
     tree.edit(&edited_file, 0o644, apply_setting)?;
     while let Some(effective_setting) = key.read(tree)? {
-        if requirement.accepts(&effective_setting.text)
-            || effective_setting.is_pam_argument
-            || effective_setting.file == edited_file
-        {
+        if requirement.accepts(&effective_setting.text) || effective_setting.file == edited_file {
             break;
         }
         // In apt's syntax, a line may also open a scope or set other options.

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use base_image_records::{Remedy, SettingSyntax};
 use conf::accounts;
+use hardening::init::InitSystem;
 use hardening::settings::{self, ConfigKey};
 use hardening::{Files, Scale};
 
@@ -45,7 +46,12 @@ impl Task {
     fn reload_command(self, tree: &StagedSystem) -> Option<&'static str> {
         let is_debian =
             ["/lib", "/usr/lib"].iter().any(|lib| tree.exists(&format!("{lib}/systemd/system/ssh.service")));
+        let has_openrc = InitSystem::detect(tree) == InitSystem::OpenRc;
         match self {
+            Self::Parameters if has_openrc => {
+                Some("sysctl -q -p /etc/sysctl.d/99-zz-bareplane-hardening.conf")
+            }
+            Self::Sshd if has_openrc => Some("rc-service --ifstarted sshd reload"),
             Self::Parameters => Some("sysctl -q --system"),
             Self::Units => Some("systemctl daemon-reload"),
             Self::Sshd if is_debian => Some("systemctl try-reload-or-restart ssh.service"),
@@ -53,6 +59,11 @@ impl Task {
             _ => None,
         }
     }
+}
+
+/// Returns a directory that exists while the system's init system runs.
+fn runtime_directory(tree: &StagedSystem) -> &'static str {
+    if InitSystem::detect(tree) == InitSystem::OpenRc { "/run/openrc/started" } else { "/run/systemd/system" }
 }
 
 pub(crate) fn shell(tree: &StagedSystem, fixes: &[&Fix], key_files: &BTreeSet<String>) -> String {
@@ -67,7 +78,7 @@ pub(crate) fn shell(tree: &StagedSystem, fixes: &[&Fix], key_files: &BTreeSet<St
         .map(|command| format!("  {command}\n"))
         .collect();
     if !reloads.is_empty() {
-        script += &format!("\nif [ -d /run/systemd/system ]; then\n{reloads}fi\n");
+        script += &format!("\nif [ -d {} ]; then\n{reloads}fi\n", runtime_directory(tree));
     }
     script
 }
@@ -97,7 +108,8 @@ pub(crate) fn ansible(tree: &StagedSystem, fixes: &[&Fix], key_files: &BTreeSet<
     }
     for command in tasks.keys().filter_map(|task| task.reload_command(tree)) {
         playbook += &format!(
-            "    - name: {command}\n      ansible.builtin.command:\n        cmd: {command}\n        removes: /run/systemd/system\n"
+            "    - name: {command}\n      ansible.builtin.command:\n        cmd: {command}\n        removes: {}\n",
+            runtime_directory(tree)
         );
     }
     playbook
@@ -157,7 +169,7 @@ fn remedy_command(tree: &StagedSystem, remedy: &Remedy) -> (Task, String) {
             } else {
                 String::new()
             };
-            let unless_running = if *image_only { "[ -d /run/systemd/system ] || " } else { "" };
+            let unless_running = if *image_only { "is_running || " } else { "" };
             (Task::Files, format!("{unless_running}{unless_exists}{command}"))
         }
         Remedy::Sysctl { key, value, accepted } => (

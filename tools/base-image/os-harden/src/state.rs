@@ -5,7 +5,7 @@ use conf::fstab::{self, Fstab};
 use conf::{accounts, sshd};
 use hardening::kernel::{self, SysctlParameters};
 use hardening::settings::{self, ConfigKey};
-use hardening::{Files, Scale};
+use hardening::{Files, Scale, mounts};
 
 use crate::error::Result;
 use crate::findings::{Fix, parse_mode};
@@ -53,7 +53,7 @@ pub(crate) fn passes(tree: &StagedSystem, remedy: &Remedy) -> Result<bool> {
             let requirement = Requirement::new(key, value, accepted.as_ref());
             let parameters = SysctlParameters::read(tree)?;
             let assignments = parameters.effective_assignments(key);
-            !assignments.is_empty()
+            parameters.boot_assignment(key).is_some()
                 && assignments
                     .iter()
                     .all(|line| line.value.as_ref().is_some_and(|value| requirement.accepts(value)))
@@ -68,8 +68,10 @@ pub(crate) fn passes(tree: &StagedSystem, remedy: &Remedy) -> Result<bool> {
         Remedy::Word { path, word, with: line_filter } => !read_text(path)?
             .lines()
             .any(|line| hardening::words::line_contains(line, word, line_filter.as_deref())),
-        Remedy::Mount { options, .. } => current_value(tree, remedy)?
-            .is_none_or(|present| options.iter().all(|option| fstab::has_option(&present, option))),
+        Remedy::Mount { path, options } => match current_value(tree, remedy)? {
+            Some(present) => options.iter().all(|option| fstab::has_option(&present, option)),
+            None => path != mounts::SHARED_MEMORY,
+        },
         Remedy::Lock { name } => !accounts::parse_shadow(&read_text("/etc/shadow")?)
             .iter()
             .any(|entry| entry.name == *name && entry.has_empty_password()),
@@ -104,7 +106,8 @@ pub(crate) fn current_value(tree: &StagedSystem, remedy: &Remedy) -> Result<Opti
             let entries = fstab_file
                 .entries()
                 .filter(|entry| fstab::is_same_mount_point(&String::from_utf8_lossy(&entry.target), path));
-            entries.last().map(|entry| String::from_utf8_lossy(&entry.options).into_owned())
+            let options = entries.map(|entry| String::from_utf8_lossy(&entry.options).into_owned());
+            options.filter(|options| mounts::is_automatic(options)).last()
         }
         _ => None,
     })

@@ -6,15 +6,9 @@
 use std::collections::BTreeMap;
 
 use crate::Files;
+use crate::init::UNIT_DIRECTORIES;
 
 const RUNTIME_PROGRAMS: [&str; 7] = ["containerd", "crio", "docker", "k0s", "k3s", "kubelet", "rke2"];
-const UNIT_DIRECTORIES: [&str; 5] = [
-    "/etc/systemd/system",
-    "/run/systemd/system",
-    "/usr/local/lib/systemd/system",
-    "/usr/lib/systemd/system",
-    "/lib/systemd/system",
-];
 const RUNTIME_CONFIG_PATTERNS: [&str; 14] = [
     "/etc/containerd/config.toml",
     "/etc/containerd/conf.d/*.toml",

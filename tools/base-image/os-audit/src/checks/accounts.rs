@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use base_image_records::Remedy;
+use base_image_records::{Remedy, SettingSyntax};
 use conf::accounts::User;
+use hardening::settings::ConfigKey;
 
 use super::Outcome;
 use crate::facts::{AccountDatabase, Facts};
@@ -12,6 +13,7 @@ use crate::rules::AccountCheck;
 const PASSWD_PATH: &str = "/etc/passwd";
 const GROUP_PATH: &str = "/etc/group";
 const SHADOW_PATH: &str = "/etc/shadow";
+const NOBODY: u32 = 65534;
 
 pub(super) fn check(kind: AccountCheck, facts: &Facts) -> Result<Vec<Outcome>, String> {
     let accounts = facts.accounts()?;
@@ -95,7 +97,8 @@ pub(super) fn check(kind: AccountCheck, facts: &Facts) -> Result<Vec<Outcome>, S
             (GROUP_PATH, violation.into_iter().collect())
         }
         AccountCheck::SystemWithoutShell => {
-            let is_system = |user: &&User| (1..1000).contains(&user.uid) && user.has_shell();
+            let system_uids = 1..first_regular_uid(facts)?;
+            let is_system = |user: &&User| system_uids.contains(&user.uid) && user.has_shell();
             let system_users = accounts.users.iter().filter(is_system);
             (
                 PASSWD_PATH,
@@ -104,9 +107,18 @@ pub(super) fn check(kind: AccountCheck, facts: &Facts) -> Result<Vec<Outcome>, S
                     .collect(),
             )
         }
-        AccountCheck::HomesPrivate => return Ok(check_home_modes(accounts, facts)),
+        AccountCheck::HomesPrivate => {
+            return Ok(check_home_modes(accounts, first_regular_uid(facts)?, facts));
+        }
     };
     Ok(if violations.is_empty() { vec![Outcome::pass_if(true).at(file, None)] } else { violations })
+}
+
+/// Returns `UID_MIN` of login.defs(5): lower IDs belong to system accounts.
+fn first_regular_uid(facts: &Facts) -> Result<u32, String> {
+    let key =
+        ConfigKey { file: "/etc/login.defs", form: SettingSyntax::Words, section: None, name: "UID_MIN" };
+    Ok(key.read(facts.system)?.and_then(|value| value.text.parse().ok()).unwrap_or(1000))
 }
 
 fn violation_at(file: &str, line: u32) -> Outcome {
@@ -151,8 +163,9 @@ fn check_empty_passwords(accounts: &AccountDatabase) -> Vec<Outcome> {
 }
 
 /// Checks that other users cannot read the home directories of root and of regular users.
-fn check_home_modes(accounts: &AccountDatabase, facts: &Facts) -> Vec<Outcome> {
-    let login_users = accounts.users.iter().filter(|user| (1000..60000).contains(&user.uid) || user.uid == 0);
+fn check_home_modes(accounts: &AccountDatabase, first_uid: u32, facts: &Facts) -> Vec<Outcome> {
+    let login_users =
+        accounts.users.iter().filter(|user| (user.uid >= first_uid && user.uid != NOBODY) || user.uid == 0);
     let outcomes = login_users.filter(|user| user.has_shell()).filter_map(|user| {
         let (resolved_path, node) = facts.system.find(&user.home)?;
         let mode = format!("{:04o}", node.mode & 0o7750);

@@ -3,16 +3,20 @@
 use std::collections::BTreeSet;
 
 use base_image_records::Remedy;
-use hardening::{Files, is_within};
+use conf::accounts::{parse_group, parse_passwd};
+use hardening::{Files, init, is_within};
 use records::Status;
 
 use super::Outcome;
+use super::setuid::AllowedPrograms;
 use crate::facts::Facts;
-use crate::rules::{AccessRule, ContentRule, FileSearch, FileState};
+use crate::rules::{AccessRule, ContentRule, FileSearch, FileState, SkippedPaths};
 use crate::system::{Node, NodeKind};
 
 /// A search lists at most this many paths, and only counts the rest.
 const MAX_LISTED_PATHS: usize = 50;
+
+const CRONTAB: &str = "/usr/bin/crontab";
 
 const SETUID: u32 = 0o4000;
 const SETGID: u32 = 0o2000;
@@ -21,7 +25,7 @@ const WORLD_WRITABLE: u32 = 0o0002;
 
 pub(super) fn check_access(rule: &AccessRule, facts: &Facts) -> Result<Vec<Outcome>, String> {
     let accounts = facts.accounts()?;
-    let paths: BTreeSet<_> = rule.paths.iter().flat_map(|pattern| facts.system.glob(pattern)).collect();
+    let paths = matching_paths(rule, facts)?;
     if paths.is_empty() {
         return Ok(vec![Outcome::not_applicable(format!("no {}", rule.paths.join(" or ")))]);
     }
@@ -92,6 +96,24 @@ pub(super) fn check_access(rule: &AccessRule, facts: &Facts) -> Result<Vec<Outco
     Ok(violations_or_first(outcomes))
 }
 
+/// Returns the paths to which a rule applies. A file that links give several names is listed once.
+fn matching_paths(rule: &AccessRule, facts: &Facts) -> Result<BTreeSet<String>, String> {
+    let is_skipped = |path: &str, node: &Node| match (rule.skipped, &node.kind) {
+        (SkippedPaths::Directories, NodeKind::Directory) => true,
+        (SkippedPaths::EmptyDirectories, NodeKind::Directory) => facts.system.list_directory(path).is_empty(),
+        _ => false,
+    };
+    let mut resolved_paths = BTreeSet::new();
+    let is_selected = |path: &String| {
+        facts
+            .system
+            .find(path)
+            .is_none_or(|(resolved, node)| !is_skipped(path, node) && resolved_paths.insert(resolved))
+    };
+    let paths: Vec<_> = rule.paths.iter().map(|pattern| expand(pattern, facts)).collect::<Result<_, _>>()?;
+    Ok(paths.into_iter().flatten().filter(is_selected).collect())
+}
+
 fn allowed_bits(rule: &AccessRule, node: &Node, group: Option<&str>) -> u32 {
     let mut mode_bits = rule.mode;
     // A pattern for files may also match a directory, which must stay searchable.
@@ -135,23 +157,50 @@ pub(super) fn check_content(
     image_only: bool,
     facts: &Facts,
 ) -> Result<Vec<Outcome>, String> {
-    let paths = facts.system.glob(&rule.path);
-    let (mode, group) = new_file_access(&rule.path, facts);
+    let mut outcomes = Vec::new();
+    for pattern in &rule.paths {
+        outcomes.extend(check_file_state(pattern, rule.state, image_only, facts)?);
+    }
+    // Several patterns may match one file.
+    let mut files = BTreeSet::new();
+    outcomes.retain(|outcome| files.insert(outcome.file.clone()));
+    Ok(violations_or_first(outcomes))
+}
+
+/// Returns the paths that match a pattern. `~/` is the home directory of each user with a shell, except root.
+fn expand(pattern: &str, facts: &Facts) -> Result<Vec<String>, String> {
+    let Some(relative_pattern) = pattern.strip_prefix("~/") else { return Ok(facts.system.glob(pattern)) };
+    let users = facts.accounts()?.users.iter().filter(|user| user.uid != 0 && user.has_shell());
+    let homes = users.map(|user| user.home.trim_end_matches('/')).filter(|home| home.starts_with('/'));
+    Ok(homes.flat_map(|home| facts.system.glob(&format!("{home}/{relative_pattern}"))).collect())
+}
+
+fn check_file_state(
+    pattern: &str,
+    state: FileState,
+    image_only: bool,
+    facts: &Facts,
+) -> Result<Vec<Outcome>, String> {
+    if pattern == "/etc/cron.allow" && init::is_busybox(facts.system, CRONTAB) {
+        return Ok(vec![check_busybox_crontab(facts)]);
+    }
+    let paths = expand(pattern, facts)?;
+    let (mode, group) = new_file_access(pattern, facts);
     let remedy = |path: &str, content: Option<&str>| Remedy::File {
         path: path.to_owned(),
         content: content.map(str::to_owned),
         mode: format!("{mode:04o}"),
         group: group.clone(),
-        keep_existing: rule.state == FileState::Present,
+        keep_existing: state == FileState::Present,
         image_only,
     };
     let outcome_at = |is_passing, path: &str| Outcome::pass_if(is_passing).at(path, None);
-    Ok(match rule.state {
+    Ok(match state {
         FileState::Present => {
-            let outcome = outcome_at(!paths.is_empty(), &rule.path).with_expected("a file");
-            vec![outcome.with_remedy(remedy(&rule.path, Some("")))]
+            let outcome = outcome_at(!paths.is_empty(), pattern).with_expected("a file");
+            vec![outcome.with_remedy(remedy(pattern, Some("")))]
         }
-        FileState::Absent if paths.is_empty() => vec![outcome_at(true, &rule.path)],
+        FileState::Absent if paths.is_empty() => vec![outcome_at(true, pattern)],
         FileState::Absent => {
             let outcomes = paths
                 .iter()
@@ -159,14 +208,22 @@ pub(super) fn check_content(
             outcomes.collect()
         }
         FileState::Empty => {
-            let file_text = facts.system.read_text(&rule.path)?.unwrap_or_default();
+            let file_text = facts.system.read_text(pattern)?.unwrap_or_default();
             // Emptying the file would make systemd skip its first-boot units (machine-id(5)).
-            let is_unset = rule.path == "/etc/machine-id" && file_text.trim() == "uninitialized";
-            let outcome =
-                outcome_at(file_text.trim().is_empty() || is_unset, &rule.path).with_expected("empty");
-            vec![outcome.with_remedy(remedy(&rule.path, Some("")))]
+            let is_unset = pattern == "/etc/machine-id" && file_text.trim() == "uninitialized";
+            let outcome = outcome_at(file_text.trim().is_empty() || is_unset, pattern).with_expected("empty");
+            vec![outcome.with_remedy(remedy(pattern, Some("")))]
         }
     })
+}
+
+/// `BusyBox` has no cron.allow: its crontab is open to all users if it is setuid, and otherwise to root alone.
+fn check_busybox_crontab(facts: &Facts) -> Outcome {
+    if facts.system.find(CRONTAB).is_some_and(|(_, node)| node.mode & SETUID != 0) {
+        Outcome::new(Status::Warn).at(CRONTAB, None).with_note("the crontab of BusyBox ignores cron.allow")
+    } else {
+        Outcome::not_applicable("only root can use the crontab of BusyBox")
+    }
 }
 
 /// Returns a mode and group with which a new file passes the profile's file rules.
@@ -185,14 +242,30 @@ pub(super) fn search(search: &FileSearch, facts: &Facts) -> Result<Vec<Outcome>,
     if matches!(search, FileSearch::Unowned) && !facts.has_real_owners() {
         return Ok(vec![Outcome::unknown("the tree was not unpacked by root, so its owners are wrong")]);
     }
-    let known_uids: BTreeSet<_> = accounts.users.iter().map(|user| user.uid).collect();
-    let known_gids: BTreeSet<_> = accounts.groups.iter().map(|group| group.gid).collect();
+    // nss-altfiles adds the accounts of /usr/lib.
+    let has_altfiles = facts
+        .system
+        .read_text("/etc/nsswitch.conf")?
+        .is_some_and(|text| text.lines().any(|line| hardening::words::line_contains(line, "altfiles", None)));
+    let alternative =
+        |path| Ok::<_, String>(facts.system.read_text(path)?.filter(|_| has_altfiles).unwrap_or_default());
+    let (extra_users, extra_groups) =
+        (parse_passwd(&alternative("/usr/lib/passwd")?), parse_group(&alternative("/usr/lib/group")?));
+    let known_uids: BTreeSet<_> = accounts.users.iter().chain(&extra_users).map(|user| user.uid).collect();
+    let known_gids: BTreeSet<_> =
+        accounts.groups.iter().chain(&extra_groups).map(|group| group.gid).collect();
     let is_unowned = |node: &Node| !known_uids.contains(&node.owner.0) || !known_gids.contains(&node.owner.1);
+    let allowed_programs = match search {
+        FileSearch::Setuid(policy) => Some(AllowedPrograms::read(policy, facts)?),
+        _ => None,
+    };
     let is_violation = |path: &str, node: &Node| match (search, &node.kind) {
-        (FileSearch::Setuid(allowed), NodeKind::File(_)) => {
+        (FileSearch::Setuid(_), NodeKind::File(_)) => {
             node.mode & (SETUID | SETGID) != 0
                 && node.mode & 0o0111 != 0
-                && !allowed.contains(program_name(path))
+                && !allowed_programs
+                    .as_ref()
+                    .is_some_and(|allowed| allowed.allows(&format!("/{path}"), node.mode))
         }
         (FileSearch::WorldWritable, NodeKind::File(_)) => node.mode & WORLD_WRITABLE != 0,
         (FileSearch::MissingStickyBit, NodeKind::Directory) => {
@@ -219,7 +292,10 @@ pub(super) fn search(search: &FileSearch, facts: &Facts) -> Result<Vec<Outcome>,
         outcomes.push(overflow_outcome.with_note(format!("an audit lists {MAX_LISTED_PATHS} at a time")));
     }
     if outcomes.is_empty() {
-        outcomes.push(Outcome::pass_if(true));
+        let lacks_file_lists = allowed_programs.as_ref().is_some_and(AllowedPrograms::lacks_file_lists);
+        let note = lacks_file_lists
+            .then(|| "no package lists its files, so names and directories decide".to_owned());
+        outcomes.push(Outcome { note, ..Outcome::pass_if(true) });
     }
     Ok(outcomes)
 }
@@ -237,11 +313,6 @@ fn search_violation(search: &FileSearch, path: &str, node: &Node) -> Outcome {
         FileSearch::Unowned => (format!("{}:{}", node.owner.0, node.owner.1), None),
     };
     Outcome::pass_if(false).at(path, None).with_current(current_value).with_remedy(remedy)
-}
-
-/// Returns the file name, by which programs are matched: they may be in `/bin` or in `/usr/bin`.
-fn program_name(path: &str) -> &str {
-    path.rsplit('/').next().unwrap_or(path)
 }
 
 /// Whether a path is in `/proc`, `/sys` or `/dev`, where the kernel sets the modes.
@@ -276,6 +347,7 @@ mod tests {
             owner: None,
             groups: vec![],
             shared_with: None,
+            skipped: SkippedPaths::None,
         };
         let outcomes = check_access(&rule, &facts).unwrap();
         assert_eq!(outcomes.len(), 1);

@@ -1,5 +1,7 @@
 //! Checks of installed packages and of apt sources.
 
+use std::collections::BTreeSet;
+
 use conf::apt::{Format, Source, SourcesFile as File};
 use conf::os_release::Family;
 use hardening::Files;
@@ -7,6 +9,30 @@ use hardening::Files;
 use super::Outcome;
 use crate::facts::Facts;
 use crate::rules::AptSourceCheck;
+
+const DISTRO_COMPONENTS: [&str; 7] =
+    ["main", "contrib", "non-free", "non-free-firmware", "restricted", "universe", "multiverse"];
+/// Suites that name a release of Debian or Ubuntu on any mirror.
+const RELEASE_NAMES: [&str; 18] = [
+    "stretch",
+    "buster",
+    "bullseye",
+    "bookworm",
+    "trixie",
+    "forky",
+    "duke",
+    "testing",
+    "sid",
+    "experimental",
+    "xenial",
+    "bionic",
+    "focal",
+    "jammy",
+    "noble",
+    "plucky",
+    "questing",
+    "resolute",
+];
 
 pub(super) fn check_installed(
     names: &[String],
@@ -70,9 +96,12 @@ pub(super) fn check_sources(kind: AptSourceCheck, facts: &Facts) -> Result<Vec<O
         AptSourceCheck::Trusted => {
             let skips_verification = |source: &Source| {
                 let is_set = |name| {
-                    source
-                        .option(name)
-                        .is_some_and(|value| matches!(value.to_lowercase().as_str(), "yes" | "true" | "1"))
+                    source.option(name).is_some_and(|value| {
+                        matches!(
+                            value.to_lowercase().as_str(),
+                            "yes" | "true" | "1" | "on" | "with" | "enable"
+                        )
+                    })
                 };
                 ["trusted", "allow-insecure", "allow-weak"].into_iter().any(is_set)
             };
@@ -91,18 +120,9 @@ pub(super) fn check_sources(kind: AptSourceCheck, facts: &Facts) -> Result<Vec<O
             let Some(codename) = facts.release()?.and_then(|os| os.codename) else {
                 return Ok(vec![Outcome::not_applicable("the release has no code name")]);
             };
-            // Only the distribution's own archives use its code names. `stable` fails too: it moves to the
-            // next release.
-            let is_other_release = |source: &Source| {
-                let is_distro_archive = |uri: &String| {
-                    let uri = uri.trim_end_matches('/');
-                    ["/debian", "/ubuntu", "/debian-security"].iter().any(|name| uri.ends_with(name))
-                };
-                let release = |suite: &String| suite.split(['-', '/']).next().unwrap_or_default().to_owned();
-                source.uris.iter().any(is_distro_archive)
-                    && source.suites.iter().map(release).any(|name| name != codename)
-            };
-            let mismatches = enabled_sources.filter(|(_, source)| is_other_release(source));
+            let own_archives = own_archives(enabled_sources.clone().map(|(_, source)| source), &codename);
+            let mismatches =
+                enabled_sources.filter(|(_, source)| is_other_release(source, &codename, &own_archives));
             mismatches
                 .map(|(path, source)| {
                     Outcome::pass_if(false)
@@ -114,6 +134,50 @@ pub(super) fn check_sources(kind: AptSourceCheck, facts: &Facts) -> Result<Vec<O
         }
     };
     Ok(if violations.is_empty() { vec![Outcome::pass_if(true)] } else { violations })
+}
+
+/// Returns the release of a suite such as `bookworm-updates` or `buster/updates`.
+fn release_of(suite: &str) -> &str {
+    suite.split(['-', '/']).next().unwrap_or_default()
+}
+
+/// Whether a source is signed with the distribution's keys; `None` if it names no key.
+fn has_distro_key(source: &Source) -> Option<bool> {
+    let key = source.option("signed-by")?;
+    Some(["debian-archive-", "ubuntu-archive-"].iter().any(|name| key.contains(name)))
+}
+
+/// Returns the URIs from which the installed release comes.
+fn own_archives<'a>(sources: impl Iterator<Item = &'a Source>, codename: &str) -> BTreeSet<&'a str> {
+    let is_own = |source: &&Source| {
+        has_distro_key(source) != Some(false)
+            && source.components.iter().any(|component| component == "main")
+            && source.suites.iter().any(|suite| release_of(suite) == codename)
+    };
+    sources.filter(is_own).flat_map(|source| &source.uris).map(|uri| uri.trim_end_matches('/')).collect()
+}
+
+/// Whether a source offers packages of another release of the distribution. `stable` is one too: it moves to
+/// the next release. Vendors also have a `/debian` path and a suite `stable`, but in their own archives.
+fn is_other_release(source: &Source, codename: &str, own_archives: &BTreeSet<&str>) -> bool {
+    let is_distro_archive = |uri: &str, release: &str| {
+        let host = uri.split('/').nth(2).unwrap_or_default();
+        let is_official = [".debian.org", ".ubuntu.com"].iter().any(|domain| host.ends_with(domain));
+        let may_be_mirror = ["/debian", "/debian-security", "/ubuntu", "/ubuntu-ports"]
+            .iter()
+            .any(|path| uri.ends_with(path))
+            && source.components.iter().all(|component| DISTRO_COMPONENTS.contains(&component.as_str()));
+        let is_release =
+            RELEASE_NAMES.contains(&release) || (release.ends_with("stable") && own_archives.is_empty());
+        is_official
+            || has_distro_key(source).unwrap_or(own_archives.contains(uri) || (may_be_mirror && is_release))
+    };
+    let mut other_releases =
+        source.suites.iter().map(|suite| release_of(suite)).filter(|release| *release != codename);
+    source.types.iter().any(|kind| kind == "deb")
+        && other_releases.any(|release| {
+            source.uris.iter().any(|uri| is_distro_archive(uri.trim_end_matches('/'), release))
+        })
 }
 
 /// Checks that an enabled source provides the security updates of this release.
@@ -175,6 +239,34 @@ mod tests {
             ),
             [(Status::Fail, Some(2))]
         );
+    }
+
+    #[test]
+    fn suite_of_a_vendor_is_no_other_release() {
+        for (source, expected) in [
+            ("deb https://vendor.example/tool/debian/ all main", Status::Pass),
+            ("deb https://vendor.example/debian stable main", Status::Pass),
+            ("deb https://vendor.example/linux/debian bullseye stable", Status::Pass),
+            (
+                "deb [signed-by=/etc/apt/keyrings/v.gpg] https://vendor.example/debian bullseye main",
+                Status::Pass,
+            ),
+            ("deb-src http://mirror.example/apt trixie main", Status::Pass),
+            ("deb http://mirror.example/apt stable main", Status::Fail),
+            ("deb http://other.example/debian trixie main", Status::Fail),
+            ("deb http://security.debian.org/ stable-security main", Status::Fail),
+            (
+                "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] http://cache/ next main",
+                Status::Fail,
+            ),
+        ] {
+            let sources = format!("deb http://mirror.example/apt bookworm main\n{source}\n");
+            assert_eq!(
+                check("etc/apt/sources.list", &sources, AptSourceCheck::OneRelease)[0].0,
+                expected,
+                "{source}"
+            );
+        }
     }
 
     #[test]

@@ -1,12 +1,14 @@
 //! Checks whether the release has reached its end of life.
 //!
 //! The dates come from `SUPPORT_END` in os-release(5), or else from Debian's `distro-info-data` package on
-//! the audited system or on this host. Dates compiled into the program would become outdated.
+//! the audited system or on this host. Alpine and the Enterprise Linux family publish no date in their
+//! files, but follow a fixed schedule.
 
 use std::fs;
 use std::time::SystemTime;
 
-use hardening::Files;
+use conf::os_release::OsRelease;
+use hardening::{Files, init};
 use records::Status;
 
 use super::Outcome;
@@ -15,26 +17,34 @@ use crate::facts::Facts;
 const DISTRO_INFO_DIR: &str = "/usr/share/distro-info";
 
 pub(super) fn check(facts: &Facts) -> Result<Outcome, String> {
-    let Some(os_release_text) = facts.system.read_text("/etc/os-release")? else {
+    let Some((os_release_path, os_release_text)) = init::os_release_file(facts.system)? else {
         return Err("there is no /etc/os-release".to_owned());
     };
-    let os = conf::os_release::OsRelease::parse(&os_release_text);
+    let os = OsRelease::parse(&os_release_text);
     let name = format!("{} {}", os.id, os.version.as_deref().unwrap_or("without a version"));
     let support_end = os_release_text.lines().find_map(|line| line.strip_prefix("SUPPORT_END="));
     if let Some(end) = support_end.map(|end| end.trim_matches(['"', '\'', ' '])) {
-        return Ok(check_eol_dates(&name, &[("its end", end)], facts.now).at("/etc/os-release", None));
+        return Ok(check_eol_dates(&name, &[("its end", end)], facts.now).at(os_release_path, None));
+    }
+    if let Some(end) = scheduled_end(&os) {
+        return Ok(check_eol_dates(&name, &[("scheduled end", &end)], facts.now));
+    }
+    if os.id == "alpine" && os.version.as_ref().is_some_and(|version| version.contains('_')) {
+        return Ok(Outcome::not_applicable("edge is not a release"));
     }
     let file = format!("{DISTRO_INFO_DIR}/{}.csv", os.id);
-    let system_table = facts.system.read_text(&file)?;
     // An ID with a slash is not a distribution name, and must not become a path on this host.
-    let release_csv =
-        system_table.or_else(|| (!os.id.contains('/')).then(|| fs::read_to_string(&file).ok()).flatten());
-    let Some(release_csv) = release_csv else {
+    let host_table = (!os.id.contains('/')).then(|| fs::read_to_string(&file).ok()).flatten();
+    let tables: Vec<_> = facts.system.read_text(&file)?.into_iter().chain(host_table).collect();
+    if tables.is_empty() {
         return Err(format!(
             "no end-of-life date known for {name}; distro-info-data covers Debian and Ubuntu"
         ));
-    };
-    let Some(dates) = eol_dates(&release_csv, os.codename.as_deref().unwrap_or_default()) else {
+    }
+    // A table that predates the release lacks its row, or its dates.
+    let codename = os.codename.as_deref().unwrap_or_default();
+    let mut candidates = tables.iter().filter_map(|table| eol_dates(table, codename));
+    let Some(dates) = candidates.find(|dates| !dates.is_empty()) else {
         return if os.version.is_none() {
             Ok(Outcome::not_applicable(format!("{name} has no end-of-life date")))
         } else {
@@ -43,6 +53,29 @@ pub(super) fn check(facts: &Facts) -> Result<Outcome, String> {
     };
     let dates: Vec<_> = dates.iter().map(|(name, date)| (name.as_str(), date.as_str())).collect();
     Ok(check_eol_dates(&name, &dates, facts.now))
+}
+
+/// Returns the 22 of a stable Alpine 3.22.1. Versions of edge have a suffix such as `_alpha20250612`.
+pub(super) fn alpine_minor_version(os: &OsRelease) -> Option<u32> {
+    let version = os.version.as_ref().filter(|version| !version.contains('_'))?;
+    version.strip_prefix("3.")?.split('.').next()?.parse().ok()
+}
+
+/// Returns the end of life by the distribution's release schedule.
+fn scheduled_end(os: &OsRelease) -> Option<String> {
+    match os.id.as_str() {
+        // A release every May and November, with two years of support. 3.20 ended a month early.
+        "alpine" => Some(match alpine_minor_version(os)? {
+            20 => "2026-04-01".to_owned(),
+            minor => format!("{}-{}-01", 2016 + minor / 2, if minor % 2 == 0 { "05" } else { "11" }),
+        }),
+        // Since 8, a major release every three years, with ten years of support.
+        "almalinux" | "rhel" | "rocky" => {
+            let major: u16 = os.version.as_ref()?.split('.').next()?.parse().ok()?;
+            Some(format!("{}-05-31", 2029 + 3 * u32::from(major.checked_sub(8)?)))
+        }
+        _ => None,
+    }
 }
 
 /// Returns a release's end-of-life dates in order: regular support first, then LTS.
@@ -71,7 +104,6 @@ fn check_eol_dates(name: &str, dates: &[(&str, &str)], now: SystemTime) -> Outco
                 Status::Warn
             }
         }
-        (None, _) => return Outcome::not_applicable(format!("{name} has no end-of-life date yet")),
         _ => Status::Pass,
     };
     let labels: Vec<_> = dates.iter().map(|(kind, end)| format!("{kind} {end}")).collect();
@@ -86,6 +118,21 @@ mod tests {
 
     fn day(number: u64) -> SystemTime {
         SystemTime::UNIX_EPOCH + Duration::from_secs(number * 86400)
+    }
+
+    // The expected dates are those of endoflife.date.
+    #[test]
+    fn schedules_give_the_published_dates() {
+        for (id, version, expected) in [
+            ("alpine", "3.21.4", Some("2026-11-01")),
+            ("alpine", "3.22.0", Some("2027-05-01")),
+            ("alpine", "3.23.0_alpha20250612", None),
+            ("rocky", "9.0", Some("2032-05-31")),
+            ("rocky", "10.1", Some("2035-05-31")),
+        ] {
+            let os = OsRelease::parse(&format!("ID={id}\nVERSION_ID={version}\n"));
+            assert_eq!(scheduled_end(&os).as_deref(), expected, "{id} {version}");
+        }
     }
 
     #[test]

@@ -1,20 +1,16 @@
-//! Checks whether systemd units are installed, enabled or masked.
+//! Checks whether services are installed, enabled or masked, under systemd, `OpenRC` or System V init.
 
 use base_image_records::Remedy;
 use hardening::Files;
+use hardening::init::{self, InitSystem, UNIT_DIRECTORIES};
+use records::Status;
 
 use super::Outcome;
 use crate::facts::Facts;
 use crate::rules::ServiceState;
 use crate::system::{NodeKind, System};
 
-const UNIT_DIRS: [&str; 5] = [
-    "/etc/systemd/system",
-    "/run/systemd/system",
-    "/usr/local/lib/systemd/system",
-    "/usr/lib/systemd/system",
-    "/lib/systemd/system",
-];
+const INITTAB: &str = "/etc/inittab";
 const PRESET_DIRS: [&str; 5] = [
     "/etc/systemd/system-preset",
     "/run/systemd/system-preset",
@@ -38,6 +34,14 @@ enum UnitState {
 /// to all.
 pub(super) fn check(units: &[String], desired: ServiceState, facts: &Facts) -> Result<Vec<Outcome>, String> {
     let should_be_enabled = desired == ServiceState::Enabled;
+    let init_system = InitSystem::detect(facts.system);
+    if let InitSystem::Unsupported(name) = init_system {
+        return Err(format!("os-audit does not read the services of {name}"));
+    }
+    if init_system != InitSystem::Systemd && units == ["ctrl-alt-del.target"] && facts.system.exists(INITTAB)
+    {
+        return Ok(vec![check_inittab(facts.system)?]);
+    }
     let mut outcomes = Vec::new();
     for unit in units {
         let state = unit_state(unit, facts)?;
@@ -52,9 +56,13 @@ pub(super) fn check(units: &[String], desired: ServiceState, facts: &Facts) -> R
                 if should_be_enabled {
                     return Ok(vec![outcome.with_expected("enabled")]);
                 }
-                outcome.with_expected("masked").with_remedy(remedy)
+                if init_system == InitSystem::OpenRc {
+                    outcome.with_expected("in no runlevel").with_note("remove it with `rc-update del`")
+                } else {
+                    outcome.with_expected("masked").with_remedy(remedy)
+                }
             }
-            _ if desired == ServiceState::Masked => {
+            _ if desired == ServiceState::Masked && init_system != InitSystem::OpenRc => {
                 let outcome =
                     Outcome::pass_if(state == UnitState::Masked).with_current(format!("{unit} is {label}"));
                 outcome.with_expected("masked").with_remedy(remedy)
@@ -79,25 +87,65 @@ pub(super) fn check(units: &[String], desired: ServiceState, facts: &Facts) -> R
     })
 }
 
-/// Returns the unit file and drop-ins of an enabled unit. The list is empty if the unit does not start at
-/// boot.
-pub(super) fn enabled_unit_files(unit: &str, facts: &Facts) -> Result<Vec<String>, String> {
-    if !matches!(unit_state(unit, facts)?, UnitState::Enabled(_)) {
-        return Ok(Vec::new());
-    }
-    let unit_file =
-        UNIT_DIRS.iter().map(|dir| format!("{dir}/{unit}")).find(|path| facts.system.exists(path));
-    let drop_in_dirs = UNIT_DIRS.map(|dir| format!("{dir}/{unit}.d"));
-    let drop_ins = facts.system.drop_ins(&drop_in_dirs.each_ref().map(String::as_str), ".conf");
-    Ok(unit_file.into_iter().chain(drop_ins).collect())
+/// Checks whether init reacts to Ctrl-Alt-Del. Only an administrator can replace the action, so it is a warning.
+fn check_inittab(system: &System) -> Result<Outcome, String> {
+    let inittab = system.read_text(INITTAB)?.unwrap_or_default();
+    let is_reboot = |line: &str| match line.trim().splitn(4, ':').collect::<Vec<_>>()[..] {
+        [id, _, "ctrlaltdel", command] => {
+            !id.starts_with('#')
+                && ["reboot", "shutdown", "halt", "poweroff"].iter().any(|name| command.contains(name))
+        }
+        _ => false,
+    };
+    Ok(match (1..).zip(inittab.lines()).find(|(_, line)| is_reboot(line)) {
+        Some((number, line)) => Outcome::new(Status::Warn).at(INITTAB, Some(number)).with_current(line),
+        None => Outcome::pass_if(true).at(INITTAB, None),
+    })
+}
+
+/// Whether a unit starts at boot.
+pub(super) fn is_enabled(unit: &str, facts: &Facts) -> Result<bool, String> {
+    Ok(matches!(unit_state(unit, facts)?, UnitState::Enabled(_)))
+}
+
+/// Returns the name of the service that applies the sysctl files, if it is installed but does not start.
+pub(super) fn disabled_sysctl_loader(facts: &Facts) -> Result<Option<&'static str>, String> {
+    let (service, disabled_state) = match InitSystem::detect(facts.system) {
+        InitSystem::OpenRc => ("sysctl", UnitState::Disabled),
+        _ => ("systemd-sysctl", UnitState::Masked),
+    };
+    Ok((unit_state(&format!("{service}.service"), facts)? == disabled_state).then_some(service))
 }
 
 fn unit_state(unit: &str, facts: &Facts) -> Result<UnitState, String> {
     let system = facts.system;
-    if UNIT_DIRS.iter().any(|dir| system.read_link(&format!("{dir}/{unit}")) == Some("/dev/null")) {
+    let state = if InitSystem::detect(system) == InitSystem::OpenRc {
+        openrc_state(unit, system)
+    } else {
+        systemd_state(unit, facts)?
+    };
+    let is_idle =
+        unit == "ufw.service" && matches!(state, UnitState::Enabled(_)) && !init::is_ufw_enabled(system)?;
+    Ok(if is_idle { UnitState::Disabled } else { state })
+}
+
+fn openrc_state(unit: &str, system: &System) -> UnitState {
+    let name = unit.trim_end_matches(".service");
+    if !system.exists(&format!("/etc/init.d/{name}")) {
+        return UnitState::Missing;
+    }
+    init::runlevel_link(system, name).map_or(UnitState::Disabled, UnitState::Enabled)
+}
+
+fn systemd_state(unit: &str, facts: &Facts) -> Result<UnitState, String> {
+    let system = facts.system;
+    let is_mask = |path: &str| system.read_link(path).is_some_and(|target| target.ends_with("/dev/null"));
+    // The first directory that has the unit decides.
+    let mut paths = UNIT_DIRECTORIES.iter().map(|directory| format!("{directory}/{unit}"));
+    let file = paths.find(|path| is_mask(path) || system.exists(path));
+    if file.as_deref().is_some_and(is_mask) {
         return Ok(UnitState::Masked);
     }
-    let file = UNIT_DIRS.iter().map(|dir| format!("{dir}/{unit}")).find(|path| system.exists(path));
     let init_script = format!("/etc/init.d/{}", unit.trim_end_matches(".service"));
     let Some(file) = file else {
         if !system.exists(&init_script) {
@@ -110,7 +158,7 @@ fn unit_state(unit: &str, facts: &Facts) -> Result<UnitState, String> {
             .find(|link| link.rsplit('/').next().is_some_and(|last| last.get(3..) == Some(name)));
         return Ok(link.map_or(UnitState::Disabled, UnitState::Enabled));
     };
-    if let Some(link) = facts.enabling_link(unit, &UNIT_DIRS) {
+    if let Some(link) = facts.enabling_link(unit) {
         return Ok(UnitState::Enabled(link.clone()));
     }
     // On first boot, systemd enables units according to the presets (machine-id(5)).
@@ -124,7 +172,7 @@ fn unit_state(unit: &str, facts: &Facts) -> Result<UnitState, String> {
     let is_installable =
         || Ok::<_, String>(system.read_text(&file)?.is_some_and(|text| text.contains("[Install]")));
     if is_first_boot
-        && system.exists("/usr/lib/systemd/systemd")
+        && InitSystem::detect(system) == InitSystem::Systemd
         && is_installable()?
         && let Some(preset_file) = enabling_preset(unit, system)?
     {
@@ -158,6 +206,41 @@ mod tests {
 
     use super::*;
     use crate::system::tests::temp_system;
+
+    fn status(unit: &str, desired: ServiceState, files: &[(&str, &str)]) -> Result<Status, String> {
+        let (_dir, system) = temp_system(files);
+        Ok(check(&[unit.to_owned()], desired, &Facts::new(&system, SystemTime::now()))?[0].status)
+    }
+
+    #[test]
+    fn openrc_starts_the_services_of_its_runlevels() {
+        let installed = [("sbin/openrc", ""), ("etc/init.d/chronyd", "")];
+        let enabled = [installed[0], installed[1], ("etc/runlevels/default/chronyd@", "/etc/init.d/chronyd")];
+        assert_eq!(status("chronyd.service", ServiceState::Enabled, &installed), Ok(Status::Fail));
+        assert_eq!(status("chronyd.service", ServiceState::Enabled, &enabled), Ok(Status::Pass));
+        assert_eq!(status("chronyd.service", ServiceState::Disabled, &enabled), Ok(Status::Fail));
+    }
+
+    #[test]
+    fn services_of_an_unsupported_init_system_are_unknown() {
+        assert!(status("vsftpd.service", ServiceState::Disabled, &[("sbin/runit-init", "")]).is_err());
+    }
+
+    #[test]
+    fn ufw_counts_only_if_its_configuration_enables_it() {
+        let statuses = ["ENABLED=no\n", "ENABLED=yes\n"].map(|config| {
+            let files = [
+                ("usr/lib/systemd/system/ufw.service", ""),
+                (
+                    "etc/systemd/system/multi-user.target.wants/ufw.service@",
+                    "/usr/lib/systemd/system/ufw.service",
+                ),
+                ("etc/ufw/ufw.conf", config),
+            ];
+            status("ufw.service", ServiceState::Enabled, &files).unwrap()
+        });
+        assert_eq!(statuses, [Status::Fail, Status::Pass]);
+    }
 
     #[test]
     fn unit_state_follows_links_masks_and_first_boot_presets() {

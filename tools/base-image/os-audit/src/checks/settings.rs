@@ -2,14 +2,14 @@
 
 use base_image_records::Remedy;
 use hardening::Files;
-use hardening::settings::ConfigKey;
+use hardening::settings::{ConfigKey, ConfigValue, FileRole};
 use records::Status;
 
 use super::{Outcome, check_value};
 use crate::facts::Facts;
 use crate::rules::{ForbiddenWords, SettingRule};
 
-pub(super) fn check(rule: &SettingRule, facts: &Facts) -> Result<Outcome, String> {
+pub(super) fn check(rule: &SettingRule, facts: &Facts) -> Result<Vec<Outcome>, String> {
     let key =
         ConfigKey { file: &rule.file, form: rule.format, section: rule.section.as_deref(), name: &rule.key };
     let remedy = rule.value.target_value().map(|value| Remedy::Setting {
@@ -20,18 +20,29 @@ pub(super) fn check(rule: &SettingRule, facts: &Facts) -> Result<Outcome, String
         value,
         accepted: Some(rule.value.accepted_values()),
     });
-    let current_setting = key.read(facts.system)?;
-    let current_value = current_setting.as_ref().map(|current_setting| current_setting.text.as_str());
-    let outcome = check_value(&rule.value, current_value, rule.value.default_value.as_deref());
-    Ok(match current_setting {
-        Some(current_setting) if current_setting.is_pam_argument => outcome
-            .at(current_setting.file, Some(current_setting.line))
-            .with_note("an argument of the PAM module overrides the file"),
-        Some(current_setting) => {
-            outcome.at(current_setting.file, Some(current_setting.line)).with_remedy(remedy)
+    let check_setting = |setting: ConfigValue| {
+        check_value(&rule.value, Some(&setting.text), None).at(setting.file, Some(setting.line))
+    };
+    let overrides = key.overrides(facts.system)?;
+    let mut outcomes = Vec::new();
+    match overrides.file_role {
+        FileRole::NotInstalled => return Ok(vec![Outcome::not_applicable(format!("no {}", rule.file))]),
+        FileRole::NotEnforced(module) => {
+            let outcome = Outcome::pass_if(false).at(&rule.file, None).with_expected(rule.value.describe());
+            return Ok(vec![
+                outcome.with_note(format!("it has no effect, since passwd does not require {module}")),
+            ]);
         }
-        None => outcome.at(&rule.file, None).with_remedy(remedy),
-    })
+        FileRole::Overridden => {}
+        FileRole::Used => {
+            let default =
+                || check_value(&rule.value, None, rule.value.default_value.as_deref()).at(&rule.file, None);
+            outcomes.push(key.read(facts.system)?.map_or_else(default, check_setting).with_remedy(remedy));
+        }
+    }
+    let note = format!("this overrides {}", rule.file);
+    outcomes.extend(overrides.values.into_iter().map(|setting| check_setting(setting).with_note(&note)));
+    Ok(super::files::violations_or_first(outcomes))
 }
 
 pub(super) fn check_forbidden_words(rule: &ForbiddenWords, facts: &Facts) -> Result<Vec<Outcome>, String> {
@@ -88,7 +99,8 @@ mod tests {
         let evaluate = |file: &str, format, section: Option<&str>, key: &str, accepted: &str| {
             let value = ValueConstraint { any_of: vec![accepted.into()], ..ValueConstraint::default() };
             let (file, section, key) = (file.into(), section.map(str::to_owned), key.into());
-            let outcome = check(&SettingRule { file, format, section, key, value }, &facts).unwrap();
+            let outcome =
+                check(&SettingRule { file, format, section, key, value }, &facts).unwrap().remove(0);
             (outcome.status, outcome.line)
         };
         let coredump = ("/etc/systemd/coredump.conf", SettingSyntax::Equals, Some("Coredump"));

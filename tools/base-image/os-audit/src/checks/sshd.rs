@@ -4,9 +4,12 @@ use base_image_records::Remedy;
 use conf::sshd;
 use records::Status;
 
-use super::{Outcome, check_value};
+use super::{Outcome, check_value, services};
 use crate::facts::Facts;
 use crate::rules::ValueConstraint;
+
+const OTHER_DAEMONS: [&str; 4] =
+    ["dropbear.service", "dropbear.socket", "tinysshd.service", "tinysshd.socket"];
 
 pub(super) fn check(
     keyword: &str,
@@ -14,11 +17,19 @@ pub(super) fn check(
     facts: &Facts,
 ) -> Result<Vec<Outcome>, String> {
     let Some(daemon) = facts.sshd() else {
+        for unit in OTHER_DAEMONS {
+            if services::is_enabled(unit, facts)? {
+                return Err(format!("the SSH daemon is {unit}, whose configuration os-audit does not read"));
+            }
+        }
         return Ok(vec![Outcome::not_applicable("there is no SSH daemon")]);
     };
     let daemon = daemon?;
     let lowercase_keyword = keyword.to_lowercase();
-    let line = sshd::effective(&daemon.directives, &lowercase_keyword);
+    if lowercase_keyword == "usepam" && !daemon.config.has_pam {
+        return Ok(vec![Outcome::not_applicable("this sshd is built without PAM")]);
+    }
+    let line = sshd::effective(&daemon.config.directives, &lowercase_keyword);
     let default_for = |version| {
         expected.default_value.as_deref().or_else(|| sshd::default_value(&lowercase_keyword, version))
     };
@@ -30,8 +41,10 @@ pub(super) fn check(
         }
         None => None,
     };
-    // The compiled-in algorithm lists contain nothing forbidden, unless the rule specifies a default.
-    let default_value = default_value.or_else(|| (!expected.forbidden_items.is_empty()).then_some(""));
+    let default_value = default_value.or_else(|| {
+        (!expected.forbidden_items.is_empty())
+            .then(|| weak_default_algorithms(&lowercase_keyword, daemon.version))
+    });
     // Before OpenSSH 8.7, the older keyword switches the method on again.
     let is_overridden = lowercase_keyword == "kbdinteractiveauthentication"
         && daemon.version.is_some_and(|version| version < (8, 7));
@@ -39,6 +52,9 @@ pub(super) fn check(
     let accepted = Some(expected.accepted_values());
     let remedy =
         expected.target_value().map(|value| Remedy::Sshd { keyword: keyword.to_owned(), value, accepted });
+    // os-harden edits only the default configuration, and no file overrides the command line.
+    let is_option = line.is_some_and(|line| daemon.config.is_option(line));
+    let remedy = remedy.filter(|_| !is_option && sshd::CONFIG_PATHS.contains(&daemon.config.path.as_str()));
     let mut outcome =
         check_value(expected, line.map(|line| line.value.as_str()), default_value).with_remedy(remedy);
     if let Some(line) = line {
@@ -50,10 +66,17 @@ pub(super) fn check(
             outcome = Outcome::pass_if(true).with_current("0").with_expected(expected.describe());
         }
         outcome = outcome.at(&line.file, Some(line.line_number));
+        if lowercase_keyword == "maxauthtries" && line.value == "0" && outcome.status == Status::Pass {
+            outcome = Outcome { status: Status::Warn, ..outcome }.with_note("0 rejects ordinary logins too");
+        }
+        if is_option {
+            outcome = outcome.with_note("an option of the command line overrides sshd_config");
+        }
     }
     let mut outcomes = vec![outcome];
     // An exception in a `Match` block is deliberate, so it gets a warning and no remedy.
     let exceptions = daemon
+        .config
         .directives
         .iter()
         .filter(|line| line.keyword == lowercase_keyword && !expected.accepts(&line.value));
@@ -64,6 +87,12 @@ pub(super) fn check(
         Some(warning.with_expected(expected.describe()).with_note(format!("this applies to: {criteria}")))
     }));
     Ok(outcomes)
+}
+
+/// Returns the weak algorithms in a compiled-in list.
+fn weak_default_algorithms(keyword: &str, version: Option<(u32, u32)>) -> &'static str {
+    let has_sha1_exchange = keyword == "kexalgorithms" && version.is_some_and(|version| version < (8, 2));
+    if has_sha1_exchange { "diffie-hellman-group14-sha1" } else { "" }
 }
 
 #[cfg(test)]

@@ -111,12 +111,14 @@ impl System {
                 });
             }
         });
-        let (nodes, skipped_dirs): (Vec<_>, Vec<_>) = lock(&walk_results)
-            .drain(..)
-            .map(|walk_result| (walk_result.nodes, walk_result.skipped_dirs))
-            .unzip();
+        let mut nodes = Vec::new();
+        for walk_result in lock(&walk_results).drain(..) {
+            nodes.push(walk_result.nodes);
+            self.skipped_dirs.extend(walk_result.skipped_dirs);
+            self.unreadable_dirs.extend(walk_result.unreadable_dirs);
+        }
         self.nodes = nodes.into_iter().flatten().collect();
-        self.skipped_dirs = skipped_dirs.concat();
+        self.skipped_dirs.extend(self.unreadable_dirs.iter().map(|directory| format!("/{directory}")));
         self.skipped_dirs.sort_unstable();
         Ok(())
     }
@@ -147,6 +149,7 @@ struct WalkQueue {
 struct WalkResult {
     nodes: Vec<(String, Node)>,
     skipped_dirs: Vec<String>,
+    unreadable_dirs: Vec<String>,
 }
 
 fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -190,13 +193,23 @@ impl Walk<'_> {
             // On a running host, a directory may be deleted during the walk.
             Err(error) if error.kind() == ErrorKind::NotFound => return subdirectories,
             Err(_) => {
-                result.skipped_dirs.push(format!("/{}", directory.display()));
+                result.unreadable_dirs.push(directory.display().to_string());
                 return subdirectories;
             }
         };
         for entry in entries.flatten() {
             let path = directory.join(entry.file_name());
-            let Ok(metadata) = entry.metadata() else { continue };
+            let metadata = match entry.metadata() {
+                Ok(metadata) => metadata,
+                // The directory is readable but not searchable. Root is denied only at a FUSE mount.
+                Err(error)
+                    if error.kind() == ErrorKind::PermissionDenied && !nix::unistd::geteuid().is_root() =>
+                {
+                    result.unreadable_dirs.push(directory.display().to_string());
+                    continue;
+                }
+                Err(_) => continue,
+            };
             let name = String::from_utf8_lossy(path.as_os_str().as_bytes()).into_owned();
             let kind = if metadata.is_dir() {
                 // Skip the directory's own entry too: its mode is set for the pods.

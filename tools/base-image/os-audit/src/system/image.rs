@@ -8,7 +8,8 @@ use oci::{Entry, Image, Limits};
 use super::{Node, NodeKind, System, max_file_bytes};
 
 /// Path prefixes of the files that rules may read. Their contents are stored in memory.
-const STORED_PREFIXES: [&str; 20] = [
+const STORED_PREFIXES: [&str; 29] = [
+    "boot/config-",
     "etc/",
     "usr/etc/",
     "lib/systemd/",
@@ -17,11 +18,19 @@ const STORED_PREFIXES: [&str; 20] = [
     "run/",
     "usr/lib/os-release",
     "usr/lib/modprobe.d/",
+    "usr/lib/group",
+    "usr/lib/pam.d/",
+    "usr/lib/passwd",
     "usr/lib/sysctl.d/",
     "usr/lib/systemd/",
     "usr/local/lib/",
     "usr/sbin/sshd",
+    "usr/bin/sshd",
+    "usr/local/sbin/sshd",
+    "usr/share/authselect/",
+    "usr/share/crypto-policies/",
     "usr/share/distro-info/",
+    "usr/share/systemd/",
     "var/lib/dpkg/status",
     "lib/apk/db/",
     "usr/lib/apk/db/",
@@ -31,7 +40,8 @@ const STORED_PREFIXES: [&str; 20] = [
     "var/lib/rpmmanifest/",
 ];
 /// Path suffixes of further files whose contents are stored.
-const STORED_SUFFIXES: [&str; 3] = ["/.ssh/authorized_keys", "/modules.builtin", "/modules.dep"];
+const STORED_SUFFIXES: [&str; 5] =
+    [".list", "/.ssh/authorized_keys", "/config", "/modules.builtin", "/modules.dep"];
 
 impl System {
     /// Indexes the file system that a container of this image would see.
@@ -75,6 +85,14 @@ impl System {
             };
             if !matches!(node.kind, NodeKind::Directory) {
                 self.clear_directory(&path);
+            }
+            // A layer need not have entries for the directories above its files.
+            for (end, _) in path.rmatch_indices('/') {
+                if self.nodes.contains_key(&path[..end]) {
+                    break;
+                }
+                let directory = Node { kind: NodeKind::Directory, mode: 0o755, owner: (0, 0) };
+                self.nodes.insert(path[..end].to_owned(), directory);
             }
             if !path.is_empty() {
                 self.nodes.insert(path, node);

@@ -2,56 +2,27 @@
 
 use conf::accounts::Expiry;
 use hardening::Files;
+use hardening::pam::{self, Entry};
 
 use super::Confidence;
 use super::daemon::matches_client;
 use super::host::{Account, Host};
 
-const PAM_DIRS: [&str; 3] = ["/etc/pam.d", "/usr/lib/pam.d", "/usr/etc/pam.d"];
-const MAX_INCLUDE_DEPTH: usize = 4;
-
-/// Returns control, module and arguments of each line of a type, with includes expanded.
-fn read_stack(host: &Host, service: &str, kind: &str) -> Vec<Vec<String>> {
-    let service_exists = PAM_DIRS.iter().any(|directory| host.tree.exists(&format!("{directory}/{service}")));
-    expand_includes(host, if service_exists { service } else { "other" }, kind, MAX_INCLUDE_DEPTH)
-}
-
-fn expand_includes(host: &Host, name: &str, kind: &str, depth: usize) -> Vec<Vec<String>> {
-    let path =
-        |directory| if name.starts_with('/') { name.to_owned() } else { format!("{directory}/{name}") };
-    let stack_text =
-        PAM_DIRS.iter().find_map(|directory| host.read_text(&path(directory))).unwrap_or_default();
-    let mut lines = Vec::new();
-    for line in stack_text.lines().filter(|_| depth > 0) {
-        let tokens: Vec<_> = line.split('#').next().unwrap_or_default().split_whitespace().collect();
-        match tokens[..] {
-            ["@include", file] => lines.extend(expand_includes(host, file, kind, depth - 1)),
-            [line_kind, "include" | "substack", file] if line_kind == kind => {
-                lines.extend(expand_includes(host, file, kind, depth - 1));
-            }
-            [line_kind, ref rest @ ..] if line_kind.trim_start_matches('-') == kind => {
-                lines.push(rest.iter().map(|&word| word.to_owned()).collect());
-            }
-            _ => {}
-        }
-    }
-    lines
-}
-
-fn has_module(line: &[String], module: &str) -> bool {
-    line.iter().any(|word| word.rsplit('/').next() == Some(module))
+/// Returns the rules of one management group of a service; none if they cannot be read.
+fn read_stack(host: &Host, service: &str, group: &str) -> Vec<Entry> {
+    pam::read_stack(host.tree, service, group).unwrap_or_default()
 }
 
 /// Whether sshd's PAM stack checks passwords against a remote server, such as Kerberos, LDAP or RADIUS.
 pub(super) fn has_remote_passwords(host: &Host) -> bool {
     let modules = ["pam_krb5.so", "pam_ldap.so", "pam_radius_auth.so", "pam_tacplus.so", "pam_winbind.so"];
-    read_stack(host, "sshd", "auth").iter().any(|line| modules.iter().any(|module| has_module(line, module)))
+    read_stack(host, "sshd", "auth").iter().any(|line| modules.iter().any(|module| line.has_module(module)))
 }
 
 /// Whether sudo accepts an empty password.
 pub(super) fn accepts_empty_password(host: &Host) -> bool {
     let lines = read_stack(host, "sudo", "auth");
-    lines.is_empty() || lines.iter().flatten().any(|word| word == "nullok")
+    lines.is_empty() || lines.iter().flat_map(|line| &line.arguments).any(|word| word == "nullok")
 }
 
 /// Evaluates the account stack of sshd, which also runs after a login by key.
@@ -68,21 +39,21 @@ pub(super) fn check_admission(
     };
     let mut may_be_skipped = false;
     for line in read_stack(host, "sshd", "account") {
-        let control = line.first().map_or("", String::as_str);
+        let control = line.control.as_str();
         if !["required", "requisite"].contains(&control) {
             may_be_skipped |= control != "optional";
-        } else if has_module(&line, "pam_deny.so") && !may_be_skipped {
+        } else if line.has_module("pam_deny.so") && !may_be_skipped {
             return Err("PAM denies all accounts to sshd");
-        } else if has_module(&line, "pam_nologin.so")
+        } else if line.has_module("pam_nologin.so")
             && account.user.uid != 0
             && host.tree.exists("/etc/nologin")
         {
             confidence = Confidence::Doubtful;
-        } else if has_module(&line, "pam_access.so") && !is_granted_access(host, account, client) {
+        } else if line.has_module("pam_access.so") && !is_granted_access(host, account, client) {
             return Err("pam_access denies the account");
         } else if ["pam_listfile.so", "pam_succeed_if.so", "pam_time.so"]
             .iter()
-            .any(|module| has_module(&line, module))
+            .any(|module| line.has_module(module))
         {
             confidence = confidence.min(Confidence::Unverified);
         }
@@ -92,11 +63,11 @@ pub(super) fn check_admission(
 
 /// Returns permission, users and origins of each line of access.conf(5).
 fn access_rules(host: &Host) -> Vec<[String; 3]> {
-    let is_used = |line: &Vec<String>| has_module(line, "pam_access.so");
+    let is_used = |line: &Entry| line.has_module("pam_access.so");
     let Some(module) = read_stack(host, "sshd", "account").into_iter().find(is_used) else {
         return Vec::new();
     };
-    let patterns = match module.iter().find_map(|word| word.strip_prefix("accessfile=")) {
+    let patterns = match module.argument("accessfile") {
         Some(file) => vec![file],
         None => vec!["/etc/security/access.conf", "/etc/security/access.d/*.conf"],
     };

@@ -24,6 +24,9 @@ rewrite() (
   printf 'changed %s\n' "$1"
 )
 
+# is_running: whether systemd or OpenRC has booted this system.
+is_running() { [ -d /run/systemd/system ] || [ -d /run/openrc/started ]; }
+
 # comment FILE LINE
 comment() (
   export NUMBER="$2"
@@ -76,8 +79,17 @@ sources() (
       done
       printf '%s\n' "$2"
       ;;
-    sysctl:boot) drop_ins /etc/sysctl.d /run/sysctl.d /usr/local/lib/sysctl.d /usr/lib/sysctl.d /lib/sysctl.d ;;
-    sysctl:/etc/ufw/*) if grep -qsx ENABLED=yes /etc/ufw/ufw.conf; then printf '%s\n' "$2"; fi ;;
+    sysctl:boot)
+      if [ -e /etc/alpine-release ]; then
+        for file in /lib/sysctl.d/*.conf /usr/lib/sysctl.d/*.conf; do
+          [ -e "/etc/sysctl.d/${file##*/}" ] || printf '%s\n' "$file"
+        done
+        drop_ins /etc/sysctl.d
+      else
+        drop_ins /etc/sysctl.d /run/sysctl.d /usr/local/lib/sysctl.d /usr/lib/sysctl.d /lib/sysctl.d
+      fi
+      ;;
+    sysctl:/etc/ufw/*) if grep -qsix "ENABLED=[\"']*yes[\"']*" /etc/ufw/ufw.conf; then printf '%s\n' "$2"; fi ;;
     *:/etc/systemd/*)
       printf '%s\n' "$2"
       name=${2#/etc/}.d
@@ -95,7 +107,8 @@ lookup() {
     form == "apt" { key = tolower(key); sub(/.*::/, "", key) }
     {
       for (section = number = 0; (getline line <$0) > 0;) {
-        number++; gsub(/\t/, " ", line); sub(/^ +/, "", line); sub(/( +#.*| *\r| +)$/, "", line)
+        number++; gsub(/\t/, " ", line); sub(/^ +/, "", line); sub(/( *\r| +)$/, "", line)
+        if (ENVIRON["SECTION"] == "") sub(/ +#.*/, "", line)
         if (line ~ /^([#;]|\/\/)/) continue
         if (line ~ /^\[.*\]$/) { section = substr(line, 2, length(line) - 2); continue }
         if (form == "apt") {
@@ -166,14 +179,15 @@ setting() (
 
 # parameter KEY VALUE RULE: a passing value that the machine already has is kept.
 parameter() (
-  own=/etc/sysctl.d/99-zz-bareplane-hardening.conf value='' fails=''
+  own=/etc/sysctl.d/99-zz-bareplane-hardening.conf value='' fails='' at_boot=''
   for reader in boot /etc/sysctl.conf /etc/ufw/sysctl.conf; do
     lookup sysctl "$reader" "" "$1"
     [ -n "$current" ] || continue
+    [ "$reader" = /etc/sysctl.conf ] || at_boot=yes
     if [ -n "$(correct "$3" "$2" "$current")" ]; then fails=yes; else value=${value:-$current}; fi
   done
-  [ -n "$fails" ] || [ -z "$value" ] || exit 0
-  if [ -z "$value" ] && [ -d /run/systemd/system ]; then
+  [ -n "$fails" ] || [ -z "$at_boot" ] || exit 0
+  if [ -z "$value" ] && is_running; then
     current=$(sysctl -e -n "$1") || current=
     [ -n "$(correct "$3" "$2" "$current")" ] || value=$current
   fi
@@ -242,6 +256,8 @@ block_module() (
 mount_option() (
   [ -f /etc/fstab ] || exit 0
   export POINT="${1%/}" OPTION="$2"
+  [ "$POINT" != /dev/shm ] || rewrite /etc/fstab 0644 '$1 !~ /^#/ && $2 ~ /^\/dev\/shm\/?$/ { found = 1 } 1
+    END { if (!found) print "tmpfs /dev/shm tmpfs nosuid,nodev 0 0" }'
   rewrite /etc/fstab 0644 '
     function plain(word) { sub(/^no/, "", word); return word }
     $1 !~ /^#/ && NF > 2 && ($2 == ENVIRON["POINT"] || $2 == ENVIRON["POINT"] "/") {
