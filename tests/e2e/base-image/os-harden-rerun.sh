@@ -71,6 +71,13 @@ for directory in "${pods[@]}"; do assert_modes '777 777' "node/$directory" "node
 assert_modes '1777 775 1777 775' node/{disk,etc}/other{,/file}
 proved "the files of pods stay as they are, wherever the configuration puts them"
 
+put node/etc/kubernetes/kubelet/config.json.d/10-site.conf '{}' && chmod 0775 node/etc/kubernetes/kubelet/config.json.d
+put node/etc/machine-id uninitialized
+harden node kubelet-config-access,machine-id-empty --profile kubernetes-node
+assert_modes 755 node/etc/kubernetes/kubelet/config.json.d
+assert_line node/etc/machine-id uninitialized
+proved "a directory among the kubelet's files stays searchable, and a first boot stays one"
+
 make_tree late
 put late/etc/apt/apt.conf 'Acquire { AllowInsecureRepositories "yes"; Retries "3"; };'
 put late/usr/lib/systemd/systemd-coredump ''

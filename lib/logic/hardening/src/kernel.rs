@@ -150,7 +150,7 @@ pub fn find_module_block<F: Files + ?Sized>(
         for (number, line) in (1..).zip(modprobe_conf.lines()) {
             let words: Vec<_> = line.split_whitespace().take_while(|word| !word.starts_with('#')).collect();
             let [command, module, program, arguments @ ..] = &words[..] else { continue };
-            if !conf::sshd::matches_pattern(&module.replace('-', "_"), &name.replace('-', "_")) {
+            if module.replace('-', "_") != name.replace('-', "_") {
                 continue;
             }
             if *command == "softdep" {

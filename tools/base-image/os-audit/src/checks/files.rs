@@ -355,6 +355,20 @@ mod tests {
         assert!(matches!(&outcomes[0].remedy, Some(Remedy::Access { mode, .. }) if mode == "0640"));
     }
 
+    #[test]
+    fn finds_a_file_in_any_home_directory_once() {
+        let passwd = "ann:x:1000:1::/home/ann:/bin/sh\ngit:x:999:1::/srv/git:/bin/sh\n";
+        let (_dir, system) =
+            temp_system(&[("etc/passwd", passwd), ("home/ann/.rhosts", ""), ("srv/git/.rhosts", "")]);
+        let rule = ContentRule {
+            paths: vec!["/home/*/.rhosts".into(), "~/.rhosts".into()],
+            state: FileState::Absent,
+        };
+        let outcomes = check_content(&rule, false, &Facts::new(&system, SystemTime::now())).unwrap();
+        let files: Vec<_> = outcomes.into_iter().filter_map(|outcome| outcome.file).collect();
+        assert_eq!(files, ["/home/ann/.rhosts", "/srv/git/.rhosts"]);
+    }
+
     // k0sproject/k0s#2487
     #[test]
     fn search_skips_pod_files() {

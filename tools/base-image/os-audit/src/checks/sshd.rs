@@ -58,20 +58,28 @@ pub(super) fn check(
     let mut outcome =
         check_value(expected, line.map(|line| line.value.as_str()), default_value).with_remedy(remedy);
     if let Some(line) = line {
-        // Before OpenSSH 8.2, 0 was the strictest value; since then it disables the check.
-        if lowercase_keyword == "clientalivecountmax"
-            && line.value == "0"
-            && daemon.version.is_some_and(|version| version < (8, 2))
-        {
-            outcome = Outcome::pass_if(true).with_current("0").with_expected(expected.describe());
+        outcome = match (lowercase_keyword.as_str(), line.value.as_str()) {
+            // Before OpenSSH 8.2, 0 was the strictest value; since then it disables the check.
+            ("clientalivecountmax", "0") if daemon.version.is_some_and(|version| version < (8, 2)) => {
+                Outcome::pass_if(true).with_current("0").with_expected(expected.describe())
+            }
+            ("maxauthtries", "0") if outcome.status == Status::Pass => {
+                Outcome { status: Status::Warn, ..outcome }.with_note("0 rejects ordinary logins too")
+            }
+            _ if is_option => outcome.with_note("an option of the command line overrides sshd_config"),
+            _ => outcome,
         }
-        outcome = outcome.at(&line.file, Some(line.line_number));
-        if lowercase_keyword == "maxauthtries" && line.value == "0" && outcome.status == Status::Pass {
-            outcome = Outcome { status: Status::Warn, ..outcome }.with_note("0 rejects ordinary logins too");
-        }
-        if is_option {
-            outcome = outcome.with_note("an option of the command line overrides sshd_config");
-        }
+        .at(&line.file, Some(line.line_number));
+    }
+    // sshd validates the lines that an earlier one overrides, too.
+    let invalid_line =
+        daemon.config.directives.iter().find(|line| line.keyword == lowercase_keyword && !is_valid(line));
+    if let Some(line) = invalid_line.filter(|_| outcome.status == Status::Pass) {
+        let outcome =
+            Outcome::pass_if(false).at(&line.file, Some(line.line_number)).with_current(&line.value);
+        return Ok(vec![
+            outcome.with_expected(expected.describe()).with_note("sshd does not start with this value"),
+        ]);
     }
     let mut outcomes = vec![outcome];
     // An exception in a `Match` block is deliberate, so it gets a warning and no remedy.
@@ -87,6 +95,28 @@ pub(super) fn check(
         Some(warning.with_expected(expected.describe()).with_note(format!("this applies to: {criteria}")))
     }));
     Ok(outcomes)
+}
+
+/// Whether sshd can parse a directive's value, as far as the keyword's default shows its type.
+fn is_valid(line: &sshd::Directive) -> bool {
+    let value = line.value.to_lowercase();
+    let other_values: &[&str] = match line.keyword.as_str() {
+        "allowstreamlocalforwarding" | "allowtcpforwarding" => &["all", "local", "remote"],
+        "compression" => &["delayed"],
+        "gatewayports" => &["clientspecified"],
+        "ignorerhosts" => &["shosts-only"],
+        "permitrootlogin" => &["prohibit-password", "without-password", "forced-commands-only"],
+        "permittunnel" => &["point-to-point", "ethernet"],
+        "permituserenvironment" => return true,
+        _ => &[],
+    };
+    match sshd::default_value(&line.keyword, (99, 0)) {
+        Some("yes" | "no" | "prohibit-password") => {
+            ["yes", "no"].iter().chain(other_values).any(|word| *word == value)
+        }
+        Some(default) if default.parse::<u32>().is_ok() => sshd::parse_seconds(&value).is_some(),
+        _ => true,
+    }
 }
 
 /// Returns the weak algorithms in a compiled-in list.
@@ -123,6 +153,19 @@ mod tests {
         assert_eq!(evaluate(config_with_include, "PermitRootLogin", &["no"]), [(Status::Pass, Some(1))]);
         assert_eq!(evaluate("PermitRootLogin yes\n", "PermitRootLogin", &["no"]), [(Status::Fail, Some(1))]);
         assert_eq!(evaluate("", "PermitRootLogin", &["prohibit-password"]), [(Status::Pass, None)]);
+    }
+
+    #[test]
+    fn value_that_sshd_rejects_fails_even_if_overridden() {
+        assert_eq!(
+            evaluate("X11Forwarding no\nX11Forwarding maybe\n", "X11Forwarding", &["no"]),
+            [(Status::Fail, Some(2))]
+        );
+        assert_eq!(evaluate("X11Forwarding off\n", "X11Forwarding", &["no"]), [(Status::Fail, Some(1))]);
+        assert_eq!(
+            evaluate("X11Forwarding No\nX11Forwarding yes\n", "X11Forwarding", &["no"]),
+            [(Status::Pass, Some(1))]
+        );
     }
 
     // CISOfy/lynis#1506

@@ -143,3 +143,18 @@ fn read_change(entry: &Entry<'_>, path: &str, content: &mut impl Read) -> oci::R
         oci::EntryKind::Opaque => LayerChange::OpaqueDirectory(node(NodeKind::Directory)),
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use hardening::Files;
+
+    use super::*;
+
+    #[test]
+    fn lists_a_directory_that_has_no_entry_in_its_layer() {
+        let mut system = System::new(AuditTargetKind::Image, None);
+        let file = Node { kind: NodeKind::File(None), mode: 0o440, owner: (0, 0) };
+        system.apply_layer(vec![("etc/sudoers.d/ops".to_owned(), LayerChange::Add(file))]);
+        assert_eq!(system.glob("/etc/sudoers.d/*"), ["/etc/sudoers.d/ops"]);
+    }
+}
