@@ -55,6 +55,8 @@ pub fn parse(
     directives
 }
 
+/// Returns whether includes stayed within the depth limit. sshd exits at the limit, so no further include is
+/// followed after it: a file that includes itself twice would take exponential time.
 fn parse_file(
     path: &str,
     text: &str,
@@ -62,7 +64,8 @@ fn parse_file(
     remaining_depth: usize,
     resolve_include: &mut dyn FnMut(&str) -> Vec<(String, String)>,
     directives: &mut Vec<Directive>,
-) {
+) -> bool {
+    let mut is_within_limit = true;
     let mut match_criteria = outer_criteria.map(str::to_owned);
     for (number, line) in (1..).zip(text.lines()) {
         let tokens = split_words(line);
@@ -77,21 +80,26 @@ fn parse_file(
                 ));
             }
             "include" => {
-                for pattern in arguments.iter().filter(|_| remaining_depth > 0) {
+                is_within_limit &= remaining_depth > 0;
+                for pattern in arguments {
+                    if !is_within_limit {
+                        break;
+                    }
                     let pattern = if pattern.starts_with('/') {
                         pattern.clone()
                     } else {
                         format!("/etc/ssh/{pattern}")
                     };
                     for (path, text) in resolve_include(&pattern) {
-                        parse_file(
-                            &path,
-                            &text,
-                            match_criteria.as_deref(),
-                            remaining_depth - 1,
-                            resolve_include,
-                            directives,
-                        );
+                        is_within_limit = is_within_limit
+                            && parse_file(
+                                &path,
+                                &text,
+                                match_criteria.as_deref(),
+                                remaining_depth - 1,
+                                resolve_include,
+                                directives,
+                            );
                     }
                 }
             }
@@ -104,6 +112,7 @@ fn parse_file(
             }),
         }
     }
+    is_within_limit
 }
 
 /// Returns the directive that sets `keyword` for all connections. A directive under `Match all` takes
@@ -285,6 +294,16 @@ mod tests {
             parse("/c", "Include c\nPort 1\n", &mut |_| included_files("Include c\nPort 2\n")).len(),
             MAX_INCLUDE_DEPTH + 1
         );
+    }
+
+    #[test]
+    fn no_include_is_followed_after_the_depth_limit() {
+        let (text, mut include_count) = ("Include c c\nInclude c\n", 0);
+        parse("/c", text, &mut |_| {
+            include_count += 1;
+            included_files(text)
+        });
+        assert_eq!(include_count, MAX_INCLUDE_DEPTH);
     }
 
     #[test]
