@@ -64,6 +64,10 @@ expect 1 os-audit --root rocky --only setuid-unknown
 assert_records 'map(.file // empty) == ["/usr/bin/wall", "/var/tmp/.x/passwd"]'
 proved "a setuid program passes only if its package ships it that way"
 
+put rocky/sysroot/file '' && chown 4242 rocky/sysroot/file && install -d -m 2700 rocky/root
+assert_status 'pass warn' rocky unowned,homes-private
+proved "the deployments of ostree may have other owners, and a setgid home directory is a warning"
+
 put rocky/etc/security/pwquality.conf 'minlen = 14'
 put rocky/etc/pam.d/passwd 'password substack system-auth'
 put rocky/etc/pam.d/system-auth 'password requisite pam_pwquality.so' 'password sufficient pam_unix.so md5'

@@ -65,8 +65,8 @@
 //! `/etc/sysctl.d/99-zz-bareplane-hardening.conf`, `/etc/ssh/sshd_config.d/00-bareplane-hardening.conf`,
 //! `/etc/modprobe.d/bareplane-hardening.conf`, `/etc/apt/apt.conf.d/99-zz-bareplane-hardening`, and
 //! `99-zz-bareplane-hardening.conf` beside systemd's own files. Lines in other files that would override
-//! these are commented out. `/dev/shm` gets an entry in `/etc/fstab` if it has none. The journals for `undo` are in `/var/lib/bareplane/undo/os-harden`; remove them
-//! from an image before you publish it.
+//! these are commented out. `/dev/shm` gets an entry in `/etc/fstab` if it has none. The journals for `undo`
+//! are in `/var/lib/bareplane/undo/os-harden`; remove them from an image before you publish it.
 //!
 //! # Ansible and shell
 //!

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use base_image_records::{Remedy, SettingSyntax};
 use conf::accounts::User;
 use hardening::settings::ConfigKey;
+use records::Status;
 
 use super::Outcome;
 use crate::facts::{AccountDatabase, Facts};
@@ -181,7 +182,10 @@ fn check_home_modes(accounts: &AccountDatabase, first_uid: u32, facts: &Facts) -
         };
         let outcome = Outcome::pass_if(node.mode & 0o0027 == 0).at(resolved_path, None);
         let outcome = outcome.with_current(format!("{:04o}", node.mode)).with_expected("0750 or stricter");
-        Some(if is_owner {
+        // Removing the setgid bit changes the group of new files, which only the administrator can decide.
+        Some(if outcome.status == Status::Pass && node.mode & 0o6000 != 0 {
+            Outcome { status: Status::Warn, ..outcome }.with_note("it is setuid or setgid")
+        } else if is_owner {
             outcome.with_remedy(remedy)
         } else {
             outcome.with_note(format!("it is the home of {}, who does not own it", user.name))
@@ -197,8 +201,6 @@ fn check_home_modes(accounts: &AccountDatabase, first_uid: u32, facts: &Facts) -
 #[cfg(test)]
 mod tests {
     use std::time::SystemTime;
-
-    use records::Status;
 
     use super::*;
     use crate::system::tests::temp_system;

@@ -271,7 +271,10 @@ pub(super) fn search(search: &FileSearch, facts: &Facts) -> Result<Vec<Outcome>,
         (FileSearch::MissingStickyBit, NodeKind::Directory) => {
             node.mode & WORLD_WRITABLE != 0 && node.mode & STICKY == 0
         }
-        (FileSearch::Unowned, NodeKind::File(_) | NodeKind::Directory) => is_unowned(node),
+        // On an ostree system, /sysroot holds other deployments, which have accounts of their own.
+        (FileSearch::Unowned, NodeKind::File(_) | NodeKind::Directory) => {
+            is_unowned(node) && !is_within(path, "sysroot")
+        }
         _ => false,
     };
     let is_host_file =
