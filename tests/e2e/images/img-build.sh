@@ -48,6 +48,16 @@ assert_stderr 'not reproducible: .*random/uuid'
 ! grep -q 'not reproducible: .*same' "$ERR" || fail "a step that is reproducible is blamed"
 proved "two uncached builds with the same timestamp are identical; otherwise the differing step is reported"
 
+# The real buildah, with a query that waits as it does for the lock of a busy image store.
+mkdir busy
+printf '#!/bin/sh\n[ "$1" != inspect ] || sleep 9\nexec %s "$@"\n' "$(command -v buildah)" >busy/buildah
+chmod +x busy/buildah
+printf 'FROM localhost/app:1\nLABEL a=b\n' >ctx/Dockerfile
+PATH=$WORK/busy:$PATH expect 0 img-build -o oci:child:1 ctx
+recorded=$(skopeo_do "$WORK" inspect --raw oci:child:1 | jq -r '.annotations["org.opencontainers.image.base.digest"]')
+[ "$recorded" = "$(buildah images --format '{{.Digest}}' localhost/app:1)" ] || fail "the base's digest is $recorded"
+proved "the base's digest is recorded although the builder is slow to report it"
+
 if command -v dockerd >/dev/null && docker_up "$WORK"; then
   write_dockerfile 'RUN echo built by another > /who'
   expect 0 img-build --driver docker --label a=b=c -t app:1 -o oci:engine:1 ctx -- --network none

@@ -159,13 +159,15 @@ impl<'a> Builder<'a> {
             .read_document(&built_image.root)
             .and_then(|bytes| Manifest::parse(&bytes))
             .context(READ_CONTEXT)?;
-        let base = BaseImage::from_manifest(&manifest, base_name);
-        Ok(base
-            .map(|base| BaseImage { digest: base.digest.or_else(|| self.pulled_digest(&base.name)), ..base }))
+        let Some(mut base) = BaseImage::from_manifest(&manifest, base_name) else { return Ok(None) };
+        if base.digest.is_none() {
+            base.digest = self.pulled_digest(&base.name)?;
+        }
+        Ok(Some(base))
     }
 
     /// Queries the builder for the digest that the base image had when it was pulled.
-    fn pulled_digest(&self, name: &Reference) -> Option<Digest> {
+    fn pulled_digest(&self, name: &Reference) -> cli::Result<Option<Digest>> {
         let (program, query_args): (&str, &[&str]) = match self.recipe.args.driver {
             Driver::Buildah => {
                 ("buildah", &["inspect", "--type", "image", "--format", "{{.FromImageDigest}}"])
@@ -173,15 +175,35 @@ impl<'a> Builder<'a> {
             Driver::Docker => {
                 ("docker", &["image", "inspect", "--format", "{{range .RepoDigests}}{{println .}}{{end}}"])
             }
-            Driver::Buildkit => return None,
+            Driver::Buildkit => return Ok(None),
         };
-        let query_result = process::run(
+        let context = format!("asking {program} for the digest of {name}");
+        // The query waits for the lock of the image store, which other builds can hold for minutes.
+        let timeout = self.deadline.saturating_duration_since(Instant::now()).max(GRACE_PERIOD);
+        let output = process::run(
             Command::new(program).args(query_args).arg(name.to_string()),
-            &RunOptions::with_timeout(GRACE_PERIOD),
-        );
-        let stdout = query_result.ok().filter(|output| output.exit.success())?.stdout;
-        let stdout = String::from_utf8_lossy(&stdout);
-        stdout.lines().find_map(|line| line.trim().rsplit('@').next()?.parse().ok())
+            &RunOptions::with_timeout(timeout),
+        )
+        .context(&context)?;
+        match output.exit {
+            ProcessExit::Code(0) => {}
+            // Docker's BuildKit keeps base images in its cache, where `docker image` does not see them.
+            ProcessExit::Code(_) => {
+                let reason = String::from_utf8_lossy(&output.stderr)
+                    .lines()
+                    .next_back()
+                    .unwrap_or_default()
+                    .to_owned();
+                let hint = "pin the base as NAME:TAG@DIGEST; base-check needs its digest";
+                cli::warn_with_hint(format!("{context}: {reason}: none is recorded"), hint);
+            }
+            ProcessExit::TimedOut => return Err(Error::unavailable(context, "deadline: --timeout reached")),
+            ProcessExit::Signal(signal) => {
+                return Err(Error::unavailable(context, format!("ended by signal {signal}")));
+            }
+        }
+        let stdout = String::from_utf8_lossy(&output.stdout);
+        Ok(stdout.lines().find_map(|line| line.trim().rsplit('@').next()?.parse().ok()))
     }
 
     /// Returns whether the builder's daemon responds. Always true for buildah, which has no daemon.
