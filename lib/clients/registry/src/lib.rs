@@ -22,6 +22,7 @@
 //! # }
 //! ```
 
+mod attachments;
 mod challenge;
 mod client_pool;
 mod copy;
@@ -41,11 +42,12 @@ mod response;
 mod tags;
 mod token;
 
+pub use attachments::Attachment;
 pub use copy::{CopyReport, CopyTarget, copy};
 pub use endpoint::Mirror;
 pub use error::{Error, Result};
 pub use push::{BlobOpener, BlobOutcome};
-pub use registries::{Registries, parse_reference};
+pub use registries::{Registries, check_reference, parse_reference};
 pub use repository::{Permission, Repository};
 
 // The tests in `tests/` use the crate by its name.

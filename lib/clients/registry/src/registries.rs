@@ -61,6 +61,7 @@ impl Registries {
     /// # Errors
     /// Fails if the image does not exist or cannot be read.
     pub fn source(&self, location: &ImageLocation) -> Result<ImageSource> {
+        check_reference(location)?;
         let Some(reference) = parse_reference(location) else { return Ok(location.open_source()?) };
         let repository = self.repository(&reference, Permission::Pull)?;
         let missing_image_error =
@@ -73,6 +74,7 @@ impl Registries {
     /// # Errors
     /// Fails like [`Registries::source`], or if there is no image for the platform.
     pub fn image(&self, location: &ImageLocation, platform: Option<&Platform>) -> Result<Image> {
+        check_reference(location)?;
         match parse_reference(location) {
             Some(_) => Ok(Image::open(&self.source(location)?, platform)?),
             None => Ok(location.open_image(platform)?),
@@ -85,15 +87,27 @@ impl Registries {
 pub fn parse_reference(location: &ImageLocation) -> Option<Reference> {
     match location {
         ImageLocation::Registry(reference) => Some(reference.clone()),
-        ImageLocation::Path(path) if location.resolve_transport().is_err() => {
-            let path_text = path.to_str()?;
-            let (registry, _) = path_text.split_once('/')?;
-            let has_registry =
-                registry == "localhost" || (registry.contains(['.', ':']) && !registry.starts_with('.'));
-            path_text.parse().ok().filter(|_| has_registry)
-        }
-        _ => None,
+        _ => reference_text(location)?.parse().ok(),
     }
+}
+
+/// Checks a location that starts with a registry name.
+///
+/// # Errors
+/// Fails with the rule that the reference breaks.
+pub fn check_reference(location: &ImageLocation) -> Result<()> {
+    reference_text(location).map(str::parse::<Reference>).transpose()?;
+    Ok(())
+}
+
+/// Returns a path that starts with a registry name and does not exist as a file.
+fn reference_text(location: &ImageLocation) -> Option<&str> {
+    let ImageLocation::Path(path) = location else { return None };
+    let text = path.to_str()?;
+    let (registry, _) = text.split_once('/')?;
+    let has_registry =
+        registry == "localhost" || (registry.contains(['.', ':']) && !registry.starts_with('.'));
+    (has_registry && location.resolve_transport().is_err()).then_some(text)
 }
 
 #[cfg(test)]

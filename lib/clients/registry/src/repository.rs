@@ -97,6 +97,17 @@ impl Repository {
         Self { routes: Arc::new([route]), ..self }
     }
 
+    /// Returns the repository on its mirrors alone; `None` if it has none.
+    pub(crate) fn on_mirrors(&self) -> Option<Self> {
+        let (_, mirrors) = self.routes.split_last().filter(|(_, mirrors)| !mirrors.is_empty())?;
+        let copy = |route: &Route| Route {
+            host: Arc::clone(&route.host),
+            name: route.name.clone(),
+            remote: route.remote.clone(),
+        };
+        Some(Self { routes: mirrors.iter().map(copy).collect(), ..self.clone() })
+    }
+
     /// Fetches and verifies a manifest or index by tag or digest; `None` if it does not exist.
     ///
     /// # Errors

@@ -7,7 +7,9 @@ use std::sync::Arc;
 use std::{fmt, fs};
 
 use crate::archive::Archive;
-use crate::{Error, Image, ImageSource, Layout, Platform, Reference, Result, docker, image_names};
+use crate::{
+    Descriptor, Error, Image, ImageSource, Layout, Platform, Reference, Result, docker, image_names,
+};
 
 /// The source or destination of an image, in the syntax of containers-transports(5).
 ///
@@ -88,6 +90,24 @@ impl ImageLocation {
                 Err(Error::Unsupported(format!("{self}: images in registries are not supported here")))
             }
         }
+    }
+
+    /// Returns the entries of `index.json`, each with its name. It is empty for a location without that file.
+    ///
+    /// # Errors
+    /// Fails if the layout or archive cannot be read.
+    pub fn index_entries(&self) -> Result<Vec<(Descriptor, Option<String>)>> {
+        let index = match self.resolve_transport()? {
+            Self::Layout { directory, .. } => Some(Layout::open(&directory)?.index()?),
+            // Standard input can be read only once.
+            Self::Archive { file, .. } | Self::DockerArchive { file, .. } if file.is_file() => {
+                let archive = Archive::open(&file)?;
+                archive.contains("index.json").then(|| archive.index()).transpose()?
+            }
+            _ => None,
+        };
+        let entries = index.into_iter().flat_map(|index| index.manifests);
+        Ok(entries.map(|entry| (entry.clone(), image_names::annotated_names(&entry).pop())).collect())
     }
 
     /// Detects the transport of a bare path from the file system. Other locations are returned unchanged.

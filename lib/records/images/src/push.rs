@@ -27,6 +27,9 @@ pub struct Push {
     /// Error code: `digest_mismatch`, `denied`, `not_found`, `timeout`, `remote`, `unreadable`, …; null on
     /// success.
     pub error: Option<String>,
+    /// Number of signatures, attestations and other attached manifests that were copied with the image.
+    #[serde(default)]
+    pub attachments: u64,
 }
 
 /// The result of signing an image or verifying its signature.

@@ -9,9 +9,9 @@ use std::time::{Duration, Instant};
 use cli::{Error, Out, Progress};
 use image_records::Push;
 use oci::{ArchiveWriter, ImageLocation, ImageSource, Layout};
-use registry::{CopyReport, CopyTarget, Permission, Registries};
+use registry::{Attachment, CopyReport, CopyTarget, Permission, Registries};
 
-use crate::Args;
+use crate::{Args, AttachmentPolicy};
 
 /// Interval between updates of the terminal's progress line.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
@@ -20,6 +20,7 @@ pub(crate) struct CopyJob<'a> {
     pub(crate) args: &'a Args,
     pub(crate) registries: &'a Registries,
     pub(crate) source: &'a ImageSource,
+    pub(crate) attachments: &'a [Attachment],
     pub(crate) destination: &'a ImageLocation,
 }
 
@@ -44,8 +45,14 @@ impl CopyJob<'_> {
             transferred_bytes: transferred_bytes.load(Ordering::Relaxed),
             duration_ms: u64::try_from(started_at.elapsed().as_millis()).unwrap_or(u64::MAX),
             error: copy_result.as_ref().err().map(|error| error.code().to_owned()),
+            attachments: if copy_result.is_ok() { self.attachments_to_copy().len() as u64 } else { 0 },
         })?;
         out.flush()?;
+        if copy_result.is_ok() && self.attachments_to_copy().len() < self.attachments.len() {
+            let warning =
+                format!("{}: the image's signatures and attestations were left out", self.destination);
+            cli::warn_with_hint(warning, "use --attachments always, or --attachments never");
+        }
         Ok(match copy_result {
             Ok(_) => Ok(true),
             Err(error @ registry::Error::DigestMismatch { .. }) => {
@@ -56,10 +63,25 @@ impl CopyJob<'_> {
         })
     }
 
+    fn attachments_to_copy(&self) -> &[Attachment] {
+        let is_registry = registry::parse_reference(self.destination).is_some();
+        if is_registry || self.args.attachments == AttachmentPolicy::Always { self.attachments } else { &[] }
+    }
+
     fn copy(&self, transferred_bytes: &Arc<AtomicU64>) -> registry::Result<CopyReport> {
         let root = &self.source.root.digest;
-        let copy = |target, name: Option<&str>| {
-            registry::copy(self.source, target, name, self.args.jobs, transferred_bytes)
+        let copy = |target: CopyTarget, name: Option<&str>| -> registry::Result<CopyReport> {
+            let copy_image =
+                |name| registry::copy(self.source, target, name, self.args.jobs, transferred_bytes);
+            let attachments = self.attachments_to_copy();
+            // Set the tag last, so that an admission check never finds it unsigned.
+            let is_tag_deferred = !attachments.is_empty() && matches!(target, CopyTarget::Registry(_));
+            let report = copy_image(name.filter(|_| !is_tag_deferred))?;
+            attachments.iter().try_for_each(|attachment| attachment.copy_to(target, transferred_bytes))?;
+            if is_tag_deferred {
+                copy_image(name)?;
+            }
+            Ok(report)
         };
         let Some(reference) = registry::parse_reference(self.destination) else {
             return match self.destination {

@@ -8,7 +8,7 @@
 //!
 //! ```console
 //! $ img-push images/app oci:mirror:1
-//! {"record":"push","source":"images/app","ref":"oci:mirror:1","digest":"sha256:[..]","uploaded":2,"mounted":0,"skipped":0,"transferred_bytes":[..],"duration_ms":[..],"error":null}
+//! {"record":"push","source":"images/app","ref":"oci:mirror:1","digest":"sha256:[..]","uploaded":2,"mounted":0,"skipped":0,"transferred_bytes":[..],"duration_ms":[..],"error":null,"attachments":0}
 //! ```
 //!
 //! To push an image, or copy it between registries:
@@ -24,6 +24,15 @@
 //! connection an upload resumes, if the registry supports that. The manifest goes last, so that a tag
 //! never names half an image. At the end the digest in the registry is checked.
 //!
+//! # Signatures and attestations
+//! They are copied to a registry with the image, before the tag is set: referrers (OCI 1.1) and cosign's
+//! tags `.sig`, `.att` and `.sbom`, of the image and of each platform. Signatures that the destination
+//! already has stay.
+//!
+//! A layout or archive gets them only with `--attachments always`, because other tools may then see
+//! several images in it; without it, a warning says that they were left out. From there they are copied to
+//! a registry again, so that an image stays signed across an air gap.
+//!
 //! # Exit status
 //! 0 the image is at every destination; 1 a digest is not the expected one (`digest_mismatch`), the tag
 //! names another image (`--if-absent`), or some destinations failed; 2 invalid arguments, no such
@@ -37,7 +46,7 @@ mod job;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use clap::Parser;
+use clap::{Parser, ValueEnum};
 use cli::{Answer, Context, Out};
 use fault::FaultKind;
 use files::Attributes;
@@ -62,11 +71,24 @@ struct Args {
     /// Number of blobs to copy at the same time
     #[arg(long, value_name = "N", default_value_t = 3)]
     jobs: usize,
-    /// Write the digest to FILE when all copies are complete
+    /// Where to copy signatures and attestations too
+    #[arg(long, value_enum, value_name = "WHEN", default_value = "registry")]
+    attachments: AttachmentPolicy,
+    /// Write the digest to FILE when all copies are complete; a failed run leaves no such file
     #[arg(long, value_name = "FILE")]
     digest_file: Option<PathBuf>,
     #[command(flatten)]
     registries: registry_options::RegistryArgs,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum AttachmentPolicy {
+    /// To registries
+    Registry,
+    /// Also to layouts and archives
+    Always,
+    /// Nowhere
+    Never,
 }
 
 fn main() -> ExitCode {
@@ -74,6 +96,13 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
+    // The digest of an earlier run must not pass for this run's.
+    if let Some(path) = args.digest_file.as_ref().filter(|path| path.is_file()) {
+        files::remove(path).context("removing --digest-file")?;
+    }
+    for destination in &args.destinations {
+        registry::check_reference(destination).context("reading arguments")?;
+    }
     let registries = registry::Registries::new(args.registries.access()?).context("reading arguments")?;
     let source = registries
         .source(&args.source)
@@ -87,10 +116,17 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             missing_platforms.join(", ")
         ));
     }
+    let attachments = list_attachments(args, &registries, &source)?;
     let mut errors = Vec::new();
     let mut exit_status = Answer::Yes;
     for destination in &args.destinations {
-        let job = CopyJob { args, registries: &registries, source: &source, destination };
+        let job = CopyJob {
+            args,
+            registries: &registries,
+            source: &source,
+            attachments: &attachments,
+            destination,
+        };
         match job.run(out)? {
             Ok(true) => {}
             Ok(false) => exit_status = Answer::No,
@@ -115,4 +151,23 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             .context("writing --digest-file")?;
     }
     Ok(exit_status)
+}
+
+/// Lists the signatures and attestations to copy. A source that refuses to list them still yields its image.
+fn list_attachments(
+    args: &Args,
+    registries: &registry::Registries,
+    source: &oci::ImageSource,
+) -> cli::Result<Vec<registry::Attachment>> {
+    if args.attachments == AttachmentPolicy::Never {
+        return Ok(Vec::new());
+    }
+    let listed = registries.attachments(&args.source, source);
+    match listed.map_err(|error| job::registry_error("listing the signatures of", &args.source, error)) {
+        Err(error) if error.kind() == FaultKind::Invalid => {
+            cli::warn(format!("{error}; none is copied"));
+            Ok(Vec::new())
+        }
+        listed => listed,
+    }
 }
