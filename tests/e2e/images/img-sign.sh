@@ -80,7 +80,7 @@ for registry in "${registries[@]}"; do
   fi
 done
 
-COSIGN_PASSWORD=wrong expect 2 img-sign sign --key "$ROOT/tools/images/img-sign/tests/keys/cosign.key" "$image"
+COSIGN_PASSWORD=wrong expect 2 img-sign sign --key "$ROOT/lib/logic/image-signatures/tests/keys/cosign.key" "$image"
 assert_stderr 'wrong password'
 expect 2 img-sign sign --key plain.key "$PLAIN_REGISTRY/team/app@sha256:$(printf '%064d' 0)"
 assert_stderr 'no image'

@@ -9,10 +9,14 @@ libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     let mut feed_entries: Vec<FeedEntry> = feed::parse_osv_json(bytes).into_iter().collect();
     feed_entries.extend(feed::parse_secdb_json(bytes).into_iter().flatten());
     let _ = feed::parse_debian_tracker(bytes, |item| feed_entries.push(item));
+    let _ = feed::parse_photon(bytes, |_, item| feed_entries.extend(item));
+    let _ = feed::parse_nvd(bytes, |_, _| ());
     if let Ok(text) = std::str::from_utf8(bytes) {
         feed_entries.extend(feed::parse_osv_yaml(text));
         feed_entries.extend(feed::parse_rustsec(text));
         feed::parse_dsa_list(text, |_, _, item| feed_entries.extend(item));
+        let _ = feed::parse_oval(text, |_, item| feed_entries.extend(item));
+        let _ = feed::parse_updateinfo(text, |_, item| feed_entries.extend(item));
         let _ = feed::parse_kev(text);
         let _ = feed::parse_epss(text, |_| ());
     }

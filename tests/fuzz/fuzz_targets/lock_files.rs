@@ -1,7 +1,15 @@
 //! Fuzzes the lock file parsers of all supported package managers.
 #![no_main]
 
-const FILE_NAMES: [&str; 12] = [
+const FILE_NAMES: [&str; 20] = [
+    "Manifest.toml",
+    "packages.config",
+    "conda-meta/a.json",
+    "library/a/DESCRIPTION",
+    "jdk/release",
+    "bin/node",
+    "bin/python3.12",
+    "bin/redis-server",
     "Cargo.lock",
     "Pipfile.lock",
     "bun.lock",

@@ -1,8 +1,7 @@
 //! Fuzzes the VEX parser, and the lookup of a vulnerability in a parsed document.
 #![no_main]
 
-use image_records::Package;
-use records::PackageType;
+use image_records::{Package, PackageType};
 use sbom::Bom;
 use vex::{ScannedImage, Vex};
 

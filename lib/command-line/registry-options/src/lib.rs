@@ -165,6 +165,18 @@ impl RegistryArgs {
     }
 }
 
+/// Parses `--key`, the source of a signing key. A value without `env:` or `file:` is a file path.
+///
+/// # Errors
+/// Fails if the name after the prefix is invalid.
+pub fn parse_key_source(text: &str) -> std::result::Result<SecretRef, String> {
+    if text.starts_with("env:") || text.starts_with("file:") {
+        text.parse()
+    } else {
+        Ok(SecretRef::File(text.to_owned()))
+    }
+}
+
 /// Converts a registry error with the error code `code` into a command error. Adds a login hint if the code
 /// is `denied`.
 pub fn registry_error(context: impl Display, code: &str, error: impl Fault) -> Error {

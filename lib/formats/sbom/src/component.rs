@@ -1,11 +1,10 @@
 //! Converts between package records and the format-independent package data of an SBOM: URL, location and
 //! properties.
 
-use image_records::{Confidence, Package, PackageLayer, UnreadableFile};
-use records::PackageType;
+use image_records::{Confidence, Package, PackageLayer, PackageType, UnreadableFile};
 use serde::{Deserialize, Serialize};
 
-use crate::{Bom, Purl, release};
+use crate::{Bom, Purl, Runtime, ownership, release};
 
 /// A name-value pair. SBOM formats use these for data that has no field of its own.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -106,8 +105,12 @@ impl DeclaredPackage<'_> {
     /// Returns the reason if the URL is invalid, has no version, or has an unsupported type.
     pub(crate) fn to_package(&self) -> Result<Package, String> {
         let purl: Purl = self.purl.parse().map_err(|error: crate::InvalidPurl| error.to_string())?;
-        let kind =
-            purl.package_type().ok_or_else(|| format!("packages of type {} are not supported", purl.kind))?;
+        let is_known =
+            |kind: &PackageType| *kind != PackageType::Generic || Runtime::from_name(&purl.name).is_some();
+        let kind = purl
+            .package_type()
+            .filter(is_known)
+            .ok_or_else(|| format!("packages of type {} are not supported", purl.kind))?;
         let version = purl.version.clone().ok_or("no version")?;
         let epoch = purl.qualifier("epoch").filter(|epoch| *epoch != "0" && !version.contains(':'));
         let version = epoch.map_or(version.clone(), |epoch| format!("{epoch}:{version}"));
@@ -218,12 +221,21 @@ fn parse_upstream(purl: &Purl, version: &str) -> Option<(String, String)> {
     Some((name.to_owned(), version.to_owned()))
 }
 
+/// Adds what other tools leave implicit: source packages, and the owners of language packages.
+pub(crate) fn fill_implicit_fields(packages: &mut Vec<Package>, tools: &str) {
+    fill_implicit_sources(packages, tools);
+    if !tools.contains("bareplane") {
+        ownership::infer_owners(packages);
+        Runtime::remove_packaged(packages);
+    }
+}
+
 /// Makes each distribution package that has no source its own source, because most tools omit a source of the
 /// same name.
 ///
 /// Applies only if the generating tool is known to record sources, or the document records at least one.
 /// Otherwise a missing source is unknown.
-pub(crate) fn fill_implicit_sources(packages: &mut [Package], tools: &str) {
+fn fill_implicit_sources(packages: &mut [Package], tools: &str) {
     let tools = tools.to_lowercase();
     let records_sources = ["syft", "trivy", "bareplane"].iter().any(|tool| tools.contains(tool))
         || packages.iter().any(|package| package.source_name.is_some());

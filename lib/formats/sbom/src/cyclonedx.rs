@@ -48,6 +48,9 @@ struct Component {
     evidence: Option<Evidence>,
     #[serde(skip_serializing)]
     components: Vec<Component>,
+    /// Whether this is the document's subject or an application whose parts are listed: no feed knows it.
+    #[serde(skip)]
+    is_assembly: bool,
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -117,7 +120,7 @@ fn package_component(index: usize, package: &Package) -> Component {
         purl: package.purl.clone(),
         properties,
         evidence: Some(Evidence { occurrences: vec![Occurrence { location: package.location.clone() }] }),
-        components: Vec::new(),
+        ..Component::default()
     }
 }
 
@@ -175,6 +178,11 @@ fn build_bom(input: InputDocument) -> Bom {
     let mut all_components = Vec::new();
     flatten(components, &mut all_components);
     flatten(target.components, &mut all_components);
+    for component in &mut all_components {
+        component.is_assembly |= !target.name.is_empty()
+            && (&component.name, &component.version, &component.purl)
+                == (&target.name, &target.version, &target.purl);
+    }
     let (layers, unread_files, harmless_files) = component::parse_image_properties(&target.properties);
     let os = all_components.iter().find(|component| component.kind == "operating-system");
     let distro = os.map(|os| release_id(&os.name, &os.version));
@@ -192,7 +200,7 @@ fn build_bom(input: InputDocument) -> Bom {
     };
     for component in &all_components {
         if component.purl.is_empty() {
-            if component.is_package() {
+            if component.is_package() && !component.is_assembly {
                 let unread_files =
                     UnreadableFile { location: component.full_name(), why: "not a package URL".to_owned() };
                 bom.list.unread.push(unread_files);
@@ -212,14 +220,14 @@ fn build_bom(input: InputDocument) -> Bom {
             };
             match declared_package.to_package() {
                 Ok(package) => bom.packages.push(package),
-                Err(_) if declared_package.is_github_action() => {}
+                Err(_) if component.is_assembly || declared_package.is_github_action() => {}
                 Err(reason) => {
                     bom.list.unread.push(UnreadableFile { location: component.full_name(), why: reason });
                 }
             }
         }
     }
-    component::fill_implicit_sources(&mut bom.packages, &metadata.tools.to_string());
+    component::fill_implicit_fields(&mut bom.packages, &metadata.tools.to_string());
     bom.sort_and_count();
     bom
 }
@@ -227,6 +235,7 @@ fn build_bom(input: InputDocument) -> Bom {
 fn flatten(components: Vec<Component>, out: &mut Vec<Component>) {
     for mut component in components {
         let children = std::mem::take(&mut component.components);
+        component.is_assembly = component.kind == "application" && !children.is_empty();
         out.push(component);
         flatten(children, out);
     }

@@ -15,8 +15,10 @@
 mod component;
 mod cyclonedx;
 mod envelope;
+mod ownership;
 mod purl;
 mod release;
+mod runtime;
 mod spdx;
 mod syft;
 
@@ -32,6 +34,7 @@ pub use cyclonedx::write as cyclonedx;
 pub use envelope::unwrap_envelopes;
 pub use purl::{InvalidPurl, Purl, percent_decode};
 pub use release::{parse_release, release_by_code_name, release_id, vendor};
+pub use runtime::Runtime;
 pub use spdx::write as spdx;
 
 /// A software bill of materials: `package` records and the `package-list` record that ends them.

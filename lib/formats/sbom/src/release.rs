@@ -1,10 +1,13 @@
 //! Canonical identifiers of Linux distribution releases, such as `debian-12`.
 
 /// Maps the distribution names that other tools use to the `ID` in os-release.
-const DISTRO_ALIASES: [(&str, &str); 14] = [
+const DISTRO_ALIASES: [(&str, &str); 17] = [
     ("alma", "almalinux"),
     ("amazon", "amzn"),
     ("amazonlinux", "amzn"),
+    ("azure", "azurelinux"),
+    ("cbl-mariner", "mariner"),
+    ("cblmariner", "mariner"),
     ("opensuse", "opensuse-leap"),
     ("opensuse.leap", "opensuse-leap"),
     ("opensuse.tumbleweed", "opensuse-tumbleweed"),

@@ -108,7 +108,7 @@ pub(crate) fn read(document: Value) -> Result<Bom, Error> {
             }
         }
     }
-    component::fill_implicit_sources(&mut bom.packages, "syft");
+    component::fill_implicit_fields(&mut bom.packages, "syft");
     bom.sort_and_count();
     Ok(bom)
 }

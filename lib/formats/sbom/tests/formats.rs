@@ -126,3 +126,28 @@ fn source_is_unknown_if_the_tool_records_no_sources() {
     let with_upstream = r#",{"type":"library","name":"libc6","purl":"pkg:deb/debian/libc6@2?distro=debian-12&upstream=glibc"}"#;
     assert_eq!(source_name("another", with_upstream).as_deref(), Some("zlib1g"));
 }
+
+#[test]
+fn an_application_whose_parts_are_listed_needs_no_feed() {
+    let document = r#"{"bomFormat":"CycloneDX","components":[
+        {"type":"application","name":"shop","purl":"pkg:generic/shop@1","components":[{"name":"a","purl":"pkg:npm/a@1"}]},
+        {"type":"application","name":"node","purl":"pkg:generic/node@22.1.0"},
+        {"type":"library","name":"tls","purl":"pkg:generic/tls@1"}]}"#;
+    let bom = read(document.as_bytes()).unwrap();
+    assert_eq!((bom.packages.len(), unread_locations(&bom)), (2, vec!["tls"]));
+}
+
+#[test]
+fn infers_the_owner_of_a_python_package_in_the_distributions_directory() {
+    let owner = |path: &str, version: &str| {
+        let document = format!(
+            r#"{{"bomFormat":"CycloneDX","components":[
+            {{"name":"PyYAML","purl":"pkg:pypi/pyyaml@{version}","properties":[{{"name":"syft:location:0:path","value":"{path}"}}]}},
+            {{"name":"python3-yaml","purl":"pkg:deb/debian/python3-yaml@6.0-3?distro=debian-12&upstream=pyyaml"}}]}}"#
+        );
+        read(document.as_bytes()).unwrap().packages.pop().unwrap().owner
+    };
+    assert_eq!(owner("/usr/lib/python3/dist-packages/x/METADATA", "6.0").as_deref(), Some("python3-yaml"));
+    assert_eq!(owner("/usr/lib/python3/dist-packages/x/METADATA", "6.0.1"), None);
+    assert_eq!(owner("/usr/local/lib/python3.11/site-packages/x/METADATA", "6.0"), None);
+}

@@ -1,9 +1,8 @@
 //! Tests that SBOMs round-trip without loss, and that documents from Trivy and Syft are parsed correctly.
 
 use fault::{Fault, FaultKind};
-use image_records::{Confidence, Package, PackageLayer, PackageList, UnreadableFile};
+use image_records::{Confidence, Package, PackageLayer, PackageList, PackageType, UnreadableFile};
 use proptest::prelude::*;
-use records::PackageType;
 use sbom::{Bom, Purl, cyclonedx, read, release_id, spdx};
 
 fn identifier() -> impl Strategy<Value = String> {

@@ -40,7 +40,7 @@ mod semver;
 
 use std::cmp::Ordering;
 
-use records::PackageType;
+use image_records::PackageType;
 
 use semver::Semver;
 
@@ -126,14 +126,20 @@ impl Scheme {
     pub fn for_package_type(kind: PackageType) -> Self {
         match kind {
             PackageType::Apk => Self::Apk,
-            PackageType::Bitnami | PackageType::Cargo | PackageType::Npm => Self::Semver,
+            PackageType::Bitnami
+            | PackageType::Cargo
+            | PackageType::Generic
+            | PackageType::Julia
+            | PackageType::Npm => Self::Semver,
+            PackageType::Cran => Self::Cran,
             PackageType::Composer => Self::Composer,
             PackageType::Deb => Self::Deb,
             PackageType::Gem => Self::Gem,
             PackageType::Golang => Self::Golang,
             PackageType::Maven => Self::Maven,
             PackageType::Nuget => Self::Nuget,
-            PackageType::Pypi => Self::Pypi,
+            // conda's order extends that of PEP 440.
+            PackageType::Conda | PackageType::Pypi => Self::Pypi,
             PackageType::Rpm => Self::Rpm,
         }
     }

@@ -43,7 +43,8 @@ impl<'a> Semver<'a> {
     /// distributor's suffix on a toolchain version is ignored.
     pub(crate) fn parse_go(text: &'a str) -> Result<Self, ParseError> {
         let Some(toolchain) = text.strip_prefix("go") else {
-            return Self::parse(text);
+            // A toolchain version without its prefix has no hyphen before the prerelease: `1.21rc2`.
+            return Ok(Self { split_digits: !text.contains('-'), ..Self::parse(text)? });
         };
         let upstream = toolchain.split([' ', '-', '+']).next().unwrap_or_default();
         Ok(Self { split_digits: true, ..Self::parse(upstream)? })

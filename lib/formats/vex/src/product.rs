@@ -2,9 +2,8 @@
 
 use std::collections::{HashMap, HashSet};
 
-use image_records::{Package, PackageList, Vulnerability};
+use image_records::{Package, PackageList, PackageType, Vulnerability};
 use oci::Reference;
-use records::PackageType;
 use sbom::{Bom, Purl};
 
 /// The scanned image, with its packages indexed for matching against VEX products.

@@ -1,6 +1,5 @@
 //! Tests how OpenVEX, CSAF and `CycloneDX` statements match a finding.
-use image_records::{Package, Vulnerability};
-use records::PackageType;
+use image_records::{Package, PackageType, Vulnerability};
 use sbom::Bom;
 use vex::{ScannedImage, Statement, Vex};
 

@@ -2,14 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use records::{PackageType, Severity};
-use version::Scheme;
+use image_records::PackageType;
+use records::Severity;
+use version::{Scheme, Version};
 
 use crate::feed::FeedError;
 use crate::record::StoredRange;
 
 /// A security advisory, independent of the format of its feed.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Advisory {
     /// The feed's ID of the advisory, such as `GHSA-jfh8-c2jp-5v3q`.
     pub id: String,
@@ -33,15 +34,23 @@ pub struct Advisory {
     pub reference: Option<String>,
     /// The affected packages and their versions.
     pub affected: Vec<AffectedPackage>,
+    /// The reason for each version range that was left out of `affected` because it is invalid.
+    pub invalid_ranges: Vec<String>,
 }
 
 impl Advisory {
-    /// Validates all versions, removes redundant ones, and sorts and deduplicates the affected packages.
+    /// Moves packages with an invalid range to `invalid_ranges`, removes redundant versions, and sorts and
+    /// deduplicates the affected packages.
     ///
     /// # Errors
-    /// Fails if a version is invalid in its ecosystem.
+    /// Fails if only invalid ranges remain.
     pub fn normalize(&mut self) -> Result<(), FeedError> {
-        self.affected.iter_mut().try_for_each(AffectedPackage::normalize)?;
+        self.affected.retain_mut(|package| {
+            package.normalize().map_err(|error| self.invalid_ranges.push(error.0)).is_ok()
+        });
+        if let Some(reason) = self.invalid_ranges.first().filter(|_| self.affected.is_empty()) {
+            return Err(reason.clone().into());
+        }
         self.affected.sort();
         self.affected.dedup();
         Ok(())
@@ -65,10 +74,26 @@ pub struct AffectedPackage {
     pub fixed_since: String,
     /// The distribution's rating for this package; unknown if it gives none.
     pub severity: Severity,
+    /// The RPM module stream that the fix is for, such as `nodejs:20`; empty unless the feed has a field for it.
+    pub stream: String,
 }
 
 impl AffectedPackage {
-    /// Validates all versions, and drops the listed versions that a range already covers.
+    /// Creates a package with these affected ranges and no other details.
+    pub(crate) fn new(kind: PackageType, distro: &str, name: &str, ranges: Vec<VersionRange>) -> Self {
+        Self {
+            kind,
+            distro: distro.to_owned(),
+            name: name.to_owned(),
+            ranges,
+            versions: Vec::new(),
+            fixed_since: String::new(),
+            severity: Severity::Unknown,
+            stream: String::new(),
+        }
+    }
+
+    /// Validates the ranges, and drops the listed versions that a range already covers.
     fn normalize(&mut self) -> Result<(), FeedError> {
         let Self { name, ranges, versions, .. } = self;
         let scheme = Scheme::for_package_type(self.kind);
@@ -85,8 +110,11 @@ impl AffectedPackage {
         }
         let mut uncovered_versions = Vec::new();
         for version in &*versions {
-            let parsed_version = scheme.parse(version).map_err(with_package_name)?.normalized();
-            if !ranges.iter().any(|range| StoredRange::from_range(range).contains(scheme, &parsed_version)) {
+            // A listed version that cannot be parsed, such as a nightly build, is in no range.
+            let is_covered = scheme.parse(version).map(Version::normalized).is_ok_and(|parsed| {
+                ranges.iter().any(|range| StoredRange::from_range(range).contains(scheme, &parsed))
+            });
+            if !is_covered {
                 uncovered_versions.push(version.clone());
             }
         }
@@ -120,6 +148,11 @@ pub enum RangeEnd {
 }
 
 impl VersionRange {
+    /// Creates the range of all versions up to `end`.
+    pub(crate) fn up_to(end: RangeEnd) -> Self {
+        Self { introduced: String::new(), end }
+    }
+
     /// Formats the range for display, such as `>= 1.0.0, < 1.0.7`.
     pub fn describe(&self) -> String {
         let lower_bound =

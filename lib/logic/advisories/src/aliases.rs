@@ -100,6 +100,7 @@ mod tests {
             severity: Severity::Unknown,
             ratings: BTreeMap::new(),
             is_malware: false,
+            invalid_ranges: Vec::new(),
             published: String::new(),
             reference: None,
             affected: Vec::new(),

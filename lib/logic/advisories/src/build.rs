@@ -5,18 +5,17 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use image_records::VulnerabilityFeed;
-use records::{PackageType, Severity};
+use image_records::{PackageType, VulnerabilityFeed};
+use records::Severity;
 
 use crate::advisory::{Advisory, AffectedPackage, RangeEnd, VersionRange};
 use crate::aliases::{AliasIndex, all_ids, is_cve};
+use crate::build_line::{is_modular, streams_in_title};
 use crate::ecosystem::lookup_names;
 use crate::encoding::{Writer, saturating_usize};
 use crate::feed::FeedError;
 use crate::malware::is_malware;
-use crate::record::{
-    Dataset, Header, PackageEntry, StoredRange, Vulnerability, hash_key, package_key, streams_in_title,
-};
+use crate::record::{Dataset, Header, PackageEntry, StoredRange, Vulnerability, hash_key, package_key};
 use crate::severity::{best_vector, cvss_severity, first_known_severity};
 use crate::{store, time};
 
@@ -25,6 +24,7 @@ use crate::{store, time};
 pub struct Builder {
     feeds: Vec<(VulnerabilityFeed, Vec<Advisory>, bool)>,
     epss: HashMap<String, u32>,
+    fallback_vectors: HashMap<String, String>,
     exploited_cves: Option<BTreeSet<String>>,
 }
 
@@ -67,6 +67,11 @@ impl Builder {
     /// Sets the probability that a vulnerability is exploited (EPSS), in parts per million.
     pub fn set_epss(&mut self, cve: &str, ppm: u32) {
         self.epss.insert(cve.to_owned(), ppm);
+    }
+
+    /// Sets the CVSS vector that rates a vulnerability if none of its advisories does, such as NVD's.
+    pub fn set_fallback_vector(&mut self, cve: String, vector: String) {
+        self.fallback_vectors.insert(cve, vector);
     }
 
     /// Adds known exploited vulnerabilities. If this method is never called, the database reports the
@@ -122,6 +127,10 @@ impl Builder {
         let cvss = best_vector(members.iter().filter_map(|advisory| advisory.cvss.as_deref()));
         let severities = members.iter().map(|advisory| advisory.severity);
         let severity = first_known_severity(cvss.map(cvss_severity).into_iter().chain(severities));
+        let (cvss, severity) = match self.fallback_vectors.get(id) {
+            Some(vector) if severity == Severity::Unknown => (Some(vector.as_str()), cvss_severity(vector)),
+            _ => (cvss, severity),
+        };
         let is_malware = members.iter().any(|advisory| {
             advisory.is_malware
                 || is_malware(advisory.aliases.iter().chain([&advisory.id]), &advisory.summary)
@@ -223,10 +232,11 @@ fn package_entry<'a>(
 ) -> PackageEntry<'a> {
     // A package may be in several streams of an RPM module, each with its own fix.
     let is_module_fix =
-        |range: &VersionRange| matches!(&range.end, RangeEnd::Fixed(version) if version.contains(".module"));
-    let is_modular = affected.kind == PackageType::Rpm && affected.ranges.iter().any(is_module_fix);
-    let id = streams_in_title(&advisory.summary)
-        .filter(|_| is_modular)
+        |range: &VersionRange| matches!(&range.end, RangeEnd::Fixed(version) if is_modular(version));
+    let has_module_fix = affected.kind == PackageType::Rpm && affected.ranges.iter().any(is_module_fix);
+    let title = if affected.stream.is_empty() { &advisory.summary } else { &affected.stream };
+    let id = streams_in_title(title)
+        .filter(|_| has_module_fix)
         .fold(Cow::from(&advisory.id), |id, stream| id + " " + stream);
     PackageEntry {
         vulnerability_extent,

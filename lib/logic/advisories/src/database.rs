@@ -5,17 +5,16 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-use image_records::{AdvisoryMatch, DataState, Package, VulnerabilityFeed};
-use records::{PackageType, Severity};
-use sbom::Purl;
+use image_records::{AdvisoryMatch, DataState, Package, PackageType, VulnerabilityFeed};
+use records::Severity;
 use version::{Scheme, Version};
 
+use crate::build_line::BuildLine;
 use crate::ecosystem::{self, lookup_names};
 use crate::encoding::{DecodeError, Reader, saturating_usize};
 use crate::malware::is_malware;
 use crate::record::{
-    Dataset, Header, PackageEntry, Vulnerability, build_similarity, first_fixed_version, hash_key,
-    package_key,
+    Dataset, Header, PackageEntry, Vulnerability, first_fixed_version, hash_key, package_key,
 };
 use crate::severity::{first_known_severity, rating_from_title};
 use crate::store::Store;
@@ -99,7 +98,10 @@ impl Database {
         let Some((dataset, Some(feed))) = dataset_and_feed else {
             return (DataState::None, None);
         };
-        let end_of_life = ecosystem::end_of_life_date(&dataset.distro).and_then(time::normalize_timestamp);
+        // A rebuild ends before the release whose data it uses.
+        let rebuild = distro.filter(|distro| ecosystem::rebuilt_from(distro).is_some());
+        let release = rebuild.and_then(|distro| distro.split('.').next()).unwrap_or(&dataset.distro);
+        let end_of_life = ecosystem::end_of_life_date(release).and_then(time::normalize_timestamp);
         let date = feed
             .date
             .clone()
@@ -128,24 +130,22 @@ impl Database {
         let source = source.map(|name| (name, package.source_version.as_deref().unwrap_or(binary.1)));
         let (name, version) = source.unwrap_or(binary);
         let mut installed_version = parse_comparable(package.kind, version);
-        let stream = module_stream(package);
-        let stream = stream.as_deref();
+        let line = (package.kind == PackageType::Rpm).then(|| BuildLine::new(package));
         let mut matches = Vec::new();
         // RPM feeds name binary packages, and some also the source package. Wolfi's feed names either.
         if matches!(package.kind, PackageType::Rpm | PackageType::Apk) && (name, version) != binary {
             matches = self.match_name(
                 dataset,
                 binary.0,
-                binary.1,
                 parse_comparable(package.kind, binary.1).as_ref(),
-                stream,
+                line.as_ref(),
             )?;
             // The file name of a source RPM does not include the epoch.
             if package.kind == PackageType::Rpm && !version.contains(':') {
                 installed_version = installed_version.map(Version::without_epoch);
             }
         }
-        matches.extend(self.match_name(dataset, name, version, installed_version.as_ref(), stream)?);
+        matches.extend(self.match_name(dataset, name, installed_version.as_ref(), line.as_ref())?);
         matches.sort_by(|a, b| a.id.cmp(&b.id));
         let scheme = Scheme::for_package_type(package.kind);
         matches.dedup_by(|next, first| next.id == first.id && first.merge(scheme, next));
@@ -202,6 +202,7 @@ impl Database {
     /// `debian-14`.
     fn find_dataset(&self, kind: PackageType, distro: Option<&str>) -> Option<&Dataset> {
         let release = if kind.is_distro() { ecosystem::canonical_release(distro?) } else { String::new() };
+        let release = ecosystem::rebuilt_from(&release).unwrap_or(release);
         let mut release = release.as_str();
         loop {
             let is_match = |dataset: &&Dataset| dataset.kind == kind && dataset.distro == release;
@@ -217,9 +218,8 @@ impl Database {
         &self,
         dataset: &Dataset,
         name: &str,
-        version: &str,
         installed: Option<&Version<'_>>,
-        stream: Option<&str>,
+        line: Option<&BuildLine>,
     ) -> Result<Vec<VulnerabilityMatch>, Error> {
         let encoded_entries = self.read_entries(dataset, name)?;
         let entries = self.decode_entries(&encoded_entries)?;
@@ -230,20 +230,8 @@ impl Database {
         let scheme = Scheme::for_package_type(dataset.kind);
         let mut matches = Vec::new();
         for mut entries in vulnerabilities.into_values() {
-            if let Some(stream) =
-                stream.filter(|stream| entries.iter().any(|entry| entry.fixes_stream(stream)))
-            {
-                entries.retain(|entry| entry.fixes_stream(stream) || entry.fixed_versions().next().is_none());
-            } else if dataset.kind == PackageType::Rpm {
-                // Keep the entries whose fix is in the closest build line. An entry without a fix applies to
-                // all lines.
-                let similarity = |entry: &PackageEntry<'_>| {
-                    entry.fixed_versions().map(|fixed| build_similarity(version, fixed)).max()
-                };
-                let max_similarity = entries.iter().filter_map(|entry| similarity(entry)).max();
-                entries.retain(|entry| {
-                    similarity(entry).is_none_or(|similarity| Some(similarity) == max_similarity)
-                });
+            if let Some(line) = line {
+                line.retain(&mut entries);
             }
             let hit =
                 entries.iter().find_map(|entry| Some((entry, entry.matching_range(scheme, installed)?)));
@@ -378,21 +366,15 @@ impl VulnerabilityMatch {
 fn published_version(package: &Package) -> &str {
     let separator = match package.kind {
         PackageType::Pypi => '+',
-        PackageType::Golang if package.name == "stdlib" => '-',
+        PackageType::Golang
+            if package.name == "stdlib"
+                && !["-rc", "-beta"].iter().any(|tag| package.version.contains(tag)) =>
+        {
+            '-'
+        }
         _ => return &package.version,
     };
     package.version.split(separator).next().unwrap_or_default()
-}
-
-/// Returns the module stream of an RPM package, such as `nodejs:20`.
-fn module_stream(package: &Package) -> Option<String> {
-    if package.kind != PackageType::Rpm || !package.version.contains(".module") {
-        return None;
-    }
-    let purl: Purl = package.purl.parse().ok()?;
-    // `NAME:STREAM:VERSION:CONTEXT`
-    let mut parts = purl.qualifier("rpmmod")?.split(':');
-    Some(format!("{}:{}", parts.next()?, parts.next()?))
 }
 
 /// Parses an installed version; `None` if it cannot be compared. A Composer branch cannot, because its

@@ -1,6 +1,6 @@
 //! Normalizes ecosystems, distribution releases and package names to the form that the database uses.
 
-use records::PackageType;
+use image_records::PackageType;
 
 /// Returns the Debian release for a code name, such as `debian-12` for `bookworm`; `None` if unknown.
 pub(crate) fn debian_release(code_name: &str) -> Option<&'static str> {
@@ -10,11 +10,48 @@ pub(crate) fn debian_release(code_name: &str) -> Option<&'static str> {
 /// Converts an image's release name to the one that feeds use. Resolves code names, and appends `.0` to a
 /// SLES release without a service pack.
 pub(crate) fn canonical_release(release: &str) -> String {
+    // Alpine edge has the version of the coming release, such as `3.24.0_alpha20251224`.
+    if release.starts_with("alpine-") && ["_alpha", "_beta", "_pre"].iter().any(|tag| release.contains(tag)) {
+        return "alpine-edge".to_owned();
+    }
     if let Some(numbered) = release.rsplit('-').next().and_then(sbom::release_by_code_name) {
         return numbered.to_owned();
     }
     let lacks_service_pack = release.strip_prefix("sles-").is_some_and(|version| !version.contains('.'));
     if lacks_service_pack { format!("{release}.0") } else { release.to_owned() }
+}
+
+/// Returns the release of an RPM by the distribution tag in its version, such as `amzn2023` or `ph5`.
+pub(crate) fn release_by_dist_tag(version: &str) -> Option<String> {
+    const DISTROS: [(&str, &str); 4] =
+        [("amzn", "amzn"), ("azl", "azurelinux"), ("cm", "mariner"), ("ph", "photon")];
+    version.rsplit('.').find_map(|part| {
+        let (distro, number) = DISTROS
+            .iter()
+            .find_map(|(tag, distro)| Some((*distro, part.strip_prefix(tag)?.parse::<u16>().ok()?)))?;
+        // The first Amazon Linux has a date as its version, at last 2018.03.
+        Some(if (distro, number) == ("amzn", 1) {
+            "amzn-2018".to_owned()
+        } else {
+            format!("{distro}-{number}")
+        })
+    })
+}
+
+/// Returns the suffix of every package version in a release of Azure Linux, such as `.azl3`.
+pub(crate) fn azure_dist_tag(release: &str) -> Option<String> {
+    match release.split_once('-')? {
+        ("azurelinux", number) => Some(format!(".azl{number}")),
+        ("mariner", number) => Some(format!(".cm{number}")),
+        _ => None,
+    }
+}
+
+/// Returns the release of Red Hat Enterprise Linux that a release of `CentOS` Linux was rebuilt from. `CentOS`
+/// Stream has builds of its own, and no advisories.
+pub(crate) fn rebuilt_from(release: &str) -> Option<String> {
+    let major = release.strip_prefix("centos-")?.split('.').next()?;
+    matches!(major, "6" | "7" | "8").then(|| format!("rhel-{major}"))
 }
 
 /// Returns the day after which feeds stop updating a release; `None` if unknown.
@@ -32,6 +69,8 @@ pub(crate) fn parse_osv_ecosystem(name: &str) -> Option<(PackageType, String)> {
     let language = match system {
         "Bitnami" => Some(PackageType::Bitnami),
         "crates.io" => Some(PackageType::Cargo),
+        "CRAN" => Some(PackageType::Cran),
+        "Julia" => Some(PackageType::Julia),
         "Go" => Some(PackageType::Golang),
         "Maven" => Some(PackageType::Maven),
         "npm" => Some(PackageType::Npm),
@@ -48,6 +87,27 @@ pub(crate) fn parse_osv_ecosystem(name: &str) -> Option<(PackageType, String)> {
         return (release.is_empty() || has_namespaces).then_some((kind, String::new()));
     }
     let (kind, id) = match system {
+        "Alpine" | "Alpaquita" if matches!(release, "edge" | "stream") => {
+            return Some((PackageType::Apk, format!("{}-{release}", system.to_lowercase())));
+        }
+        "Alpaquita" => (PackageType::Apk, "alpaquita"),
+        "MinimOS" => return Some((PackageType::Apk, "minimos".into())),
+        // With a suffix, such as `Echo:PyPI`, these are rebuilt language packages.
+        "Echo" => return release.is_empty().then(|| (PackageType::Deb, "echo".into())),
+        "Azure Linux" | "Photon OS" => {
+            let major: u16 = release.split('.').next()?.parse().ok()?;
+            let id = match system {
+                "Photon OS" => "photon",
+                _ if major < 3 => "mariner",
+                _ => "azurelinux",
+            };
+            return Some((PackageType::Rpm, format!("{id}-{major}")));
+        }
+        "openEuler" => {
+            let (version, suffix) = release.split_once("-LTS")?;
+            let service_pack = suffix.strip_prefix("-SP").unwrap_or("0");
+            return Some((PackageType::Rpm, format!("openeuler-{version}.{service_pack}")));
+        }
         "Alpine" => (PackageType::Apk, "alpine"),
         "Wolfi" => return Some((PackageType::Apk, "wolfi".into())),
         "Chainguard" => return Some((PackageType::Apk, "chainguard".into())),
@@ -150,6 +210,13 @@ mod tests {
             ("SUSE:Linux Enterprise Micro 5.5", Some("Rpm sle-micro-5.5")),
             ("SUSE:Manager Server 4.3", None),
             ("Wolfi", Some("Apk wolfi")),
+            ("Alpaquita:stream", Some("Apk alpaquita-stream")),
+            ("Azure Linux:2", Some("Rpm mariner-2")),
+            ("Azure Linux:3", Some("Rpm azurelinux-3")),
+            ("Photon OS:3.0", Some("Rpm photon-3")),
+            ("openEuler:22.03-LTS-SP3", Some("Rpm openeuler-22.03.3")),
+            ("Echo", Some("Deb echo")),
+            ("Echo:PyPI", None),
             ("crates.io", Some("Cargo ")),
             ("Maven", Some("Maven ")),
             ("Maven:https://repo.example.com", Some("Maven ")),

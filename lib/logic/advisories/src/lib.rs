@@ -31,6 +31,7 @@
 mod advisory;
 mod aliases;
 mod build;
+mod build_line;
 mod database;
 mod ecosystem;
 mod encoding;

@@ -10,8 +10,8 @@
 use std::borrow::Cow;
 use std::cmp::Ordering;
 
-use image_records::VulnerabilityFeed;
-use records::{PackageType, Severity};
+use image_records::{PackageType, VulnerabilityFeed};
+use records::Severity;
 use version::{Scheme, Version};
 
 use crate::advisory::{RangeEnd, VersionRange};
@@ -19,7 +19,7 @@ use crate::encoding::{DecodeError, Reader, Writer};
 use crate::time;
 
 /// Package types, indexed by their code in the file. Append new types, so that codes stay stable.
-const PACKAGE_TYPES_BY_CODE: [PackageType; 12] = [
+const PACKAGE_TYPES_BY_CODE: [PackageType; 16] = [
     PackageType::Apk,
     PackageType::Cargo,
     PackageType::Composer,
@@ -32,7 +32,14 @@ const PACKAGE_TYPES_BY_CODE: [PackageType; 12] = [
     PackageType::Pypi,
     PackageType::Rpm,
     PackageType::Bitnami,
+    PackageType::Conda,
+    PackageType::Cran,
+    PackageType::Generic,
+    PackageType::Julia,
 ];
+/// The number of package types that every release of img-scan can decode. Datasets of later types are in a
+/// second list at the end of the header, which those releases do not read.
+const ORIGINAL_PACKAGE_TYPES: u8 = 12;
 
 /// Severities, indexed by their code in the file. Append new ones, so that codes stay stable.
 const SEVERITIES_BY_CODE: [Severity; 6] =
@@ -78,6 +85,28 @@ pub(crate) struct Dataset {
     pub(crate) feed_index: u64,
 }
 
+impl Dataset {
+    /// Reads a list, without the datasets of package types that only a later release knows.
+    fn read_list(reader: &mut Reader<'_>) -> Result<Vec<Self>, DecodeError> {
+        let mut datasets = Vec::new();
+        for _ in 0..reader.read_varint()? {
+            let kind = from_stored_code(&PACKAGE_TYPES_BY_CODE, reader.read_u8()?);
+            let (distro, feed_index) = (reader.read_str()?.to_owned(), reader.read_varint()?);
+            datasets.extend(kind.ok().map(|kind| Self { kind, distro, feed_index }));
+        }
+        Ok(datasets)
+    }
+
+    fn write_list(datasets: &[&Self], out: &mut Vec<u8>) {
+        out.write_varint(datasets.len() as u64);
+        for dataset in datasets {
+            out.push(to_stored_code(&PACKAGE_TYPES_BY_CODE, &dataset.kind));
+            out.write_str(&dataset.distro);
+            out.write_varint(dataset.feed_index);
+        }
+    }
+}
+
 impl Header {
     pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let mut feeds = Vec::new();
@@ -89,22 +118,16 @@ impl Header {
                 records: reader.read_varint()?,
             });
         }
-        let mut datasets = Vec::new();
-        for _ in 0..reader.read_varint()? {
-            let kind = from_stored_code(&PACKAGE_TYPES_BY_CODE, reader.read_u8()?)?;
-            datasets.push(Dataset {
-                kind,
-                distro: reader.read_str()?.to_owned(),
-                feed_index: reader.read_varint()?,
-            });
-        }
-        let header = Self {
+        let mut header = Self {
             feeds,
-            datasets,
+            datasets: Dataset::read_list(reader)?,
             has_exploited_list: reader.read_u8()? != 0,
             bucket_count: reader.read_varint()?,
             vulnerabilities_offset: reader.read_varint()?,
         };
+        if !reader.is_empty() {
+            header.datasets.extend(Dataset::read_list(reader)?);
+        }
         // With more buckets, offsets would overflow their eight bytes.
         if (1..1 << 60).contains(&header.bucket_count) { Ok(header) } else { Err(DecodeError) }
     }
@@ -117,15 +140,18 @@ impl Header {
             out.write_str(&feed.sha256);
             out.write_varint(feed.records);
         }
-        out.write_varint(self.datasets.len() as u64);
-        for dataset in &self.datasets {
-            out.push(to_stored_code(&PACKAGE_TYPES_BY_CODE, &dataset.kind));
-            out.write_str(&dataset.distro);
-            out.write_varint(dataset.feed_index);
-        }
+        let is_original = |dataset: &&Dataset| {
+            to_stored_code(&PACKAGE_TYPES_BY_CODE, &dataset.kind) < ORIGINAL_PACKAGE_TYPES
+        };
+        let (original_datasets, later_datasets): (Vec<_>, Vec<_>) =
+            self.datasets.iter().partition(is_original);
+        Dataset::write_list(&original_datasets, out);
         out.push(u8::from(self.has_exploited_list));
         out.write_varint(self.bucket_count);
         out.write_varint(self.vulnerabilities_offset);
+        if !later_datasets.is_empty() {
+            Dataset::write_list(&later_datasets, out);
+        }
     }
 
     /// Returns the offset and length of a bucket, from two consecutive elements of the offset table.
@@ -225,9 +251,9 @@ impl<'a> PackageEntry<'a> {
         self.id.split(' ').next().unwrap_or_default()
     }
 
-    /// Whether the advisory fixes the given module stream.
-    pub(crate) fn fixes_stream(&self, stream: &str) -> bool {
-        self.id.split(' ').skip(1).any(|fixed| fixed == stream)
+    /// Returns the module streams that the advisory fixes; none if it does not name them.
+    pub(crate) fn streams(&self) -> impl Iterator<Item = &str> {
+        self.id.split(' ').skip(1)
     }
 
     /// Returns the fixed versions that the entry lists.
@@ -285,41 +311,6 @@ pub(crate) fn first_fixed_version(
         candidate = Some(next_fix?);
     }
     candidate.map(ToOwned::to_owned)
-}
-
-/// Extracts the module streams from an advisory title such as `Important: nodejs:20 security update`.
-pub(crate) fn streams_in_title(title: &str) -> impl Iterator<Item = &str> {
-    title.split([' ', ',']).filter(|word| {
-        let is_name =
-            |part: &str| !part.is_empty() && part.chars().all(|c| c.is_alphanumeric() || "-_.".contains(c));
-        let parts = word.split_once(':').filter(|(name, stream)| is_name(name) && is_name(stream));
-        parts.is_some_and(|(name, _)| name.contains(|c: char| c.is_ascii_lowercase()))
-    })
-}
-
-/// Scores how likely a fixed build is to be in the same build line as the installed one; higher is closer.
-///
-/// A release can have several lines of a package. Builds of one module stream share leading version
-/// components, which helps if the stream is not named. Builds for one minor release share a tag.
-pub(crate) fn build_similarity(installed: &str, fixed: &str) -> usize {
-    let is_modular = |version: &str| version.contains(".module");
-    if is_modular(installed) && is_modular(fixed) {
-        let numbers = |version| upstream_version(version).split('.');
-        return numbers(installed).zip(numbers(fixed)).take_while(|(a, b)| a == b).count();
-    }
-    let tag = |version| minor_release_tag(version);
-    usize::from(tag(installed).is_some() && tag(installed) == tag(fixed))
-}
-
-/// Returns the upstream version of an RPM: `18.20.2` for `1:18.20.2-1.module+el8`.
-fn upstream_version(version: &str) -> &str {
-    let version = version.split_once(':').map_or(version, |(_, rest)| rest);
-    version.split('-').next().unwrap_or_default()
-}
-
-/// Returns the tag of a build for a minor release, such as `el10_1`.
-fn minor_release_tag(version: &str) -> Option<&str> {
-    version.split(['.', '-', '+']).find(|part| part.starts_with("el") && part.contains('_'))
 }
 
 impl<'a> StoredRange<'a> {

@@ -6,13 +6,19 @@ use records::Severity;
 /// else.
 pub(crate) fn cvss_severity(vector: &str) -> Severity {
     let Ok(cvss) = vector.parse::<cvss::Cvss>() else { return Severity::Unknown };
-    match cvss.score() {
+    let severity = score_severity(cvss.score());
+    // Version 2, whose vectors have no prefix, has no band above high.
+    if vector.starts_with("CVSS:") { severity } else { severity.min(Severity::High) }
+}
+
+/// Returns the qualitative severity of a CVSS score.
+pub(crate) fn score_severity(score: f64) -> Severity {
+    match score {
         0.0 => Severity::Info,
         ..4.0 => Severity::Low,
         ..7.0 => Severity::Medium,
-        9.0.. if vector.starts_with("CVSS:") => Severity::Critical,
-        // Version 2, whose vectors have no prefix, has no band above high.
-        _ => Severity::High,
+        ..9.0 => Severity::High,
+        _ => Severity::Critical,
     }
 }
 

@@ -5,9 +5,9 @@ use std::time::{Duration, SystemTime};
 
 use advisories::feed::{self, EntryContent};
 use advisories::{Builder, Database, NotAffectedReason, VulnerabilityMatch};
-use image_records::{Confidence, DataState, Package, VulnerabilityFeed};
+use image_records::{Confidence, DataState, Package, PackageType, VulnerabilityFeed};
 use proptest::prelude::*;
-use records::{PackageType, Severity};
+use records::Severity;
 
 const LOG4SHELL: &str =
     include_str!("../../../../tests/fixtures/examples/advisories/GHSA-jfh8-c2jp-5v3q.json");
@@ -209,6 +209,21 @@ fn matches_vendor_go_builds_by_their_upstream_version() {
     let entry = r#"{"id":"GO-1","affected":[{"package":{"ecosystem":"Go","name":"stdlib"},
         "ranges":[{"type":"SEMVER","events":[{"introduced":"0"},{"fixed":"1.22.5"}]}]}]}"#;
     let expected = [("1.22.4-2", 1), ("1.22rc1", 1), ("1.22.5", 0), ("1.22.5-1-microsoft", 0)];
+    assert_match_counts(entry, PackageType::Golang, "stdlib", &expected);
+}
+
+#[test]
+fn orders_release_candidates_of_go_in_every_spelling() {
+    let entry = r#"{"id":"GO-1","affected":[{"package":{"ecosystem":"Go","name":"stdlib"},
+        "ranges":[{"type":"SEMVER","events":[{"introduced":"1.24.0-0"},{"fixed":"1.24.0-rc.2"}]}]}]}"#;
+    let expected = [
+        ("1.24beta1", 1),
+        ("1.24rc1", 1),
+        ("v1.24.0-rc.1", 1),
+        ("1.24rc2", 0),
+        ("1.24rc10", 0),
+        ("1.24.0", 0),
+    ];
     assert_match_counts(entry, PackageType::Golang, "stdlib", &expected);
 }
 

@@ -4,9 +4,8 @@
 use std::io::Read;
 
 use flate2::read::ZlibDecoder;
-use image_records::Package;
+use image_records::{Package, PackageType};
 use object::{Object, ObjectSection};
-use records::PackageType;
 use serde::Deserialize;
 
 use crate::new_package;

@@ -1,4 +1,4 @@
-//! Finds packages in Go and Rust executables.
+//! Finds packages in Go and Rust executables, and the versions of runtimes.
 //!
 //! Executables can be the largest files of an image, so they are scanned as a stream, which suffices for the
 //! build information of Go 1.18 and later. Executables that need random access are flagged, and read in a
@@ -8,9 +8,11 @@ use std::io::{self, BufRead, Read};
 use std::ops::Range;
 
 use memchr::memmem;
+use sbom::Runtime;
 
 use crate::bytes::{ByteOrder, slice_at, u16_at, u32_at, usize_at};
 use crate::golang::{self, BuildInfo};
+use crate::runtime::{self, Probe};
 use crate::{cargo, file_scan::FileScan};
 
 /// The result of scanning an executable as a stream.
@@ -22,6 +24,8 @@ pub(crate) enum StreamScan {
     Go(BuildInfo),
     /// The file may be a Go or Rust executable, and must be loaded completely.
     NeedsFullRead,
+    /// The file has the name of a runtime's executable, and this version if one was found.
+    Runtime(Runtime, Option<String>),
 }
 
 /// The prefix of a file that contains the ELF program headers in all but unusual cases.
@@ -31,7 +35,7 @@ const WINDOW_BYTES: usize = 256 << 10;
 const MAX_MARKERS: usize = 16;
 
 /// Scans a file that may be an executable, without holding all of it in memory.
-pub(crate) fn scan_stream(content: &mut impl BufRead) -> io::Result<StreamScan> {
+pub(crate) fn scan_stream(content: &mut impl BufRead, probe: Option<Probe<'_>>) -> io::Result<StreamScan> {
     let mut window = Window { content, bytes: Vec::new(), offset: 0, is_at_eof: false };
     window.fill_to(4)?;
     if ![&b"\x7fELF"[..], b"MZ", b"\xcf\xfa\xed\xfe"].iter().any(|magic| window.bytes.starts_with(magic)) {
@@ -44,8 +48,13 @@ pub(crate) fn scan_stream(content: &mut impl BufRead) -> io::Result<StreamScan> 
     // it is only a fallback.
     let mut fallback = StreamScan::Nothing;
     let mut markers_inspected = 0;
-    while !window.is_at_eof {
+    loop {
         window.fill_to(WINDOW_BYTES)?;
+        if let Some(probe) = probe
+            && let Some(version) = probe.find_version(&window.bytes)
+        {
+            return Ok(StreamScan::Runtime(probe.runtime, Some(version)));
+        }
         let mut search_start = 0;
         while let Some(index) =
             finders.0.find(&window.bytes[search_start..]).map(|index| index + search_start)
@@ -70,9 +79,13 @@ pub(crate) fn scan_stream(content: &mut impl BufRead) -> io::Result<StreamScan> 
         if finders.1.find(&window.bytes).is_some() {
             fallback = StreamScan::NeedsFullRead;
         }
+        if window.is_at_eof {
+            break;
+        }
         window.advance();
     }
-    Ok(fallback)
+    let probe = probe.filter(|_| fallback == StreamScan::Nothing);
+    Ok(probe.map_or(fallback, |probe| StreamScan::Runtime(probe.runtime, None)))
 }
 
 /// Returns the packages of an executable that is completely in memory.
@@ -101,9 +114,9 @@ impl<R: BufRead> Window<'_, R> {
         Ok(())
     }
 
-    /// Discards all but the last 32 bytes, in which a marker could start.
+    /// Discards all but the last bytes, in which a marker or a version could start.
     fn advance(&mut self) {
-        let discarded_bytes = self.bytes.len().saturating_sub(32);
+        let discarded_bytes = self.bytes.len().saturating_sub(runtime::CONTEXT_BYTES);
         self.bytes.drain(..discarded_bytes);
         self.offset += discarded_bytes as u64;
     }
@@ -175,6 +188,6 @@ mod tests {
     fn stops_streaming_after_too_many_markers() {
         let marker = [golang::BUILD_INFO_MAGIC, &[8, 2]].concat();
         let file = [b"\x7fELF".as_slice(), &[0; 4092], &marker.repeat(100)].concat();
-        assert_eq!(scan_stream(&mut file.as_slice()).unwrap(), StreamScan::NeedsFullRead);
+        assert_eq!(scan_stream(&mut file.as_slice(), None).unwrap(), StreamScan::NeedsFullRead);
     }
 }

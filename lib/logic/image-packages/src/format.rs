@@ -7,14 +7,13 @@
 use std::borrow::Cow;
 use std::io::Read;
 
-use image_records::UnreadableFile;
-use records::PackageType;
+use image_records::{PackageType, UnreadableFile};
 
 use crate::file_scan::FileScan;
 use crate::owners::FileOwners;
 use crate::{
-    apk, bitnami, bun, composer, dpkg, gem, gomod, gradle, java, node, nuget, python, release, rpm,
-    toml_lock, unsupported,
+    apk, bitnami, bun, composer, conda, cran, dpkg, gem, gomod, gradle, java, julia, node, nuget, python,
+    release, rpm, runtime, toml_lock, unsupported,
 };
 
 /// The format of a file that describes packages or the distribution.
@@ -40,6 +39,14 @@ pub(crate) enum Format {
     BitnamiList,
     /// The metadata of an installed Python distribution.
     Python,
+    /// A zipped Python egg.
+    Egg,
+    /// The record of an installed conda package.
+    Conda,
+    /// The `DESCRIPTION` of an R package.
+    Cran,
+    /// Julia's `Manifest.toml`.
+    JuliaManifest,
     /// A TOML lock file of a Python or Rust project.
     TomlLock(PackageType),
     /// Pipenv's `Pipfile.lock`.
@@ -74,12 +81,16 @@ pub(crate) enum Format {
     Nuget,
     /// The `packages.lock.json` of a .NET project.
     NugetLock,
+    /// The `packages.config` or `Directory.Packages.props` of a .NET project.
+    NugetXml,
     /// A Java archive.
     Java,
+    /// A ZIP archive, which may contain Java archives.
+    Zip,
+    /// A file named `release`, as at the top of a Java runtime.
+    JavaRelease,
     /// A lock file of the named unsupported package manager.
     UnsupportedLock(&'static str),
-    /// The installation database of the named unsupported package manager.
-    UnsupportedDatabase(&'static str),
 }
 
 /// Directories of third-party packages. Lock files in them belong to those packages' authors and are ignored.
@@ -111,10 +122,7 @@ impl Format {
             ("var/lib/rpmmanifest", "container-manifest-2") => Self::RpmList,
             ("opt/bitnami", ".bitnami_components.json") => Self::BitnamiList,
             _ if path.starts_with("opt/bitnami/") && name.starts_with(".spdx-") => Self::Bitnami,
-            _ => match unsupported::database_tool(path) {
-                Some(tool) => Self::UnsupportedDatabase(tool),
-                None => return Self::detect_language_file(dir, name),
-            },
+            _ => return Self::detect_language_file(dir, name),
         };
         Some(format)
     }
@@ -124,10 +132,14 @@ impl Format {
             "METADATA" if dir.ends_with(".dist-info") => Self::Python,
             "PKG-INFO" if dir.ends_with(".egg-info") || dir.ends_with("EGG-INFO") => Self::Python,
             "package.json" if is_node_package_root(dir) => Self::Npm,
+            "DESCRIPTION" if dir.contains("library/") => Self::Cran,
+            "release" => Self::JavaRelease,
+            _ if dir.ends_with("conda-meta") && name.ends_with(".json") => Self::Conda,
             "installed.json" if dir.ends_with("vendor/composer") => Self::Composer,
             _ if let Some(lock) = Self::detect_lock_file(dir, name) => {
                 let is_third_party = dir.split('/').any(|part| DEPENDENCY_DIRS.contains(&part))
                     || dir.contains("go/pkg/mod/")
+                    || lock == Self::JuliaManifest && ["julia/packages/", "share/julia"].iter().any(|depot| dir.contains(depot))
                     // Go's standard library and its vendored modules.
                     || matches!(lock, Self::GoMod | Self::GoSum)
                         && ["usr/local/go/", "usr/lib/go", "usr/share/go"].iter().any(|go| dir.starts_with(go));
@@ -137,7 +149,9 @@ impl Format {
                 (_, "egg-info") => Self::Python,
                 (_, "gemspec") if dir.split('/').any(|part| part == "specifications") => Self::Gem,
                 (program, "json") if program.ends_with(".deps") => Self::Nuget,
-                (_, extension) if java::JAVA_ARCHIVE_EXTENSIONS.contains(&extension) => Self::Java,
+                (_, "egg") => Self::Egg,
+                _ if java::is_plain_zip(name) => Self::Zip,
+                _ if java::is_archive(name) => Self::Java,
                 _ => return None,
             },
         };
@@ -154,6 +168,10 @@ impl Format {
             "Gemfile.lock" | "gems.locked" => Self::GemLock,
             "composer.lock" => Self::ComposerLock,
             "packages.lock.json" => Self::NugetLock,
+            "packages.config" => Self::NugetXml,
+            _ if name.ends_with("Packages.props") || name.ends_with("packages.props") => Self::NugetXml,
+            "Manifest.toml" | "JuliaManifest.toml" => Self::JuliaManifest,
+            _ if name.starts_with("Manifest-v1.") && name.ends_with(".toml") => Self::JuliaManifest,
             "Cargo.lock" => Self::TomlLock(PackageType::Cargo),
             "poetry.lock" | "uv.lock" | "pdm.lock" => Self::TomlLock(PackageType::Pypi),
             "Pipfile.lock" => Self::Pipfile,
@@ -187,7 +205,8 @@ impl Format {
             Self::NpmLock | Self::YarnLock | Self::PnpmLock | Self::BunLock => PackageType::Npm,
             Self::GemLock => PackageType::Gem,
             Self::ComposerLock => PackageType::Composer,
-            Self::NugetLock => PackageType::Nuget,
+            Self::NugetLock | Self::NugetXml => PackageType::Nuget,
+            Self::JuliaManifest => PackageType::Julia,
             _ => return None,
         })
     }
@@ -196,6 +215,8 @@ impl Format {
     pub(crate) fn max_file_bytes(self) -> u64 {
         match self {
             Self::Java | Self::Rpm | Self::RpmWal => 1 << 30,
+            Self::Zip => 512 << 20,
+            Self::JavaRelease => 16 << 10,
             _ => 128 << 20,
         }
     }
@@ -206,7 +227,7 @@ impl Format {
         let content = &*decode_bom(content);
         // Project files only declare dependencies; they do not prove that a package is installed.
         let is_project_file = self.is_lock() || self == Self::Npm && !path.contains("node_modules/");
-        if content.trim_ascii().is_empty() && (is_project_file || self == Self::Java) {
+        if content.trim_ascii().is_empty() && (is_project_file || matches!(self, Self::Java | Self::Egg)) {
             return FileScan::default();
         }
         let mut scan = self.parse(path, content, owners);
@@ -228,7 +249,13 @@ impl Format {
     fn parse(self, path: &str, content: &[u8], owners: &mut FileOwners) -> FileScan {
         let content_text = || -> Cow<'_, str> { String::from_utf8_lossy(content) };
         let parsed_packages = match self {
-            Self::Java => return java::scan_archive(path, content),
+            Self::Java | Self::Zip => return java::scan_archive(path, content),
+            Self::JavaRelease => return runtime::parse_java_release(path, &content_text()),
+            Self::Egg => python::parse_egg(path, content),
+            Self::Conda => conda::parse_record(path, content),
+            Self::Cran => Ok(cran::parse_description(path, &content_text())),
+            Self::JuliaManifest => julia::parse_manifest(path, &content_text()),
+            Self::NugetXml => nuget::parse_xml_list(path, &content_text()),
             Self::DpkgFiles => {
                 dpkg::record_files(path, &content_text(), owners);
                 Ok(Vec::new())
@@ -258,9 +285,6 @@ impl Format {
             Self::Nuget => nuget::parse_deps_json(path, content),
             Self::NugetLock => nuget::parse_lock(path, content),
             Self::UnsupportedLock(tool) => Err(format!("a lock file of {tool}, which is not supported")),
-            Self::UnsupportedDatabase(tool) => {
-                Err(format!("packages installed by {tool}, which are not supported"))
-            }
         };
         FileScan::from_result(path, parsed_packages)
     }
@@ -332,7 +356,8 @@ mod tests {
             ("usr/local/go/src/go.mod", None),
             ("root/go/pkg/mod/example.com/a@v1.0.0/go.sum", None),
             ("app/mix.lock", Some(Format::UnsupportedLock("Mix for Elixir"))),
-            ("opt/conda/conda-meta/history", Some(Format::UnsupportedDatabase("conda"))),
+            ("opt/conda/conda-meta/history", None),
+            ("opt/conda/conda-meta/zlib-1.3.1-hb9d3cd8_2.json", Some(Format::Conda)),
             ("var/lib/rpmmanifest/container-manifest-2", Some(Format::RpmList)),
             ("opt/bitnami/redis/.spdx-redis.spdx", Some(Format::Bitnami)),
             ("usr/lib/ruby/gems/3.1.0/specifications/default/json-2.6.1.gemspec", Some(Format::Gem)),

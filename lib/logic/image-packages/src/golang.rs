@@ -9,9 +9,10 @@
 //! The first string is the Go version. The second is the output of `go version -m`, between 16-byte
 //! sentinels.
 
-use image_records::{Package, UnreadableFile};
+use std::collections::BTreeSet;
+
+use image_records::{Package, PackageType, UnreadableFile};
 use object::{Object, ObjectSection, ObjectSegment};
-use records::PackageType;
 
 use crate::bytes::{ByteOrder, u32_at};
 use crate::file_scan::FileScan;
@@ -127,7 +128,8 @@ pub(crate) fn scan_build_info(path: &str, build_info: &BuildInfo) -> FileScan {
         return FileScan { packages, ..FileScan::default() };
     }
     if let Some((module, version)) = main_package.and_then(|main_package| {
-        Some((module_of_main_package(main_package)?, ldflags_version(&build_info.modules)?))
+        let module = module_of_main_package(main_package)?;
+        Some((module, ldflags_version(&build_info.modules, module)?))
     }) {
         packages.push(locked_package(PackageType::Golang, module, &version, path));
     }
@@ -148,16 +150,36 @@ fn module_of_main_package(main: &str) -> Option<&str> {
     Some(&main[..end])
 }
 
-/// Returns the version that was passed to the linker, as in `-X main.version=1.2.3`.
-fn ldflags_version(settings: &str) -> Option<String> {
+/// Returns the version of `module` that was passed to the linker, as in `-X main.version=1.2.3`; `None` if
+/// equally likely variables disagree.
+fn ldflags_version(settings: &str, module: &str) -> Option<String> {
+    const VARIABLES: [&str; 6] =
+        ["version", "ver", "appversion", "buildversion", "gitversion", "releaseversion"];
     let flags = settings.lines().find_map(|line| line.strip_prefix("build\t-ldflags="))?;
-    let mut linker_args = flags.split([' ', '"', '\'', '\\']);
-    let version = linker_args.find_map(|word| {
-        let (variable, value) = word.split_once('=')?;
-        let name = variable.rsplit('.').next()?;
-        name.eq_ignore_ascii_case("version").then(|| value.trim_start_matches('v'))
-    })?;
-    version.starts_with(|first: char| first.is_ascii_digit()).then(|| format!("v{version}"))
+    let candidate = |word: &'_ str| {
+        let (symbol, value) = word.strip_prefix("-X=").unwrap_or(word).split_once('=')?;
+        let (package, variable) = symbol.rsplit_once('.')?;
+        let value = value.strip_prefix('v').unwrap_or(value);
+        let is_version = value.split_once('.').is_some_and(|(major, _)| major.parse::<u32>().is_ok());
+        let is_own =
+            package.strip_prefix(module).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
+        let is_about_the_build =
+            matches!(package.rsplit('/').next()?, "version" | "build" | "buildinfo" | "cmd");
+        // A variable in another module's package is that module's version, unless the package exists to hold one.
+        let rank = match (package == "main", is_own, is_about_the_build) {
+            (true, ..) => 0,
+            (_, true, true) => 1,
+            (_, true, false) => 2,
+            (_, false, true) => 3,
+            (_, false, false) => return None,
+        };
+        (is_version && VARIABLES.contains(&variable.to_lowercase().as_str()))
+            .then(|| (rank, format!("v{value}")))
+    };
+    let candidates: BTreeSet<_> = flags.split([' ', '"', '\'', '\\']).filter_map(candidate).collect();
+    let mut candidates = candidates.into_iter();
+    let (rank, version) = candidates.next()?;
+    candidates.next().is_none_or(|(next_rank, _)| next_rank != rank).then_some(version)
 }
 
 /// Returns the standard library, the main module and its dependencies.
@@ -174,6 +196,13 @@ fn list_packages(path: &str, build_info: &BuildInfo) -> Vec<Package> {
         let (Some(keyword), Some(name)) = (module_columns.next(), module_columns.next()) else { continue };
         let version = module_columns.next().filter(|version| !version.is_empty());
         match keyword {
+            // Go records no version for a build from a checkout, or a pseudo-version if it has no tags.
+            "mod"
+                if version.is_none_or(|version| version == "(devel)" || version.starts_with("v0.0.0-"))
+                    && let Some(version) = ldflags_version(&build_info.modules, name) =>
+            {
+                packages.push(locked_package(PackageType::Golang, name, &version, path));
+            }
             "mod" | "dep" => {
                 packages.push(new_package(PackageType::Golang, name, version.unwrap_or("(devel)"), path));
             }
@@ -273,6 +302,27 @@ mod tests {
         let scan = scan_build_info("bin/b", &parse_inline(&encode_build_info("go1.21.0", modules)).unwrap());
         assert_eq!(scan.packages[1].purl, "pkg:golang/github.com/a/b@v1.2.3");
         assert_eq!(scan.unread.len(), 1);
+    }
+
+    #[test]
+    fn main_module_without_a_version_takes_the_one_set_at_link_time() {
+        for (recorded, flags, expected) in [
+            ("(devel)", "-s -X main.version=1.2.3", "v1.2.3"),
+            ("v0.0.0-20260101000000-0123456789ab", "-X=example.com/app/version.GitVersion=v1.2.3", "v1.2.3"),
+            ("(devel)", "-X 'example.com/common/version.Version=2.0.1' -X main.goVersion=1.23.4", "v2.0.1"),
+            (
+                "(devel)",
+                "-X example.com/app/etcd.Version=3.5.0 -X example.com/app/build.Version=1.0.0",
+                "v1.0.0",
+            ),
+            ("(devel)", "-X example.com/app/a.Version=1.0.0 -X example.com/app/b.Version=2.0.0", "(devel)"),
+            ("(devel)", "-X example.com/client.Version=4.0.0 -X main.version=123abcd", "(devel)"),
+            ("v1.0.0", "-X main.version=9.9.9", "v1.0.0"),
+        ] {
+            let modules = format!("mod\texample.com/app\t{recorded}\t\nbuild\t-ldflags=\"{flags}\"\n");
+            let build_info = parse_inline(&encode_build_info("go1.23.4", &modules)).unwrap();
+            assert_eq!(list_packages("bin/app", &build_info)[1].version, expected, "{flags}");
+        }
     }
 
     #[test]

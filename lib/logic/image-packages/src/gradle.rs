@@ -5,8 +5,7 @@
 //! empty=annotationProcessor
 //! ```
 
-use image_records::Package;
-use records::PackageType;
+use image_records::{Package, PackageType};
 
 use crate::{file_scan::FileScan, locked_package};
 

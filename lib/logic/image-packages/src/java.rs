@@ -12,9 +12,8 @@ use std::borrow::Cow;
 use std::io::Read;
 
 use flate2::read::DeflateDecoder;
-use image_records::{Confidence, Package, UnreadableFile};
+use image_records::{Confidence, Package, PackageType, UnreadableFile};
 use rawzip::{CompressionMethod, ZipArchive, ZipFileHeaderRecord, ZipSliceArchive};
-use records::PackageType;
 
 use crate::file_scan::FileScan;
 use crate::new_package;
@@ -22,8 +21,10 @@ use identity::IdentityHints;
 use pom::Pom;
 
 /// The file extensions of Java archives.
-pub(crate) const JAVA_ARCHIVE_EXTENSIONS: [&str; 9] =
-    ["jar", "war", "ear", "par", "sar", "nar", "jpi", "hpi", "lpkg"];
+const JAVA_EXTENSIONS: [&str; 9] = ["jar", "war", "ear", "par", "sar", "nar", "jpi", "hpi", "lpkg"];
+/// The extensions that Java archives share with other formats: Android libraries and Axis services, Felix
+/// and Karaf features, resource adapters, `OSGi` subsystems, ZAP add-ons.
+const SHARED_EXTENSIONS: [&str; 8] = ["aar", "far", "kar", "rar", "eba", "esa", "zap", "zip"];
 
 /// The nesting limit. Real archives reach four levels: an EAR holds a WAR, which holds a JAR, which may hold
 /// another.
@@ -35,14 +36,25 @@ const MAX_ERRORS: usize = 20;
 
 /// Returns the packages in an archive and in the archives nested in it.
 pub(crate) fn scan_archive(path: &str, archive: &[u8]) -> FileScan {
-    let mut scanner = ArchiveScanner {
-        file_scan: FileScan::default(),
-        unpack_budget: MAX_UNPACKED_BYTES,
-        stored_budget: 0,
-    };
-    scanner.extend_stored_budget(archive);
+    let mut scanner = ArchiveScanner::new(archive);
     scanner.scan(path, archive, 1);
-    scanner.file_scan
+    let mut scan = scanner.file_scan;
+    // Most ZIP archives are data, and some are damaged or encrypted on purpose.
+    (scan.harmless, scan.unread) = scan.unread.into_iter().partition(|file| is_plain_zip(&file.location));
+    scan
+}
+
+/// Returns the content of the first member of a ZIP archive whose name `is_wanted` accepts.
+pub(crate) fn read_member(bytes: &[u8], is_wanted: impl Fn(&str) -> bool) -> Result<Option<Vec<u8>>, String> {
+    let mut scanner = ArchiveScanner::new(bytes);
+    let archive = ZipArchive::from_slice(bytes).map_err(|error| format!("not a ZIP archive: {error}"))?;
+    let mut entries = archive.entries();
+    while let Some(entry) = entries.next_entry().map_err(|error| error.to_string())? {
+        if is_wanted(&String::from_utf8_lossy(entry.file_path().as_ref())) {
+            return Ok(Some(scanner.read_entry(&archive, &entry)?.into_owned()));
+        }
+    }
+    Ok(None)
 }
 
 struct ArchiveScanner {
@@ -54,6 +66,13 @@ struct ArchiveScanner {
 }
 
 impl ArchiveScanner {
+    fn new(archive: &[u8]) -> Self {
+        let mut scanner =
+            Self { file_scan: FileScan::default(), unpack_budget: MAX_UNPACKED_BYTES, stored_budget: 0 };
+        scanner.extend_stored_budget(archive);
+        scanner
+    }
+
     /// Raises `stored_budget` for a new buffer. In a valid archive, each byte belongs to one entry per
     /// nesting level. Reading more means that entries overlap, which could make the scan practically endless.
     fn extend_stored_budget(&mut self, bytes: &[u8]) {
@@ -61,6 +80,9 @@ impl ArchiveScanner {
     }
 
     fn scan(&mut self, path: &str, bytes: &[u8], depth: usize) {
+        if has_extension(path, &SHARED_EXTENSIONS) && !bytes.starts_with(b"PK") {
+            return;
+        }
         let first_index = self.file_scan.packages.len();
         let mut metadata = ArchiveMetadata::default();
         if let Err(reason) = self.scan_entries(path, bytes, depth, &mut metadata) {
@@ -78,7 +100,9 @@ impl ArchiveScanner {
                 self.file_scan.packages.extend(declared_packages.last().cloned());
             }
         }
-        self.add_guessed_package(path, &declared_packages, &metadata);
+        if !is_plain_zip(path) {
+            self.add_guessed_package(path, &declared_packages, &metadata);
+        }
     }
 
     /// Adds a guess for the archive itself, if its file name matches none of the declared artifacts. A shaded
@@ -214,8 +238,18 @@ impl ArchiveScanner {
     }
 }
 
-fn is_archive(name: &str) -> bool {
-    name.rsplit_once('.').is_some_and(|(_, extension)| JAVA_ARCHIVE_EXTENSIONS.contains(&extension))
+/// Whether a file of this name may be a Java archive, or contain one.
+pub(crate) fn is_archive(name: &str) -> bool {
+    has_extension(name, &JAVA_EXTENSIONS) || has_extension(name, &SHARED_EXTENSIONS)
+}
+
+pub(crate) fn is_plain_zip(name: &str) -> bool {
+    has_extension(name, &["zip"])
+}
+
+fn has_extension(name: &str, extensions: &[&str]) -> bool {
+    name.rsplit_once('.')
+        .is_some_and(|(_, actual)| extensions.iter().any(|known| actual.eq_ignore_ascii_case(known)))
 }
 
 fn file_name(path: &str) -> &str {

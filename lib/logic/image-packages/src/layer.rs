@@ -13,7 +13,7 @@ use crate::executable::{self, StreamScan};
 use crate::file_scan::FileScan;
 use crate::format::Format;
 use crate::owners::FileOwners;
-use crate::{golang, release, rpm};
+use crate::{golang, release, rpm, runtime};
 
 /// The size of the largest executable that is loaded into memory.
 const MAX_EXECUTABLE_BYTES: u64 = 1 << 30;
@@ -185,13 +185,23 @@ impl LayerScanner {
                     Err(reason) => Some(FileInfo::Packages(FileScan::unreadable(&path, reason))),
                 }
             }
-            (EntryKind::File { .. }, Some(format)) => {
+            (EntryKind::File { size, .. }, Some(format @ Format::Zip)) if size > format.max_file_bytes() => {
+                let why = format!(
+                    "not searched for Java archives: larger than {} MiB",
+                    format.max_file_bytes() >> 20
+                );
+                let harmless = vec![UnreadableFile { location: path.to_string(), why }];
+                Some(FileInfo::Packages(FileScan { harmless, ..FileScan::default() }))
+            }
+            (EntryKind::File { size, .. }, Some(format))
+                if format != Format::JavaRelease || size <= format.max_file_bytes() =>
+            {
                 Some(match read_limited(content, format.max_file_bytes())? {
                     Ok(bytes) => parse_file(format, &path, &bytes, &mut self.owners),
                     Err(reason) => FileInfo::Packages(FileScan::unreadable(&path, reason)),
                 })
             }
-            (EntryKind::File { size, mode }, None)
+            (EntryKind::File { size, mode }, None | Some(Format::JavaRelease))
                 if size > 64 && (mode & 0o111 != 0 || path.contains(".so")) =>
             {
                 self.scan_executable(entry.path, &path, content)?
@@ -202,7 +212,12 @@ impl LayerScanner {
                     || self.deferred_executables.contains(target);
                 is_relevant.then(|| FileInfo::HardLink(target.to_owned()))
             }
-            (EntryKind::Symlink { .. }, Some(_)) => Some(FileInfo::Symlink),
+            // These two names say too little about a link's target to read it.
+            (EntryKind::Symlink { .. }, Some(format))
+                if !matches!(format, Format::JavaRelease | Format::Zip) =>
+            {
+                Some(FileInfo::Symlink)
+            }
             _ => None,
         };
         // Files without package information need no record: the layer's file tree already lists them.
@@ -220,7 +235,10 @@ impl LayerScanner {
         path: &str,
         content: &mut impl BufRead,
     ) -> Result<Option<FileInfo>> {
-        Ok(match executable::scan_stream(content)? {
+        Ok(match executable::scan_stream(content, runtime::Probe::for_path(path))? {
+            StreamScan::Runtime(runtime, version) => {
+                Some(FileInfo::Packages(runtime::scan_result(runtime, version.as_deref(), path)))
+            }
             StreamScan::Nothing => None,
             StreamScan::Go(build_info) => {
                 Some(FileInfo::Packages(golang::scan_build_info(path, &build_info)))
@@ -263,6 +281,7 @@ impl LayerScanner {
             // of its programs itself, and does not use the lock files.
             if Format::from_path(&lossy_path(path)).is_none_or(Format::is_lock) {
                 scan.unread.clear();
+                scan.harmless.clear();
             }
             for package in scan.packages.iter_mut().filter(|package| !package.kind.is_distro()) {
                 package.owner = Some(owner.to_owned());

@@ -21,6 +21,8 @@ mod bytes;
 mod cache;
 mod cargo;
 mod composer;
+mod conda;
+mod cran;
 mod dpkg;
 mod executable;
 mod file_scan;
@@ -30,7 +32,9 @@ mod golang;
 mod gomod;
 mod gradle;
 mod java;
+mod julia;
 mod layer;
+mod lock_files;
 mod node;
 mod nuget;
 mod overlay;
@@ -38,14 +42,14 @@ mod owners;
 mod python;
 mod release;
 mod rpm;
+mod runtime;
 mod toml_lock;
 mod unsupported;
 
 use std::path::Path;
 
-use image_records::{Confidence, Package};
+use image_records::{Confidence, Package, PackageType};
 use oci::{Image, Result};
-use records::PackageType;
 use sbom::{Bom, Purl};
 
 pub use file_scan::FileScan;
@@ -92,7 +96,10 @@ pub fn scan_file_with_wal(path: &str, content: &[u8], wal: &[u8]) -> FileScan {
     match format::Format::from_path(path) {
         Some(format::Format::Rpm) => rpm::parse_database(path, content, wal, &mut owners),
         Some(format) => format.scan(path, content, &mut owners),
-        None => match executable::scan_stream(&mut &content[..]) {
+        None => match executable::scan_stream(&mut &content[..], runtime::Probe::for_path(path)) {
+            Ok(executable::StreamScan::Runtime(runtime, version)) => {
+                runtime::scan_result(runtime, version.as_deref(), path)
+            }
             Ok(executable::StreamScan::Go(build_info)) => golang::scan_build_info(path, &build_info),
             Ok(executable::StreamScan::NeedsFullRead) => executable::scan_in_memory(path, content),
             _ => FileScan::default(),

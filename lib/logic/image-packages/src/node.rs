@@ -3,8 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use image_records::Package;
-use records::PackageType;
+use image_records::{Package, PackageType};
 use serde::Deserialize;
 use serde_json::Value;
 

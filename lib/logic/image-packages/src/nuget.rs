@@ -1,12 +1,11 @@
-//! Parsers for the `NAME.deps.json` next to each .NET program, and for `packages.lock.json`.
+//! Parsers for the `NAME.deps.json` next to each .NET program, and for a project's lists of packages.
 
 use std::collections::BTreeMap;
 
-use image_records::{Confidence, Package};
-use records::PackageType;
+use image_records::{Confidence, Package, PackageType};
 use serde::Deserialize;
 
-use crate::new_package;
+use crate::{locked_package, new_package};
 
 #[derive(Deserialize)]
 struct DepsFile {
@@ -60,6 +59,28 @@ pub(crate) fn parse_lock(path: &str, text: &[u8]) -> Result<Vec<Package>, String
         package
     };
     Ok(resolved_versions.map(to_package).collect())
+}
+
+/// Returns the packages of `packages.config` or `Directory.Packages.props`, except development dependencies and
+/// those whose version is a range or a property.
+pub(crate) fn parse_xml_list(path: &str, text: &str) -> Result<Vec<Package>, String> {
+    let document = xml::parse(text).map_err(|error| error.to_string())?;
+    let to_package = |node: xml::Node| {
+        let (name, version) = match node.tag_name().name() {
+            "package" if node.attribute("developmentDependency") != Some("true") => {
+                (node.attribute("id")?, node.attribute("version")?)
+            }
+            "PackageVersion" | "PackageReference" => {
+                (node.attribute("Include").or(node.attribute("Update"))?, node.attribute("Version")?)
+            }
+            _ => return None,
+        };
+        let version = version.trim().trim_matches(['[', ']']);
+        let is_literal = |text: &str| !text.is_empty() && !text.contains(['$', '*', ',']);
+        (is_literal(name) && is_literal(version))
+            .then(|| locked_package(PackageType::Nuget, name.trim(), version, path))
+    };
+    Ok(document.descendants().filter_map(to_package).collect())
 }
 
 #[cfg(test)]

@@ -1,15 +1,15 @@
 //! Combines the scans of all layers into the packages that are visible in the final file system.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap};
 
-use image_records::{Package, PackageLayer, PackageList, UnreadableFile};
+use image_records::{Package, PackageLayer, PackageList, PackageType, UnreadableFile};
 use oci::{Image, Overlay, Result};
-use records::PackageType;
-use sbom::{Bom, Purl};
+use sbom::{Bom, Purl, Runtime};
 
 use crate::file_scan::FileScan;
 use crate::format::Format;
 use crate::layer::{FileInfo, LayerScan, lossy_path, scan_files};
+use crate::lock_files::{filter_not_installed, has_packages_in, install_dir, report_unpinned};
 use crate::release;
 
 /// The visible files by path, each with the index of its layer.
@@ -62,6 +62,7 @@ pub(crate) fn merge_layers(image: &Image, target: &str, scans: &[LayerScan]) -> 
             .partition(|package| package.version.is_empty());
     package_list.unread.extend(report_unpinned(&unpinned_packages));
     installed_packages.extend(locked_packages);
+    Runtime::remove_packaged(&mut installed_packages);
     let missing_database = stack.check_missing_database(&files, &installed_packages, &package_list.unread);
     package_list.unread.extend(missing_database);
     package_list.unread.extend(image.layers.iter().zip(scans).filter_map(|(layer, scan)| {
@@ -250,68 +251,4 @@ fn set_distro(package: &mut Package, distro: Option<&str>) {
     sbom::vendor(distro).clone_into(&mut purl.namespace);
     package.purl = purl.with_qualifier("distro", distro).to_string();
     package.distro = Some(distro.to_owned());
-}
-
-/// Returns the directory next to a lock file in which its packages would be installed.
-fn install_dir(kind: PackageType, lock: &str) -> String {
-    let dir = &lock[..lock.rfind('/').map_or(0, |slash| slash + 1)];
-    let subdir = match kind {
-        PackageType::Npm => "node_modules/",
-        PackageType::Composer | PackageType::Gem => "vendor/",
-        _ => "",
-    };
-    format!("{dir}{subdir}")
-}
-
-fn has_packages_in(installed: &[Package], kind: PackageType, dir: &str) -> bool {
-    installed.iter().any(|package| package.kind == kind && package.location.starts_with(dir))
-}
-
-/// Returns the locked packages that are not superseded by installed ones.
-///
-/// Drops a package that is installed anywhere, and all packages of a lock file whose install directory has
-/// packages of the same type. Python packages are compared by name only, because one installed version serves
-/// all projects.
-fn filter_not_installed(locked: Vec<Package>, installed: &[Package]) -> Vec<Package> {
-    let installed_purls: HashSet<_> = installed.iter().map(|package| package.purl.as_str()).collect();
-    let python_name = |package: &Package| {
-        (package.kind == PackageType::Pypi).then(|| package.name.to_lowercase().replace(['_', '.'], "-"))
-    };
-    let installed_python_names: HashSet<_> = installed.iter().filter_map(python_name).collect();
-    let destination = |package: &Package| (package.kind, install_dir(package.kind, &package.location));
-    let mut populated_dirs: BTreeSet<_> = locked.iter().map(destination).collect();
-    populated_dirs.retain(|(kind, dir)| has_packages_in(installed, *kind, dir));
-    // `go.mod` selects the version in use, whereas `go.sum` lists everything that was ever downloaded.
-    let module_key = |package: &Package, file: &str| {
-        Some((package.location.strip_suffix(file)?.to_owned(), package.name.clone()))
-    };
-    let selected_modules: HashSet<_> =
-        locked.iter().filter_map(|package| module_key(package, "go.mod")).collect();
-    locked
-        .into_iter()
-        .filter(|package| {
-            !installed_purls.contains(package.purl.as_str())
-                && !populated_dirs.contains(&destination(package))
-                && python_name(package).is_none_or(|name| !installed_python_names.contains(&name))
-                && module_key(package, "go.sum").is_none_or(|module| !selected_modules.contains(&module))
-        })
-        .collect()
-}
-
-/// Reports, per file, the required packages that are neither pinned nor installed.
-fn report_unpinned(unpinned: &[Package]) -> Vec<UnreadableFile> {
-    let mut files: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for package in unpinned {
-        files.entry(&package.location).or_default().push(&package.name);
-    }
-    let to_unread = |(file, names): (&str, Vec<&str>)| {
-        let more_names_suffix =
-            if names.len() > 5 { format!(" and {} more", names.len() - 5) } else { String::new() };
-        let names = names[..names.len().min(5)].join(", ");
-        UnreadableFile {
-            location: file.to_owned(),
-            why: format!("requires {names}{more_names_suffix} in any version, but none is installed"),
-        }
-    };
-    files.into_iter().map(to_unread).collect()
 }

@@ -3,12 +3,11 @@
 
 use std::collections::BTreeMap;
 
-use image_records::{Confidence, Package};
-use records::PackageType;
+use image_records::{Confidence, Package, PackageType};
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::{locked_package, new_package};
+use crate::{java, locked_package, new_package};
 
 /// Returns the distribution that a metadata file describes.
 pub(crate) fn parse_metadata(path: &str, text: &str) -> Result<Vec<Package>, String> {
@@ -33,6 +32,14 @@ pub(crate) fn parse_metadata(path: &str, text: &str) -> Result<Vec<Package>, Str
         new_package(PackageType::Pypi, name, version.split("-py").next().unwrap_or(version), path);
     package.confidence = Confidence::Low;
     Ok(vec![package])
+}
+
+/// Returns the distribution in a zipped egg; nothing for another ZIP archive of this extension.
+pub(crate) fn parse_egg(path: &str, archive: &[u8]) -> Result<Vec<Package>, String> {
+    let metadata = java::read_member(archive, |name| {
+        name.ends_with("EGG-INFO/PKG-INFO") || name.ends_with(".egg-info/PKG-INFO")
+    })?;
+    metadata.map_or(Ok(Vec::new()), |metadata| parse_metadata(path, &String::from_utf8_lossy(&metadata)))
 }
 
 #[derive(Deserialize)]

@@ -38,7 +38,13 @@ fn parse_os_release(text: &str) -> Option<String> {
         let name = field("PRETTY_NAME")?;
         (id == "debian" && name.ends_with("/sid")).then(|| "sid".to_owned())
     });
-    Some(sbom::release_id(&id, &version.unwrap_or_default()))
+    let mut version = version.unwrap_or_default();
+    // Each service pack of openEuler has its own advisories, and only `VERSION` names it: `22.03 (LTS-SP3)`.
+    if let Some(name) = field("VERSION").filter(|name| id == "openEuler" && name.contains("LTS")) {
+        let service_pack = name.split_once("SP").map_or("0", |(_, number)| number.trim_end_matches(')'));
+        version = format!("{version}.{service_pack}");
+    }
+    Some(sbom::release_id(&id, &version))
 }
 
 /// Parses `etc/debian_version`, such as `12.5` or `trixie/sid`.
@@ -83,6 +89,11 @@ mod tests {
                 "etc/os-release",
                 "PRETTY_NAME=\"Debian GNU/Linux bookworm/sid\"\nID=debian",
                 Some("debian-sid"),
+            ),
+            (
+                "etc/os-release",
+                "ID=openEuler\nVERSION=\"22.03 (LTS-SP3)\"\nVERSION_ID=22.03",
+                Some("openeuler-22.03.3"),
             ),
             ("etc/os-release", "ID=arch\n", Some("arch")),
             ("etc/os-release", "VERSION_ID=12\n", None),

@@ -1,7 +1,7 @@
 //! Recognizes package lists in unsupported formats, so that an image with one is not reported as clean.
 
 /// The names of unsupported lock files, each with its package manager.
-const LOCK_FILES: [(&str, &str); 18] = [
+const LOCK_FILES: [(&str, &str); 17] = [
     ("Cartfile.resolved", "Carthage"),
     ("Gopkg.lock", "dep for Go"),
     ("Package.resolved", "Swift"),
@@ -12,7 +12,6 @@ const LOCK_FILES: [(&str, &str); 18] = [
     ("deno.lock", "Deno"),
     ("glide.lock", "Glide for Go"),
     ("mix.lock", "Mix for Elixir"),
-    ("packages.config", "NuGet in its old form"),
     ("paket.lock", "Paket for .NET"),
     ("pixi.lock", "Pixi"),
     ("pubspec.lock", "Dart"),
@@ -25,10 +24,4 @@ const LOCK_FILES: [(&str, &str); 18] = [
 /// Returns the package manager that writes an unsupported lock file of this name.
 pub(crate) fn lock_file_tool(name: &str) -> Option<&'static str> {
     LOCK_FILES.iter().find(|(file_name, _)| *file_name == name).map(|(_, tool)| *tool)
-}
-
-/// Returns the unsupported package manager whose installation database contains this path.
-pub(crate) fn database_tool(path: &str) -> Option<&'static str> {
-    // Each conda environment has one such file, next to one file per package.
-    path.ends_with("conda-meta/history").then_some("conda")
 }

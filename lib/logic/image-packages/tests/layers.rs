@@ -428,3 +428,77 @@ fn a_root_directory_is_read_like_an_image() {
     assert_eq!(bom.packages[0].purl, "pkg:deb/debian/apt@2.6?arch=amd64&distro=debian-12");
     assert_eq!(bom.packages[0].layer, None);
 }
+
+fn purls(bom: &Bom) -> Vec<&str> {
+    bom.packages.iter().map(|package| package.purl.as_str()).collect()
+}
+
+#[test]
+fn ignores_locked_gems_that_bundler_left_out_of_another_directory() {
+    let lock = "GEM\n  specs:\n    json (2.7.1)\n    puma (6.5.0)\n    web-console (4.2.0)\n\nDEPENDENCIES\n";
+    let gemspec = |name: &str, version: &str| format!("  s.name = \"{name}\"\n  s.version = \"{version}\"\n");
+    let ruby = || {
+        Layer::default()
+            .file("rails/Gemfile.lock", lock)
+            .file("usr/local/lib/ruby/specifications/default/json.gemspec", gemspec("json", "2.7.1"))
+    };
+    assert_eq!(scan_layers(&[ruby()]).packages.len(), 3, "a default gem does not show an installed bundle");
+    let bundle =
+        Layer::default().file("usr/local/bundle/specifications/puma.gemspec", gemspec("puma", "6.5.0"));
+    assert_eq!(purls(&scan_layers(&[ruby(), bundle])), ["pkg:gem/json@2.7.1", "pkg:gem/puma@6.5.0"]);
+}
+
+#[test]
+fn ignores_locked_packages_of_projects_installed_in_a_venv_or_a_parent_directory() {
+    let yarn_lock = "# yarn lockfile v1\n\n\na@^1:\n  version \"1.0.0\"\n\nb@^2:\n  version \"2.0.0\"\n";
+    let bom = scan_layers(&[Layer::default()
+        .file("srv/requirements.txt", "idna==3.6\npytest==8.0.0\n")
+        .file("opt/venv/idna-3.6.dist-info/METADATA", metadata("idna", "3.6"))
+        .file("opt/app/yarn.lock", yarn_lock)
+        .file("opt/node_modules/a/package.json", r#"{"name":"a","version":"1.0.0"}"#)]);
+    assert_eq!(purls(&bom), ["pkg:npm/a@1.0.0", "pkg:pypi/idna@3.6"]);
+}
+
+#[test]
+fn lists_runtimes_unless_the_distribution_installed_them() {
+    let program = |text: &str| [b"\x7fELF".as_slice(), &vec![0; (256 << 10) - 16], text.as_bytes()].concat();
+    let bom = scan_layers(&[Layer::default()
+        .file("var/lib/dpkg/status", dpkg_status(&[("nginx", "1.22.1-9")]))
+        .executable("usr/sbin/nginx", program("nginx version: nginx/1.22.1\n"))
+        .executable("usr/local/bin/node", program("node.js/v22.11.0\0"))
+        .file("opt/java/release", "IMPLEMENTOR=\"x\"\nJAVA_VERSION=\"17.0.9\"\n")
+        .executable(
+            "opt/web/nginx",
+            [b"\x7fELF".as_slice(), &[0; 64], b"nginx version: nginx/1.27.3\n"].concat(),
+        )
+        .file("opt/app/release", "1.0\n")]);
+    assert_eq!(
+        purls(&bom)[1..],
+        ["pkg:generic/java@17.0.9", "pkg:generic/nginx@1.27.3", "pkg:generic/node@22.11.0"]
+    );
+    assert_eq!(bom.list.unread, []);
+}
+
+#[test]
+fn lists_packages_of_conda_r_julia_and_old_nuget_projects() {
+    let bom = scan_layers(&[Layer::default()
+        .file("opt/conda/conda-meta/history", "")
+        .file(
+            "opt/conda/conda-meta/zlib-1.3.1-h1_2.json",
+            r#"{"name":"zlib","version":"1.3.1","build":"h1_2"}"#,
+        )
+        .file("usr/lib/R/site-library/gh/DESCRIPTION", "Package: gh\nVersion: 1.4.1\nBuilt: R 4.4.0\n")
+        .file(
+            "app/Manifest.toml",
+            "[[deps.Dates]]\nuuid = \"1\"\n[[deps.HTTP]]\nuuid = \"2\"\nversion = \"1.10.0\"\n",
+        )
+        .file("web/packages.config", r#"<packages><package id="A.B" version="6.0.4"/></packages>"#)]);
+    let expected = [
+        "pkg:conda/zlib@1.3.1?build=h1_2",
+        "pkg:cran/gh@1.4.1",
+        "pkg:julia/HTTP@1.10.0",
+        "pkg:nuget/A.B@6.0.4",
+    ];
+    assert_eq!(purls(&bom), expected);
+    assert_eq!(bom.list.unread, []);
+}

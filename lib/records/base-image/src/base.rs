@@ -1,6 +1,6 @@
 //! Records that compare images with their base images.
 
-use records::PackageType;
+use image_records::PackageType;
 use serde::{Deserialize, Serialize};
 
 /// The result of checking whether an image, for one platform, is built on the current version of its base

@@ -6,12 +6,14 @@
 
 mod image;
 mod package;
+mod package_type;
 mod push;
 mod verdict;
 mod vulnerability;
 
 pub use image::{BuiltImage, Image, ImageLayer};
 pub use package::{Confidence, Package, PackageLayer, PackageList, UnreadableFile};
+pub use package_type::PackageType;
 pub use push::{Push, Signature};
 pub use verdict::{EvaluatedFinding, PackageUpgrade, Verdict};
 pub use vulnerability::{

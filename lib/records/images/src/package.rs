@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use records::PackageType;
 use serde::{Deserialize, Serialize};
+
+use crate::PackageType;
 
 /// The confidence that a package was identified correctly.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

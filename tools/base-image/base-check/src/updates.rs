@@ -4,8 +4,7 @@ use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 use base_image_records::PackageUpdate;
-use image_records::Package;
-use records::PackageType;
+use image_records::{Package, PackageType};
 use version::Scheme;
 
 /// Returns the packages that a rebuild would update, sorted by type and name.

@@ -22,10 +22,14 @@
 //! # What is found
 //! - distribution packages: dpkg, apk, rpm (all three databases), also in distroless images
 //! - Bitnami components
-//! - installed packages of Python, Node, Java, Ruby, PHP and .NET
-//! - modules in Go programs, and in Rust programs built with `cargo auditable`
+//! - installed packages of Python (also zipped eggs), Node, Ruby, PHP, .NET, R and conda
+//! - Java archives of every kind, also nested and inside ZIP files
+//! - Node.js, Python, Java, nginx and Redis that no package installed, with the type `generic`
+//! - modules in Go programs, and in Rust programs built with `cargo auditable`. A Go program without a
+//!   version of its own gets the one that was set at link time
 //! - packages that only a lock file names, with `"confidence":"low"`: npm, yarn, pnpm, Bun, Poetry, uv,
-//!   PDM, Pipenv, pip, Cargo, Go, Gradle, Bundler, Composer, .NET
+//!   PDM, Pipenv, pip, Cargo, Go, Gradle, Bundler, Composer, .NET, Julia. A lock file does not count if its
+//!   project is installed in the image
 //! - Java archives without Maven metadata, guessed by name, manifest and classes, also with
 //!   `"confidence":"low"`
 //!
@@ -47,9 +51,8 @@ use std::time::{Duration, SystemTime};
 
 use clap::{Parser, ValueEnum};
 use cli::{Answer, Context, Error, Out};
-use image_records::Package;
+use image_records::{Package, PackageType};
 use oci::{Image, ImageLocation, Platform};
-use records::PackageType;
 use registry::Registries;
 use serde::Serialize;
 

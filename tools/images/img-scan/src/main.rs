@@ -3,6 +3,13 @@
 //! It scans an image or a package list (`--sbom`) with a database of vulndb-build. No network is
 //! needed, except for an image in a registry.
 //!
+//! A first scan, with the database in its default place:
+//!
+//! ```sh
+//! $ vulndb-build --fetch all
+//! $ img-scan --format text registry.lan/shop/api:1.4
+//! ```
+//!
 //! To scan a package list and print a table:
 //!
 //! ```console
@@ -34,6 +41,13 @@
 //! If a distribution fixed a language package without a new version, as Debian does in
 //! `python3-urllib3`, the finding is `not_applicable`, and `waived` names the source.
 //!
+//! An RPM is compared only with fixes of its own line: the regular package, its module stream, or Oracle's
+//! Ksplice or FIPS builds. `CentOS` Linux 6 to 8 is matched with Red Hat's data, and is past its end of life.
+//!
+//! Node.js, Python, Java, nginx and Redis outside any package are matched with Bitnami's feed. conda has no
+//! feed: its Python packages are matched with that of `PyPI`, and its runtimes with Bitnami's. Its other
+//! packages are named in a warning and in `unread`, and leave the status 0.
+//!
 //! # Severity
 //! The first of these that exists:
 //!
@@ -44,9 +58,10 @@
 //!   and unimportant are info
 //! - the band of the CVSS vector (version 2, 3 or 4) that any feed has for the vulnerability
 //! - the feed's rating, such as GitHub's
+//! - the band of NVD's vector
 //!
 //! Otherwise it is unknown. Alpine's secdb, and most entries of Debian, SUSE and Mageia, have no rating:
-//! add a feed with CVSS vectors, such as OSV's for Alpine or Debian. A database of an earlier release
+//! add the feed `nvd`. A database of an earlier release
 //! lacks most ratings and the CWEs: build it again.
 //!
 //! # Missing data
@@ -82,6 +97,7 @@
 mod exceptions;
 mod report;
 mod scan;
+mod upstream;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -90,7 +106,7 @@ use std::time::SystemTime;
 
 use clap::Parser;
 use cli::{Answer, Context, Error, Input, Out};
-use image_records::{Coverage, CoveredSet, DataState};
+use image_records::{Coverage, CoveredSet, DataState, PackageType};
 use oci::{ImageLocation, Platform};
 use sbom::Bom;
 
@@ -108,9 +124,9 @@ struct Args {
     /// Scan this package list: from img-sbom, or as CycloneDX, SPDX or Syft JSON
     #[arg(long, value_name = "FILE", conflicts_with_all = ["image", "platform", "cache"])]
     sbom: Option<Input>,
-    /// Vulnerability database made by vulndb-build; bareplane-recipes(7) has the feeds
+    /// Vulnerability database made by vulndb-build [default: `BAREPLANE_VULNDB` from the environment, or ~/.cache/bareplane/vulns.db]
     #[arg(long, value_name = "FILE")]
-    db: PathBuf,
+    db: Option<PathBuf>,
     /// Treat older data as stale
     #[arg(long, value_name = "TIME", default_value = "7d")]
     max_db_age: cli::Duration,
@@ -149,7 +165,7 @@ fn main() -> ExitCode {
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let now = args.at.map_or_else(SystemTime::now, Into::into);
     let exceptions = Exceptions::read(&args.vex, args.ignore.as_ref(), now)?;
-    let database = advisories::Database::open(&args.db).context(format!("opening {}", args.db.display()))?;
+    let database = open_database(args)?;
     let mut bom = load_packages(args)?;
     let base_diff_ids =
         args.base.as_ref().map(|base_diff_ids| base_layers(args, base_diff_ids)).transpose()?;
@@ -160,6 +176,10 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         max_age: *args.max_db_age,
     };
     bom.list.unread.extend(scanner.packages_without_source(&bom).context("reading the database")?);
+    for note in scanner.packages_without_feed(&bom) {
+        cli::warn(format!("{}: {}", note.location, note.why));
+        bom.list.harmless.push(note);
+    }
     let mut findings = scanner.findings(&bom).context("reading the database")?;
     let scanned_image = vex::ScannedImage::new(&bom);
     for vuln in &mut findings {
@@ -181,6 +201,19 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     exit_status(&coverage, &bom)
 }
 
+fn open_database(args: &Args) -> cli::Result<advisories::Database> {
+    let path = advisories_options::database_path(args.db.as_deref())?;
+    let context = format!("opening {}", path.display());
+    if path.try_exists().is_ok_and(|exists| !exists) {
+        let output = args.db.as_ref().map(|path| format!(" -o {}", path.display())).unwrap_or_default();
+        let hint = format!(
+            "download the public feeds with `vulndb-build --fetch all{output}`, or get your team's database with its --pull"
+        );
+        return Err(Error::invalid(context, "there is no vulnerability database").hint(hint));
+    }
+    advisories::Database::open(&path).context(context)
+}
+
 /// Reads the packages from `--sbom`, or else from the image.
 fn load_packages(args: &Args) -> cli::Result<Bom> {
     if let Some(sbom_input) = &args.sbom {
@@ -197,6 +230,7 @@ fn load_packages(args: &Args) -> cli::Result<Bom> {
 fn open_image(args: &Args, location: &ImageLocation) -> cli::Result<oci::Image> {
     let context = format!("opening {location}");
     let platform = args.platform.as_ref();
+    registry::check_reference(location).context(&context)?;
     if registry::parse_reference(location).is_none() {
         return location.open_image(platform).context(context);
     }
@@ -238,6 +272,13 @@ fn exit_status(coverage: &Coverage, bom: &Bom) -> cli::Result {
             let hint = match error {
                 "stale_data" => {
                     "rebuild the database (with --as-of for a feed that rarely changes), or raise --max-db-age; releases past their end of life get no new data"
+                }
+                _ if coverage
+                    .sets
+                    .iter()
+                    .any(|set| set.kind == PackageType::Generic && set.data == DataState::None) =>
+                {
+                    "runtimes are in the feed bitnami: add it with vulndb-build --fetch, or continue with --allow-gaps"
                 }
                 _ => "add the missing feed with vulndb-build, or continue with --allow-gaps",
             };

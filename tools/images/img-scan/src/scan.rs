@@ -4,9 +4,11 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::{Duration, SystemTime};
 
 use advisories::{Database, NotAffectedReason, VulnerabilityMatch};
-use image_records::{Coverage, CoveredSet, DataState, Package, UnreadableFile, Vulnerability};
-use records::{Finding, PackageType, Severity, Status};
+use image_records::{Coverage, CoveredSet, DataState, Package, PackageType, UnreadableFile, Vulnerability};
+use records::{Finding, Severity, Status};
 use sbom::Bom;
+
+use crate::upstream::{InstalledProjects, database_identity};
 
 /// The database and settings of a scan.
 pub(crate) struct Scanner<'a> {
@@ -30,8 +32,14 @@ impl Scanner<'_> {
             distro_packages.entry(&package.name).or_insert(package);
         }
         let mut findings = Vec::new();
+        let projects = InstalledProjects::new(&bom.packages);
         for packages in by_purl.values() {
-            let vuln_matches = self.database.find_vulnerabilities(packages[0])?;
+            let identity = database_identity(packages[0]);
+            let Some(identity) = identity.filter(|identity| !projects.has_content_of(packages[0], identity))
+            else {
+                continue;
+            };
+            let vuln_matches = self.database.find_vulnerabilities(&identity)?;
             let owner =
                 if vuln_matches.is_empty() { None } else { owning_package(&distro_packages, packages) };
             let not_affected_reasons =
@@ -109,7 +117,9 @@ impl Scanner<'_> {
             let distro = package.distro.as_deref().unwrap_or_default();
             // Other RPM feeds are keyed by binary package.
             let is_keyed_by_source =
-                ["sle", "sl-", "opensuse", "mageia"].iter().any(|name| distro.starts_with(name));
+                ["sle", "sl-", "opensuse", "mageia", "azurelinux", "mariner", "openeuler"]
+                    .iter()
+                    .any(|name| distro.starts_with(name));
             let is_keyed_by_source = matches!(package.kind, PackageType::Deb | PackageType::Apk)
                 || package.kind == PackageType::Rpm && is_keyed_by_source;
             let (data_state, _) =
@@ -128,24 +138,46 @@ impl Scanner<'_> {
         Ok(unmatchable_packages)
     }
 
+    /// Returns the type of the advisories that a package is matched against. It is `None` for a conda package
+    /// that the database cannot know: conda has no feed, so that is no gap that the user could close.
+    fn advisory_type(&self, package: &Package) -> Option<PackageType> {
+        let kind = database_identity(package)?.kind;
+        let has_data = || self.database.data_state(kind, None, self.now, self.max_age).0 != DataState::None;
+        (package.kind != PackageType::Conda || kind == PackageType::Pypi || has_data()).then_some(kind)
+    }
+
+    /// Names the packages that no feed covers, by directory.
+    pub(crate) fn packages_without_feed(&self, bom: &Bom) -> Vec<UnreadableFile> {
+        let mut names_by_dir: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+        for package in bom.packages.iter().filter(|package| self.advisory_type(package).is_none()) {
+            let dir = package.location.rsplit_once('/').map_or("conda", |(dir, _)| dir);
+            names_by_dir.entry(dir).or_default().push(&package.name);
+        }
+        let to_note = |(dir, names): (&str, Vec<&str>)| UnreadableFile {
+            location: dir.to_owned(),
+            why: format!("not checked, because no feed covers them: {}", names.join(", ")),
+        };
+        names_by_dir.into_iter().map(to_note).collect()
+    }
+
     /// Summarizes which packages could be checked against current data.
     pub(crate) fn coverage(&self, bom: &Bom, findings: u64, allow_gaps: bool) -> Coverage {
-        let mut package_counts: BTreeMap<(PackageType, Option<&str>), u64> = BTreeMap::new();
+        let mut groups: BTreeMap<_, (u64, BTreeSet<PackageType>)> = BTreeMap::new();
         for package in &bom.packages {
+            let Some(advisory_type) = self.advisory_type(package) else { continue };
             let distro = package.distro.as_deref().filter(|_| package.kind.is_distro());
-            *package_counts.entry((package.kind, distro)).or_default() += 1;
+            let (count, advisory_types) = groups.entry((package.kind, distro)).or_default();
+            *count += 1;
+            advisory_types.insert(advisory_type);
         }
-        let sets: Vec<_> = package_counts
+        let sets: Vec<_> = groups
             .into_iter()
-            .map(|((kind, distro), packages)| {
-                let (data_state, data_date) = self.database.data_state(kind, distro, self.now, self.max_age);
-                CoveredSet {
-                    kind,
-                    distro: distro.map(str::to_owned),
-                    packages,
-                    data: data_state,
-                    data_from: data_date,
-                }
+            .filter_map(|((kind, distro), (packages, advisory_types))| {
+                let states = advisory_types
+                    .into_iter()
+                    .map(|kind| self.database.data_state(kind, distro, self.now, self.max_age));
+                let (data, data_from) = states.max()?;
+                Some(CoveredSet { kind, distro: distro.map(str::to_owned), packages, data, data_from })
             })
             .collect();
         let has_state = |data_state: DataState| sets.iter().any(|set| set.data == data_state);

@@ -34,7 +34,7 @@
 //! for older versions. `verify` accepts either. Signatures of other keys stay, and signing again with
 //! the same key changes nothing.
 //!
-//! Both refer to the image (OCI 1.1), so that they are found and copied with it. In a registry without
+//! Both refer to the image (OCI 1.1), and img-push copies them with it. In a registry without
 //! the referrers API, the index with the tag `sha256-HEX` lists them.
 //!
 //! # Exit status
@@ -42,25 +42,15 @@
 //! (`invalid`); 2 invalid arguments, a wrong key or password, no such image, or access denied; 3 the
 //! registry does not answer: try again.
 
-// `key` loads the keys and `secretbox` decrypts cosign's. `payload` (simple signing) and `bundle` (cosign 3)
-// are the two signature formats. `Signatures` reads and writes them in the registry.
-mod bundle;
-mod key;
-mod payload;
-mod secretbox;
-mod signatures;
-
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 use cli::{Answer, Context, Error, Out};
 use fault::SecretRef;
 use image_records::Signature;
+use image_signatures::{PrivateKey, PublicKey, SignatureStatus, Signatures};
 use oci::{Digest, Reference};
 use registry::{Permission, Registries, Repository};
-
-use crate::key::{PrivateKey, PublicKey};
-use crate::signatures::{SignatureStatus, Signatures};
 
 #[derive(Parser)]
 #[command(version)]
@@ -89,21 +79,12 @@ enum Command {
 #[derive(clap::Args)]
 struct TargetArgs {
     /// Key: private to sign, public to verify
-    #[arg(long, value_name = "FILE|env:NAME", value_parser = parse_key_source)]
+    #[arg(long, value_name = "FILE|env:NAME", value_parser = registry_options::parse_key_source)]
     key: SecretRef,
     /// Image with its digest, such as registry.lan/team/app@sha256:…
     image: Reference,
     #[command(flatten)]
     registries: registry_options::RegistryArgs,
-}
-
-/// Parses `--key`. A value without `env:` or `file:` is a file path.
-fn parse_key_source(text: &str) -> Result<SecretRef, String> {
-    if text.starts_with("env:") || text.starts_with("file:") {
-        text.parse()
-    } else {
-        Ok(SecretRef::File(text.to_owned()))
-    }
 }
 
 fn main() -> ExitCode {

@@ -8,6 +8,7 @@ use std::thread;
 
 use advisories::feed::{self, EntryContent, FeedEntry, FeedError};
 use cli::{Context, Error, Result};
+use serde::de::IgnoredAny;
 use serde_json::Value;
 use text_input::InputReader;
 
@@ -17,16 +18,29 @@ use crate::tree::FeedFile;
 const MAX_ENTRY_BYTES: u64 = 16 << 20;
 
 /// Size limit of a file with many entries that is read into memory, such as the Debian tracker's.
-const MAX_FILE_BYTES: u64 = 1 << 30;
+pub(crate) const MAX_FILE_BYTES: u64 = 1 << 30;
 
 /// The file format of a feed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FeedFormat {
     Announcements,
+    Epss,
+    Kev,
+    Nvd,
     Osv,
+    Oval,
+    Photon,
     Rustsec,
     Secdb,
     Tracker,
+    Updateinfo,
+}
+
+impl FeedFormat {
+    /// Whether the feed has advisories, and not only scores for those of other feeds.
+    pub(crate) fn has_advisories(self) -> bool {
+        !matches!(self, Self::Epss | Self::Kev | Self::Nvd)
+    }
 }
 
 /// The entries and checksum of one file.
@@ -56,9 +70,32 @@ impl Entry {
             }
             Ok(item)
         });
-        let parse_result =
-            normalized_entry.map_err(|error| InvalidEntry { reason: error.0, bytes: bytes.to_vec() });
+        let parse_result = normalized_entry.map_err(|error| InvalidEntry {
+            reason: error.0,
+            bytes: bytes.to_vec(),
+            is_file_damaged: false,
+        });
         Self { member, line, parse_result }
+    }
+
+    /// Creates the entry that stands for a damaged file, or for the damaged rest of one.
+    fn damaged(member: String, line: u64, bytes: &[u8], error: FeedError) -> Self {
+        let bytes = bytes[..bytes.len().min(1 << 16)].to_vec();
+        Self {
+            member,
+            line,
+            parse_result: Err(InvalidEntry { reason: error.0, bytes, is_file_damaged: true }),
+        }
+    }
+
+    /// Parses an OSV entry in JSON that no checksum protects, so that a syntax error means damage.
+    fn from_json(line: u64, bytes: &[u8]) -> Self {
+        match feed::parse_osv_json(bytes) {
+            Err(error) if serde_json::from_slice::<IgnoredAny>(bytes).is_err() => {
+                Self::damaged(String::new(), line, bytes, error)
+            }
+            parsed => Self::new(String::new(), line, bytes, parsed),
+        }
     }
 }
 
@@ -66,6 +103,8 @@ impl Entry {
 pub(crate) struct InvalidEntry {
     pub(crate) reason: String,
     pub(crate) bytes: Vec<u8>,
+    /// Whether the file is cut off or in another format, so that an unknown number of entries is missing.
+    pub(crate) is_file_damaged: bool,
 }
 
 /// Parses the files in parallel and returns the results in the order of `members`.
@@ -115,61 +154,59 @@ fn read_file(format: FeedFormat, path: &Path) -> Result<ParsedFile> {
         format != FeedFormat::Rustsec && !(format == FeedFormat::Osv && is_single_entry(&extension));
     let (bytes, sha256) =
         read_decoded(path, if has_many_entries { MAX_FILE_BYTES } else { MAX_ENTRY_BYTES })?;
-    let mut add_entry =
-        |line, bytes: &[u8], parsed| entries.push(Entry::new(String::new(), line, bytes, parsed));
-    match format {
-        // Some feeds put all entries into one JSON array.
-        FeedFormat::Osv if extension == "json" && bytes.starts_with(b"[") => {
-            match serde_json::from_slice(&bytes) {
-                Ok(Value::Array(array)) => array.iter().for_each(|entry| {
-                    let entry = entry.to_string();
-                    add_entry(1, entry.as_bytes(), feed::parse_osv_json(entry.as_bytes()));
-                }),
-                Ok(_) => {}
-                Err(error) => add_entry(1, &bytes[..bytes.len().min(1 << 16)], Err(error.into())),
-            }
-        }
-        FeedFormat::Osv if is_single_entry(&extension) => add_entry(1, &bytes, parse_osv(&extension, &bytes)),
-        FeedFormat::Osv => {
-            for (number, line) in bytes.split(|byte| *byte == b'\n').enumerate() {
-                if !line.trim_ascii().is_empty() {
-                    add_entry(number as u64 + 1, line, feed::parse_osv_json(line));
-                }
-            }
-        }
-        FeedFormat::Rustsec => add_entry(1, &bytes, decode_utf8(&bytes).and_then(feed::parse_rustsec)),
-        FeedFormat::Announcements => match decode_utf8(&bytes) {
-            Ok(list) => {
-                feed::parse_dsa_list(list, |line, head, parsed| add_entry(line, head.as_bytes(), parsed));
-            }
-            Err(error) => add_entry(1, &bytes, Err(error)),
-        },
-        FeedFormat::Secdb | FeedFormat::Tracker => {
-            let mut feed_entries = Vec::new();
-            let parse_result = match format {
-                FeedFormat::Tracker => feed::parse_debian_tracker(&bytes, |item| feed_entries.push(item)),
-                _ if extension == "json" => {
-                    feed::parse_secdb_json(&bytes).map(|parsed| feed_entries = parsed)
-                }
-                _ => decode_utf8(&bytes).and_then(feed::parse_secdb_yaml).map(|parsed| feed_entries = parsed),
-            };
-            // Reject a truncated list entirely: the missing part may hold the most important entries.
-            match parse_result {
-                Ok(()) => {
-                    for feed_entry in feed_entries {
-                        // The entry's line is unknown, so identify it by its ID.
-                        let name = match &feed_entry.content {
-                            EntryContent::Advisory(advisory) => advisory.id.clone(),
-                            EntryContent::Skipped(_) => String::new(),
-                        };
-                        add_entry(1, name.as_bytes(), Ok(feed_entry));
-                    }
-                }
-                Err(error) => add_entry(1, &bytes[..bytes.len().min(1 << 16)], Err(error)),
-            }
-        }
+    // Reject a truncated list entirely: the missing part may hold the most important entries.
+    if let Err(error) = parse_entries(format, &extension, &bytes, &mut entries) {
+        entries = vec![Entry::damaged(String::new(), 1, &bytes, error)];
     }
     Ok(ParsedFile { sha256, entries })
+}
+
+fn parse_entries(
+    format: FeedFormat,
+    extension: &str,
+    bytes: &[u8],
+    entries: &mut Vec<Entry>,
+) -> std::result::Result<(), FeedError> {
+    let mut add = |line, bytes: &[u8], parsed| entries.push(Entry::new(String::new(), line, bytes, parsed));
+    // The line of a list's entry is unknown, so its ID identifies it.
+    let mut add_by_id = |id: &str, parsed| add(1, id.as_bytes(), parsed);
+    let mut add_valid = |entry: FeedEntry| match &entry.content {
+        EntryContent::Advisory(advisory) => add_by_id(&advisory.id.clone(), Ok(entry)),
+        EntryContent::Skipped(_) => add_by_id("", Ok(entry)),
+    };
+    match (format, extension) {
+        // Some feeds put all entries into one JSON array.
+        (FeedFormat::Osv, "json") if bytes.starts_with(b"[") => {
+            let array: Vec<Value> = serde_json::from_slice(bytes)?;
+            entries.extend(array.iter().map(|entry| Entry::from_json(1, entry.to_string().as_bytes())));
+        }
+        (FeedFormat::Osv, "json") => entries.push(Entry::from_json(1, bytes)),
+        (FeedFormat::Osv, "yaml" | "yml") => add(1, bytes, parse_osv(extension, bytes)),
+        (FeedFormat::Osv, _) => {
+            let lines = (1..)
+                .zip(bytes.split(|byte| *byte == b'\n'))
+                .filter(|(_, line)| !line.trim_ascii().is_empty());
+            entries.extend(lines.map(|(number, line)| Entry::from_json(number, line)));
+        }
+        (FeedFormat::Rustsec, _) => add(1, bytes, decode_utf8(bytes).and_then(feed::parse_rustsec)),
+        (FeedFormat::Announcements, _) => {
+            feed::parse_dsa_list(decode_utf8(bytes)?, |line, head, parsed| {
+                add(line, head.as_bytes(), parsed);
+            });
+        }
+        (FeedFormat::Secdb, "json") => feed::parse_secdb_json(bytes)?.into_iter().for_each(add_valid),
+        (FeedFormat::Secdb, _) => {
+            feed::parse_secdb_yaml(decode_utf8(bytes)?)?.into_iter().for_each(add_valid);
+        }
+        (FeedFormat::Tracker, _) => feed::parse_debian_tracker(bytes, &mut add_valid)?,
+        (FeedFormat::Oval, _) => feed::parse_oval(&String::from_utf8_lossy(bytes), add_by_id)?,
+        (FeedFormat::Updateinfo, _) => feed::parse_updateinfo(&String::from_utf8_lossy(bytes), add_by_id)?,
+        (FeedFormat::Photon, _) => feed::parse_photon(bytes, add_by_id)?,
+        (FeedFormat::Epss | FeedFormat::Kev | FeedFormat::Nvd, _) => {
+            return Err("it has no advisories".into());
+        }
+    }
+    Ok(())
 }
 
 /// Returns a file's content, decompressed and converted to UTF-8, and the SHA-256 of the file as stored.
@@ -178,13 +215,20 @@ pub(crate) fn read_decoded(path: &Path, limit: u64) -> Result<(Vec<u8>, String)>
     let bytes = files::read(path, limit).context(context())?;
     let sha256 = files::sha256_hex(&bytes);
     // Fast path for plain text: a feed may have hundreds of thousands of files.
-    let is_plain =
-        matches!(bytes.as_slice(), [b'{' | b'[' | b'`' | b'#' | b'a'..=b'z', second, ..] if *second != 0);
+    let is_plain = matches!(bytes.as_slice(), [b'{' | b'[' | b'`' | b'#' | b'<' | b'a'..=b'z', second, ..] if *second != 0);
     if is_plain {
         return Ok((bytes, sha256));
     }
     let mut decoded_bytes = Vec::new();
-    InputReader::text(bytes.as_slice()).take(limit + 1).read_to_end(&mut decoded_bytes).context(context())?;
+    if bytes.starts_with(b"BZh") {
+        let decoder = bzip2::bufread::MultiBzDecoder::new(bytes.as_slice());
+        decoder.take(limit + 1).read_to_end(&mut decoded_bytes).invalid(context())?;
+    } else {
+        InputReader::text(bytes.as_slice())
+            .take(limit + 1)
+            .read_to_end(&mut decoded_bytes)
+            .context(context())?;
+    }
     if decoded_bytes.len() as u64 > limit {
         return Err(Error::invalid(context(), format!("larger than {limit} bytes when unpacked")));
     }
@@ -246,7 +290,10 @@ fn unzip(path: &Path, entries: &mut Vec<Entry>) -> io::Result<()> {
                 Err(format!("it is larger than {MAX_ENTRY_BYTES} bytes").into())
             }
             Ok(_) => parse_osv(&extension, &bytes),
-            Err(error) => Err(error.to_string().into()),
+            Err(error) => {
+                entries.push(Entry::damaged(member, 1, &bytes, error.to_string().into()));
+                continue;
+            }
         };
         entries.push(Entry::new(member, 1, &bytes, parse_result));
     }

@@ -27,3 +27,8 @@ pub(crate) fn shrunken_feeds(
     };
     previous_database.feeds().iter().filter_map(describe).collect()
 }
+
+/// Returns whether the database that is about to be replaced has a feed of this name.
+pub(crate) fn has_feed(database: &Path, name: &str) -> bool {
+    Database::open(database).is_ok_and(|database| database.feeds().iter().any(|feed| feed.name == name))
+}

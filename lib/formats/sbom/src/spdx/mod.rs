@@ -4,8 +4,7 @@
 mod graph;
 mod tag_value;
 
-use image_records::{PackageList, UnreadableFile};
-use records::PackageType;
+use image_records::{PackageList, PackageType, UnreadableFile};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -254,7 +253,7 @@ fn build_bom(input: InputDocument) -> Bom {
             }
         }
     }
-    component::fill_implicit_sources(&mut package_records, &creation_info.creators.join(" "));
+    component::fill_implicit_fields(&mut package_records, &creation_info.creators.join(" "));
     let mut bom = Bom { packages: package_records, list: package_list };
     bom.sort_and_count();
     bom

@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use records::{PackageType, Severity};
+use image_records::PackageType;
+use records::Severity;
 use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
+use serde_json::value::RawValue;
 
 use super::{EntryContent, FeedEntry, FeedError, SkipReason, truncate_summary};
 use crate::ecosystem::debian_release;
@@ -51,9 +53,12 @@ impl<'de, F: FnMut(FeedEntry)> Visitor<'de> for PackagesVisitor<F> {
     }
 
     fn visit_map<M: MapAccess<'de>>(mut self, mut packages: M) -> Result<(), M::Error> {
-        while let Some((name, issues)) = packages.next_entry::<String, BTreeMap<String, Issue>>()? {
+        while let Some((name, issues)) = packages.next_entry::<String, BTreeMap<String, &RawValue>>()? {
             for (id, issue) in issues {
-                (self.0)(issue.into_entry(&name, id));
+                (self.0)(match serde_json::from_str::<Issue>(issue.get()) {
+                    Ok(issue) => issue.into_entry(&name, id),
+                    Err(error) => FeedEntry::invalid(id, format!("{name}: {error}")),
+                });
             }
         }
         Ok(())
@@ -73,6 +78,7 @@ impl Issue {
                 ranges,
                 versions: Vec::new(),
                 fixed_since: String::new(),
+                stream: String::new(),
                 severity,
             }
         });
@@ -87,6 +93,7 @@ impl Issue {
                 severity: Severity::Unknown,
                 ratings: BTreeMap::new(),
                 is_malware: false,
+                invalid_ranges: Vec::new(),
                 published: String::new(),
                 reference: None,
                 affected,
@@ -161,6 +168,7 @@ fn parse_announcement(heading: &str, body: &[&str]) -> Result<FeedEntry, FeedErr
             severity: Severity::Unknown,
             ratings: BTreeMap::new(),
             is_malware: false,
+            invalid_ranges: Vec::new(),
             published: day.clone(),
             affected,
         }))
@@ -183,6 +191,7 @@ fn parse_fix_line(line: &str, day: &str) -> Option<AffectedPackage> {
         ranges: vec![VersionRange { introduced: String::new(), end: RangeEnd::Fixed(version.to_owned()) }],
         versions: Vec::new(),
         fixed_since: day.to_owned(),
+        stream: String::new(),
         severity: notes.split([';', ')']).map(parse_rating).max().unwrap_or_default(),
     })
 }

@@ -5,17 +5,25 @@
 //! [`EntryContent::Skipped`], so that callers can account for every entry.
 
 mod debian;
+mod nvd;
 mod osv;
 mod osv_ratings;
+mod oval;
+mod photon;
 mod rustsec;
 mod scores;
 mod secdb;
+mod updateinfo;
 
 pub use debian::{parse_debian_tracker, parse_dsa_list};
+pub use nvd::parse_nvd;
 pub use osv::{parse_osv_json, parse_osv_yaml};
+pub use oval::parse_oval;
+pub use photon::parse_photon;
 pub use rustsec::parse_rustsec;
 pub use scores::{EpssScore, ExploitedVulnerabilities, parse_epss, parse_kev};
 pub use secdb::{parse_secdb_json, parse_secdb_yaml};
+pub use updateinfo::parse_updateinfo;
 
 use serde_json::{Map, Value as Json};
 use yaml::{Node, Value};
@@ -45,6 +53,12 @@ impl From<serde_json::Error> for FeedError {
     }
 }
 
+impl From<xml::Error> for FeedError {
+    fn from(error: xml::Error) -> Self {
+        Self(error.to_string())
+    }
+}
+
 impl From<version::ParseError> for FeedError {
     fn from(error: version::ParseError) -> Self {
         Self(error.to_string())
@@ -58,6 +72,24 @@ pub struct FeedEntry {
     pub modified: String,
     /// The advisory, or the reason for skipping the entry.
     pub content: EntryContent,
+}
+
+impl FeedEntry {
+    /// Creates the entry for a part of a list that cannot be parsed. [`Advisory::normalize`] rejects it.
+    fn invalid(id: String, reason: String) -> Self {
+        let advisory = Advisory { id, invalid_ranges: vec![reason], ..Advisory::default() };
+        Self { modified: String::new(), content: EntryContent::Advisory(Box::new(advisory)) }
+    }
+
+    /// Creates the entry of an advisory, which is skipped if it affects no package.
+    fn new(modified: String, advisory: Advisory) -> Self {
+        let content = if advisory.affected.is_empty() {
+            EntryContent::Skipped(SkipReason::NoPackage)
+        } else {
+            EntryContent::Advisory(Box::new(advisory))
+        };
+        Self { modified, content }
+    }
 }
 
 /// The content of a valid feed entry: an advisory, or the reason why the database omits the entry.
@@ -102,6 +134,17 @@ fn node_to_json(node: Node) -> Json {
             Json::Object(json_members.collect::<Map<_, _>>())
         }
     }
+}
+
+/// Returns the text of the first element of this name below `node`; empty if there is none.
+fn element_text(node: xml::Node, name: &str) -> String {
+    node.descendants().find(|child| child.tag_name().name() == name).map(xml::text).unwrap_or_default()
+}
+
+/// Returns the day in the `date` attribute of the first element of this name below `node`.
+fn element_date(node: xml::Node, name: &str) -> Option<String> {
+    let element = node.descendants().find(|child| child.tag_name().name() == name)?;
+    Some(element.attribute("date")?.get(..10)?.to_owned())
 }
 
 /// Collapses a text to one line, truncated at a word boundary.

@@ -13,7 +13,7 @@ use super::osv_ratings::{
     ExtensionFields, Score, cvss_vector, rating_from_details, rating_from_scores, rating_from_url,
 };
 use super::{EntryContent, FeedEntry, FeedError, SkipReason, parse_yaml_as_json, truncate_summary};
-use crate::ecosystem::parse_osv_ecosystem;
+use crate::ecosystem::{azure_dist_tag, parse_osv_ecosystem};
 use crate::severity::{cvss_severity, first_known_severity, rating_from_title};
 use crate::{Advisory, AffectedPackage, RangeEnd, VersionRange};
 
@@ -133,18 +133,33 @@ fn convert_entry(osv: OsvEntry) -> Result<FeedEntry, FeedError> {
     let is_malware = osv.extension_objects().any(ExtensionFields::marks_malware);
     let package_scores = osv.affected.iter().flat_map(|product| &product.severity);
     let cvss = cvss_vector(&osv.severity).or_else(|| cvss_vector(package_scores)).map(ToOwned::to_owned);
+    let mut invalid_ranges = Vec::new();
     for product in osv.affected {
         let is_ubuntu_pro = product.is_ubuntu_pro();
-        let Some(package) = product.into_affected_package(vendor_rating)? else { continue };
-        affected_packages.push((package, is_ubuntu_pro));
+        let package = product.into_affected_package(vendor_rating, &mut invalid_ranges);
+        affected_packages.extend(package.map(|package| (package, is_ubuntu_pro)));
+    }
+    if let Some(reason) = invalid_ranges.first().filter(|_| affected_packages.is_empty()) {
+        return Err(reason.clone().into());
     }
     let affected_packages = prefer_public_fixes(affected_packages);
     let content = if affected_packages.is_empty() {
         EntryContent::Skipped(SkipReason::NoPackage)
     } else {
         // Before OSV had `upstream`, distributions listed the fixed CVEs in `related`.
-        let erratum_prefixes =
-            ["DSA-", "DLA-", "USN-", "RHSA-", "ALSA-", "RLSA-", "SUSE-", "openSUSE-", "MGASA-"];
+        let erratum_prefixes = [
+            "DSA-",
+            "DLA-",
+            "USN-",
+            "RHSA-",
+            "ALSA-",
+            "RLSA-",
+            "SUSE-",
+            "openSUSE-",
+            "MGASA-",
+            "OESA-",
+            "PHSA-",
+        ];
         let is_erratum = erratum_prefixes.iter().any(|prefix| osv.id.starts_with(prefix));
         let fixed_cves = osv.related.into_iter().filter(|name| is_erratum && name.starts_with("CVE-"));
         let aliases: Vec<String> = osv.aliases.into_iter().chain(osv.upstream).chain(fixed_cves).collect();
@@ -162,6 +177,7 @@ fn convert_entry(osv: OsvEntry) -> Result<FeedEntry, FeedError> {
             published: osv.published,
             reference,
             affected: affected_packages,
+            invalid_ranges,
             id: osv.id,
             aliases,
         }))
@@ -232,13 +248,14 @@ impl OsvAffected {
     }
 
     /// Returns `None` if images cannot contain packages of this ecosystem, or if the entry lists no versions.
-    fn into_affected_package(self, vendor_rating: Severity) -> Result<Option<AffectedPackage>, FeedError> {
-        let Some(package) = self.package else {
-            return Ok(None);
-        };
-        let Some((kind, distro)) = parse_osv_ecosystem(&package.ecosystem) else {
-            return Ok(None);
-        };
+    /// Adds the reason for each range that is left out to `invalid_ranges`.
+    fn into_affected_package(
+        self,
+        vendor_rating: Severity,
+        invalid_ranges: &mut Vec<String>,
+    ) -> Option<AffectedPackage> {
+        let package = self.package?;
+        let (kind, distro) = parse_osv_ecosystem(&package.ecosystem)?;
         let package_severity = first_known_severity([
             rating_from_scores(&self.severity),
             self.ecosystem_specific.rating(),
@@ -249,23 +266,33 @@ impl OsvAffected {
         let last_known_range = self.database_specific.last_known_affected_version_range;
         let mut ranges = Vec::new();
         for range in self.ranges.iter().filter(|range| range.kind != "GIT") {
-            ranges.extend(range.to_version_ranges(
+            match range.to_version_ranges(
                 Scheme::for_package_type(kind),
                 last_known_range.as_str().unwrap_or_default(),
-            )?);
+            ) {
+                Ok(valid_ranges) => ranges.extend(valid_ranges),
+                Err(error) => invalid_ranges.push(error.0),
+            }
         }
         if ranges.is_empty() && self.versions.is_empty() {
-            return Ok(None);
+            return None;
         }
-        Ok(Some(AffectedPackage {
-            kind,
-            distro,
-            name: package.name,
-            ranges,
+        // Azure Linux omits the distribution tag, without which the last affected build would sort too low.
+        if let Some(tag) = azure_dist_tag(&distro) {
+            for range in &mut ranges {
+                if let RangeEnd::LastAffected(version) = &mut range.end
+                    && version.contains('-')
+                    && !version.ends_with(&tag)
+                {
+                    version.push_str(&tag);
+                }
+            }
+        }
+        Some(AffectedPackage {
             versions: self.versions,
-            fixed_since: String::new(),
             severity: package_severity,
-        }))
+            ..AffectedPackage::new(kind, &distro, &package.name, ranges)
+        })
     }
 }
 

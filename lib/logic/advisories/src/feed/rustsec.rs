@@ -5,7 +5,8 @@
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
-use records::{PackageType, Severity};
+use image_records::PackageType;
+use records::Severity;
 use toml_edit::{Document, Item as Toml};
 use version::{ParseError, Scheme};
 
@@ -48,6 +49,7 @@ pub fn parse_rustsec(text: &str) -> Result<FeedEntry, FeedError> {
         ranges: affected_ranges(&requirements)?,
         versions: Vec::new(),
         fixed_since: String::new(),
+        stream: String::new(),
         severity: if is_notice { Severity::Info } else { Severity::Unknown },
     };
     let title = markdown.lines().find_map(|line| line.strip_prefix("# ")).unwrap_or_default();
@@ -57,6 +59,7 @@ pub fn parse_rustsec(text: &str) -> Result<FeedEntry, FeedError> {
         severity: scored_severity,
         ratings: BTreeMap::new(),
         is_malware: string_array(field("categories")).iter().any(|category| is_malware_label(category)),
+        invalid_ranges: Vec::new(),
         cvss,
         published: modified.clone(),
         reference: None,

@@ -6,7 +6,8 @@
 
 use std::collections::BTreeMap;
 
-use records::{PackageType, Severity};
+use image_records::PackageType;
+use records::Severity;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -22,8 +23,9 @@ struct Repository {
     urlprefix: String,
     #[serde(default)]
     reponame: String,
+    /// A list; in a repository without fixes also null or an empty object.
     #[serde(default)]
-    packages: Vec<SecdbEntry>,
+    packages: Value,
 }
 
 #[derive(Deserialize)]
@@ -44,7 +46,7 @@ struct Package {
 /// # Errors
 /// Fails if the input is not a valid secdb file.
 pub fn parse_secdb_json(bytes: &[u8]) -> Result<Vec<FeedEntry>, FeedError> {
-    convert_repository(serde_json::from_slice(bytes)?)
+    convert_repository(&serde_json::from_slice(bytes)?)
 }
 
 /// Parses a repository's secdb file in YAML.
@@ -52,7 +54,7 @@ pub fn parse_secdb_json(bytes: &[u8]) -> Result<Vec<FeedEntry>, FeedError> {
 /// # Errors
 /// As [`parse_secdb_json`].
 pub fn parse_secdb_yaml(text: &str) -> Result<Vec<FeedEntry>, FeedError> {
-    convert_repository(serde_json::from_value(parse_yaml_as_json(text)?)?)
+    convert_repository(&serde_json::from_value(parse_yaml_as_json(text)?)?)
 }
 
 impl Repository {
@@ -69,16 +71,27 @@ impl Repository {
     }
 }
 
-fn convert_repository(repository: Repository) -> Result<Vec<FeedEntry>, FeedError> {
+fn convert_repository(repository: &Repository) -> Result<Vec<FeedEntry>, FeedError> {
     let distro = repository.distro()?;
     let mut feed_entries = Vec::new();
-    for SecdbEntry { pkg } in repository.packages {
+    for item in repository.packages.as_array().into_iter().flatten() {
+        let pkg = match SecdbEntry::deserialize(item) {
+            Ok(entry) => entry.pkg,
+            Err(error) => {
+                let name = item["pkg"]["name"].as_str().unwrap_or_default();
+                feed_entries.push(FeedEntry::invalid(name.to_owned(), error.to_string()));
+                continue;
+            }
+        };
         for (version, names) in pkg.secfixes.unwrap_or_default() {
             let Value::Array(names) = names else {
-                if names.is_null() {
-                    continue;
+                if !names.is_null() {
+                    feed_entries.push(FeedEntry::invalid(
+                        pkg.name.clone(),
+                        format!("secfixes of {version} are no list"),
+                    ));
                 }
-                return Err(format!("{}: secfixes of {version} are no list", pkg.name).into());
+                continue;
             };
             let ranges = match version.as_str() {
                 "0" => Vec::new(),
@@ -105,6 +118,7 @@ fn parse_fix_line(line: &str, package: &str, distro: &str, ranges: &[VersionRang
         ranges: ranges.to_vec(),
         versions: Vec::new(),
         fixed_since: String::new(),
+        stream: String::new(),
         severity: Severity::Unknown,
     };
     let advisory = Advisory {
@@ -114,6 +128,7 @@ fn parse_fix_line(line: &str, package: &str, distro: &str, ranges: &[VersionRang
         severity: Severity::Unknown,
         ratings: BTreeMap::new(),
         is_malware: false,
+        invalid_ranges: Vec::new(),
         published: String::new(),
         reference: None,
         affected: vec![affected_package],

@@ -234,3 +234,26 @@ proptest::proptest! {
         scan_archive("a.jar", &bytes);
     }
 }
+
+#[test]
+fn finds_jars_in_resource_adapters_features_and_plain_zips() {
+    let library = maven_jar("org.example", "log", "2.14.1");
+    let adapter = jar(&[("lib/log-2.14.1.jar", &library)], true);
+    let application = jar(&[("queue.rar", &adapter)], true);
+    for (path, content) in
+        [("a.rar", &adapter), ("a.kar", &adapter), ("a-1.0.ZIP", &adapter), ("a.ear", &application)]
+    {
+        let purls: Vec<_> =
+            crate::scan_file(path, content).packages.into_iter().map(|package| package.purl).collect();
+        assert_eq!(purls, ["pkg:maven/org.example/log@2.14.1"], "{path}");
+    }
+    assert_eq!(crate::scan_file("photos.rar", b"Rar!\x1a\x07\0"), FileScan::default());
+    let damaged = crate::scan_file("data.zip", b"PK\x03\x04");
+    assert_eq!((damaged.unread.len(), damaged.harmless.len()), (0, 1));
+}
+
+#[test]
+fn reads_the_metadata_of_a_zipped_egg() {
+    let egg = jar(&[("EGG-INFO/PKG-INFO", b"Name: idna\nVersion: 2.8\n")], true);
+    assert_eq!(crate::scan_file("lib/idna-2.8-py2.7.egg", &egg).packages[0].purl, "pkg:pypi/idna@2.8");
+}

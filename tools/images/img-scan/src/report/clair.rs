@@ -81,8 +81,7 @@ pub(super) fn report(scan: &ScanResult) -> Value {
 
 #[cfg(test)]
 mod tests {
-    use image_records::{Coverage, Package};
-    use records::PackageType;
+    use image_records::{Coverage, Package, PackageType};
 
     use super::*;
 

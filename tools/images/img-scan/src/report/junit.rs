@@ -79,8 +79,7 @@ fn escape(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use image_records::Coverage;
-    use records::PackageType;
+    use image_records::{Coverage, PackageType};
 
     use super::*;
 

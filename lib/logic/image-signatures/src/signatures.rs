@@ -30,7 +30,8 @@ const MAX_SIGNATURES: usize = 1000;
 const MAX_WRITE_ATTEMPTS: usize = 5;
 
 /// The signatures of one image.
-pub(crate) struct Signatures<'a> {
+#[derive(Debug)]
+pub struct Signatures<'a> {
     repository: Repository,
     image: &'a Reference,
     digest: &'a Digest,
@@ -38,7 +39,7 @@ pub(crate) struct Signatures<'a> {
 
 /// The result of verification, with the digest of the last signature manifest examined.
 #[derive(Debug)]
-pub(crate) enum SignatureStatus {
+pub enum SignatureStatus {
     /// The key has signed the image.
     Signed(Digest),
     /// The image has signatures, but none by this key.
@@ -48,12 +49,16 @@ pub(crate) enum SignatureStatus {
 }
 
 impl<'a> Signatures<'a> {
-    pub(crate) fn new(repository: Repository, image: &'a Reference, digest: &'a Digest) -> Self {
+    /// Selects the image with this digest in the repository that `image` names.
+    pub fn new(repository: Repository, image: &'a Reference, digest: &'a Digest) -> Self {
         Self { repository, image, digest }
     }
 
     /// Checks whether `key` has signed the image, under the `.sig` tag or in a referrer.
-    pub(crate) fn verify(&self, key: &PublicKey) -> Result<SignatureStatus> {
+    ///
+    /// # Errors
+    /// Fails if the registry does not respond.
+    pub fn verify(&self, key: &PublicKey) -> Result<SignatureStatus> {
         let mut status = SignatureStatus::Unsigned;
         if let Some((descriptor, manifest)) = self.read_manifest(&signature_tag(self.digest))? {
             if self.is_signed(&manifest, key)? {
@@ -113,7 +118,10 @@ impl<'a> Signatures<'a> {
     }
 
     /// Adds a signature by `key` in both formats, skipping a format that already has one.
-    pub(crate) fn add(&self, key: &PrivateKey) -> Result<SignatureStatus> {
+    ///
+    /// # Errors
+    /// Fails if there is no such image, or the registry rejects the signature.
+    pub fn add(&self, key: &PrivateKey) -> Result<SignatureStatus> {
         let not_found = || oci::Error::Unreadable(format!("there is no image {}", self.digest));
         let (image, _) = self.repository.manifest(self.digest.as_str())?.ok_or_else(not_found)?;
         if !self.has_bundle(&key.public())? {

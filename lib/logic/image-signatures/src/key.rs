@@ -17,7 +17,7 @@ const P256_DER_PREFIX: [u8; 26] = [
 
 /// An error in parsing or using a key.
 #[derive(Debug)]
-pub(crate) struct KeyError(String);
+pub struct KeyError(String);
 
 impl std::fmt::Display for KeyError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -28,14 +28,19 @@ impl std::fmt::Display for KeyError {
 impl std::error::Error for KeyError {}
 
 /// An ECDSA P-256 private key that signs image digests.
-pub(crate) struct PrivateKey(EcdsaKeyPair);
+#[derive(Debug)]
+pub struct PrivateKey(EcdsaKeyPair);
 
 /// A verification key: an uncompressed curve point.
-pub(crate) struct PublicKey(Vec<u8>);
+#[derive(Debug)]
+pub struct PublicKey(Vec<u8>);
 
 impl PrivateKey {
     /// Parses a PEM key. `password` is used only if the key is encrypted.
-    pub(crate) fn parse(pem: &str, password: &str) -> Result<Self, KeyError> {
+    ///
+    /// # Errors
+    /// Fails if it is not a private key on P-256, or the password is wrong.
+    pub fn parse(pem: &str, password: &str) -> Result<Self, KeyError> {
         let (label, der) = first_key_block(pem).ok_or_else(|| KeyError("no PEM key".to_owned()))?;
         let der = match label {
             "PRIVATE KEY" => der,
@@ -64,14 +69,18 @@ impl PrivateKey {
             .map_err(|_| KeyError("the system provides no random numbers".to_owned()))
     }
 
-    pub(crate) fn public(&self) -> PublicKey {
+    /// Returns the key that verifies this key's signatures.
+    pub fn public(&self) -> PublicKey {
         PublicKey(self.0.public_key().as_ref().to_vec())
     }
 }
 
 impl PublicKey {
     /// Parses a PEM public key.
-    pub(crate) fn parse(pem: &str) -> Result<Self, KeyError> {
+    ///
+    /// # Errors
+    /// Fails if it is not a public key on P-256.
+    pub fn parse(pem: &str) -> Result<Self, KeyError> {
         let (label, der) = first_key_block(pem).ok_or_else(|| KeyError("no PEM key".to_owned()))?;
         match (label, der.strip_prefix(&P256_DER_PREFIX)) {
             ("PUBLIC KEY", Some(point)) if point.len() == 65 => Ok(Self(point.to_vec())),
@@ -83,7 +92,7 @@ impl PublicKey {
     }
 
     /// Returns the SHA-256 of the key's DER encoding, in hex.
-    pub(crate) fn id(&self) -> String {
+    pub fn id(&self) -> String {
         HEXLOWER.encode(digest(&SHA256, &[&P256_DER_PREFIX[..], &self.0].concat()).as_ref())
     }
 
