@@ -48,7 +48,7 @@ const RESTRICTED_DEPENDENCIES: &[(&str, &[&str])] = &[
         ],
     ),
     ("x509-parser", &["x509"]),
-    ("saphyr-parser", &["kube-yaml", "yaml", "yaml-edit"]),
+    ("saphyr-parser", &["iam", "kube-yaml", "yaml", "yaml-edit", "yaml-events"]),
     ("toml_edit", &["runtime-config", "advisories", "image-packages", "registry"]),
     (
         "memchr",
