@@ -190,8 +190,20 @@ impl Client {
     /// # Errors
     /// As [`Client::get`].
     pub fn create(&self, path: &str, object: &Value, deadline: Instant) -> Result<()> {
+        self.post(path, object, deadline).map(drop)
+    }
+
+    /// Creates an object, and returns it as the server has stored it, after defaults and admission webhooks.
+    ///
+    /// # Errors
+    /// As [`Client::create`].
+    pub fn create_returning(&self, path: &str, object: &Value, deadline: Instant) -> Result<Value> {
+        Ok(self.post(path, object, deadline)?.json(MAX_BODY_BYTES)?)
+    }
+
+    fn post(&self, path: &str, object: &Value, deadline: Instant) -> Result<Response> {
         let request = self.request("POST", path).header("content-type", "application/json");
-        self.send(&request.body(object.to_string()), deadline, true).map(drop)
+        self.send(&request.body(object.to_string()), deadline, true)
     }
 
     /// Evicts a pod. If a disruption budget forbids that at the moment, the error's code is `budget`.

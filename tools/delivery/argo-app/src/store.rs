@@ -1,6 +1,6 @@
 //! Reads and writes a cluster's applications and application sets for the plan/apply engine.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant, SystemTime};
 
 use cli::{Context, Error, Result};
@@ -42,11 +42,13 @@ pub(crate) struct ApplicationStore {
     deadline: Instant,
     /// The path of the document, unless it came through a pipe.
     file: Option<String>,
+    /// The objects that this run has created, as the server stored them. They need not be read back.
+    created: BTreeMap<String, Value>,
 }
 
 impl ApplicationStore {
     pub(crate) fn new(client: Client, deadline: Instant, file: Option<String>) -> Self {
-        Self { client, deadline, file }
+        Self { client, deadline, file, created: BTreeMap::new() }
     }
 
     /// Validates documents against their schema with a server-side dry run; nothing is stored.
@@ -147,6 +149,9 @@ impl ObjectServer for ApplicationStore {
     }
 
     fn read(&mut self, name: &str) -> Result<Option<Value>> {
+        if let Some(stored) = self.created.get(name) {
+            return Ok(Some(strip_server_fields(stored)));
+        }
         Ok(self.get(name)?.map(|live| strip_server_fields(&live)))
     }
 
@@ -165,18 +170,19 @@ impl ObjectServer for ApplicationStore {
             }
             Some(patch)
         };
-        match self.update(name, build_patch)? {
-            Some(_) => Ok(()),
-            None => self
-                .client
-                .create(&collection_path(name), object, self.request_deadline())
-                .context(format!("writing {name}")),
+        self.created.remove(name);
+        if self.update(name, build_patch)?.is_none() {
+            let stored =
+                self.client.create_returning(&collection_path(name), object, self.request_deadline());
+            self.created.insert(name.to_owned(), stored.context(format!("writing {name}"))?);
         }
+        Ok(())
     }
 
     /// Deletes an application or set, which only undo does. Its resources or applications may predate it, so
     /// they are never deleted.
     fn remove(&mut self, name: &str) -> Result<()> {
+        self.created.remove(name);
         let is_set = resource_and_namespace(name).0 == SETS;
         let without_cascade = |live: &Value| {
             let mut finalizers = metadata::finalizers(live);
