@@ -21,7 +21,11 @@ pub(crate) fn collect(walk: &mut Walk, system: &Value, reported_serials: &BTreeS
     }
     for controller in &controllers {
         if text_field(controller, "SerialNumber").is_some_and(|serial| reported_serials.contains(serial)) {
-            walk.discovery.duplicate_subtrees.extend(resource_path(controller).map(str::to_owned));
+            let parts =
+                [controller, &links(controller)["PhysicalDrives"], &links(controller)["LogicalDrives"]];
+            walk.discovery
+                .duplicate_subtrees
+                .extend(parts.into_iter().filter_map(resource_path).map(str::to_owned));
             continue;
         }
         let name = text_field(controller, "Model").unwrap_or("Array controller").to_owned();
