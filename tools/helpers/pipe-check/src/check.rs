@@ -346,11 +346,11 @@ mod tests {
 
     #[test]
     fn finds_missing_subcommands_and_options_unless_a_variable_may_have_them() {
-        for command in ["cluster-verify p.yaml", "img-scan tree:t", "img-scan --sbom \"$s\""] {
+        for command in ["cluster-verify p.yaml", "img-sign sign a:1", "img-build --file \"$f\""] {
             assert_eq!(findings_for(command), ["1:usage"], "{command}");
         }
         for command in
-            ["img-scan \"$@\"", "img-scan --help", "es-query --index logs", "cluster-up --plan p.yaml"]
+            ["img-build \"$@\"", "img-build --help", "es-query --index logs", "cluster-up --plan p.yaml"]
         {
             assert_eq!(findings_for(command), NO_FINDINGS, "{command}");
         }
