@@ -112,7 +112,7 @@ struct Args {
 
 /// The workload that should run the image.
 #[derive(clap::Args)]
-#[group(required = true, multiple = false)]
+#[group(multiple = false)]
 struct WorkloadArgs {
     /// A deployment
     #[arg(long, value_name = "NAME")]
@@ -154,6 +154,10 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
+    if args.workload.kind_and_name().is_none() && args.workload.selector.is_none() {
+        return Err(Error::invalid("reading arguments", "no workload given")
+            .hint("use --deployment, --statefulset, --daemonset, --rollout or --selector"));
+    }
     let digest = args.digest()?;
     let registry_config = args.registries.access()?;
     let deadline = registry_config.deadline;
