@@ -85,7 +85,7 @@ allow 0 "$bucket"' {IpAddress: {"aws:SourceIp": "203.0.113.0/24"}}'
 allow 1 "$bucket"' {IpAddress: {"aws:SourceIp": ["203.0.113.0/24", "0.0.0.0/0"]}}'
 allow 1 "$bucket"' {ArnLike: {"aws:PrincipalArn": "arn:aws:iam::*:role/reader"}}'
 allow 1 'Principal: {Federated: "cognito-identity.amazonaws.com"}, Action: "sts:AssumeRoleWithWebIdentity"'
-proved "a condition that keeps nobody out does not count"
+proved "a condition that matches every caller does not count"
 
 jq -n '{eventTime: "2026-03-01T10:00:00Z", eventSource: "ec2.amazonaws.com", eventName: "RunInstances",
   requestParameters: {tagSpecificationSet: {items: [{tags: [{key: "Role", value: "web"}]}]}}}' >tagged.json

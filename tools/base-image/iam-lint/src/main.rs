@@ -73,7 +73,7 @@
 //! - `pass-role`: any role can be passed to any service; a warning if the role is named
 //! - `escalation`: someone can extend their own rights, also by policies on their own user or role
 //! - `public`, `confused-deputy`, `external-id`, `federated-subject`: a condition for access from outside is
-//!   missing, or keeps nobody out
+//!   missing, or matches every caller
 //! - `size`: the policy is too long for AWS
 //! - `unknown-action`: no such action (needs `--actions`)
 //! - `unused`: no event shows the action (needs `--cloudtrail`)
