@@ -1,0 +1,1 @@
+//! Avro and Protobuf messages with a Confluent-compatible schema registry.

@@ -1,0 +1,1 @@
+//! Table metadata, manifests and partition transforms of Apache Iceberg.
