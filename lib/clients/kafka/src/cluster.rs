@@ -112,6 +112,18 @@ impl Cluster {
         }
     }
 
+    /// Returns a topic's ID (KIP-516) in hexadecimal. A topic that was deleted and created again has another
+    /// one, as has a topic of the same name in another cluster. `None` from brokers older than 2.8.
+    ///
+    /// # Errors
+    /// Fails if the topic is still missing after 2 s, or the request times out.
+    pub fn topic_id(&self, name: &str) -> Result<Option<String>> {
+        // The metadata request finds a broker, and explains why if there is none.
+        self.wait_for_topic(name)?;
+        let client = self.client.client().native_client();
+        retry_missing_topic(|| crate::native::topic_id(client, name, self.connection.request_timeout()))
+    }
+
     /// Returns the number of brokers.
     ///
     /// # Errors
