@@ -5,7 +5,7 @@ use std::fmt::Display;
 
 use yaml::{Node, Problem, Problems};
 
-use crate::model::{LoadMode, Mode, Pipeline, Sink, Warehouse};
+use crate::model::{LoadMode, Mode, Pipeline, Sink, TableFormat, ValueFormat, Warehouse};
 use crate::validators::canonical_scheme;
 
 /// Validates a decoded pipeline. The YAML tree provides the line and column of each problem.
@@ -28,6 +28,7 @@ pub(crate) fn check(pipeline: &Pipeline, tree: &Node, problems: &Problems) {
         validator.check_source_modes();
         validator.check_cycles();
         validator.check_warehouses();
+        validator.check_formats();
     }
 }
 
@@ -184,6 +185,42 @@ impl Validator<'_> {
             }
             if let Some(topic) = step.from.iter().find(|topic| reached_topics.contains(topic.as_str())) {
                 self.report(format!("windows[{n}].to"), format!("its output comes back to it: {topic}"));
+            }
+        }
+    }
+
+    /// Checks the settings that depend on the format of a topic or a lake.
+    fn check_formats(&self) {
+        let has_registry = self.pipeline.kafka.as_ref().is_some_and(|kafka| kafka.registry.is_some());
+        for (name, topic) in &self.pipeline.topics {
+            if topic.format != ValueFormat::Json && !has_registry {
+                self.report(format!("topics.{name}.format"), "this format needs kafka.registry");
+            }
+        }
+        for (n, sink) in self.pipeline.sinks.iter().enumerate() {
+            match sink {
+                Sink::Lake(lake) if lake.format == TableFormat::Parquet => {
+                    let settings = [
+                        ("catalog", lake.catalog.is_some()),
+                        ("namespace", lake.namespace.is_some()),
+                        ("key", !lake.key.is_empty()),
+                    ];
+                    for (key, _) in settings.into_iter().filter(|(_, is_set)| *is_set) {
+                        self.report(format!("sinks[{n}].{key}"), "only applies to Iceberg (format: iceberg)");
+                    }
+                }
+                Sink::Lake(lake) if lake.namespace.is_some() && lake.catalog.is_none() => {
+                    self.report(format!("sinks[{n}].namespace"), "a namespace needs a catalog");
+                }
+                Sink::Warehouse(Warehouse { from, .. }) => {
+                    let is_iceberg_source = |sink: &Sink| matches!(sink, Sink::Lake(lake) if lake.name == *from && lake.format == TableFormat::Iceberg);
+                    if self.pipeline.sinks.iter().any(is_iceberg_source) {
+                        let reason =
+                            format!("{from} is an Iceberg lake; a warehouse loads from format: parquet");
+                        self.report(format!("sinks[{n}].from"), reason);
+                    }
+                }
+                Sink::Lake(_) | Sink::Nosql(_) => {}
             }
         }
     }

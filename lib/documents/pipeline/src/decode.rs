@@ -10,8 +10,9 @@ use yaml::{Field, MappingReader};
 
 use crate::expressions::{Aggregate, Partition};
 use crate::model::{
-    Database, Dedupe, Emit, Engine, EventTime, Join, Kafka, Lake, LoadMode, Mode, Nosql, NosqlKind, Pipeline,
-    Role, Roll, Schedule, Shape, Sink, Source, Topic, Warehouse, Watch, Windows,
+    Database, Dedupe, Emit, Engine, EventTime, Join, Kafka, Lake, LoadMode, Mode, Nosql, NosqlKind,
+    Partitioner, Pipeline, Registry, Role, Roll, Schedule, Shape, Sink, Source, TableFormat, Topic,
+    ValueFormat, Warehouse, Watch, Windows,
 };
 use crate::zone::{Weekday, Zone};
 use crate::{clean, defaults, validators};
@@ -114,9 +115,21 @@ fn decode_kafka(field: &Field) -> Option<Kafka> {
             .unwrap_or_default(),
         security: keys.optional("security", Field::parse),
         config: keys.optional_or("config", BTreeMap::new(), decode_kafka_config),
+        registry: keys.optional("registry", decode_registry),
     };
     keys.finish();
     Some(kafka)
+}
+
+fn decode_registry(field: &Field) -> Option<Registry> {
+    let mut keys = field.mapping()?;
+    let registry = Registry {
+        url: keys.required("url", |f| validators::url(f, &["https", "http"])).unwrap_or_default(),
+        user: keys.optional("user", validators::name),
+        password: keys.optional("password", Field::parse),
+    };
+    keys.finish();
+    Some(registry)
 }
 
 /// Decodes a mapping of Kafka configuration properties.
@@ -142,10 +155,15 @@ fn decode_kafka_config(field: &Field) -> Option<BTreeMap<String, String>> {
 
 fn decode_topic(field: &Field) -> Option<Topic> {
     let mut keys = field.mapping()?;
+    let partitioner_choices = [("murmur2", Partitioner::Murmur2), ("crc32", Partitioner::Crc32)];
+    let format_choices =
+        [("json", ValueFormat::Json), ("avro", ValueFormat::Avro), ("protobuf", ValueFormat::Protobuf)];
     let topic = Topic {
         partitions: keys.optional_or("partitions", defaults::partitions(), |f| f.integer(1..=10_000)),
         replicas: keys.optional_or("replicas", defaults::replicas(), |f| f.integer(1..=100)),
         key: keys.optional_or("key", Vec::new(), names_or_empty),
+        partitioner: keys.optional("partitioner", |f| f.one_of(&partitioner_choices)),
+        format: keys.optional_or("format", ValueFormat::default(), |f| f.one_of(&format_choices)),
         schema: keys.optional("schema", validators::file),
         config: keys.optional_or("config", BTreeMap::new(), decode_kafka_config),
     };
@@ -350,15 +368,7 @@ fn decode_join(field: &Field) -> Option<Join> {
 }
 
 fn decode_sink(field: &Field) -> Sink {
-    let placeholder = || {
-        Sink::Lake(Lake {
-            name: String::new(),
-            from: Vec::new(),
-            url: String::new(),
-            partition: Vec::new(),
-            roll: Roll::default(),
-        })
-    };
+    let placeholder = || Sink::Lake(Lake::default());
     let Some(mut keys) = field.mapping() else { return placeholder() };
     let kind = keys.required("kind", |f| f.one_of(&[("lake", 'l'), ("warehouse", 'w'), ("nosql", 'n')]));
     match kind {
@@ -371,15 +381,28 @@ fn decode_sink(field: &Field) -> Sink {
 }
 
 fn decode_lake(mut keys: MappingReader) -> Lake {
+    let format_choices = [("parquet", TableFormat::Parquet), ("iceberg", TableFormat::Iceberg)];
     let lake = Lake {
         name: keys.required("name", validators::label).unwrap_or_default(),
         from: keys.required("from", |f| validators::non_empty_list(f, validators::topic)).unwrap_or_default(),
         url: keys.required("url", |f| validators::url(f, &["s3", "file"])).unwrap_or_default(),
         partition: keys.optional_or("partition", Vec::new(), decode_partitions),
         roll: keys.optional_or("roll", Roll::default(), decode_roll),
+        format: keys.optional_or("format", TableFormat::default(), |f| f.one_of(&format_choices)),
+        catalog: keys.optional("catalog", decode_catalog),
+        namespace: keys.optional("namespace", validators::name),
+        key: keys.optional_or("key", Vec::new(), names_or_empty),
+        retain: keys.optional("retain", validators::positive_span),
     };
     keys.finish();
     lake
+}
+
+fn decode_catalog(field: &Field) -> Option<String> {
+    match field.text()? {
+        name if name == "glue" => Some(name),
+        _ => validators::url(field, &["https", "http"]),
+    }
 }
 
 fn decode_partitions(field: &Field) -> Option<Vec<Partition>> {

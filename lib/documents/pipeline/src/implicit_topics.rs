@@ -27,7 +27,7 @@ impl Pipeline {
         let mut topics = BTreeMap::new();
         let reject_settings = |name: &str| {
             let replicas = self.topics.get(name).map_or(1, |topic| topic.replicas);
-            Topic { partitions: 1, replicas, key: Vec::new(), schema: None, config: BTreeMap::new() }
+            Topic { partitions: 1, replicas, ..Topic::default() }
         };
         for source in &self.sources {
             topics.insert(Self::reject_topic(&source.to), reject_settings(&source.to));
@@ -52,9 +52,8 @@ impl Pipeline {
         Topic {
             partitions: input_topic.map_or(1, |topic| topic.partitions),
             replicas: input_topic.map_or(1, |topic| topic.replicas),
-            key: Vec::new(),
-            schema: None,
             config: config.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
+            ..Topic::default()
         }
     }
 }

@@ -24,8 +24,9 @@ mod zone;
 
 pub use expressions::{Aggregate, Function, Partition, PartitionSource, SecretRef};
 pub use model::{
-    Database, Dedupe, Emit, Engine, EventTime, Join, Kafka, Lake, LoadMode, Mode, Nosql, NosqlKind, Pipeline,
-    Role, Roll, Schedule, Shape, Sink, Source, Topic, UnknownSink, Warehouse, Watch, Windows,
+    Database, Dedupe, Emit, Engine, EventTime, Join, Kafka, Lake, LoadMode, Mode, Nosql, NosqlKind,
+    Partitioner, Pipeline, Registry, Role, Roll, Schedule, Shape, Sink, Source, TableFormat, Topic,
+    UnknownSink, ValueFormat, Warehouse, Watch, Windows,
 };
 #[cfg(feature = "schema")]
 pub use schema::schema;
@@ -198,6 +199,22 @@ mod tests {
                 .contains("is not one of: topic")
         );
         assert!(single_problem("[topic, dt=day(window_start)]", "[topic, topic]").contains("twice"));
+    }
+
+    #[test]
+    fn formats_need_their_own_settings() {
+        let lake_problem = |settings: &str| {
+            let sink =
+                format!("\n  - {{kind: lake, name: l2, from: [P], url: \"file:x\", {settings}\nschedule:");
+            single_problem("\nschedule:", &sink)
+        };
+        assert!(lake_problem("key: [id]}").ends_with("key: only applies to Iceberg (format: iceberg)"));
+        assert!(lake_problem("format: iceberg, namespace: shop}").ends_with("needs a catalog"));
+        let warehouse = "- {kind: warehouse, name: wh, from: l2, table: t, url: \"postgres://u@h/d\"}";
+        assert!(lake_problem(&format!("format: iceberg}}\n  {warehouse}")).contains("is an Iceberg lake"));
+        assert!(
+            single_problem("topics:\n", "topics:\n  A: {format: avro}\n").ends_with("needs kafka.registry")
+        );
     }
 
     #[test]

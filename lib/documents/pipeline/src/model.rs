@@ -71,10 +71,27 @@ pub struct Kafka {
     /// Additional client settings, by librdkafka's property names.
     #[serde(default)]
     pub config: BTreeMap<String, String>,
+    /// The schema registry; absent if all topics hold plain JSON.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub registry: Option<Registry>,
+}
+
+/// A Confluent-compatible schema registry.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct Registry {
+    /// `https://HOST:PORT`, or a reference to such a URL: `env:NAME`, `file:PATH`.
+    pub url: String,
+    /// The user name for basic authentication; null if none is needed.
+    pub user: Option<String>,
+    /// The source of the password: `env:NAME` or `file:PATH`; null if none is needed.
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
+    pub password: Option<SecretRef>,
 }
 
 /// A Kafka topic.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Topic {
@@ -89,11 +106,54 @@ pub struct Topic {
     /// The fields that determine a row's partition; if empty, any partition may be used.
     #[serde(default)]
     pub key: Vec<String>,
-    /// The JSON Schema file that every row must satisfy; null if there is none.
+    /// The hash that maps a key to its partition; absent for the client's setting, by default `crc32`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub partitioner: Option<Partitioner>,
+    /// The serialization of the values.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub format: ValueFormat,
+    /// The file with the schema of every row: a JSON Schema, or an Avro or Protobuf schema if `format` says
+    /// so. Null if there is none.
     pub schema: Option<String>,
     /// Additional topic settings, by Kafka's property names.
     #[serde(default)]
     pub config: BTreeMap<String, String>,
+}
+
+impl Topic {
+    /// Returns the schema file if it is a JSON Schema.
+    pub fn json_schema(&self) -> Option<&String> {
+        self.schema.as_ref().filter(|_| self.format == ValueFormat::Json)
+    }
+}
+
+/// The hash that maps a message's key to its partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum Partitioner {
+    /// The default of Java's clients, Kafka Connect and Debezium.
+    Murmur2,
+    /// The default of librdkafka.
+    Crc32,
+}
+
+/// The serialization of a topic's values.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum ValueFormat {
+    /// Plain JSON.
+    #[default]
+    Json,
+    /// Avro, with its schema in the registry.
+    Avro,
+    /// Protobuf, with its schema in the registry.
+    Protobuf,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 /// A step that reads a table, cleans its rows and writes them to a topic.
@@ -327,8 +387,8 @@ pub enum Sink {
     Nosql(Nosql),
 }
 
-/// A sink that writes Parquet files into partition directories.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+/// A sink that writes Parquet files into partition directories, or into Iceberg tables.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Lake {
@@ -347,6 +407,36 @@ pub struct Lake {
     /// The limits at which a file is closed and a new one started.
     #[serde(default)]
     pub roll: Roll,
+    /// The table format.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub format: TableFormat,
+    /// The Iceberg catalog: `glue`, or the URL of a REST catalog. Absent for tables that are found by their
+    /// location.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub catalog: Option<String>,
+    /// The namespace of the tables in the catalog; absent for `default`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub namespace: Option<String>,
+    /// The key columns of Iceberg tables. With a key, changes are applied, and a row replaces the one with the
+    /// same key.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub key: Vec<String>,
+    /// The age beyond which `lake-sink --expire` removes Iceberg snapshots, or the commits of a Parquet lake.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
+    pub retain: Option<Span>,
+}
+
+/// The table format of a lake.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum TableFormat {
+    /// Parquet files in Hive-style directories, with Bareplane's commit log.
+    #[default]
+    Parquet,
+    /// Apache Iceberg tables.
+    Iceberg,
 }
 
 /// The rolling policy of lake files. A file is closed when it reaches either limit.

@@ -13,8 +13,9 @@ name: rest
 databases:
   A: {url: "postgres://u@db:5432/a", password: env:A}
   B: {url: env:B}
-kafka: {brokers: ["[fd00::1]:9092"], security: file:kafka.conf, config: {client.id: rest}}
-topics: {V: {replicas: 3, schema: v.json}, W: {}, P: {}}
+kafka: {brokers: ["[fd00::1]:9092"], security: file:kafka.conf, config: {client.id: rest},
+        registry: {url: "https://schemas:8081", user: u, password: env:R}}
+topics: {V: {replicas: 3, schema: v.json}, W: {partitioner: murmur2, format: avro}, P: {}}
 sources:
   - {name: a, from: A, table: t, columns: [a, b], mode: cdc, slot: s, publication: p, to: V}
   - {name: b, from: B, table: t, mode: cdc, server_id: 7, accept_gaps: true, to: W,
@@ -28,6 +29,7 @@ windows:
      join: {topic: W, on: [id], within: 5m}}
 sinks:
   - {kind: lake, name: l, from: [P], url: "s3://b/p", roll: {size: 1GiB, age: 1h}}
+  - {kind: lake, name: i, from: [V], url: "s3://b/i", format: iceberg, catalog: glue, namespace: n, key: [a], retain: 7d}
   - {kind: warehouse, name: w, from: l, url: env:W, password: file:p, table: t, key: [a], mode: merge}
   - {kind: warehouse, name: r, from: l, url: "redshift://u@c/d", table: t, role: default, version_field: a}
   - {kind: nosql, name: k, from: [P], store: redis, url: "redis://127.0.0.1", table: t, pk: a, sk: b}
