@@ -30,6 +30,21 @@ pub struct Checkpoint {
     /// The log position for change data capture; otherwise null.
     #[serde(default)]
     pub log: Option<LogPosition>,
+    /// The evidence by which the next run recognizes the table; absent for change capture.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sample: Option<TableSample>,
+}
+
+/// A table's identity and some of its rows up to the cursor. Each row is a short hash of each of its columns.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct TableSample {
+    /// The IDs of the table's storage. They change if it is created again, and also if it is only rebuilt.
+    pub storage: String,
+    /// The first rows, in the cursor's order.
+    pub first: Vec<String>,
+    /// The last rows, from the cursor backwards.
+    pub last: Vec<String>,
 }
 
 /// A position in a database's change log.
@@ -63,6 +78,40 @@ pub struct LogPosition {
     /// was already given.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unsent: Vec<String>,
+    /// All columns of a `MySQL` or `MariaDB` table at this position, in order; absent if they are not known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub definition: Option<Vec<LogColumn>>,
+    /// The PostgreSQL publication through which changes were read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub publication: Option<PublicationVersion>,
+}
+
+/// A column of a `MySQL` or `MariaDB` table at a position of the binary log.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct LogColumn {
+    /// The column's name.
+    pub name: String,
+    /// The type in SQL syntax; null if a statement has changed it, and the new type is not known yet.
+    #[serde(rename = "type")]
+    pub sql_type: Option<String>,
+    /// The encoding of a text column: `utf8`, `latin1`, `json` or `other`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub encoding: Option<String>,
+}
+
+/// The catalog rows that put a table into a PostgreSQL publication. If they change, changes may be unpublished.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct PublicationVersion {
+    /// The system identifier of the cluster; null if the server does not reveal it.
+    pub system: Option<String>,
+    /// The publication's OID.
+    pub oid: u32,
+    /// The transaction that last changed its options, name or owner.
+    pub xmin: String,
+    /// The IDs of its entries that include the table.
+    pub entries: Vec<String>,
 }
 
 /// A change to a row, from change data capture.

@@ -4,6 +4,7 @@
 //! [`LakeFile`] and [`Load`] for sinks, and [`DagRun`] for Airflow. Their serialized form is a public format,
 //! and their doc comments are the descriptions in the JSON Schemas.
 
+mod columns;
 mod dag;
 mod extract;
 mod lag;
@@ -11,8 +12,11 @@ mod lake;
 mod message;
 mod warehouse;
 
+pub use columns::SourceColumns;
 pub use dag::{DagRun, DagState};
-pub use extract::{ChangeSource, Checkpoint, LogPosition, RowChange, RowOp};
+pub use extract::{
+    ChangeSource, Checkpoint, LogColumn, LogPosition, PublicationVersion, RowChange, RowOp, TableSample,
+};
 pub use lag::{Lag, LagState};
 pub use lake::{LakeColumn, LakeFile, LakeTable};
 pub use message::Message;

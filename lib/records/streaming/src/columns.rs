@@ -1,0 +1,50 @@
+//! The column types that a source passes to the commands that receive its rows.
+
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde_json::{Map, Value};
+
+/// The columns of a source table, as in `{"columns":{"id":"int","refund":"decimal(8,2)"},"key":["id"]}`.
+///
+/// For change records, these are the columns inside `before` and `after`. A command between source and sink may
+/// cast, mask or rename a column, so a sink uses a type only if the values fit it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SourceColumns {
+    /// The name and type of each column, in the table's order. A type is `bool`, `int`, `double`, `decimal(P,S)`
+    /// with at most 38 digits, `decimal` for any other exact number, `string`, `timestamp`, `date` or `json`. A
+    /// column without a declared type is left out. A reader ignores a type that it does not know.
+    #[serde(serialize_with = "serialize_columns", deserialize_with = "deserialize_columns")]
+    pub columns: Vec<(String, String)>,
+    /// The columns that identify a row; empty if the rows do not contain a key.
+    #[serde(default)]
+    pub key: Vec<String>,
+}
+
+impl SourceColumns {
+    /// The environment variable that holds the columns as JSON.
+    pub const VARIABLE: &'static str = "BAREPLANE_COLUMNS";
+
+    /// Parses the value of [`Self::VARIABLE`].
+    ///
+    /// # Errors
+    /// Fails if the text is not a JSON object whose `columns` map names to types.
+    pub fn parse(text: &str) -> serde_json::Result<Self> {
+        serde_json::from_str(text)
+    }
+
+    /// Returns the type of a column, if it is declared.
+    pub fn type_of(&self, name: &str) -> Option<&str> {
+        self.columns.iter().find(|(column, _)| column == name).map(|(_, column_type)| column_type.as_str())
+    }
+}
+
+fn serialize_columns<S: Serializer>(columns: &[(String, String)], serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_map(columns.iter().map(|(name, column_type)| (name, column_type)))
+}
+
+fn deserialize_columns<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<(String, String)>, D::Error> {
+    let to_column = |(name, column_type)| match column_type {
+        Value::String(column_type) => Ok((name, column_type)),
+        _ => Err(serde::de::Error::custom(format!("the type of `{name}` is not a string"))),
+    };
+    Map::deserialize(input)?.into_iter().map(to_column).collect()
+}
