@@ -1,6 +1,8 @@
 //! Reads change data capture (CDC) records: db-extract's `row_change` and the Debezium envelope.
 //!
 //! Either may be the value of a message, and a Debezium envelope may be the `payload` next to a `schema`.
+//! [`read`] recognizes a record and borrows its rows as they are written. A sink that applies changes uses
+//! [`Decoder`], which gives the same [`Event`] for either format.
 //!
 //! ```
 //! use message::change::{self, Op};
@@ -11,8 +13,16 @@
 //! assert!(change::read(br#"{"id":7,"op":"d"}"#).is_none());
 //! ```
 
+mod debezium;
+mod decoder;
+mod position;
+
 use memchr::memmem::Finder;
 use ndjson::{FieldSelector, PathError, Value};
+
+pub use debezium::is_unavailable;
+pub use decoder::{Decoder, Event, InvalidChange, RowChange, Truncate};
+pub use position::Position;
 
 /// The top-level field names of the `row_change` and Debezium envelopes.
 pub const ENVELOPE_FIELDS: [&str; 11] = [
@@ -93,6 +103,16 @@ impl<'a> ObjectFields<'a> {
         self.0.iter().rfind(|(other, _)| *other == name).map_or(Value::Missing, |(_, value)| *value)
     }
 
+    /// Returns the fields of a nested object.
+    fn object(&self, name: &str) -> Option<Self> {
+        Self::parse(as_object(self.get(name))?.as_bytes())
+    }
+
+    /// Returns a field that is a non-negative integer, also if it is quoted.
+    fn integer(&self, name: &str) -> Option<u64> {
+        json_text(self.get(name)).trim_matches('"').parse().ok()
+    }
+
     fn is_record(&self, kind: &str) -> bool {
         self.get("record").text().as_deref() == Some(kind)
     }
@@ -140,6 +160,17 @@ impl<'a> ObjectFields<'a> {
             before: as_object(before),
             after: as_object(after),
         })
+    }
+}
+
+/// Returns a value as JSON text; `null` if it is missing.
+pub fn json_text(value: Value<'_>) -> &str {
+    match value {
+        Value::Missing | Value::Null => "null",
+        Value::Bool(true) => "true",
+        Value::Bool(false) => "false",
+        Value::Text(text) => text.quoted(),
+        Value::Number(json) | Value::Array(json) | Value::Object(json) => json,
     }
 }
 

@@ -1,0 +1,366 @@
+//! Decodes change records of either format into the events that a sink applies.
+
+use std::borrow::Cow;
+use std::collections::{HashMap, HashSet};
+
+use ndjson::Value;
+
+use super::debezium::{self, Encoding, is_unavailable};
+use super::{Change, ObjectFields, Op, Position, as_object, json_text};
+
+/// The meaning of a change record or a tombstone.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Event<'a> {
+    /// An insert, update or delete.
+    Row(RowChange<'a>),
+    /// The removal of all rows of a table or a partition.
+    Truncate(Truncate),
+    /// A message without a value, which deletes the row of its key. It has no position.
+    Tombstone {
+        /// The message's key. Debezium's is a JSON object of the key columns, converted like a row.
+        key: String,
+    },
+    /// A record that changes no row: a logical decoding message, or the tombstone that follows a delete.
+    Ignored,
+}
+
+/// A change to one row. The rows are JSON objects with values in the forms that db-extract writes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RowChange<'a> {
+    /// `Insert`, `Update` or `Delete`.
+    pub op: Op,
+    /// The old row, often only its key. A delete always has it. If its key differs from that of `after`, the key
+    /// changed. Debezium sends a key change as a delete and an insert; that insert has the old key here if it has
+    /// `unchanged` columns.
+    pub before: Option<Cow<'a, str>>,
+    /// The new row without its `unchanged` columns; `None` for a delete.
+    pub after: Option<Cow<'a, str>>,
+    /// The columns that keep the value of the old row.
+    pub unchanged: Vec<String>,
+    /// Whether the row was read by a snapshot. A change that follows a snapshot may have a lower position.
+    pub is_snapshot: bool,
+    /// Whether no other change has the same position, so that an equal position means a duplicate.
+    pub has_unique_position: bool,
+    /// The name of the source table; empty if the record has none.
+    pub table: Cow<'a, str>,
+    /// The position in the source's log.
+    pub position: Position,
+}
+
+/// A truncate of the source table or of one of its partitions.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Truncate {
+    /// The name of the table or partition; empty if the record has none.
+    pub table: String,
+    /// Whether only a partition was truncated, whose rows the record does not name. A record from PostgreSQL may
+    /// show that only by a `table` other than that of the row changes. The decoder compares it with the last one
+    /// that it has read; a sink that keeps state should compare it with those of earlier runs too.
+    pub is_partition: bool,
+    /// The position in the source's log.
+    pub position: Position,
+}
+
+/// The error for a change record that cannot be decoded.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum InvalidChange {
+    /// The named row image is needed, but is missing or not an object.
+    #[error("the change record has no row in `{0}`")]
+    MissingRow(&'static str),
+    /// The value of the named column is not encoded as the record's schema says.
+    #[error("{0} does not have the type that the record's schema gives it")]
+    Value(String),
+}
+
+/// Decodes the change records of one input, in their order.
+///
+/// ```
+/// use message::change::{Decoder, Event};
+///
+/// let line = br#"{"op":"u","after":{"id":7,"text":"__debezium_unavailable_value"},"source":{"lsn":9}}"#;
+/// let Ok(Some(Event::Row(change))) = Decoder::default().decode(line) else { panic!() };
+/// assert_eq!((change.after.as_deref(), change.unchanged), (Some(r#"{"id":7}"#), vec!["text".to_owned()]));
+/// ```
+#[derive(Debug, Default)]
+pub struct Decoder {
+    /// The last schema, which usually repeats in each record, and what was read from it.
+    schema: String,
+    column_types: Vec<(String, String)>,
+    encodings: HashMap<String, Encoding>,
+    last_table: String,
+    /// The old row and the position of Debezium's last delete, which may be the first half of a key change.
+    last_delete: Option<(String, Position)>,
+    /// The topics and partitions whose last message was a delete.
+    deleting_partitions: HashSet<String>,
+}
+
+impl Decoder {
+    /// Decodes a line. Returns `None` if it is neither a change record nor a tombstone.
+    ///
+    /// # Errors
+    /// Fails if a change record lacks its row, or a value contradicts the schema.
+    pub fn decode<'a>(&mut self, line: &'a [u8]) -> Result<Option<Event<'a>>, InvalidChange> {
+        let Some(fields) = ObjectFields::parse(line) else { return Ok(None) };
+        if !fields.is_record("message") {
+            return self.decode_value(fields, None);
+        }
+        let partition = [json_text(fields.get("topic")), json_text(fields.get("partition"))].concat();
+        let follows_delete = self.deleting_partitions.remove(&partition);
+        if fields.get("value") == Value::Null {
+            let key = || self.convert_key(&fields.get("key").text().unwrap_or_default());
+            return Ok(Some(if follows_delete { Event::Ignored } else { Event::Tombstone { key: key()? } }));
+        }
+        let Some(value) = fields.object("value") else { return Ok(None) };
+        let event = self.decode_value(value, Some(&fields))?;
+        if matches!(&event, Some(Event::Row(change)) if change.op == Op::Delete) {
+            self.deleting_partitions.insert(partition);
+        }
+        Ok(event)
+    }
+
+    /// Returns the name and type of each column of the last record that had a schema. The types are `bool`, `int`,
+    /// `double`, `decimal(P,S)`, `decimal`, `string`, `timestamp`, `date` and `json`.
+    pub fn column_types(&self) -> &[(String, String)] {
+        &self.column_types
+    }
+
+    fn decode_value<'a>(
+        &mut self,
+        value: ObjectFields<'a>,
+        message: Option<&ObjectFields<'a>>,
+    ) -> Result<Option<Event<'a>>, InvalidChange> {
+        let (envelope, schema) = match value.object("payload") {
+            Some(payload) if value.has_only(&["schema", "payload"]) => {
+                (payload, as_object(value.get("schema")))
+            }
+            _ => (value, None),
+        };
+        let Some(change) = envelope.parse_envelope(&[]) else { return Ok(None) };
+        let source = envelope.object(if change.is_native { "src" } else { "source" });
+        let source = source.unwrap_or(ObjectFields(Vec::new()));
+        let mut position = if change.is_native {
+            Position::from_native(&source)
+        } else {
+            Position::from_debezium(&source, &envelope)
+        };
+        if let Some(message) = message {
+            position = position.or_message_offset(message);
+        }
+        let table = source.get("table").text().unwrap_or_default();
+        match change.op {
+            Op::Message => return Ok(Some(Event::Ignored)),
+            Op::Truncate => {
+                let is_other_table =
+                    !self.last_table.is_empty() && !table.is_empty() && table != self.last_table;
+                let is_marked =
+                    !matches!(source.get("partition"), Value::Missing | Value::Null | Value::Bool(false));
+                let is_partition = change.is_native && (is_other_table || is_marked || table.contains("#P#"));
+                return Ok(Some(Event::Truncate(Truncate {
+                    table: table.into_owned(),
+                    is_partition,
+                    position,
+                })));
+            }
+            Op::Delete if change.before.is_none() => return Err(InvalidChange::MissingRow("before")),
+            Op::Insert | Op::Update if change.after.is_none() => {
+                return Err(InvalidChange::MissingRow("after"));
+            }
+            _ => {}
+        }
+        if table != self.last_table {
+            self.last_table = table.to_string();
+        }
+        let mut row_change = RowChange {
+            op: change.op,
+            before: change.before.map(Cow::Borrowed),
+            after: change.after.filter(|_| change.op != Op::Delete).map(Cow::Borrowed),
+            unchanged: Vec::new(),
+            is_snapshot: envelope.get("op").text().as_deref() == Some("r"),
+            has_unique_position: change.is_native && position.has_offset() && source.integer("seq").is_some(),
+            table,
+            position,
+        };
+        if !change.is_native {
+            self.convert_debezium(&change, schema, message, &mut row_change)?;
+        } else if let Value::Array(names) = envelope.get("unchanged") {
+            row_change.unchanged = serde_json::from_str(names).unwrap_or_default();
+        }
+        Ok(Some(Event::Row(row_change)))
+    }
+
+    fn convert_debezium(
+        &mut self,
+        change: &Change,
+        schema: Option<&str>,
+        message: Option<&ObjectFields>,
+        out: &mut RowChange,
+    ) -> Result<(), InvalidChange> {
+        if let Some(schema) = schema.filter(|schema| *schema != self.schema) {
+            let columns = debezium::parse_columns(schema).into_iter();
+            (self.column_types, self.encodings) = columns
+                .map(|(name, type_word, encoding)| ((name.clone(), type_word), (name, encoding)))
+                .unzip();
+            schema.clone_into(&mut self.schema);
+        }
+        let encodings = schema.map(|_| &self.encodings);
+        if let Some(before) = change.before {
+            out.before = Some(convert_row(before, None, encodings)?.0.into());
+        }
+        if let Some(after) = change.after.filter(|_| change.op != Op::Delete) {
+            let (after, unchanged) = convert_row(after, change.before, encodings)?;
+            (out.after, out.unchanged) = (Some(after.into()), unchanged);
+        }
+        let last_delete = self.last_delete.take();
+        if change.op == Op::Delete {
+            self.last_delete = out.before.as_ref().map(|row| (row.to_string(), out.position.clone()));
+        } else if change.op == Op::Insert && !out.unchanged.is_empty() {
+            let old_key = message.and_then(old_key_header).map(|key| self.convert_key(&key)).transpose()?;
+            let deleted_row = last_delete.filter(|(_, position)| position.compare(&out.position).is_eq());
+            out.before = old_key.or(deleted_row.map(|(row, _)| row)).map(Cow::Owned);
+        }
+        Ok(())
+    }
+
+    /// Unwraps and converts a message key that has a schema. Other keys stay as they are.
+    fn convert_key(&self, key: &str) -> Result<String, InvalidChange> {
+        let fields =
+            ObjectFields::parse(key.as_bytes()).filter(|fields| fields.has_only(&["schema", "payload"]));
+        let Some(fields) = fields else { return Ok(key.to_owned()) };
+        let Some(payload) = as_object(fields.get("payload")) else { return Ok(key.to_owned()) };
+        let own_encodings = as_object(fields.get("schema")).map(debezium::parse_key_encodings);
+        Ok(convert_row(payload, None, own_encodings.as_ref().or(Some(&self.encodings)))?.0)
+    }
+}
+
+/// Returns the header in which Debezium names the former key of a row.
+fn old_key_header(message: &ObjectFields) -> Option<String> {
+    let headers: Vec<serde_json::Value> = serde_json::from_str(json_text(message.get("headers"))).ok()?;
+    Some(headers.iter().find(|header| header[0] == "__debezium.oldkey")?[1].as_str()?.to_owned())
+}
+
+/// Converts the values of a Debezium row. A placeholder is replaced by the value in `old_row`; if that has none,
+/// the column is left out, and its name is returned.
+fn convert_row(
+    row: &str,
+    old_row: Option<&str>,
+    encodings: Option<&HashMap<String, Encoding>>,
+) -> Result<(String, Vec<String>), InvalidChange> {
+    let (mut out, mut unchanged, mut error) = (String::with_capacity(row.len()), Vec::new(), None);
+    let mut old_fields = None;
+    out.push('{');
+    // Cannot fail: the row was scanned as part of its record.
+    let _ = ndjson::for_each_field(row.as_bytes(), |raw_name, mut value| {
+        let name = raw_name.decode();
+        if is_unavailable(value) {
+            let old_fields = old_fields.get_or_insert_with(|| ObjectFields::parse(old_row?.as_bytes()));
+            value = old_fields.as_ref().map_or(Value::Missing, |fields| fields.get(&name));
+            // A value that is stored out of line is not null, so null only stands in for a column outside the key.
+            if matches!(value, Value::Missing | Value::Null) || is_unavailable(value) {
+                return unchanged.push(name.into_owned());
+            }
+        }
+        if out.len() > 1 {
+            out.push(',');
+        }
+        out.push_str(raw_name.quoted());
+        out.push(':');
+        let encoding = encodings.and_then(|encodings| encodings.get(&*name)).unwrap_or(&Encoding::Plain);
+        if encoding.write(value, &mut out).is_none() {
+            error.get_or_insert(InvalidChange::Value(name.into_owned()));
+        }
+    });
+    out.push('}');
+    error.map_or(Ok((out, unchanged)), Err)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SCHEMA: &str = r#"{"type":"struct","fields":[{"type":"struct","field":"before","fields":[
+        {"type":"int32","field":"id"},
+        {"type":"bytes","name":"org.apache.kafka.connect.data.Decimal","field":"amount",
+         "parameters":{"scale":"2","connect.decimal.precision":"8"}},
+        {"type":"int32","name":"io.debezium.time.Date","field":"day"},
+        {"type":"string","name":"io.debezium.data.Json","field":"doc"}]}]}"#;
+
+    fn message(key: &str, headers: &str, value: &str) -> String {
+        let key = serde_json::Value::from(key);
+        format!(
+            r#"{{"record":"message","topic":"T","partition":0,"offset":1,"key":{key},"headers":{headers},"value":{value}}}"#
+        )
+    }
+
+    fn row<'a>(decoder: &mut Decoder, line: &'a str) -> RowChange<'a> {
+        match decoder.decode(line.as_bytes()) {
+            Ok(Some(Event::Row(change))) => change,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    #[test]
+    fn a_schema_gives_types_and_plain_values() {
+        let after = r#"{"id":1,"amount":"BOc=","day":1,"doc":"__debezium_unavailable_value"}"#;
+        let schema = SCHEMA.replace('\n', "");
+        let value = format!(
+            r#"{{"schema":{schema},"payload":{{"op":"u","after":{after},"source":{{"table":"t"}}}}}}"#
+        );
+        let mut decoder = Decoder::default();
+        for line in [message("1", "[]", &value), value.clone()] {
+            let change = row(&mut decoder, &line);
+            assert_eq!(change.after.as_deref(), Some(r#"{"id":1,"amount":12.55,"day":"1970-01-02"}"#));
+            assert_eq!((change.unchanged, &*change.table), (vec!["doc".to_owned()], "t"));
+        }
+        let types: Vec<_> = decoder.column_types().iter().map(|(_, type_word)| type_word).collect();
+        assert_eq!(types, ["int", "decimal(8,2)", "date", "json"]);
+        let broken = value.replace("BOc=", "?");
+        assert_eq!(decoder.decode(broken.as_bytes()), Err(InvalidChange::Value("amount".to_owned())));
+    }
+
+    #[test]
+    fn the_insert_of_a_key_change_gets_the_old_key_for_its_unchanged_columns() {
+        let insert = r#"{"op":"c","after":{"id":2,"doc":"__debezium_unavailable_value"},"source":{"lsn":5}}"#;
+        let mut decoder = Decoder::default();
+        row(&mut decoder, r#"{"op":"d","before":{"id":1},"source":{"lsn":5}}"#);
+        assert_eq!(row(&mut decoder, insert).before.as_deref(), Some(r#"{"id":1}"#));
+        assert_eq!(row(&mut decoder, insert).before, None);
+        let line = message("2", r#"[["__debezium.oldkey","{\"id\":3}"]]"#, insert);
+        assert_eq!(row(&mut decoder, &line).before.as_deref(), Some(r#"{"id":3}"#));
+    }
+
+    #[test]
+    fn a_tombstone_deletes_only_if_it_follows_no_delete() {
+        let key =
+            r#"{"schema":{"fields":[{"name":"io.debezium.time.Date","field":"day"}]},"payload":{"day":0}}"#;
+        let (mut decoder, tombstone) = (Decoder::default(), message(key, "[]", "null"));
+        row(&mut decoder, &message(key, "[]", r#"{"op":"d","before":{"day":0},"source":{}}"#));
+        assert_eq!(decoder.decode(tombstone.as_bytes()), Ok(Some(Event::Ignored)));
+        let key = r#"{"day":"1970-01-01"}"#.to_owned();
+        assert_eq!(decoder.decode(tombstone.as_bytes()), Ok(Some(Event::Tombstone { key })));
+    }
+
+    #[test]
+    fn a_truncate_under_another_name_is_that_of_a_partition() {
+        let mut decoder = Decoder::default();
+        let update =
+            r#"{"record":"row_change","op":"u","after":{"id":1},"unchanged":["a"],"src":{"table":"t"}}"#;
+        assert_eq!(row(&mut decoder, update).unchanged, ["a"]);
+        for (table, expected) in [("t", false), ("public.t_1", true), ("t#P#p0", true)] {
+            let line = format!(r#"{{"record":"row_change","op":"t","src":{{"table":"{table}"}}}}"#);
+            let Ok(Some(Event::Truncate(truncate))) = decoder.decode(line.as_bytes()) else {
+                panic!("{line}")
+            };
+            assert_eq!(truncate.is_partition, expected, "{table}");
+        }
+    }
+
+    #[test]
+    fn a_change_needs_its_row_and_a_plain_row_is_no_change() {
+        let decode = |line: &'static str| Decoder::default().decode(line.as_bytes());
+        assert_eq!(
+            decode(r#"{"op":"d","before":null,"source":{}}"#),
+            Err(InvalidChange::MissingRow("before"))
+        );
+        assert_eq!(decode(r#"{"op":"c","after":"{}","source":{}}"#), Err(InvalidChange::MissingRow("after")));
+        assert_eq!(decode(r#"{"id":1,"op":"d"}"#), Ok(None));
+    }
+}

@@ -1,0 +1,207 @@
+//! The position of a change in its database's log, which orders changes that arrive by different partitions.
+
+use std::cmp::Ordering;
+use std::fmt;
+use std::str::FromStr;
+
+use super::{ObjectFields, json_text};
+
+/// The position of a change at its source, as far as the record tells it.
+///
+/// The text form is stored by sinks: `OFFSET/TIME/ORIGIN/NUMBER`, with empty parts where they are unknown.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Position {
+    /// The LSN, or the binlog's file number and position, followed by the number of the change there.
+    offset: Option<u128>,
+    /// The time of the commit or statement, in microseconds since 1970.
+    time_us: Option<i64>,
+    /// The origin of the GTID (`MySQL`'s server UUID or `MariaDB`'s domain) and its sequence number.
+    gtid: Option<(String, u64)>,
+}
+
+impl Position {
+    /// Compares two positions by the best measure that both have. `Equal` also means that there is none.
+    ///
+    /// GTIDs come first, because binlog positions start anew after a failover. Times come last, because a
+    /// statement that waited for a lock has an earlier time than the one that it waited for. So this is no total
+    /// order, and `sort_by` must not be used with it.
+    pub fn compare(&self, other: &Self) -> Ordering {
+        let by_time = self.time_us.zip(other.time_us).map(|(a, b)| a.cmp(&b));
+        let by_offset = self.offset.zip(other.offset).map(|(a, b)| a.cmp(&b));
+        match (&self.gtid, &other.gtid) {
+            (Some((a, m)), Some((b, n))) if a == b => m.cmp(n).then(by_offset.unwrap_or(Ordering::Equal)),
+            (Some(_), Some(_)) => by_time.unwrap_or(Ordering::Equal),
+            _ => by_offset.or(by_time).unwrap_or(Ordering::Equal),
+        }
+    }
+
+    /// Whether the position has a GTID, so that its offset may be that of another server's log.
+    pub fn has_gtid(&self) -> bool {
+        self.gtid.is_some()
+    }
+
+    /// Whether the position has a place in a log, and not only a time.
+    pub fn has_offset(&self) -> bool {
+        self.offset.is_some()
+    }
+
+    /// Reads the `src` of a `row_change`.
+    pub(super) fn from_native(source: &ObjectFields) -> Self {
+        let place =
+            source.get("lsn").text().and_then(|text| parse_lsn(&text).or_else(|| parse_binlog(&text)));
+        Self {
+            offset: place.map(|place| join(place, source.integer("seq"))),
+            time_us: source.get("ts").text().and_then(|text| values::time::parse_micros(&text)),
+            gtid: source.get("tx").text().and_then(|text| parse_gtid(&text)),
+        }
+    }
+
+    /// Reads the `source` of a Debezium envelope.
+    pub(super) fn from_debezium(source: &ObjectFields, envelope: &ObjectFields) -> Self {
+        let binlog = || binlog_place(&source.get("file").text()?, source.integer("pos")?);
+        let place = source.integer("lsn").or_else(binlog);
+        let time_us = |fields: &ObjectFields| {
+            let micros = fields.integer("ts_us").or_else(|| fields.integer("ts_ms")?.checked_mul(1000));
+            micros.and_then(|micros| i64::try_from(micros).ok()).filter(|micros| *micros > 0)
+        };
+        Self {
+            offset: place.map(|place| join(place, source.integer("row"))),
+            time_us: time_us(source).or_else(|| time_us(envelope)),
+            gtid: source.get("gtid").text().and_then(|text| parse_gtid(&text)),
+        }
+    }
+
+    /// Falls back on the offset of the Kafka message, which orders the changes of one partition.
+    pub(super) fn or_message_offset(self, message: &ObjectFields) -> Self {
+        if self != Self::default() {
+            return self;
+        }
+        let origin = format!("partition{}", json_text(message.get("partition")));
+        Self { gtid: message.integer("offset").map(|offset| (origin, offset)), ..self }
+    }
+}
+
+fn join(place: u64, number: Option<u64>) -> u128 {
+    u128::from(place) << 64 | u128::from(number.unwrap_or(0))
+}
+
+/// Parses a PostgreSQL LSN such as `16/B374D848`.
+fn parse_lsn(text: &str) -> Option<u64> {
+    let (high, low) = text.split_once('/')?;
+    let parse = |digits| u32::from_str_radix(digits, 16).ok().map(u64::from);
+    Some(parse(high)? << 32 | parse(low)?)
+}
+
+/// Parses a binlog position such as `bin.000007:1234`.
+fn parse_binlog(text: &str) -> Option<u64> {
+    let (file, position) = text.rsplit_once(':')?;
+    binlog_place(file, position.parse().ok()?)
+}
+
+/// Joins the number of a binlog file, which has 31 bits, and a position in it, which has 32.
+fn binlog_place(file: &str, position: u64) -> Option<u64> {
+    let number: u32 = file.rsplit_once('.')?.1.parse().ok()?;
+    Some(u64::from(number) << 32 | u64::from(u32::try_from(position).ok()?))
+}
+
+/// Parses `UUID[:TAG]:NUMBER` of `MySQL`, or `DOMAIN-SERVER-NUMBER` of `MariaDB`.
+fn parse_gtid(text: &str) -> Option<(String, u64)> {
+    let (origin, number) = match text.rsplit_once(':') {
+        Some(parts) => parts,
+        None => (text.split_once('-')?.0, text.rsplit_once('-')?.1),
+    };
+    let is_valid = !origin.is_empty()
+        && origin.len() <= 80
+        && origin.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b':' | b'_'));
+    Some((origin.to_owned(), number.parse().ok().filter(|_| is_valid)?))
+}
+
+impl fmt::Display for Position {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(offset) = self.offset {
+            write!(f, "{:x}.{:x}", offset >> 64, offset & u128::from(u64::MAX))?;
+        }
+        f.write_str("/")?;
+        if let Some(time_us) = self.time_us {
+            write!(f, "{time_us}")?;
+        }
+        match &self.gtid {
+            Some((origin, number)) => write!(f, "/{origin}/{number}"),
+            None => f.write_str("//"),
+        }
+    }
+}
+
+impl FromStr for Position {
+    type Err = ();
+
+    fn from_str(text: &str) -> Result<Self, ()> {
+        let [offset, time_us, origin, number] = text.split('/').collect::<Vec<_>>()[..] else {
+            return Err(());
+        };
+        let hex = |digits| u64::from_str_radix(digits, 16).map_err(drop);
+        Ok(Self {
+            offset: match offset.split_once('.') {
+                Some((place, number)) => Some(join(hex(place)?, Some(hex(number)?))),
+                None if offset.is_empty() => None,
+                None => return Err(()),
+            },
+            time_us: (!time_us.is_empty()).then(|| time_us.parse().map_err(drop)).transpose()?,
+            gtid: match origin {
+                "" => None,
+                origin => Some((origin.to_owned(), number.parse().map_err(drop)?)),
+            },
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn native(lsn: &str, tx: &str, seq: &str, second: u8) -> Position {
+        let source = format!(r#"{{"lsn":"{lsn}","tx":{tx},"seq":{seq},"ts":"2026-01-01T00:00:0{second}Z"}}"#);
+        Position::from_native(&ObjectFields::parse(source.as_bytes()).unwrap())
+    }
+
+    fn assert_ascending(positions: &[Position]) {
+        for pair in positions.windows(2) {
+            assert_eq!(pair[0].compare(&pair[1]), Ordering::Less, "{} {}", pair[0], pair[1]);
+            assert_eq!(pair[1].to_string().parse(), Ok(pair[1].clone()));
+        }
+    }
+
+    #[test]
+    fn log_positions_are_compared_as_numbers_and_before_times() {
+        assert_ascending(&[
+            native("0/FF", "null", "null", 5),
+            native("0/FF", "7", "9", 4),
+            native("0/FF", "7", "10", 4),
+            native("0/100", "6", "1", 3),
+            native("A/0", "8", "1", 2),
+        ]);
+        assert_ascending(&[
+            native("bin.999999:900", "null", "1", 2),
+            native("bin.1000000:4", "null", "1", 1),
+        ]);
+    }
+
+    #[test]
+    fn a_change_after_a_failover_is_later_although_its_binlog_position_is_lower() {
+        assert_ascending(&[
+            native("a.000009:4", r#""0-1-70""#, "1", 1),
+            native("b.000001:4", r#""0-2-71""#, "1", 1),
+        ]);
+        assert_ascending(&[
+            native("a.000009:4", r#""aa-1:70""#, "1", 1),
+            native("b.000001:4", r#""bb-2:1""#, "1", 2),
+        ]);
+    }
+
+    #[test]
+    fn the_stored_form_is_fixed() {
+        assert_eq!(native("1/A", "7", "16", 1).to_string(), "10000000a.10/1767225601000000//");
+        assert_eq!("///".parse(), Ok(Position::default()));
+        assert_eq!("x///".parse::<Position>(), Err(()));
+    }
+}
