@@ -94,6 +94,7 @@ fn records() -> BTreeMap<&'static str, Schema> {
         named_schema::<streaming_records::DagState>("dag-state"),
         named_schema::<streaming_records::Lag>("lag"),
         named_schema::<streaming_records::LakeFile>("lake-file"),
+        named_schema::<streaming_records::LakeMaintenance>("lake-maintenance"),
         named_schema::<streaming_records::LakeTable>("lake-table"),
         named_schema::<streaming_records::Load>("load"),
         named_schema::<streaming_records::LoadPlan>("load-plan"),

@@ -37,6 +37,13 @@ impl<'a> Cell<'a> {
                 Ok(value) if number::fits_float(text, false) => Ok(Self::Double(value)),
                 _ => Err("more digits than a double can store".to_owned()),
             },
+            // JSON has no numbers for these, so databases export them as strings.
+            (ColumnType::Double, Value::Text(text)) => match text.as_plain_str() {
+                Some("NaN") => Ok(Self::Double(f64::NAN)),
+                Some("Infinity") => Ok(Self::Double(f64::INFINITY)),
+                Some("-Infinity") => Ok(Self::Double(f64::NEG_INFINITY)),
+                _ => Err(format!("the column has double, this is {}", value.type_name())),
+            },
             (ColumnType::Decimal { precision, scale }, Value::Number(text)) => {
                 decimal::parse_unscaled(text, precision, scale)
                     .map(Self::Decimal)

@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use parquet::file::metadata::{ParquetMetaData, ParquetMetaDataReader};
 
 use crate::log::{Commit, DataFile, Lake};
+use crate::maintenance::parse_compacted_name;
+use crate::snapshot::{FileState, Snapshot};
 use crate::{Error, Result};
 
 /// An inconsistency in the log, or between the log and the files.
@@ -41,7 +43,7 @@ impl Inconsistency {
 pub struct CheckReport {
     /// The number of log entries.
     pub commits: u64,
-    /// The number of files that the entries list.
+    /// The number of files that the entries list, without replaced and expired ones.
     pub files: u64,
     /// The number of rows in those files.
     pub rows: u64,
@@ -57,7 +59,7 @@ impl Lake {
     pub fn check(&self) -> Result<CheckReport> {
         let mut report = CheckReport::default();
         let mut commits = Vec::new();
-        for entry in self.entries() {
+        for entry in self.log_entries() {
             match entry {
                 Ok(commit) => commits.push(commit),
                 Err(Error::Corrupt { name, reason }) => {
@@ -70,9 +72,18 @@ impl Lake {
         report.inconsistencies.extend(check_continuity(&commits));
         let mut stored_sizes: BTreeMap<String, u64> = self.store.list_data_files()?.into_iter().collect();
         let mut committed_files = BTreeSet::new();
-        for file in commits.iter().flat_map(|commit| &commit.files) {
+        let snapshot = Snapshot::new(&commits);
+        for logged in &snapshot.files {
+            let file = &logged.file;
             if !committed_files.insert(&file.file) {
                 report.inconsistencies.push(Inconsistency::new("file-twice", &*file.file));
+                continue;
+            }
+            if logged.state != FileState::Live {
+                if stored_sizes.remove(&file.file).is_some() {
+                    let leftover = Inconsistency::new("file-replaced", &*file.file);
+                    report.inconsistencies.push(Inconsistency { may_be_transient: true, ..leftover });
+                }
                 continue;
             }
             report.files += 1;
@@ -92,19 +103,45 @@ impl Lake {
         }
         let pending_files = self.pending_files()?;
         for (name, bytes) in stored_sizes {
-            let inconsistency =
-                Inconsistency::new("file-unknown", &*name).with_current(format!("{bytes} bytes"));
-            report
-                .inconsistencies
-                .push(Inconsistency { may_be_transient: pending_files.contains(&name), ..inconsistency });
+            let is_compacted = parse_compacted_name(&name).is_some();
+            let check = if is_compacted { "file-compacting" } else { "file-unknown" };
+            let inconsistency = Inconsistency::new(check, &*name).with_current(format!("{bytes} bytes"));
+            let may_be_transient = is_compacted || pending_files.contains(&name);
+            report.inconsistencies.push(Inconsistency { may_be_transient, ..inconsistency });
         }
+        self.drop_overtaken(commits, &mut report.inconsistencies)?;
         Ok(report)
+    }
+
+    /// Drops the inconsistencies that entries explain which were written after `commits` were read.
+    fn drop_overtaken(
+        &self,
+        mut commits: Vec<Commit>,
+        inconsistencies: &mut Vec<Inconsistency>,
+    ) -> Result<()> {
+        if inconsistencies.is_empty() {
+            return Ok(());
+        }
+        let last_number = commits.last().map_or(0, |last| last.number);
+        for number in last_number + 1..=self.store.latest_entry_number()? {
+            commits.extend(self.read_entry(number).ok());
+        }
+        let snapshot = Snapshot::new(&commits);
+        inconsistencies.retain(|problem| match problem.check {
+            "file-missing" => snapshot.state(&problem.target) == Some(FileState::Live),
+            "file-unknown" | "file-compacting" => snapshot.state(&problem.target).is_none(),
+            _ => true,
+        });
+        Ok(())
     }
 
     /// Checks that a file has the number of rows recorded in the log.
     fn check_row_count(&self, file: &DataFile) -> Result<Option<Inconsistency>> {
-        let rows =
-            self.read_footer(file)?.and_then(|footer| u64::try_from(footer.file_metadata().num_rows()).ok());
+        let footer = match self.read_footer(file) {
+            Err(Error::Expired(_)) => return Ok(None),
+            footer => footer?,
+        };
+        let rows = footer.and_then(|footer| u64::try_from(footer.file_metadata().num_rows()).ok());
         Ok(match rows {
             Some(rows) if rows == file.rows => None,
             Some(rows) => Some(
@@ -122,12 +159,13 @@ impl Lake {
 
     /// Reads a file's Parquet footer. Returns `None` if the file is not Parquet.
     pub(crate) fn read_footer(&self, file: &DataFile) -> Result<Option<ParquetMetaData>> {
-        let tail = self.store.read_tail(&file.file, file.bytes, 64 << 10)?;
-        Ok(match parse_footer(&tail) {
+        let read_tail =
+            |length| self.read_data_file(&file.file, |name| self.store.read_tail(name, file.bytes, length));
+        Ok(match parse_footer(&read_tail(64 << 10)?) {
             Ok(footer) => Some(footer),
             // The footer of a file with many columns and row groups exceeds the first read.
             Err(Some(bytes)) if bytes <= file.bytes && bytes <= 256 << 20 => {
-                parse_footer(&self.store.read_tail(&file.file, file.bytes, bytes)?).ok()
+                parse_footer(&read_tail(bytes)?).ok()
             }
             Err(_) => None,
         })
@@ -157,6 +195,9 @@ fn check_continuity(commits: &[Commit]) -> Vec<Inconsistency> {
                 Inconsistency::new("log-gap", format!("commit {expected_number}"))
                     .with_want(format!("there are commits before it and after it, up to {}", commit.number)),
             );
+        }
+        if commit.rewrite.is_some() {
+            continue;
         }
         let partition = format!("{} {}", commit.topic, commit.partition);
         let end = end_offsets.insert((&commit.topic, &commit.partition), commit.to);
@@ -209,8 +250,7 @@ mod tests {
             rejected: 0,
             files: Vec::new(),
             held: [("P".to_owned(), [(partition.to_owned(), committed_offsets)].into())].into(),
-            schemas: BTreeMap::new(),
-            folders: BTreeMap::new(),
+            ..Commit::default()
         }
     }
 

@@ -3,25 +3,32 @@
 use std::collections::BTreeSet;
 use std::fmt::Write;
 
+use crate::log::parent_directory;
 use crate::schema::ColumnType;
-use crate::topic::Topic;
+use crate::topic::{SchemaChange, Topic};
 
 impl Topic {
-    /// Returns the statements that create the topic's table and all its partitions in Athena, Glue or Hive.
-    /// `url` is the URL of the lake.
+    /// Returns the statements that create the topic's table and all its partitions in Athena, Glue or Hive,
+    /// or bring a table with earlier columns up to date. `url` is the URL of the lake.
     pub fn athena_ddl(&self, url: &str, database: &str) -> String {
         let url = url.trim_end_matches('/');
         let directories: BTreeSet<_> = self.files.iter().map(|file| parent_directory(&file.file)).collect();
-        let location = match directories.first().filter(|_| self.has_topic_directory()) {
-            Some(directory) => format!("{url}/{}/", directory.split('/').next().unwrap_or_default()),
+        let location = match self.partitioning.first().filter(|_| self.has_topic_directory()) {
+            Some(level) => format!("{url}/{}={}/", level.name, self.name),
             None => format!("{url}/"),
         };
         let name = format!("{}.{}", quote_identifier(database), quote_identifier(&self.table_name()));
         let columns = self
             .data_columns()
             .map(|column| format!("  {} {}", quote_identifier(&column.name), column.data_type.hive_name()));
-        let columns: Vec<_> = columns.collect();
-        let mut ddl = format!("CREATE EXTERNAL TABLE IF NOT EXISTS {name} (\n{}\n)\n", columns.join(",\n"));
+        let columns = columns.collect::<Vec<_>>().join(",\n");
+        let mut ddl = String::new();
+        // Each partition keeps the types with which it was added, and Athena refuses one whose types differ
+        // from the table's. Dropping an external table drops its partitions and leaves its files.
+        if self.schema_change == SchemaChange::NewTypes {
+            let _ = writeln!(ddl, "DROP TABLE IF EXISTS {name};");
+        }
+        let _ = writeln!(ddl, "CREATE EXTERNAL TABLE IF NOT EXISTS {name} (\n{columns}\n)");
         let partition_columns: Vec<_> =
             self.partition_columns().iter().map(|partition| quote_identifier(&partition.name)).collect();
         if !partition_columns.is_empty() {
@@ -32,6 +39,10 @@ impl Topic {
             "STORED AS PARQUET\nLOCATION {}\nTBLPROPERTIES ('parquet.compression'='ZSTD');",
             quote_literal(&location)
         );
+        // Unlike `ADD COLUMNS`, this statement can be repeated.
+        if self.schema_change == SchemaChange::NewColumns {
+            let _ = writeln!(ddl, "ALTER TABLE {name} REPLACE COLUMNS (\n{columns}\n);");
+        }
         // Hive reserves the name of the null partition: `ALTER TABLE` cannot add it, but `MSCK REPAIR`
         // discovers it.
         let has_null_value = |directory: &&&str| self.partition_values_in(directory).contains(&None);
@@ -71,10 +82,6 @@ impl ColumnType {
     }
 }
 
-fn parent_directory(file: &str) -> &str {
-    file.rsplit_once('/').map_or("", |(directory, _)| directory)
-}
-
 /// Quotes an identifier, doubling any backticks in it.
 fn quote_identifier(name: &str) -> String {
     format!("`{}`", name.replace('`', "``"))
@@ -99,6 +106,8 @@ mod tests {
                 .unwrap(),
             partitioning: vec!["topic".parse().unwrap(), "c=C".parse().unwrap()],
             files: file_names.map(|name| DataFile { file: name.to_owned(), rows: 1, bytes: 1 }).into(),
+            schema_change: SchemaChange::None,
+            has_outdated_files: false,
             latest_files: Vec::new(),
         };
         assert_eq!(

@@ -19,6 +19,18 @@ pub enum Error {
         /// The way in which the log entry or data file is invalid.
         reason: String,
     },
+    /// A committed data file does not exist.
+    #[error("{0}: it no longer exists")]
+    Missing(String),
+    /// Expiry has removed a data file that the reader's log entry lists.
+    #[error("{0}: lake-sink --expire has removed it")]
+    Expired(String),
+    /// The lake has no commit of the topic.
+    #[error("there is no topic {0}")]
+    NoSuchTopic(String),
+    /// Another run has compacted or expired files in the meantime.
+    #[error("another run has changed the lake's files in the meantime")]
+    MaintenanceConflict,
     /// A data file to be created already exists with different content.
     #[error("{0} already exists with other content")]
     FileExists(String),
@@ -83,10 +95,14 @@ impl Fault for Error {
             Self::UnexpectedResponse { reason, .. } if reason.starts_with("NoSuch") => FaultKind::Invalid,
             // Delayed errors and malformed responses may be transient. An encoding error mostly means that
             // the spool's disk is full.
-            Self::UnexpectedResponse { .. } | Self::Parquet(_) | Self::SchemaConflict(_) => {
-                FaultKind::Unavailable
-            }
+            Self::UnexpectedResponse { .. }
+            | Self::Parquet(_)
+            | Self::SchemaConflict(_)
+            | Self::MaintenanceConflict => FaultKind::Unavailable,
             Self::Corrupt { .. }
+            | Self::Missing(_)
+            | Self::Expired(_)
+            | Self::NoSuchTopic(_)
             | Self::FileExists(_)
             | Self::Fenced { .. }
             | Self::InvalidEndpoint
@@ -104,6 +120,7 @@ impl Fault for Error {
             }
             Self::S3 { source, .. } => source.hint(),
             Self::Credentials(failure) => failure.hint(),
+            Self::Expired(_) => Some("lake-query reads the rows that the lake has now".to_owned()),
             Self::WrongRegion { region, .. } => Some(format!("use --region {region}")),
             _ => None,
         }
@@ -115,6 +132,17 @@ impl Fault for Error {
 }
 
 impl Error {
+    /// Returns whether a file was not found.
+    pub(crate) fn is_missing_file(&self) -> bool {
+        match self {
+            Self::Files(files::Error::Io { source, .. }) => source.kind() == std::io::ErrorKind::NotFound,
+            Self::Missing(_) | Self::S3 { source: http_client::Error::Status { status: 404, .. }, .. } => {
+                true
+            }
+            _ => false,
+        }
+    }
+
     /// Returns the error code of S3's response; empty if the response has no body, as to a HEAD request.
     pub(crate) fn s3_code(&self) -> Option<&str> {
         match self {

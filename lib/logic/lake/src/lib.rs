@@ -10,7 +10,10 @@
 //! A [`Topic`] is the reader's view: a table with its columns, its partition directories and exactly the
 //! committed files.
 //!
-//! The crate reads no environment variables, and what it writes does not depend on the clock.
+//! [`Maintenance`] merges and expires files, beside running writers and readers. From its first change on, the
+//! log has version 2, which earlier releases refuse.
+//!
+//! The crate reads no environment variables. Only the time in a log entry depends on the clock.
 //!
 //! The S3 client is written directly on the HTTP client: it needs only request signing, a few calls and four
 //! XML elements, whereas an SDK would add an async runtime, a date library and a second HTTP stack.
@@ -18,23 +21,36 @@
 mod cell;
 mod check;
 mod columns;
+mod compact;
 mod ddl;
 mod decimal;
 mod error;
+mod expire;
+mod identity;
 mod log;
+mod maintenance;
+mod retype;
 mod rows;
 mod schema;
+mod snapshot;
+mod source_types;
 mod store;
 mod table;
 mod topic;
+mod widen;
 mod writer;
 
 pub use check::{CheckReport, Inconsistency};
+pub use compact::CompactionOptions;
 pub use error::{Error, Result};
-pub use log::{Commit, CommittedOffsets, DataFile, Lake};
+pub use identity::{Checksum, InputIdentity, MessageFingerprint, RowIdentity};
+pub use log::{Commit, CommittedOffsets, DataFile, Lake, MergedFile, Rewrite};
+pub use maintenance::{Maintenance, MaintenanceReport};
 pub use rows::RowReader;
 pub use schema::{Column, ColumnType, Schema, SchemaSampler};
+pub use source_types::SourceTypes;
 pub use store::{S3Options, Store};
 pub use table::Table;
-pub use topic::Topic;
+pub use topic::{SchemaChange, Topic};
+pub use widen::{NumberRange, OutgrownColumn, Widening};
 pub use writer::{InvalidRow, PartitionWriter, PushOutcome, WriterOptions, row_hash};

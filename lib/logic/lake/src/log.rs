@@ -1,10 +1,14 @@
 //! The commit log: numbered JSON entries, each created only if its number is still free.
 
 use std::collections::BTreeMap;
+use std::time::UNIX_EPOCH;
 
+use pipeline::Partition;
 use serde::{Deserialize, Serialize};
 
+use crate::identity::InputIdentity;
 use crate::schema::Schema;
+use crate::snapshot::{FileState, Snapshot, replaced_path};
 use crate::store::{CreateOutcome, Store};
 use crate::{Error, Result};
 
@@ -13,14 +17,14 @@ use crate::{Error, Result};
 pub struct Lake {
     pub(crate) store: Store,
     /// The latest log entry that this process has read or written.
-    latest_commit: Option<Commit>,
+    pub(crate) latest_commit: Option<Commit>,
 }
 
 /// An entry of the log.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "record", rename = "commit")]
 pub struct Commit {
-    /// The format version, which is 1.
+    /// The format version: 1, or 2 from the lake's first rewrite on.
     pub version: u32,
     /// The entry's sequence number, starting at 1.
     pub number: u64,
@@ -43,6 +47,46 @@ pub struct Commit {
     pub schemas: BTreeMap<String, Schema>,
     /// The partition directories of each topic, outermost first.
     pub folders: BTreeMap<String, Vec<String>>,
+    /// The time of the commit, in milliseconds since the Unix epoch. Earlier releases stored none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time_ms: Option<i64>,
+    /// The columns of each topic that have had no value yet.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub empty_columns: BTreeMap<String, Vec<String>>,
+    /// The topics whose files have different types for a column, each with the latest entry that caused it.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub outdated: BTreeMap<String, u64>,
+    /// The number of rewrites up to this entry.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub generation: u64,
+    /// The changes to earlier files. An entry with a rewrite adds no rows and has no partition.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rewrite: Option<Rewrite>,
+}
+
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+fn is_zero(number: &u64) -> bool {
+    *number == 0
+}
+
+/// The changes of compaction or expiry to a topic's files.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Rewrite {
+    /// The new files.
+    pub merged: Vec<MergedFile>,
+    /// The files whose rows leave the lake.
+    pub expired: Vec<String>,
+}
+
+/// A file that has the rows of earlier files.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MergedFile {
+    /// The new file.
+    pub file: DataFile,
+    /// The paths of the earlier files.
+    pub replaces: Vec<String>,
+    /// The time at which its newest row was committed, in milliseconds since the Unix epoch; null if unknown.
+    pub committed_at_ms: Option<i64>,
 }
 
 /// A committed Parquet file.
@@ -69,9 +113,21 @@ pub struct CommittedOffsets {
     /// The name of the last committed batch, if the source delivers batches.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub batch: Option<String>,
+    /// The evidence by which the input is recognized.
+    #[serde(default, skip_serializing_if = "InputIdentity::is_unknown")]
+    pub identity: InputIdentity,
 }
 
-const LOG_FORMAT_VERSION: u32 = 1;
+/// The version of intents, and of the entries of a lake whose files were never rewritten.
+const FIRST_VERSION: u32 = 1;
+
+/// The version of the first rewrite and all later entries. A reader of version 1 would count replaced files.
+const REWRITE_VERSION: u32 = 2;
+
+/// Returns the directory of a data file, without a trailing slash.
+pub(crate) fn parent_directory(file: &str) -> &str {
+    file.rsplit_once('/').map_or("", |(directory, _)| directory)
+}
 
 /// Parses the sequence number from the file name of a log entry.
 pub(crate) fn parse_entry_number(name: &str) -> Option<u64> {
@@ -83,8 +139,8 @@ fn entry_path(number: u64) -> String {
 }
 
 /// Rejects a file that was written by a newer release.
-fn check_version(name: &str, content: &[u8]) -> Result<()> {
-    let supported_version = LOG_FORMAT_VERSION.into();
+fn check_version(name: &str, content: &[u8], max_version: u32) -> Result<()> {
+    let supported_version = max_version.into();
     match files::unsupported_version(content, supported_version) {
         Some(version) => Err(files::Error::UnsupportedVersion {
             path: name.into(),
@@ -101,7 +157,7 @@ fn intent_path(writer_id: &str) -> String {
 }
 
 /// A write-ahead record of the data files that a commit is about to publish, with their offsets and schema.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Intent {
     pub(crate) from: u64,
     pub(crate) to: u64,
@@ -109,6 +165,8 @@ pub(crate) struct Intent {
     pub(crate) schema: Schema,
     #[serde(rename = "folders")]
     pub(crate) partition_levels: Vec<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) empty_columns: Vec<String>,
 }
 
 impl Intent {
@@ -169,11 +227,35 @@ impl Lake {
         Ok(numbers)
     }
 
-    /// Returns all log entries, oldest first.
+    /// Returns the entries that added rows, oldest first. A file that compaction has replaced is listed under
+    /// the name of its copy, so each entry keeps its rows until that copy expires.
     ///
     /// # Errors
     /// Yields an error for each entry that cannot be read or parsed.
     pub fn entries(&self) -> impl Iterator<Item = Result<Commit>> {
+        let snapshot = match self.generation() {
+            0 => Ok(Snapshot::default()),
+            _ => self.read_all_commits().map(|commits| Snapshot::new(&commits)),
+        };
+        let (snapshot, error) = match snapshot {
+            Ok(snapshot) => (snapshot, None),
+            Err(error) => (Snapshot::default(), Some(Err(error))),
+        };
+        let with_current_names = move |mut commit: Commit| {
+            for file in &mut commit.files {
+                if matches!(snapshot.state(&file.file), Some(FileState::Replaced { .. })) {
+                    file.file = replaced_path(&file.file);
+                }
+            }
+            commit
+        };
+        let entries =
+            self.log_entries().filter(|entry| !entry.as_ref().is_ok_and(|commit| commit.rewrite.is_some()));
+        error.into_iter().chain(entries.map(move |entry| entry.map(&with_current_names)))
+    }
+
+    /// Returns all log entries as they were written, oldest first.
+    pub(crate) fn log_entries(&self) -> impl Iterator<Item = Result<Commit>> {
         let (numbers, list_error) = match self.entry_numbers() {
             Ok(numbers) => (numbers, None),
             Err(error) => (Vec::new(), Some(Err(error))),
@@ -183,9 +265,27 @@ impl Lake {
 
     pub(crate) fn read_entry(&self, number: u64) -> Result<Commit> {
         let name = entry_path(number);
-        let content = self.store.read_file(&name)?.unwrap_or_default();
-        check_version(&name, &content)?;
+        let Some(content) = self.store.read_file(&name)? else {
+            return Err(Error::Corrupt { name, reason: "it is missing".to_owned() });
+        };
+        check_version(&name, &content, REWRITE_VERSION)?;
         Commit::parse(&content, number).map_err(|reason| Error::Corrupt { name, reason })
+    }
+
+    /// Returns the number of log entries.
+    pub fn entry_count(&self) -> u64 {
+        self.latest_commit.as_ref().map_or(0, |latest| latest.number)
+    }
+
+    /// Returns the number of rewrites so far.
+    pub(crate) fn generation(&self) -> u64 {
+        self.latest_commit.as_ref().map_or(0, |latest| latest.generation)
+    }
+
+    /// Returns the number of the latest entry that left a topic's files with different types for a column;
+    /// `None` if compaction has rewritten them since.
+    pub fn outdated_since(&self, topic: &str) -> Option<u64> {
+        self.latest_commit.as_ref()?.outdated.get(topic).copied()
     }
 
     /// Returns the committed offsets of a partition, or `None` if it has none.
@@ -212,9 +312,9 @@ impl Lake {
     /// Fails if the log cannot be read.
     pub fn table_layout(&self, topic: &str) -> Result<Option<(Schema, Vec<String>)>> {
         if let Some(latest) = &self.latest_commit
-            && let Some(schema) = latest.schemas.get(topic)
+            && let Some(schema) = latest.schema(topic)
         {
-            return Ok(Some((schema.clone(), latest.folders.get(topic).cloned().unwrap_or_default())));
+            return Ok(Some((schema, latest.folders.get(topic).cloned().unwrap_or_default())));
         }
         // An interrupted commit has already fixed the layout.
         let prefix = format!("intent-{topic}-");
@@ -227,7 +327,10 @@ impl Lake {
                 continue;
             };
             if let Some(intent) = self.pending_intent(topic, partition)? {
-                return Ok(Some((intent.schema, intent.partition_levels)));
+                return Ok(Some((
+                    intent.schema.with_empty_columns(&intent.empty_columns),
+                    intent.partition_levels,
+                )));
             }
         }
         Ok(None)
@@ -238,7 +341,7 @@ impl Lake {
     pub(crate) fn pending_intent(&self, topic: &str, partition: &str) -> Result<Option<Intent>> {
         let name = intent_path(&format!("{topic}-{partition}"));
         let Some(content) = self.store.read_file(&name)? else { return Ok(None) };
-        check_version(&name, &content)?;
+        check_version(&name, &content, FIRST_VERSION)?;
         let intent = Intent::parse(&content).map_err(|reason| Error::Corrupt { name, reason })?;
         let end_offset =
             self.committed_offsets(topic, partition).map_or(intent.from, |committed| committed.to);
@@ -256,16 +359,6 @@ impl Lake {
             files.extend(self.pending_intent(topic, partition)?.into_iter().flat_map(|intent| intent.files));
         }
         Ok(files)
-    }
-
-    /// Returns whether any log entry lists `file`.
-    pub(crate) fn is_committed(&self, file: &str) -> Result<bool> {
-        for entry in self.entries() {
-            if entry?.files.iter().any(|listed| listed.file == file) {
-                return Ok(true);
-            }
-        }
-        Ok(false)
     }
 
     /// Records the files about to be published, so that the next run can recover from a crash.
@@ -303,48 +396,61 @@ impl Lake {
 
     /// Appends a log entry, retrying if another writer takes its number first. The number and the offsets of
     /// other partitions come from the latest entry.
-    pub(crate) fn commit(&mut self, mut request: CommitRequest) -> Result<Commit> {
+    pub(crate) fn commit(&mut self, request: &CommitRequest) -> Result<Commit> {
         loop {
-            // The writer of another partition may have widened the schema.
-            if let Some(latest_schema) =
-                self.latest_commit.as_ref().and_then(|latest| latest.schemas.get(&request.topic))
-            {
-                request.schema = latest_schema
-                    .merged_with(&request.schema)
-                    .ok_or_else(|| Error::SchemaConflict(request.topic.clone()))?;
-            }
             let committed_end = self
                 .committed_offsets(&request.topic, &request.partition)
                 .map_or(request.from, |committed_end| committed_end.to);
             if committed_end != request.from {
                 return Err(Error::Fenced {
-                    topic: request.topic,
-                    partition: request.partition,
+                    topic: request.topic.clone(),
+                    partition: request.partition.clone(),
                     end_offset: committed_end,
                 });
             }
-            let next_commit = request.to_commit(self.latest_commit.as_ref());
-            let mut content = serde_json::to_vec(&next_commit).map_err(|error| Error::Corrupt {
-                name: entry_path(next_commit.number),
-                reason: error.to_string(),
-            })?;
-            content.push(b'\n');
-            match self.store.create(&entry_path(next_commit.number), &content)? {
-                CreateOutcome::Created => {
-                    self.latest_commit = Some(next_commit.clone());
-                    return Ok(next_commit);
-                }
-                CreateOutcome::AlreadyExists => {
-                    let existing_commit = self.read_entry(next_commit.number)?;
-                    // The entry may be this writer's own, if the response to an earlier attempt was lost.
-                    if existing_commit == next_commit {
-                        self.latest_commit = Some(next_commit.clone());
-                        return Ok(next_commit);
-                    }
-                    self.latest_commit = Some(existing_commit);
-                }
+            let next_commit = request.to_commit(self.latest_commit.as_ref())?;
+            if self.append(&next_commit)? {
+                return Ok(next_commit);
             }
         }
+    }
+
+    /// Appends an entry that adds no rows, after `edit` has adjusted it. Returns `false`, and appends nothing,
+    /// if an entry for which `conflicts` is true comes first.
+    pub(crate) fn commit_rewrite(
+        &mut self,
+        topic: &str,
+        rewrite: &Rewrite,
+        edit: impl Fn(&mut Commit),
+        conflicts: impl Fn(&Commit) -> bool,
+    ) -> Result<bool> {
+        loop {
+            let mut entry = Commit::following(self.latest_commit.as_ref(), topic);
+            (entry.version, entry.generation) = (REWRITE_VERSION, entry.generation + 1);
+            entry.rewrite = Some(rewrite.clone());
+            edit(&mut entry);
+            if self.append(&entry)? {
+                return Ok(true);
+            }
+            if self.latest_commit.as_ref().is_some_and(&conflicts) {
+                return Ok(false);
+            }
+        }
+    }
+
+    /// Creates a log entry, and returns whether its number was free. The entry with that number becomes the
+    /// latest one.
+    fn append(&mut self, entry: &Commit) -> Result<bool> {
+        let name = entry_path(entry.number);
+        let mut content = serde_json::to_vec(entry)
+            .map_err(|error| Error::Corrupt { name: name.clone(), reason: error.to_string() })?;
+        content.push(b'\n');
+        let stored = match self.store.create(&name, &content)? {
+            CreateOutcome::Created => entry.clone(),
+            // The entry may be this writer's own, if the response to an earlier attempt was lost.
+            CreateOutcome::AlreadyExists => self.read_entry(entry.number)?,
+        };
+        Ok(self.latest_commit.insert(stored) == entry)
     }
 }
 
@@ -357,6 +463,9 @@ pub(crate) struct CommitRequest {
     pub(crate) to: u64,
     pub(crate) last_sha256: Option<String>,
     pub(crate) batch: Option<String>,
+    pub(crate) identity: InputIdentity,
+    /// Whether some of the files have an earlier type for a column than `schema`.
+    pub(crate) has_retyped_files: bool,
     pub(crate) rejected: u64,
     pub(crate) files: Vec<DataFile>,
     pub(crate) schema: Schema,
@@ -364,41 +473,81 @@ pub(crate) struct CommitRequest {
 }
 
 impl CommitRequest {
-    fn to_commit(&self, latest: Option<&Commit>) -> Commit {
-        let (mut committed_offsets, mut schemas, mut partition_levels) = match latest {
-            Some(latest) => (latest.held.clone(), latest.schemas.clone(), latest.folders.clone()),
-            None => Default::default(),
-        };
-        schemas.insert(self.topic.clone(), self.schema.clone());
-        partition_levels.insert(self.topic.clone(), self.partition_levels.clone());
-        let partitions = committed_offsets.entry(self.topic.clone()).or_default();
-        let from = partitions.get(&self.partition).map_or(self.from, |committed| committed.from);
-        let (last_sha256, batch) = (self.last_sha256.clone(), self.batch.clone());
-        partitions.insert(self.partition.clone(), CommittedOffsets { from, to: self.to, last_sha256, batch });
-        Commit {
-            version: LOG_FORMAT_VERSION,
-            number: latest.map_or(1, |latest| latest.number + 1),
-            topic: self.topic.clone(),
+    fn to_commit(&self, latest: Option<&Commit>) -> Result<Commit> {
+        let topic = &self.topic;
+        let mut commit = Commit {
             partition: self.partition.clone(),
             from: self.from,
             to: self.to,
             rejected: self.rejected,
             files: self.files.clone(),
-            held: committed_offsets,
-            schemas,
-            folders: partition_levels,
+            ..Commit::following(latest, topic)
+        };
+        // The writer of another partition may have widened the schema.
+        let earlier_schema = commit.schema(topic).unwrap_or_else(|| self.schema.clone());
+        let schema =
+            earlier_schema.merged_with(&self.schema).ok_or_else(|| Error::SchemaConflict(topic.clone()))?;
+        if self.has_retyped_files
+            || earlier_schema.is_retyped_in(&schema)
+            || self.schema.is_retyped_in(&schema)
+        {
+            commit.outdated.insert(topic.clone(), commit.number);
         }
+        commit.empty_columns.insert(topic.clone(), schema.empty_columns());
+        commit.empty_columns.retain(|_, names| !names.is_empty());
+        commit.schemas.insert(topic.clone(), schema.with_empty_columns(&[]));
+        commit.folders.insert(topic.clone(), self.partition_levels.clone());
+        let partitions = commit.held.entry(topic.clone()).or_default();
+        let offsets = CommittedOffsets {
+            from: partitions.get(&self.partition).map_or(self.from, |committed| committed.from),
+            to: self.to,
+            last_sha256: self.last_sha256.clone(),
+            batch: self.batch.clone(),
+            identity: self.identity.clone(),
+        };
+        partitions.insert(self.partition.clone(), offsets);
+        Ok(commit)
     }
 }
 
 impl Commit {
+    /// Returns the entry after `latest` that changes nothing.
+    fn following(latest: Option<&Self>, topic: &str) -> Self {
+        let latest = latest.cloned().unwrap_or_default();
+        Self {
+            version: latest.version.max(FIRST_VERSION),
+            number: latest.number + 1,
+            time_ms: UNIX_EPOCH.elapsed().ok().and_then(|time| time.as_millis().try_into().ok()),
+            topic: topic.to_owned(),
+            held: latest.held,
+            schemas: latest.schemas,
+            folders: latest.folders,
+            empty_columns: latest.empty_columns,
+            outdated: latest.outdated,
+            generation: latest.generation,
+            ..Self::default()
+        }
+    }
+
+    /// Returns a topic's schema, with its empty columns.
+    pub(crate) fn schema(&self, topic: &str) -> Option<Schema> {
+        let empty_columns = self.empty_columns.get(topic).map_or(&[][..], Vec::as_slice);
+        Some(self.schemas.get(topic)?.clone().with_empty_columns(empty_columns))
+    }
+
+    /// Returns the levels of a topic's partition directories.
+    pub(crate) fn partitioning(&self, topic: &str) -> Result<Vec<Partition>> {
+        let corrupt = |reason| Error::Corrupt { name: format!("the log's folders of {topic}"), reason };
+        self.folders.get(topic).into_iter().flatten().map(|text| text.parse().map_err(corrupt)).collect()
+    }
+
     /// Parses and validates the log entry with the given number.
     ///
     /// # Errors
     /// Returns a description of the problem.
     pub fn parse(content: &[u8], number: u64) -> std::result::Result<Self, String> {
         let commit: Self = serde_json::from_slice(content).map_err(|error| error.to_string())?;
-        if commit.version != LOG_FORMAT_VERSION {
+        if !(FIRST_VERSION..=REWRITE_VERSION).contains(&commit.version) {
             return Err(format!("version {} is not supported", commit.version));
         }
         if commit.number != number {
@@ -406,6 +555,9 @@ impl Commit {
         }
         if commit.to < commit.from {
             return Err(format!("its offsets end at {}, before they begin at {}", commit.to, commit.from));
+        }
+        if commit.rewrite.is_some() && (commit.version < REWRITE_VERSION || !commit.files.is_empty()) {
+            return Err("it is neither a commit of rows nor a rewrite".to_owned());
         }
         Ok(commit)
     }

@@ -1,12 +1,15 @@
 //! Reads a lake's Parquet files back as JSON lines.
 
+use std::fs;
 use std::path::Path;
 
+use parquet::data_type::Decimal;
 use parquet::file::reader::SerializedFileReader;
 use parquet::record::Field;
 use parquet::record::reader::RowIter;
 use values::time;
 
+use crate::cell::Cell;
 use crate::decimal;
 use crate::error::io_error;
 use crate::schema::{ColumnType, Schema};
@@ -30,17 +33,25 @@ impl Lake {
         let Some((schema, _)) = self.table_layout(topic)? else {
             return Err(corrupt(format!("no topic {topic} in the lake")));
         };
-        let opened_file = self.store.open(&file.file, file.bytes)?;
-        let content = opened_file.ok_or_else(|| corrupt("it no longer exists".to_owned()))?;
+        let content = self.open_data_file(file)?;
         let path = Path::new(&file.file);
-        let file_size = content.metadata().map_err(io_error(path))?.len();
-        if file_size != file.bytes {
-            return Err(corrupt(format!("it has {file_size} bytes, not {}", file.bytes)));
-        }
         let sha256 = files::sha256_hex_reader(&content).map_err(io_error(path))?;
         let reader = SerializedFileReader::new(content).map_err(|error| corrupt(error.to_string()))?;
         let reader = RowIter::from_file_into(Box::new(reader));
         Ok(RowReader { schema, name: file.file.clone(), reader, sha256 })
+    }
+
+    /// Opens a committed file, and checks its size.
+    pub(crate) fn open_data_file(&self, file: &DataFile) -> Result<fs::File> {
+        let open =
+            |name: &str| self.store.open(name, file.bytes)?.ok_or_else(|| Error::Missing(name.to_owned()));
+        let content = self.read_data_file(&file.file, open)?;
+        let size = content.metadata().map_err(io_error(Path::new(&file.file)))?.len();
+        if size != file.bytes {
+            let reason = format!("it has {size} bytes, not {}", file.bytes);
+            return Err(Error::Corrupt { name: file.file.clone(), reason });
+        }
+        Ok(content)
     }
 }
 
@@ -85,54 +96,82 @@ fn write_json_string(text: &str, line: &mut Vec<u8>) {
     line.extend_from_slice(serde_json::Value::from(text).to_string().as_bytes());
 }
 
-/// Writes a field as JSON. Returns `None` if the field does not match the column's type. An older file may
-/// hold the type that the column had before it was widened.
+/// Returns a numeric field as a JSON number.
+pub(crate) fn number_text(field: &Field) -> Option<String> {
+    match field {
+        Field::Long(number) => Some(number.to_string()),
+        Field::Double(number) if number.is_finite() => Some(format!("{number:?}")),
+        Field::Decimal(number) => {
+            Some(decimal::format_unscaled(unscaled(number), number.scale().try_into().ok()?))
+        }
+        _ => None,
+    }
+}
+
+fn unscaled(number: &Decimal) -> i128 {
+    let is_negative = number.data().first().is_some_and(|byte| *byte >= 0x80);
+    number.data().iter().fold(-i128::from(is_negative), |value, byte| (value << 8) | i128::from(*byte))
+}
+
+fn time_text(micros: i64) -> String {
+    let mut text = String::new();
+    time::write_rfc3339(micros, &mut text);
+    text
+}
+
+fn date_text(days: i64) -> String {
+    time_text(days * time::MICROS_PER_DAY).split('T').next().unwrap_or_default().to_owned()
+}
+
+/// Converts a field to its column's type. An older file may hold the type that the column had before it was
+/// widened. Returns `None` if the column cannot have had the field's type.
+pub(crate) fn to_cell(field: &Field, column_type: ColumnType) -> Option<Cell<'_>> {
+    Some(match (column_type, field) {
+        (_, Field::Null) => Cell::Null,
+        (ColumnType::Bool, Field::Bool(flag)) => Cell::Bool(*flag),
+        (ColumnType::Int, Field::Long(number)) | (ColumnType::Timestamp, Field::TimestampMicros(number)) => {
+            Cell::Int(*number)
+        }
+        (ColumnType::Date, Field::Date(days)) => Cell::Int((*days).into()),
+        (ColumnType::Double, Field::Double(number)) => Cell::Double(*number),
+        // Parsing the digits rounds correctly, which dividing by a power of ten does not.
+        (ColumnType::Double, _) => Cell::Double(number_text(field)?.parse().ok()?),
+        (ColumnType::Decimal { precision, scale }, Field::Decimal(number))
+            if (number.precision(), number.scale()) == (precision.into(), scale.into()) =>
+        {
+            Cell::Decimal(unscaled(number))
+        }
+        (ColumnType::Decimal { precision, scale }, _) => {
+            Cell::Decimal(decimal::parse_unscaled(&number_text(field)?, precision, scale)?)
+        }
+        (ColumnType::Text | ColumnType::Json, Field::Str(text)) => Cell::Text(text.into()),
+        (ColumnType::Text, Field::Date(days)) => Cell::Text(date_text((*days).into()).into()),
+        (ColumnType::Text, _) => Cell::Text(number_text(field)?.into()),
+        _ => return None,
+    })
+}
+
+/// Writes a field as JSON. Returns `None` if the field does not match the column's type.
 fn write_json_value(column_type: Option<ColumnType>, field: &Field, line: &mut Vec<u8>) -> Option<()> {
-    if let (ColumnType::Text, Field::Long(_) | Field::Decimal(_) | Field::Date(_)) = (column_type?, field) {
-        let mut value_json = Vec::new();
-        let stored_type = match field {
-            Field::Long(_) => ColumnType::Int,
-            Field::Date(_) => ColumnType::Date,
-            _ => ColumnType::Decimal { precision: 38, scale: 0 },
-        };
-        write_json_value(Some(stored_type), field, &mut value_json)?;
-        write_json_string(String::from_utf8_lossy(&value_json).trim_matches('"'), line);
+    let column_type = column_type?;
+    // A number keeps the decimal places with which it was stored.
+    if matches!(column_type, ColumnType::Decimal { .. }) && *field != Field::Null {
+        line.extend_from_slice(number_text(field)?.as_bytes());
         return Some(());
     }
-    match (column_type?, field) {
-        (_, Field::Null) => line.extend_from_slice(b"null"),
-        (ColumnType::Bool, Field::Bool(flag)) => {
-            line.extend_from_slice(if *flag { b"true" } else { b"false" });
+    match (to_cell(field, column_type)?, column_type) {
+        (Cell::Null, _) => line.extend_from_slice(b"null"),
+        (Cell::Bool(flag), _) => line.extend_from_slice(if flag { b"true" } else { b"false" }),
+        (Cell::Int(micros), ColumnType::Timestamp) => write_json_string(&time_text(micros), line),
+        (Cell::Int(days), ColumnType::Date) => write_json_string(&date_text(days), line),
+        (Cell::Double(number), _) if number.is_nan() => write_json_string("NaN", line),
+        (Cell::Double(number), _) if number.is_infinite() => {
+            write_json_string(if number > 0.0 { "Infinity" } else { "-Infinity" }, line);
         }
-        (ColumnType::Int | ColumnType::Decimal { .. }, Field::Long(value_json)) => {
-            line.extend_from_slice(value_json.to_string().as_bytes());
-        }
-        (ColumnType::Double, Field::Double(value_json)) => {
-            line.extend_from_slice(format!("{value_json:?}").as_bytes());
-        }
-        (ColumnType::Decimal { .. }, Field::Decimal(value_json)) => {
-            let scale = u8::try_from(value_json.scale()).ok()?;
-            let unscaled_bytes = value_json.data();
-            let is_negative = unscaled_bytes.first().is_some_and(|byte| *byte >= 0x80);
-            let sign_extension = if is_negative { -1 } else { 0 };
-            let value_json = unscaled_bytes
-                .iter()
-                .fold(sign_extension, |value_json: i128, byte| (value_json << 8) | i128::from(*byte));
-            line.extend_from_slice(decimal::format_unscaled(value_json, scale).as_bytes());
-        }
-        (ColumnType::Text, Field::Str(value_json)) => write_json_string(value_json, line),
-        (ColumnType::Json, Field::Str(value_json)) => line.extend_from_slice(value_json.as_bytes()),
-        (ColumnType::Timestamp, Field::TimestampMicros(micros)) => {
-            let mut timestamp = String::new();
-            time::write_rfc3339(*micros, &mut timestamp);
-            write_json_string(&timestamp, line);
-        }
-        (ColumnType::Date, Field::Date(days)) => {
-            let mut midnight_timestamp = String::new();
-            time::write_rfc3339(i64::from(*days) * time::MICROS_PER_DAY, &mut midnight_timestamp);
-            write_json_string(midnight_timestamp.split('T').next().unwrap_or_default(), line);
-        }
-        _ => return None,
+        (Cell::Double(number), _) => line.extend_from_slice(format!("{number:?}").as_bytes()),
+        (Cell::Int(_) | Cell::Decimal(_), _) => line.extend_from_slice(number_text(field)?.as_bytes()),
+        (Cell::Text(text), ColumnType::Json) => line.extend_from_slice(text.as_bytes()),
+        (Cell::Text(text), _) => write_json_string(&text, line),
     }
     Some(())
 }

@@ -9,7 +9,12 @@ use serde::ser::SerializeMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use values::{number, time};
 
+use crate::cell::Cell;
 use crate::decimal;
+use crate::source_types::SourceTypes;
+
+/// The most decimal places of a number that counts as exact if its source declares no type.
+pub(crate) const MAX_INFERRED_SCALE: u8 = 12;
 
 /// The type of a column. Every column is nullable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,8 +43,13 @@ pub enum ColumnType {
 }
 
 impl ColumnType {
+    /// Returns whether both types are the same in a Parquet file.
+    pub(crate) fn is_stored_like(self, other: Self) -> bool {
+        self == other || matches!((self, other), (Self::Text, Self::Json) | (Self::Json, Self::Text))
+    }
+
     /// Returns the number of digits before and after the point, for integers and decimals.
-    fn digits(self) -> Option<(usize, usize)> {
+    pub(crate) fn digits(self) -> Option<(usize, usize)> {
         match self {
             // Spark reads an integer column as a decimal only if that has 20 digits before the point.
             Self::Int => Some((20, 0)),
@@ -57,7 +67,7 @@ impl ColumnType {
     }
 
     /// Returns a decimal type that holds both this type's values and the number `value`.
-    fn widened_for(self, value: &Value) -> Option<Self> {
+    pub(crate) fn widened_for(self, value: &Value) -> Option<Self> {
         let (Value::Number(text), (integer_digits, scale)) = (value, self.digits()?) else { return None };
         let (value_integer_digits, value_scale) = decimal::count_digits(&number::canonical(text));
         Self::decimal_for_digits(integer_digits.max(value_integer_digits), scale.max(value_scale))
@@ -65,7 +75,7 @@ impl ColumnType {
 
     /// Returns a type that holds the values of both types. Text absorbs the types that have a canonical text
     /// form.
-    fn common_type(self, other: Self) -> Option<Self> {
+    pub(crate) fn common_type(self, other: Self) -> Option<Self> {
         if self == other {
             return Some(self);
         }
@@ -138,6 +148,8 @@ pub struct Column {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Schema {
     columns: Vec<Column>,
+    /// The columns that have had no value yet, in ascending order. They are not serialized.
+    empty_indices: Vec<usize>,
 }
 
 /// The maximum number of columns. More are assumed to be a mistake.
@@ -162,7 +174,7 @@ impl Schema {
                 return Err(format!("the columns `{}` and `{}` get the same name", other.name, column.name));
             }
         }
-        Ok(Self { columns })
+        Ok(Self { columns, empty_indices: Vec::new() })
     }
 
     /// Returns the columns in order.
@@ -170,47 +182,68 @@ impl Schema {
         &self.columns
     }
 
-    /// Returns the schema widened to hold a row that does not fit: columns for new fields, more digits for
-    /// decimals, and decimals in place of integers. The columns named in `fixed` must not change.
-    ///
-    /// Returns `None` if widening does not help. For example, a string in a numeric column is an error until
-    /// the user changes the schema.
-    pub fn widened(&self, line: &[u8], fixed: &[&str]) -> Option<Self> {
-        let mut columns = self.columns.clone();
-        let mut does_row_fit = true;
-        ndjson::for_each_field(line, |name, value| {
-            let name = name.decode();
-            match columns.iter_mut().find(|column| column.name == name) {
-                Some(column) if crate::cell::Cell::from_json(value, column.data_type).is_ok() => {}
-                Some(column) => match (column.data_type.widened_for(&value), fixed.contains(&&*name)) {
-                    (Some(wider_type), false) => column.data_type = wider_type,
-                    _ => does_row_fit = false,
-                },
-                None if value == Value::Null => {}
-                None => {
-                    let mut stats = FieldStats::default();
-                    stats.observe(&value);
-                    columns.push(Column { name: name.into_owned(), data_type: stats.inferred_type() });
-                }
-            }
-        })
-        .ok()?;
-        Self::new(columns).ok().filter(|wider| does_row_fit && wider != self)
+    /// Returns the names of the columns that have had no value yet. Their types are provisional.
+    pub fn empty_columns(&self) -> Vec<String> {
+        self.empty_indices.iter().map(|index| self.columns[*index].name.clone()).collect()
     }
 
-    /// Merges two schemas: this one's columns first, then the other's new ones. Returns `None` if a column's
-    /// two types have no common type.
+    pub(crate) fn empty_indices(&self) -> &[usize] {
+        &self.empty_indices
+    }
+
+    /// Returns the schema in which exactly the named columns count as empty.
+    #[must_use]
+    pub fn with_empty_columns(self, names: &[String]) -> Self {
+        let indices = (0..self.columns.len()).filter(|index| names.contains(&self.columns[*index].name));
+        Self { empty_indices: indices.collect(), ..self }
+    }
+
+    /// Returns the schema with another type for the column `name`.
+    #[must_use]
+    pub fn with_type(mut self, name: &str, data_type: ColumnType) -> Self {
+        if let Some(index) = self.position(name) {
+            self.columns[index].data_type = data_type;
+        }
+        self
+    }
+
+    /// Returns whether rows of this schema and of its widened form `later` can share a Parquet file.
+    pub fn is_stored_like(&self, later: &Self) -> bool {
+        self.columns.len() == later.columns.len() && !self.is_retyped_in(later)
+    }
+
+    /// Returns whether `later` stores one of this schema's columns in another Parquet type.
+    pub(crate) fn is_retyped_in(&self, later: &Self) -> bool {
+        self.columns != later.columns
+            && self.columns.iter().any(|column| {
+                let later_type = later.position(&column.name).map(|index| later.columns[index].data_type);
+                later_type.is_some_and(|later_type| !later_type.is_stored_like(column.data_type))
+            })
+    }
+
+    /// Merges two schemas: this one's columns first, then the other's new ones. An empty column takes the
+    /// other schema's type. Returns `None` if a column's two types have no common type.
     pub fn merged_with(&self, other: &Self) -> Option<Self> {
-        let mut columns = self.columns.clone();
-        for other_column in &other.columns {
-            match columns.iter_mut().find(|existing| existing.name == other_column.name) {
-                Some(existing) => {
-                    existing.data_type = existing.data_type.common_type(other_column.data_type)?;
+        let (mut columns, mut empty_columns) = (self.columns.clone(), self.empty_columns());
+        for (other_index, other_column) in other.columns.iter().enumerate() {
+            let is_other_empty = other.empty_indices.contains(&other_index);
+            match self.position(&other_column.name) {
+                Some(_) if is_other_empty => {}
+                Some(index) if self.empty_indices.contains(&index) => {
+                    columns[index].data_type = other_column.data_type;
+                    empty_columns.retain(|name| *name != other_column.name);
                 }
-                None => columns.push(other_column.clone()),
+                Some(index) => {
+                    columns[index].data_type =
+                        columns[index].data_type.common_type(other_column.data_type)?;
+                }
+                None => {
+                    empty_columns.extend(is_other_empty.then(|| other_column.name.clone()));
+                    columns.push(other_column.clone());
+                }
             }
         }
-        Self::new(columns).ok()
+        Some(Self::new(columns).ok()?.with_empty_columns(&empty_columns))
     }
 
     /// Returns the index of the column with this name.
@@ -248,11 +281,16 @@ impl<'de> Deserialize<'de> for Schema {
 #[derive(Debug, Default)]
 pub struct SchemaSampler {
     columns: Vec<(String, FieldStats)>,
+    source_types: SourceTypes,
 }
 
 /// Statistics on the sampled values of one field.
 #[derive(Debug, Default)]
-struct FieldStats {
+pub(crate) struct FieldStats {
+    /// The type that the source declares.
+    declared: Option<ColumnType>,
+    /// Whether a value does not fit that type.
+    has_misfit: bool,
     /// The kinds of values seen, as a bit set of `KIND_BOOL`, `KIND_INT` and the other flags below.
     kinds: u8,
     /// The most digits seen before the point; `scale` is the most seen after it.
@@ -272,6 +310,11 @@ const KIND_TEXT: u8 = 64;
 const KIND_NESTED: u8 = 128;
 
 impl SchemaSampler {
+    /// Creates a sampler that prefers the source's types to inferred ones.
+    pub fn with_source_types(source_types: SourceTypes) -> Self {
+        Self { columns: Vec::new(), source_types }
+    }
+
     /// Adds a row to the sample.
     ///
     /// # Errors
@@ -290,7 +333,8 @@ impl SchemaSampler {
                 _ => self.columns.iter().position(|(column_name, _)| *column_name == name),
             };
             let index = index.unwrap_or_else(|| {
-                self.columns.push((name.into_owned(), FieldStats::default()));
+                let stats = FieldStats::new(self.source_types.get(&name));
+                self.columns.push((name.into_owned(), stats));
                 self.columns.len() - 1
             });
             expected_index = index + 1;
@@ -310,14 +354,44 @@ impl SchemaSampler {
     pub fn schema(&self) -> Result<Schema, String> {
         let column = |(name, stats): &(String, FieldStats)| Column {
             name: name.clone(),
-            data_type: stats.inferred_type(),
+            data_type: stats.column_type(),
         };
         Schema::new(self.columns.iter().map(column).collect())
+    }
+
+    /// Returns [`SchemaSampler::schema`], in which the columns that were always null count as empty.
+    ///
+    /// # Errors
+    /// Fails if the fields do not form a valid schema.
+    pub fn provisional_schema(&self) -> Result<Schema, String> {
+        let empty_indices =
+            (0..self.columns.len()).filter(|index| self.columns[*index].1.kinds == 0).collect();
+        Ok(Schema { empty_indices, ..self.schema()? })
     }
 }
 
 impl FieldStats {
-    fn observe(&mut self, value: &Value) {
+    pub(crate) fn new(declared: Option<ColumnType>) -> Self {
+        Self { declared, ..Self::default() }
+    }
+
+    /// Returns the declared type if all values fit it, or else the inferred one. A declared decimal stays a
+    /// decimal if more digits suffice.
+    pub(crate) fn column_type(&self) -> ColumnType {
+        let is_exact_number = self.kinds & !(KIND_INT | KIND_DECIMAL) == 0;
+        match (self.declared, u8::try_from(self.scale)) {
+            (Some(declared), _) if !self.has_misfit => declared,
+            (Some(ColumnType::Decimal { .. }), Ok(scale))
+                if is_exact_number && self.integer_digits + self.scale <= 38 =>
+            {
+                ColumnType::Decimal { precision: 38, scale }
+            }
+            _ => self.inferred_type(),
+        }
+    }
+
+    pub(crate) fn observe(&mut self, value: &Value) {
+        self.has_misfit |= self.declared.is_some_and(|declared| Cell::from_json(*value, declared).is_err());
         self.kinds |= match value {
             Value::Missing | Value::Null => 0,
             Value::Bool(_) => KIND_BOOL,
@@ -378,11 +452,15 @@ impl FieldStats {
     fn numeric_type(&self) -> ColumnType {
         let scale = u8::try_from(self.scale).unwrap_or(u8::MAX);
         match self.integer_digits + self.scale {
-            _ if (self.kinds & KIND_DOUBLE != 0 || scale > 12) && !self.exceeds_double => ColumnType::Double,
-            digits if scale > 12 && digits <= 38 => ColumnType::Decimal { precision: 38, scale },
+            _ if (self.kinds & KIND_DOUBLE != 0 || scale > MAX_INFERRED_SCALE) && !self.exceeds_double => {
+                ColumnType::Double
+            }
+            digits if scale > MAX_INFERRED_SCALE && digits <= 38 => {
+                ColumnType::Decimal { precision: 38, scale }
+            }
             _ if self.kinds & KIND_DOUBLE != 0 => ColumnType::Json,
             // These numbers look computed, so later ones may have more decimal places.
-            0..=26 if scale > 4 => ColumnType::Decimal { precision: 38, scale: 12 },
+            0..=26 if scale > 4 => ColumnType::Decimal { precision: 38, scale: MAX_INFERRED_SCALE },
             // This leaves room for numbers a thousand times larger and still fits in 64 bits.
             0..=15 => ColumnType::Decimal { precision: 18, scale },
             16..=38 => ColumnType::Decimal { precision: 38, scale },

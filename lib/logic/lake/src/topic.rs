@@ -1,8 +1,6 @@
 //! The reader's view of a lake: each topic as a table of committed files.
 
 use std::ops::Range;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::thread;
 
 use parquet::file::metadata::{ColumnChunkMetaData, ParquetMetaData};
 use parquet::file::statistics::Statistics;
@@ -11,6 +9,7 @@ use pipeline::{Partition, PartitionSource};
 
 use crate::log::{Commit, DataFile, Lake};
 use crate::schema::{Column, ColumnType, Schema};
+use crate::snapshot::Snapshot;
 use crate::{Error, Result};
 
 /// A topic's committed files, and the table that SQL engines see.
@@ -20,12 +19,40 @@ pub struct Topic {
     pub name: String,
     /// The schema of the data files.
     pub schema: Schema,
+    /// The largest change of the schema since the topic's first commit.
+    pub schema_change: SchemaChange,
+    /// Whether some files have an earlier type for a column, until compaction rewrites them.
+    pub has_outdated_files: bool,
     /// The levels of partition directories, outermost first.
     pub partitioning: Vec<Partition>,
     /// The committed files, oldest first.
     pub files: Vec<DataFile>,
     /// The files of the latest commit of each topic partition.
     pub latest_files: Vec<DataFile>,
+}
+
+/// The ways in which a schema changes, from the smallest to the largest.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum SchemaChange {
+    /// The columns are the same.
+    #[default]
+    None,
+    /// There are more columns.
+    NewColumns,
+    /// A column has another type.
+    NewTypes,
+}
+
+impl SchemaChange {
+    fn between(earlier: &Schema, later: &Schema) -> Self {
+        if earlier.is_retyped_in(later) {
+            Self::NewTypes
+        } else if earlier.columns().len() < later.columns().len() {
+            Self::NewColumns
+        } else {
+            Self::None
+        }
+    }
 }
 
 impl Topic {
@@ -83,24 +110,30 @@ impl Lake {
     pub fn topics(&self) -> Result<Vec<Topic>> {
         let commits = self.read_all_commits()?;
         let Some(last_commit) = commits.last() else { return Ok(Vec::new()) };
+        let snapshot = Snapshot::new(&commits);
         let mut topics = Vec::new();
         for (name, schema) in &last_commit.schemas {
-            let corrupt =
-                |reason: String| Error::Corrupt { name: format!("the log's folders of {name}"), reason };
-            let partitioning = last_commit.folders.get(name).into_iter().flatten();
-            let partitioning = partitioning.map(|text| text.parse()).collect::<std::result::Result<_, _>>();
             let topic_commits = || commits.iter().filter(|commit| commit.topic == *name);
             let latest_files = last_commit.held.get(name).into_iter().flatten().flat_map(|(partition, _)| {
                 let with_files =
                     |commit: &&Commit| commit.partition == *partition && !commit.files.is_empty();
-                topic_commits().rev().find(with_files).into_iter().flat_map(|commit| commit.files.clone())
+                topic_commits().rev().find(with_files).into_iter().flat_map(|commit| &commit.files)
             });
+            let earlier_schemas = topic_commits().filter_map(|commit| commit.schemas.get(name));
             topics.push(Topic {
                 name: name.clone(),
                 schema: schema.clone(),
-                partitioning: partitioning.map_err(corrupt)?,
-                latest_files: latest_files.collect(),
-                files: topic_commits().flat_map(|commit| commit.files.clone()).collect(),
+                schema_change: earlier_schemas
+                    .map(|earlier| SchemaChange::between(earlier, schema))
+                    .max()
+                    .unwrap_or_default(),
+                has_outdated_files: last_commit.outdated.contains_key(name),
+                partitioning: last_commit.partitioning(name)?,
+                latest_files: latest_files
+                    .filter_map(|file| snapshot.current_file(&file.file))
+                    .cloned()
+                    .collect(),
+                files: snapshot.live_files(name).map(|live| live.file.clone()).collect(),
             });
         }
         Ok(topics)
@@ -132,42 +165,13 @@ impl Lake {
         Ok(latest_us)
     }
 
-    /// Reads the whole log in order, with concurrent requests if the store benefits from them.
-    fn read_all_commits(&self) -> Result<Vec<Commit>> {
-        let numbers = self.entry_numbers()?;
-        let next_index = AtomicUsize::new(0);
-        let worker = || {
-            let mut entries = Vec::new();
-            while let Some(number) = numbers.get(next_index.fetch_add(1, Ordering::Relaxed)) {
-                entries.push(self.read_entry(*number)?);
-            }
-            Ok(entries)
-        };
-        let mut commits: Vec<Commit> = thread::scope(|scope| {
-            let threads: Vec<_> =
-                (1..self.store.read_concurrency().min(numbers.len())).map(|_| scope.spawn(worker)).collect();
-            let mut worker_results: Vec<Result<Vec<Commit>>> = vec![worker()];
-            worker_results.extend(threads.into_iter().filter_map(|thread| thread.join().ok()));
-            worker_results.into_iter().collect::<Result<Vec<_>>>()
-        })?
-        .into_iter()
-        .flatten()
-        .collect();
-        commits.sort_unstable_by_key(|commit| commit.number);
-        if commits.len() < numbers.len() {
-            let reason = format!("only {} of {} entries could be read", commits.len(), numbers.len());
-            return Err(Error::Corrupt { name: "_log".to_owned(), reason });
-        }
-        Ok(commits)
-    }
-
     /// Reads a byte range of a file.
     ///
     /// # Errors
     /// Fails if the file cannot be read or ends before the range does.
     pub fn read_range(&self, file: &str, range: Range<u64>) -> Result<Vec<u8>> {
         let (start, end) = (range.start, range.end);
-        let range_bytes = self.store.read_range(file, range)?;
+        let range_bytes = self.read_data_file(file, |name| self.store.read_range(name, range.clone()))?;
         if range_bytes.len() as u64 == end.saturating_sub(start) {
             return Ok(range_bytes);
         }
@@ -190,6 +194,8 @@ mod tests {
                 "c=C".parse().unwrap(),
                 "dt=day(ts)".parse().unwrap(),
             ],
+            schema_change: SchemaChange::None,
+            has_outdated_files: false,
             files: Vec::new(),
             latest_files: Vec::new(),
         };

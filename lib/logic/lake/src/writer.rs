@@ -12,10 +12,13 @@ use parquet::file::writer::SerializedFileWriter;
 use crate::cell::Cell;
 use crate::columns::RowGroupBuffer;
 use crate::error::io_error;
+use crate::identity::{InputIdentity, RowIdentity};
 use crate::log::{Commit, CommitRequest, DataFile, Intent, Lake};
+use crate::snapshot::{FileState, Snapshot};
 use crate::store::CreateOutcome;
 use crate::table::Table;
-use crate::{Error, Result};
+use crate::widen::NumberRange;
+use crate::{Error, Result, retype};
 
 /// Limits on the data that a [`PartitionWriter`] buffers before it must commit.
 #[derive(Clone, Copy, Debug)]
@@ -101,6 +104,10 @@ pub struct PartitionWriter {
     batch: Option<String>,
     /// The first `MAX_HASHED_BYTES` of the last row.
     last_row: Vec<u8>,
+    /// The identity of the input, up to the last row.
+    identity: InputIdentity,
+    /// Whether a finished file has an earlier type for a column than `table`.
+    has_retyped_files: bool,
     /// The files that are being written, by partition directory.
     open_files: BTreeMap<String, OpenFile>,
     /// The finished files of the current commit. They were closed because later rows have a wider schema.
@@ -194,6 +201,11 @@ impl PartitionWriter {
             pending_intent,
             batch: None,
             last_row: Vec::new(),
+            identity: lake
+                .committed_offsets(topic, partition)
+                .map(|held| held.identity.clone())
+                .unwrap_or_default(),
+            has_retyped_files: false,
             open_files: BTreeMap::new(),
             finished_files: Vec::new(),
             buffered_bytes: 0,
@@ -210,9 +222,8 @@ impl PartitionWriter {
     /// of the batch are replaced with its current content.
     pub fn begin_batch(&mut self, name: &str) {
         let files = self.pending_intent.take().map(|pending| pending.files).unwrap_or_default();
-        let (from, schema) = (self.uncommitted_offset, self.table.schema.clone());
         self.pending_intent =
-            Some(Intent { from, to: u64::MAX, files, schema, partition_levels: Vec::new() });
+            Some(Intent { from: self.uncommitted_offset, to: u64::MAX, files, ..Intent::default() });
         self.batch = Some(name.to_owned());
     }
 
@@ -221,12 +232,46 @@ impl PartitionWriter {
     /// # Errors
     /// Fails if a file cannot be written.
     pub fn widen(&mut self, table: Arc<Table>) -> Result<()> {
-        self.finish_open_files()?;
+        let (earlier, later) = (&self.table.schema, &table.schema);
+        let is_retyped = earlier.is_retyped_in(later);
+        if !earlier.is_stored_like(later) {
+            self.finish_open_files()?;
+        }
+        self.has_retyped_files |= is_retyped && !self.finished_files.is_empty();
         let column_count = table.schema.columns().len();
         (self.field_values, self.cells) =
             (vec![Value::Missing; column_count], vec![Cell::Null; column_count]);
         self.table = table;
         Ok(())
+    }
+
+    /// Adds the uncommitted numbers of a column to `range`. Later rows go to new files.
+    ///
+    /// # Errors
+    /// Fails if a file cannot be written or read.
+    pub fn observe_numbers(&mut self, column: &str, range: &mut NumberRange) -> Result<()> {
+        self.finish_open_files()?;
+        self.finished_files.iter().try_for_each(|FinishedFile { path, .. }| {
+            retype::observe_file(fs::File::open(path).map_err(io_error(path))?, column, range)
+        })
+    }
+
+    /// Records the identity of the row at `offset`, after it was accepted or rejected.
+    #[inline]
+    pub fn identify(&mut self, offset: u64, row: RowIdentity) {
+        if offset + 1 == self.next_offset {
+            self.identity.observe(row, offset == self.first_offset);
+        }
+    }
+
+    /// Returns the identity of the input, up to the last row.
+    pub fn identity(&self) -> &InputIdentity {
+        &self.identity
+    }
+
+    /// Records the ID of the Kafka topic from which the rows come.
+    pub fn set_topic_id(&mut self, topic_id: &str) {
+        self.identity.topic_id = Some(topic_id.to_owned());
     }
 
     /// Finishes all open files.
@@ -444,8 +489,14 @@ impl PartitionWriter {
         }
         let writer_id = format!("{}-{}", self.topic, self.partition);
         let schema = self.table.schema.clone();
-        let mut intent =
-            Intent { from, to, files: names, schema, partition_levels: partition_levels.clone() };
+        let mut intent = Intent {
+            from,
+            to,
+            files: names,
+            empty_columns: schema.empty_columns(),
+            schema,
+            partition_levels: partition_levels.clone(),
+        };
         if !files.is_empty() {
             lake.write_intent(&writer_id, &intent)?;
         }
@@ -469,13 +520,15 @@ impl PartitionWriter {
                 }
             }
         }
-        let commit = lake.commit(CommitRequest {
+        let commit = lake.commit(&CommitRequest {
             topic: self.topic.clone(),
             partition: self.partition.clone(),
             from,
             to,
             last_sha256: self.options.should_hash_last_row.then(|| row_hash(&self.last_row)),
             batch: self.batch.clone(),
+            identity: self.identity.clone(),
+            has_retyped_files: std::mem::take(&mut self.has_retyped_files),
             rejected: self.rejected_rows,
             files,
             schema: self.table.schema.clone(),
@@ -484,8 +537,9 @@ impl PartitionWriter {
         if let Err(Error::Fenced { .. }) = &commit {
             // No writer will commit a file that starts at this offset any more, so files that the log does
             // not list are orphans.
+            let snapshot = Snapshot::new(&lake.read_all_commits()?);
             for name in created_files {
-                if !lake.is_committed(&name)? {
+                if snapshot.state(&name) != Some(FileState::Live) {
                     lake.store.remove(&name)?;
                 }
             }
@@ -570,11 +624,14 @@ impl Table {
         if let Some(name) = unknown_field {
             return Err(InvalidRow::for_field(&name, "no such column"));
         }
+        // The first value of an empty column decides its type, so the schema must change first.
+        let has_value = |index: &&usize| !matches!(values[**index], Value::Missing | Value::Null);
+        let filled_column = self.schema.empty_indices().iter().find(has_value);
         for ((cell, value), column) in cells.iter_mut().zip(values).zip(columns) {
             *cell = Cell::from_json(*value, column.data_type)
                 .map_err(|reason| InvalidRow::for_field(&column.name, reason))?;
         }
-        Ok(())
+        filled_column.map_or(Ok(()), |index| Err(InvalidRow::for_field(&columns[*index].name, "no type yet")))
     }
 }
 
@@ -610,7 +667,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let mut lake = lake(&directory);
         let files = vec!["P-0-0-4.parquet".to_owned()];
-        let intent = Intent { from: 0, to: 5, files, schema: schema(), partition_levels: Vec::new() };
+        let intent = Intent { from: 0, to: 5, files, schema: schema(), ..Intent::default() };
         lake.write_intent("P-0", &intent).unwrap();
         let mut writer = open_writer(&lake);
         assert!(matches!(writer.push(7, ROW).unwrap(), PushOutcome::Full));

@@ -25,6 +25,25 @@ pub struct LakeFile {
     pub commit: u64,
 }
 
+/// The changes that compaction and expiry made to one topic of a data lake.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(tag = "record", rename = "lake-maintenance")]
+pub struct LakeMaintenance {
+    /// The topic whose files were examined.
+    pub topic: String,
+    /// Number of files that compaction replaced.
+    pub replaced_files: u64,
+    /// Number of files that compaction wrote in their place.
+    pub written_files: u64,
+    /// Number of files that were removed because their rows are older than the retention.
+    pub expired_files: u64,
+    /// Number of rows in the expired files.
+    pub expired_rows: u64,
+    /// Number of files, replaced earlier and kept for readers, that were deleted.
+    pub purged_files: u64,
+}
+
 /// A table of a data lake, which makes one topic available to queries.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]

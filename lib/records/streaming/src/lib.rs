@@ -18,6 +18,6 @@ pub use extract::{
     ChangeSource, Checkpoint, LogColumn, LogPosition, PublicationVersion, RowChange, RowOp, TableSample,
 };
 pub use lag::{Lag, LagState};
-pub use lake::{LakeColumn, LakeFile, LakeTable};
+pub use lake::{LakeColumn, LakeFile, LakeMaintenance, LakeTable};
 pub use message::Message;
 pub use warehouse::{Load, LoadPlan};

@@ -32,6 +32,10 @@ fn finding(problem: &Inconsistency, url: &str, is_log_damaged: bool) -> Finding 
         "file-missing" => ("a file of the log is missing, and its rows with it", "restore it from a copy"),
         "file-size" => ("a file is not the one that was committed", "restore it from a copy"),
         "file-rows" => ("a file does not have the committed number of rows", "restore it from a copy"),
+        "file-replaced" | "file-compacting" => (
+            "a file that compaction or expiry is working on, or was when it was killed: programs that read whole folders read it too",
+            "run lake-sink --compact again",
+        ),
         _ if problem.may_be_transient => (
             "a file that is being written, or was when a run was killed",
             "the next run of the same topic commits it",

@@ -4,9 +4,10 @@ use std::fmt;
 use std::str::FromStr;
 
 use cli::{Context, Error};
-use lake::Schema;
+use lake::{Schema, SourceTypes};
 use message::change::PlainRowGuard;
-use pipeline::{Kafka, Partition, PartitionSource, Roll, Sink};
+use pipeline::{Kafka, Partition, PartitionSource, Roll, Sink, Span};
+use streaming_records::SourceColumns;
 
 use crate::Args;
 
@@ -16,6 +17,7 @@ pub(crate) struct Job {
     pub(crate) url: String,
     pub(crate) partition_dirs: Vec<Partition>,
     pub(crate) roll: Roll,
+    pub(crate) retain: Option<Span>,
     /// The topic of all rows; `None` if each message names its own.
     pub(crate) topic: Option<String>,
     /// The topics of the step.
@@ -99,12 +101,13 @@ impl FromStr for Source {
 
 impl Job {
     pub(crate) fn from_args(args: &Args) -> cli::Result<Self> {
-        let (url, partition_dirs, roll, topics, kafka) = match (&args.pipeline, &args.step) {
+        let (url, partition_dirs, roll, retain, topics, kafka) = match (&args.pipeline, &args.step) {
             (Some(file), Some(step)) => load_step(file, step)?,
             _ => (
                 args.url.clone().unwrap_or_default(),
                 args.partitions.clone(),
                 Roll::default(),
+                None,
                 Vec::new(),
                 None,
             ),
@@ -112,7 +115,8 @@ impl Job {
         let roll =
             Roll { size: args.roll_bytes.unwrap_or(roll.size), age: args.roll_age.unwrap_or(roll.age) };
         let topic_arg = args.topic.as_ref().map(|topic| topic.0.clone());
-        let is_line_input = !args.check && !matches!(args.input, RowSource::Topics(_));
+        let is_line_input =
+            !args.check && !args.compact && !args.expire && !matches!(args.input, RowSource::Topics(_));
         if args.input == RowSource::Topics(Vec::new()) && topics.is_empty() {
             return Err(Error::invalid("reading arguments", "--in topics needs a step of a pipeline"));
         }
@@ -133,11 +137,12 @@ impl Job {
             }
         };
         let schema = args.row_schema.as_ref().map(load_schema).transpose()?;
-        Ok(Self { url, partition_dirs, roll, topic, topics, kafka, schema })
+        let retain = args.retain.or(retain);
+        Ok(Self { url, partition_dirs, roll, retain, topic, topics, kafka, schema })
     }
 }
 
-type StepSettings = (String, Vec<Partition>, Roll, Vec<String>, Option<Kafka>);
+type StepSettings = (String, Vec<Partition>, Roll, Option<Span>, Vec<String>, Option<Kafka>);
 
 fn load_step(file: &cli::Input, step: &str) -> cli::Result<StepSettings> {
     let pipeline = file.parse_document(pipeline::parse)?;
@@ -150,7 +155,7 @@ fn load_step(file: &cli::Input, step: &str) -> cli::Result<StepSettings> {
         Some(name) => std::env::var(name).invalid(format!("reading the URL of {step} from {}", lake.url))?,
         None => lake.url,
     };
-    Ok((url, lake.partition, lake.roll, lake.from, pipeline.kafka))
+    Ok((url, lake.partition, lake.roll, lake.retain, lake.from, pipeline.kafka))
 }
 
 impl Job {
@@ -189,6 +194,18 @@ impl Job {
         }
         name_checker
     }
+}
+
+/// Returns the column types that the command which runs lake-sink declares, as `db-extract --into` does.
+pub(crate) fn declared_types() -> cli::Result<SourceTypes> {
+    let mut types = SourceTypes::default();
+    if let Some(text) = std::env::var(SourceColumns::VARIABLE).ok().filter(|text| !text.is_empty()) {
+        let source = SourceColumns::parse(&text).invalid(format!("reading {}", SourceColumns::VARIABLE))?;
+        for (column, type_name) in &source.columns {
+            types.declare(column, type_name);
+        }
+    }
+    Ok(types)
 }
 
 fn load_schema(file: &cli::Input) -> cli::Result<Schema> {

@@ -1,12 +1,11 @@
 //! Reads rows from standard input or a file.
 
-use std::borrow::Cow;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::Arc;
 use std::time::Duration;
 
 use cli::{BatchId, Context, Error, Input};
-use lake::InvalidRow;
+use lake::{Checksum, InvalidRow, MessageFingerprint, RowIdentity};
 use ndjson::{Line, LineReader};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use process::StopSignal;
@@ -76,7 +75,7 @@ pub(crate) fn load(
         let load_result = load_line(loader, &line, &mut resume_state);
         loader.commit_on_invalid(load_result)?;
     }
-    resume_state.finish()?;
+    resume_state.require_verified()?;
     loader.commit_all(CommitTrigger::End)?;
     cli::warn_missing_fields(lines.name_checker());
     Ok(())
@@ -90,12 +89,15 @@ fn load_line(loader: &mut Loader, line: &Line, resume: &mut ResumeState) -> cli:
     let job = loader.job;
     let Some(topic) = &job.topic else { return load_message(loader, line, resume) };
     let offset = resume.base_offset + line.number - 1;
+    resume.checksum = resume.checksum.map(|checksum| checksum.followed_by(offset, line.bytes));
     if offset < resume.stored_end_offset {
         loader.counts.duplicate_rows += 1;
         return resume.verify_line(offset, line.bytes);
     }
+    resume.require_verified()?;
     let origin = RowOrigin::Line { bytes: line.bytes, name: &resume.input_name };
-    let row = Row { offset, number: line.number, origin, value: line.bytes };
+    let identity = RowIdentity::Line(resume.checksum);
+    let row = Row { offset, number: line.number, origin, identity, value: line.bytes };
     if line.is_too_long() {
         loader.finish_sampling(topic)?;
         let error = InvalidRow { field: None, reason: "longer than 16 MiB".to_owned() };
@@ -121,17 +123,18 @@ fn load_message(loader: &mut Loader, line: &Line, resume: &ResumeState) -> cli::
         return Err(Error::invalid(context(), "a message without topic, partition or offset"));
     };
     let (partition, offset) = (partition.to_string(), u64::try_from(offset).unwrap_or_default());
-    if loader
-        .lake
-        .committed_offsets(topic, &partition)
-        .is_some_and(|stored| (stored.from..stored.to).contains(&offset))
-    {
+    let value = message.value.as_deref();
+    let fingerprint = MessageFingerprint::new(offset, message.time_ms, message.key.as_deref(), value);
+    let origin = RowOrigin::Line { bytes: line.bytes, name: &resume.input_name };
+    let identity = RowIdentity::Message(fingerprint);
+    let row = Row { offset, number: line.number, origin, identity, value: value.unwrap_or_default() };
+    let stored = loader.lake.committed_offsets(topic, &partition);
+    if let Some(stored) = stored.filter(|stored| (stored.from..stored.to).contains(&offset)) {
+        row.require_held(&stored.identity, topic, &partition)?;
         loader.counts.duplicate_rows += 1;
         return Ok(());
     }
-    let message_value = message.value.as_ref().map_or(&b""[..], Cow::as_ref);
-    let origin = RowOrigin::Line { bytes: line.bytes, name: &resume.input_name };
-    loader.write_row(topic, &partition, Row { offset, number: line.number, origin, value: message_value })
+    loader.write_row(topic, &partition, row)
 }
 
 /// The rows of a line input that the lake already has, which a rerun skips.
@@ -142,6 +145,10 @@ struct ResumeState {
     base_offset: u64,
     stored_end_offset: u64,
     last_sha256: Option<String>,
+    /// The checksum of the lines that the lake has; `None` in a lake of an earlier release.
+    stored_checksum: Option<Checksum>,
+    /// The checksum of the source's lines so far; `None` if they are appended to lines that have none.
+    checksum: Option<Checksum>,
     is_verified: bool,
 }
 
@@ -160,10 +167,14 @@ impl ResumeState {
         let batch = batch.map(|batch| batch.to_string());
         let has_batch =
             batch.is_some() && stored_offsets.is_some_and(|stored_offsets| stored_offsets.batch == batch);
+        let stored_checksum = stored_offsets.and_then(|stored_offsets| stored_offsets.identity.lines);
+        let base_offset = if (args.append || batch.is_some()) && !has_batch { stored_end_offset } else { 0 };
         let resume_state = Self {
             input_name: args.input.to_string(),
             source,
-            base_offset: if (args.append || batch.is_some()) && !has_batch { stored_end_offset } else { 0 },
+            base_offset,
+            stored_checksum,
+            checksum: if base_offset == 0 { Some(Checksum::default()) } else { stored_checksum },
             stored_end_offset: if has_batch { u64::MAX } else { stored_end_offset },
             last_sha256: stored_offsets.and_then(|stored_offsets| stored_offsets.last_sha256.clone()),
             is_verified: args.append || batch.is_some() || stored_end_offset == 0,
@@ -172,20 +183,23 @@ impl ResumeState {
         resume_state
     }
 
-    /// Verifies that the input is unchanged, by the hash of the last row that the lake has.
+    /// Verifies that the input is unchanged, by the checksum of the lines that the lake has and the hash of
+    /// the last one.
     fn verify_line(&mut self, offset: u64, line: &[u8]) -> cli::Result<()> {
         if offset + 1 < self.stored_end_offset {
             return Ok(());
         }
-        if self.last_sha256.as_ref().is_some_and(|expected| *expected != lake::row_hash(line)) {
+        if self.stored_checksum.is_some_and(|expected| Some(expected) != self.checksum)
+            || self.last_sha256.as_ref().is_some_and(|expected| *expected != lake::row_hash(line))
+        {
             return Err(self.mismatch_error());
         }
         self.is_verified = true;
         Ok(())
     }
 
-    /// Fails if the input ended before the last row that the lake has, since it is then a different input.
-    fn finish(&self) -> cli::Result<()> {
+    /// Fails if the input did not have the last row that the lake has, since it is then a different input.
+    fn require_verified(&self) -> cli::Result<()> {
         if self.is_verified { Ok(()) } else { Err(self.mismatch_error()) }
     }
 

@@ -25,8 +25,8 @@
 //!
 //! # Offsets
 //! Rows are numbered from 0. After a crash, start lake-sink again with the same input: it continues where the
-//! lake ends, and no row is there twice. `--source` names the input. If the lake already has a different
-//! input with this name, the run is refused. Give each input its own name, such as its date. `--append` adds
+//! lake ends, and no row is there twice. `--source` names the input. If the lake already has an input with
+//! this name and any of its rows differs, the run is refused. Give each input its own name, such as its date. `--append` adds
 //! the rows after the existing ones instead, and adds them again if you repeat the run. In
 //! `db-extract --into`, you need neither: each batch is added once, in one commit.
 //!
@@ -37,17 +37,24 @@
 //! no consumer group. It runs until a signal arrives; with `--until end`, it ends when it has read all
 //! messages that were there at the start.
 //!
+//! A topic that was deleted and created again is refused. It is recognized by its ID, or by the last message
+//! that the lake has. With `--messages`, it is recognized by an offset that comes again with another message.
+//!
 //! # Columns
 //! `--row-schema FILE` defines the columns, a JSON object of names and types: bool, int, double,
-//! decimal(P,S), string, timestamp, date, json. By default, they are the columns of the lake; for a new lake,
-//! they are found from the first 10000 rows. Values of mixed types, nested values, numbers of more than 38
-//! digits, and columns that are null in all of these rows are stored as JSON. Numbers with up to 12 decimal
-//! places are decimals. Missing fields are null.
+//! decimal(P,S), string, timestamp, date, json. By default, they are the columns of the lake. A new column
+//! gets the type that its source declares, as in `db-extract --into`, if the values fit it. Otherwise the type
+//! is found from the first 10000 rows, or from the first value of a column that is null in all of them.
+//! Values of mixed types, nested values and numbers of more than 38 digits are stored as JSON. Numbers with up
+//! to 12 decimal places are decimals. Missing fields are null.
 //!
 //! Columns adapt to later rows: new fields become new columns, whole numbers become decimals, and decimals
-//! get more digits. To read old and new files together, use lake-query(1), or `union_by_name` in `DuckDB`. A
-//! column becomes text only if `--row-schema` says so, and the type of a folder column never changes. Rows
-//! that do not fit are rejected. With `--row-schema`, so are rows with an unknown field.
+//! get more digits. A column that outgrows 38 digits becomes a double, if that changes none of its numbers.
+//! It becomes text only if `--row-schema` or the source says so, and the type of a folder column never
+//! changes. Rows that do not fit are rejected. With `--row-schema`, so are rows with an unknown field.
+//!
+//! When a type changes, the earlier files of a topic of up to 256 MiB and 1000 files are rewritten. For a
+//! larger one, each run warns until you use `--compact`; lake-query(1) reads it in the meantime.
 //!
 //! Change records are stored as they are, with the columns `op`, `before` and `after`. If `--partition` or
 //! `--row-schema` names a field that is inside their row, the run ends with status 2, even with `--reject`.
@@ -66,6 +73,25 @@
 //! may see files a moment before they are committed. `--check` compares the log with the files. To query the
 //! lake, use lake-query(1).
 //!
+//! # Compaction and retention
+//! `--compact` merges the small files of each folder, up to `--roll-bytes`, and rewrites files that have
+//! earlier columns. `--expire` removes the files whose rows are older than `--retain`: by their `day` or
+//! `hour` folder, or without one by the time of their commit. Both work on all topics, or on `--topic`, and
+//! are safe beside other runs and queries.
+//!
+//! ```console
+//! $ lake-sink --topic payments --url file:lake --partition 'dt=day(ts)' --in payments.ndjson --append >files
+//! $ lake-sink --url file:lake --compact
+//! {"record":"lake-maintenance","topic":"payments","replaced_files":2,"written_files":1,"expired_files":0,"expired_rows":0,"purged_files":0}
+//! $ lake-sink --url file:lake --expire --retain 90d --at 2026-06-01T00:00:00Z
+//! {"record":"lake-maintenance","topic":"payments","replaced_files":0,"written_files":0,"expired_files":1,"expired_rows":10,"purged_files":2}
+//! ```
+//!
+//! Replaced files move to `_replaced`, where running queries and warehouse-load(1) find them. `--expire`
+//! deletes them after a day, or after `--retain` if that is shorter. Programs that read the folders directly
+//! see rows twice while files are swapped, and after a kill until the next `--compact` or `--expire`.
+//! Releases without these options refuse a lake once a file was rewritten or expired.
+//!
 //! # Buckets
 //! Credentials, region and endpoint are found as by the AWS CLI, never in the URL, and sessions are renewed.
 //! Failed requests are retried. A killed run can leave parts of a large file that you cannot see, but pay for:
@@ -78,17 +104,20 @@
 //!
 //! # Exit status
 //! 0 all rows are in the lake, or were rejected to a file; 1 more rows were rejected than `--max-reject`
-//! allows, or another run has committed the same rows; 2 invalid argument, document or lake, or a bad row
+//! allows, another run has committed the same rows, or `--compact` skipped a damaged file;
+//! 2 invalid argument, document or lake, or a bad row
 //! without `--reject`; 3 interrupted, another run is active, or the disk is full: try again.
 
 // `Job` holds the validated options, and `storage` opens the lake. `lines` (a file or pipe) and `topics`
-// (Kafka) pass rows to `Loader` (in `run`), which determines each topic's columns, writes a `lake::Stream`
-// for each partition, and commits it. `check` implements `--check`.
+// (Kafka) pass rows to `Loader` (in `run`), which determines each topic's columns, writes each partition's
+// files, and commits them. `check` implements `--check`, and `maintain` `--compact` and `--expire`.
 mod check;
 mod job;
 mod lines;
+mod maintain;
 mod run;
 mod storage;
+mod topic_identity;
 mod topics;
 
 use std::path::PathBuf;
@@ -103,12 +132,26 @@ use process::StopSignal;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
+/// The options that `--compact` and `--expire` exclude.
+const NOT_WITH_MAINTENANCE: [&str; 8] =
+    ["check", "input", "messages", "append", "source", "reject", "row_schema", "until"];
+
 #[derive(Parser)]
+#[command(group = clap::ArgGroup::new("maintenance").multiple(true))]
 #[expect(clippy::struct_excessive_bools, reason = "options")]
 struct Args {
     /// Compare the lake's log with its files
     #[arg(long, conflicts_with_all = ["messages", "append", "reject", "row_schema"])]
     check: bool,
+    /// Merge small files, and rewrite files that have earlier columns
+    #[arg(long, group = "maintenance", conflicts_with_all = NOT_WITH_MAINTENANCE)]
+    compact: bool,
+    /// Remove rows older than --retain, and replaced files
+    #[arg(long, group = "maintenance", conflicts_with_all = NOT_WITH_MAINTENANCE)]
+    expire: bool,
+    /// Age at which --expire removes rows [default: never]
+    #[arg(long, value_name = "TIME", requires = "maintenance")]
+    retain: Option<Span>,
     /// Input: a file, standard input if `-`, topic:NAME,…, or topics for those of the step
     #[arg(long = "in", value_name = "SOURCE", default_value = "-")]
     input: job::RowSource,
@@ -162,6 +205,8 @@ struct Args {
     place: StorageArgs,
     #[command(flatten)]
     metrics: cli::MetricsArgs,
+    #[command(flatten)]
+    clock: cli::ClockArgs,
 }
 
 /// The options for reaching a bucket.
@@ -192,6 +237,9 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let lake = storage::open(&job.url, &args.place, &stop, args.check)?;
     if args.check {
         return check::check(&lake, &job.url, out);
+    }
+    if args.compact || args.expire {
+        return maintain::maintain(&job, lake, args, &stop, out);
     }
     run::run(&job, lake, args, &stop, out)
 }

@@ -7,7 +7,10 @@ use std::time::{Duration, Instant};
 
 use cli::{Answer, Context, Error, Out, RejectWriter};
 use fault::FaultKind;
-use lake::{Commit, InvalidRow, Lake, PartitionWriter, PushOutcome, SchemaSampler, Table, WriterOptions};
+use lake::{
+    ColumnType, Commit, InputIdentity, InvalidRow, Lake, NumberRange, OutgrownColumn, PartitionWriter,
+    PushOutcome, RowIdentity, Schema, SchemaSampler, SourceTypes, Table, Widening, WriterOptions,
+};
 use message::change::{PlainRowGuard, UnexpectedChangeRecord};
 use pipeline::PartitionSource;
 use process::StopSignal;
@@ -16,7 +19,8 @@ use streaming_records::LakeFile;
 
 use crate::Args;
 use crate::job::{Job, RowSource};
-use crate::{lines, topics};
+use crate::topic_identity::recreated_error;
+use crate::{job, lines, maintain, topics};
 
 /// The number of rows from which a schema is inferred if none is given.
 const SAMPLE_ROWS: usize = 10_000;
@@ -71,14 +75,23 @@ pub(crate) fn run(job: &Job, lake: Lake, args: &Args, stop: &Arc<StopSignal>, ou
         },
         is_fenced: false,
         plain_fields: job.plain_fields(),
+        source_types: SourceTypes::default(),
+        topic_ids: BTreeMap::new(),
+        stop,
     };
     let load_result = match &args.input {
-        RowSource::Input(input) => lines::load(&mut loader, input, args, stop),
+        RowSource::Input(input) => {
+            loader.set_source_types(job::declared_types()?);
+            lines::load(&mut loader, input, args, stop)
+        }
         RowSource::Topics(topics) => {
             let topics = if topics.is_empty() { &job.topics } else { topics };
             topics::load(&mut loader, topics, args, stop)
         }
     };
+    if load_result.is_ok() {
+        loader.rewrite_outdated();
+    }
     let Loader { mut counts, is_fenced, .. } = loader;
     if load_result.is_err() {
         // Do not count uncommitted rows: the next run reads them again.
@@ -115,6 +128,11 @@ pub(crate) struct Loader<'a> {
     /// Whether another run has committed the rows that this run was about to commit.
     is_fenced: bool,
     plain_fields: PlainRowGuard,
+    /// The column types that the source declares.
+    source_types: SourceTypes,
+    /// The ID of each Kafka topic that has one.
+    pub(crate) topic_ids: BTreeMap<String, String>,
+    stop: &'a StopSignal,
 }
 
 /// A topic's columns, and an open writer for each of its partitions.
@@ -122,6 +140,10 @@ pub(crate) struct Loader<'a> {
 struct TopicState {
     columns: Columns,
     writers: BTreeMap<String, PartitionWriter>,
+    /// The numbers that were found in outgrown columns, so that a column is not read again for each row.
+    held_numbers: BTreeMap<String, NumberRange>,
+    /// The log entry for which this run last rewrote outdated files, or warned about them.
+    rewritten_for: Option<u64>,
 }
 
 /// The progress of determining a topic's columns.
@@ -159,6 +181,7 @@ struct BufferedRow {
     number: u64,
     origin_bytes: Vec<u8>,
     input_name: String,
+    identity: RowIdentity,
     value: Vec<u8>,
 }
 
@@ -170,10 +193,23 @@ pub(crate) struct Row<'a> {
     pub(crate) number: u64,
     /// The line or message that contained the row.
     pub(crate) origin: RowOrigin<'a>,
+    pub(crate) identity: RowIdentity,
     pub(crate) value: &'a [u8],
 }
 
 impl Row<'_> {
+    /// Fails if this row, whose offset the lake holds, is another message than the one that it holds.
+    pub(crate) fn require_held(&self, held: &InputIdentity, topic: &str, partition: &str) -> cli::Result<()> {
+        match self.identity {
+            RowIdentity::Message(message) if held.contradicts(&message) => {
+                let evidence =
+                    format!("the lake has another message of {topic}/{partition} at offset {}", self.offset);
+                Err(recreated_error(&self.location(topic, partition), &evidence))
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Returns the context for an error message about this row.
     fn location(&self, topic: &str, partition: &str) -> String {
         match &self.origin {
@@ -222,6 +258,23 @@ impl<'a> RowOrigin<'a> {
 }
 
 impl Loader<'_> {
+    /// Sets the column types that the source declares, for columns that are new or must change.
+    pub(crate) fn set_source_types(&mut self, mut types: SourceTypes) {
+        types.drop_unsuitable(&self.job.partition_dirs);
+        self.source_types = types;
+    }
+
+    /// Rewrites the earlier files of the topics in which a column's type has changed.
+    fn rewrite_outdated(&mut self) {
+        for (topic, state) in &mut self.topics {
+            let outdated_since = self.lake.outdated_since(topic);
+            if outdated_since.is_some() && outdated_since != state.rewritten_for {
+                state.rewritten_for = outdated_since;
+                maintain::rewrite_outdated(&mut self.lake, topic, self.stop);
+            }
+        }
+    }
+
     /// Divides the memory for buffered rows among this many partitions.
     pub(crate) fn divide_buffer(&mut self, partitions: usize) {
         self.writer_options.max_buffered_bytes = (MAX_BUFFERED_BYTES / partitions.max(1)).max(1 << 20);
@@ -236,10 +289,10 @@ impl Loader<'_> {
     /// Commits all partitions if the oldest row has reached `--roll-age`.
     pub(crate) fn commit_if_due(&mut self) -> cli::Result<()> {
         if self.time_until_commit().is_some_and(|remaining| remaining.is_zero()) {
-            self.commit_all(CommitTrigger::Early)
-        } else {
-            Ok(())
+            self.commit_all(CommitTrigger::Early)?;
+            self.rewrite_outdated();
         }
+        Ok(())
     }
 
     /// If `result` is an invalid-input error, commits the rows before the bad one. Then returns `result`.
@@ -264,14 +317,19 @@ impl Loader<'_> {
             return self.buffer_sample(topic, partition, row);
         };
         match writer.push(row.offset, row.value).context("writing rows")? {
-            PushOutcome::Accepted if writer.is_full() => self.commit(topic, partition),
-            PushOutcome::Accepted => Ok(()),
+            PushOutcome::Accepted => {
+                writer.identify(row.offset, row.identity);
+                if writer.is_full() { self.commit(topic, partition) } else { Ok(()) }
+            }
             PushOutcome::Duplicate => {
+                row.require_held(writer.identity(), topic, partition)?;
                 self.counts.duplicate_rows += 1;
                 Ok(())
             }
-            PushOutcome::Invalid(_) if self.widen(topic, row.value)? => self.write_row(topic, partition, row),
-            PushOutcome::Invalid(error) => self.reject_row(topic, partition, &row, 0, error),
+            PushOutcome::Invalid(error) => match self.widen(topic, row.value, error)? {
+                None => self.write_row(topic, partition, row),
+                Some(error) => self.reject_row(topic, partition, &row, 0, error),
+            },
             PushOutcome::Full => {
                 self.commit(topic, partition)?;
                 self.write_row(topic, partition, row)
@@ -279,12 +337,13 @@ impl Loader<'_> {
         }
     }
 
-    /// Widens a topic's schema if that makes the row fit and `--row-schema` is not set. Earlier rows are not
-    /// rewritten. Returns whether the schema changed.
+    /// Widens a topic's schema if that makes an invalid row fit and `--row-schema` is not set. Otherwise returns
+    /// the reason to reject the row.
     #[cold]
-    fn widen(&mut self, topic: &str, row: &[u8]) -> cli::Result<bool> {
-        let Some(state) = self.topics.get(topic).filter(|_| self.job.schema.is_none()) else {
-            return Ok(false);
+    fn widen(&mut self, topic: &str, row: &[u8], error: InvalidRow) -> cli::Result<Option<InvalidRow>> {
+        let table = self.topics.get(topic).and_then(|state| state.columns.table());
+        let Some(table) = table.filter(|_| self.job.schema.is_none()).cloned() else {
+            return Ok(Some(error));
         };
         let partition_fields =
             self.job.partition_dirs.iter().filter_map(|partition_dir| match &partition_dir.source {
@@ -294,24 +353,63 @@ impl Loader<'_> {
                 | PartitionSource::Hour(field) => Some(&**field),
             });
         let partition_fields: Vec<_> = partition_fields.collect();
-        let widened_schema =
-            state.columns.table().and_then(|table| table.schema().widened(row, &partition_fields));
-        let Some(widened_schema) = widened_schema else { return Ok(false) };
-        let context = format!("writing {topic} to the lake {}", self.job.url);
-        let table = Arc::new(Table::new(widened_schema, self.job.partition_dirs.clone()).invalid(&context)?);
-        // The files of a commit share one schema, except in a batch or a replayed commit, which cannot be
-        // split.
-        let is_indivisible = |writer: &PartitionWriter| self.batch.is_some() || writer.is_replaying();
-        let due_partitions = state.writers.iter().filter(|(_, writer)| !is_indivisible(writer));
-        let due_partitions: Vec<_> = due_partitions.map(|(partition, _)| partition.clone()).collect();
-        due_partitions.iter().try_for_each(|partition| self.commit(topic, partition))?;
-        if let Some(state) = self.topics.get_mut(topic) {
-            for writer in state.writers.values_mut() {
-                writer.widen(Arc::clone(&table)).context(&context)?;
+        let widening = table.schema().widening(row, &partition_fields, &self.source_types);
+        let Some(Widening { schema, outgrown }) = widening else { return Ok(Some(error)) };
+        for column in &outgrown {
+            let Some(new_type) = self.retype_numbers(topic, column)? else {
+                let reason =
+                    "neither a decimal nor a double holds both this number and the column's earlier ones";
+                return Ok(Some(InvalidRow { field: Some(column.name.clone()), reason: reason.to_owned() }));
+            };
+            // The lake has the new type already, even if the next column stops this row.
+            if let Some(table) = self.topics.get(topic).and_then(|state| state.columns.table()) {
+                self.set_schema(topic, table.schema().clone().with_type(&column.name, new_type))?;
             }
-            state.columns = Columns::Known(table);
         }
-        Ok(true)
+        if outgrown.is_empty() {
+            if !table.schema().is_stored_like(&schema) {
+                self.commit_divisible(topic)?;
+            }
+            self.set_schema(topic, schema)?;
+        }
+        Ok(None)
+    }
+
+    /// Commits a topic's partitions before its columns change. The files of a commit share one schema, except
+    /// in a batch or a replayed commit, which cannot be split.
+    fn commit_divisible(&mut self, topic: &str) -> cli::Result<()> {
+        let writers = self.topics.get(topic).into_iter().flat_map(|state| &state.writers);
+        let due_partitions = writers.filter(|(_, writer)| self.batch.is_none() && !writer.is_replaying());
+        let due_partitions: Vec<_> = due_partitions.map(|(partition, _)| partition.clone()).collect();
+        due_partitions.iter().try_for_each(|partition| self.commit(topic, partition))
+    }
+
+    /// Switches a topic's writers to a wider schema.
+    fn set_schema(&mut self, topic: &str, schema: Schema) -> cli::Result<()> {
+        let context = format!("writing {topic} to the lake {}", self.job.url);
+        let table = Arc::new(Table::new(schema, self.job.partition_dirs.clone()).invalid(&context)?);
+        let Some(state) = self.topics.get_mut(topic) else { return Ok(()) };
+        for writer in state.writers.values_mut() {
+            writer.widen(Arc::clone(&table)).context(&context)?;
+        }
+        state.columns = Columns::Known(table);
+        Ok(())
+    }
+
+    /// Gives an outgrown column a type that holds its new number and all earlier ones, if there is one.
+    fn retype_numbers(&mut self, topic: &str, column: &OutgrownColumn) -> cli::Result<Option<ColumnType>> {
+        let known = self.topics.get(topic).and_then(|state| state.held_numbers.get(&column.name));
+        if known.is_some_and(|held| column.type_for(*held).is_none()) {
+            return Ok(None);
+        }
+        self.commit_divisible(topic)?;
+        let context = format!("widening {} of {topic} in the lake {}", column.name, self.job.url);
+        let Some(state) = self.topics.get_mut(topic) else { return Ok(None) };
+        let held = state.held_numbers.entry(column.name.clone()).or_default();
+        for writer in state.writers.values_mut() {
+            writer.observe_numbers(&column.name, held).context(&context)?;
+        }
+        self.lake.retype_numbers(topic, column, held).context(&context)
     }
 
     /// Returns the writer of a partition, opening it if needed; `None` while the columns are unknown.
@@ -326,7 +424,10 @@ impl Loader<'_> {
         }
         let Some(state) = self.topics.get_mut(topic) else { return Ok(None) };
         if matches!(state.columns, Columns::Unchecked) {
-            state.columns = Columns::Sampling(SampleBuffer::default());
+            state.columns = Columns::Sampling(SampleBuffer {
+                sampler: SchemaSampler::with_source_types(self.source_types.clone()),
+                ..SampleBuffer::default()
+            });
             if let Some(table) = resolve_table(self.job, &self.lake, topic, None)? {
                 state.columns = Columns::Known(table);
             }
@@ -344,6 +445,9 @@ impl Loader<'_> {
             .context(format!("opening the lake {}", self.job.url))?;
             if let Some(batch) = &self.batch {
                 writer.begin_batch(batch);
+            }
+            if let Some(id) = self.topic_ids.get(topic) {
+                writer.set_topic_id(id);
             }
             state.writers.insert(partition.to_owned(), writer);
         }
@@ -364,6 +468,7 @@ impl Loader<'_> {
             number: row.number,
             origin_bytes: row.origin.bytes().into_owned(),
             input_name: row.origin.name(),
+            identity: row.identity,
             value: row.value.to_vec(),
         });
         if buffer.rows.len() >= SAMPLE_ROWS || buffer.bytes >= SAMPLE_BYTES {
@@ -386,9 +491,11 @@ impl Loader<'_> {
         {
             state.columns = Columns::Known(table);
         }
-        for BufferedRow { partition, offset, number, origin_bytes, input_name, value } in buffered_rows {
+        for BufferedRow { partition, offset, number, origin_bytes, input_name, identity, value } in
+            buffered_rows
+        {
             let origin = RowOrigin::Line { bytes: &origin_bytes, name: &input_name };
-            let row = Row { offset, number, origin, value: &value };
+            let row = Row { offset, number, origin, identity, value: &value };
             if has_fields {
                 self.write_row(topic, &partition, row)?;
                 continue;
@@ -472,6 +579,7 @@ impl Loader<'_> {
         }
         if let Some(writer) = self.partition_writer(topic, partition)? {
             writer.reject(row.offset, row.value);
+            writer.identify(row.offset, row.identity);
         }
         Ok(())
     }
@@ -506,7 +614,9 @@ fn resolve_table(
         },
         (_, Some((existing, _)), _) => existing,
         (Some(requested), None, _) => requested.clone(),
-        (None, None, Some(sample)) => sample.schema().map_err(|reason| Error::invalid(&context, reason))?,
+        (None, None, Some(sample)) => {
+            sample.provisional_schema().map_err(|reason| Error::invalid(&context, reason))?
+        }
         (None, None, None) => return Ok(None),
     };
     let table = Table::new(schema, job.partition_dirs.clone()).invalid(&context)?;

@@ -7,10 +7,12 @@ use std::time::{Duration, Instant};
 use cli::{Context, Error};
 use fault::{Fault, FaultKind};
 use kafka::{Consumer, Event, Isolation, TopicPartition};
+use lake::{CommittedOffsets, RowIdentity};
 use process::StopSignal;
 
 use crate::Args;
 use crate::run::{CommitTrigger, Loader, Row, RowOrigin};
+use crate::topic_identity::{fingerprint, recreated_error, require_same_id, require_same_messages};
 
 /// The maximum number of messages polled between two checks of the timers.
 const MAX_POLL_MESSAGES: u32 = 1000;
@@ -50,6 +52,10 @@ pub(crate) fn load(
     for topic in topics {
         partitions
             .extend(cluster.wait_for_topic(topic).map_err(map_kafka_error(&context))?.topic_partitions());
+        if let Some(id) = cluster.topic_id(topic).map_err(map_kafka_error(&context))? {
+            require_same_id(&loader.lake, topic, &id, &context)?;
+            loader.topic_ids.insert(topic.clone(), id);
+        }
     }
     loader.divide_buffer(partitions.len());
     let start_offsets = cluster.start_offsets(&partitions).map_err(map_kafka_error(&context))?;
@@ -60,23 +66,28 @@ pub(crate) fn load(
     };
     let end_offsets = end_offsets.map_err(map_kafka_error(&context))?;
     let mut partition_states = BTreeMap::new();
+    let mut last_message_offsets = BTreeMap::new();
     for partition in partitions {
         let start_offset = start_offsets.get(&partition).copied().unwrap_or_default();
         let name = partition.partition.to_string();
-        let stored_offset = loader
-            .lake
-            .committed_offsets(&partition.topic, &name)
-            .map(|stored_range| i64::try_from(stored_range.to).unwrap_or(i64::MAX));
+        let stored = loader.lake.committed_offsets(&partition.topic, &name);
+        let stored_offset = stored.map(|stored| i64::try_from(stored.to).unwrap_or(i64::MAX));
+        let has_same_id = |stored: &&CommittedOffsets| {
+            stored.identity.topic_id.is_some() && loader.topic_ids.contains_key(&partition.topic)
+        };
+        let last_message =
+            stored.filter(|stored| !has_same_id(stored)).and_then(|stored| stored.identity.last_message);
+        let last_offset = last_message.and_then(|message| i64::try_from(message.offset).ok());
+        last_message_offsets
+            .extend(last_offset.filter(|last| *last >= start_offset).map(|last| (partition.clone(), last)));
         let end_offset = end_offsets.get(&partition).copied();
         if let Some((stored_offset, end_offset)) =
             stored_offset.zip(end_offset).filter(|(stored_offset, end_offset)| end_offset < stored_offset)
         {
-            let reason = format!(
-                "{partition} ends at offset {end_offset}, but the lake has rows up to {stored_offset}: the topic was deleted and created again"
+            let evidence = format!(
+                "{partition} ends at offset {end_offset}, but the lake has rows up to {stored_offset}"
             );
-            return Err(
-                Error::invalid(context, reason).hint("use another lake (--url), or another topic name")
-            );
+            return Err(recreated_error(&context, &evidence));
         }
         let next_offset = match stored_offset {
             Some(stored_offset) if stored_offset < start_offset && !args.accept_gap => {
@@ -93,6 +104,14 @@ pub(crate) fn load(
         partition_states
             .insert(partition, PartitionState { name, next_offset, end_offset, is_at_eof: false });
     }
+    require_same_messages(
+        &loader.lake,
+        &connection,
+        last_message_offsets,
+        args.stall_timeout.into(),
+        stop,
+        &context,
+    )?;
     let resume_offsets = partition_states
         .iter()
         .filter(|(_, state)| !state.is_done())
@@ -149,6 +168,7 @@ fn consume(
                         offset,
                         number: message_number,
                         origin: RowOrigin::Message(&message),
+                        identity: RowIdentity::Message(fingerprint(&message)),
                         value: message_value,
                     };
                     loader.write_row(&partition.topic, &state.name, row)?;
@@ -184,7 +204,7 @@ fn consume(
     Ok(())
 }
 
-fn map_kafka_error(context: &str) -> impl FnOnce(kafka::Error) -> Error {
+pub(crate) fn map_kafka_error(context: &str) -> impl FnOnce(kafka::Error) -> Error {
     move |error| {
         let reason = format!("{}: {error}", error.code());
         match error.kind() {

@@ -1,0 +1,187 @@
+//! Replays the log to find the files that a lake consists of.
+
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::thread;
+
+use crate::log::{Commit, DataFile, Lake};
+use crate::{Error, Result};
+
+/// The directory that keeps replaced files for readers that started earlier or lag behind.
+pub(crate) const REPLACED_DIR: &str = "_replaced";
+
+/// Returns the path of a replaced file's copy. It does not end in `.parquet`, so programs that read whole
+/// directories skip it.
+pub(crate) fn replaced_path(file: &str) -> String {
+    let name = file.rsplit('/').next().unwrap_or_default().trim_end_matches(".parquet");
+    let name: String = name.chars().take(200).collect();
+    format!("{REPLACED_DIR}/{name}.{}", &files::sha256_hex(file.as_bytes())[..16])
+}
+
+/// The state of every file that the log has ever listed.
+#[derive(Debug, Default)]
+pub(crate) struct Snapshot {
+    /// The files in the order of their commits.
+    pub(crate) files: Vec<LoggedFile>,
+    indices: HashMap<String, usize>,
+}
+
+/// A file that the log lists.
+#[derive(Debug)]
+pub(crate) struct LoggedFile {
+    pub(crate) topic: String,
+    pub(crate) file: DataFile,
+    /// The time at or before which its newest row was committed, in milliseconds; `None` if unknown.
+    pub(crate) committed_at_ms: Option<i64>,
+    pub(crate) state: FileState,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum FileState {
+    Live,
+    /// Its rows moved to the file with the index `successor`.
+    Replaced {
+        successor: usize,
+        at_ms: Option<i64>,
+    },
+    Expired,
+}
+
+impl Snapshot {
+    pub(crate) fn new(commits: &[Commit]) -> Self {
+        let mut snapshot = Self::default();
+        let mut first_untimed = 0;
+        for commit in commits {
+            for file in &commit.files {
+                snapshot.add(&commit.topic, file, None);
+            }
+            for merge in commit.rewrite.iter().flat_map(|rewrite| &rewrite.merged) {
+                let replaced = FileState::Replaced { successor: snapshot.files.len(), at_ms: commit.time_ms };
+                for name in &merge.replaces {
+                    snapshot.set_state(name, replaced);
+                }
+                snapshot.add(&commit.topic, &merge.file, merge.committed_at_ms);
+            }
+            for name in commit.rewrite.iter().flat_map(|rewrite| &rewrite.expired) {
+                snapshot.set_state(name, FileState::Expired);
+            }
+            // Entries of earlier releases have no time, but they are not newer than the next one that has.
+            if commit.time_ms.is_some() {
+                for file in &mut snapshot.files[first_untimed..] {
+                    file.committed_at_ms = file.committed_at_ms.or(commit.time_ms);
+                }
+                first_untimed = snapshot.files.len();
+            }
+        }
+        snapshot
+    }
+
+    fn add(&mut self, topic: &str, file: &DataFile, committed_at_ms: Option<i64>) {
+        self.indices.insert(file.file.clone(), self.files.len());
+        let (topic, file) = (topic.to_owned(), file.clone());
+        self.files.push(LoggedFile { topic, file, committed_at_ms, state: FileState::Live });
+    }
+
+    fn set_state(&mut self, name: &str, state: FileState) {
+        if let Some(index) = self.indices.get(name) {
+            self.files[*index].state = state;
+        }
+    }
+
+    /// Returns the state of a file, or `None` if the log has never listed it.
+    pub(crate) fn state(&self, name: &str) -> Option<FileState> {
+        self.indices.get(name).map(|index| self.files[*index].state)
+    }
+
+    /// Returns the files that hold a topic's rows now.
+    pub(crate) fn live_files(&self, topic: &str) -> impl Iterator<Item = &LoggedFile> {
+        self.files.iter().filter(move |file| file.state == FileState::Live && file.topic == topic)
+    }
+
+    /// Returns the live file that holds the rows of the file `name`, or `None` if they have expired.
+    pub(crate) fn current_file(&self, name: &str) -> Option<&DataFile> {
+        let mut logged = &self.files[*self.indices.get(name)?];
+        loop {
+            match logged.state {
+                FileState::Live => return Some(&logged.file),
+                FileState::Replaced { successor, .. } => logged = &self.files[successor],
+                FileState::Expired => return None,
+            }
+        }
+    }
+}
+
+impl Lake {
+    /// Reads the whole log, which must have no gap, and continues from its latest entry.
+    pub(crate) fn snapshot(&mut self) -> Result<Snapshot> {
+        let numbers: Vec<u64> = (1..=self.store.latest_entry_number()?).collect();
+        let mut commits = self.read_entries(&numbers)?;
+        let snapshot = Snapshot::new(&commits);
+        self.latest_commit = commits.pop();
+        Ok(snapshot)
+    }
+
+    /// Reads the whole log in order. Once files have been rewritten, a missing entry is an error, because
+    /// without it rows could count twice.
+    pub(crate) fn read_all_commits(&self) -> Result<Vec<Commit>> {
+        let commits = self.read_entries(&self.entry_numbers()?)?;
+        match commits.last() {
+            Some(last) if last.generation > 0 && last.number != commits.len() as u64 => {
+                self.read_entries(&(1..=last.number).collect::<Vec<_>>())
+            }
+            _ => Ok(commits),
+        }
+    }
+
+    /// Reads entries in order, with concurrent requests if the store benefits from them.
+    fn read_entries(&self, numbers: &[u64]) -> Result<Vec<Commit>> {
+        let next_index = AtomicUsize::new(0);
+        let worker = || {
+            let mut entries = Vec::new();
+            while let Some(number) = numbers.get(next_index.fetch_add(1, Ordering::Relaxed)) {
+                entries.push(self.read_entry(*number)?);
+            }
+            Ok(entries)
+        };
+        let mut commits: Vec<Commit> = thread::scope(|scope| {
+            let threads: Vec<_> =
+                (1..self.store.read_concurrency().min(numbers.len())).map(|_| scope.spawn(worker)).collect();
+            let mut worker_results: Vec<Result<Vec<Commit>>> = vec![worker()];
+            worker_results.extend(threads.into_iter().filter_map(|thread| thread.join().ok()));
+            worker_results.into_iter().collect::<Result<Vec<_>>>()
+        })?
+        .into_iter()
+        .flatten()
+        .collect();
+        commits.sort_unstable_by_key(|commit| commit.number);
+        if commits.len() < numbers.len() {
+            let reason = format!("only {} of {} entries could be read", commits.len(), numbers.len());
+            return Err(Error::Corrupt { name: "_log".to_owned(), reason });
+        }
+        Ok(commits)
+    }
+
+    /// Returns the state of a file according to the current log.
+    pub(crate) fn file_state(&self, name: &str) -> Result<Option<FileState>> {
+        Ok(Snapshot::new(&self.read_all_commits()?).state(name))
+    }
+
+    /// Reads a data file with `read`, or its copy if compaction has replaced it since the log was read.
+    pub(crate) fn read_data_file<T>(&self, name: &str, read: impl Fn(&str) -> Result<T>) -> Result<T> {
+        let error = match read(name) {
+            Err(error) if error.is_missing_file() => error,
+            result => return result,
+        };
+        if name.starts_with(&format!("{REPLACED_DIR}/")) {
+            return Err(Error::Expired(name.to_owned()));
+        }
+        match read(&replaced_path(name)) {
+            Err(error) if error.is_missing_file() => {}
+            result => return result,
+        }
+        match self.file_state(name) {
+            Ok(Some(FileState::Replaced { .. } | FileState::Expired)) => Err(Error::Expired(name.to_owned())),
+            _ => Err(error),
+        }
+    }
+}
