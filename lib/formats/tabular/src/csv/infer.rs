@@ -1,0 +1,235 @@
+//! Chooses one type for each column from the sample.
+
+use std::net::Ipv4Addr;
+
+use super::CsvOptions;
+use super::cell::{self, DeclaredType, Kind, Mismatch};
+use super::date::{Date, DateOrder};
+use super::number::{self, DecimalMark, Notation};
+use super::sample::Row;
+use crate::Error;
+
+/// The last words of the names of columns whose digits are codes, with the usual minimum of digits.
+const CODE_NAMES: [(&[&str], usize); 2] = [
+    (&["zip", "zipcode", "postal", "postcode", "postalcode", "plz", "postleitzahl", "cep", "npa"], 3),
+    (
+        &[
+            "phone",
+            "phonenumber",
+            "telephone",
+            "telefon",
+            "telefonnummer",
+            "telefono",
+            "tel",
+            "mobile",
+            "fax",
+            "msisdn",
+            "ean",
+            "gtin",
+            "upc",
+            "isbn",
+            "barcode",
+            "ssn",
+            "imei",
+        ],
+        6,
+    ),
+];
+
+/// What the values of a column show about two conventions, such as decimal point and decimal comma.
+#[derive(Clone, Copy, Debug)]
+struct Evidence<'a> {
+    /// Whether the convention can read all values.
+    fits: [bool; 2],
+    /// The line and the text of the first value that the conventions read differently.
+    first_ambiguous: Option<(usize, &'a str)>,
+}
+
+impl<'a> Evidence<'a> {
+    /// Reads the values with both conventions. Returns `None` if neither reads them all.
+    fn collect<C: Copy, V: PartialEq>(
+        values: &[(usize, &'a str)],
+        conventions: [C; 2],
+        read: impl Fn(&'a str, C) -> Option<V>,
+    ) -> Option<Self> {
+        let mut evidence = Self { fits: [true; 2], first_ambiguous: None };
+        for (line, value) in values {
+            let [first, second] = conventions.map(|convention| read(value, convention));
+            evidence.fits = [evidence.fits[0] && first.is_some(), evidence.fits[1] && second.is_some()];
+            evidence.fits.contains(&true).then_some(())?;
+            if first != second {
+                evidence.first_ambiguous.get_or_insert((*line, value));
+            }
+        }
+        Some(evidence)
+    }
+
+    /// Returns the convention if only one fits.
+    fn only<C: Copy>(&self, conventions: [C; 2]) -> Option<C> {
+        (self.fits != [true; 2]).then(|| conventions[usize::from(self.fits[1])])
+    }
+}
+
+const MARKS: [DecimalMark; 2] = [DecimalMark::Point, DecimalMark::Comma];
+const ORDERS: [DateOrder; 2] = [DateOrder::DayFirst, DateOrder::MonthFirst];
+
+/// The type of a column before the conventions of the whole file are known.
+#[derive(Clone, Copy, Debug)]
+enum Candidate<'a> {
+    Final(Kind),
+    Number { evidence: Evidence<'a>, is_declared: bool, has_non_finite: bool },
+    Date { evidence: Evidence<'a>, has_time: bool },
+}
+
+/// A column of the header.
+#[derive(Clone, Debug)]
+pub(crate) struct Heading {
+    pub(crate) name: String,
+    /// Whether the name is made up, because the header has none.
+    pub(crate) is_unnamed: bool,
+}
+
+/// Returns the type of each column. `expects_point` says whether the file's dialect is one in which a point is
+/// the decimal mark unless a value shows otherwise.
+///
+/// # Errors
+/// Fails if a column has ambiguous numbers or dates that nothing in the file or the options settles.
+pub(crate) fn column_kinds(
+    headings: &[Heading],
+    rows: &[Row],
+    options: &CsvOptions,
+    expects_point: bool,
+) -> Result<Vec<Kind>, Error> {
+    let candidates: Vec<Candidate> = headings
+        .iter()
+        .enumerate()
+        .map(|(index, heading)| candidate(heading, index, rows, options))
+        .collect();
+    let marks: Vec<DecimalMark> = candidates
+        .iter()
+        .filter_map(|candidate| match candidate {
+            Candidate::Number { evidence, .. } => evidence.only(MARKS),
+            _ => None,
+        })
+        .collect();
+    let orders = candidates.iter().filter_map(|candidate| match candidate {
+        Candidate::Date { evidence, .. } => evidence.only(ORDERS),
+        _ => None,
+    });
+    let file_mark = options.decimal_mark.or_else(|| unanimous(marks.iter().copied()));
+    let file_order = options.date_order.or_else(|| unanimous(orders));
+    // Among numbers with a decimal point, `1,2` is a list.
+    let is_point_file =
+        expects_point && options.decimal_mark.is_none() && marks.contains(&DecimalMark::Point);
+    let resolve = |(candidate, heading): (&Candidate, &Heading)| {
+        let require_unambiguous = |evidence: &Evidence, mismatch: Mismatch| match evidence.first_ambiguous {
+            Some((line, value)) => {
+                let reason = format!("line {line}: column {}: {}", heading.name, mismatch.describe(value));
+                Err(Error::new(reason).hint(mismatch.hint(&heading.name)))
+            }
+            None => Ok(()),
+        };
+        Ok(match *candidate {
+            Candidate::Final(kind) => kind,
+            Candidate::Number { evidence, is_declared: false, .. }
+                if is_point_file && evidence.only(MARKS) == Some(DecimalMark::Comma) =>
+            {
+                Kind::Text
+            }
+            Candidate::Number { evidence, is_declared, has_non_finite } => {
+                let has_point = evidence.first_ambiguous.is_some_and(|(_, value)| value.contains('.'));
+                let expected_mark =
+                    (is_point_file || expects_point && has_point).then_some(DecimalMark::Point);
+                let mark = options.decimal_mark.or(evidence.only(MARKS)).or(file_mark).or(expected_mark);
+                if mark.is_none() {
+                    require_unambiguous(&evidence, Mismatch::AmbiguousNumber)?;
+                }
+                Kind::Number { mark, is_declared, has_non_finite }
+            }
+            Candidate::Date { evidence, has_time } => {
+                let order = options.date_order.or(evidence.only(ORDERS)).or(file_order);
+                if order.is_none() {
+                    require_unambiguous(&evidence, Mismatch::AmbiguousDate)?;
+                }
+                Kind::Date { order, has_time }
+            }
+        })
+    };
+    candidates.iter().zip(headings).map(resolve).collect()
+}
+
+fn unanimous<T: PartialEq>(mut votes: impl Iterator<Item = T>) -> Option<T> {
+    votes.next().filter(|first| votes.all(|vote| vote == *first))
+}
+
+fn candidate<'a>(heading: &Heading, index: usize, rows: &'a [Row], options: &CsvOptions) -> Candidate<'a> {
+    let cells = rows.iter().map(|row| (row.line, row.cell(index)));
+    if heading.is_unnamed && cells.clone().all(|(_, cell)| cell.is_empty()) {
+        return Candidate::Final(Kind::Unused);
+    }
+    let mut values: Vec<(usize, &str)> =
+        cells.filter(|(_, cell)| !cell::is_null(cell.as_bytes()) && !cell::is_formula_error(cell)).collect();
+    let declared_type = options.declared_type(&heading.name);
+    let candidate = match declared_type {
+        Some(DeclaredType::Text) => None,
+        Some(DeclaredType::Bool) => Some(Candidate::Final(Kind::Bool)),
+        Some(DeclaredType::Json) => Some(Candidate::Final(Kind::Json)),
+        Some(DeclaredType::Number) => {
+            values.retain(|(_, value)| cell::Class::of(value) == cell::Class::Number);
+            let unsettled =
+                Kind::Number { mark: options.decimal_mark, is_declared: true, has_non_finite: false };
+            numbers(&values, true).or(Some(Candidate::Final(unsettled)))
+        }
+        Some(DeclaredType::Date) => {
+            values.retain(|(_, value)| cell::Class::of(value) == cell::Class::Date);
+            dates(&values)
+                .or(Some(Candidate::Final(Kind::Date { order: options.date_order, has_time: false })))
+        }
+        None if values.is_empty() || holds_codes(&heading.name, &values) => None,
+        None if values.iter().all(|(_, value)| cell::parse_bool(value).is_some()) => {
+            Some(Candidate::Final(Kind::Bool))
+        }
+        None => numbers(&values, false).or_else(|| dates(&values)),
+    };
+    candidate.unwrap_or(Candidate::Final(Kind::Text))
+}
+
+fn numbers<'a>(values: &[(usize, &'a str)], is_declared: bool) -> Option<Candidate<'a>> {
+    let finite: Vec<_> =
+        values.iter().copied().filter(|(_, value)| number::non_finite(value.as_bytes()).is_none()).collect();
+    let evidence = Evidence::collect(&finite, MARKS, |value, mark| {
+        let mut json = Vec::new();
+        let notation = number::convert(value.as_bytes(), mark, &mut json)?;
+        (is_declared || notation == Notation::Quantity).then_some(json)
+    })?;
+    let has_non_finite = finite.len() < values.len();
+    // 192.168.100.200 has the digit groups of a number.
+    let has_quantity = finite.iter().any(|(_, value)| value.parse::<Ipv4Addr>().is_err());
+    (is_declared || has_quantity).then_some(Candidate::Number { evidence, is_declared, has_non_finite })
+}
+
+fn dates<'a>(values: &[(usize, &'a str)]) -> Option<Candidate<'a>> {
+    let evidence = Evidence::collect(values, ORDERS, Date::parse)?;
+    let has_time =
+        |value| ORDERS.iter().any(|order| Date::parse(value, *order).is_some_and(|date| date.has_time()));
+    Some(Candidate::Date { evidence, has_time: values.iter().any(|(_, value)| has_time(value)) })
+}
+
+/// Returns whether the name and the length of the values show postal codes, phone numbers or the like.
+fn holds_codes(name: &str, values: &[(usize, &str)]) -> bool {
+    let mut spaced_name = String::new();
+    for (previous, c) in std::iter::once(' ').chain(name.chars()).zip(name.chars()) {
+        if previous.is_lowercase() && c.is_uppercase() {
+            spaced_name.push(' ');
+        }
+        spaced_name.extend(c.to_lowercase());
+    }
+    let spaced_name =
+        spaced_name.replace("post code", "postcode").replace("post_code", "postcode").replace('é', "e");
+    let is_suffix = |word: &&str| ["", "code", "number", "no", "nr", "num"].contains(word);
+    let last_word = spaced_name.rsplit(|c: char| !c.is_alphabetic()).find(|word| !is_suffix(word));
+    CODE_NAMES.iter().any(|(words, min_digits)| {
+        last_word.is_some_and(|word| words.contains(&word))
+            && values.iter().any(|(_, value)| value.bytes().filter(u8::is_ascii_digit).count() >= *min_digits)
+    })
+}

@@ -1,0 +1,74 @@
+//! The JSON forms of typed values, shared by the readers and writers of Parquet, Avro and Protobuf.
+//!
+//! The forms are those of db-extract(1). Numbers keep all their digits, and NaN and the infinities are text.
+//! Bytes are Base64, and text that is not UTF-8 is `{"b64":"…"}`. A timestamp with a zone is RFC 3339 in UTC;
+//! one without a zone stays without. [`mod@write`] produces the forms, and [`parse`] reads them back exactly.
+
+pub mod parse;
+pub mod write;
+
+use std::fmt;
+
+/// The number of nanoseconds in a second.
+pub const NANOS_PER_SECOND: i128 = 1_000_000_000;
+
+/// The number of nanoseconds in a day.
+pub const NANOS_PER_DAY: i128 = 86_400 * NANOS_PER_SECOND;
+
+/// The maximum number of digits of a decimal, which keeps the conversion between bases fast.
+pub const MAX_DECIMAL_DIGITS: usize = 4096;
+
+/// The type of a column. It is displayed as in `lake-sink --row-schema`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ColumnType {
+    /// `true` or `false`.
+    Bool,
+    /// A 64-bit signed integer.
+    Int,
+    /// A floating-point number.
+    Double,
+    /// An exact number with this precision and scale.
+    Decimal(u8, u8),
+    /// An exact number without a limit that a column could enforce.
+    UnboundedDecimal,
+    /// Text.
+    Text,
+    /// A date with a time of day.
+    Timestamp,
+    /// A calendar date.
+    Date,
+    /// Any JSON value.
+    Json,
+}
+
+impl ColumnType {
+    /// The type that holds every unsigned 64-bit integer.
+    pub const UNSIGNED_64: Self = Self::Decimal(20, 0);
+
+    /// Returns the type of decimals with this precision and scale.
+    pub fn decimal(precision: i64, scale: i64) -> Self {
+        match (u8::try_from(precision), u8::try_from(scale)) {
+            (Ok(precision @ 1..=38), Ok(scale)) if scale <= precision => Self::Decimal(precision, scale),
+            _ => Self::UnboundedDecimal,
+        }
+    }
+}
+
+impl fmt::Display for ColumnType {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Bool => "bool",
+            Self::Int => "int",
+            Self::Double => "double",
+            Self::Decimal(precision, scale) => return write!(f, "decimal({precision},{scale})"),
+            Self::UnboundedDecimal => "decimal",
+            Self::Text => "string",
+            Self::Timestamp => "timestamp",
+            Self::Date => "date",
+            Self::Json => "json",
+        })
+    }
+}
+
+/// The names and types of columns, in order.
+pub type Columns = Vec<(String, ColumnType)>;
