@@ -1,0 +1,239 @@
+//! Reduces a run of changes to one write for each key.
+
+use std::collections::{HashMap, HashSet};
+use std::hash::Hash;
+
+use message::change::{Position, json_text};
+
+use crate::version::{Age, Moved};
+use crate::{Line, NewRow, Stored, Version, Write};
+
+/// A change to one row.
+#[derive(Debug)]
+pub(crate) struct Change<K> {
+    pub(crate) kind: Kind,
+    pub(crate) key: K,
+    /// The former key, if it differs.
+    pub(crate) old_key: Option<K>,
+    /// `None` for a delete.
+    pub(crate) after: Option<String>,
+    pub(crate) unchanged: Vec<String>,
+    pub(crate) position: Position,
+    pub(crate) line: Line,
+    /// The number of flushes that did not find its old row.
+    pub(crate) attempts: u32,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Snapshot,
+    Log { is_unique: bool },
+    Tombstone,
+}
+
+impl<K> Change<K> {
+    /// Returns the key of the row that has the unchanged columns, if there are any.
+    pub(crate) fn base_key(&self) -> Option<&K> {
+        (!self.unchanged.is_empty()).then(|| self.old_key.as_ref().unwrap_or(&self.key))
+    }
+
+    /// Returns the old key, if this is a key change that takes columns along.
+    pub(crate) fn moved_key(&self) -> Option<&K> {
+        self.old_key.as_ref().filter(|_| !self.unchanged.is_empty())
+    }
+
+    fn age(&self, version: &Version) -> Age {
+        match self.kind {
+            Kind::Snapshot => version.age_of_snapshot(&self.position),
+            Kind::Log { is_unique } => version.age_of_change(&self.position, is_unique),
+            Kind::Tombstone => Age::Newer,
+        }
+    }
+}
+
+/// The outcome of one change.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Outcome {
+    Inserted,
+    Updated,
+    Deleted,
+    Unchanged,
+    Superseded,
+    /// The row with the unchanged columns is not there.
+    LacksBase,
+    /// The named column was copied to a new key before this change to it arrived.
+    MissedMove(String),
+    /// A row of a new snapshot is older than a live row, although all changes to that row would have followed it.
+    OtherLog,
+}
+
+enum Row<K> {
+    Absent,
+    Stored,
+    New(NewRow<K>),
+}
+
+struct Entry<K> {
+    version: Version,
+    row: Row<K>,
+    /// The last change that was applied.
+    line: Option<Line>,
+    is_moved: bool,
+}
+
+/// The keys of a run of changes, with their versions and rows so far.
+pub(crate) struct Fold<'a, K> {
+    entries: HashMap<K, Entry<K>>,
+    floor: &'a Version,
+    /// A snapshot that this run is the first to see, unless it is the target's first.
+    new_snapshot: Option<&'a Position>,
+    /// The keys that wait for a change with the outcome [`Outcome::LacksBase`].
+    blocked_keys: HashSet<K>,
+}
+
+impl<'a, K: Clone + Eq + Hash> Fold<'a, K> {
+    pub(crate) fn new(
+        stored: HashMap<K, Stored>,
+        floor: &'a Version,
+        new_snapshot: Option<&'a Position>,
+        blocked_keys: HashSet<K>,
+    ) -> Self {
+        let entry = |Stored { version, has_row }| Entry {
+            version,
+            row: if has_row { Row::Stored } else { Row::Absent },
+            line: None,
+            is_moved: false,
+        };
+        let entries = stored.into_iter().map(|(key, stored)| (key, entry(stored))).collect();
+        Self { entries, floor, new_snapshot, blocked_keys }
+    }
+
+    pub(crate) fn apply(&mut self, change: &Change<K>) -> Outcome {
+        let age = self.age(change, &change.key);
+        let has_row = self.has_row(&change.key);
+        let mut is_applied = age >= Age::Tie;
+        let mut row = None;
+        if let Some(after) = change.after.as_ref().filter(|_| is_applied) {
+            row = self.complete_row(change, after);
+            if row.is_none() && age == Age::Tie {
+                // This is a replay, and the first time has removed the old row.
+                is_applied = false;
+            } else if row.is_none() {
+                self.blocked_keys.insert(change.key.clone());
+                return Outcome::LacksBase;
+            }
+        }
+        if let Some(old_key) = change.old_key.as_ref().filter(|key| self.age(change, key) >= Age::Tie) {
+            let entry = self.entry(old_key);
+            let moved = Moved { change: entry.version.change.clone(), columns: change.unchanged.clone() };
+            let is_moved = is_applied && !moved.columns.is_empty();
+            entry.set(change, None);
+            entry.version.moved = is_moved.then(|| Box::new(moved));
+            entry.is_moved |= is_moved;
+        }
+        if !is_applied {
+            return if age == Age::Older { self.explain_older(change) } else { Outcome::Unchanged };
+        }
+        let outcome = match (&row, has_row) {
+            (None, false) if change.kind == Kind::Tombstone => return Outcome::Unchanged,
+            (None, _) => Outcome::Deleted,
+            (Some(_), false) if change.old_key.is_none() => Outcome::Inserted,
+            (Some(_), _) => Outcome::Updated,
+        };
+        self.entry(&change.key).set(change, row);
+        outcome
+    }
+
+    /// Returns the writes, in the order of their lines.
+    pub(crate) fn into_writes(self) -> Vec<Write<K>> {
+        let write = |(key, Entry { version, row, line, is_moved })| {
+            let row = if let Row::New(row) = row { Some(row) } else { None };
+            Some(Write { key, version, row, is_moved, line: line? })
+        };
+        let mut writes: Vec<_> = self.entries.into_iter().filter_map(write).collect();
+        writes.sort_by_key(|write| (write.line.input, write.line.number));
+        writes
+    }
+
+    fn age(&self, change: &Change<K>, key: &K) -> Age {
+        let age = self.entries.get(key).map_or(Age::Newer, |entry| change.age(&entry.version));
+        match change.age(self.floor) {
+            Age::Tie => age,
+            floor_age => age.min(floor_age),
+        }
+    }
+
+    fn has_row(&self, key: &K) -> bool {
+        self.entries.get(key).is_some_and(|entry| !matches!(entry.row, Row::Absent))
+    }
+
+    fn entry(&mut self, key: &K) -> &mut Entry<K> {
+        let absent = || Entry { version: Version::default(), row: Row::Absent, line: None, is_moved: false };
+        self.entries.entry(key.clone()).or_insert_with(absent)
+    }
+
+    /// Adds the unchanged columns to a new row. Returns `None` if the old row is missing, or is a later one.
+    fn complete_row(&self, change: &Change<K>, after: &str) -> Option<NewRow<K>> {
+        let mut row = NewRow { json: after.to_owned(), base: None };
+        let Some(base_key) = change.base_key() else { return Some(row) };
+        if self.blocked_keys.contains(base_key) || self.age(change, base_key) < Age::Tie {
+            return None;
+        }
+        match &self.entries.get(base_key)?.row {
+            Row::Absent => return None,
+            Row::Stored => row.base = Some((base_key.clone(), change.unchanged.clone())),
+            Row::New(old_row) => {
+                row.copy_columns(&old_row.json, &change.unchanged);
+                row.base = old_row.base.clone().and_then(|(key, mut columns)| {
+                    columns.retain(|name| change.unchanged.contains(name));
+                    (!columns.is_empty()).then_some((key, columns))
+                });
+            }
+        }
+        Some(row)
+    }
+
+    /// Returns the outcome of a change that is older than its key, and may show that the target is wrong.
+    fn explain_older(&self, change: &Change<K>) -> Outcome {
+        let Some(Entry { version, .. }) = self.entries.get(&change.key) else { return Outcome::Superseded };
+        if change.kind == Kind::Snapshot {
+            let is_new = self.new_snapshot.is_some_and(|snapshot| snapshot.compare(&change.position).is_eq());
+            return if is_new && self.has_row(&change.key) { Outcome::OtherLog } else { Outcome::Superseded };
+        }
+        let missed_column = version.moved.as_ref().and_then(|moved| {
+            let is_unseen = moved.change.as_ref().is_none_or(|seen| seen.compare(&change.position).is_lt());
+            let is_relevant = is_unseen && change.after.is_some() && change.age(self.floor) >= Age::Tie;
+            let is_set = |name: &&String| change.old_key.is_some() || !change.unchanged.contains(name);
+            moved.columns.iter().find(is_set).filter(|_| is_relevant)
+        });
+        missed_column.map_or(Outcome::Superseded, |name| Outcome::MissedMove(name.clone()))
+    }
+}
+
+impl<K> Entry<K> {
+    fn set(&mut self, change: &Change<K>, row: Option<NewRow<K>>) {
+        match change.kind {
+            Kind::Snapshot => self.version.snapshot = Some(change.position.clone()),
+            Kind::Log { .. } => self.version.change = Some(change.position.clone()),
+            Kind::Tombstone => {}
+        }
+        self.version.moved = None;
+        self.row = row.map_or(Row::Absent, Row::New);
+        self.line = Some(change.line.clone());
+    }
+}
+
+impl<K> NewRow<K> {
+    /// Appends the named columns of another JSON object to the row, as far as that has them.
+    pub fn copy_columns(&mut self, other: &str, names: &[String]) {
+        let json = &mut self.json;
+        json.truncate(json.rfind('}').unwrap_or(json.len()));
+        let _ = ndjson::for_each_field(other.as_bytes(), |name, value| {
+            if names.iter().any(|wanted| *wanted == name.decode()) {
+                let separator = if json.trim_end().ends_with('{') { "" } else { "," };
+                json.extend([separator, name.quoted(), ":", json_text(value)]);
+            }
+        });
+        json.push('}');
+    }
+}

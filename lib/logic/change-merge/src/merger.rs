@@ -1,0 +1,341 @@
+//! Collects change records, and applies them to a target in batches.
+
+use std::collections::HashSet;
+use std::hash::Hash;
+
+use message::change::{Position, RowChange, Truncate};
+use records::RowError;
+
+use crate::fold::{Change, Fold, Kind, Outcome};
+use crate::version::Age;
+use crate::{Counts, Line, State, Target, sort};
+
+/// The number of records and the size of their lines at which a batch is full.
+const MAX_RECORDS: usize = 50_000;
+const MAX_BYTES: usize = 32 << 20;
+
+/// The number of flushes for which a change waits for its old row.
+const MAX_ATTEMPTS: u32 = 16;
+
+const LONG_VALUES_ADVICE: &str = "with REPLICA IDENTITY FULL, the source sends all columns";
+
+#[derive(Debug)]
+pub(crate) enum Record<K> {
+    Change(Change<K>),
+    Truncate(Truncate, Line),
+}
+
+/// The records that wait to be applied, and the counts of those that were.
+#[derive(Debug)]
+pub struct Merger<K> {
+    pending: Vec<Record<K>>,
+    pending_bytes: usize,
+    /// The changes whose old row may still arrive by another partition.
+    deferred: Vec<Change<K>>,
+    /// The source tables of the pending changes.
+    tables: HashSet<String>,
+    /// A snapshot that this run is the first to see, unless it is the target's first.
+    new_snapshot: Option<Position>,
+    counts: Vec<Counts>,
+}
+
+impl<K> Default for Merger<K> {
+    fn default() -> Self {
+        Self {
+            pending: Vec::new(),
+            pending_bytes: 0,
+            deferred: Vec::new(),
+            tables: HashSet::new(),
+            new_snapshot: None,
+            counts: Vec::new(),
+        }
+    }
+}
+
+impl<K: Clone + Eq + Hash> Merger<K> {
+    /// Adds a change. `key` is that of the new row, or of a deleted one; `old_key` is that of `before`.
+    pub fn push_change(&mut self, change: RowChange, key: K, old_key: Option<K>, line: Line) {
+        if !self.tables.contains(&*change.table) {
+            self.tables.insert(change.table.into_owned());
+        }
+        let is_unique = change.has_unique_position;
+        let change = Change {
+            kind: if change.is_snapshot { Kind::Snapshot } else { Kind::Log { is_unique } },
+            old_key: old_key.filter(|old_key| *old_key != key),
+            key,
+            after: change.after.map(std::borrow::Cow::into_owned),
+            unchanged: change.unchanged,
+            position: change.position,
+            line,
+            attempts: 0,
+        };
+        self.push(change);
+    }
+
+    /// Adds a tombstone, which deletes the row of its key whatever its version.
+    pub fn push_tombstone(&mut self, key: K, line: Line) {
+        let (kind, unchanged, position) = (Kind::Tombstone, Vec::new(), Position::default());
+        self.push(Change { kind, key, old_key: None, after: None, unchanged, position, line, attempts: 0 });
+    }
+
+    /// Adds a truncate.
+    pub fn push_truncate(&mut self, truncate: Truncate, line: Line) {
+        self.pending_bytes += line.text.len();
+        self.pending.push(Record::Truncate(truncate, line));
+    }
+
+    fn push(&mut self, change: Change<K>) {
+        self.pending_bytes += change.line.text.len();
+        self.pending.push(Record::Change(change));
+    }
+
+    /// Returns the counts of an input. A sink adds the records that it handles itself.
+    pub fn counts(&mut self, input: usize) -> &mut Counts {
+        if self.counts.len() <= input {
+            self.counts.resize(input + 1, Counts::default());
+        }
+        &mut self.counts[input]
+    }
+
+    /// Whether the caller should flush before it adds more.
+    pub fn is_full(&self) -> bool {
+        // A delete may be the first half of Debezium's key change, which must stay together.
+        let ends_in_delete =
+            matches!(self.pending.last(), Some(Record::Change(change)) if change.after.is_none());
+        let factor = if ends_in_delete { 2 } else { 1 };
+        self.pending.len() >= MAX_RECORDS * factor || self.pending_bytes >= MAX_BYTES * factor
+    }
+
+    /// Whether changes are waiting for their old row after a flush.
+    pub fn has_deferred(&self) -> bool {
+        !self.deferred.is_empty()
+    }
+
+    /// Applies the pending records. With `is_last`, changes that still lack their old row are rejected.
+    ///
+    /// # Errors
+    /// Fails if the target does.
+    pub fn flush<T: Target<Key = K>>(&mut self, target: &mut T, is_last: bool) -> Result<(), T::Error> {
+        if !self.pending.is_empty() {
+            self.apply_pending(target)?;
+        }
+        let deferred_bytes: usize = self.deferred.iter().map(|change| change.line.text.len()).sum();
+        let gives_up = is_last || self.deferred.len() > MAX_RECORDS || deferred_bytes > MAX_BYTES;
+        for change in std::mem::take(&mut self.deferred) {
+            if gives_up || change.attempts >= MAX_ATTEMPTS {
+                let reason =
+                    "the change omits this long value, and the target lacks the row as it was before";
+                let error = RowError::field(
+                    &change.unchanged[0],
+                    "unchanged",
+                    format!("{reason}; {LONG_VALUES_ADVICE}"),
+                );
+                self.reject(target, &change.line, error)?;
+            } else {
+                self.deferred.push(change);
+            }
+        }
+        Ok(())
+    }
+
+    fn apply_pending<T: Target<Key = K>>(&mut self, target: &mut T) -> Result<(), T::Error> {
+        let mut state = target.read_state()?;
+        self.tables.drain().for_each(|table| state.record_table(&table));
+        let mut has_new_snapshot = false;
+        let records = self.take_records();
+        for record in &records {
+            if let Record::Change(change) = record
+                && change.kind == Kind::Snapshot
+                && state.record_snapshot(&change.position)
+            {
+                (self.new_snapshot, has_new_snapshot) = (Some(change.position.clone()), true);
+            }
+        }
+        let mut run = Run::default();
+        for record in records {
+            match record {
+                Record::Change(change) => {
+                    if !T::IS_ATOMIC && !run.can_take(&change) {
+                        self.apply_changes(target, std::mem::take(&mut run).changes, &state)?;
+                    }
+                    run.push(change);
+                }
+                Record::Truncate(truncate, line) => {
+                    self.apply_changes(target, std::mem::take(&mut run).changes, &state)?;
+                    self.apply_truncate(target, &truncate, &line, &mut state)?;
+                }
+            }
+        }
+        self.apply_changes(target, run.changes, &state)?;
+        if has_new_snapshot && self.new_snapshot.as_ref().is_some_and(|new| !state.has_truncated_before(new))
+        {
+            target.warn(
+                "the source has sent a new snapshot without a truncate: rows that it no longer has stay in the target",
+                "db-extract --resnapshot replaces all rows",
+            );
+        }
+        Ok(())
+    }
+
+    /// Returns the deferred and pending records, in the order in which they are applied.
+    fn take_records(&mut self) -> Vec<Record<K>> {
+        self.pending_bytes = 0;
+        let deferred = self.deferred.drain(..).map(Record::Change);
+        let records: Vec<_> = deferred.chain(self.pending.drain(..)).collect();
+        let moves: Vec<_> =
+            records.iter().filter_map(Record::as_change).filter(|c| c.moved_key().is_some()).collect();
+        if moves.is_empty() {
+            return records;
+        }
+        // Debezium's delete of the old key would remove the row before the insert can copy from it. The insert
+        // deletes it too.
+        let halves: HashSet<_> =
+            moves.iter().map(|change| (change.old_key.clone(), change.position.to_string())).collect();
+        let mut records = sort::by_position(records);
+        records.retain(|record| {
+            let delete =
+                record.as_change().filter(|change| change.after.is_none() && change.position.has_offset());
+            let half = delete
+                .filter(|change| halves.contains(&(Some(change.key.clone()), change.position.to_string())));
+            half.map(|change| self.counts(change.line.input).deleted += 1).is_none()
+        });
+        records
+    }
+
+    fn apply_changes<T: Target<Key = K>>(
+        &mut self,
+        target: &mut T,
+        changes: Vec<Change<K>>,
+        state: &State,
+    ) -> Result<(), T::Error> {
+        if changes.is_empty() {
+            return Ok(());
+        }
+        let keys = distinct(changes.iter().flat_map(|change| change.old_key.iter().chain([&change.key])));
+        let base_keys = distinct(changes.iter().filter_map(Change::base_key));
+        let mut is_rejected = vec![false; changes.len()];
+        let outcomes = loop {
+            let blocked_keys = self.deferred.iter().map(|change| change.key.clone()).collect();
+            let stored = target.fetch(&keys, &base_keys)?;
+            let mut fold = Fold::new(stored, &state.floor, self.new_snapshot.as_ref(), blocked_keys);
+            let outcomes: Vec<_> = changes.iter().map(|change| fold.apply(change)).collect();
+            let writes = fold.into_writes();
+            // A run that ends at a rejection must leave the evidence, so that the next one ends there too.
+            for ((change, outcome), is_rejected) in changes.iter().zip(&outcomes).zip(&mut is_rejected) {
+                if let Some(error) = rejection(outcome).filter(|_| !*is_rejected) {
+                    self.reject(target, &change.line, error)?;
+                    *is_rejected = true;
+                }
+            }
+            if target.write(writes, state)? {
+                break outcomes;
+            }
+        };
+        for ((change, outcome), is_rejected) in changes.into_iter().zip(outcomes).zip(is_rejected) {
+            let counts = self.counts(change.line.input);
+            match outcome {
+                _ if is_rejected => {}
+                Outcome::Inserted => counts.inserted += 1,
+                Outcome::Updated => counts.updated += 1,
+                Outcome::Deleted => counts.deleted += 1,
+                Outcome::Unchanged => counts.unchanged += 1,
+                Outcome::LacksBase => self.deferred.push(Change { attempts: change.attempts + 1, ..change }),
+                Outcome::Superseded | Outcome::MissedMove(_) | Outcome::OtherLog => counts.superseded += 1,
+            }
+        }
+        Ok(())
+    }
+
+    fn apply_truncate<T: Target<Key = K>>(
+        &mut self,
+        target: &mut T,
+        truncate: &Truncate,
+        line: &Line,
+        state: &mut State,
+    ) -> Result<(), T::Error> {
+        let position = &truncate.position;
+        match state.floor.age_of_change(position, position.has_offset()) {
+            Age::Older => self.counts(line.input).superseded += 1,
+            Age::Duplicate => self.counts(line.input).unchanged += 1,
+            Age::Tie | Age::Newer => {
+                if let Err(reason) = state.check_truncate(truncate) {
+                    let error = RowError { rule: Some("truncate"), ..RowError::whole_row(reason) };
+                    return self.reject(target, line, error);
+                }
+                state.record_truncate(position);
+                target.truncate(position, state)?;
+                self.counts(line.input).deleted += 1;
+                for change in std::mem::take(&mut self.deferred) {
+                    if change.position.compare(position).is_le() {
+                        self.counts(change.line.input).superseded += 1;
+                    } else {
+                        self.deferred.push(change);
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn reject<T: Target>(&mut self, target: &mut T, line: &Line, error: RowError) -> Result<(), T::Error> {
+        self.counts(line.input).rejected += 1;
+        target.reject(line, error)
+    }
+}
+
+impl<K> Record<K> {
+    fn as_change(&self) -> Option<&Change<K>> {
+        if let Self::Change(change) = self { Some(change) } else { None }
+    }
+}
+
+fn rejection(outcome: &Outcome) -> Option<RowError> {
+    match outcome {
+        Outcome::MissedMove(column) => {
+            let reason = "the row has already moved to a new key, and took an older value along";
+            Some(RowError::field(column, "unchanged", format!("{reason}; {LONG_VALUES_ADVICE}")))
+        }
+        Outcome::OtherLog => {
+            let reason = "this new snapshot is older than the target's row, so it comes from another server's log; \
+                empty the target first";
+            Some(RowError { rule: Some("version"), ..RowError::whole_row(reason) })
+        }
+        _ => None,
+    }
+}
+
+fn distinct<'a, K: Clone + Eq + Hash + 'a>(keys: impl Iterator<Item = &'a K>) -> Vec<K> {
+    let mut seen = HashSet::new();
+    keys.filter(|key| seen.insert(*key)).cloned().collect()
+}
+
+/// Changes that are written together.
+struct Run<K> {
+    changes: Vec<Change<K>>,
+    /// The old and the new keys of the changes that take columns along.
+    moved_from: HashSet<K>,
+    moved_to: HashSet<K>,
+}
+
+impl<K> Default for Run<K> {
+    fn default() -> Self {
+        Self { changes: Vec::new(), moved_from: HashSet::new(), moved_to: HashSet::new() }
+    }
+}
+
+impl<K: Clone + Eq + Hash> Run<K> {
+    /// Whether all new keys can still be written before all old keys, so that a crash loses no value.
+    fn can_take(&self, change: &Change<K>) -> bool {
+        change
+            .moved_key()
+            .is_none_or(|old| !self.moved_to.contains(old) && !self.moved_from.contains(&change.key))
+    }
+
+    fn push(&mut self, change: Change<K>) {
+        if let Some(old_key) = change.moved_key() {
+            self.moved_from.insert(old_key.clone());
+            self.moved_to.insert(change.key.clone());
+        }
+        self.changes.push(change);
+    }
+}

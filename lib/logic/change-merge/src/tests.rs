@@ -1,0 +1,271 @@
+//! Sends the changes of a model table through partitions, replays and crashes, and compares the target with it.
+
+use std::collections::{BTreeMap, HashMap};
+
+use message::change::{Decoder, Event, Position};
+use proptest::prelude::*;
+use records::RowError;
+use serde_json::{Value, json};
+
+use crate::{Line, Merger, State, Stored, Target, Version, Write};
+
+/// A target that writes one key at a time, and crashes after `writes_left`.
+#[derive(Default)]
+struct Memory {
+    keys: BTreeMap<u64, (String, Option<String>)>,
+    state: Option<String>,
+    writes_left: Option<usize>,
+    rejected: Vec<String>,
+    warnings: usize,
+}
+
+struct Crash;
+
+impl Memory {
+    fn spend_write(&mut self) -> Result<(), Crash> {
+        self.writes_left = self.writes_left.map(|left| left.checked_sub(1).ok_or(Crash)).transpose()?;
+        Ok(())
+    }
+
+    fn rows(&self) -> BTreeMap<u64, Value> {
+        let parse = |row: &String| serde_json::from_str(row).unwrap();
+        self.keys.iter().filter_map(|(key, (_, row))| Some((*key, parse(row.as_ref()?)))).collect()
+    }
+
+    /// Applies records as one run that flushes after every `batch_size`.
+    fn load(&mut self, records: &[Value], batch_size: usize) -> Result<(), Crash> {
+        let (mut merger, mut decoder) = (Merger::default(), Decoder::default());
+        for (index, record) in records.iter().enumerate() {
+            let text = record.to_string();
+            let line = Line { input: 0, number: index as u64, text: text.as_bytes().into() };
+            let key = |row: Option<&str>| serde_json::from_str::<Value>(row?).unwrap()["id"].as_u64();
+            match decoder.decode(text.as_bytes()).unwrap().unwrap() {
+                Event::Row(change) => {
+                    let (old_key, new_key) = (key(change.before.as_deref()), key(change.after.as_deref()));
+                    merger.push_change(change, new_key.or(old_key).unwrap(), old_key, line);
+                }
+                Event::Truncate(truncate) => merger.push_truncate(truncate, line),
+                other => panic!("{other:?}"),
+            }
+            if (index + 1) % batch_size == 0 {
+                merger.flush(self, false)?;
+            }
+        }
+        merger.flush(self, true)?;
+        let counts = *merger.counts(0);
+        let applied = counts.inserted + counts.updated + counts.deleted;
+        assert_eq!(applied + counts.unchanged + counts.superseded + counts.rejected, records.len() as u64);
+        Ok(())
+    }
+
+    fn loaded(records: &[Value], batch_size: usize) -> Self {
+        let mut target = Self::default();
+        assert!(target.load(records, batch_size).is_ok());
+        target
+    }
+}
+
+impl Target for Memory {
+    type Key = u64;
+    type Error = Crash;
+    const IS_ATOMIC: bool = false;
+
+    fn read_state(&mut self) -> Result<State, Crash> {
+        Ok(self.state.as_deref().map(|text| State::from_json(text).unwrap()).unwrap_or_default())
+    }
+
+    fn fetch(&mut self, keys: &[u64], _: &[u64]) -> Result<HashMap<u64, Stored>, Crash> {
+        let stored = |(version, row): &(String, Option<String>)| Stored {
+            version: version.parse().unwrap(),
+            has_row: row.is_some(),
+        };
+        Ok(keys.iter().filter_map(|key| Some((*key, stored(self.keys.get(key)?)))).collect())
+    }
+
+    fn write(&mut self, mut writes: Vec<Write<u64>>, state: &State) -> Result<bool, Crash> {
+        self.state = Some(state.to_json());
+        let former = self.keys.clone();
+        writes.sort_by_key(|write| (write.is_moved, write.key));
+        for write in writes {
+            self.spend_write()?;
+            let row = write.row.map(|mut row| {
+                if let Some((key, columns)) = row.base.take() {
+                    row.copy_columns(former[&key].1.as_ref().unwrap(), &columns);
+                }
+                row.json
+            });
+            self.keys.insert(write.key, (write.version.to_string(), row));
+        }
+        Ok(true)
+    }
+
+    fn truncate(&mut self, position: &Position, state: &State) -> Result<(), Crash> {
+        for (key, (version, _)) in self.keys.clone() {
+            let version: Version = version.parse().unwrap();
+            if version.is_truncated_by(position) {
+                self.spend_write()?;
+                self.keys.insert(key, (version.truncated(position).to_string(), None));
+            }
+        }
+        self.state = Some(state.to_json());
+        Ok(())
+    }
+
+    fn reject(&mut self, _: &Line, error: RowError) -> Result<(), Crash> {
+        self.rejected.push(error.message);
+        Ok(())
+    }
+
+    fn warn(&mut self, _: &str, _: &str) {
+        self.warnings += 1;
+    }
+}
+
+fn record(op: &str, lsn: usize, before: Option<u64>, after: Value) -> Value {
+    let is_partial = after.is_object() && after.get("long").is_none();
+    let mut record = json!({
+        "record": "row_change", "op": op, "before": before.map(|id| json!({"id": id})),
+        "unchanged": if is_partial { vec!["long"] } else { vec![] },
+        "src": {"table": "t", "lsn": format!("0/{lsn:X}"), "seq": (op != "r").then_some(1)},
+    });
+    record["after"] = after;
+    record
+}
+
+/// The choices for one statement: its kind, two keys, and whether it leaves the long column alone.
+type Statement = (u8, u64, u64, bool);
+
+/// Returns the records of a snapshot and of the statements, and the table after them.
+fn history(statements: &[Statement], omits_long_values: bool) -> (Vec<Value>, BTreeMap<u64, Value>) {
+    let mut table: BTreeMap<_, _> = (0..3).map(|id| (id, json!({"id": id, "n": 0, "long": id}))).collect();
+    let mut records: Vec<_> = table.values().map(|row| record("r", 1, None, row.clone())).collect();
+    for (&(kind, id, other_id, keeps_long), lsn) in statements.iter().zip(2..) {
+        let new_id =
+            if kind < 8 && table.contains_key(&id) && !table.contains_key(&other_id) { other_id } else { id };
+        let mut row = json!({"id": new_id, "n": lsn, "long": lsn * 10});
+        match (kind, table.remove(&id)) {
+            (19, _) => {
+                table.clear();
+                records.push(record("t", lsn, None, Value::Null));
+            }
+            (15.., Some(_)) => records.push(record("d", lsn, Some(id), Value::Null)),
+            (_, old_row) => {
+                let mut after = row.clone();
+                if let Some(old_row) = old_row.as_ref().filter(|_| keeps_long && omits_long_values) {
+                    row["long"] = old_row["long"].clone();
+                    after.as_object_mut().unwrap().remove("long");
+                }
+                let op = if old_row.is_some() { "u" } else { "c" };
+                records.push(record(op, lsn, Some(id).filter(|id| *id != new_id), after));
+                table.insert(new_id, row);
+            }
+        }
+    }
+    (records, table)
+}
+
+/// Spreads records over three partitions by their new key, and reads those in the order of `turns`.
+fn through_partitions(records: &[Value], turns: &[usize]) -> Vec<Value> {
+    let partition_of =
+        |record: &Value| record["after"]["id"].as_u64().or(record["before"]["id"].as_u64()).unwrap_or(0) % 3;
+    let mut partitions = [0, 1, 2].map(|n| records.iter().filter(move |record| partition_of(record) == n));
+    let mut arrived: Vec<_> = turns.iter().filter_map(|turn| partitions[*turn].next()).cloned().collect();
+    arrived.extend(partitions.into_iter().flatten().cloned());
+    arrived
+}
+
+fn statements() -> impl Strategy<Value = Vec<Statement>> {
+    prop::collection::vec((0..20_u8, 0..6_u64, 0..6_u64, any::<bool>()), 0..40)
+}
+
+fn turns() -> impl Strategy<Value = Vec<usize>> {
+    prop::collection::vec(0..3_usize, 0..40)
+}
+
+proptest! {
+    #[test]
+    fn partitions_and_replays_do_not_change_the_result(
+        statements in statements(), turns in turns(), batch_size in 1..9_usize, replayed in 0..43_usize,
+    ) {
+        let (records, table) = history(&statements, false);
+        let mut target = Memory::loaded(&through_partitions(&records, &turns), batch_size);
+        prop_assert_eq!(&target.rows(), &table);
+        prop_assert!(target.load(&records[..replayed.min(records.len())], batch_size).is_ok());
+        prop_assert_eq!((target.rows(), target.rejected), (table, Vec::<String>::new()));
+    }
+
+    #[test]
+    fn unchanged_columns_survive_a_crash_at_any_write(
+        statements in statements(), batch_size in 1..50_usize, writes in 0..30_usize,
+    ) {
+        let (records, table) = history(&statements, true);
+        let mut target = Memory { writes_left: Some(writes), ..Memory::default() };
+        let _ = target.load(&records, batch_size);
+        target.writes_left = None;
+        prop_assert!(target.load(&records, batch_size + writes % 3).is_ok());
+        prop_assert_eq!((target.rows(), target.rejected), (table, Vec::<String>::new()));
+    }
+
+    #[test]
+    fn unchanged_columns_from_partitions_are_right_or_rejected(
+        statements in statements(), turns in turns(), batch_size in 1..9_usize,
+    ) {
+        let (records, table) = history(&statements, true);
+        let arrived = through_partitions(&records, &turns);
+        let in_one_batch = Memory::loaded(&arrived, 100);
+        prop_assert_eq!((&in_one_batch.rows(), in_one_batch.rejected), (&table, Vec::<String>::new()));
+        let target = Memory::loaded(&arrived, batch_size);
+        prop_assert!(target.rows() == table || !target.rejected.is_empty(), "{:?} from {}", target.rows(), json!(arrived));
+    }
+}
+
+fn row(id: u64, long: u64) -> Value {
+    json!({"id": id, "long": long})
+}
+
+#[test]
+fn a_change_follows_its_snapshot_although_its_position_is_lower() {
+    let records = [record("r", 9, None, row(1, 1)), record("u", 8, None, row(1, 2))];
+    let mut target = Memory::loaded(&records, 1);
+    assert!(target.load(&records[..1], 1).is_ok());
+    assert_eq!(target.rows()[&1], row(1, 2));
+}
+
+#[test]
+fn a_second_snapshot_replaces_all_rows_only_after_a_truncate() {
+    let first = [record("r", 1, None, row(1, 1)), record("r", 1, None, row(2, 1))];
+    let mut truncate = record("t", 5, None, Value::Null);
+    truncate["src"]["seq"] = Value::Null;
+    let second = record("r", 5, None, row(2, 2));
+    let target = Memory::loaded(&[&first[..], &[truncate, second.clone()]].concat(), 1);
+    assert_eq!((target.rows(), target.warnings), (BTreeMap::from([(2, row(2, 2))]), 0));
+    let target = Memory::loaded(&[&first[..], &[second]].concat(), 1);
+    assert_eq!((target.rows().len(), target.warnings), (2, 1));
+}
+
+#[test]
+fn a_snapshot_from_a_server_with_a_shorter_log_is_rejected() {
+    let target = Memory::loaded(&[record("r", 9, None, row(1, 1)), record("r", 2, None, row(1, 2))], 1);
+    assert!(target.rejected[0].contains("another server's log"), "{:?}", target.rejected);
+}
+
+#[test]
+fn the_truncate_of_a_partition_is_rejected_also_in_a_later_run() {
+    let mut target = Memory::loaded(&[record("c", 1, None, row(1, 1))], 1);
+    let mut truncate = record("t", 2, None, Value::Null);
+    truncate["src"]["table"] = json!("public.t_2026");
+    assert!(target.load(&[truncate], 1).is_ok());
+    assert_eq!((target.rows().len(), target.rejected.len()), (1, 1));
+}
+
+#[test]
+fn debeziums_key_change_keeps_the_long_value() {
+    let records = [
+        json!({"op": "c", "after": row(1, 7), "source": {"lsn": 1}}),
+        json!({"op": "d", "before": {"id": 1}, "source": {"lsn": 2}}),
+        json!({"op": "c", "after": {"id": 2, "long": "__debezium_unavailable_value"}, "source": {"lsn": 2}}),
+    ];
+    let mut target = Memory::loaded(&records, 9);
+    assert!(target.load(&records, 9).is_ok());
+    assert_eq!((target.rows(), target.rejected), (BTreeMap::from([(2, row(2, 7))]), Vec::new()));
+}
