@@ -1,5 +1,6 @@
 //! Batch files, which hold rows next to the state file.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufWriter, Read, Write};
 use std::os::unix::fs::OpenOptionsExt;
@@ -20,6 +21,9 @@ pub struct Batch {
     /// The total size of the rows in bytes.
     pub bytes: u64,
     pub(crate) crc32: u32,
+    /// The environment variables that describe the rows, which every delivery of the batch gets.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) variables: BTreeMap<String, String>,
 }
 
 fn batch_path(state_path: &Path, number: u64) -> PathBuf {
@@ -130,7 +134,7 @@ impl OpenBatch {
         let path = batch_path(state_path, number);
         let file = OpenOptions::new().create(true).write(true).truncate(true).mode(0o600).open(&path);
         let file = BufWriter::with_capacity(256 << 10, file.context(format!("writing {}", path.display()))?);
-        let batch = Batch { number, rows: 0, bytes: 0, crc32: 0 };
+        let batch = Batch { number, rows: 0, bytes: 0, crc32: 0, variables: BTreeMap::new() };
         Ok(Self { path, file, batch, crc: crc32fast::Hasher::new() })
     }
 
@@ -153,6 +157,6 @@ impl OpenBatch {
             .flush()
             .and_then(|()| self.file.get_ref().sync_data())
             .context(format!("writing {}", self.path.display()))?;
-        Ok(Batch { crc32: self.crc.clone().finalize(), ..self.batch })
+        Ok(Batch { crc32: self.crc.clone().finalize(), ..self.batch.clone() })
     }
 }

@@ -1,5 +1,6 @@
 //! Runs a shell pipeline with a batch as its standard input.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Seek};
 use std::os::fd::AsFd;
@@ -24,30 +25,27 @@ use crate::{Error, Pipeline, Result};
 const STOP_GRACE_MS: u16 = 3000;
 const PIPE_CAPACITY_BYTES: i32 = 1 << 20;
 
+/// Environment variables, by name.
+pub(crate) type Variables = BTreeMap<String, String>;
+
 /// A shell with `pipefail`, so that a failure anywhere in a pipeline is reported.
 #[derive(Debug)]
 pub(crate) struct Shell {
     program: &'static str,
     /// The directory for intermediate output, which is that of the state file.
     temp_dir: PathBuf,
-    /// The name of the environment variable that passes the batch ID to a command.
-    batch_id_variable: &'static str,
     pub(crate) stop: Arc<StopSignal>,
 }
 
 impl Shell {
-    pub(crate) fn find(
-        temp_dir: PathBuf,
-        batch_id_variable: &'static str,
-        stop: Arc<StopSignal>,
-    ) -> Result<Self> {
+    pub(crate) fn find(temp_dir: PathBuf, stop: Arc<StopSignal>) -> Result<Self> {
         let has_pipefail = |program: &&str| {
             let mut command = Command::new(program);
             command.args(["-o", "pipefail", "-c", ":"]).stdin(Stdio::null()).stderr(Stdio::null());
             command.status().is_ok_and(|status| status.success())
         };
         let program = ["bash", "sh"].into_iter().find(has_pipefail).ok_or(Error::NoShell)?;
-        Ok(Self { program, temp_dir, batch_id_variable, stop })
+        Ok(Self { program, temp_dir, stop })
     }
 
     /// Delivers a batch to a pipeline. Succeeds only if all commands succeed and the input was fully read.
@@ -57,13 +55,13 @@ impl Shell {
     pub(crate) fn deliver(
         &self,
         pipeline: &Pipeline,
-        batch_id: &str,
+        variables: &Variables,
         batch: File,
         spare_file: &mut Option<File>,
     ) -> Result<()> {
         let rows = match &pipeline.upstream {
             Some(script) => {
-                self.run_upstream(script, pipeline.can_write_to_file(), batch_id, &batch, spare_file.take())?
+                self.run_upstream(script, pipeline.can_write_to_file(), variables, &batch, spare_file.take())?
             }
             None => batch,
         };
@@ -71,7 +69,7 @@ impl Shell {
             // The upstream commands filtered out every row, so the last command is not started.
             return Ok(());
         }
-        let mut child = self.spawn(&pipeline.last, batch_id, &rows, Stdio::inherit())?;
+        let mut child = self.spawn(&pipeline.last, variables, &rows, Stdio::inherit())?;
         let status = self.wait(&mut child)?;
         check_exit(status, &rows, "it")?;
         // After other commands, a background process may still be reading the file.
@@ -84,7 +82,7 @@ impl Shell {
         &self,
         script: &str,
         is_direct: bool,
-        batch_id: &str,
+        variables: &Variables,
         batch: &File,
         spare_file: Option<File>,
     ) -> Result<File> {
@@ -93,7 +91,7 @@ impl Shell {
             spare_file.map_or_else(|| tempfile::tempfile_in(&self.temp_dir), Ok).context(context)?;
         output.rewind().context(context)?;
         let stdout = if is_direct { output.try_clone().context(context)?.into() } else { Stdio::piped() };
-        let mut child = self.spawn(script, batch_id, batch, stdout)?;
+        let mut child = self.spawn(script, variables, batch, stdout)?;
         let pipe = child.stdout.take();
         // A larger pipe saves context switches; the default size works too.
         _ = pipe.as_ref().map(|pipe| fcntl(pipe, FcntlArg::F_SETPIPE_SZ(PIPE_CAPACITY_BYTES)));
@@ -109,11 +107,11 @@ impl Shell {
         Ok(output)
     }
 
-    fn spawn(&self, script: &str, batch_id: &str, rows: &File, stdout: Stdio) -> Result<Child> {
+    fn spawn(&self, script: &str, variables: &Variables, rows: &File, stdout: Stdio) -> Result<Child> {
         let context = || format!("starting {}", self.program);
         Command::new(self.program)
             .args(["-o", "pipefail", "-c", script])
-            .env(self.batch_id_variable, batch_id)
+            .envs(variables)
             .stdin(rows.try_clone().context(context())?)
             .stdout(stdout)
             .process_group(0)

@@ -13,7 +13,7 @@ use serde_json::Value;
 use crate::batch::{self, Batch, OpenBatch};
 use crate::error::IoContext;
 use crate::ledger::Ledger;
-use crate::shell::Shell;
+use crate::shell::{Shell, Variables};
 use crate::{Error, Pipeline, Result};
 
 /// The maximum number of pending batches. It limits how far a source runs ahead of its commands.
@@ -43,6 +43,7 @@ pub struct Spool {
     max_batch_bytes: u64,
     max_batch_age: Duration,
     open_batch: Option<OpenBatch>,
+    variables: Variables,
     /// The time of the first [`Spool::mark`] call since the last batch was sealed.
     first_mark_at: Option<Instant>,
     /// Whether no rows were written since the last [`Spool::mark`], so that the source could resume here.
@@ -74,6 +75,7 @@ pub struct DeliverySummary {
 struct SharedState {
     state_path: PathBuf,
     shell: Shell,
+    batch_id_variable: &'static str,
     /// The number of this run's first batch.
     first_batch_number: u64,
     queue: Mutex<BatchQueue>,
@@ -113,7 +115,8 @@ impl Spool {
             state_path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
         let shared = Arc::new(SharedState {
             state_path: state_path.to_owned(),
-            shell: Shell::find(directory.to_owned(), settings.batch_id_variable, stop)?,
+            shell: Shell::find(directory.to_owned(), stop)?,
+            batch_id_variable: settings.batch_id_variable,
             first_batch_number: ledger.next_number,
             queue: Mutex::new(BatchQueue { source_state, ledger, is_closed: false, failures: Vec::new() }),
             queue_changed: Condvar::new(),
@@ -130,9 +133,16 @@ impl Spool {
             max_batch_bytes,
             max_batch_age,
             open_batch: None,
+            variables: Variables::new(),
             first_mark_at: None,
             is_at_mark: true,
         })
+    }
+
+    /// Sets an environment variable that describes the rows written from now on. A batch keeps the value of its
+    /// last rows, also when a later run delivers it.
+    pub fn set_variable(&mut self, name: &str, value: String) {
+        self.variables.insert(name.to_owned(), value);
     }
 
     /// Appends complete lines, which hold `rows` rows, to the open batch.
@@ -151,6 +161,9 @@ impl Spool {
                 self.shared.lock_queue().ledger.next_number,
             )?),
         };
+        if open_batch.batch.variables != self.variables {
+            open_batch.batch.variables.clone_from(&self.variables);
+        }
         open_batch.write(lines, rows)
     }
 
@@ -329,7 +342,9 @@ impl SharedState {
             batch.verify(&self.state_path)?;
         }
         let batch_id = format!("{}.{}-{}", self.lock_queue().ledger.stream, command_index + 1, batch.number);
-        self.shell.deliver(command, &batch_id, batch.open(&self.state_path)?, spare_file)
+        let mut variables = batch.variables.clone();
+        variables.insert(self.batch_id_variable.to_owned(), batch_id);
+        self.shell.deliver(command, &variables, batch.open(&self.state_path)?, spare_file)
     }
 
     fn acknowledge(&self, command_index: usize, number: u64) -> Result<()> {
@@ -471,6 +486,19 @@ mod tests {
         batch_ids.dedup();
         assert_eq!(batch_ids.len(), 2, "{batch_ids:?}");
         assert!(batch_ids[0].ends_with(".1-1") && batch_ids[1].ends_with(".2-1"), "{batch_ids:?}");
+    }
+
+    #[test]
+    fn a_waiting_batch_keeps_its_own_variables() {
+        let fixture = Fixture::new();
+        for (command, value) in [("false", "old"), ("cat | echo $TYPES >>@/out", "new")] {
+            let mut spool = fixture.open_spool(&[command]).unwrap();
+            spool.set_variable("TYPES", value.to_owned());
+            spool.write(b"row\n", 1).unwrap();
+            spool.seal(&json!({"at": 1})).unwrap();
+            spool.finish(&json!({"at": 1})).unwrap();
+        }
+        assert_eq!(fixture.read_file("out"), "old\nnew\n");
     }
 
     #[test]
