@@ -14,7 +14,7 @@
 //! ```console
 //! $ dag-watch --url http://127.0.0.1:1 --dag shop --trigger --key 2026-11-26 --fail-after 1 >records || echo "status $?"
 //! dag-watch: following bareplane-50b045fb2386db70c7ec3ac0 of shop: network
-//! hint: the run is still going on; run this again to continue
+//! hint: the state of the run is not known; run this again to continue
 //! status 3
 //! ```
 //!

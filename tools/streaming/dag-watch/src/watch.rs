@@ -118,8 +118,12 @@ impl<'a> Watcher<'a> {
 
     /// Returns the hint on how to continue following the run.
     fn resume_hint(&self) -> String {
-        let hint_prefix =
-            if self.is_paused { self.unpause_command() } else { "the run is still going on".to_owned() };
+        let hint_prefix = match self.run_state.as_deref() {
+            _ if self.is_paused => self.unpause_command(),
+            Some(_) if self.consecutive_failures == 0 => "the run is still going on".to_owned(),
+            Some(state) => format!("the run was {state} when Airflow last answered"),
+            None => "the state of the run is not known".to_owned(),
+        };
         // Without a key or a state file, the same command would trigger another run.
         if self.args.trigger && self.args.key.is_none() && self.state_file.is_none() {
             return format!(
@@ -394,6 +398,10 @@ mod tests {
         assert!(server.join().unwrap().starts_with("GET /dags/shop HTTP/1.1"));
         assert!(watcher.resume_hint().starts_with("airflow dags unpause shop; "));
         watcher.check_paused(false);
+        assert_eq!(watcher.resume_hint(), "the state of the run is not known; run this again to continue");
+        (watcher.run_state, watcher.consecutive_failures) = (Some("queued".into()), 2);
+        assert!(watcher.resume_hint().starts_with("the run was queued when Airflow last answered; "));
+        watcher.consecutive_failures = 0;
         assert_eq!(watcher.resume_hint(), "the run is still going on; run this again to continue");
         watcher.args = &trigger_args;
         assert_eq!(
