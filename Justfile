@@ -89,6 +89,10 @@ bench-stream-extract *args:
 bench-stream-into *args:
     tests/bench/stream-into {{args}}
 
+# Check that streaming jobs take linear time
+bench-stream-growth *args:
+    tests/bench/stream-growth {{args}}
+
 # Benchmark lake-sink against DuckDB
 bench-stream-lake *args:
     tests/bench/stream-lake {{args}}
