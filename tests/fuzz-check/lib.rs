@@ -20,6 +20,7 @@ targets! {
     advisories
     apt
     backups
+    binlog_statements
     bolt
     bulk
     calico

@@ -233,9 +233,9 @@ my "INSERT INTO places VALUES (1, 10, 20); ALTER TABLE places MODIFY b int AFTER
 expect 0 places
 assert_records 'map(.after) == [{id: 1, a: 10, b: 20}]'
 my "SET GLOBAL binlog_row_metadata = 'NO_LOG'; INSERT INTO places VALUES (2, 21, 11); ALTER TABLE places MODIFY b int AFTER a"
-expect 2 places
-assert_stderr "schema_changed: the columns are in another order"
-proved "MariaDB: columns that were reordered before their changes were read are matched by name, or give status 2"
+expect 0 places
+assert_records 'map(.after) == [{id: 2, a: 11, b: 21}]'
+proved "MariaDB: columns that were reordered before their changes were read keep their names"
 
 my "SET SESSION binlog_format = 'STATEMENT'; INSERT INTO orders VALUES (10, 10, '')"
 expect 2 my_catch_up

@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use streaming_records::LogPosition;
+use streaming_records::{LogPosition, SourceColumns};
 
 use crate::{Batch, Error, ReadOptions, Result, Url, Warning, json, mysql, postgres};
 
 /// Settings and resume state for reading a change log.
 #[derive(Clone, Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent settings")]
 pub struct CdcOptions {
     /// The replication slot (`PostgreSQL`).
     pub slot: String,
@@ -19,6 +20,8 @@ pub struct CdcOptions {
     pub resume_from: Option<LogPosition>,
     /// The columns at the resume position, each as `NAME TYPE`.
     pub columns: Vec<String>,
+    /// Whether earlier runs have delivered rows. A snapshot then starts with a truncate record.
+    pub has_delivered_rows: bool,
     /// Whether to continue after a schema change.
     pub accept_schema: bool,
     /// Whether to continue although the log omits some changes.
@@ -93,32 +96,30 @@ pub fn describe_schema_change(before: &[String], after: &[String]) -> Option<Str
 }
 
 impl CdcOptions {
-    /// Fails if `columns` differ from the stored ones, unless schema changes are accepted. Column order
-    /// matters only if the log identifies columns by position.
-    pub(crate) fn check_schema(&self, columns: &[String], is_positional: bool) -> Result<()> {
-        let comparable_columns = |columns: &[String]| {
+    /// Returns whether the snapshot is complete, so that there is a position to resume from.
+    pub(crate) fn is_resuming(&self) -> bool {
+        self.resume_from.as_ref().is_some_and(|position| position.at.is_some())
+    }
+
+    /// Fails if `columns` differ from the stored ones in more than their order, unless schema changes are accepted.
+    pub(crate) fn check_schema(&self, columns: &[String]) -> Result<()> {
+        let sorted = |columns: &[String]| {
             let mut columns = columns.to_vec();
-            if !is_positional {
-                columns.sort();
-            }
+            columns.sort();
             columns
         };
         let should_check = !self.columns.is_empty() && !self.accept_schema;
-        match describe_schema_change(&comparable_columns(&self.columns), &comparable_columns(columns))
-            .filter(|_| should_check)
-        {
+        match describe_schema_change(&sorted(&self.columns), &sorted(columns)).filter(|_| should_check) {
             Some(message) => {
                 Err(Error::invalid(message).with_code("schema_changed").with_hint(ACCEPT_SCHEMA_HINT))
             }
             None => Ok(()),
         }
     }
-}
 
-impl CdcOptions {
     /// Fails if a gap in the log rules out CDC; otherwise returns the warnings to report.
     pub(crate) fn check_gaps(&self, gaps: Vec<Gap>) -> Result<Vec<Warning>> {
-        let is_first_run = self.resume_from.as_ref().is_none_or(|position| position.at.is_none());
+        let is_first_run = !self.is_resuming();
         let mut warnings = Vec::new();
         for Gap { severity, warning } in gaps {
             let is_blocking = severity == Severity::Fatal || severity == Severity::Partial && is_first_run;
@@ -178,6 +179,8 @@ pub const ACCEPT_SCHEMA_HINT: &str =
 /// The database-specific implementation behind [`ChangeStream`].
 pub(crate) trait ChangeSource: std::fmt::Debug {
     fn columns(&self) -> &[String];
+    fn source_columns(&self) -> &SourceColumns;
+    fn needs_snapshot(&self) -> bool;
     fn next_batch(&mut self, batch: &mut Batch) -> Result<PollStatus>;
     fn confirm(&mut self, position: &LogPosition) -> Result<()>;
 }
@@ -205,6 +208,16 @@ impl ChangeStream {
     /// Returns the columns, each as `NAME TYPE`.
     pub fn columns(&self) -> &[String] {
         self.0.columns()
+    }
+
+    /// Returns the types of the columns of the last change, and the key among them.
+    pub fn source_columns(&self) -> &SourceColumns {
+        self.0.source_columns()
+    }
+
+    /// Returns whether the next batch starts a snapshot. The caller must then discard its stored position first.
+    pub fn needs_snapshot(&self) -> bool {
+        self.0.needs_snapshot()
     }
 
     /// Replaces the contents of `batch` with the next changes. A batch that has a log position ends on a

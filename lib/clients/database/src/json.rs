@@ -108,6 +108,18 @@ pub(crate) fn field_prefixes<'a>(names: impl IntoIterator<Item = &'a str>) -> Ve
     prefixes
 }
 
+/// Returns a scanned value as it is written in its line.
+pub(crate) fn source_text(value: ndjson::Value<'_>) -> &str {
+    use ndjson::Value;
+    match value {
+        Value::Number(text) | Value::Array(text) | Value::Object(text) => text,
+        Value::Text(text) => text.quoted(),
+        Value::Bool(true) => "true",
+        Value::Bool(false) => "false",
+        Value::Null | Value::Missing => "null",
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

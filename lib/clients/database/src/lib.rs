@@ -22,6 +22,7 @@
 //! ```
 
 mod changes;
+mod column_types;
 mod error;
 mod hosts;
 mod json;
@@ -30,6 +31,7 @@ mod mysql;
 mod overlap;
 mod postgres;
 mod reader;
+mod sample;
 mod scalar;
 mod sqlite;
 mod time;
@@ -39,8 +41,11 @@ mod wait;
 
 pub use changes::{ACCEPT_SCHEMA_HINT, CdcOptions, ChangeStream, PollStatus, describe_schema_change};
 pub use error::{Error, Result};
+#[doc(hidden)]
+pub use mysql::columns_after_statement;
 pub use overlap::{Overlap, SeenRow};
 pub use reader::{Batch, ReadOptions, Reader, Warning};
+pub use sample::{TableMatch, compare_samples, extend_sample};
 pub use scalar::Scalar;
 pub use url::{
     ChannelBinding, Environment, Host, Keepalive, ParsedUrl, Server, TargetSession, Tls, TlsFiles, TlsMode,

@@ -73,6 +73,41 @@ pub(crate) enum StartBound {
     AfterLastRow,
 }
 
+/// The rows that a query selects, relative to the resume position.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Selection<'a> {
+    /// The rows to deliver: those from a bound on, or all.
+    From(Option<&'a StartBound>),
+    /// The first rows up to the position, or the last ones in descending order.
+    Sample { is_descending: bool },
+}
+
+impl<'a> Selection<'a> {
+    /// Returns the comparison operator and the values for the leading sort columns. No values mean no condition.
+    pub(crate) fn condition(self, position: &'a [Scalar]) -> (&'static str, &'a [Scalar]) {
+        match self {
+            Self::From(None) => ("", &[]),
+            Self::From(Some(StartBound::AtLeast(first))) => (">=", std::slice::from_ref(first)),
+            Self::From(Some(StartBound::LastGroup(columns))) => (">=", &position[..*columns]),
+            Self::From(Some(StartBound::AfterLastRow)) => (">", position),
+            Self::Sample { .. } => ("<=", position),
+        }
+    }
+
+    /// Returns the end of the query, for these quoted sort columns.
+    pub(crate) fn order_by(self, columns: &[String]) -> String {
+        match self {
+            _ if columns.is_empty() => String::new(),
+            Self::From(_) => format!(" ORDER BY {}", columns.join(",")),
+            Self::Sample { is_descending } => {
+                let direction = if is_descending { " DESC" } else { "" };
+                let columns: Vec<_> = columns.iter().map(|column| format!("{column}{direction}")).collect();
+                format!(" ORDER BY {} LIMIT {}", columns.join(","), crate::sample::SAMPLE_ROWS)
+            }
+        }
+    }
+}
+
 /// Access to the sort columns of the row that was just read.
 pub(crate) trait SortKey {
     /// Returns the value of the sort column at `index`.

@@ -1,8 +1,10 @@
 //! The database-independent interface for reading a table in batches.
 
+use streaming_records::{SourceColumns, TableSample};
+
 use crate::overlap::StartBound;
 use crate::scalar::Scalar;
-use crate::{Error, Overlap, Result, Url, WaitPolicy, mysql, postgres, sqlite};
+use crate::{Error, Overlap, Result, Url, WaitPolicy, mysql, postgres, sample, sqlite};
 
 /// The table to read, the columns to select and the position to start from.
 #[derive(Clone, Debug)]
@@ -93,6 +95,15 @@ pub struct Batch {
 /// The database-specific implementation behind [`Reader`].
 pub(crate) trait RowSource: std::fmt::Debug {
     fn columns(&self) -> &[String];
+    /// Returns the names of the selected columns, including those without a type.
+    fn column_names(&self) -> Vec<&str> {
+        self.source_columns().columns.iter().map(|(name, _)| name.as_str()).collect()
+    }
+    fn source_columns(&self) -> &SourceColumns;
+    /// Returns IDs that change when the table is created again.
+    fn storage_id(&mut self) -> Result<String>;
+    /// Returns the first or the last rows up to the resume position, as JSON lines.
+    fn sample_rows(&mut self, is_descending: bool) -> Result<Vec<u8>>;
     fn is_ordered(&self) -> bool;
     fn overlap(&self) -> Option<&Overlap>;
     fn find_null_cursor_column(&mut self) -> Result<Option<String>>;
@@ -120,6 +131,30 @@ impl Reader {
     /// schema changed.
     pub fn columns(&self) -> &[String] {
         self.0.columns()
+    }
+
+    /// Returns the names of the selected columns.
+    pub fn column_names(&self) -> impl Iterator<Item = &str> {
+        self.0.column_names().into_iter()
+    }
+
+    /// Returns the types of the selected columns, and the key among them.
+    pub fn source_columns(&self) -> &SourceColumns {
+        self.0.source_columns()
+    }
+
+    /// Samples the table, with its rows up to the resume position if `has_position`. Call this before the first
+    /// batch.
+    ///
+    /// # Errors
+    /// Fails on a database error.
+    pub fn sample(&mut self, has_position: bool) -> Result<TableSample> {
+        let mut sample = TableSample { storage: self.0.storage_id()?, ..TableSample::default() };
+        if has_position {
+            sample.first = sample::hash_rows(&self.0.sample_rows(false)?).collect();
+            sample.last = sample::hash_rows(&self.0.sample_rows(true)?).collect();
+        }
+        Ok(sample)
     }
 
     /// Returns whether rows have a sort order, which is needed to resume.

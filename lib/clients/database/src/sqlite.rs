@@ -5,17 +5,19 @@
 //! a view, a page cannot resume where the previous one ended, so a single statement streams all rows.
 
 use std::io::Write;
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::mpsc::{Receiver, sync_channel};
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use rusqlite::types::{ToSqlOutput, ValueRef};
 use rusqlite::{Connection, ErrorCode, OpenFlags, Row, Rows, ToSql, params_from_iter};
+use streaming_records::SourceColumns;
 
-use crate::overlap::{self, SortKey, StartBound};
+use crate::overlap::{self, Selection, SortKey, StartBound};
 use crate::reader::RowSource;
 use crate::scalar::Scalar;
-use crate::{Batch, Error, Overlap, ReadOptions, Result, json};
+use crate::{Batch, Error, Overlap, ReadOptions, Result, column_types, json};
 
 /// The longest wait for a lock that another connection holds.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
@@ -31,6 +33,8 @@ pub(crate) struct Reader {
     options: ReadOptions,
     /// The selected columns, each as `NAME TYPE`.
     columns: Vec<String>,
+    source_columns: SourceColumns,
+    storage_id: String,
     column_names: Vec<String>,
     encoder: PageEncoder,
     /// The quoted sort columns; empty if there is neither a cursor nor a key.
@@ -130,6 +134,14 @@ impl Reader {
         }
         let key_columns = unique_key(&connection, &options.table, &table_columns)?;
         let cursor_group = overlap::cursor_group(&order, &key_columns);
+        let is_key = |column: &&Column| key_columns.contains(&quote_identifier(&column.name));
+        let mut declared_key: Vec<_> = table_columns.iter().filter(|column| column.key_index > 0).collect();
+        declared_key.sort_by_key(|column| column.key_index);
+        let declared_key: Vec<_> =
+            declared_key.into_iter().filter(is_key).map(|column| column.name.clone()).collect();
+        let sink_columns = output_columns.iter().map(|column| (&column.name, sink_type(&column.sql_type)));
+        let source_columns = column_types::describe(sink_columns, &declared_key);
+        let storage_id = storage_id(&connection, path)?;
         let has_key = !key_columns.is_empty();
         for name in key_columns {
             if !order.contains(&name) {
@@ -157,6 +169,8 @@ impl Reader {
             pages: None,
             options,
             columns,
+            source_columns,
+            storage_id,
             column_names: names,
             encoder,
             sort_columns: order,
@@ -166,21 +180,16 @@ impl Reader {
         })
     }
 
-    /// Builds the query for the next page, or for all rows, and its parameter values.
-    fn build_query(&self) -> (String, Vec<Scalar>) {
+    /// Builds the query for a sample, the next page or all rows, and its parameter values.
+    fn build_query(&self, selection: Selection) -> (String, Vec<Scalar>) {
         let selected_columns: Vec<_> = self
             .column_names
             .iter()
             .map(|name| quote_identifier(name))
             .chain(self.sort_columns.iter().cloned())
             .collect();
-        let resume_position = self.options.after.as_deref().unwrap_or_default();
-        let (columns, operator, bound_values) = match &self.start_bound {
-            None => (0, "", Vec::new()),
-            Some(StartBound::AtLeast(first)) => (1, ">=", vec![first.clone()]),
-            Some(StartBound::LastGroup(columns)) => (*columns, ">=", resume_position[..*columns].to_vec()),
-            Some(StartBound::AfterLastRow) => (resume_position.len(), ">", resume_position.to_vec()),
-        };
+        let (operator, bound_values) = selection.condition(self.options.after.as_deref().unwrap_or_default());
+        let columns = bound_values.len();
         let mut conditions: Vec<_> =
             self.nullable_columns.iter().map(|name| format!("{name} IS NOT NULL")).collect();
         if columns > 0 {
@@ -196,24 +205,22 @@ impl Reader {
         if !conditions.is_empty() {
             sql += &format!(" WHERE {}", conditions.join(" AND "));
         }
-        if !self.sort_columns.is_empty() {
-            sql += &format!(" ORDER BY {}", self.sort_columns.join(","));
-        }
-        if self.has_key {
+        sql += &selection.order_by(&self.sort_columns);
+        if self.has_key && matches!(selection, Selection::From(_)) {
             sql += &format!(" LIMIT {}", self.options.batch_rows);
         }
-        (sql, bound_values)
+        (sql, bound_values.to_vec())
     }
 
     /// Reads the next page, reusing the buffer `lines`.
     fn next_page(&mut self, lines: Vec<u8>) -> Result<Page> {
         if let Some(connection) = self.connection.as_ref().filter(|_| self.has_key) {
-            let (sql, bound_values) = self.build_query();
+            let (sql, bound_values) = self.build_query(Selection::From(self.start_bound.as_ref()));
             let mut statement = connection.prepare_cached(&sql)?;
             return self.encoder.encode_page(&mut statement.query(params_from_iter(bound_values))?, lines);
         }
         if let Some(connection) = self.connection.take() {
-            let (sql, bound_values) = self.build_query();
+            let (sql, bound_values) = self.build_query(Selection::From(self.start_bound.as_ref()));
             self.pages = Some(stream_pages(connection, sql, bound_values, self.encoder.clone()));
         }
         let page = self.pages.as_ref().and_then(|pages| pages.recv().ok());
@@ -322,6 +329,30 @@ impl RowSource for Reader {
         &self.columns
     }
 
+    fn column_names(&self) -> Vec<&str> {
+        self.column_names.iter().map(String::as_str).collect()
+    }
+
+    fn source_columns(&self) -> &SourceColumns {
+        &self.source_columns
+    }
+
+    fn storage_id(&mut self) -> Result<String> {
+        Ok(self.storage_id.clone())
+    }
+
+    fn sample_rows(&mut self, is_descending: bool) -> Result<Vec<u8>> {
+        let mut lines = Vec::new();
+        let Some(connection) = &self.connection else { return Ok(lines) };
+        let (sql, bound_values) = self.build_query(Selection::Sample { is_descending });
+        let mut statement = connection.prepare(&sql)?;
+        let mut rows = statement.query(params_from_iter(bound_values))?;
+        while let Some(row) = rows.next()? {
+            self.encoder.write_row(row, &mut lines)?;
+        }
+        Ok(lines)
+    }
+
     fn is_ordered(&self) -> bool {
         !self.sort_columns.is_empty()
     }
@@ -354,6 +385,35 @@ impl RowSource for Reader {
         }
         Ok(!page.is_last)
     }
+}
+
+/// Identifies the file and the version of its schema. A new file may get the inode of a deleted one, but not its
+/// creation time. Tables have no IDs, so every schema change counts.
+fn storage_id(connection: &Connection, path: &Path) -> Result<String> {
+    let file = path.metadata().map_err(|error| Error::unavailable(format!("{}: {error}", path.display())))?;
+    let created =
+        file.created().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok()).unwrap_or_default();
+    let schema_version: i64 = connection.query_row("PRAGMA schema_version", [], |row| row.get(0))?;
+    Ok(format!("{}/{}/{schema_version}", file.ino(), created.as_nanos()))
+}
+
+/// Returns the type in which a sink can store a column, by its declaration. Beyond the usual names, this follows
+/// `SQLite`'s rules for affinity.
+fn sink_type(sql_type: &str) -> Option<String> {
+    let sql_type = sql_type.to_ascii_lowercase();
+    let contains = |parts: &[&str]| parts.iter().any(|part| sql_type.contains(part));
+    let sink_type = match sql_type.split(['(', ' ']).next().unwrap_or_default() {
+        "decimal" | "numeric" => return Some(column_types::declared_decimal(&sql_type)),
+        "bool" | "boolean" => "bool",
+        "date" => "date",
+        "datetime" | "timestamp" | "timestamptz" => "timestamp",
+        "json" => "json",
+        _ if contains(&["int"]) => "int",
+        _ if contains(&["char", "clob", "text", "blob"]) => "string",
+        _ if contains(&["real", "floa", "doub"]) => "double",
+        _ => return None,
+    };
+    Some(sink_type.to_owned())
 }
 
 fn to_scalar(value: ValueRef) -> Result<Scalar> {

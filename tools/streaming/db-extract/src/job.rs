@@ -51,7 +51,7 @@ impl Job {
         let password = spec.password.map(|secret| cli::read_secret(&secret)).transpose()?;
         let url = UrlText::read(&spec.url)?.parse()?;
         let (mut slot, mut publication) = (String::new(), String::new());
-        if mode == Mode::Cdc {
+        if mode == Mode::Cdc && args.describe.is_none() {
             if args.state.is_none() {
                 return Err(invalid("change capture needs --state FILE to keep its position"));
             }
@@ -79,6 +79,7 @@ impl Job {
             server_id: spec.server_id.unwrap_or_default(),
             resume_from: None,
             columns: Vec::new(),
+            has_delivered_rows: false,
             accept_schema: args.accept_schema,
             accept_gaps: spec.accept_gaps,
             until_now: args.until.is_some(),
@@ -87,6 +88,11 @@ impl Job {
         };
         let query = ReadOptions { batch_rows: args.batch.min(args.rate.unwrap_or(u32::MAX)), ..query };
         Ok(Self { url, password, query, mode, overlap, capture })
+    }
+
+    /// Returns the context that prefixes error messages.
+    pub(crate) fn context(&self) -> String {
+        format!("reading {} in {}", self.query.table, self.url)
     }
 
     /// Describes the job. The state file stores this text, and a run resumes only if it matches.

@@ -105,7 +105,8 @@
 //! If a partition is truncated, dropped or detached, the log does not name the removed rows. You get a record
 //! `t` with the name of the partition in `src.table`, and a message.
 //!
-//! - PostgreSQL: set `wal_level` to logical, and run `CREATE PUBLICATION orders FOR TABLE orders`. The first
+//! - PostgreSQL: set `wal_level` to logical, and run `CREATE PUBLICATION orders FOR TABLE orders`. A table
+//!   without a primary key first needs `REPLICA IDENTITY FULL`, or its updates and deletes then fail. The first
 //!   run creates the replication slot. If you stop using it, run `SELECT pg_drop_replication_slot('orders')`,
 //!   or the server keeps its log forever. `--heartbeat` says how often the log is released while the table is
 //!   idle. If the slot is lost, the run ends with `wal_lost`.
@@ -126,6 +127,7 @@
 //! - `BAREPLANE_BATCH` contains the name of the batch. lake-sink, warehouse-load and `kafka-relay --eos` use
 //!   it to store each row once; nosql-put uses its keys. Other commands may get a batch twice after a crash,
 //!   and can compare the name.
+//! - `BAREPLANE_COLUMNS` contains the types of the columns and the key: see Types.
 //! - Each batch is a separate run of the command. To keep windows open between batches, use
 //!   `stream-agg --checkpoint`.
 //! - With several `--into`, each command gets all rows. If one fails, the others continue. Always give them
@@ -159,18 +161,51 @@
 //! UTC; times without one stay without. Zero dates, infinity and BC dates are as the database writes them.
 //! JSON columns and arrays are JSON. All other types, such as ranges, composites and intervals, are text.
 //!
+//! # Types
+//! The commands of `--into` get the catalog's types in `BAREPLANE_COLUMNS`, so that a sink need not guess them
+//! from the first rows. A repeated batch has the types of its own time. The variable holds 100 KiB; further
+//! columns are left out, with a message. For a plain pipe, set it from `--describe`:
+//!
+//! ```console
+//! $ sqlite3 b.db "CREATE TABLE refunds(id INTEGER PRIMARY KEY, amount DECIMAL(8,2), reason TEXT)"
+//! $ db-extract --url sqlite:b.db --table refunds --describe
+//! {"columns":{"id":"int","amount":"decimal(8,2)","reason":"string"},"key":["id"]}
+//! $ db-extract --url sqlite:b.db --table refunds --describe row-schema
+//! {"id":"int","amount":"decimal(8,2)","reason":"string"}
+//! ```
+//!
+//! The second form is for `lake-sink --row-schema`. There, a decimal without a limit of at most 38 digits is
+//! `decimal(38,18)`, and a column without a type is `json`.
+//!
 //! # Changed columns
 //! If the columns of the table change, the run ends with status 2 and `schema_changed`, before the first
-//! changed row. `--accept-schema` continues. In `MariaDB` and `MySQL`, set `binlog_row_metadata` to FULL:
-//! otherwise the log has no column names, and changes from before a column was renamed or moved may appear
-//! under the new names.
+//! changed row. `--accept-schema` continues. Each change has the columns, names and labels of its own moment.
+//! What a migration does to existing rows is not in the log: `--resnapshot` reads them again.
+//!
+//! In `MariaDB` and `MySQL`, set `binlog_row_metadata` to FULL. Otherwise the log has no definitions, and
+//! db-extract follows the one in its state through each ALTER TABLE. If a column is changed twice before the
+//! changes in between are read, their meaning cannot be known, and only `--resnapshot` continues.
+//!
+//! # Replaced tables
+//! With a cursor, or an interrupted snapshot, each run compares the table's storage IDs and its first and last
+//! rows up to the position with those in the state. A table or `SQLite` file that was made again with other rows
+//! ends the run with `table_replaced`. A copy or a rebuild continues. If it is unclear, you get a message.
+//!
+//! - PostgreSQL, change capture: a renamed table is followed. A new table of the same name is `schema_changed`;
+//!   `--accept-schema` then acts as `--resnapshot`. If the table was out of the publication, or the publication
+//!   was created again or got other options or filters, the run ends with `log_gaps`.
+//! - `MariaDB`, `MySQL`, change capture: a table that was dropped and created again gives a record `t`. If it
+//!   is still missing, you get the changes up to the drop or rename, and then `no_such_table`.
+//!
+//! `--resnapshot` also recovers from `wal_lost` and `binlog_purged`. Give it once: if that run is interrupted
+//! after it has started to read, the next one continues without it.
 //!
 //! # Exit status
 //! 0 all rows were delivered, or a signal ended change capture; 1 some rows have a null cursor, or the
 //! database holds more log than `--max-slot-bytes`; 2 invalid argument, document or state, or one of `auth`,
 //! `tls`, `no_such_table`, `no_such_column`, `no_publication`, `slot_exists`, `schema_changed`, `wal_lost`,
-//! `binlog_purged`, `log_gaps`; 3 interrupted, or the database, state or disk is unavailable (`network`,
-//! `locked`, `deadline`, `partial`): try again.
+//! `binlog_purged`, `log_gaps`, `table_replaced`; 3 interrupted, or the database, state or disk is unavailable
+//! (`network`, `locked`, `deadline`, `partial`): try again.
 //!
 //! # Notes
 //! In PostgreSQL, `MariaDB` and `SQLite` in WAL mode, all rows of a run show the table at one moment. In
@@ -184,6 +219,7 @@
 // writes them to standard output, a file or `--into`. After each batch it saves a `Checkpoint` through
 // `State`; with `--ack`, only once `Acks` has confirmed the rows.
 mod ack;
+mod columns;
 mod job;
 mod run;
 mod state;
@@ -196,6 +232,7 @@ use cli::{Answer, Out};
 use pipeline::{SecretRef, Span};
 
 #[derive(Parser)]
+#[expect(clippy::struct_excessive_bools, reason = "independent flags")]
 struct Args {
     /// URL of the database, such as sqlite:a.db or `postgres://app@db/shop`, or `env:NAME` or `file:PATH`
     /// that contains it
@@ -251,9 +288,15 @@ struct Args {
     /// Continue although columns have changed
     #[arg(long)]
     accept_schema: bool,
-    /// Capture changes although the database's log does not have all of them
+    /// Continue although the database's log lacks changes, or the table was replaced
     #[arg(long)]
     accept_gaps: bool,
+    /// Read all rows again, and keep the state. Change capture first gives a record `t`
+    #[arg(long, requires = "state")]
+    resnapshot: bool,
+    /// Print the types of the columns instead of rows
+    #[arg(long, value_name = "FORM", num_args = 0..=1, default_missing_value = "columns", conflicts_with_all = ["state", "out"])]
+    describe: Option<Description>,
     /// When to end change capture [default: when a signal comes]
     #[arg(long, value_name = "POSITION")]
     until: Option<Until>,
@@ -284,6 +327,14 @@ enum Mode {
     Incremental,
     /// The whole table, then every change.
     Cdc,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Description {
+    /// The value of `BAREPLANE_COLUMNS`.
+    Columns,
+    /// The file for `lake-sink --row-schema`.
+    RowSchema,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]

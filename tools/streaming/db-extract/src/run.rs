@@ -7,15 +7,15 @@ use std::time::{Duration, Instant, SystemTime};
 use batch_spool::Spool;
 use cli::{Answer, Context, Error, Out, ResumableFile};
 use database::{
-    Batch, CdcOptions, ChangeStream, Overlap, PollStatus, ReadOptions, Reader, Scalar, WaitPolicy,
+    Batch, CdcOptions, ChangeStream, Overlap, PollStatus, ReadOptions, Reader, Scalar, TableMatch, WaitPolicy,
 };
 use process::StopSignal;
-use streaming_records::{Checkpoint, LogPosition};
+use streaming_records::{Checkpoint, LogPosition, SourceColumns};
 
 use crate::ack::Acks;
 use crate::job::Job;
 use crate::state::State;
-use crate::{Args, Mode};
+use crate::{Args, Mode, columns};
 
 /// The row counts of a run.
 #[derive(Clone, Debug, Default)]
@@ -60,6 +60,9 @@ pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) ->
     let stop = Arc::new(
         StopSignal::on_signals().and_then(|stop| stop.with_deadline(deadline)).context("catching signals")?,
     );
+    if let Some(form) = args.describe {
+        return columns::describe(job, form, wait_policy(&stop), out);
+    }
     let (state, saved_checkpoint) = match &args.state {
         Some(path) => {
             let (state, saved_checkpoint) = State::open(path)?;
@@ -73,6 +76,7 @@ pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) ->
         let reason = format!("it belongs to the {}, not to the {}", checkpoint.of, job.description());
         return Err(Error::invalid("continuing from the state", reason).hint("remove it to start over"));
     }
+    let checkpoint = if args.resnapshot { without_position(checkpoint) } else { checkpoint };
     let out_file = args.out.as_deref().map(|path| ResumableFile::open(path, checkpoint.bytes)).transpose()?;
     let into_spool = match &state {
         Some(state) => args.into.open(&state.path, &state.lock, &checkpoint, &stop)?,
@@ -84,11 +88,10 @@ pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) ->
             .map_or(Ok(()), |into_spool| batch_options::finish(into_spool, &checkpoint, &stop, false));
         return delivery_result.map(|()| Answer::Yes);
     }
-    let context = format!("reading {} in {}", job.query.table, job.url);
     let acks = args.ack.then(|| Acks::starting_at(checkpoint.rows));
     let mut extractor = Extractor {
         args,
-        context,
+        context: job.context(),
         out,
         out_file,
         into_spool,
@@ -96,6 +99,7 @@ pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) ->
         checkpoint: Checkpoint { of: job.description(), ..checkpoint },
         acks,
         counts,
+        source_columns: None,
         unsaved_rows: 0,
         stop,
         started_at,
@@ -120,6 +124,22 @@ pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) ->
     }
 }
 
+/// Returns a checkpoint from which all rows are read again. The output continues, and a slot stays this job's.
+fn without_position(checkpoint: Checkpoint) -> Checkpoint {
+    let Checkpoint { of, rows, bytes, log, .. } = checkpoint;
+    Checkpoint { of, rows, bytes, log: log.map(|_| LogPosition::default()), ..Checkpoint::default() }
+}
+
+/// Returns the check that cancels a wait for the database on a signal or at the deadline.
+fn wait_policy(stop: &Arc<StopSignal>) -> WaitPolicy {
+    let stop = Arc::clone(stop);
+    WaitPolicy::until(move || match (stop.is_requested(), stop.is_timed_out()) {
+        (false, _) => None,
+        (true, false) => Some("interrupted"),
+        (true, true) => Some("deadline"),
+    })
+}
+
 fn open_reader(
     job: &Job,
     checkpoint: &Checkpoint,
@@ -138,7 +158,7 @@ fn open_reader(
 }
 
 /// Adds `context` to a database error, and keeps its hint.
-fn with_hint<T>(context: &str, result: database::Result<T>) -> cli::Result<T> {
+pub(crate) fn with_hint<T>(context: &str, result: database::Result<T>) -> cli::Result<T> {
     let hint = result.as_ref().err().and_then(|error| error.hint.clone());
     result.context(context).map_err(|error| if let Some(hint) = hint { error.hint(hint) } else { error })
 }
@@ -171,6 +191,8 @@ struct Extractor<'a> {
     checkpoint: Checkpoint,
     acks: Option<Acks>,
     counts: &'a mut Counts,
+    /// The columns that the spool was last given.
+    source_columns: Option<SourceColumns>,
     /// The number of rows delivered since the last checkpoint.
     unsaved_rows: u64,
     stop: Arc<StopSignal>,
@@ -183,15 +205,19 @@ impl Extractor<'_> {
         let context = self.context.clone();
         let mut reader = with_hint(
             &context,
-            open_reader(job, &self.checkpoint, self.state.is_some(), self.wait_policy()),
+            open_reader(job, &self.checkpoint, self.state.is_some(), wait_policy(&self.stop)),
         )?;
         check_schema(&self.checkpoint, reader.columns(), self.args.accept_schema)?;
-        self.checkpoint.columns = reader.columns().to_vec();
         if self.state.is_some() && !reader.is_ordered() {
             let reason = "no unique columns: an interrupted read could not continue";
             return Err(Error::invalid(context, reason)
                 .hint("leave out --state, or give a --cursor of unique columns"));
         }
+        if self.state.is_some() {
+            self.check_table(job, &mut reader)?;
+        }
+        self.checkpoint.columns = reader.columns().to_vec();
+        self.describe_rows(reader.source_columns())?;
         self.counts.null_cursor_column = with_hint(&context, reader.find_null_cursor_column())?;
         let read_result = self.read_batches(job, &mut reader);
         if self.unsaved_rows > 0 && !self.out.is_closed() {
@@ -199,6 +225,45 @@ impl Extractor<'_> {
         }
         self.warn_if_cursor_in_future(job);
         read_result
+    }
+
+    /// Fails if the table is not the one that the checkpoint's position belongs to, unless gaps are accepted.
+    fn check_table(&mut self, job: &Job, reader: &mut Reader) -> cli::Result<()> {
+        let current = with_hint(&self.context, reader.sample(self.checkpoint.position.is_some()))?;
+        let table_match = self.checkpoint.sample.as_ref().map_or(TableMatch::Same, |stored| {
+            database::compare_samples((stored, &self.checkpoint.columns), (&current, reader.columns()))
+        });
+        let (hint, replaced) = (
+            "--resnapshot reads all rows again",
+            "the table was created again with other rows: those up to the state's position would be skipped",
+        );
+        match table_match {
+            TableMatch::Same => {}
+            TableMatch::Replaced if !job.capture.accept_gaps => {
+                return Err(Error::invalid(&self.context, format!("table_replaced: {replaced}"))
+                    .hint(format!("{hint}; --accept-gaps continues without them")));
+            }
+            TableMatch::Replaced | TableMatch::RowsDiffer => cli::warn_with_hint(
+                format!(
+                    "{}: rows up to the state's position were changed or replaced, and are not read again",
+                    self.context
+                ),
+                hint,
+            ),
+        }
+        self.checkpoint.sample = Some(current);
+        Ok(())
+    }
+
+    /// Tells the commands of `--into` the columns of the next rows.
+    fn describe_rows(&mut self, columns: &SourceColumns) -> cli::Result<()> {
+        if let Some(spool) =
+            self.into_spool.as_mut().filter(|_| self.source_columns.as_ref() != Some(columns))
+        {
+            columns::set_variable(spool, columns)?;
+            self.source_columns = Some(columns.clone());
+        }
+        Ok(())
     }
 
     /// Warns if the cursor is in the future: one row with a wrong clock hides all rows written after it.
@@ -228,6 +293,9 @@ impl Extractor<'_> {
             self.deliver(&batch)?;
             if self.out.is_closed() {
                 return Ok(());
+            }
+            if let Some(sample) = &mut self.checkpoint.sample {
+                database::extend_sample(sample, &batch.lines);
             }
             if batch.position.is_some() {
                 self.checkpoint.position =
@@ -263,13 +331,16 @@ impl Extractor<'_> {
     /// Delivers the existing rows and then the changes, until a signal arrives or `--until now` is reached.
     fn capture_changes(&mut self, job: &Job) -> cli::Result {
         let context = self.context.clone();
-        let resume_from = self.checkpoint.log.clone();
-        let query = ReadOptions { wait_policy: self.wait_policy(), ..job.query.clone() };
-        let columns = self.checkpoint.columns.clone();
-        let cdc_options = CdcOptions { resume_from: resume_from.clone(), columns, ..job.capture.clone() };
+        let query = ReadOptions { wait_policy: wait_policy(&self.stop), ..job.query.clone() };
+        let cdc_options = CdcOptions {
+            resume_from: self.checkpoint.log.clone(),
+            columns: self.checkpoint.columns.clone(),
+            has_delivered_rows: self.checkpoint.rows > 0,
+            ..job.capture.clone()
+        };
         let mut changes =
             with_hint(&context, ChangeStream::open(&job.url, job.password.as_deref(), query, cdc_options))?;
-        if resume_from.is_none() {
+        if changes.needs_snapshot() {
             // Save the state first, to record that a slot created from here on belongs to this job.
             self.checkpoint.log = Some(LogPosition::default());
             match (&mut self.into_spool, &self.state) {
@@ -284,6 +355,7 @@ impl Extractor<'_> {
                 Err(error) if error.code == Some("interrupted") => return self.interrupted_result(),
                 status => with_hint(&context, status)?,
             };
+            self.describe_rows(changes.source_columns())?;
             self.deliver(&batch)?;
             if self.out.is_closed() {
                 return Ok(Answer::Yes);
@@ -338,16 +410,6 @@ impl Extractor<'_> {
             return Ok(Answer::Yes);
         }
         Err(Error::unavailable(&self.context, self.stop.reason()))
-    }
-
-    /// Returns the check that cancels a wait for the database on a signal or at the deadline.
-    fn wait_policy(&self) -> WaitPolicy {
-        let stop = Arc::clone(&self.stop);
-        WaitPolicy::until(move || match (stop.is_requested(), stop.is_timed_out()) {
-            (false, _) => None,
-            (true, false) => Some("interrupted"),
-            (true, true) => Some("deadline"),
-        })
     }
 
     /// Sleeps as long as needed to stay within `--rate`.

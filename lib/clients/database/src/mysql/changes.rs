@@ -9,25 +9,26 @@ use std::time::{Duration, Instant};
 use futures_util::StreamExt;
 use mysql_async::binlog::events::{Event, EventData, RowsEventData, TableMapEvent};
 use mysql_async::binlog::row::BinlogRow;
-use mysql_async::prelude::Queryable;
 use mysql_async::{BinlogStream, BinlogStreamRequest};
-use streaming_records::LogPosition;
+use streaming_records::{LogPosition, SourceColumns};
 
-use super::connection::{Connection, binlog_purged_error};
+use super::connection::{Connection, binlog_purged_error, unreadable_event_error};
+use super::definition::Definition;
 use super::gaps::{self, TableInfo};
-use super::gtid::{Gtid, GtidSet};
-use super::layout::{OutputColumn, logged_column_names, match_logged_columns, write_row};
+use super::gtid::{Gtid, GtidSet, MARIADB_GTID_EVENT, MariadbGtidEvent};
+use super::history::{Context, History};
+use super::layout::Layout;
 use super::position::{BinlogPosition, current_position};
 use super::resume::{self, ServerInfo, Start};
 use super::snapshot::{Bounds, Corrections, SnapshotRequest};
 use super::statement::{Statement, TargetTable};
 use super::transaction::{RollbackPoint, Transaction};
-use super::value::{Charset, Column, ValueType};
-use super::{compression, table};
+use super::value::{Column, ValueType};
+use super::{compression, table, table_map};
 use crate::changes::{self, CdcOptions, ChangeSource, PollStatus};
 use crate::reader::RowSource;
 use crate::url::Server;
-use crate::{Batch, Error, ReadOptions, Result, Warning, json, time};
+use crate::{Batch, Error, ReadOptions, Result, Warning, column_types, json, time};
 
 /// A batch of this size ends at the next transaction boundary.
 const SOFT_MAX_BATCH_BYTES: usize = 8 << 20;
@@ -35,10 +36,6 @@ const SOFT_MAX_BATCH_BYTES: usize = 8 << 20;
 const HARD_MAX_BATCH_BYTES: usize = 64 << 20;
 /// The longest single wait for the next binlog event.
 const POLL_TIMEOUT: Duration = Duration::from_millis(200);
-/// The interval at which an idle server sends heartbeat events.
-const HEARTBEAT_NS: u64 = 100_000_000;
-/// The value of `@mariadb_slave_capability` that declares support for `MariaDB`'s own event types.
-const MARIADB_REPLICA_CAPABILITY: u32 = 4;
 
 pub(crate) struct BinlogSource {
     server: Server,
@@ -51,10 +48,15 @@ pub(crate) struct BinlogSource {
     /// Whether the server converts table names to lower case.
     lowercases_names: bool,
     columns: Vec<String>,
-    /// All columns of the table, in binlog order.
-    column_layout: Vec<OutputColumn>,
-    /// The binlog's table ID for which `column_layout` is valid.
-    table_id: Option<u64>,
+    source_columns: SourceColumns,
+    history: History,
+    layout: Layout,
+    /// The error to report once the waiting changes of a table that no longer exists are read.
+    missing_table_error: Option<Error>,
+    /// An error that waits until the caller has the changes before it.
+    deferred_error: Option<Error>,
+    /// The table map for which `layout` is valid.
+    table_map: Option<TableMapEvent<'static>>,
     phase: Phase,
     /// Set once the format description event, which declares the checksum algorithm, has been read.
     has_format_description: bool,
@@ -92,18 +94,24 @@ impl BinlogSource {
         cdc: CdcOptions,
     ) -> Result<Self> {
         let mut connection = Connection::open(server, password, &options.wait_policy)?;
-        let (mut schema, mut table) = table::resolve_name(server, &options.table);
+        let (mut schema, mut table) = table::resolve_name(&mut connection, server, &options.table)?;
         // Such a server accepts `Orders` in a query, but writes `orders` to the binlog.
         let lowercases_names =
             connection.query_value("SELECT @@lower_case_table_names")?.as_deref() == Some("1");
         if lowercases_names {
             (schema, table) = (schema.to_lowercase(), table.to_lowercase());
         }
-        // Fails early if the table does not exist.
-        table::query_columns(&mut connection, &schema, &table)?;
+        let (catalog, missing_table_error) = match table::query_columns(&mut connection, &schema, &table) {
+            Err(error) if error.code == Some("no_such_table") && cdc.is_resuming() => {
+                (Vec::new(), Some(error))
+            }
+            columns => (columns?, None),
+        };
         let table_info = TableInfo::query(&mut connection, &schema, &table)?;
         gaps::check_settings(&mut connection)?;
-        let warnings = cdc.check_gaps(gaps::find_gaps(&mut connection, &schema, &table)?)?;
+        let gaps =
+            if catalog.is_empty() { Vec::new() } else { gaps::find_gaps(&mut connection, &schema, &table)? };
+        let warnings = cdc.check_gaps(gaps)?;
         let server_info = ServerInfo::query(&mut connection)?;
         let start = server_info.find_start(&mut connection, cdc.resume_from.as_ref())?;
         let end = current_position(&mut connection)?;
@@ -113,13 +121,17 @@ impl BinlogSource {
             Start::Position(position, gtids) => (Phase::OpenBinlog, (position, stored_file), gtids, None),
             Start::After(gtids) => (Phase::OpenBinlog, Default::default(), Some(gtids), Some(end.clone())),
         };
+        let definition = cdc.resume_from.as_ref().and_then(|resume| resume.definition.as_deref());
         let mut source = Self {
             server: server.clone(),
+            history: History::new(server_info.is_mariadb, definition),
             server_info,
             connection,
-            columns: Vec::new(),
-            column_layout: Vec::new(),
-            table_id: None,
+            columns: cdc.columns.clone(),
+            source_columns: SourceColumns::default(),
+            layout: Layout::default(),
+            deferred_error: None,
+            table_map: None,
             has_format_description: false,
             phase,
             last_checkpoint: (BinlogPosition::clone(&position), file),
@@ -129,7 +141,8 @@ impl BinlogSource {
             position,
             gtids,
             seek_end,
-            end_position: cdc.until_now.then_some(end),
+            end_position: (cdc.until_now || missing_table_error.is_some()).then_some(end),
+            missing_table_error,
             checkpointed_at: Instant::now(),
             transaction: Transaction::default(),
             options,
@@ -138,60 +151,66 @@ impl BinlogSource {
             table,
             lowercases_names,
         };
-        source.load_columns()?;
-        if is_resuming(&source.cdc) {
-            source.columns.clone_from(&source.cdc.columns);
+        if !source.cdc.is_resuming() {
+            source.start_with(&catalog)?;
+        } else if let Ok(layout) = Layout::new(&Definition::new(&catalog), &source.options.columns, 0) {
+            // Until the first table map, only truncate records can come.
+            let key = table::unique_key(&mut source.connection, &source.schema, &source.table)?;
+            source.source_columns = column_types::describe(layout.columns().map(Column::sink_column), &key);
         }
         Ok(source)
     }
 
-    /// Loads the table's current columns from `information_schema`.
-    fn load_columns(&mut self) -> Result<()> {
-        let table_columns = table::query_columns(&mut self.connection, &self.schema, &self.table)?;
-        let is_selected = |column: &Column| {
-            self.options.columns.is_empty()
-                || self.options.columns.iter().any(|name| name.eq_ignore_ascii_case(&column.name))
-        };
+    /// Takes the catalog's columns as the definition at the start of the stream.
+    fn start_with(&mut self, catalog: &[Column]) -> Result<()> {
         for name in &self.options.columns {
-            if !table_columns.iter().any(|column| column.name.eq_ignore_ascii_case(name)) {
+            if !catalog.iter().any(|column| column.name.eq_ignore_ascii_case(name)) {
                 return Err(Error::no_such_column(
                     &self.table,
                     name,
-                    table_columns.iter().map(|c| c.name.as_str()),
+                    catalog.iter().map(|c| c.name.as_str()),
                 ));
             }
         }
-        for column in table_columns.iter().filter(|column| is_selected(column)) {
-            if matches!(column.value_type, ValueType::Other(_) | ValueType::Text(Charset::Other)) {
-                let message = format!(
-                    "{} is {}, which the log stores in an unsupported form",
-                    column.name, column.sql_type
-                );
-                return Err(Error::invalid(message)
-                    .with_hint("leave it out with --columns, or use --mode incremental"));
-            }
-        }
-        self.columns = table_columns
-            .iter()
-            .filter(|column| is_selected(column))
-            .map(|column| format!("{} {}", column.name, column.sql_type))
-            .collect();
-        let prefix_for = |column: &Column| {
-            is_selected(column).then(|| {
-                let mut prefix = Vec::new();
-                json::write_string(column.name.as_bytes(), &mut prefix);
-                prefix.push(b':');
-                prefix
-            })
-        };
-        let layout = table_columns.iter().map(|column| (column.clone(), prefix_for(column))).collect();
-        self.column_layout = layout;
+        self.history.start_at(catalog);
+        self.cdc.columns.clear();
+        self.set_layout(
+            Layout::new(&Definition::new(catalog), &self.options.columns, catalog.len())?,
+            Vec::new(),
+        )?;
+        let gap = gaps::label_gap(&mut self.connection, &self.layout.columns().collect::<Vec<_>>())?;
+        self.warnings.extend(self.cdc.check_gaps(gap.into_iter().collect())?);
         Ok(())
     }
 
+    /// Switches to the columns of the rows that follow. Without a `logged_key`, the catalog's key applies.
+    fn set_layout(&mut self, layout: Layout, logged_key: Vec<String>) -> Result<()> {
+        let columns: Vec<_> = layout.columns().map(Column::signature).collect();
+        self.cdc.check_schema(&columns)?;
+        let key = if logged_key.is_empty() {
+            table::unique_key(&mut self.connection, &self.schema, &self.table)?
+        } else {
+            logged_key
+        };
+        self.source_columns = column_types::describe(layout.columns().map(Column::sink_column), &key);
+        self.cdc.columns.clone_from(&columns);
+        (self.columns, self.layout) = (columns, layout);
+        Ok(())
+    }
+
+    fn history_with_context(&mut self) -> (&mut History, Context<'_>) {
+        let target = TargetTable {
+            schema: &self.schema,
+            table: &self.table,
+            default_schema: "",
+            ignores_case: self.lowercases_names,
+        };
+        (&mut self.history, Context { connection: &mut self.connection, target, position: &self.position })
+    }
+
     /// Starts a consistent snapshot and records its binlog position.
-    fn start_snapshot(&mut self) -> Result<()> {
-        let key_columns = self.selected_key()?;
+    fn start_snapshot(&mut self, batch: &mut Batch) -> Result<()> {
+        let (key_columns, definition) = (self.selected_key(), self.history.to_stored());
         let mut connection = Connection::open_like(&self.connection)?;
         let request = SnapshotRequest {
             server: &self.server_info,
@@ -207,21 +226,25 @@ impl BinlogSource {
         }
         let options = ReadOptions { cursor: Vec::new(), after: None, overlap: None, ..self.options.clone() };
         let reader = table::Reader::in_transaction(connection, &self.server, options)?;
+        let catalog = table::query_columns(&mut self.connection, &self.schema, &self.table)?;
+        if definition != Some(Definition::new(&catalog).to_stored()) {
+            return Err(Error::unavailable("the table was altered while its snapshot started"));
+        }
+        if self.cdc.has_delivered_rows {
+            changes::append_truncate([&self.schema, &self.table, &self.position.to_text()], batch);
+        }
         self.phase = Phase::Snapshot(Box::new(reader), corrections);
         Ok(())
     }
 
     /// Returns the table's key, or an empty list unless records have all its columns. A floating-point key is left
     /// out too, because its text in a query may differ from that in the binlog.
-    fn selected_key(&mut self) -> Result<Vec<String>> {
-        let key_columns = table::unique_key(&mut self.connection, &self.schema, &self.table)?;
-        let is_usable = |name: &String| {
-            self.column_layout.iter().any(|(column, prefix)| {
-                let is_exact = !matches!(column.value_type, ValueType::Float | ValueType::Double);
-                column.name == *name && prefix.is_some() && is_exact
-            })
+    fn selected_key(&self) -> Vec<String> {
+        let key = &self.source_columns.key;
+        let is_inexact = |column: &Column| {
+            key.contains(&column.name) && matches!(column.value_type, ValueType::Float | ValueType::Double)
         };
-        Ok(if key_columns.iter().all(is_usable) { key_columns } else { Vec::new() })
+        if self.layout.columns().any(is_inexact) { Vec::new() } else { key.clone() }
     }
 
     /// Reads the changes after `gtids` and up to `end`. The stream continues where this stops.
@@ -281,41 +304,48 @@ impl BinlogSource {
             file: if is_seeking { Some("by GTID".into()) } else { self.file_identity.clone() },
             server: (!is_seeking).then(|| self.server_info.identity.clone()),
             transactions: self.gtids.as_ref().map(GtidSet::to_string),
+            definition: self.history.to_stored(),
             ..LogPosition::default()
         });
     }
 
     fn open_binlog(&mut self) -> Result<BinlogStream> {
-        self.table_id = None;
+        self.table_map = None;
         self.has_format_description = false;
-        if !self.position.is_resumable() {
-            let message =
-                format!("{} is beyond 4 GiB, where MySQL cannot start a reader", self.position.to_text());
-            return Err(Error::invalid(message).with_hint("remove the state to start over with all rows"));
-        }
-        let mut conn = self.connection.connect()?;
-        let mut replica_settings_sql = format!(
-            "SET @master_heartbeat_period = {HEARTBEAT_NS}, @source_heartbeat_period = {HEARTBEAT_NS}, \
-             @mariadb_slave_capability = {MARIADB_REPLICA_CAPABILITY}"
-        );
         let request = BinlogStreamRequest::new(self.cdc.server_id);
-        let request = match self.gtids.as_ref().filter(|_| self.seek_end.is_some()) {
-            None => request.with_filename(self.position.file.as_bytes()).with_pos(self.position.offset),
+        match self.gtids.as_ref().filter(|_| self.seek_end.is_some()) {
+            None => self.connection.open_binlog(self.position.request(self.cdc.server_id)?, ""),
             Some(gtids @ GtidSet::Mariadb(_)) => {
-                replica_settings_sql +=
-                    &format!(", @slave_connect_state = '{gtids}', @slave_gtid_strict_mode = 1");
-                request
+                let settings = format!(", @slave_connect_state = '{gtids}', @slave_gtid_strict_mode = 1");
+                self.connection.open_binlog(request, &settings)
             }
             Some(gtids) => {
                 let sids =
                     gtids.to_sids().map_err(|error| Error::invalid(format!("the state's GTIDs: {error}")))?;
-                request.with_gtid().with_gtid_set(sids)
+                self.connection.open_binlog(request.with_gtid().with_gtid_set(sids), "")
             }
+        }
+    }
+
+    /// Reads the next changes. If the table's definition stops the stream, the complete transactions before that
+    /// are returned first.
+    fn read_changes(&mut self, stream: &mut BinlogStream, batch: &mut Batch) -> Result<PollStatus> {
+        let error = match self.read_binlog(stream, batch) {
+            Ok(PollStatus::End) if self.missing_table_error.is_some() => {
+                self.deferred_error = self.missing_table_error.take();
+                return Ok(PollStatus::More);
+            }
+            Err(error) if matches!(error.code, Some("schema_changed" | "no_such_table")) => error,
+            result => return result,
         };
-        Ok(self.connection.wait(async move {
-            conn.query_drop(replica_settings_sql).await?;
-            conn.get_binlog_stream(request).await
-        })??)
+        let can_resume = batch.rows > 0 && self.transaction.start_position.is_resumable();
+        if !can_resume || self.transaction.start.roll_back(batch).is_err() || batch.rows == 0 {
+            return Err(error);
+        }
+        self.position = self.transaction.start_position.clone();
+        self.checkpoint(batch);
+        self.deferred_error = Some(error);
+        Ok(PollStatus::More)
     }
 
     fn read_binlog(&mut self, stream: &mut BinlogStream, batch: &mut Batch) -> Result<PollStatus> {
@@ -332,7 +362,7 @@ impl BinlogSource {
                 Ok(Some(event)) => {
                     let event = event?;
                     let is_heartbeat = event.header().event_type_raw() == HEARTBEAT_EVENT;
-                    self.handle_event(stream, &event, batch)?;
+                    self.handle_event(&event, batch)?;
                     self.track_progress(event.header().event_type_raw());
                     if is_heartbeat && !self.transaction.is_open() {
                         status = PollStatus::Idle;
@@ -355,6 +385,10 @@ impl BinlogSource {
         }
         if self.transaction.is_open() {
             self.transaction.split_batch();
+        } else if status != PollStatus::More && self.seek_end.is_none() {
+            // At the end of the log, the catalog applies. If this fails, the next table map tries again.
+            let (history, mut context) = self.history_with_context();
+            drop(history.complete(&mut context));
         }
         let is_checkpointed = self.last_checkpoint.0 == self.position
             && (self.last_checkpoint.1 == self.file_identity || self.file_identity.is_none());
@@ -392,32 +426,24 @@ impl BinlogSource {
         file.ok_or_else(|| Error::unavailable("the server sends a log file that it does not list"))
     }
 
-    fn handle_event(&mut self, stream: &BinlogStream, event: &Event, batch: &mut Batch) -> Result<()> {
+    fn handle_event(&mut self, event: &Event, batch: &mut Batch) -> Result<()> {
         let header = event.header();
-        let unreadable_event_error =
-            |error: std::io::Error| Error::invalid(format!("cannot read an event of the log: {error}"));
         self.transaction.payload.consume(header).map_err(unreadable_event_error)?;
-        // MariaDB starts each transaction with its own GTID event type.
-        if header.event_type_raw() == MARIADB_GTID_EVENT {
-            let event_data = event.data();
-            let sequence =
-                event_data.first_chunk::<8>().map(|bytes| u64::from_le_bytes(*bytes)).unwrap_or_default();
-            let domain = event_data
-                .get(8..12)
-                .and_then(|b| b.try_into().ok())
-                .map(u32::from_le_bytes)
-                .unwrap_or_default();
-            let is_standalone = event_data.get(12).is_some_and(|flags| flags & 1 == 1);
-            let gtid = Some(format!("{domain}-{}-{sequence}", header.server_id()));
-            let unread_gtid = Some(Gtid::Mariadb(domain, header.server_id(), sequence));
-            let (open, is_explicit) = (!is_standalone, !is_standalone);
-            return self.start_transaction(
-                Transaction { gtid, unread_gtid, open, is_explicit, ..Transaction::default() },
-                batch,
-            );
+        if let Some(MariadbGtidEvent { domain, sequence, is_standalone, is_uncommitted_alter }) =
+            MariadbGtidEvent::parse(event)
+        {
+            let transaction = Transaction {
+                gtid: Some(format!("{domain}-{}-{sequence}", header.server_id())),
+                unread_gtid: Some(Gtid::Mariadb(domain, header.server_id(), sequence)),
+                open: !is_standalone,
+                is_explicit: !is_standalone,
+                is_uncommitted_alter,
+                ..Transaction::default()
+            };
+            return self.start_transaction(transaction, batch);
         }
         if let Some(decompressed) = compression::decompress_event(event).map_err(unreadable_event_error)? {
-            return self.handle_event(stream, &decompressed, batch);
+            return self.handle_event(&decompressed, batch);
         }
         match event.read_data().map_err(unreadable_event_error)? {
             Some(EventData::RotateEvent(rotate)) => {
@@ -431,7 +457,8 @@ impl BinlogSource {
                 return Ok(());
             }
             Some(EventData::FormatDescriptionEvent(_)) => {
-                self.has_format_description = true;
+                // A restarted server gives the same table IDs to other tables.
+                (self.has_format_description, self.table_map) = (true, None);
                 // After a server crash, the last transaction of the previous file has no end.
                 self.start_transaction(Transaction::default(), batch)?;
                 return self.check_file_identity(format!("{}@{}", header.server_id(), header.timestamp()));
@@ -471,15 +498,17 @@ impl BinlogSource {
             }
             Some(EventData::TableMapEvent(map)) => {
                 let is_target = map.database_name() == self.schema && map.table_name() == self.table;
-                if !is_target && self.table_id == Some(map.table_id()) {
-                    self.table_id = None;
+                let has_known_id =
+                    self.table_map.as_ref().is_some_and(|known| known.table_id() == map.table_id());
+                if !is_target && has_known_id {
+                    self.table_map = None;
                 }
-                if is_target && self.table_id != Some(map.table_id()) {
-                    self.handle_table_map(&map)?;
+                if is_target && !has_known_id {
+                    self.handle_table_map(event, &map)?;
                 }
             }
             Some(EventData::RowsEvent(rows)) => {
-                self.handle_rows_event(stream, &rows, header.timestamp(), batch)?;
+                self.handle_rows_event(&rows, header.timestamp(), batch)?;
             }
             _ => {}
         }
@@ -495,7 +524,8 @@ impl BinlogSource {
         if self.transaction.open && self.transaction.is_explicit && self.table_info.is_transactional {
             self.transaction.start.roll_back(batch)?;
         }
-        self.transaction = Transaction { start: RollbackPoint::at_end_of(batch, 0), ..transaction };
+        let (start, start_position) = (RollbackPoint::at_end_of(batch, 0), self.position.clone());
+        self.transaction = Transaction { start_position, start, ..transaction };
         Ok(())
     }
 
@@ -521,12 +551,14 @@ impl BinlogSource {
         seconds: u32,
         batch: &mut Batch,
     ) -> Result<()> {
-        let statement_sql = if self.lowercases_names { text.to_lowercase() } else { text.to_owned() };
+        if self.transaction.is_uncommitted_alter {
+            return Ok(());
+        }
         let restart_hint = "remove the state to start over with all rows";
-        match Statement::classify(
-            &statement_sql,
-            TargetTable { schema: &self.schema, table: &self.table, default_schema },
-        ) {
+        let statement =
+            Statement::classify(text, TargetTable { default_schema, ..self.history_with_context().1.target });
+        let alteration = statement.alteration();
+        match statement {
             Statement::Begin => (self.transaction.open, self.transaction.is_explicit) = (true, true),
             Statement::Commit => self.transaction.open = false,
             Statement::Rollback => {
@@ -549,64 +581,58 @@ impl BinlogSource {
                     rollback_point.roll_back(batch)?;
                 }
             }
-            Statement::Truncate => self.write_change(b't', None, [None, None], seconds, batch)?,
+            // A table that is gone for good ends the run. Its copies keep their rows.
+            Statement::Drop if self.missing_table_error.is_some() => {
+                return self.missing_table_error.take().map_or(Ok(()), Err);
+            }
+            Statement::Truncate | Statement::Drop => {
+                self.write_change(b't', None, [None, None], seconds, batch)?;
+            }
             Statement::TruncatePartitions(names) => {
                 for name in names {
                     self.write_change(b't', Some(&name), [None, None], seconds, batch)?;
                     batch.warnings.push(changes::partition_truncated_warning(&self.table, &name));
                 }
             }
-            Statement::ReplaceTable if self.cdc.accept_schema => {}
             Statement::ReplaceTable => {
-                let message =
-                    format!("{} got rows of another table: {}", self.table, abbreviate(&statement_sql));
-                return Err(Error::invalid(message)
-                    .with_code("schema_changed")
-                    .with_hint(changes::ACCEPT_SCHEMA_HINT));
+                let message = format!("{} got rows of another table: {}", self.table, abbreviate(text));
+                if !self.cdc.accept_schema {
+                    return Err(Error::invalid(message).with_code("schema_changed").with_hint(
+                        "if it has the same rows, as after gh-ost, continue by --accept-schema; otherwise by --resnapshot",
+                    ));
+                }
+                batch.warnings.push(Warning::new(message, "if it has other rows, --resnapshot reads them"));
             }
             Statement::ModifyRows => {
                 return Err(Error::invalid("the log has a statement instead of the changed rows")
                     .with_hint(format!("SET GLOBAL binlog_format = 'ROW', {restart_hint}")));
             }
-            Statement::Other => {}
+            Statement::Alter(_) | Statement::Other => {}
+        }
+        if let Some(alteration) = alteration {
+            self.history.apply(&alteration);
+            self.table_map = None;
         }
         Ok(())
     }
 
-    /// Matches a table map event to the catalog's current columns. The event may describe an older schema.
-    fn handle_table_map(&mut self, map: &TableMapEvent) -> Result<()> {
-        self.load_columns()?;
-        let logged_names = logged_column_names(map);
-        self.cdc.check_schema(&self.columns, logged_names.is_none())?;
-        let column_count = usize::try_from(map.columns_count()).unwrap_or_default();
-        let logged_types: Vec<_> =
-            (0..column_count).map(|index| map.get_column_type(index).ok().flatten()).collect();
-        self.column_layout =
-            match_logged_columns(&self.column_layout, logged_names.as_deref(), &logged_types).ok_or_else(
-                || {
-                    Error::invalid("the log has other columns than the table has now")
-                        .with_code("schema_changed")
-                        .with_hint("remove the state to start over with all rows")
-                },
-            )?;
-        self.cdc.columns.clone_from(&self.columns);
-        self.table_id = Some(map.table_id());
+    /// Switches to the definition that the table had when the event was logged.
+    fn handle_table_map(&mut self, event: &Event, map: &TableMapEvent) -> Result<()> {
+        let selection = self.options.columns.clone();
+        let (history, mut context) = self.history_with_context();
+        let (definition, key) = history.resolve(map, &mut context)?;
+        let layout =
+            Layout::new(definition, &selection, usize::try_from(map.columns_count()).unwrap_or_default())?;
+        self.set_layout(layout, key)?;
+        self.table_map = Some(table_map::for_decoding(event, map).map_err(unreadable_event_error)?);
         Ok(())
     }
 
-    fn handle_rows_event(
-        &mut self,
-        stream: &BinlogStream,
-        rows: &RowsEventData,
-        seconds: u32,
-        batch: &mut Batch,
-    ) -> Result<()> {
-        if self.table_id != Some(rows.table_id()) {
+    fn handle_rows_event(&mut self, rows: &RowsEventData, seconds: u32, batch: &mut Batch) -> Result<()> {
+        let Some(table_map) = self.table_map.take_if(|map| map.table_id() == rows.table_id()) else {
             return Ok(());
-        }
-        let table_map =
-            stream.get_tme(rows.table_id()).ok_or_else(|| Error::invalid("rows of an unknown table"))?;
-        for row in rows.rows(table_map) {
+        };
+        for row in rows.rows(&table_map) {
             let (before, after) =
                 row.map_err(|error| Error::invalid(format!("a row of the log: {error}")))?;
             let op = match (&before, &after) {
@@ -616,6 +642,7 @@ impl BinlogSource {
             };
             self.write_change(op, None, [before.as_ref(), after.as_ref()], seconds, batch)?;
         }
+        self.table_map = Some(table_map);
         Ok(())
     }
 
@@ -631,9 +658,9 @@ impl BinlogSource {
         out.extend_from_slice(b"{\"record\":\"row_change\",\"op\":\"");
         out.push(op);
         out.extend_from_slice(b"\",\"before\":");
-        write_row(&self.column_layout, before, out)?;
+        self.layout.write_row(before, out)?;
         out.extend_from_slice(b",\"after\":");
-        write_row(&self.column_layout, after, out)?;
+        self.layout.write_row(after, out)?;
         self.transaction.change_count += 1;
         let Transaction { gtid, change_count, .. } = &self.transaction;
         let source_suffix = format!(
@@ -653,13 +680,6 @@ impl BinlogSource {
 }
 
 const HEARTBEAT_EVENT: u8 = 27;
-const MARIADB_GTID_EVENT: u8 = 162;
-
-/// Returns whether there is a position to resume from. If so, the stored columns apply until the next table
-/// map event.
-fn is_resuming(cdc: &CdcOptions) -> bool {
-    cdc.resume_from.as_ref().is_some_and(|position| position.at.is_some())
-}
 
 /// Shortens a statement to one line of at most 100 characters, for error messages.
 fn abbreviate(text: &str) -> String {
@@ -671,11 +691,20 @@ impl ChangeSource for BinlogSource {
         &self.columns
     }
 
+    fn source_columns(&self) -> &SourceColumns {
+        &self.source_columns
+    }
+
+    fn needs_snapshot(&self) -> bool {
+        matches!(self.phase, Phase::StartSnapshot)
+    }
+
     fn next_batch(&mut self, batch: &mut Batch) -> Result<PollStatus> {
+        self.deferred_error.take().map_or(Ok(()), Err)?;
         batch.warnings.append(&mut self.warnings);
         match std::mem::replace(&mut self.phase, Phase::OpenBinlog) {
             Phase::StartSnapshot => {
-                self.start_snapshot()?;
+                self.start_snapshot(batch)?;
                 Ok(PollStatus::More)
             }
             Phase::Snapshot(reader, corrections) => self.read_snapshot(reader, corrections, batch),
@@ -684,7 +713,7 @@ impl ChangeSource for BinlogSource {
                 self.next_batch(batch)
             }
             Phase::Streaming(mut stream) => {
-                let status = self.read_binlog(&mut stream, batch)?;
+                let status = self.read_changes(&mut stream, batch)?;
                 self.phase = Phase::Streaming(stream);
                 Ok(status)
             }

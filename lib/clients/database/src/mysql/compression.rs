@@ -19,22 +19,28 @@ pub(crate) fn decompress_event(event: &Event) -> Result<Option<Event>> {
     let (prefix, compressed) = offset
         .and_then(|offset| event_data.split_at_checked(offset))
         .ok_or_else(|| Error::new(ErrorKind::InvalidData, "a compressed event that is cut off"))?;
-    let inflated_data = inflate(compressed, MAX_PACKET_BYTES)?;
+    rebuild_event(event, plain_type, &[prefix, &inflate(compressed, MAX_PACKET_BYTES)?]).map(Some)
+}
+
+/// Returns a copy of an event with another type, and the concatenated `parts` as its data.
+pub(super) fn rebuild_event(event: &Event, event_type: u8, parts: &[&[u8]]) -> Result<Event> {
+    let (header, event_data) = (event.header(), event.data());
     // The data is followed by a checksum. It is not verified after this point, so zeros replace it.
-    let data_bytes = prefix.len() + inflated_data.len();
+    let data_bytes = parts.iter().map(|part| part.len()).sum::<usize>();
     let checksum_bytes = (header.event_size() as usize).saturating_sub(EVENT_HEADER_BYTES + event_data.len());
     let event_size = u32::try_from(EVENT_HEADER_BYTES + data_bytes + checksum_bytes).map_err(Error::other)?;
     let mut event_bytes = Vec::with_capacity(EVENT_HEADER_BYTES + data_bytes + checksum_bytes);
     event_bytes.extend(header.timestamp().to_le_bytes());
-    event_bytes.push(plain_type);
+    event_bytes.push(event_type);
     event_bytes.extend(header.server_id().to_le_bytes());
     event_bytes.extend(event_size.to_le_bytes());
     event_bytes.extend(header.log_pos().to_le_bytes());
     event_bytes.extend(header.flags_raw().to_le_bytes());
-    event_bytes.extend(prefix);
-    event_bytes.extend(inflated_data);
+    for part in parts {
+        event_bytes.extend_from_slice(part);
+    }
     event_bytes.resize(EVENT_HEADER_BYTES + data_bytes + checksum_bytes, 0);
-    Event::read(event.fde(), &event_bytes[..]).map(Some)
+    Event::read(event.fde(), &event_bytes[..])
 }
 
 /// For a compressed event type, returns the uncompressed type and the offset of the compressed data.

@@ -5,7 +5,10 @@ use std::time::Duration;
 
 use connection::tls::{Explanation, Identity, explain, read_ca_file};
 use mysql_async::prelude::Queryable;
-use mysql_async::{ClientIdentity, Conn, DriverError, IoError, Opts, OptsBuilder, SslOpts, TlsError, Value};
+use mysql_async::{
+    BinlogStream, BinlogStreamRequest, ClientIdentity, Conn, DriverError, IoError, Opts, OptsBuilder,
+    SslOpts, TlsError, Value,
+};
 use rustls_native_certs::load_native_certs;
 use tokio::runtime::{Builder, Runtime};
 
@@ -34,6 +37,11 @@ const MAX_PACKET_BYTES: usize = 1 << 30;
 /// reader.
 const SESSION_SETTINGS: &str = "SET SESSION time_zone = '+00:00', sql_mode = '', net_write_timeout = 3600, \
     net_read_timeout = 3600, wait_timeout = 28800, lock_wait_timeout = 10";
+
+/// The interval at which an idle server sends heartbeat events.
+const HEARTBEAT_NS: u64 = 100_000_000;
+/// The value of `@mariadb_slave_capability` that declares support for `MariaDB`'s own event types.
+const MARIADB_REPLICA_CAPABILITY: u32 = 4;
 
 pub(crate) struct Connection {
     pub(crate) runtime: Runtime,
@@ -101,6 +109,23 @@ impl Connection {
         Ok(conn)
     }
 
+    /// Starts a binlog stream on an additional connection. `more_settings` continues a `SET` statement.
+    pub(super) fn open_binlog(
+        &self,
+        request: BinlogStreamRequest,
+        more_settings: &str,
+    ) -> Result<BinlogStream> {
+        let mut conn = self.connect()?;
+        let settings = format!(
+            "SET @master_heartbeat_period = {HEARTBEAT_NS}, @source_heartbeat_period = {HEARTBEAT_NS}, \
+             @mariadb_slave_capability = {MARIADB_REPLICA_CAPABILITY}{more_settings}"
+        );
+        Ok(self.wait(async move {
+            conn.query_drop(settings).await?;
+            conn.get_binlog_stream(request).await
+        })??)
+    }
+
     /// Returns the result of a query that identifies the server. Further connections must get the same: a
     /// balancer or a changed DNS record may lead them elsewhere.
     pub(super) fn pin_server(&mut self, sql: &'static str) -> Result<String> {
@@ -126,10 +151,15 @@ impl Connection {
         Ok(self.wait_policy.wait(&self.runtime, conn.query_drop(sql))??)
     }
 
+    /// Runs a query and returns its rows as the server sends them.
+    pub(super) fn query_raw(&mut self, sql: &str) -> Result<Vec<mysql_async::Row>> {
+        let conn = self.conn.as_mut().ok_or_else(in_use_error)?;
+        Ok(self.wait_policy.wait(&self.runtime, conn.query(sql))??)
+    }
+
     /// Runs a query and returns its rows as text, with `None` for NULL.
     pub(crate) fn query_rows(&mut self, sql: &str) -> Result<Vec<Vec<Option<String>>>> {
-        let conn = self.conn.as_mut().ok_or_else(in_use_error)?;
-        let rows: Vec<mysql_async::Row> = self.wait_policy.wait(&self.runtime, conn.query(sql))??;
+        let rows = self.query_raw(sql)?;
         let to_text = |value: Value| match value {
             Value::NULL => None,
             Value::Bytes(bytes) => Some(String::from_utf8_lossy(&bytes).into_owned()),
@@ -195,6 +225,11 @@ fn tls_options(mode: TlsMode, files: &TlsFiles) -> Result<SslOpts> {
 
 pub(crate) fn in_use_error() -> Error {
     Error::unavailable("the connection is in use")
+}
+
+#[expect(clippy::needless_pass_by_value, reason = "passed to `map_err`")]
+pub(super) fn unreadable_event_error(error: std::io::Error) -> Error {
+    Error::invalid(format!("cannot read an event of the log: {error}"))
 }
 
 /// Quotes an SQL identifier.

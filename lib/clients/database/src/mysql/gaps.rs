@@ -1,6 +1,7 @@
 //! Detects changes to a table that the server's binlog omits.
 
 use super::connection::{Connection, quote_identifier};
+use super::value::{Column, ValueType};
 use crate::changes::Gap;
 use crate::{Error, Result};
 
@@ -64,6 +65,19 @@ pub(crate) fn find_gaps(connection: &mut Connection, schema: &str, table: &str) 
     gaps.extend(replica_gap(connection)?);
     gaps.extend(cascade_gap(connection, schema, table)?);
     Ok(gaps)
+}
+
+/// Finds labels that the catalog may have lost: it shows a character outside Unicode's basic plane as `?`.
+pub(super) fn label_gap(connection: &mut Connection, columns: &[&Column]) -> Result<Option<Gap>> {
+    let is_doubtful = |column: &&&Column| {
+        matches!(column.value_type, ValueType::Enum(_) | ValueType::Set(_)) && column.sql_type.contains('?')
+    };
+    let Some(column) = columns.iter().find(is_doubtful) else { return Ok(None) };
+    let setting = connection.query_rows("SHOW GLOBAL VARIABLES LIKE 'binlog_row_metadata'")?;
+    Ok((!setting.iter().flatten().flatten().any(|value| value == "FULL")).then(|| {
+        let message = format!("if a label of {} has an emoji, changes have `?` in its place", column.name);
+        Gap::minor(message, "SET GLOBAL binlog_row_metadata = 'FULL'")
+    }))
 }
 
 /// Finds gaps caused by `binlog-do-db` and `binlog-ignore-db`.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use mysql_async::Sid;
-use mysql_async::binlog::events::{GtidEvent, PreviousGtidsEvent};
+use mysql_async::binlog::events::{Event, GtidEvent, PreviousGtidsEvent};
 
 /// The ID of one transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,6 +27,40 @@ pub(super) enum GtidSet {
 impl From<&GtidEvent> for Gtid {
     fn from(event: &GtidEvent) -> Self {
         Self::Mysql(source_name(event.sid(), event.tag().map(|tag| &**tag)), event.gno())
+    }
+}
+
+pub(super) const MARIADB_GTID_EVENT: u8 = 162;
+
+/// The event with which `MariaDB` starts each transaction.
+pub(super) struct MariadbGtidEvent {
+    pub(super) domain: u32,
+    pub(super) sequence: u64,
+    /// Whether a single statement follows, without BEGIN and COMMIT.
+    pub(super) is_standalone: bool,
+    /// Whether that statement is the start or the rollback of an ALTER, which `binlog_alter_two_phase` logs.
+    pub(super) is_uncommitted_alter: bool,
+}
+
+impl MariadbGtidEvent {
+    /// Returns `None` for another kind of event. The layout is that of `Gtid_log_event` in the server.
+    pub(super) fn parse(event: &Event) -> Option<Self> {
+        const STANDALONE: u8 = 1;
+        const HAS_COMMIT_ID: u8 = 2;
+        const XA: u8 = 64 | 128;
+        const START_OR_ROLLBACK_ALTER: u8 = 2 | 8;
+        let data = (event.header().event_type_raw() == MARIADB_GTID_EVENT).then(|| event.data())?;
+        let (sequence, data) = data.split_first_chunk()?;
+        let (domain, data) = data.split_first_chunk()?;
+        let (flags, data) = data.split_first()?;
+        let extra_flags =
+            data.get(if flags & HAS_COMMIT_ID == 0 { 0 } else { 8 }).filter(|_| flags & XA == 0);
+        Some(Self {
+            domain: u32::from_le_bytes(*domain),
+            sequence: u64::from_le_bytes(*sequence),
+            is_standalone: flags & STANDALONE != 0,
+            is_uncommitted_alter: extra_flags.is_some_and(|flags| flags & START_OR_ROLLBACK_ALTER != 0),
+        })
     }
 }
 

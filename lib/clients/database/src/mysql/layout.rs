@@ -1,99 +1,73 @@
-//! Matches the columns of binlog events with those of the table, and writes their rows as JSON.
+//! Selects the columns of binlog rows, and writes the rows as JSON.
 
-use mysql_async::binlog::events::{OptionalMetadataField, TableMapEvent};
 use mysql_async::binlog::row::BinlogRow;
-use mysql_async::consts::ColumnType;
 
-use super::value::{self, Column};
-use crate::{Error, Result};
+use super::definition::Definition;
+use super::history::unknown_definition_error;
+use super::value::{self, Charset, Column, ValueType};
+use crate::{Error, Result, json};
 
-/// A column and, if it is selected, its JSON key prefix.
-pub(super) type OutputColumn = (Column, Option<Vec<u8>>);
+/// The selected columns of a table, and their places in a binlog row.
+#[derive(Debug, Default)]
+pub(super) struct Layout {
+    /// The index in the row, the JSON key prefix and the column.
+    fields: Vec<(usize, Vec<u8>, Column)>,
+    /// The number of values in a complete row, including hidden ones.
+    row_length: usize,
+}
 
-/// Returns the column names of a table map event, or `None` if `binlog_row_metadata` omits them.
-pub(super) fn logged_column_names(map: &TableMapEvent) -> Option<Vec<String>> {
-    map.iter_optional_meta().find_map(|field| match field {
-        Ok(OptionalMetadataField::ColumnName(names)) => {
-            names.iter_names().map(|name| name.ok().map(|name| name.name().into_owned())).collect()
+impl Layout {
+    /// Selects the columns named in `selection`, or all if it is empty. Fails if one cannot be decoded.
+    pub(super) fn new(definition: &Definition, selection: &[String], row_length: usize) -> Result<Self> {
+        let mut selected = Vec::new();
+        for (index, (name, column)) in definition.0.iter().enumerate() {
+            if !selection.is_empty() && !selection.iter().any(|selected| selected.eq_ignore_ascii_case(name))
+            {
+                continue;
+            }
+            let column = column.as_ref().ok_or_else(|| {
+                unknown_definition_error(&format!("the column {name}"), "it was changed again afterwards")
+            })?;
+            if matches!(column.value_type, ValueType::Other(_) | ValueType::Text(Charset::Other)) {
+                let message =
+                    format!("{name} is {}, which the log stores in an unsupported form", column.sql_type);
+                return Err(Error::invalid(message)
+                    .with_hint("leave it out with --columns, or use --mode incremental"));
+            }
+            selected.push((index, column));
         }
-        _ => None,
-    })
-}
-
-/// Orders the columns as in the binlog: by `names` if present, otherwise unchanged. Returns `None` if they do
-/// not match the logged names and types.
-pub(super) fn match_logged_columns(
-    layout: &[OutputColumn],
-    names: Option<&[String]>,
-    types: &[Option<ColumnType>],
-) -> Option<Vec<OutputColumn>> {
-    let by_name = |name: &String| layout.iter().find(|(column, _)| column.name == *name).cloned();
-    let ordered_columns: Vec<_> = match names {
-        Some(names) => names.iter().map(by_name).collect::<Option<_>>()?,
-        None => layout.to_vec(),
-    };
-    let is_compatible = |((column, _), logged_type): (&OutputColumn, &Option<ColumnType>)| {
-        logged_type.is_none_or(|logged_type| column.value_type.is_compatible_with(logged_type))
-    };
-    (ordered_columns.len() == types.len() && ordered_columns.iter().zip(types).all(is_compatible))
-        .then_some(ordered_columns)
-}
-
-pub(super) fn write_row(layout: &[OutputColumn], row: Option<&BinlogRow>, out: &mut Vec<u8>) -> Result<()> {
-    let Some(row) = row else {
-        out.extend_from_slice(b"null");
-        return Ok(());
-    };
-    if row.len() != layout.len() {
-        return Err(Error::invalid("the log only has parts of rows")
-            .with_hint("SET GLOBAL binlog_row_image = 'FULL'"));
+        let prefixes = json::field_prefixes(selected.iter().map(|(_, column)| column.name.as_str()));
+        let fields = selected
+            .into_iter()
+            .zip(prefixes)
+            .map(|((index, column), prefix)| (index, prefix, column.clone()));
+        Ok(Self { fields: fields.collect(), row_length })
     }
-    let mut separator = b'{';
-    for (index, (column, prefix)) in layout.iter().enumerate() {
-        let (Some(prefix), Some(value)) = (prefix, row.as_ref(index)) else { continue };
-        out.push(separator);
-        separator = b',';
-        out.extend_from_slice(prefix);
-        value::write_binlog_value(&column.value_type, value, out)?;
-    }
-    if separator == b'{' {
-        out.push(b'{');
-    }
-    out.push(b'}');
-    Ok(())
-}
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::mysql::value::ValueType;
+    pub(super) fn columns(&self) -> impl Iterator<Item = &Column> {
+        self.fields.iter().map(|(_, _, column)| column)
+    }
 
-    #[test]
-    fn matches_reordered_columns_by_name_or_rejects_them() {
-        let output_column = |name: &str, kind| {
-            let column =
-                Column { name: name.to_owned(), sql_type: String::new(), value_type: kind, not_null: false };
-            (column, Some(name.as_bytes().to_vec()))
+    pub(super) fn write_row(&self, row: Option<&BinlogRow>, out: &mut Vec<u8>) -> Result<()> {
+        let Some(row) = row else {
+            out.extend_from_slice(b"null");
+            return Ok(());
         };
-        let layout = [
-            output_column("id", ValueType::Int { bits: 64, unsigned: false }),
-            output_column("price", ValueType::Decimal),
-        ];
-        let (int, decimal) = (Some(ColumnType::MYSQL_TYPE_LONG), Some(ColumnType::MYSQL_TYPE_NEWDECIMAL));
-        let matched_column_names = |names: Option<[&str; 2]>, types: &[_]| {
-            let names = names.map(|names| names.map(str::to_owned));
-            let ordered_columns =
-                match_logged_columns(&layout, names.as_ref().map(<[String; 2]>::as_slice), types)?;
-            Some(ordered_columns.into_iter().map(|(column, _)| column.name).collect::<Vec<_>>().join(" "))
+        let partial_row_error = || {
+            Error::invalid("the log only has parts of rows").with_hint("SET GLOBAL binlog_row_image = 'FULL'")
         };
-        assert_eq!(matched_column_names(Some(["price", "id"]), &[decimal, int]).as_deref(), Some("price id"));
-        assert_eq!(matched_column_names(None, &[int, decimal]).as_deref(), Some("id price"));
-        assert_eq!(matched_column_names(None, &[decimal, int]), None);
-        assert_eq!(matched_column_names(None, &[int]), None);
-        assert_eq!(
-            matched_column_names(Some(["id", "cost"]), &[int, decimal]),
-            None,
-            "a renamed column cannot be matched"
-        );
+        if row.len() != self.row_length {
+            return Err(partial_row_error());
+        }
+        for (index, prefix, column) in &self.fields {
+            out.extend_from_slice(prefix);
+            value::write_binlog_value(
+                &column.value_type,
+                row.as_ref(*index).ok_or_else(partial_row_error)?,
+                out,
+            )?;
+        }
+        out.extend_from_slice(if self.fields.is_empty() { b"{}" } else { b"}" });
+        Ok(())
     }
 }

@@ -1,8 +1,10 @@
 //! Positions in the binary log: parsing, comparison, and querying the server's current position.
 
+use mysql_async::BinlogStreamRequest;
+
 use super::connection::{Connection, in_use_error};
 use super::gaps;
-use crate::Result;
+use crate::{Error, Result};
 
 /// A binlog file name and a byte offset in that file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -39,6 +41,15 @@ impl BinlogPosition {
     /// through one large transaction, after which the next file starts.
     pub(super) fn is_resumable(&self) -> bool {
         u32::try_from(self.offset).is_ok()
+    }
+
+    /// Builds the request for a stream that starts here.
+    pub(super) fn request(&self, server_id: u32) -> Result<BinlogStreamRequest<'_>> {
+        if !self.is_resumable() {
+            let message = format!("{} is beyond 4 GiB, where MySQL cannot start a reader", self.to_text());
+            return Err(Error::invalid(message).with_hint("remove the state to start over with all rows"));
+        }
+        Ok(BinlogStreamRequest::new(server_id).with_filename(self.file.as_bytes()).with_pos(self.offset))
     }
 }
 

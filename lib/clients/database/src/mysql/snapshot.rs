@@ -172,17 +172,11 @@ impl Corrections {
     }
 
     fn key(&self, row: &[u8]) -> Result<String> {
-        use ndjson::Value;
         let mut parts = vec![""; self.key_columns.len()];
         let visited = ndjson::for_each_field(row, |name, value| {
             let name = name.decode();
             if let Some(index) = self.key_columns.iter().position(|column| *column == name) {
-                parts[index] = match value {
-                    Value::Number(text) | Value::Array(text) | Value::Object(text) => text,
-                    Value::Text(text) => text.quoted(),
-                    Value::Bool(true) => "true",
-                    Value::Bool(false) | Value::Null | Value::Missing => "",
-                };
+                parts[index] = crate::json::source_text(value);
             }
         });
         visited.map_err(|error| Error::invalid(error.to_string()))?;

@@ -1,5 +1,7 @@
 //! Classifies the SQL statements in the binlog, which the server logs verbatim, by their effect on one table.
 
+use super::alter::{self, Alteration};
+
 /// The effect of a statement on the transaction or on the target table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Statement {
@@ -13,6 +15,10 @@ pub(crate) enum Statement {
     RollbackTo(String),
     /// Removes all rows of the table.
     Truncate,
+    /// Drops the table, or gives it another name.
+    Drop,
+    /// Changes the columns of the table.
+    Alter(Alteration),
     /// Removes all rows of the named partitions.
     TruncatePartitions(Vec<String>),
     /// Replaces the table, or some of its rows, with those of another table.
@@ -28,10 +34,18 @@ pub(crate) struct TargetTable<'a> {
     pub(crate) schema: &'a str,
     pub(crate) table: &'a str,
     pub(crate) default_schema: &'a str,
+    /// Whether the server converts names of tables and databases to lower case.
+    pub(crate) ignores_case: bool,
+}
+
+impl TargetTable<'_> {
+    fn is_same_name(&self, name: Option<&str>, expected: &str) -> bool {
+        name.is_some_and(|name| name == expected || self.ignores_case && name.to_lowercase() == expected)
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Token {
+pub(super) enum Token {
     /// A keyword or an unquoted identifier.
     Word(String),
     Quoted(String),
@@ -39,11 +53,11 @@ enum Token {
 }
 
 impl Token {
-    fn is_keyword(&self, keyword: &str) -> bool {
+    pub(super) fn is_keyword(&self, keyword: &str) -> bool {
         matches!(self, Self::Word(text) if text.eq_ignore_ascii_case(keyword))
     }
 
-    fn name(&self) -> Option<&str> {
+    pub(super) fn name(&self) -> Option<&str> {
         match self {
             Self::Word(name) | Self::Quoted(name) => Some(name),
             Self::Symbol(_) => None,
@@ -62,6 +76,15 @@ impl Statement {
             }
         }
         parser.parse_statement()
+    }
+
+    /// Returns the effect on the table's columns, if there is one.
+    pub(crate) fn alteration(&self) -> Option<Alteration> {
+        match self {
+            Self::Alter(alteration) => Some(alteration.clone()),
+            Self::Drop | Self::ReplaceTable => Some(Alteration::Unknown),
+            _ => None,
+        }
     }
 }
 
@@ -100,25 +123,28 @@ impl Parser<'_> {
 
     /// Consumes a table name and returns whether it names the target table.
     fn eat_table_name(&mut self) -> bool {
-        let schema_or_table = self.take_name();
-        if self.tokens.first() != Some(&Token::Symbol('.')) {
-            return schema_or_table == self.target.table && self.target.default_schema == self.target.schema;
+        let (mut schema, mut table) = (self.target.default_schema.to_owned(), self.take_name());
+        if self.tokens.first() == Some(&Token::Symbol('.')) {
+            self.skip();
+            schema = std::mem::replace(&mut table, self.take_name());
         }
-        self.skip();
-        schema_or_table == self.target.schema && self.take_name() == self.target.table
+        self.target.is_same_name(Some(&schema), self.target.schema)
+            && self.target.is_same_name(Some(&table), self.target.table)
     }
 
     /// Returns whether any remaining token names the target table.
     fn mentions_target(&self) -> bool {
-        let TargetTable { schema, table, default_schema } = self.target;
+        let target @ TargetTable { schema, table, default_schema, .. } = self.target;
         let is_in_schema = |index: usize| match index.checked_sub(1).map(|before| &self.tokens[before]) {
-            Some(Token::Symbol('.')) => index > 1 && self.tokens[index - 2].name() == Some(schema),
+            Some(Token::Symbol('.')) => {
+                index > 1 && target.is_same_name(self.tokens[index - 2].name(), schema)
+            }
             _ => default_schema == schema,
         };
         self.tokens
             .iter()
             .enumerate()
-            .any(|(index, token)| token.name() == Some(table) && is_in_schema(index))
+            .any(|(index, token)| target.is_same_name(token.name(), table) && is_in_schema(index))
     }
 
     fn parse_statement(&mut self) -> Statement {
@@ -175,7 +201,8 @@ impl Parser<'_> {
         let mut is_target = false;
         if self.eat_any(&["DATABASE", "SCHEMA"]) {
             self.eat(&["IF", "EXISTS"]);
-            is_target = self.take_name() == self.target.schema;
+            let name = self.take_name();
+            is_target = self.target.is_same_name(Some(&name), self.target.schema);
         } else if self.eat_any(&["TABLE", "TABLES"]) {
             self.eat(&["IF", "EXISTS"]);
             is_target = self.eat_table_name();
@@ -184,7 +211,7 @@ impl Parser<'_> {
                 is_target |= self.eat_table_name();
             }
         }
-        if is_target { Statement::Truncate } else { Statement::Other }
+        if is_target { Statement::Drop } else { Statement::Other }
     }
 
     fn parse_rename(&mut self) -> Statement {
@@ -206,7 +233,7 @@ impl Parser<'_> {
         }
         match (is_old_name, is_new_name) {
             (_, true) => Statement::ReplaceTable,
-            (true, false) => Statement::Truncate,
+            (true, false) => Statement::Drop,
             (false, false) => Statement::Other,
         }
     }
@@ -214,6 +241,7 @@ impl Parser<'_> {
     fn parse_alter(&mut self) -> Statement {
         self.eat(&["IF", "EXISTS"]);
         let is_target = self.eat_table_name();
+        let clauses = self.tokens;
         while !self.tokens.is_empty() {
             let removes_partition = self.eat(&["DROP", "PARTITION"]) || self.eat(&["TRUNCATE", "PARTITION"]);
             if removes_partition || self.eat(&["CONVERT", "PARTITION"]) {
@@ -242,13 +270,13 @@ impl Parser<'_> {
                 self.eat_any(&["TO", "AS"]);
                 match (is_target, self.eat_table_name()) {
                     (false, true) => return Statement::ReplaceTable,
-                    (true, false) => return Statement::Truncate,
+                    (true, false) => return Statement::Drop,
                     _ => {}
                 }
             }
             self.skip();
         }
-        Statement::Other
+        alter::parse(clauses).filter(|_| is_target).map_or(Statement::Other, Statement::Alter)
     }
 }
 
@@ -316,12 +344,15 @@ mod tests {
     use super::*;
 
     fn classify(text: &str, default_schema: &str) -> Statement {
-        Statement::classify(text, TargetTable { schema: "shop", table: "t", default_schema })
+        Statement::classify(
+            text,
+            TargetTable { schema: "shop", table: "t", default_schema, ignores_case: false },
+        )
     }
 
     #[test]
     fn classifies_statements() {
-        use Statement::{Begin, Commit, ModifyRows, Other, ReplaceTable, Rollback, Truncate};
+        use Statement::{Begin, Commit, Drop, ModifyRows, Other, ReplaceTable, Rollback, Truncate};
         let partitions =
             |names: &[&str]| Statement::TruncatePartitions(names.iter().map(|n| (*n).to_owned()).collect());
         for (text, expected) in [
@@ -343,19 +374,19 @@ mod tests {
             ("/* TRUNCATE t */ TRUNCATE u", Other),
             ("TRUNCATE bookshop.t", Other),
             ("TRUNCATE stock.t", Other),
-            ("DROP TABLE IF EXISTS `u`,`t` /* generated by server */", Truncate),
+            ("DROP TABLE IF EXISTS `u`,`t` /* generated by server */", Drop),
             ("DROP TEMPORARY TABLE IF EXISTS `t`", Other),
             ("DROP /*!40005 TEMPORARY */ TABLE IF EXISTS `t`", Other),
-            ("DROP DATABASE shop", Truncate),
+            ("DROP DATABASE shop", Drop),
             ("DROP VIEW t", Other),
             ("CREATE TABLE t(id int)", Other),
-            ("CREATE OR REPLACE TABLE `t` (id int)", Truncate),
+            ("CREATE OR REPLACE TABLE `t` (id int)", Drop),
             ("RENAME TABLE t TO old, new TO t", ReplaceTable),
-            ("RENAME TABLE t TO old", Truncate),
+            ("RENAME TABLE t TO old", Drop),
             ("RENAME TABLE u TO v", Other),
             ("ALTER TABLE new RENAME TO t", ReplaceTable),
-            ("ALTER TABLE t RENAME COLUMN a TO b", Other),
-            ("ALTER TABLE t ADD COLUMN x int", Other),
+            ("ALTER TABLE t CONVERT TO CHARSET latin1", Statement::Alter(Alteration::Unknown)),
+            ("ALTER TABLE u ADD COLUMN t int", Other),
             ("ALTER TABLE t DROP PARTITION p1, p2", partitions(&["p1", "p2"])),
             ("ALTER TABLE t TRUNCATE PARTITION ALL", Truncate),
             ("ALTER TABLE u DROP PARTITION p1", Other),
@@ -373,6 +404,8 @@ mod tests {
         assert_eq!(classify("TRUNCATE shop.t", "stock"), Truncate);
         assert_eq!(classify("TRUNCATE t", "stock"), Other);
         assert_eq!(classify("DELETE FROM t WHERE id = 1", "stock"), Other);
+        let target = TargetTable { schema: "shop", table: "t", default_schema: "", ignores_case: true };
+        assert_eq!(Statement::classify("TRUNCATE Shop.T", target), Truncate);
     }
 
     proptest! {

@@ -2,17 +2,18 @@
 
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Row, Value};
+use streaming_records::SourceColumns;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
 use super::connection::{Connection, in_use_error, quote_identifier, quote_literal};
 use super::gaps;
 use super::value::{self, Charset, Column, ValueType};
-use crate::overlap::{self, StartBound};
+use crate::overlap::{self, Selection};
 use crate::reader::RowSource;
 use crate::scalar::Scalar;
 use crate::url::Server;
-use crate::{Batch, Error, Overlap, ReadOptions, Result, json};
+use crate::{Batch, Error, Overlap, ReadOptions, Result, column_types, json};
 
 /// The number of rows in each chunk that the query task sends to the reader.
 const CHUNK_ROWS: usize = 512;
@@ -23,8 +24,13 @@ pub(crate) struct Reader {
     connection: Connection,
     options: ReadOptions,
     columns: Vec<String>,
+    source_columns: SourceColumns,
     output_fields: Vec<(Vec<u8>, ValueType)>,
+    /// The output columns, followed by the other sort columns.
+    selected_columns: Vec<Column>,
     sort_columns: Vec<SortColumn>,
+    schema_and_name: [String; 2],
+    /// The quoted name.
     table: String,
     sql: String,
     rows: Option<RowStream>,
@@ -81,7 +87,7 @@ impl Reader {
         server: &Server,
         mut options: ReadOptions,
     ) -> Result<Self> {
-        let (schema, name) = resolve_name(server, &options.table);
+        let (schema, name) = resolve_name(&mut connection, server, &options.table)?;
         let table_columns = query_columns(&mut connection, &schema, &name)?;
         let find_column = |name: &String| {
             table_columns.iter().find(|column| column.name.eq_ignore_ascii_case(name)).ok_or_else(|| {
@@ -104,6 +110,8 @@ impl Reader {
             .map(|name| Ok(find_column(name)?.name.clone()))
             .collect::<Result<Vec<_>>>()?;
         let key_columns = unique_key(&mut connection, &schema, &name)?;
+        let source_columns =
+            column_types::describe(output_columns.iter().map(|column| column.sink_column()), &key_columns);
         let cursor_group = overlap::cursor_group(&sort_column_names, &key_columns);
         for name in key_columns {
             if !sort_column_names.contains(&name) {
@@ -122,15 +130,18 @@ impl Reader {
                 });
             order.push(SortColumn { column, field_index: field });
         }
-        let columns =
-            output_columns.iter().map(|column| format!("{} {}", column.name, column.sql_type)).collect();
+        let columns = output_columns.iter().map(|column| column.signature()).collect();
         let table = format!("{}.{}", quote_identifier(&schema), quote_identifier(&name));
         let start_bound = options.start_bound(order.len(), cursor_group)?;
-        let sql = build_query(&options, start_bound.as_ref(), &table, &selected_columns, &order);
+        let sql =
+            build_query(&options, Selection::From(start_bound.as_ref()), &table, &selected_columns, &order);
         Ok(Self {
             connection,
             options,
             columns,
+            source_columns,
+            selected_columns,
+            schema_and_name: [schema, name],
             output_fields: fields,
             sort_columns: order,
             table,
@@ -146,16 +157,20 @@ impl Reader {
         Ok(RowStream { chunks, task, current_chunk: Vec::new().into_iter() })
     }
 
-    fn write_row(&mut self, row: &Row, batch: &mut Batch) -> Result<()> {
-        let line_start = batch.lines.len();
+    fn write_line(&self, row: &Row, out: &mut Vec<u8>) {
         for (index, (prefix, kind)) in self.output_fields.iter().enumerate() {
-            batch.lines.extend_from_slice(prefix);
+            out.extend_from_slice(prefix);
             match row.as_ref(index) {
-                Some(Value::Bytes(text)) => value::write_query_value(kind, text, &mut batch.lines),
-                _ => batch.lines.extend_from_slice(b"null"),
+                Some(Value::Bytes(text)) => value::write_query_value(kind, text, out),
+                _ => out.extend_from_slice(b"null"),
             }
         }
-        batch.lines.extend_from_slice(b"}\n");
+        out.extend_from_slice(b"}\n");
+    }
+
+    fn write_row(&mut self, row: &Row, batch: &mut Batch) -> Result<()> {
+        let line_start = batch.lines.len();
+        self.write_line(row, &mut batch.lines);
         batch.rows += 1;
         let Some(mut overlap) = self.options.overlap.take() else { return Ok(()) };
         let is_new =
@@ -213,6 +228,41 @@ async fn stream_rows(
 impl RowSource for Reader {
     fn columns(&self) -> &[String] {
         &self.columns
+    }
+
+    fn source_columns(&self) -> &SourceColumns {
+        &self.source_columns
+    }
+
+    fn storage_id(&mut self) -> Result<String> {
+        let [schema, name] = self.schema_and_name.each_ref().map(|name| quote_literal(name));
+        let sql = format!(
+            "SELECT concat(@@server_id, '/', ifnull(unix_timestamp(create_time), ''))
+            FROM information_schema.tables WHERE table_schema = {schema} AND table_name = {name}"
+        );
+        let created = self.connection.query_value(&sql)?.unwrap_or_default();
+        // InnoDB's table ID also changes on TRUNCATE. It needs the privilege PROCESS, and the view has two names.
+        for view in ["innodb_tables", "innodb_sys_tables"] {
+            let sql = format!(
+                "SELECT table_id FROM information_schema.{view} WHERE name = concat({schema}, '/', {name})"
+            );
+            match self.connection.query_value(&sql) {
+                Err(error) if error.kind == fault::FaultKind::Invalid => {}
+                id => return Ok(format!("{created}/{}", id?.unwrap_or_default())),
+            }
+        }
+        Ok(created)
+    }
+
+    fn sample_rows(&mut self, is_descending: bool) -> Result<Vec<u8>> {
+        let selection = Selection::Sample { is_descending };
+        let sql =
+            build_query(&self.options, selection, &self.table, &self.selected_columns, &self.sort_columns);
+        let mut lines = Vec::new();
+        for row in self.connection.query_raw(&sql)? {
+            self.write_line(&row, &mut lines);
+        }
+        Ok(lines)
     }
 
     fn is_ordered(&self) -> bool {
@@ -288,7 +338,7 @@ fn sort_value(sort_column: &SortColumn, row: &Row) -> Result<Scalar> {
 
 fn build_query(
     options: &ReadOptions,
-    start: Option<&StartBound>,
+    selection: Selection,
     table: &str,
     selected: &[Column],
     order: &[SortColumn],
@@ -337,27 +387,22 @@ fn build_query(
         }
         _ => quote_identifier(&sort_column.column.name),
     };
-    let resume_position = options.after.as_deref().unwrap_or_default();
-    let (position, last_operator) = match start {
-        None => (&[][..], ""),
-        Some(StartBound::AtLeast(first)) => (std::slice::from_ref(first), ">="),
-        Some(StartBound::LastGroup(columns)) => (&resume_position[..*columns], ">="),
-        Some(StartBound::AfterLastRow) => (resume_position, ">"),
-    };
+    let (last_operator, position) = selection.condition(options.after.as_deref().unwrap_or_default());
     if !position.is_empty() {
+        let strict_operator = last_operator.trim_end_matches('=');
         let position_literals: Vec<_> = order.iter().zip(position).map(to_sql).collect();
         let comparison_keys: Vec<_> = order.iter().map(comparison_key).collect();
         // Expand the row comparison, because the server uses no index for (a,b) > (1,2).
         let mut alternatives = Vec::new();
         for index in 0..position_literals.len() {
-            let operator = if index + 1 == position_literals.len() { last_operator } else { ">" };
+            let operator = if index + 1 == position_literals.len() { last_operator } else { strict_operator };
             let mut terms: Vec<_> =
                 (0..index).map(|n| format!("{} = {}", comparison_keys[n], position_literals[n])).collect();
             terms.push(format!("{} {operator} {}", comparison_keys[index], position_literals[index]));
             alternatives.push(format!("({})", terms.join(" AND ")));
         }
         conditions.push(format!(
-            "{} >= {} AND ({})",
+            "{} {strict_operator}= {} AND ({})",
             sort_column_names[0],
             position_literals[0],
             alternatives.join(" OR ")
@@ -368,10 +413,7 @@ fn build_query(
     if !conditions.is_empty() {
         sql += &format!(" WHERE {}", conditions.join(" AND "));
     }
-    if !sort_column_names.is_empty() {
-        sql += &format!(" ORDER BY {}", sort_column_names.join(","));
-    }
-    sql
+    sql + &selection.order_by(&sort_column_names)
 }
 
 /// Returns whether `text` is a plain decimal number, and so safe to put into SQL unquoted.
@@ -381,50 +423,59 @@ fn is_number(text: &str) -> bool {
     is_digits(integer.strip_prefix('-').unwrap_or(integer)) && is_digits(fraction)
 }
 
-/// Splits a table name into database and table. An unqualified name is in the URL's database.
-pub(crate) fn resolve_name(server: &Server, table: &str) -> (String, String) {
-    match table.split_once('.') {
-        Some((schema, name)) => (schema.to_owned(), name.to_owned()),
-        None => (server.database.clone(), table.to_owned()),
-    }
+/// Splits a table name into database and table. `a.b` is the table `b` of the database `a`; if there is none, it may
+/// be a table of the URL's database with a dot in its name.
+pub(crate) fn resolve_name(
+    connection: &mut Connection,
+    server: &Server,
+    table: &str,
+) -> Result<(String, String)> {
+    let unqualified = (server.database.clone(), table.to_owned());
+    let Some((schema, name)) = table.split_once('.') else { return Ok(unqualified) };
+    let is_unqualified = !server.database.is_empty()
+        && find_columns(connection, schema, name)?.is_empty()
+        && !find_columns(connection, &server.database, table)?.is_empty();
+    Ok(if is_unqualified { unqualified } else { (schema.to_owned(), name.to_owned()) })
 }
 
+/// Returns the columns of a table. Fails if it does not exist.
 pub(crate) fn query_columns(connection: &mut Connection, schema: &str, table: &str) -> Result<Vec<Column>> {
+    let columns = find_columns(connection, schema, table)?;
+    if !columns.is_empty() {
+        return Ok(columns);
+    }
+    let sql = format!(
+        "SELECT table_name FROM information_schema.tables WHERE table_schema = {} ORDER BY 1 LIMIT 50",
+        quote_literal(schema)
+    );
+    let available_tables: Vec<_> = connection.query_rows(&sql)?.into_iter().flatten().flatten().collect();
+    Err(Error::no_such_table(table, &available_tables))
+}
+
+/// Returns the columns of a table, or none if it does not exist.
+pub(super) fn find_columns(connection: &mut Connection, schema: &str, table: &str) -> Result<Vec<Column>> {
     if schema.is_empty() {
         return Err(
             Error::invalid("the URL names no database").with_hint("add /DATABASE, or use DATABASE.TABLE")
         );
     }
     let sql = format!(
-        "SELECT column_name, data_type, column_type, is_nullable, character_set_name, character_octet_length, datetime_precision
+        "SELECT column_name, column_type, is_nullable, character_set_name
         FROM information_schema.columns WHERE table_schema = {} AND table_name = {} ORDER BY ordinal_position",
         quote_literal(schema),
         quote_literal(table)
     );
     let rows = connection.query_rows(&sql)?;
-    if rows.is_empty() {
-        let sql = format!(
-            "SELECT table_name FROM information_schema.tables WHERE table_schema = {} ORDER BY 1 LIMIT 50",
-            quote_literal(schema)
-        );
-        let available_tables: Vec<_> = connection.query_rows(&sql)?.into_iter().flatten().flatten().collect();
-        return Err(Error::no_such_table(table, &available_tables));
-    }
     let parse_column = |row: Vec<Option<String>>| {
         let column_text = |index: usize| row.get(index).cloned().flatten();
-        let column_type = column_text(2).unwrap_or_default();
-        let value_type = value::parse_type(
-            &column_text(1).unwrap_or_default(),
-            &column_type,
-            column_text(4).as_deref(),
-            column_text(5).as_deref(),
-            column_text(6).as_deref(),
-        );
+        let column_type = column_text(1).unwrap_or_default();
+        let value_type =
+            value::parse_type(&column_type, Charset::from_name(&column_text(3).unwrap_or_default()));
         Column {
             name: column_text(0).unwrap_or_default(),
             sql_type: column_type,
             value_type,
-            not_null: column_text(3).as_deref() == Some("NO"),
+            not_null: column_text(2).as_deref() == Some("NO"),
         }
     };
     let mut columns: Vec<_> = rows.into_iter().map(parse_column).collect();
@@ -491,6 +542,7 @@ impl std::fmt::Debug for Reader {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::overlap::StartBound;
 
     #[test]
     fn resumes_enums_and_sets_by_numeric_order() {
@@ -505,7 +557,13 @@ mod tests {
             let options =
                 ReadOptions { after: Some(vec![Scalar::Text(after.into())]), ..ReadOptions::default() };
             let order = [SortColumn { column: column.clone(), field_index: 0 }];
-            let sql = build_query(&options, Some(&StartBound::AfterLastRow), "t", &[column], &order);
+            let sql = build_query(
+                &options,
+                Selection::From(Some(&StartBound::AfterLastRow)),
+                "t",
+                &[column],
+                &order,
+            );
             assert!(sql.contains(&format!("(`size` + 0 > {number})")), "{sql}");
             assert!(sql.ends_with("ORDER BY `size`"), "{sql}");
         }
@@ -520,7 +578,13 @@ mod tests {
             let after = Some(vec![Scalar::Text(after.to_owned())]);
             let options = ReadOptions { after, ..ReadOptions::default() };
             let order = [SortColumn { column: column.clone(), field_index: 0 }];
-            build_query(&options, Some(&StartBound::AfterLastRow), "t", std::slice::from_ref(&column), &order)
+            build_query(
+                &options,
+                Selection::From(Some(&StartBound::AfterLastRow)),
+                "t",
+                std::slice::from_ref(&column),
+                &order,
+            )
         };
         assert!(sql_after("12345678901234567891").contains("`id` > 12345678901234567891)"));
         for text in ["1 OR 1", "-", "1.", ""] {

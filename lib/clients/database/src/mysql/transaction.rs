@@ -2,6 +2,7 @@
 
 use super::compression;
 use super::gtid::Gtid;
+use super::position::BinlogPosition;
 use crate::{Batch, Error, Result};
 
 #[derive(Debug, Default)]
@@ -14,6 +15,10 @@ pub(super) struct Transaction {
     pub(super) open: bool,
     /// Whether the transaction started with BEGIN. Otherwise it ends with its single statement, as DDL does.
     pub(super) is_explicit: bool,
+    /// Whether the transaction only announces or withdraws an ALTER.
+    pub(super) is_uncommitted_alter: bool,
+    /// The position before the transaction's first event.
+    pub(super) start_position: BinlogPosition,
     pub(super) payload: compression::PayloadTracker,
     /// The batch state at the start of the transaction.
     pub(super) start: RollbackPoint,

@@ -8,7 +8,7 @@ use mysql_async::binlog::jsonb::{JsonContainer, JsonDom, JsonNumber, JsonScalar}
 use mysql_async::binlog::value::BinlogValue;
 use mysql_async::consts::ColumnType;
 
-use crate::{Error, Result, json, time};
+use crate::{Error, Result, column_types, json, time};
 
 /// A column type, as far as it determines the JSON encoding.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,18 +40,15 @@ pub(crate) enum ValueType {
 }
 
 impl ValueType {
-    /// Returns whether the binlog can store a column of this type as `logged`.
-    pub(crate) fn is_compatible_with(&self, logged: ColumnType) -> bool {
-        // An integer column may have been widened since. An unsigned one must keep its width, because the
-        // binlog has only the raw bits.
-        let fits_int_width =
-            |width| matches!(self, Self::Int { bits, unsigned } if !unsigned || *bits == width);
-        let is_compatible = match logged {
-            ColumnType::MYSQL_TYPE_TINY => fits_int_width(8),
-            ColumnType::MYSQL_TYPE_SHORT => fits_int_width(16),
-            ColumnType::MYSQL_TYPE_INT24 => fits_int_width(24),
-            ColumnType::MYSQL_TYPE_LONG => fits_int_width(32),
-            ColumnType::MYSQL_TYPE_LONGLONG => fits_int_width(64),
+    /// Returns whether the binlog stores a column of this type as `logged`.
+    pub(crate) fn is_logged_as(&self, logged: ColumnType) -> bool {
+        let is_int = |width| matches!(self, Self::Int { bits, .. } if *bits == width);
+        let is_match = match logged {
+            ColumnType::MYSQL_TYPE_TINY => is_int(8),
+            ColumnType::MYSQL_TYPE_SHORT => is_int(16),
+            ColumnType::MYSQL_TYPE_INT24 => is_int(24),
+            ColumnType::MYSQL_TYPE_LONG => is_int(32),
+            ColumnType::MYSQL_TYPE_LONGLONG => is_int(64),
             ColumnType::MYSQL_TYPE_NEWDECIMAL => *self == Self::Decimal,
             ColumnType::MYSQL_TYPE_YEAR => *self == Self::Year,
             ColumnType::MYSQL_TYPE_BIT => *self == Self::Bit,
@@ -66,7 +63,7 @@ impl ValueType {
             // For other types, a mismatch is detected when a value is decoded.
             _ => true,
         };
-        is_compatible || matches!(self, Self::Other(_))
+        is_match || matches!(self, Self::Other(_))
     }
 }
 
@@ -79,8 +76,18 @@ pub(crate) enum Charset {
     Other,
 }
 
-/// A column as described by `information_schema`.
-#[derive(Clone, Debug)]
+impl Charset {
+    pub(crate) fn from_name(name: &str) -> Self {
+        match name {
+            "utf8mb4" | "utf8mb3" | "utf8" | "ascii" => Self::Utf8,
+            "latin1" => Self::Latin1,
+            _ => Self::Other,
+        }
+    }
+}
+
+/// A column of a table.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Column {
     pub(crate) name: String,
     /// The type in SQL syntax.
@@ -89,17 +96,36 @@ pub(crate) struct Column {
     pub(crate) not_null: bool,
 }
 
-/// Derives the value type from a row of `information_schema.columns`. `column_type` is the full type, such as
-/// `int(10) unsigned`.
-pub(crate) fn parse_type(
-    data_type: &str,
-    column_type: &str,
-    charset: Option<&str>,
-    length: Option<&str>,
-    digits: Option<&str>,
-) -> ValueType {
+impl Column {
+    /// Returns the name and the SQL type, as the state lists them.
+    pub(crate) fn signature(&self) -> String {
+        format!("{} {}", self.name, self.sql_type)
+    }
+
+    /// Returns the name, and the type in which a sink can store the values.
+    pub(crate) fn sink_column(&self) -> (&String, Option<String>) {
+        let sink_type = match self.value_type {
+            ValueType::Decimal => &column_types::declared_decimal(&self.sql_type),
+            ValueType::Int { bits: 64, unsigned: true } => "decimal(20,0)",
+            ValueType::Bit if self.sql_type == "bit(64)" => "decimal(20,0)",
+            ValueType::Int { .. } | ValueType::Bit | ValueType::Year => "int",
+            ValueType::Float | ValueType::Double => "double",
+            ValueType::Date => "date",
+            ValueType::DateTime(_) | ValueType::Timestamp(_) => "timestamp",
+            ValueType::Json => "json",
+            _ => "string",
+        };
+        (&self.name, Some(sink_type.to_owned()))
+    }
+}
+
+/// Derives the value type from a type as the catalog writes it, such as `int(10) unsigned`.
+pub(crate) fn parse_type(column_type: &str, charset: Charset) -> ValueType {
+    let data_type = column_type.split(['(', ' ']).next().unwrap_or_default();
     let unsigned = column_type.contains("unsigned") || column_type.contains("zerofill");
-    let digits = digits.and_then(|digits| digits.parse().ok()).unwrap_or(0);
+    let length =
+        column_types::arguments(column_type).first().and_then(|length| usize::try_from(*length).ok());
+    let digits = length.unwrap_or(0);
     let bits = match data_type {
         "tinyint" => 8,
         "smallint" => 16,
@@ -113,17 +139,11 @@ pub(crate) fn parse_type(
         "float" => ValueType::Float,
         "double" => ValueType::Double,
         "bit" => ValueType::Bit,
-        "char" | "varchar" | "tinytext" | "text" | "mediumtext" | "longtext" => {
-            ValueType::Text(match charset {
-                Some("utf8mb4" | "utf8mb3" | "utf8" | "ascii") => Charset::Utf8,
-                Some("latin1") => Charset::Latin1,
-                _ => Charset::Other,
-            })
-        }
-        "binary" => ValueType::Bytes(length.and_then(|length| length.parse().ok())),
+        "char" | "varchar" | "tinytext" | "text" | "mediumtext" | "longtext" => ValueType::Text(charset),
+        "binary" => ValueType::Bytes(length),
         "varbinary" | "tinyblob" | "blob" | "mediumblob" | "longblob" | "geometry" | "point"
         | "linestring" | "polygon" | "multipoint" | "multilinestring" | "multipolygon"
-        | "geometrycollection" => ValueType::Bytes(None),
+        | "geometrycollection" | "geomcollection" => ValueType::Bytes(None),
         "enum" => ValueType::Enum(parse_labels(column_type)),
         "set" => ValueType::Set(parse_labels(column_type)),
         "date" => ValueType::Date,
@@ -136,7 +156,7 @@ pub(crate) fn parse_type(
     }
 }
 
-/// Parses the labels of a type such as `enum('a','it''s')`.
+/// Parses the labels of a type such as `enum('a','it''s','c:\\')`.
 fn parse_labels(column_type: &str) -> Vec<String> {
     let label_list = column_type.split_once('(').map_or("", |(_, rest)| rest);
     let mut labels = Vec::new();
@@ -150,7 +170,12 @@ fn parse_labels(column_type: &str) -> Vec<String> {
             if c == '\'' && chars.next_if_eq(&'\'').is_none() {
                 break;
             }
-            label.push(c);
+            label.push(match (c == '\\').then(|| chars.next()).flatten() {
+                Some('0') => '\0',
+                Some('n') => '\n',
+                Some('r') => '\r',
+                escaped => escaped.unwrap_or(c),
+            });
         }
         labels.push(label);
     }
@@ -250,6 +275,10 @@ pub(crate) fn write_binlog_value(
         (ValueType::Int { bits, unsigned: true }, Value::Int(number)) if *number < 0 => {
             let _ = write!(out, "{}", i128::from(*number) + (1_i128 << bits));
         }
+        // The driver does not extend the sign of a MEDIUMINT.
+        (ValueType::Int { bits: 24, unsigned: false }, Value::Int(number)) => {
+            let _ = write!(out, "{}", number << 40 >> 40);
+        }
         (ValueType::Int { .. }, Value::Int(number)) => {
             let _ = write!(out, "{number}");
         }
@@ -302,7 +331,8 @@ pub(crate) fn write_binlog_value(
             let (seconds, micros) = timestamp_text.split_once('.').unwrap_or((timestamp_text, "0"));
             let (seconds, micros): (i64, u32) =
                 seconds.parse().ok().zip(micros.parse().ok()).ok_or_else(type_mismatch_error)?;
-            write_timestamp(seconds, micros, *digits, out);
+            // The driver reads the seconds as signed, but `MariaDB` has timestamps until 2106.
+            write_timestamp(seconds.rem_euclid(1 << 32), micros, *digits, out);
         }
         (ValueType::Timestamp(digits), Value::Int(seconds)) => write_timestamp(*seconds, 0, *digits, out),
         (ValueType::Time(digits), Value::Time(negative, days, hours, minutes, seconds, micros)) => {
@@ -312,9 +342,22 @@ pub(crate) fn write_binlog_value(
                 with_fraction(format!("{sign}{hours:02}:{minutes:02}:{seconds:02}"), *micros, *digits);
             json::write_string(time_text.as_bytes(), out);
         }
+        (ValueType::Time(digits), Value::Bytes(number)) => {
+            let raw = std::str::from_utf8(number).ok().and_then(|number| number.parse().ok());
+            write_short_time(raw.ok_or_else(type_mismatch_error)?, *digits, out);
+        }
         _ => return Err(type_mismatch_error()),
     }
     Ok(())
+}
+
+/// Writes a `TIME(1)` or `TIME(2)` from its four bytes. With the first bit inverted, they are a signed number
+/// of hours, minutes, seconds and hundredths, in fields of 10, 6, 6 and 8 bits.
+fn write_short_time(raw: i32, digits: usize, out: &mut Vec<u8>) {
+    let signed = raw ^ i32::MIN;
+    let (sign, fields) = (if signed < 0 { "-" } else { "" }, signed.unsigned_abs());
+    let text = format!("{sign}{:02}:{:02}:{:02}", fields >> 20, fields >> 14 & 63, fields >> 8 & 63);
+    json::write_string(with_fraction(text, (fields & 255) * 10_000, digits).as_bytes(), out);
 }
 
 /// Writes a binary JSON document as text, keeping all digits of its decimals.
@@ -416,14 +459,17 @@ mod tests {
         for (value_type, text, value) in [
             (ValueType::Int { bits: 64, unsigned: true }, "18446744073709551615", Value::Int(-1)),
             (ValueType::Int { bits: 8, unsigned: true }, "255", Value::Int(-1)),
+            (ValueType::Int { bits: 24, unsigned: false }, "-5", Value::Int(0xff_fffb)),
             (ValueType::DateTime(3), "2026-01-02 03:04:05.600", Value::Date(2026, 1, 2, 3, 4, 5, 600_000)),
             (ValueType::DateTime(0), "0000-00-00 00:00:00", Value::Date(0, 0, 0, 0, 0, 0, 0)),
             (ValueType::Timestamp(0), "2026-01-01 00:00:00", bytes("1767225600")),
             (ValueType::Timestamp(1), "2026-01-01 00:00:00.5", bytes("1767225600.500000")),
             (ValueType::Timestamp(0), "0000-00-00 00:00:00", bytes("0")),
             (ValueType::Time(0), "-838:59:59", Value::Time(true, 34, 22, 59, 59, 0)),
+            (ValueType::Timestamp(0), "2106-02-07 06:28:15", bytes("-1")),
             (ValueType::Year, "0000", bytes("1900")),
             (ValueType::Enum(parse_labels("enum('a','it''s')")), "it's", Value::Int(2)),
+            (ValueType::Enum(parse_labels(r"enum('a\\','b\n\\n')")), "b\n\\n", Value::Int(2)),
             (ValueType::Set(parse_labels("set('a','b','c')")), "a,c", Value::Bytes(vec![5])),
             (ValueType::Text(Charset::Latin1), "ä€", Value::Bytes(vec![0xe4, 0x80])),
             (ValueType::Double, "1e22", Value::Double(1e22)),

@@ -10,17 +10,16 @@ use std::pin::Pin;
 use std::time::Instant;
 
 use futures_util::StreamExt;
-use streaming_records::LogPosition;
+use streaming_records::{LogPosition, SourceColumns};
 use tokio_postgres::RowStream;
 
 use super::connection::{Connection, READ_COMMITTED, SNAPSHOT, quote_literal};
 use super::pgoutput::{self, Message, OldTuple, Relation, Snapshot, Tuple};
 use super::publication::{self, Partition, partition_map, truncates_whole_table};
-use super::row_writer::RowWriter;
+use super::relations::Relations;
 use super::slot::{self, RESTART_HINT, Slot, map_slot_error};
-use super::table::{self, Column, Table};
-use super::timeline;
-use super::value::TypeCatalog;
+use super::table::{self, Table};
+use super::{membership, timeline};
 use crate::changes::{self, CdcOptions, ChangeSource, Gap, PollStatus};
 use crate::reader::RowSource;
 use crate::url::{Server, TargetSession};
@@ -39,6 +38,8 @@ pub(crate) struct SlotSource {
     table: Table,
     /// The columns that the WAL stream omits.
     unpublished_columns: Vec<String>,
+    /// Whether REPLICA IDENTITY FULL is safe to advise.
+    can_log_full_rows: bool,
     warnings: Vec<Warning>,
     /// The OIDs and names of partitions that left the table and are not reported yet.
     detached_partitions: Vec<(String, String)>,
@@ -50,10 +51,10 @@ pub(crate) struct SlotSource {
     /// The OIDs of relations in the stream that were already looked up as possible partitions.
     checked_oids: HashSet<u32>,
     columns: Vec<String>,
-    /// The columns in the catalog. The WAL may describe an older schema.
-    catalog_columns: Vec<Column>,
-    types: TypeCatalog,
-    relations: HashMap<u32, RowWriter>,
+    source_columns: SourceColumns,
+    relations: Relations,
+    /// The relation whose columns `columns` and `source_columns` describe.
+    current_oid: Option<u32>,
     phase: Phase,
     position: LogPosition,
     /// The initial snapshot, and the LSN up to which its transactions can appear in the slot.
@@ -97,13 +98,14 @@ impl SlotSource {
         server: &Server,
         password: Option<&str>,
         options: ReadOptions,
-        cdc: CdcOptions,
+        mut cdc: CdcOptions,
     ) -> Result<Self> {
         let connection = Connection::open(server, password, TargetSession::Primary, &options.wait_policy)?;
         slot::check_server(&connection)?;
-        let table = table::find_table(&connection, &options.table)?;
+        let (table, mut warnings) = identify_table(&connection, &options.table, &mut cdc)?;
         let table_columns = table::query_columns(&connection, table.oid)?;
-        for name in &options.columns {
+        // The changes that wait may have a column that was dropped since.
+        for name in options.columns.iter().filter(|_| !cdc.is_resuming()) {
             if !table_columns.iter().any(|column| column.name == *name) {
                 return Err(Error::no_such_column(
                     &options.table,
@@ -130,14 +132,12 @@ impl SlotSource {
             );
             gaps.push(Gap::minor(message, "use --mode snapshot for generated and unpublished columns"));
         }
-        let warnings = cdc.check_gaps(gaps)?;
-        let is_selected = |column: &&Column| {
-            !unpublished_columns.contains(&column.name)
-                && (options.columns.is_empty() || options.columns.contains(&column.name))
-        };
-        let selected_columns = table_columns.iter().filter(is_selected);
-        let columns = selected_columns.map(|column| format!("{} {}", column.name, column.sql_type)).collect();
-        let types = connection.load_types()?;
+        warnings.extend(cdc.check_gaps(gaps)?);
+        let relations = Relations::new(&connection, table.oid, table_columns, &options.columns)?;
+        let (columns, source_columns) = relations.describe_catalog(&unpublished_columns);
+        if !cdc.is_resuming() {
+            cdc.columns.clone_from(&columns);
+        }
         let position = cdc.resume_from.clone().unwrap_or_default();
         let mut source = Self {
             database: server.database.clone(),
@@ -146,15 +146,16 @@ impl SlotSource {
             partitions: partition_map(&partitions, table.oid),
             table,
             unpublished_columns,
+            can_log_full_rows: coverage.can_log_full_rows,
             warnings,
             detached_partitions: Vec::new(),
             detached_lsn: 0,
             partitions_checked_at: Instant::now(),
             checked_oids: HashSet::new(),
             columns,
-            catalog_columns: table_columns,
-            types,
-            relations: HashMap::new(),
+            source_columns,
+            relations,
+            current_oid: None,
             phase: Phase::StartSnapshot,
             snapshot: None,
             emitted_lsn: 0,
@@ -168,6 +169,7 @@ impl SlotSource {
         };
         source.sync_partitions(&connection, &partitions)?;
         source.resume(&connection)?;
+        source.check_membership(&connection)?;
         source.connection = Some(connection);
         Ok(source)
     }
@@ -235,18 +237,33 @@ impl SlotSource {
         Ok(())
     }
 
+    /// Fails if the publication may have left out changes since the stored position, unless gaps are accepted.
+    fn check_membership(&mut self, connection: &Connection) -> Result<()> {
+        let current = membership::query(connection, &self.cdc.publication, self.table.oid)?;
+        let stored = std::mem::replace(&mut self.position.publication, current);
+        let versions = stored.as_ref().zip(self.position.publication.as_ref());
+        let Some(reason) = versions.and_then(|(stored, current)| membership::find_break(stored, current))
+        else {
+            return Ok(());
+        };
+        let message = format!(
+            "the publication {} {reason}: changes of {} may be missing",
+            self.cdc.publication, self.table.name
+        );
+        if !self.cdc.accept_gaps {
+            return Err(Error::invalid(message).with_code("log_gaps").with_hint(
+                "--resnapshot reads all rows again; --accept-gaps continues without these changes",
+            ));
+        }
+        self.warnings.push(Warning::new(message, "--resnapshot reads all rows again"));
+        Ok(())
+    }
+
     /// Compares the table and its partitions with those in the state. The WAL does not record attached or
     /// detached partitions.
     fn sync_partitions(&mut self, connection: &Connection, partitions: &[Partition]) -> Result<()> {
         self.partitions_checked_at = Instant::now();
         let stored_tables = &mut self.position.tables;
-        let table_oid = self.table.oid.to_string();
-        if !stored_tables.is_empty() && !stored_tables.contains_key(&table_oid) && !self.cdc.accept_schema {
-            let message = format!("{} is another table than the state's, of the same name", self.table.name);
-            return Err(Error::invalid(message)
-                .with_code("schema_changed")
-                .with_hint(changes::ACCEPT_SCHEMA_HINT));
-        }
         let (is_new, has_position) = (stored_tables.is_empty(), self.position.at.is_some());
         let leaves =
             partitions.iter().filter(|partition| partition.is_leaf || partition.oid == self.table.oid);
@@ -258,6 +275,10 @@ impl SlotSource {
             .map(|(oid, name)| (oid.clone(), name.clone()))
             .collect();
         for (oid, partition) in current_partitions {
+            // A renamed table is found again by the name that it had first.
+            if partition.oid == self.table.oid && stored_tables.contains_key(&oid) {
+                continue;
+            }
             if stored_tables.insert(oid, partition.name.clone()).is_none()
                 && partition.was_attached
                 && !is_new
@@ -291,15 +312,14 @@ impl SlotSource {
 
     /// Creates the slot and then starts the snapshot. Changes in between are in both, and the snapshot's
     /// transaction list filters them out.
-    fn start_snapshot(&mut self) -> Result<()> {
+    fn start_snapshot(&mut self, batch: &mut Batch) -> Result<()> {
         let connection = self.connection.take().ok_or_else(unexpected_response)?;
         let slot_name = &self.cdc.slot;
-        self.confirmed_lsn = if let Some(slot) = Slot::find(&connection, slot_name)? {
-            slot.check_usable(slot_name)?;
-            slot.confirmed_lsn
-        } else {
-            Slot::create(&connection, slot_name)?.ok_or_else(unexpected_response)?
-        };
+        // An old slot may have lost WAL, or predate the publication.
+        if let Some(slot) = Slot::find(&connection, slot_name)? {
+            slot.remove(&connection, slot_name)?;
+        }
+        self.confirmed_lsn = Slot::create(&connection, slot_name)?.ok_or_else(unexpected_response)?;
         connection.begin(SNAPSHOT)?;
         timeline::check_unchanged(&connection, self.position.server.as_deref())?;
         let sql = "SELECT pg_current_snapshot()::text, pg_current_wal_insert_lsn()::text";
@@ -307,6 +327,9 @@ impl SlotSource {
         let row = rows.first().ok_or_else(unexpected_response)?;
         let (snapshot, snapshot_lsn): (String, String) = (row.get(0), row.get(1));
         self.snapshot = Snapshot::parse(&snapshot).zip(pgoutput::parse_lsn(&snapshot_lsn));
+        if self.cdc.has_delivered_rows {
+            changes::append_truncate([&self.database, &self.options.table, &snapshot_lsn], batch);
+        }
         let at = Some(pgoutput::format_lsn(self.confirmed_lsn));
         self.position = LogPosition {
             at,
@@ -317,7 +340,7 @@ impl SlotSource {
         let mut options =
             ReadOptions { cursor: Vec::new(), after: None, overlap: None, ..self.options.clone() };
         if options.columns.is_empty() && !self.unpublished_columns.is_empty() {
-            let names = self.catalog_columns.iter().map(|column| column.name.clone());
+            let names = self.relations.catalog_columns.iter().map(|column| column.name.clone());
             options.columns =
                 names.filter(|slot_name| !self.unpublished_columns.contains(slot_name)).collect();
         }
@@ -392,6 +415,7 @@ impl SlotSource {
         let partitions = publication::partition_tree(&connection, self.table.oid)?;
         let columns = table::query_columns(&connection, self.table.oid)?;
         publication::check_coverage(&connection, &self.cdc.publication, &self.table, &columns, &partitions)?;
+        self.check_membership(&connection)?;
         self.sync_partitions(&connection, &partitions)?;
         self.connection = Some(connection);
         Ok(())
@@ -467,10 +491,12 @@ impl SlotSource {
             }
             Message::Relation(relation) => {
                 self.discover_partition(relation.oid)?;
-                if self.is_target(relation.oid) {
-                    self.handle_relation(relation)?;
+                let connection = self.connection.as_ref().ok_or_else(unexpected_response)?;
+                if self.is_target(relation.oid) && self.relations.apply(relation, connection)? {
+                    self.current_oid = None;
                 }
             }
+            Message::Domain(oid, base_name) => self.relations.types.add_logged_domain(oid, &base_name),
             Message::Insert(oid, new) => self.write_change(oid, b'c', None, Some(&new), batch)?,
             Message::Update(oid, old, new) => {
                 self.write_change(oid, b'u', old.as_ref(), Some(&new), batch)?;
@@ -490,68 +516,11 @@ impl SlotSource {
     /// Reloads the partitions for an unknown `oid`, which may be a newly created partition.
     fn discover_partition(&mut self, oid: u32) -> Result<()> {
         if !self.is_target(oid) && !self.partitions.is_empty() && self.checked_oids.insert(oid) {
-            let side_connection = self.open_side_connection()?;
+            let side_connection = self.connection.as_ref().ok_or_else(unexpected_response)?.open_another()?;
             self.partitions.extend(partition_map(
                 &publication::partition_tree(&side_connection, self.table.oid)?,
                 self.table.oid,
             ));
-        }
-        Ok(())
-    }
-
-    /// Opens a connection for catalog queries, while the main one is busy streaming changes.
-    fn open_side_connection(&self) -> Result<Connection> {
-        self.connection.as_ref().ok_or_else(unexpected_response)?.open_another()
-    }
-
-    /// Applies a relation message, which defines the columns of the changes that follow.
-    fn handle_relation(&mut self, relation: Relation) -> Result<()> {
-        if self.relations.get(&relation.oid).is_some_and(|writer| writer.relation == relation) {
-            return Ok(());
-        }
-        self.describe_columns(&relation)?;
-        self.cdc.check_schema(&self.columns, false)?;
-        self.cdc.columns.clone_from(&self.columns);
-        let is_selected =
-            |name: &String| self.options.columns.is_empty() || self.options.columns.contains(name);
-        let columns = relation.columns.iter().map(|column| {
-            is_selected(&column.name).then(|| {
-                let mut prefix = Vec::new();
-                json::write_string(column.name.as_bytes(), &mut prefix);
-                prefix.push(b':');
-                (prefix, self.types.json_type(column.oid))
-            })
-        });
-        let columns = columns.collect();
-        self.relations.insert(relation.oid, RowWriter { relation, columns });
-        Ok(())
-    }
-
-    /// Rebuilds `self.columns` from a relation message. The message identifies types by OID, so the server is
-    /// queried for the name of a type that differs from the catalog's.
-    fn describe_columns(&mut self, relation: &Relation) -> Result<()> {
-        let mut side_connection = None;
-        self.columns.clear();
-        for logged in &relation.columns {
-            if !self.options.columns.is_empty() && !self.options.columns.contains(&logged.name) {
-                continue;
-            }
-            let is_same =
-                |c: &&Column| c.name == logged.name && c.oid == logged.oid && c.modifier == logged.modifier;
-            let sql_type = if let Some(column) = self.catalog_columns.iter().find(is_same) {
-                column.sql_type.clone()
-            } else {
-                let connection = match side_connection.take() {
-                    Some(connection) => connection,
-                    None => self.open_side_connection()?,
-                };
-                self.types = connection.load_types()?;
-                let rows =
-                    connection.query_rows("SELECT format_type($1, $2)", &[&logged.oid, &logged.modifier])?;
-                side_connection = Some(connection);
-                rows.first().map(|row| row.get(0)).unwrap_or_default()
-            };
-            self.columns.push(format!("{} {sql_type}", logged.name));
         }
         Ok(())
     }
@@ -568,7 +537,16 @@ impl SlotSource {
             return Ok(());
         }
         let writer =
-            self.relations.get(&oid).ok_or_else(|| Error::invalid("a change of an unknown table"))?;
+            self.relations.writers.get(&oid).ok_or_else(|| Error::invalid("a change of an unknown table"))?;
+        // Columns are checked here, because the slot also sends those of transactions that are skipped.
+        if self.current_oid != Some(oid) && writer.signatures != self.columns {
+            self.cdc.check_schema(&writer.signatures)?;
+            self.cdc.columns.clone_from(&writer.signatures);
+            self.columns.clone_from(&writer.signatures);
+        }
+        if self.current_oid.replace(oid) != Some(oid) {
+            self.source_columns.clone_from(&writer.source_columns);
+        }
         let out = &mut batch.lines;
         out.extend_from_slice(b"{\"record\":\"row_change\",\"op\":\"");
         out.push(op);
@@ -592,10 +570,12 @@ impl SlotSource {
                 "updates omit unchanged long values: {} are then missing in `after`, not null",
                 unsent_columns.join(", ")
             );
-            batch.warnings.push(Warning::new(
-                message,
-                format!("ALTER TABLE {} REPLICA IDENTITY FULL has them sent", self.table.name),
-            ));
+            let hint = if self.can_log_full_rows {
+                format!("ALTER TABLE {} REPLICA IDENTITY FULL has them sent", self.table.name)
+            } else {
+                "a reader must keep the values of the columns in `unchanged`".to_owned()
+            };
+            batch.warnings.push(Warning::new(message, hint));
             self.position.unsent.extend(unsent_columns);
         }
         self.finish_change(None, batch);
@@ -608,7 +588,7 @@ impl SlotSource {
             return;
         }
         let partition_name = |oid: &u32| {
-            let Relation { schema, name: partition_name, .. } = &self.relations.get(oid)?.relation;
+            let Relation { schema, name: partition_name, .. } = &self.relations.writers.get(oid)?.relation;
             Some(Some(format!("{schema}.{partition_name}")))
         };
         let partition_names: Vec<_> = if truncates_whole_table(oids, self.table.oid, &self.partitions) {
@@ -665,11 +645,19 @@ impl ChangeSource for SlotSource {
         &self.columns
     }
 
+    fn source_columns(&self) -> &SourceColumns {
+        &self.source_columns
+    }
+
+    fn needs_snapshot(&self) -> bool {
+        matches!(self.phase, Phase::StartSnapshot)
+    }
+
     fn next_batch(&mut self, batch: &mut Batch) -> Result<PollStatus> {
         batch.warnings.append(&mut self.warnings);
         match std::mem::replace(&mut self.phase, Phase::Peek) {
             Phase::StartSnapshot => {
-                self.start_snapshot()?;
+                self.start_snapshot(batch)?;
                 Ok(PollStatus::More)
             }
             Phase::Snapshot(reader) => self.read_snapshot(reader, batch),
@@ -694,6 +682,48 @@ impl ChangeSource for SlotSource {
         self.connection = Some(connection);
         advance_result
     }
+}
+
+/// Finds the table of the state, also if it was renamed. If its name now belongs to another table and schema
+/// changes are accepted, `cdc` is reset to start with a snapshot: that table's first rows may not be in the log.
+fn identify_table(
+    connection: &Connection,
+    name: &str,
+    cdc: &mut CdcOptions,
+) -> Result<(Table, Vec<Warning>)> {
+    let stored_tables = cdc.resume_from.as_ref().map(|position| position.tables.clone()).unwrap_or_default();
+    let table = match table::find_table(connection, name) {
+        Err(error) if error.code == Some("no_such_table") => {
+            let has_name =
+                |stored: &str| stored == name || stored.split_once('.').is_some_and(|(_, rest)| rest == name);
+            let oid = stored_tables
+                .iter()
+                .find(|(_, stored)| has_name(stored))
+                .and_then(|(oid, _)| oid.parse().ok());
+            let table = oid
+                .map(|oid| table::find_table_by_oid(connection, oid))
+                .transpose()?
+                .flatten()
+                .ok_or(error)?;
+            let message = format!("{name} was renamed to {}, whose changes follow", table.name);
+            return Ok((
+                table,
+                vec![Warning::new(message, "to use the new name, start over with another state and slot")],
+            ));
+        }
+        table => table?,
+    };
+    if stored_tables.is_empty() || stored_tables.contains_key(&table.oid.to_string()) {
+        return Ok((table, Vec::new()));
+    }
+    let message = format!("{} is another table than the state's, of the same name", table.name);
+    if !cdc.accept_schema {
+        return Err(Error::invalid(message)
+            .with_code("schema_changed")
+            .with_hint("--resnapshot reads all its rows"));
+    }
+    cdc.resume_from = Some(LogPosition::default());
+    Ok((table, vec![Warning::new(message, "a record `t` and all its rows follow")]))
 }
 
 /// Queries the current WAL flush LSN.

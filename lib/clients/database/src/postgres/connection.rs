@@ -55,7 +55,7 @@ macro_rules! parameters {
         })*
     };
 }
-parameters!(u32 => OID, i32 => INT4, &str => TEXT, String => TEXT, Vec<&str> => TEXT_ARRAY);
+parameters!(bool => BOOL, u32 => OID, i32 => INT4, &str => TEXT, String => TEXT, Vec<&str> => TEXT_ARRAY);
 
 pub(crate) struct Connection {
     pub(crate) client: Client,
@@ -190,16 +190,27 @@ impl Connection {
         Err(Error::unavailable("the pool's connection is full of other clients' prepared statements"))
     }
 
+    /// Queries the ID that `initdb` gave the cluster, which its standbys share; `None` if the user may not.
+    pub(super) fn system_identifier(&self) -> Result<Option<String>> {
+        let sql = "SELECT coalesce(has_function_privilege(to_regprocedure('pg_catalog.pg_control_system()'), 'execute'), false)";
+        if !self.query_rows(sql, &[])?.iter().any(|row| row.get(0)) {
+            return Ok(None);
+        }
+        let rows =
+            self.query_rows("SELECT system_identifier::text FROM pg_catalog.pg_control_system()", &[])?;
+        Ok(rows.first().map(|row| row.get(0)))
+    }
+
     /// Loads the domain and array types from `pg_type`.
     pub(crate) fn load_types(&self) -> Result<TypeCatalog> {
-        let sql = "SELECT oid, typtype::text, typbasetype, typelem FROM pg_catalog.pg_type
+        let sql = "SELECT oid, typtype::text, typbasetype, typelem, typtypmod FROM pg_catalog.pg_type
             WHERE typtype = 'd' OR typcategory = 'A' AND typdelim = ','";
         let mut types = TypeCatalog::default();
         for row in self.query_rows(sql, &[])? {
             let (oid, typtype, base, element): (u32, String, u32, u32) =
                 (row.get(0), row.get(1), row.get(2), row.get(3));
             if typtype == "d" {
-                types.base_types.insert(oid, base);
+                types.base_types.insert(oid, (base, row.get(4)));
             } else {
                 types.element_types.insert(oid, element);
             }

@@ -21,7 +21,9 @@ pub(crate) enum Message<'a> {
     Update(u32, Option<OldTuple<'a>>, Tuple<'a>),
     Delete(u32, OldTuple<'a>),
     Truncate(Vec<u32>),
-    /// An origin, type or logical decoding message, which is ignored.
+    /// The OID of a domain, and the name of its built-in base type.
+    Domain(u32, String),
+    /// An origin, another type or a logical decoding message, which is ignored.
     Other,
 }
 
@@ -110,7 +112,12 @@ impl<'a> Decoder<'a> {
                 self.read_u8()?;
                 Message::Truncate((0..relation_count).map(|_| self.read_u32()).collect::<Option<_>>()?)
             }
-            b'O' | b'Y' | b'M' => Message::Other,
+            b'Y' => {
+                // For a domain, the names are those of its base type. An empty schema is `pg_catalog`.
+                let (oid, schema, name) = (self.read_u32()?, self.read_cstring()?, self.read_cstring()?);
+                if schema.is_empty() { Message::Domain(oid, name) } else { Message::Other }
+            }
+            b'O' | b'M' => Message::Other,
             _ => return None,
         })
     }

@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use serde_json::Value;
 
 use super::connection::Connection;
+use super::replica_identity::ReplicaIdentity;
 use super::table::{Column, Table};
 use crate::changes::Gap;
 use crate::{Error, Result};
@@ -69,6 +70,8 @@ pub(crate) struct Coverage {
     pub(crate) gaps: Vec<Gap>,
     /// The columns that change messages omit.
     pub(crate) unpublished_columns: Vec<String>,
+    /// Whether REPLICA IDENTITY FULL is safe to advise.
+    pub(crate) can_log_full_rows: bool,
 }
 
 /// A row of `pg_publication_tables`, as JSON.
@@ -101,15 +104,18 @@ pub(crate) fn check_coverage(
     let publication_error = |message: String| Error::invalid(message).with_code("no_publication");
     let table_name = &table.name;
     let rows = connection.query_rows(sql, &[&publication])?;
+    let identity = ReplicaIdentity::query(connection, table.oid)?;
+    let quoted_rows = connection.query_rows("SELECT quote_ident($1)", &[&publication])?;
+    let quoted_name: String = quoted_rows.iter().map(|row| row.get::<_, &str>(0)).collect();
     let Some(row) = rows.first() else {
-        return Err(publication_error(format!("no publication `{publication}`"))
-            .with_hint(format!("CREATE PUBLICATION {publication} FOR TABLE {table_name}")));
+        return Err(publication_error(identity.explain(format!("no publication `{publication}`")))
+            .with_hint(identity.hint(&format!("CREATE PUBLICATION {quoted_name} FOR TABLE {table_name}"))));
     };
     let (settings, version, has_schemas): (String, i32, bool) = (row.get(0), row.get(1), row.get(2));
     let settings: Value = serde_json::from_str(&settings).unwrap_or_default();
     let listed_tables = published_tables(connection, publication, partitions)?;
     let is_listed = |partition: &Partition| listed_tables.iter().any(|entry| entry.name() == partition.name);
-    let add_table_hint = format!("ALTER PUBLICATION {publication} ADD TABLE {table_name}");
+    let add_table_hint = identity.hint(&format!("ALTER PUBLICATION {quoted_name} ADD TABLE {table_name}"));
     let mut gaps = Vec::new();
     let ancestors = query_ancestors(connection, publication, table.oid, has_schemas)?;
     if listed_tables.is_empty() {
@@ -119,14 +125,14 @@ pub(crate) fn check_coverage(
                 root.name
             );
             let hint = format!(
-                "read {}, or ALTER PUBLICATION {publication} SET (publish_via_partition_root = false)",
+                "read {}, or ALTER PUBLICATION {quoted_name} SET (publish_via_partition_root = false)",
                 root.name
             );
             return Err(publication_error(message).with_hint(hint));
         }
-        return Err(publication_error(format!(
-            "the publication {publication} does not include {table_name}"
-        ))
+        return Err(publication_error(
+            identity.explain(format!("the publication {publication} does not include {table_name}")),
+        )
         .with_hint(add_table_hint));
     }
     let is_root_listed =
@@ -149,24 +155,7 @@ pub(crate) fn check_coverage(
         );
         gaps.push(Gap::partial(message, &*add_table_hint));
     }
-    let operations = ["insert", "update", "delete", "truncate"];
-    let omitted_operations: Vec<_> =
-        operations.into_iter().filter(|op| settings[format!("pub{op}")] == false).collect();
-    if !omitted_operations.is_empty() {
-        let message = format!("the publication {publication} leaves out: {}", omitted_operations.join(", "));
-        let hint =
-            format!("ALTER PUBLICATION {publication} SET (publish = 'insert, update, delete, truncate')");
-        let gap = if omitted_operations == ["truncate"] { Gap::partial } else { Gap::fatal };
-        gaps.push(gap(message, hint));
-    }
-    if let Some(filter) = listed_tables.iter().find_map(|entry| entry.0["rowfilter"].as_str()) {
-        let message =
-            format!("the publication {publication} excludes rows of {table_name} that are not {filter}");
-        gaps.push(Gap::fatal(
-            message,
-            format!("CREATE PUBLICATION of {table_name} without WHERE, and name it by --publication"),
-        ));
-    }
+    gaps.extend(filter_gaps(publication, table_name, &settings, &listed_tables, &identity));
     let unlogged_partitions: Vec<_> = partitions
         .iter()
         .filter(|partition| partition.is_leaf && !partition.is_logged)
@@ -192,7 +181,42 @@ pub(crate) fn check_coverage(
     };
     let unpublished_columns: Vec<_> =
         columns.iter().filter(is_unpublished).map(|column| column.name.clone()).collect();
-    Ok(Coverage { gaps, unpublished_columns })
+    Ok(Coverage { gaps, unpublished_columns, can_log_full_rows: identity.can_be_full })
+}
+
+/// Finds the operations and rows that a publication leaves out.
+fn filter_gaps(
+    publication: &str,
+    table: &str,
+    settings: &Value,
+    listed_tables: &[PublishedTable],
+    identity: &ReplicaIdentity,
+) -> Vec<Gap> {
+    // Publishing more operations in this publication could stop updates of its other tables, or of filtered ones.
+    let hint =
+        identity.hint(&format!("CREATE PUBLICATION … FOR TABLE {table}, and name it by --publication"));
+    let mut gaps = Vec::new();
+    let operations = ["insert", "update", "delete", "truncate"];
+    let omitted_operations: Vec<_> =
+        operations.into_iter().filter(|op| settings[format!("pub{op}")] == false).collect();
+    if !omitted_operations.is_empty() {
+        let message = format!("the publication {publication} leaves out: {}", omitted_operations.join(", "));
+        let gap = if omitted_operations == ["truncate"] { Gap::partial } else { Gap::fatal };
+        gaps.push(gap(message, &hint));
+    }
+    if let Some(filter) = listed_tables.iter().find_map(|entry| entry.0["rowfilter"].as_str()) {
+        let message = format!("the publication {publication} excludes rows of {table} that are not {filter}");
+        gaps.push(Gap::fatal(message, hint));
+    }
+    let publishes_old_rows = settings["pubupdate"] == true || settings["pubdelete"] == true;
+    if let Some(remedy) = identity.remedy().filter(|_| publishes_old_rows && !identity.missing.is_empty()) {
+        let message = format!(
+            "{} is published without a replica identity, so PostgreSQL refuses its updates and deletes",
+            identity.missing.join(", ")
+        );
+        gaps.push(Gap::minor(message, remedy));
+    }
+    gaps
 }
 
 /// Returns those of `partitions` that the publication lists.

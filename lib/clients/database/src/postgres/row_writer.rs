@@ -1,5 +1,7 @@
 //! Writes the tuples of logical replication messages as JSON.
 
+use streaming_records::SourceColumns;
+
 use super::pgoutput::{Relation, Tuple, Value};
 use super::value::{self, JsonType};
 use crate::json;
@@ -10,6 +12,9 @@ pub(super) struct RowWriter {
     pub(super) relation: Relation,
     /// The JSON key prefix and value type of each column; `None` for a column that is not selected.
     pub(super) columns: Vec<Option<(Vec<u8>, JsonType)>>,
+    /// The selected columns, each as `NAME TYPE`.
+    pub(super) signatures: Vec<String>,
+    pub(super) source_columns: SourceColumns,
 }
 
 impl RowWriter {

@@ -17,6 +17,7 @@ pub(super) struct Slot {
     plugin: String,
     is_active: bool,
     is_lost: bool,
+    is_of_other_database: bool,
     pub(super) confirmed_lsn: u64,
     pub(super) retained_bytes: u64,
 }
@@ -25,13 +26,15 @@ impl Slot {
     pub(super) fn find(connection: &Connection, name: &str) -> Result<Option<Self>> {
         let sql = "SELECT coalesce(plugin, ''), active, coalesce(wal_status = 'lost', false),
             coalesce(confirmed_flush_lsn, '0/0')::text,
-            coalesce(pg_wal_lsn_diff(pg_current_wal_lsn(), restart_lsn), 0)::int8
+            coalesce(pg_wal_lsn_diff(pg_current_wal_lsn(), restart_lsn), 0)::int8,
+            coalesce(database <> current_database(), false)
             FROM pg_catalog.pg_replication_slots WHERE slot_name = $1";
         let rows = connection.query_rows(sql, &[&name])?;
         Ok(rows.first().map(|row| Self {
             plugin: row.get(0),
             is_active: row.get(1),
             is_lost: row.get(2),
+            is_of_other_database: row.get(5),
             confirmed_lsn: pgoutput::parse_lsn(row.get(3)).unwrap_or_default(),
             retained_bytes: u64::try_from(row.get::<_, i64>(4)).unwrap_or_default(),
         }))
@@ -48,10 +51,24 @@ impl Slot {
         Ok(connection.query_rows(&sql, &[&name])?.first().and_then(|row| pgoutput::parse_lsn(row.get(0))))
     }
 
-    /// Fails if the slot has lost WAL, uses another plug-in, or is in use.
+    /// Drops the slot, unless it is in use or cannot be this job's.
+    pub(super) fn remove(&self, connection: &Connection, name: &str) -> Result<()> {
+        self.check_available(name)?;
+        connection.query_rows("SELECT pg_drop_replication_slot($1::name)::text", &[&name]).map(drop)
+    }
+
+    /// Fails if the slot has lost WAL, is another job's, or is in use.
     pub(super) fn check_usable(&self, name: &str) -> Result<()> {
         if self.is_lost {
             return Err(wal_lost(name, "the server has removed changes that the slot had not sent yet"));
+        }
+        self.check_available(name)
+    }
+
+    fn check_available(&self, name: &str) -> Result<()> {
+        if self.is_of_other_database {
+            return Err(Error::invalid(format!("the slot {name} belongs to another database"))
+                .with_hint("use another slot"));
         }
         if self.plugin != "pgoutput" {
             return Err(Error::invalid(format!("the slot {name} uses `{}`, not pgoutput", self.plugin))

@@ -7,15 +7,16 @@ use std::ops::Range;
 use std::pin::Pin;
 
 use futures_util::StreamExt;
-use tokio_postgres::CopyOutStream;
+use streaming_records::SourceColumns;
+use tokio_postgres::{CopyOutStream, SimpleQueryMessage};
 
 use super::connection::{Connection, SNAPSHOT, quote_identifier, quote_literal};
 use super::value::{self, JsonType};
-use crate::overlap::{self, StartBound};
+use crate::overlap::{self, Selection};
 use crate::reader::{RowSource, Warning};
 use crate::scalar::Scalar;
 use crate::url::{Server, TargetSession};
-use crate::{Batch, Error, Overlap, ReadOptions, Result, json};
+use crate::{Batch, Error, Overlap, ReadOptions, Result, column_types, json};
 
 /// A column of a table.
 #[derive(Clone, Debug)]
@@ -34,11 +35,14 @@ pub(crate) struct Reader {
     connection: Connection,
     options: ReadOptions,
     columns: Vec<String>,
+    source_columns: SourceColumns,
+    /// The output columns, followed by the other sort columns.
+    selected_columns: Vec<String>,
     /// The JSON key prefix and value type of each output column.
     output_fields: Vec<(Vec<u8>, JsonType)>,
     /// The columns that order the rows: the cursor columns, then those of the unique key.
     sort_columns: Vec<SortColumn>,
-    table: String,
+    table: Table,
     rows: Option<Pin<Box<CopyOutStream>>>,
     sql: String,
     /// The start of a row whose end has not arrived yet.
@@ -100,7 +104,12 @@ impl Reader {
         let fields: Vec<_> = prefixes.into_iter().zip(json_types).collect();
         let mut selected_columns: Vec<_> = output_columns.iter().map(|column| column.name.clone()).collect();
         let mut sort_column_names = options.cursor.clone();
-        let key_columns = unique_key(&connection, table.oid, &table_columns)?;
+        let key_columns = unique_key(&connection, table.oid, &table_columns, false)?;
+        let sink_column = |column: &&Column| Some(types.sink_type(column.oid, column.modifier));
+        let source_columns = column_types::describe(
+            output_columns.iter().map(|column| (&column.name, sink_column(column))),
+            &key_columns,
+        );
         let cursor_group = overlap::cursor_group(&sort_column_names, &key_columns);
         for name in key_columns {
             if !sort_column_names.contains(&name) {
@@ -120,16 +129,24 @@ impl Reader {
         let columns =
             output_columns.iter().map(|column| format!("{} {}", column.name, column.sql_type)).collect();
         let start_bound = options.start_bound(order.len(), cursor_group)?;
-        let sql = build_query(&options, start_bound.as_ref(), &table.name, &selected_columns, &order)?;
+        let query = build_query(
+            &options,
+            Selection::From(start_bound.as_ref()),
+            &table.name,
+            &selected_columns,
+            &order,
+        )?;
         Ok(Self {
             connection,
             options,
             columns,
             output_fields: fields,
             sort_columns: order,
-            table: table.name,
+            source_columns,
+            selected_columns,
+            table,
             rows: None,
-            sql,
+            sql: format!("COPY ({query}) TO STDOUT"),
             partial_row: Vec::new(),
             field_ranges: Vec::new(),
             scratch: Vec::new(),
@@ -208,6 +225,42 @@ impl RowSource for Reader {
         &self.columns
     }
 
+    fn source_columns(&self) -> &SourceColumns {
+        &self.source_columns
+    }
+
+    fn storage_id(&mut self) -> Result<String> {
+        let sql = "SELECT format('%s/%s/%s', d.oid, c.oid, c.relfilenode)
+            FROM pg_catalog.pg_class c, pg_catalog.pg_database d WHERE c.oid = $1 AND d.datname = current_database()";
+        let rows = self.connection.query_rows(sql, &[&self.table.oid])?;
+        let ids: String = rows.iter().map(|row| row.get::<_, &str>(0)).collect();
+        Ok(format!("{}/{ids}", self.connection.system_identifier()?.unwrap_or_default()))
+    }
+
+    fn sample_rows(&mut self, is_descending: bool) -> Result<Vec<u8>> {
+        let selection = Selection::Sample { is_descending };
+        let sql = build_query(
+            &self.options,
+            selection,
+            &self.table.name,
+            &self.selected_columns,
+            &self.sort_columns,
+        )?;
+        let mut lines = Vec::new();
+        for message in self.connection.query_text(&sql)? {
+            let SimpleQueryMessage::Row(row) = message else { continue };
+            for (index, (prefix, json_type)) in self.output_fields.iter().enumerate() {
+                lines.extend_from_slice(prefix);
+                match row.try_get(index)? {
+                    Some(text) => value::write(json_type, text.as_bytes(), &mut lines),
+                    None => lines.extend_from_slice(b"null"),
+                }
+            }
+            lines.extend_from_slice(b"}\n");
+        }
+        Ok(lines)
+    }
+
     fn is_ordered(&self) -> bool {
         !self.sort_columns.is_empty()
     }
@@ -220,7 +273,7 @@ impl RowSource for Reader {
         let nullable_columns = self.sort_columns.iter().filter(|sort_column| !sort_column.column.not_null);
         for SortColumn { column, .. } in nullable_columns {
             let name = quote_identifier(&column.name);
-            let sql = format!("SELECT EXISTS (SELECT FROM {} WHERE {name} IS NULL)", self.table);
+            let sql = format!("SELECT EXISTS (SELECT FROM {} WHERE {name} IS NULL)", self.table.name);
             if self.connection.query_rows(&sql, &[])?.first().is_some_and(|row| row.get(0)) {
                 return Ok(Some(column.name.clone()));
             }
@@ -269,10 +322,9 @@ impl RowSource for Reader {
     }
 }
 
-/// Builds the `COPY (SELECT …) TO STDOUT` statement.
 fn build_query(
     options: &ReadOptions,
-    start: Option<&StartBound>,
+    selection: Selection,
     table: &str,
     selected: &[String],
     order: &[SortColumn],
@@ -280,7 +332,7 @@ fn build_query(
     let quote_list = |names: &mut dyn Iterator<Item = &String>| {
         names.map(|name| quote_identifier(name)).collect::<Vec<_>>().join(",")
     };
-    let order_by = quote_list(&mut order.iter().map(|key| &key.column.name));
+    let sort_columns: Vec<_> = order.iter().map(|key| quote_identifier(&key.column.name)).collect();
     let nullable_columns = order.iter().filter(|sort_column| !sort_column.column.not_null);
     let mut conditions: Vec<_> = nullable_columns
         .map(|sort_column| format!("{} IS NOT NULL", quote_identifier(&sort_column.column.name)))
@@ -295,13 +347,7 @@ fn build_query(
         };
         Ok(format!("{}::{}", quote_literal(&value_text), sort_column.column.sql_type))
     };
-    let resume_position = options.after.as_deref().unwrap_or_default();
-    let (operator, position) = match start {
-        None => ("", &[][..]),
-        Some(StartBound::AtLeast(first)) => (">=", std::slice::from_ref(first)),
-        Some(StartBound::LastGroup(columns)) => (">=", &resume_position[..*columns]),
-        Some(StartBound::AfterLastRow) => (">", resume_position),
-    };
+    let (operator, position) = selection.condition(options.after.as_deref().unwrap_or_default());
     if !position.is_empty() {
         let column_list =
             quote_list(&mut order.iter().take(position.len()).map(|sort_column| &sort_column.column.name));
@@ -310,14 +356,11 @@ fn build_query(
         let position_literals = position_literals.collect::<Result<Vec<_>>>()?.join(",");
         conditions.push(format!("({column_list}) {operator} ({position_literals})"));
     }
-    let mut sql = format!("COPY (SELECT {} FROM {table}", quote_list(&mut selected.iter()));
+    let mut sql = format!("SELECT {} FROM {table}", quote_list(&mut selected.iter()));
     if !conditions.is_empty() {
         sql += &format!(" WHERE {}", conditions.join(" AND "));
     }
-    if !order.is_empty() {
-        sql += &format!(" ORDER BY {order_by}");
-    }
-    Ok(sql + ") TO STDOUT")
+    Ok(sql + &selection.order_by(&sort_columns))
 }
 
 /// Returns a warning if row-level security is active, because its policies omit rows silently.
@@ -358,6 +401,13 @@ pub(crate) fn find_table(connection: &Connection, name: &str) -> Result<Table> {
     Err(Error::no_such_table(name, &available_tables))
 }
 
+/// Returns the table with this OID, whatever its name is now.
+pub(super) fn find_table_by_oid(connection: &Connection, oid: u32) -> Result<Option<Table>> {
+    let sql = "SELECT format('%I.%I', n.nspname, c.relname)
+        FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace WHERE c.oid = $1";
+    Ok(connection.query_rows(sql, &[&oid])?.first().map(|row| Table { oid, name: row.get(0) }))
+}
+
 pub(crate) fn query_columns(connection: &Connection, table: u32) -> Result<Vec<Column>> {
     let sql =
         "SELECT attname::text, pg_catalog.format_type(atttypid, atttypmod), atttypid, attnotnull, atttypmod,
@@ -376,16 +426,21 @@ pub(crate) fn query_columns(connection: &Connection, table: u32) -> Result<Vec<C
 }
 
 /// Returns the primary key's columns, otherwise those of a unique index without nullable columns, otherwise
-/// an empty list.
-fn unique_key(connection: &Connection, table: u32, columns: &[Column]) -> Result<Vec<String>> {
+/// an empty list. `for_changes` prefers the replica identity, which is all that a delete has.
+pub(super) fn unique_key(
+    connection: &Connection,
+    table: u32,
+    columns: &[Column],
+    for_changes: bool,
+) -> Result<Vec<String>> {
     let sql = "SELECT ARRAY(SELECT a.attname::text FROM unnest(i.indkey::int2[]) WITH ORDINALITY k(n, o)
             JOIN pg_catalog.pg_attribute a ON a.attrelid = i.indrelid AND a.attnum = k.n
             WHERE k.o <= i.indnkeyatts ORDER BY k.o)
         FROM pg_catalog.pg_index i
         WHERE i.indrelid = $1 AND i.indisunique AND i.indisvalid AND i.indpred IS NULL AND i.indexprs IS NULL
-        ORDER BY i.indisprimary DESC, i.indnkeyatts, i.indexrelid";
+        ORDER BY i.indisreplident AND $2 DESC, i.indisprimary DESC, i.indnkeyatts, i.indexrelid";
     let is_not_null = |name: &String| columns.iter().any(|column| column.name == *name && column.not_null);
-    let rows = connection.query_rows(sql, &[&table])?;
+    let rows = connection.query_rows(sql, &[&table, &for_changes])?;
     let unique_keys = rows.iter().map(|row| row.get::<_, Vec<String>>(0));
     Ok(unique_keys.into_iter().find(|key| !key.is_empty() && key.iter().all(is_not_null)).unwrap_or_default())
 }

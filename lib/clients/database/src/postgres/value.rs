@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use crate::json;
+use crate::{column_types, json};
 
 /// The JSON encoding of a PostgreSQL type.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,11 +22,63 @@ pub(crate) enum JsonType {
 /// The base types of domains and the element types of arrays, by OID.
 #[derive(Debug, Default)]
 pub(crate) struct TypeCatalog {
-    pub(crate) base_types: HashMap<u32, u32>,
+    /// The OID and the type modifier of each base type.
+    pub(crate) base_types: HashMap<u32, (u32, i32)>,
     pub(crate) element_types: HashMap<u32, u32>,
 }
 
+/// The built-in types whose values are not plain text.
+const BUILT_IN_TYPES: [(&str, u32); 13] = [
+    ("bool", 16),
+    ("bytea", 17),
+    ("int8", 20),
+    ("int2", 21),
+    ("int4", 23),
+    ("json", 114),
+    ("float4", 700),
+    ("float8", 701),
+    ("date", 1082),
+    ("timestamp", 1114),
+    ("timestamptz", 1184),
+    ("numeric", 1700),
+    ("jsonb", 3802),
+];
+
 impl TypeCatalog {
+    /// Records the built-in base type that the log names for a domain, which may have been dropped since.
+    pub(super) fn add_logged_domain(&mut self, oid: u32, base_name: &str) {
+        if let Some((_, base)) = BUILT_IN_TYPES.iter().find(|(name, _)| *name == base_name) {
+            self.base_types.entry(oid).or_insert((*base, -1));
+        }
+    }
+
+    pub(super) fn extend(&mut self, other: Self) {
+        self.base_types.extend(other.base_types);
+        self.element_types.extend(other.element_types);
+    }
+
+    /// Returns the type in which a sink can store the values.
+    pub(super) fn sink_type(&self, oid: u32, modifier: i32) -> String {
+        if let Some((base, modifier)) = self.base_types.get(&oid).filter(|(base, _)| *base != oid) {
+            return self.sink_type(*base, *modifier);
+        }
+        let sink_type = match (oid, self.json_type(oid)) {
+            // After an offset of 4, the modifier has the precision in its upper half, and a signed scale of 11 bits.
+            (1700, _) if modifier >= 4 => {
+                &column_types::decimal((modifier - 4) >> 16, (modifier - 4) << 21 >> 21)
+            }
+            (1700, _) => "decimal",
+            (700 | 701, _) => "double",
+            (1082, _) => "date",
+            (_, JsonType::Number) => "int",
+            (_, JsonType::Bool) => "bool",
+            (_, JsonType::Time) => "timestamp",
+            (_, JsonType::Json | JsonType::Array(_)) => "json",
+            (_, JsonType::Bytes | JsonType::Text) => "string",
+        };
+        sink_type.to_owned()
+    }
+
     pub(crate) fn json_type(&self, oid: u32) -> JsonType {
         match oid {
             16 => JsonType::Bool,
@@ -35,7 +87,7 @@ impl TypeCatalog {
             17 => JsonType::Bytes,
             1114 | 1184 => JsonType::Time,
             _ => match (self.base_types.get(&oid), self.element_types.get(&oid)) {
-                (Some(base), _) if *base != oid => self.json_type(*base),
+                (Some((base, _)), _) if *base != oid => self.json_type(*base),
                 (_, Some(element)) if *element != oid => JsonType::Array(Box::new(self.json_type(*element))),
                 _ => JsonType::Text,
             },

@@ -1,0 +1,80 @@
+//! Passes the table's column types on: to the commands of `--into`, and by `--describe`.
+
+use batch_spool::Spool;
+use cli::{Answer, Context, Out};
+use database::{ReadOptions, Reader, WaitPolicy};
+use serde_json::{Map, Value};
+use streaming_records::SourceColumns;
+
+use crate::Description;
+use crate::job::Job;
+use crate::run::with_hint;
+
+/// The size limit of the variable. Linux starts no program with one of more than 128 KiB.
+const MAX_VARIABLE_BYTES: usize = 100 << 10;
+
+/// Sets the variable that describes the rows written to the spool from now on.
+pub(crate) fn set_variable(spool: &mut Spool, columns: &SourceColumns) -> cli::Result<()> {
+    let (value, count) = to_variable(columns).invalid("describing the columns")?;
+    if count < columns.columns.len() {
+        cli::warn(format!(
+            "{} has room for the types of {count} of {} columns: the others are inferred from their values",
+            SourceColumns::VARIABLE,
+            columns.columns.len()
+        ));
+    }
+    spool.set_variable(SourceColumns::VARIABLE, value);
+    Ok(())
+}
+
+/// Returns the key and the leading columns that fit into the variable, and their number.
+fn to_variable(columns: &SourceColumns) -> serde_json::Result<(String, usize)> {
+    let mut kept = columns.clone();
+    loop {
+        let value = serde_json::to_string(&kept)?;
+        if value.len() <= MAX_VARIABLE_BYTES || kept.columns.is_empty() {
+            return Ok((value, kept.columns.len()));
+        }
+        kept.columns.truncate(kept.columns.len() * MAX_VARIABLE_BYTES / value.len());
+    }
+}
+
+/// Prints the columns that the table has now.
+pub(crate) fn describe(job: &Job, form: Description, wait_policy: WaitPolicy, out: &mut Out) -> cli::Result {
+    let context = job.context();
+    let options = ReadOptions { wait_policy, ..job.query.clone() };
+    let reader = with_hint(&context, Reader::open(&job.url, job.password.as_deref(), options))?;
+    let columns = reader.source_columns();
+    let text = match form {
+        Description::Columns => to_variable(columns).map(|(value, _)| value),
+        Description::RowSchema => serde_json::to_string(&row_schema(reader.column_names(), columns)),
+    };
+    out.write((text.invalid(context)? + "\n").as_bytes())?;
+    Ok(Answer::Yes)
+}
+
+/// Returns a type for every column, since `lake-sink --row-schema` rejects other fields.
+fn row_schema<'a>(names: impl Iterator<Item = &'a str>, columns: &SourceColumns) -> Map<String, Value> {
+    let column_type = |name| match columns.type_of(name) {
+        // Spark's default for a decimal without a declared precision.
+        Some("decimal") => "decimal(38,18)",
+        declared => declared.unwrap_or("json"),
+    };
+    names.map(|name| (name.to_owned(), column_type(name).into())).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_widest_table_keeps_its_key_and_its_first_columns() {
+        let columns =
+            (0..4096).map(|number| (format!("{number:ü>60}"), "decimal(38,10)".to_owned())).collect();
+        let wide = SourceColumns { columns, key: vec!["id".into()] };
+        let (value, count) = to_variable(&wide).unwrap();
+        assert!((90 << 10..=MAX_VARIABLE_BYTES).contains(&value.len()), "{} bytes", value.len());
+        let parsed = SourceColumns::parse(&value).unwrap();
+        assert_eq!((&parsed.columns[..], parsed.key), (&wide.columns[..count], wide.key));
+    }
+}
