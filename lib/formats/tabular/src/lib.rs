@@ -11,6 +11,7 @@
 //! - A row keeps its line number, and the same bytes give the same lines, unless a pipe pauses for two seconds
 //!   within its first MiB.
 
+mod avro_file;
 mod csv;
 mod detect;
 mod invalid_row;

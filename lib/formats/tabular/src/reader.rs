@@ -6,6 +6,7 @@ use std::time::Duration;
 use text_input::InputReader;
 use typed_json::Columns;
 
+use crate::avro_file::AvroConverter;
 use crate::csv::{CsvConverter, Origin};
 use crate::detect::{self, Text};
 use crate::parquet_file::ParquetConverter;
@@ -33,6 +34,7 @@ enum State<S> {
     Lines(InputReader<Replay<S>>),
     Csv(InputReader<Replay<S>>, Box<CsvConverter>),
     Parquet(Box<ParquetConverter>),
+    Avro(InputReader<Replay<S>>, Box<AvroConverter>),
     Failed,
 }
 
@@ -86,6 +88,7 @@ impl<S: Source> RowReader<S> {
                 State::Undetected(_) => false,
                 State::Lines(reader) => has_input(reader),
                 State::Csv(reader, converter) => converter.has_buffered_data() || has_input(reader),
+                State::Avro(reader, converter) => converter.has_buffered_data() || has_input(reader),
                 State::Parquet(_) | State::Failed => true,
             }
     }
@@ -95,7 +98,7 @@ impl<S: Source> RowReader<S> {
         self.has_buffered_data()
             || match &self.state {
                 State::Undetected(input) => input.source.is_ready_within(timeout),
-                State::Lines(reader) | State::Csv(reader, _) => {
+                State::Lines(reader) | State::Csv(reader, _) | State::Avro(reader, _) => {
                     reader.input().source.is_ready_within(timeout)
                 }
                 State::Parquet(_) | State::Failed => true,
@@ -129,7 +132,13 @@ impl<S: Source> RowReader<S> {
             (None, Some(format @ (Format::Parquet | Format::Avro))) => {
                 return Err(Error::new(format!("this is not {format}")).hint("omit --in-format").into());
             }
-            (Some((Format::Avro, _)), _) => return Err(Error::new("this is an Avro file").into()),
+            (Some((Format::Avro, _)), _) => {
+                // The magic number is ASCII, so the bytes pass unchanged, apart from decompression.
+                let mut reader = InputReader::text(input);
+                let converter = AvroConverter::new(&mut reader)?;
+                self.columns = converter.columns();
+                return Ok(State::Avro(reader, Box::new(converter)));
+            }
             (Some((_, is_compressed)), _) => {
                 let file = match input.file().filter(|_| !is_compressed) {
                     Some(file) => file,
@@ -179,6 +188,7 @@ impl<S: Source> Read for RowReader<S> {
                 State::Undetected(_) => self.detect().map(|()| true),
                 State::Lines(reader) => return reader.read(buffer),
                 State::Csv(reader, converter) => converter.convert(reader, &mut self.lines, &mut self.notes),
+                State::Avro(reader, converter) => converter.convert(reader, &mut self.lines),
                 State::Parquet(converter) => converter.convert(&mut self.lines).map_err(Into::into),
                 State::Failed => Err(Error::new("reading failed before").into()),
             };

@@ -72,3 +72,42 @@ impl fmt::Display for ColumnType {
 
 /// The names and types of columns, in order.
 pub type Columns = Vec<(String, ColumnType)>;
+
+/// A value that cannot be converted, and its place in the row.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ValueError {
+    /// The names of the enclosing fields, innermost first.
+    path: Vec<String>,
+    reason: String,
+}
+
+impl ValueError {
+    /// Creates an error for the current value.
+    pub fn new(reason: impl Into<String>) -> Self {
+        Self { path: Vec::new(), reason: reason.into() }
+    }
+
+    /// Creates the error for a JSON value of the wrong type or range. It omits the value, which may be secret.
+    pub fn expected(wanted: &str, found: ndjson::Value) -> Self {
+        Self::new(format!("{} does not fit: expected {wanted}", found.type_name()))
+    }
+
+    /// Adds the field that contains the value.
+    #[must_use]
+    pub fn in_field(mut self, name: &str) -> Self {
+        self.path.push(name.chars().take(100).collect());
+        self
+    }
+}
+
+impl fmt::Display for ValueError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if !self.path.is_empty() {
+            let path: Vec<&str> = self.path.iter().rev().take(8).map(String::as_str).collect();
+            write!(f, "field {}: ", path.join("."))?;
+        }
+        f.write_str(&self.reason)
+    }
+}
+
+impl std::error::Error for ValueError {}

@@ -1,9 +1,84 @@
-//! Parses the JSON forms of typed values. Every function returns `None` rather than lose a digit.
+//! Parses the JSON forms of typed values. No function drops a digit of an exact value.
 
+use std::borrow::Cow;
+
+use ndjson::Value;
 use num_bigint::BigInt;
 use values::time;
 
-use crate::{MAX_DECIMAL_DIGITS, NANOS_PER_SECOND};
+use crate::{MAX_DECIMAL_DIGITS, NANOS_PER_SECOND, ValueError};
+
+/// Parses a JSON text and passes its value to `visit`.
+///
+/// # Errors
+/// Fails if the text is not one JSON value, or if `visit` fails.
+pub fn document<T>(json: &[u8], visit: impl FnOnce(Value) -> Result<T, ValueError>) -> Result<T, ValueError> {
+    let invalid = |cause: &dyn std::fmt::Display| ValueError::new(format!("not JSON: {cause}"));
+    let text = str::from_utf8(json).map_err(|_| invalid(&"not UTF-8"))?.trim_ascii();
+    if text.starts_with('{') {
+        // `fields` validates it.
+        return visit(Value::Object(text));
+    }
+    match ndjson::array_items(&format!("[{text}]")).map_err(|error| invalid(&error.kind))?[..] {
+        [value] => visit(value),
+        _ => Err(invalid(&"expected one value")),
+    }
+}
+
+/// Returns the fields of an object.
+///
+/// # Errors
+/// Fails if the value is not a valid object.
+pub fn fields(value: Value<'_>) -> Result<Vec<(Cow<'_, str>, Value<'_>)>, ValueError> {
+    let Value::Object(json) = value else { return Err(ValueError::expected("an object", value)) };
+    let mut fields = Vec::new();
+    ndjson::for_each_field(json.as_bytes(), |name, value| fields.push((name.decode(), value)))
+        .map_err(|error| ValueError::new(format!("not JSON: {error}")))?;
+    Ok(fields)
+}
+
+/// Returns the items of an array.
+///
+/// # Errors
+/// Fails if the value is not a valid array.
+pub fn items(value: Value<'_>) -> Result<Vec<Value<'_>>, ValueError> {
+    let Value::Array(json) = value else { return Err(ValueError::expected("a list", value)) };
+    ndjson::array_items(json).map_err(|error| ValueError::new(format!("not JSON: {error}")))
+}
+
+/// Returns the text of a string or a number: numbers can be text, and text can have only digits.
+pub fn scalar(value: Value<'_>) -> Option<Cow<'_, str>> {
+    match value {
+        Value::Number(text) => Some(text.into()),
+        _ => value.text(),
+    }
+}
+
+/// Returns a value as JSON text.
+pub fn json_text(value: Value<'_>) -> &str {
+    match value {
+        Value::Missing | Value::Null => "null",
+        Value::Bool(true) => "true",
+        Value::Bool(false) => "false",
+        Value::Text(text) => text.quoted(),
+        Value::Number(json) | Value::Array(json) | Value::Object(json) => json,
+    }
+}
+
+/// Parses a boolean, which may also be 1 or 0.
+pub fn boolean(value: Value) -> Option<bool> {
+    match value {
+        Value::Bool(value) => Some(value),
+        _ => values::parse_boolean(&scalar(value)?),
+    }
+}
+
+/// Parses a floating-point number. One that is too large for the type does not become infinite.
+pub fn float<F: std::str::FromStr + Into<f64> + Copy>(text: &str) -> Option<F> {
+    text.parse()
+        .ok()
+        .filter(|value: &F| (*value).into().is_finite() || matches!(text, "NaN" | "Infinity" | "-Infinity"))
+}
 
 /// A decimal number: `digits` × 10^-`scale`.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,0 +1,140 @@
+//! Compiles a file with its imports, and finds its message types.
+
+use std::collections::HashMap;
+
+use prost_reflect::{FileDescriptor, Kind, MessageDescriptor};
+use protox::file::{File, FileResolver, GoogleFileResolver};
+use typed_json::{ColumnType, Columns};
+
+use crate::builtin;
+use crate::well_known::WellKnown;
+
+/// The name under which the main file is compiled.
+const MAIN_FILE: &str = "(schema)";
+
+/// The reason that a text is not a Protobuf schema.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("not a valid Protobuf schema: {0}")]
+pub struct SchemaError(String);
+
+impl From<protox::Error> for SchemaError {
+    fn from(error: protox::Error) -> Self {
+        // Only this form has the line and the column.
+        Self(format!("{error:?}").replace(&format!("{MAIN_FILE}:"), "line "))
+    }
+}
+
+/// Parses the source of a file, or a `FileDescriptorProto` in Base64, as some clients register it.
+fn parse_file(name: &str, text: &str) -> Result<File, protox::Error> {
+    let descriptor =
+        typed_json::parse::bytes(text).and_then(|bytes| File::decode_file_descriptor_proto(&bytes[..]).ok());
+    let Some(file) = descriptor else { return File::from_source(name, text) };
+    let mut descriptor = file.file_descriptor_proto().clone();
+    descriptor.name = Some(name.to_owned());
+    Ok(File::from_file_descriptor_proto(descriptor))
+}
+
+/// Returns the names of the files that a file imports.
+///
+/// # Errors
+/// Fails if the text has a syntax error.
+pub fn imports(text: &str) -> Result<Vec<String>, SchemaError> {
+    Ok(parse_file(MAIN_FILE, text)?.file_descriptor_proto().dependency.clone())
+}
+
+/// Texts by the names under which they are imported.
+struct Sources(HashMap<String, String>);
+
+impl FileResolver for Sources {
+    fn open_file(&self, name: &str) -> Result<File, protox::Error> {
+        GoogleFileResolver::new().open_file(name).or_else(|not_found| {
+            parse_file(name, &self.0.get(name).cloned().or_else(|| builtin::source(name)).ok_or(not_found)?)
+        })
+    }
+}
+
+/// A compiled file.
+#[derive(Clone, Debug)]
+pub struct Schema(FileDescriptor);
+
+impl Schema {
+    /// Compiles a file. `imports` has the name and the text of each file that it needs, directly or not.
+    ///
+    /// # Errors
+    /// Fails if a text is not valid, or an import is missing.
+    pub fn parse(text: &str, imports: &[(&str, &str)]) -> Result<Self, SchemaError> {
+        let sources = imports.iter().copied().chain([(MAIN_FILE, text)]);
+        let sources = Sources(sources.map(|(name, text)| (name.to_owned(), text.to_owned())).collect());
+        let pool = protox::Compiler::with_file_resolver(sources).open_file(MAIN_FILE)?.descriptor_pool();
+        pool.get_file_by_name(MAIN_FILE).map(Self).ok_or_else(|| SchemaError("it is empty".to_owned()))
+    }
+
+    /// Returns the type at a path of indexes: one among the file's messages, then among the nested ones.
+    pub fn message_at(&self, indexes: &[usize]) -> Option<MessageType> {
+        let (first, nested) = indexes.split_first()?;
+        let outermost = self.0.messages().nth(*first)?;
+        nested
+            .iter()
+            .try_fold(outermost, |message, index| nested_messages(&message).nth(*index))
+            .map(MessageType)
+    }
+
+    /// Returns the path of indexes of the type with this name, with or without its package.
+    pub fn find_message(&self, name: &str) -> Option<Vec<usize>> {
+        let package_prefix = format!("{}.", self.0.package_name());
+        let mut candidates: Vec<MessageDescriptor> = self.0.messages().collect();
+        let indexes = name.strip_prefix(&package_prefix).unwrap_or(name).split('.').map(|part| {
+            let index = candidates.iter().position(|message| message.name() == part)?;
+            candidates = nested_messages(&candidates[index]).collect();
+            Some(index)
+        });
+        indexes.collect()
+    }
+}
+
+/// Returns the nested types as the source declares them, which is how Confluent's Java client counts: the entry
+/// types that the compiler makes for maps are not among them.
+fn nested_messages(message: &MessageDescriptor) -> impl Iterator<Item = MessageDescriptor> {
+    message.child_messages().filter(|child| !child.is_map_entry())
+}
+
+/// The type of a message.
+#[derive(Clone, Debug)]
+pub struct MessageType(pub(crate) MessageDescriptor);
+
+impl MessageType {
+    /// Returns the fields with their types. For Debezium's envelope, these are those of its rows.
+    pub fn columns(&self) -> Columns {
+        let is_envelope =
+            ["op", "before", "source"].iter().all(|name| self.0.get_field_by_name(name).is_some());
+        let row = match self.0.get_field_by_name("after").map(|after| after.kind()) {
+            Some(Kind::Message(row)) if is_envelope => row,
+            _ => self.0.clone(),
+        };
+        let column = |field: prost_reflect::FieldDescriptor| {
+            (
+                field.name().to_owned(),
+                if field.is_list() { ColumnType::Json } else { column_type(&field.kind()) },
+            )
+        };
+        row.fields().map(column).collect()
+    }
+}
+
+fn column_type(kind: &Kind) -> ColumnType {
+    match kind {
+        Kind::Bool => ColumnType::Bool,
+        Kind::Float | Kind::Double => ColumnType::Double,
+        Kind::Uint64 | Kind::Fixed64 => ColumnType::UNSIGNED_64,
+        Kind::String | Kind::Bytes | Kind::Enum(_) => ColumnType::Text,
+        Kind::Message(message) => match (WellKnown::of(message), message.get_field(1)) {
+            (Some(WellKnown::Wrapper), Some(value)) => column_type(&value.kind()),
+            (Some(WellKnown::Timestamp), _) => ColumnType::Timestamp,
+            (Some(WellKnown::Date), _) => ColumnType::Date,
+            (Some(WellKnown::Decimal), _) => ColumnType::UnboundedDecimal,
+            (Some(WellKnown::Duration | WellKnown::TimeOfDay), _) => ColumnType::Text,
+            _ => ColumnType::Json,
+        },
+        _ => ColumnType::Int,
+    }
+}
