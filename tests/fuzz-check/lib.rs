@@ -19,6 +19,7 @@ macro_rules! targets {
 targets! {
     advisories
     apt
+    avro
     backups
     binlog_statements
     bolt
@@ -65,6 +66,7 @@ targets! {
     sbom
     shell_scripts
     snmp
+    tabular
     toml
     versions
     vex
