@@ -112,11 +112,11 @@ pub(crate) fn check(workspace: &Workspace) -> Report {
                 report(format!("depends on {area}, so a new field there rebuilds every command"));
             }
         }
-        if !["ipmi", "kafka", "mongo", "xtask"].contains(&package.name.as_str())
+        if !["ipmi", "kafka", "mongo", "ndjson", "xtask"].contains(&package.name.as_str())
             && any_file_contains(&package.directory.join("src"), "(unsafe_code")
         {
             report(
-                "has unsafe code, which only ipmi, kafka and mongo may have, for their C interfaces".into(),
+                "has unsafe code, which only ipmi, kafka and mongo may have, for their C interfaces, and ndjson, for SSE2".into(),
             );
         }
         if package.is_tool() {

@@ -25,6 +25,7 @@ mod lines;
 mod name_check;
 mod scan;
 mod shape;
+mod simd;
 mod value;
 
 pub use fields::{FieldSelector, PathError, path_segments};

@@ -77,7 +77,7 @@ impl LineBlock {
 
     /// Returns the block as a string, or `None` if any of it is not UTF-8.
     pub fn text(&self) -> Option<&str> {
-        std::str::from_utf8(self.bytes()).ok()
+        simdutf8::basic::from_utf8(self.bytes()).ok()
     }
 
     /// Returns the input's byte offset and line count after this block, which has `line_count` lines.

@@ -200,14 +200,24 @@ impl FieldNameChecker {
 
 impl ExpectedField {
     fn lookup_in(&self, row: &[u8]) -> FieldLookup {
-        let mut object = row;
-        for (depth, name) in self.segments.iter().enumerate() {
+        self.lookup_from(row, 0)
+    }
+
+    /// Looks up the path from its segment with the index `first_depth` on.
+    fn lookup_from(&self, mut object: &[u8], first_depth: usize) -> FieldLookup {
+        for (depth, name) in self.segments.iter().enumerate().skip(first_depth) {
             let (mut matched_value, mut similar_name) = (Value::Missing, None);
             let scan_result = for_each_field(object, |key, value| match &*key.decode() {
                 key if key == name => matched_value = value,
                 key if is_likely_typo(name, key) => similar_name = Some(key.to_owned()),
                 _ => {}
             });
+            if matched_value == Value::Missing
+                && let Some(row) = changed_row(object)
+                && let found @ (FieldLookup::Present | FieldLookup::Similar(_)) = self.lookup_from(row, depth)
+            {
+                return found;
+            }
             match (scan_result, matched_value) {
                 (Ok(()), Value::Missing) => {
                     let similar_name =
@@ -221,6 +231,20 @@ impl ExpectedField {
         }
         FieldLookup::Absent
     }
+}
+
+/// Returns the newest row of a change record, in which commands also look for their fields.
+fn changed_row(object: &[u8]) -> Option<&[u8]> {
+    let (mut has_op, mut row, mut payload) = (false, None, None);
+    for_each_field(object, |key, value| match (&*key.decode(), value) {
+        ("op", Value::Text(_)) => has_op = true,
+        ("after", Value::Object(after)) => row = Some(after),
+        ("before", Value::Object(before)) => row = row.or(Some(before)),
+        ("payload", Value::Object(envelope)) => payload = Some(envelope),
+        _ => {}
+    })
+    .ok()?;
+    if has_op { row.map(str::as_bytes) } else { changed_row(payload?.as_bytes()) }
 }
 
 /// Formats a path with dots, or as a JSON Pointer if `force_pointer` is set or a segment contains a dot.
@@ -284,6 +308,14 @@ mod tests {
         assert_eq!(check_paths(&["/e_mail"], rows), Ok(vec!["/e_mail".into()]), "a JSON Pointer is exempt");
         assert_eq!(check_paths(&["email", "m.country", "id"], rows), Ok(vec![]));
         assert_eq!(check_paths(&["emial", "email"], rows), Ok(vec!["emial".into()]), "both were specified");
+    }
+
+    #[test]
+    fn finds_fields_and_typos_in_the_row_of_a_change_record() {
+        let change = r#"{"op":"c","before":null,"after":{"amount":1},"source":{}}"#;
+        assert_eq!(check_paths(&["amount", "op", "id"], change), Ok(vec!["id".into()]));
+        let message = format!(r#"{{"value":{{"schema":{{}},"payload":{change}}}}}"#);
+        assert_eq!(check_paths(&["value.ammount"], &message), Err("value.amount".into()));
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 use crate::fields::PathNode;
 use crate::shape::{Literal, Shape, ShapeStep};
+use crate::simd::{CHUNK_BYTES, load_chunk, non_digit_mask, special_mask};
 use crate::value::{RawString, Value};
 
 /// The error for a line that is not a valid JSON object.
@@ -156,31 +157,32 @@ impl<'a> Scanner<'a> {
     /// field that matched.
     #[inline]
     pub(crate) fn match_shape(&mut self, shape: &Shape, slots: &mut [Value<'a>]) -> Result<usize, usize> {
-        let mut matched_len = 0;
+        let (text, bytes) = (self.text, self.bytes);
+        let (mut pos, mut matched_len) = (0, 0);
         for step in &shape.steps {
-            if !step.prefix.is_prefix_of(&self.bytes[self.pos..]) {
+            if !step.prefix.is_prefix_of(&bytes[pos..]) {
                 return Err(matched_len);
             }
-            self.pos += step.prefix.len();
-            if let Some(end) = simple_value_end(self.bytes, self.pos) {
-                if let Some(target) = step.slot.and_then(|slot| slots.get_mut(slot)) {
-                    let raw_value = &self.text[self.pos..end];
-                    *target = match raw_value.as_bytes().first() {
-                        Some(b'"') => Value::Text(RawString { quoted: raw_value, has_escapes: false }),
-                        _ => Value::Number(raw_value),
-                    };
+            let start = pos + step.prefix.len();
+            if let Some(end) = simple_value_end(bytes, start) {
+                if let Some(target) = slots.get_mut(step.slot) {
+                    *target = simple_value(&text[start..end]);
                 }
-                self.pos = end;
-            } else if !self.match_step_value(step, slots) {
-                return Err(matched_len);
+                pos = end;
+            } else {
+                self.pos = start;
+                if !self.match_step_value(step, slots) {
+                    return Err(matched_len);
+                }
+                pos = self.pos;
             }
             if step.level == 1 {
-                matched_len = self.pos;
+                matched_len = pos;
             }
         }
-        let unread_bytes = &self.bytes[self.pos..];
+        let unread_bytes = &bytes[pos..];
         if shape.suffix.is_prefix_of(unread_bytes) || shape.suffix.equals_without_last_byte(unread_bytes) {
-            Ok(self.pos + shape.suffix.len() - 1)
+            Ok(pos + shape.suffix.len() - 1)
         } else {
             Err(matched_len)
         }
@@ -193,7 +195,7 @@ impl<'a> Scanner<'a> {
         if first_byte == Some(b'{') {
             return false;
         }
-        let scan_result = match step.slot.and_then(|slot| slots.get_mut(slot)) {
+        let scan_result = match slots.get_mut(step.slot) {
             None => self.skip_value(step.level),
             Some(target) => self.scan_value(step.level).map(|value| *target = value),
         };
@@ -269,7 +271,7 @@ impl<'a> Scanner<'a> {
                     self.learn_object_shape(child.unwrap_or(&UNSELECTED_NODE), level + 1, prev_end, shape)?;
             } else {
                 let prefix = Literal::new(&self.bytes[prev_end..self.pos]);
-                shape.steps.push(ShapeStep { prefix, slot, level });
+                shape.steps.push(ShapeStep { prefix, slot: slot.unwrap_or(usize::MAX), level });
                 self.skip_value(level).ok()?;
                 prev_end = self.pos;
             }
@@ -632,10 +634,18 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    /// Skips ordinary string bytes, eight at a time. May stop early within the last seven bytes of the text.
+    /// Skips ordinary string bytes, sixteen at a time. May stop early within the last seven bytes of the text.
     #[inline]
     fn skip_plain_bytes(&mut self) {
-        while let Some(word) = self.peek_word() {
+        while let Some(chunk) = load_chunk(self.bytes, self.pos) {
+            let mask = special_mask(chunk);
+            if mask != 0 {
+                self.pos += mask.trailing_zeros() as usize;
+                return;
+            }
+            self.pos += CHUNK_BYTES;
+        }
+        if let Some(word) = self.peek_word() {
             let mask = special_byte_mask(word);
             if mask != 0 {
                 self.pos += (mask.trailing_zeros() / 8) as usize;
@@ -727,35 +737,54 @@ impl<'a> Scanner<'a> {
     }
 }
 
-/// Returns the end offset of the most common kinds of value: a string without escapes, or a short number
-/// without sign or exponent. `None` only means that the caller must use the general scanner.
+/// Returns the end offset of the most common kinds of value: a string without escapes, a short number without
+/// exponent, or a keyword. `None` only means that the caller must use the general scanner.
 #[inline]
 fn simple_value_end(bytes: &[u8], start: usize) -> Option<usize> {
-    let first_word = load_word(bytes, start)?;
-    if bytes[start] == b'"' {
-        let mut pos = start + 1;
-        loop {
-            let mask = special_byte_mask(load_word(bytes, pos)?);
-            if mask != 0 {
-                pos += (mask.trailing_zeros() / 8) as usize;
-                return (bytes[pos] == b'"').then_some(pos + 1);
-            }
-            pos += 8;
+    let chunk = load_chunk(bytes, start)?;
+    if chunk[0] == b'"' {
+        let (mut pos, mut mask) = (start, special_mask(chunk) & !1);
+        while mask == 0 {
+            pos += CHUNK_BYTES;
+            mask = special_mask(load_chunk(bytes, pos)?);
+        }
+        pos += mask.trailing_zeros() as usize;
+        return (bytes.get(pos) == Some(&b'"')).then_some(pos + 1);
+    }
+    let mut mask = non_digit_mask(chunk);
+    let mut first_digit = 0;
+    if mask & 1 == 1 {
+        match chunk {
+            [b't', b'r', b'u', b'e', ..] | [b'n', b'u', b'l', b'l', ..] => return Some(start + 4),
+            [b'f', b'a', b'l', b's', b'e', ..] => return Some(start + 5),
+            [b'-', b'0'..=b'9', ..] => (mask, first_digit) = (mask - 1, 1),
+            _ => return None,
         }
     }
-    let integer_digits = leading_digits(first_word);
-    if integer_digits == 0 || integer_digits == 8 || (bytes[start] == b'0' && integer_digits > 1) {
+    let mut length = mask.trailing_zeros() as usize;
+    if chunk[first_digit] == b'0' && length > first_digit + 1 {
         return None;
     }
-    let mut end = start + integer_digits;
-    if bytes[end] == b'.' {
-        let fraction_digits = leading_digits(load_word(bytes, end + 1)?);
-        if fraction_digits == 0 || fraction_digits == 8 {
+    if *chunk.get(length)? == b'.' {
+        let point = length;
+        length = (mask & (mask - 1)).trailing_zeros() as usize;
+        if length == point + 1 {
             return None;
         }
-        end += 1 + fraction_digits;
     }
-    (!matches!(bytes[end], b'e' | b'E')).then_some(end)
+    (!matches!(chunk.get(length)?, b'e' | b'E')).then_some(start + length)
+}
+
+/// Returns the value of a text that [`simple_value_end`] has accepted.
+#[inline]
+fn simple_value(json: &str) -> Value<'_> {
+    match json.as_bytes().first() {
+        Some(b'"') => Value::Text(RawString { quoted: json, has_escapes: false }),
+        Some(..=b'9') => Value::Number(json),
+        Some(b't') => Value::Bool(true),
+        Some(b'f') => Value::Bool(false),
+        _ => Value::Null,
+    }
 }
 
 /// Loads the eight bytes at `pos` as a little-endian word.
@@ -780,7 +809,14 @@ fn leading_digits(word: u64) -> usize {
 #[inline]
 pub(crate) fn find_special_byte(bytes: &[u8]) -> Option<usize> {
     let mut pos = 0;
-    while let Some(chunk) = bytes[pos..].first_chunk() {
+    while let Some(chunk) = load_chunk(bytes, pos) {
+        let mask = special_mask(chunk);
+        if mask != 0 {
+            return Some(pos + mask.trailing_zeros() as usize);
+        }
+        pos += CHUNK_BYTES;
+    }
+    if let Some(chunk) = bytes[pos..].first_chunk() {
         let mask = special_byte_mask(u64::from_le_bytes(*chunk));
         if mask != 0 {
             return Some(pos + (mask.trailing_zeros() / 8) as usize);

@@ -38,8 +38,8 @@ pub(crate) struct Shape {
 #[derive(Clone, Debug)]
 pub(crate) struct ShapeStep {
     pub(crate) prefix: Literal,
-    /// The output slot of the value, if the field is selected.
-    pub(crate) slot: Option<usize>,
+    /// The output slot of the value; `usize::MAX` if the field is not selected.
+    pub(crate) slot: usize,
     /// The nesting depth of the value; 1 is the top level.
     pub(crate) level: u32,
 }
@@ -68,6 +68,7 @@ impl Literal {
         }
     }
 
+    #[inline]
     pub(crate) fn len(&self) -> usize {
         self.bytes.len()
     }

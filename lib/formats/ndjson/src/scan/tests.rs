@@ -56,27 +56,67 @@ fn digits_are_counted_up_to_the_first_other_byte() {
 
 #[test]
 fn the_fast_path_agrees_with_the_general_scanner() {
-    let numbers = ["0", "7", "12.5", "1234567", "12345678", "0.25", "3.1234567", "3.12345678"];
-    let strings = [r#""""#, r#""SE""#, r#""2026-01-01T00:00:00.000Z""#, r#""a\"b""#, "\"\u{1}\"", r#""é""#];
-    let slow_path_values =
-        ["00", "01.5", "1.", "1.x", ".5", "-1", "1e5", "1.5E3", "true", "null", "[1]", "{}", ""];
+    let numbers =
+        ["0", "7", "12.5", "-1", "-0", "-0.25", "1767225600123", "123456789012345", "3.1234567890123"];
+    let others = [
+        r#""""#,
+        r#""SE""#,
+        r#""0123456789abcd""#,
+        r#""0123456789abcde""#,
+        r#""é""#,
+        "true",
+        "false",
+        "null",
+    ];
+    let slow_path_values = [
+        "00",
+        "01.5",
+        "-01",
+        "1.",
+        "1.x",
+        "1..5",
+        ".5",
+        "-",
+        "-.5",
+        "--1",
+        "1e5",
+        "1.5E3",
+        "1234567890123456",
+        "123456789012345.",
+        "3.12345678901234",
+        "nul",
+        "[1]",
+        "{}",
+        "",
+        r#""a\"b""#,
+        "\"\u{1}\"",
+    ];
     for (value, is_simple) in numbers
         .iter()
-        .chain(&strings)
+        .chain(&others)
         .map(|value| (value, true))
         .chain(slow_path_values.iter().map(|value| (value, false)))
     {
-        for suffix in [",\"b\":12345678", "}\n{\"a\":1234567", " ,\"b\":12345678", "x1234567890", ""] {
+        for suffix in [
+            ",\"b\":123456789012345",
+            "}\n{\"a\":123456789012",
+            " ,\"b\":123456789012",
+            "x1234567890123456",
+            "",
+        ] {
             let json_text = [*value, suffix].concat();
             let mut scanner = Scanner::from_text(&json_text);
             let general_end = scanner.scan_value(1).is_ok().then_some(scanner.pos);
             let fast_end = simple_value_end(json_text.as_bytes(), 0);
             assert!(fast_end.is_none() || fast_end == general_end, "{json_text}");
-            let fits_fast_path = !value.contains(['\\', '\u{1}']) && !value.contains("12345678");
             assert!(
-                fast_end.is_some() || !is_simple || !fits_fast_path || suffix.is_empty(),
+                fast_end.is_some() || !is_simple || suffix.is_empty(),
                 "{json_text} misses the fast path"
             );
+            if let Some(end) = fast_end {
+                let general_value = Scanner::from_text(&json_text).scan_value(1).ok();
+                assert_eq!(Some(simple_value(&json_text[..end])), general_value, "{json_text}");
+            }
         }
     }
 }
