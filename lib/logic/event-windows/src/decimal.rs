@@ -32,6 +32,7 @@ pub enum ParseDecimalError {
 impl Decimal {
     /// Adds two decimals, saturating on overflow.
     #[must_use]
+    #[inline]
     pub fn saturating_add(self, other: Self) -> Self {
         Self {
             integer: self.integer.saturating_add(other.integer),
@@ -124,6 +125,7 @@ impl Decimal {
 impl FromStr for Decimal {
     type Err = ParseDecimalError;
 
+    #[inline]
     fn from_str(text: &str) -> Result<Self, ParseDecimalError> {
         let (is_negative, unsigned_text) = match text.strip_prefix('-') {
             Some(unsigned_text) => (true, unsigned_text),
@@ -136,6 +138,13 @@ impl FromStr for Decimal {
                 short_decimal
             });
         }
+        Self::parse_long(is_negative, unsigned_text)
+    }
+}
+
+impl Decimal {
+    /// Parses a number that has many digits or an exponent.
+    fn parse_long(is_negative: bool, unsigned_text: &str) -> Result<Self, ParseDecimalError> {
         let (digits, exponent) = match unsigned_text.split_once(['e', 'E']) {
             Some((digits, exponent)) => (digits, Some(exponent)),
             None => (unsigned_text, None),

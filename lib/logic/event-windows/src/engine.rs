@@ -1,10 +1,13 @@
 //! The engine: assigns events to windows, tracks watermarks and emits rows.
 
+mod combiner;
+
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};
 
 use foldhash::fast::RandomState;
 
+pub use self::combiner::Combiner;
 use crate::aggregate::Accumulator;
 use crate::calendar::CalendarWindows;
 use crate::codec::{DecodeError, Reader, Writer};
@@ -541,31 +544,31 @@ impl Engine {
         match &mut self.store {
             WindowStore::Sessions(sessions) => sessions.fire(watermark, lateness, sink),
             WindowStore::Panes(panes) => {
-                let mut closed_starts = Vec::new();
-                for (start, pane) in panes.iter_mut() {
+                while let Some(first) = panes.first_entry() {
+                    let (start, end) = (*first.key(), self.assigner.end(*first.key()));
+                    if end.saturating_add(lateness) > watermark {
+                        break;
+                    }
+                    let mut pane = first.remove();
+                    if emits_at_end && !pane.has_fired {
+                        pane.emit_rows(start, end, false, sink);
+                    }
+                    if emits_at_close {
+                        pane.emit_rows(start, end, true, sink);
+                    }
+                    let pane_bytes = pane.groups.keys().map(|key| group_bytes(&self.plan, key)).sum();
+                    self.memory_bytes = self.memory_bytes.saturating_sub(pane_bytes);
+                }
+                // A pane that has yet to fire ends at or after `next_fire_us`.
+                let earliest_start = self.next_fire_us.saturating_sub(self.plan.windows.max_length_us());
+                for (start, pane) in panes.range_mut(earliest_start..).take_while(|_| emits_at_end) {
                     let end = self.assigner.end(*start);
                     if end > watermark {
                         break;
                     }
-                    if emits_at_end && !pane.has_fired {
-                        pane.has_fired = true;
+                    if !std::mem::replace(&mut pane.has_fired, true) {
                         pane.emit_rows(*start, end, false, sink);
                     }
-                    if end.saturating_add(lateness) <= watermark {
-                        if emits_at_close {
-                            pane.emit_rows(*start, end, true, sink);
-                        }
-                        closed_starts.push(*start);
-                    }
-                }
-                for start in closed_starts {
-                    let pane = panes.remove(&start);
-                    // The estimate assumes that keys have about the same length.
-                    let Some(groups) = pane.map(|pane| pane.groups.len()).filter(|groups| *groups > 0) else {
-                        continue;
-                    };
-                    let remaining_groups: usize = panes.values().map(|pane| pane.groups.len()).sum();
-                    self.memory_bytes = self.memory_bytes / (groups + remaining_groups) * remaining_groups;
                 }
             }
         }
@@ -577,12 +580,14 @@ impl Engine {
             WindowStore::Sessions(sessions) => return sessions.next_fire_us(),
             WindowStore::Panes(panes) => panes,
         };
-        let emits_at_end = self.plan.emits_at_end();
-        let fire_times = panes.iter().map(|(start, pane)| {
-            let end = self.assigner.end(*start);
-            if emits_at_end && !pane.has_fired { end } else { end.saturating_add(self.plan.lateness_us) }
-        });
-        fire_times.min().unwrap_or(i64::MAX)
+        let close_us =
+            panes.keys().next().map(|start| self.assigner.end(*start).saturating_add(self.plan.lateness_us));
+        // A pane that has yet to fire ends after the watermark.
+        let earliest_start = self.watermark_us.saturating_sub(self.plan.windows.max_length_us());
+        let mut later_panes = panes.range(earliest_start..).take_while(|_| self.plan.emits_at_end());
+        let end_us =
+            later_panes.find(|(_, pane)| !pane.has_fired).map(|(start, _)| self.assigner.end(*start));
+        close_us.into_iter().chain(end_us).min().unwrap_or(i64::MAX)
     }
 }
 
@@ -673,6 +678,7 @@ pub fn merge_partials(
 }
 
 /// Returns the pane that starts at `start`. If the pane is new, lowers `next_fire_us` to its fire time.
+#[inline]
 fn get_or_open_pane<'a>(
     panes: &'a mut BTreeMap<i64, Pane>,
     plan: &Plan,

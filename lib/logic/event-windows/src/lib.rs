@@ -13,7 +13,7 @@
 //! which other engines combine with [`Engine::merge_partial`].
 //!
 //! [`Deduplicator`] finds duplicates and [`IntervalJoin`] joins two streams before the events reach an
-//! engine.
+//! engine. A [`Combiner`] aggregates a run of events on another thread.
 //!
 //! ```
 //! use event_windows::{Aggregate, Decimal, Emit, Engine, Input, Plan, Windows};
@@ -53,7 +53,7 @@ pub use aggregate::{Aggregate, Input};
 pub use checkpoint::{CheckpointError, open_checkpoint, seal_checkpoint};
 pub use decimal::{Decimal, ParseDecimalError};
 pub use dedup::Deduplicator;
-pub use engine::{Engine, EventOutcome, RestoreError, Row, merge_partials, partial_start_and_key};
+pub use engine::{Combiner, Engine, EventOutcome, RestoreError, Row, merge_partials, partial_start_and_key};
 pub use join::{IntervalJoin, Side};
 pub use plan::{Emit, Plan, PlanError, Windows};
 

@@ -1,6 +1,6 @@
 //! Session windows: a key's session lasts until a gap of inactivity.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use foldhash::fast::RandomState;
 
@@ -13,15 +13,17 @@ use crate::{EventOutcome, Input, Plan, Row};
 pub(crate) struct Sessions {
     gap_us: i64,
     /// The open sessions of each key. Sessions of one key do not overlap.
-    open_by_key: HashMap<Box<[u8]>, Vec<Session>, RandomState>,
+    open_by_key: HashMap<Box<[u8]>, SessionsByStart, RandomState>,
     /// Times at which to check a key for closed sessions. A timer is never later than the closing time of the
     /// key's sessions.
     timers: BTreeSet<(i64, Box<[u8]>)>,
 }
 
+/// Sessions by the time of their first event.
+type SessionsByStart = BTreeMap<i64, Session>;
+
 #[derive(Debug)]
 struct Session {
-    start_us: i64,
     /// The time of the last event plus the gap.
     end_us: i64,
     accumulators: Box<[Accumulator]>,
@@ -53,9 +55,9 @@ impl Sessions {
         if let Some(session) = self.merge_overlapping(time_us, end_us, key) {
             session.add(time_us, values);
         } else {
-            let mut session = Session { start_us: time_us, end_us, accumulators: new_accumulators(plan) };
+            let mut session = Session { end_us, accumulators: new_accumulators(plan) };
             session.add(time_us, values);
-            self.open_session(plan, key, session);
+            self.open_session(plan, key, time_us, session);
         }
         EventOutcome::Counted
     }
@@ -71,37 +73,39 @@ impl Sessions {
     ) {
         match self.merge_overlapping(start_us, end_us, key) {
             Some(session) => merge_accumulators(&mut session.accumulators, accumulators),
-            None => self.open_session(plan, key, Session { start_us, end_us, accumulators }),
+            None => self.open_session(plan, key, start_us, Session { end_us, accumulators }),
         }
     }
 
-    fn open_session(&mut self, plan: &Plan, key: &[u8], session: Session) {
+    fn open_session(&mut self, plan: &Plan, key: &[u8], start_us: i64, session: Session) {
         self.timers.insert((session.end_us.saturating_add(plan.lateness_us), key.into()));
-        self.open_by_key.entry(key.into()).or_default().push(session);
+        self.open_by_key.entry(key.into()).or_default().insert(start_us, session);
     }
 
     /// Merges all sessions of `key` that overlap the interval, and extends the result to cover it. Returns
     /// `None` if no session overlaps.
     fn merge_overlapping(&mut self, start_us: i64, end_us: i64, key: &[u8]) -> Option<&mut Session> {
         let sessions = self.open_by_key.get_mut(key)?;
-        let overlaps = |session: &Session| start_us < session.end_us && session.start_us < end_us;
-        let first_overlap = sessions.iter().position(overlaps)?;
-        let mut i = first_overlap + 1;
-        while i < sessions.len() {
-            if overlaps(&sessions[i]) {
-                let overlapping_session = sessions.swap_remove(i);
-                sessions[first_overlap]
-                    .extend_to_cover(overlapping_session.start_us, overlapping_session.end_us);
-                merge_accumulators(
-                    &mut sessions[first_overlap].accumulators,
-                    overlapping_session.accumulators,
-                );
-            } else {
-                i += 1;
+        // Sessions do not overlap, so their ends are in the order of their starts.
+        let last_overlap = |sessions: &SessionsByStart| {
+            let (session_start_us, session) = sessions.range(..end_us).next_back()?;
+            (start_us < session.end_us).then_some(*session_start_us)
+        };
+        let mut merged_start_us = last_overlap(sessions)?;
+        if start_us < merged_start_us {
+            let mut merged = sessions.remove(&merged_start_us)?;
+            while let Some(earlier_start_us) = last_overlap(sessions) {
+                let earlier = sessions.remove(&earlier_start_us)?;
+                let later_accumulators = std::mem::replace(&mut merged.accumulators, earlier.accumulators);
+                merge_accumulators(&mut merged.accumulators, later_accumulators);
+                merged_start_us = earlier_start_us;
             }
+            merged_start_us = merged_start_us.min(start_us);
+            sessions.insert(merged_start_us, merged);
         }
-        sessions[first_overlap].extend_to_cover(start_us, end_us);
-        Some(&mut sessions[first_overlap])
+        let merged = sessions.get_mut(&merged_start_us)?;
+        merged.end_us = merged.end_us.max(end_us);
+        Some(merged)
     }
 
     /// Removes all sessions and passes them to `sink`, ordered by start and key.
@@ -110,11 +114,13 @@ impl Sessions {
         let open_by_key = std::mem::take(&mut self.open_by_key);
         let mut sorted_sessions: Vec<_> = open_by_key
             .iter()
-            .flat_map(|(key, sessions)| sessions.iter().map(move |session| (key, session)))
+            .flat_map(|(key, sessions)| {
+                sessions.iter().map(move |(start_us, session)| (*start_us, key, session))
+            })
             .collect();
-        sorted_sessions.sort_unstable_by_key(|(key, session)| (session.start_us, *key));
-        for (key, session) in sorted_sessions {
-            sink(session.start_us, session.end_us, key, &session.accumulators);
+        sorted_sessions.sort_unstable_by_key(|(start_us, key, _)| (*start_us, *key));
+        for (start_us, key, session) in sorted_sessions {
+            sink(start_us, session.end_us, key, &session.accumulators);
         }
     }
 
@@ -125,18 +131,20 @@ impl Sessions {
             let Some((_, key)) = self.timers.pop_first() else { break };
             let Some(sessions) = self.open_by_key.get_mut(&key) else { continue };
             let close_time = |session: &Session| session.end_us.saturating_add(lateness_us);
-            closed_sessions
-                .extend(sessions.extract_if(.., |s| close_time(s) <= watermark_us).map(|s| (key.clone(), s)));
-            match sessions.iter().map(close_time).min() {
+            while let Some(first) =
+                sessions.first_entry().filter(|first| close_time(first.get()) <= watermark_us)
+            {
+                let (start_us, session) = first.remove_entry();
+                closed_sessions.push(((session.end_us, start_us, key.clone()), session.accumulators));
+            }
+            match sessions.values().next().map(close_time) {
                 Some(next) => drop(self.timers.insert((next, key))),
                 None => drop(self.open_by_key.remove(&key)),
             }
         }
-        closed_sessions.sort_by(|(key, session), (other_key, other)| {
-            (session.end_us, session.start_us, key).cmp(&(other.end_us, other.start_us, other_key))
-        });
-        for (key, session) in &closed_sessions {
-            sink(&Row::new_final(session.start_us, session.end_us, key, &session.accumulators));
+        closed_sessions.sort_unstable_by(|(position, _), (other, _)| position.cmp(other));
+        for ((end_us, start_us, key), accumulators) in &closed_sessions {
+            sink(&Row::new_final(*start_us, *end_us, key, accumulators));
         }
     }
 
@@ -145,8 +153,8 @@ impl Sessions {
         for (key, sessions) in &self.open_by_key {
             writer.write_bytes(key);
             writer.write_length(sessions.len());
-            for session in sessions {
-                writer.write_i64(session.start_us);
+            for (start_us, session) in sessions {
+                writer.write_i64(*start_us);
                 writer.write_i64(session.end_us);
                 session.accumulators.iter().for_each(|state| state.save(writer));
             }
@@ -159,12 +167,7 @@ impl Sessions {
             for _ in 0..reader.read_u64()? {
                 let (start_us, end_us) = (reader.read_i64()?, reader.read_i64()?);
                 let accumulators = restore_accumulators(plan, reader)?;
-                self.timers.insert((end_us.saturating_add(plan.lateness_us), key.clone()));
-                self.open_by_key.entry(key.clone()).or_default().push(Session {
-                    start_us,
-                    end_us,
-                    accumulators,
-                });
+                self.open_session(plan, &key, start_us, Session { end_us, accumulators });
             }
         }
         Ok(())
@@ -176,10 +179,5 @@ impl Session {
         for (state, value) in self.accumulators.iter_mut().zip(values) {
             state.add(time_us, *value);
         }
-    }
-
-    fn extend_to_cover(&mut self, start_us: i64, end_us: i64) {
-        self.start_us = self.start_us.min(start_us);
-        self.end_us = self.end_us.max(end_us);
     }
 }

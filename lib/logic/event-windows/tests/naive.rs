@@ -4,7 +4,8 @@
 use std::collections::BTreeMap;
 
 use event_windows::{
-    Aggregate, Decimal, Deduplicator, Emit, Engine, EventOutcome, Input, IntervalJoin, Plan, Side, Windows,
+    Aggregate, Combiner, Decimal, Deduplicator, Emit, Engine, EventOutcome, Input, IntervalJoin, Plan, Side,
+    Windows,
 };
 use proptest::prelude::*;
 
@@ -277,6 +278,36 @@ proptest! {
     }
 
     #[test]
+    fn combining_runs_of_events_does_not_change_the_output(
+        events in events(), size in 1_i64..90, hops in 1_i64..4, delay in 0_i64..150, lateness in 0_i64..30,
+        emit in 0_usize..3, run_length in 1_usize..8,
+    ) {
+        let windows = Windows::Hopping { size_us: size, hop_us: (size / hops).max(1) };
+        let mut plan = plan(windows, delay, lateness, [Emit::Final, Emit::Updates, Emit::Both][emit]);
+        plan.aggregates = vec![Aggregate::Count, Aggregate::First, Aggregate::Last];
+        let numbers: Vec<_> = (0..events.len()).map(|number| number.to_string()).collect();
+        let numbered_events: Vec<_> = events.iter().zip(&numbers).collect();
+        let rows_of = |should_combine: bool| {
+            let (mut engine, mut rows) = (Engine::new(plan.clone()).unwrap(), Vec::new());
+            for run in numbered_events.chunks(run_length) {
+                let mut combiner = Combiner::new(&plan).unwrap();
+                for (event, number) in run {
+                    combiner.add(event.time, event.key.as_bytes(), &[Input::Json(number); 3]);
+                }
+                if !(should_combine && engine.merge_combiner(combiner)) {
+                    for (event, number) in run {
+                        let values = [Input::Json(number); 3];
+                        engine.push(0, event.time, event.key.as_bytes(), &values, &mut |row| rows.push(copy_row(row)));
+                    }
+                }
+            }
+            engine.finish(&mut |row| rows.push(copy_row(row)));
+            rows
+        };
+        prop_assert_eq!(rows_of(true), rows_of(false));
+    }
+
+    #[test]
     fn sessions_match_the_model(
         events in events(), gap in 1_i64..20, delay in 0_i64..40, lateness in 0_i64..30, restore_at in 0_usize..60,
     ) {
@@ -412,6 +443,22 @@ proptest! {
             engine.finish(&mut |row| drop(row.values()));
         }
         prop_assert!(Engine::restore(plan, &saved_state[..position]).is_err());
+    }
+}
+
+/// With work for each open window at every event, this would take hours.
+#[test]
+fn many_open_windows_of_one_key_close_in_order() {
+    const COUNT: i64 = 100_000;
+    for windows in [Windows::Session { gap_us: 5 }, Windows::Tumbling { size_us: 10 }] {
+        let plan = Plan { aggregates: vec![Aggregate::Count], ..plan(windows, 5 * COUNT, COUNT, Emit::Final) };
+        let (mut engine, mut starts) = (Engine::new(plan).unwrap(), Vec::new());
+        // The first half arrives in reverse order.
+        for number in (0..COUNT / 2).rev().chain(COUNT / 2..COUNT) {
+            engine.push(0, number * 10, b"k", &[Input::Present], &mut |row| starts.push(row.start_us));
+        }
+        engine.finish(&mut |row| starts.push(row.start_us));
+        assert!(starts.into_iter().eq((0..COUNT).map(|number| number * 10)));
     }
 }
 
