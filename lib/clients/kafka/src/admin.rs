@@ -155,7 +155,7 @@ impl Admin {
     /// # Errors
     /// Fails if the topic does not exist, or the request times out.
     pub fn topic_id(&self, name: &str) -> Result<Option<String>> {
-        native::topic_id(self.client.inner().native_client(), name, self.connection.request_timeout())
+        native::topic_id(self.client.inner().native_client(), name, None, self.connection.request_timeout())
             .map_err(|error| self.explain(error))
     }
 

@@ -13,7 +13,7 @@ use rdkafka::{Offset, TopicPartitionList};
 
 use crate::diagnostics::Diagnostics;
 use crate::login::Registration;
-use crate::{Connection, Error, Isolation, Result, TopicPartition};
+use crate::{Connection, Error, Isolation, Result, TopicIdentity, TopicPartition};
 
 /// Read-only client for topic metadata, offsets and consumer groups.
 pub struct Cluster {
@@ -118,10 +118,35 @@ impl Cluster {
     /// # Errors
     /// Fails if the topic is still missing after 2 s, or the request times out.
     pub fn topic_id(&self, name: &str) -> Result<Option<String>> {
-        // The metadata request finds a broker, and explains why if there is none.
-        self.wait_for_topic(name)?;
-        let client = self.client.client().native_client();
-        retry_missing_topic(|| crate::native::topic_id(client, name, self.connection.request_timeout()))
+        retry_missing_topic(|| with_retries(&self.connection, |wait| self.request_topic_id(name, wait)))
+    }
+
+    /// Asks a broker that has just responded, so that one that is down causes no wait.
+    fn request_topic_id(&self, name: &str, timeout: Duration) -> Result<Option<String>> {
+        let metadata = self.explain_result(self.client.fetch_metadata(Some(name), timeout), name)?;
+        let mut broker_ids = metadata.brokers().iter().map(rdkafka::metadata::MetadataBroker::id);
+        // The connection to a bootstrap address has no broker ID.
+        let broker = Some(metadata.orig_broker_id()).filter(|id| *id >= 0).or_else(|| broker_ids.next());
+        crate::native::topic_id(self.client.client().native_client(), name, broker, timeout)
+    }
+
+    /// Returns the IDs that tell a topic from others of the same name.
+    ///
+    /// # Errors
+    /// See [`Cluster::topic_id`].
+    pub fn topic_identity(&self, name: &str) -> Result<TopicIdentity> {
+        let topic_id = self.topic_id(name)?;
+        // The metadata response that has just arrived carries the cluster's ID, if there is one.
+        Ok(TopicIdentity { topic_id, cluster_id: self.client.client().fetch_cluster_id(Duration::ZERO) })
+    }
+
+    /// Whether a topic has been deleted and created again since it had this identity. Meant for periodic
+    /// checks: it is false if the brokers do not respond at once.
+    pub fn is_recreated(&self, name: &str, identity: &TopicIdentity) -> bool {
+        identity.topic_id.is_some()
+            && self
+                .request_topic_id(name, Duration::from_secs(1))
+                .is_ok_and(|topic_id| TopicIdentity { topic_id, cluster_id: None }.differs_from(identity))
     }
 
     /// Returns the number of brokers.
@@ -528,6 +553,17 @@ mod tests {
     use rdkafka::types::{RDKafkaApiKey, RDKafkaRespErr};
 
     use super::*;
+
+    #[test]
+    fn brokers_without_topic_ids_are_told_apart_by_their_cluster() {
+        let clusters = [MockCluster::new(1).unwrap(), MockCluster::new(1).unwrap()];
+        let [first, second] = clusters.each_ref().map(|brokers| {
+            brokers.apiversion(RDKafkaApiKey::Metadata, Some(0), Some(2)).unwrap();
+            brokers.create_topic("V", 1, 1).unwrap();
+            Connection::new(&[brokers.bootstrap_servers()]).cluster().unwrap().topic_identity("V").unwrap()
+        });
+        assert!(first.topic_id.is_none() && first.differs_from(&second) && !first.differs_from(&first));
+    }
 
     #[test]
     fn retries_while_a_new_leader_has_no_end_offset() {

@@ -277,11 +277,11 @@ impl Consumer {
     ///
     /// # Errors
     /// Fails if the partitions are no longer assigned to this consumer, or the request times out.
-    pub fn commit(&self, offsets: &BTreeMap<TopicPartition, i64>) -> Result<()> {
+    pub fn commit(&self, offsets: &BTreeMap<TopicPartition, CommittedOffset>) -> Result<()> {
         if offsets.is_empty() {
             return Ok(());
         }
-        let commit_offsets = partition_list(offsets.iter().map(|(partition, offset)| (partition, *offset)))?;
+        let commit_offsets = commit_list(offsets)?;
         retry_without_coordinator(&self.connection, || self.client.commit(&commit_offsets, CommitMode::Sync))
             .map_err(|error| self.explain(Error::from_rdkafka(&error, "")))
     }
@@ -319,6 +319,16 @@ pub(crate) fn partition_list<'a>(
     Ok(partition_offsets)
 }
 
+/// Returns offsets with their metadata, as librdkafka commits them.
+pub(crate) fn commit_list(offsets: &BTreeMap<TopicPartition, CommittedOffset>) -> Result<TopicPartitionList> {
+    let partition_offsets =
+        partition_list(offsets.iter().map(|(partition, committed)| (partition, committed.offset)))?;
+    for (mut element, committed) in partition_offsets.elements().into_iter().zip(offsets.values()) {
+        element.set_metadata(&committed.metadata);
+    }
+    Ok(partition_offsets)
+}
+
 /// Extracts the topic name `V` from `Subscribed topic not available: V: Broker: Unknown topic or partition`.
 fn topic_from_error(text: &str) -> String {
     let name_and_cause = text.split_once("not available: ").and_then(|(_, rest)| rest.split_once(": "));
@@ -332,6 +342,10 @@ mod tests {
     use rdkafka::types::{RDKafkaApiKey, RDKafkaRespErr};
 
     use super::*;
+
+    fn committed_at(offset: i64) -> BTreeMap<TopicPartition, CommittedOffset> {
+        BTreeMap::from([(TopicPartition::new("V", 0), CommittedOffset { offset, metadata: "m".to_owned() })])
+    }
 
     /// Polls until partitions are assigned or revoked.
     fn next_rebalance(consumer: &Consumer) -> Event<'_> {
@@ -357,7 +371,7 @@ mod tests {
         consumer.assign(&offsets).unwrap();
         let unknown_member_code = RDKafkaRespErr::RD_KAFKA_RESP_ERR_UNKNOWN_MEMBER_ID;
         brokers.request_errors(RDKafkaApiKey::OffsetCommit, &[unknown_member_code]);
-        assert_eq!(consumer.commit(&offsets), Err(Error::Rebalanced));
+        assert_eq!(consumer.commit(&committed_at(0)), Err(Error::Rebalanced));
         (brokers, consumer)
     }
 
@@ -381,9 +395,9 @@ mod tests {
             [RDKafkaRespErr::RD_KAFKA_RESP_ERR_COORDINATOR_LOAD_IN_PROGRESS; 4],
         ];
         brokers.request_errors(RDKafkaApiKey::OffsetCommit, errors.as_flattened());
-        consumer.commit(&BTreeMap::from([(partition.clone(), 7)])).unwrap();
+        consumer.commit(&committed_at(7)).unwrap();
         brokers.request_errors(RDKafkaApiKey::OffsetFetch, errors.as_flattened());
-        assert_eq!(consumer.committed(std::slice::from_ref(&partition)).unwrap()[&partition].offset, 7);
+        assert_eq!(consumer.committed(std::slice::from_ref(&partition)), Ok(committed_at(7)));
 
         let refusal = RDKafkaRespErr::RD_KAFKA_RESP_ERR_GROUP_AUTHORIZATION_FAILED;
         brokers.request_errors(RDKafkaApiKey::OffsetFetch, &[refusal]);

@@ -40,6 +40,9 @@ pub enum Error {
     /// A new producer with the same transactional ID aborts it.
     #[error("the group's coordinator was not found")]
     CoordinatorLost,
+    /// The transaction cannot be ended, and the brokers do not tell whether a newer producer has its ID.
+    #[error("the commit got no response, and another run may have taken over the transactional id")]
+    MaybeReplaced,
     /// A message exceeds the brokers' size limit.
     #[error("{0}")]
     TooLarge(String),
@@ -67,7 +70,7 @@ impl Error {
     /// Returns the lowercase error code used in summary lines and records.
     pub fn code(&self) -> &'static str {
         match self {
-            Self::Network(_) | Self::Timeout | Self::CoordinatorLost => "network",
+            Self::Network(_) | Self::Timeout | Self::CoordinatorLost | Self::MaybeReplaced => "network",
             Self::Login(failure) if failure.kind == FaultKind::Unavailable => "network",
             Self::Auth(_) | Self::Login(_) => "auth",
             Self::NoSuchTopic(_) => "no_such_topic",
@@ -219,6 +222,7 @@ impl Fault for Error {
             | Self::Timeout
             | Self::Rebalanced
             | Self::CoordinatorLost
+            | Self::MaybeReplaced
             | Self::Other(_) => FaultKind::Unavailable,
             Self::Auth(_)
             | Self::NoSuchTopic(_)
@@ -233,7 +237,13 @@ impl Fault for Error {
     }
 
     fn hint(&self) -> Option<String> {
-        if let Self::Login(failure) = self { failure.hint() } else { None }
+        match self {
+            Self::Login(failure) => failure.hint(),
+            Self::MaybeReplaced => {
+                Some("start it again, unless another run with this --txn-id is active".to_owned())
+            }
+            _ => None,
+        }
     }
 }
 

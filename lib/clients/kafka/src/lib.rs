@@ -21,8 +21,10 @@ mod connection;
 mod consumer;
 mod diagnostics;
 mod error;
+mod identity;
 mod login;
 mod native;
+mod partitioner;
 mod producer;
 
 pub use admin::{Admin, ConfigEntry, ConfigOrigin, NewTopic};
@@ -30,9 +32,11 @@ pub use cluster::{Cluster, CommittedOffset, Group, Partition, Topic};
 pub use connection::{Connection, Isolation};
 pub use consumer::{Consumer, Event, GroupMetadata, REJOIN_MESSAGE};
 pub use error::{Error, Result};
+pub use identity::TopicIdentity;
 pub use login::Environment;
 pub use native::{Headers, Message};
-pub use producer::{DeliveredOffsets, OffsetRange, OutgoingMessage, Partitioner, Producer};
+pub use partitioner::{Partitioner, PartitionerDetector};
+pub use producer::{DeliveredOffsets, OffsetRange, OutgoingMessage, Producer};
 
 /// The name prefix of the consumer groups that record which batches a topic has received. These groups have
 /// no members and no lag.

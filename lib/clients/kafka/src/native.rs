@@ -506,8 +506,14 @@ pub(crate) fn alter_topic(
     }
 }
 
-/// Requests a topic's ID (KIP-516), in hexadecimal; `None` from brokers older than 2.8.
-pub(crate) fn topic_id(client: &NativeClient, name: &str, timeout: Duration) -> Result<Option<String>> {
+/// Requests a topic's ID (KIP-516), in hexadecimal; `None` from brokers older than 2.8. The request goes to
+/// `broker`, or else to the controller, which some servers do not name.
+pub(crate) fn topic_id(
+    client: &NativeClient,
+    name: &str,
+    broker: Option<i32>,
+    timeout: Duration,
+) -> Result<Option<String>> {
     let c_name = CString::new(name).map_err(|_| Error::Invalid("a zero byte in a name".to_owned()))?;
     let out_of_memory = || Error::Other("librdkafka has no memory".to_owned());
     let timeout_ms = i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX);
@@ -527,6 +533,14 @@ pub(crate) fn topic_id(client: &NativeClient, name: &str, timeout: Duration) -> 
             error_buffer.as_mut_ptr(),
             error_buffer.len(),
         );
+        if let Some(broker) = broker {
+            c::rd_kafka_AdminOptions_set_broker(
+                options.ptr(),
+                broker,
+                error_buffer.as_mut_ptr(),
+                error_buffer.len(),
+            );
+        }
         let queue = Owned::new(c::rd_kafka_queue_new(client.ptr()), c::rd_kafka_queue_destroy)
             .ok_or_else(out_of_memory)?;
         c::rd_kafka_DescribeTopics(client.ptr(), topics.ptr(), options.ptr(), queue.ptr());

@@ -12,11 +12,11 @@ use rdkafka::error::{KafkaError, KafkaResult, RDKafkaErrorCode as Code};
 use rdkafka::producer::{BaseProducer, Producer as _};
 
 use crate::cluster::{retry_missing_topic, with_retries};
-use crate::consumer::partition_list;
+use crate::consumer::{commit_list, partition_list};
 use crate::diagnostics::Diagnostics;
 use crate::login::Registration;
 use crate::native::{DeliveryReports, Queue, QueueEvent, TopicHandle, start_flush};
-use crate::{CommittedOffset, Connection, Error, GroupMetadata, Result, TopicPartition};
+use crate::{CommittedOffset, Connection, Error, GroupMetadata, Partitioner, Result, TopicPartition};
 
 /// Idempotent Kafka producer: each message is written once, in order within its partition, to all in-sync
 /// replicas.
@@ -36,11 +36,27 @@ pub struct Producer {
     delivery_error: RefCell<Option<Error>>,
     /// The start time of the open transaction.
     txn_started_at: Cell<Option<Instant>>,
+    /// The first message of the latest transaction that had one; see [`Producer::confirm_not_replaced`].
+    probe: RefCell<Option<Probe>>,
+    /// Whether the next message is the first of its transaction.
+    needs_probe: Cell<bool>,
+}
+
+/// A copy of a sent message.
+struct Probe {
+    topic: String,
+    partition: Option<i32>,
+    key: Option<Vec<u8>>,
+    value: Option<Vec<u8>>,
 }
 
 /// The maximum wait for a group coordinator. It exceeds the time that brokers need to detect a dead broker
 /// (`broker.session.timeout.ms`, 9 s).
 const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(10);
+/// The minimum of that wait.
+const MIN_COORDINATOR_TIMEOUT: Duration = Duration::from_secs(2);
+/// The part of the transaction timeout that the wait leaves for [`Producer::confirm_not_replaced`].
+const PROBE_TIME: Duration = Duration::from_secs(4);
 
 /// The maximum wait for the root cause of a failure, which librdkafka may report after its effects.
 const ROOT_CAUSE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -60,16 +76,6 @@ pub struct OutgoingMessage<'a> {
     pub time_ms: Option<i64>,
     /// The headers, in order. Names must not contain zero bytes.
     pub headers: &'a [(&'a [u8], Option<&'a [u8]>)],
-}
-
-/// The algorithm that chooses the partition of a message.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Partitioner {
-    /// CRC32 of the key, as in librdkafka; a random partition if there is no key.
-    #[default]
-    Consistent,
-    /// Murmur2 of the key, as in the Java client; a random partition if there is no key.
-    Murmur2,
 }
 
 /// The offsets that the brokers have acknowledged, by topic and partition.
@@ -187,6 +193,8 @@ impl Producer {
             delivered_before_txn: RefCell::default(),
             delivery_error: RefCell::default(),
             txn_started_at: Cell::new(None),
+            probe: RefCell::default(),
+            needs_probe: Cell::new(false),
         })
     }
 
@@ -251,6 +259,14 @@ impl Producer {
                 }
                 Err(code) => return Err(self.error_from_code(code.into(), message.topic)),
             }
+        }
+        if self.needs_probe.take() {
+            self.probe.replace(Some(Probe {
+                topic: message.topic.to_owned(),
+                partition: message.partition,
+                key: message.key.map(<[u8]>::to_vec),
+                value: message.value.map(<[u8]>::to_vec),
+            }));
         }
         self.sent_count.set(self.sent_count.get() + 1);
         // Drain the delivery reports periodically.
@@ -402,6 +418,7 @@ impl Producer {
             self.delivered_before_txn.replace(self.delivered());
             self.convert_txn_result(self.client.begin_transaction())?;
             self.txn_started_at.set(Some(Instant::now()));
+            self.needs_probe.set(true);
         }
         Ok(())
     }
@@ -411,31 +428,13 @@ impl Producer {
     /// # Errors
     /// Fails if the group has reassigned the partitions, another producer with this transactional ID has
     /// taken over, or the request times out. After [`Error::CoordinatorLost`], the producer must be
-    /// recreated.
-    pub fn send_offsets(&self, offsets: &BTreeMap<TopicPartition, i64>, group: GroupMetadata) -> Result<()> {
-        let partition_offsets =
-            partition_list(offsets.iter().map(|(partition, offset)| (partition, *offset)))?;
-        self.add_offsets_to_txn(partition_offsets, group)
-    }
-
-    /// Like [`Producer::send_offsets`], with a metadata string for each offset that a resuming consumer can
-    /// read.
-    ///
-    /// # Errors
-    /// See [`Producer::send_offsets`].
-    pub fn send_offsets_with_metadata(
+    /// recreated; see [`Producer::confirm_not_replaced`].
+    pub fn send_offsets(
         &self,
         offsets: &BTreeMap<TopicPartition, CommittedOffset>,
         group: GroupMetadata,
     ) -> Result<()> {
-        let partition_offsets =
-            partition_list(offsets.iter().map(|(partition, committed)| (partition, committed.offset)))?;
-        for (partition, committed) in offsets {
-            if let Some(mut entry) = partition_offsets.find_partition(&partition.topic, partition.partition) {
-                entry.set_metadata(&committed.metadata);
-            }
-        }
-        self.add_offsets_to_txn(partition_offsets, group)
+        self.add_offsets_to_txn(commit_list(offsets)?, group)
     }
 
     /// Sends the offsets on another thread, because librdkafka ignores the timeout of this call and waits
@@ -448,7 +447,10 @@ impl Producer {
         thread::spawn(move || {
             let _ = sender.send(client.send_offsets_to_transaction(&offsets, &group.0, timeout));
         });
-        match receiver.recv_timeout(COORDINATOR_TIMEOUT.min(timeout)) {
+        let open_for = self.txn_started_at.get().map(|started_at| started_at.elapsed()).unwrap_or_default();
+        let time_left = transaction_timeout(&self.connection).saturating_sub(open_for + PROBE_TIME);
+        let max_wait = time_left.clamp(MIN_COORDINATOR_TIMEOUT, COORDINATOR_TIMEOUT).min(timeout);
+        match receiver.recv_timeout(max_wait) {
             Ok(result) => self.convert_txn_result(result),
             Err(_) => Err(Error::CoordinatorLost),
         }
@@ -481,6 +483,30 @@ impl Producer {
             // A replaced producer can fail with many different errors.
             Err(_) => Ok(true),
         }
+    }
+
+    /// Confirms, after [`Error::CoordinatorLost`], that no newer producer has this transactional ID. Only then
+    /// may the caller create a producer in place of this one, since that fences all others.
+    ///
+    /// The stuck transaction still takes messages, and the brokers reject those of a fenced producer. So this
+    /// sends an earlier message again. The transaction is never committed.
+    ///
+    /// # Errors
+    /// Fails with [`Error::Fenced`] if the producer was replaced, and with [`Error::MaybeReplaced`] if the
+    /// brokers do not tell.
+    pub fn confirm_not_replaced(&self) -> Result<()> {
+        let probe = self.probe.take().filter(|_| self.in_transaction()).ok_or(Error::MaybeReplaced)?;
+        let message = OutgoingMessage {
+            topic: &probe.topic,
+            partition: probe.partition,
+            key: probe.key.as_deref(),
+            value: probe.value.as_deref(),
+            ..OutgoingMessage::default()
+        };
+        self.send(&message).and_then(|()| self.flush()).map_err(|error| match error {
+            Error::Fenced => Error::Fenced,
+            _ => Error::MaybeReplaced,
+        })
     }
 
     /// Returns the offsets that were acknowledged before the current transaction began.
@@ -574,17 +600,21 @@ impl Producer {
     }
 }
 
+fn transaction_timeout(connection: &Connection) -> Duration {
+    let timeout_ms = connection.config().get("transaction.timeout.ms").and_then(|ms| ms.parse().ok());
+    Duration::from_millis(timeout_ms.unwrap_or(60_000))
+}
+
 /// Classifies a fencing error: a transaction timeout if the transaction was open too long, otherwise a
 /// takeover by another producer.
 fn classify_fencing(open_for: Duration, connection: &Connection) -> Error {
-    let timeout_ms = connection.config().get("transaction.timeout.ms").and_then(|ms| ms.parse().ok());
-    let timeout = Duration::from_millis(timeout_ms.unwrap_or(60_000));
+    let timeout = transaction_timeout(connection);
     if open_for >= timeout { Error::TransactionTimedOut(timeout.as_secs()) } else { Error::Fenced }
 }
 
 #[cfg(test)]
 mod tests {
-    use rdkafka::mocking::MockCluster;
+    use rdkafka::mocking::{MockCluster, MockCoordinator};
     use rdkafka::producer::DefaultProducerContext;
     use rdkafka::types::{RDKafkaApiKey, RDKafkaRespErr};
 
@@ -642,6 +672,58 @@ mod tests {
         consumer.unwrap().group_metadata().unwrap()
     }
 
+    fn first_offset() -> BTreeMap<TopicPartition, CommittedOffset> {
+        BTreeMap::from([(
+            TopicPartition::new("V", 0),
+            CommittedOffset { offset: 1, metadata: String::new() },
+        )])
+    }
+
+    /// Returns a producer whose transaction waits for a group coordinator that is down.
+    fn stuck_producer(brokers: &MockCluster<'_, DefaultProducerContext>, has_sent: bool) -> Producer {
+        brokers.create_topic("V", 8, 1).unwrap();
+        (0..8).for_each(|partition| brokers.partition_leader("V", partition, Some(1)).unwrap());
+        brokers.coordinator(MockCoordinator::Transaction("t".to_owned()), 1).unwrap();
+        brokers.coordinator(MockCoordinator::Group("g".to_owned()), 2).unwrap();
+        brokers.broker_down(2).unwrap();
+        let connection = Connection::new(&[brokers.bootstrap_servers()]);
+        let mut producer = Producer::open(&connection, Partitioner::Consistent, Some("t"), 1000).unwrap();
+        producer.init_transactions().unwrap();
+        producer.begin().unwrap();
+        if has_sent {
+            send_to_all_partitions(&producer);
+        }
+        assert_eq!(producer.send_offsets(&first_offset(), group(&connection)), Err(Error::CoordinatorLost));
+        producer.connection = connection.timeout(Duration::from_secs(5));
+        producer
+    }
+
+    #[test]
+    fn a_stuck_producer_asks_the_brokers_whether_it_was_replaced() {
+        type Brokers<'a> = MockCluster<'a, DefaultProducerContext>;
+        let confirm = |has_sent: bool, prepare: fn(&Brokers)| {
+            thread::spawn(move || {
+                let brokers = MockCluster::new(2).unwrap();
+                let producer = stuck_producer(&brokers, has_sent);
+                prepare(&brokers);
+                producer.confirm_not_replaced()
+            })
+        };
+        let fence = |brokers: &Brokers| {
+            let fenced = RDKafkaRespErr::RD_KAFKA_RESP_ERR_INVALID_PRODUCER_EPOCH;
+            brokers.request_errors(RDKafkaApiKey::Produce, &[fenced]);
+        };
+        let cases = [
+            (confirm(true, |_| ()), Ok(())),
+            (confirm(true, fence), Err(Error::Fenced)),
+            (confirm(true, |brokers| brokers.broker_down(1).unwrap()), Err(Error::MaybeReplaced)),
+            (confirm(false, |_| ()), Err(Error::MaybeReplaced)),
+        ];
+        for (case, expected) in cases {
+            assert_eq!(case.join().unwrap(), expected);
+        }
+    }
+
     #[test]
     fn continues_after_an_aborted_transaction() {
         let brokers = MockCluster::new(1).unwrap();
@@ -658,8 +740,7 @@ mod tests {
         let (connection, producer) = backlogged_producer(&brokers);
         let rejection = RDKafkaRespErr::RD_KAFKA_RESP_ERR_ILLEGAL_GENERATION;
         brokers.request_errors(RDKafkaApiKey::TxnOffsetCommit, &[rejection]);
-        let offsets = BTreeMap::from([(TopicPartition::new("V", 0), 1)]);
-        assert_eq!(producer.send_offsets(&offsets, group(&connection)), Err(Error::Rebalanced));
+        assert_eq!(producer.send_offsets(&first_offset(), group(&connection)), Err(Error::Rebalanced));
         producer.abort().unwrap();
         send_to_all_partitions(&producer);
         assert_eq!(producer.commit(), Ok(()));

@@ -3,7 +3,7 @@
 
 use std::time::Instant;
 
-use kafka::{Connection, Environment};
+use kafka::{Connection, Environment, Partitioner};
 use pipeline::{Kafka, SecretRef};
 use platform_options::PlatformArgs;
 
@@ -27,6 +27,14 @@ pub struct BrokerArgs {
     /// Time limit for the whole run
     #[arg(long, value_name = "TIME")]
     timeout: Option<Duration>,
+}
+
+/// Returns the partitioner that the document names for a topic.
+pub fn partitioner(topic: &pipeline::Topic) -> Option<Partitioner> {
+    topic.partitioner.map(|partitioner| match partitioner {
+        pipeline::Partitioner::Murmur2 => Partitioner::Murmur2,
+        pipeline::Partitioner::Crc32 => Partitioner::Consistent,
+    })
 }
 
 /// The maximum timeout for one request to the brokers.
