@@ -9,6 +9,7 @@
 #   kafka_ready [COUNT]        whether that many brokers are up
 #   kafka_tool CLASS ARG…      runs one of Kafka's tools: TopicCommand, consumer.group.ConsumerGroupCommand, …
 #   kafka_topic NAME PARTITIONS
+#   kafka_recreate NAME PARTITIONS   deletes a topic and creates it again
 #   kafka_coordinator          prints the ID of the group coordinator
 #   kafka_down DIR             stops all brokers; the directory stays
 #
@@ -204,6 +205,9 @@ kafka_topic() {
   kafka_admin create "$1" "$2" || return 1
   for broker in ${KAFKA//,/ }; do wait_for 30 kafka_has_leaders "$broker" "$1" "$2" || return 1; done
 }
+
+kafka_recreate() { kafka_admin delete-topic "$1" && wait_for 30 kafka_lacks_topic "$1" && kafka_topic "$1" "$2" >/dev/null; }
+kafka_lacks_topic() { kcat -b "$KAFKA" -L -J -m 5 | jq -e --arg name "$1" 'all(.topics[]; .topic != $name)' >/dev/null; }
 
 # kafka_has_leaders BROKER TOPIC PARTITIONS: whether the broker's metadata has a leader for each partition.
 kafka_has_leaders() {

@@ -2,6 +2,7 @@
 
     kafka_admin.py BROKER create TOPIC PARTITIONS
     kafka_admin.py BROKER delete [TOPIC…]      these topics and all groups, of a single broker
+    kafka_admin.py BROKER delete-topic TOPIC   the groups stay
 """
 
 import io
@@ -52,8 +53,12 @@ def create(broker: str, topic: str, partitions: int) -> None:
         sys.exit(f"topic {topic}: error {error}: {response.string()}")
 
 
+def delete_topics(broker: str, topics: list[str]) -> list[tuple[str, int]]:
+    return request(broker, DELETE_TOPICS, 1, strings(topics) + struct.pack(">i", TIMEOUT_MS)).errors()
+
+
 def delete(broker: str, topics: list[str]) -> None:
-    errors = request(broker, DELETE_TOPICS, 1, strings(topics) + struct.pack(">i", TIMEOUT_MS)).errors()
+    errors = delete_topics(broker, topics)
     response = request(broker, LIST_GROUPS, 0, b"")
     errors.append(("the list of groups", response.number(2)))
     groups = [(response.string(), response.string())[0] for _ in range(response.number(4))]
@@ -65,5 +70,8 @@ def delete(broker: str, topics: list[str]) -> None:
 if __name__ == "__main__":
     if sys.argv[2] == "create":
         create(sys.argv[1], sys.argv[3], int(sys.argv[4]))
+    elif sys.argv[2] == "delete-topic":
+        [(name, error)] = delete_topics(sys.argv[1], sys.argv[3:])
+        sys.exit(f"topic {name}: error {error}" if error else 0)
     else:
         delete(sys.argv[1], sys.argv[3:])

@@ -20,6 +20,14 @@ pub(crate) enum Endpoint {
     Topic(String),
 }
 
+impl Endpoint {
+    /// Returns the document's definition of this topic.
+    fn topic_in<'a>(&self, document: Option<&'a pipeline::Pipeline>) -> Option<&'a pipeline::Topic> {
+        let Self::Topic(name) = self else { return None };
+        document?.topics.get(name)
+    }
+}
+
 impl std::fmt::Display for Endpoint {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
@@ -42,6 +50,8 @@ pub(crate) struct Job {
     pub(crate) key_paths: Vec<String>,
     pub(crate) key_text: Option<String>,
     pub(crate) partitioning: Partitioning,
+    /// Whether `partitioning` is the one that the document names for the destination topic.
+    pub(crate) is_partitioner_from_document: bool,
     pub(crate) headers: Vec<Header>,
     pub(crate) start: StartPosition,
     pub(crate) until: Option<Until>,
@@ -113,6 +123,7 @@ impl Job {
             _ => LineFormat::Envelope,
         };
         let kafka = document.as_ref().and_then(|document| document.kafka.as_ref());
+        let document_partitioner = to.topic_in(document.as_ref()).and_then(kafka_options::partitioner);
         let mut connection = args.brokers.connection(kafka)?;
         if args.eos {
             // From a pipe, one transaction spans the whole input, so use the longest timeout that brokers
@@ -131,7 +142,9 @@ impl Job {
             txn_id: args.txn_id.clone(),
             key_paths,
             key_text: args.key_text.clone(),
-            partitioning: args.partitioner,
+            partitioning: (args.partitioner)
+                .unwrap_or_else(|| Partitioning::Key(document_partitioner.unwrap_or_default())),
+            is_partitioner_from_document: args.partitioner.is_none() && document_partitioner.is_some(),
             headers: args.headers.clone(),
             start: args.from_offset,
             until: args.until,
@@ -184,11 +197,11 @@ impl FromStr for Partitioning {
 
     fn from_str(text: &str) -> Result<Self, String> {
         match text {
-            "consistent" => Ok(Self::Key(Partitioner::Consistent)),
+            "crc32" | "consistent" => Ok(Self::Key(Partitioner::Consistent)),
             "murmur2" => Ok(Self::Key(Partitioner::Murmur2)),
             "keep" => Ok(Self::Keep),
             _ => text.parse().ok().filter(|number| *number >= 0).map(Self::Fixed).ok_or_else(|| {
-                format!("`{text}` is not one of: consistent, murmur2, keep, or a partition's number")
+                format!("`{text}` is not one of: murmur2, crc32, consistent, keep, or a partition's number")
             }),
         }
     }
@@ -208,6 +221,16 @@ pub(crate) enum HeaderValue {
     Text(String),
     /// The path of a field in the message's value.
     Field(String),
+}
+
+impl Header {
+    /// Returns the path of the field that the header's value is taken from.
+    pub(crate) fn path(&self) -> Option<&String> {
+        match &self.value {
+            HeaderValue::Field(path) => Some(path),
+            HeaderValue::Text(_) => None,
+        }
+    }
 }
 
 impl FromStr for Header {

@@ -48,6 +48,10 @@
 //! $ kafka-relay --from topic:P --until end --state p.state --into 'nosql-put --messages --store redis …' --brokers b1:9092
 //! ```
 //!
+//! A topic that was deleted and created again is recognized by its ID, and read from its first message, with a
+//! warning. With `--into` and without `--raw` the run ends with status 2 instead, because the reader would
+//! take the new offsets for known ones. Without `--into`, the ID is in `FILE.topic`; keep it with the state.
+//!
 //! # End
 //! At the end of standard input. A topic has no end, so use `--until`: `end` (the end of the topic when the
 //! run starts), `N` messages, or `ts:TIME`. A signal ends a run without `--until` with status 0, after it has
@@ -55,12 +59,19 @@
 //!
 //! # Key, partition, headers
 //! `--key a.b` takes the key from a field of the value; several fields become a JSON list. `--key-text` is a
-//! fixed key. `--partitioner` is `consistent` (as in librdkafka), `murmur2` (as in the Java client), `keep`
-//! (the message's own partition), or the number of a partition. `--header name=text` adds a header,
-//! `--header name=/field` takes its text from the value.
+//! fixed key. `--header name=text` adds a header, `--header name=/field` takes its text from the value.
 //!
-//! In a change record, fields are also found in its row: `after`, or for a delete, `before`. So all changes of a
-//! row get the same key. A truncate has no key.
+//! `--partitioner` is `murmur2` (as in Java's clients; use it for new topics), `crc32` or `consistent` (as in
+//! librdkafka), `keep` (the message's own partition), or the number of a partition. If the newest messages of
+//! the topic were placed by the other hash, you get a warning; if the document names the partitioner, the run
+//! ends with status 2.
+//!
+//! # Change records
+//! In a change record of db-extract(1) or Debezium, fields are found in its row: `after`, or for a delete,
+//! `before`. So all changes of a key are in one partition, in order. An update that changes the key becomes a
+//! delete of the old key and an insert of the new one, with the headers `__debezium.newkey` and
+//! `__debezium.oldkey`. A truncate has no key, and goes to every partition, between the changes before and
+//! after it. A tombstone gets its fields from its key, if that is a JSON object.
 //!
 //! # Guarantees
 //! Offsets are committed after the messages are written, so after a crash, some messages may be repeated. To
@@ -70,7 +81,8 @@
 //! With `--eos`, standard input is one transaction: either everything is written or nothing. Without it,
 //! messages may be written in part (status 3, `partial`). In `db-extract --into`, `--eos` writes each batch
 //! once. Kafka remembers the batches for `offsets.retention.minutes`, usually a week. If two runs use the
-//! same `--txn-id`, the newer one takes over, and the older ends with status 1 (`fenced`).
+//! same `--txn-id`, the newer one takes over, and the older ends with status 1 (`fenced`). A run
+//! whose commit hangs, and that cannot find out whether it was replaced, ends with status 3.
 //!
 //! # Logins
 //! All Kafka commands take their login from `--security`, as librdkafka's settings: `security.protocol`, and
@@ -104,17 +116,21 @@
 
 // `Job` holds the validated options. `stdin` relays lines to a topic, and `topic` relays a topic to `Output`
 // (standard output or `--into`) or to `Target` (another topic). `format` converts between lines and messages,
-// bad messages go to `Rejects`, and `Progress` holds the counts.
+// `prepare` sets their keys and partitions, bad messages go to `Rejects`, and `Progress` holds the counts.
 mod batch_marker;
 mod format;
 mod job;
+mod key_change;
 mod output;
+mod partitioner_check;
+mod prepare;
 mod progress;
 mod rejects;
 mod state;
 mod stdin;
 mod target;
 mod topic;
+mod value_fields;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -174,9 +190,9 @@ struct Args {
     /// Use the same key for all messages
     #[arg(long, value_name = "TEXT", conflicts_with = "keys")]
     key_text: Option<String>,
-    /// How to choose the partition: consistent, murmur2, keep, or a number
-    #[arg(long, value_name = "PARTITIONER", default_value = "consistent")]
-    partitioner: job::Partitioning,
+    /// How to choose the partition: murmur2, crc32, keep, or a number [default: the document's, or crc32]
+    #[arg(long, value_name = "PARTITIONER")]
+    partitioner: Option<job::Partitioning>,
     /// Add a header: NAME=TEXT, or NAME=/FIELD of the value
     #[arg(long = "header", value_name = "NAME=…")]
     headers: Vec<job::Header>,
@@ -192,7 +208,7 @@ struct Args {
     /// Maximum rate, such as 1000/s or 2MiB/s
     #[arg(long, value_name = "N/s")]
     rate: Option<job::Rate>,
-    /// Exit with status 3 if no message arrives for this long, although there are some
+    /// Exit with status 3 if no message arrives for this long, although there are some or the brokers are down
     #[arg(long, visible_alias = "stall", value_name = "TIME")]
     stall_timeout: Option<Span>,
     /// Maximum size of a message

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use batch_spool::Spool;
 use cli::{Context, Out};
-use kafka::TopicPartition;
+use kafka::{TopicIdentity, TopicPartition};
 use process::StopSignal;
 
 use crate::progress::Result;
@@ -61,8 +61,13 @@ impl Output<'_> {
     }
 
     /// Saves the offsets at which the next run resumes.
-    pub(crate) fn save_offsets(&mut self, offsets: BTreeMap<TopicPartition, i64>) -> Result<()> {
+    pub(crate) fn save_offsets(
+        &mut self,
+        offsets: BTreeMap<TopicPartition, i64>,
+        topic: &TopicIdentity,
+    ) -> Result<()> {
         let Some(state) = &mut self.state else { return Ok(()) };
+        state.checkpoint.topic.clone_from(topic);
         state.checkpoint.next =
             offsets.into_iter().map(|(partition, offsets)| (partition.to_string(), offsets)).collect();
         match &mut self.into_spool {

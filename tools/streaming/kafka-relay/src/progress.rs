@@ -36,12 +36,12 @@ pub(crate) fn map_kafka_error(context: impl Into<String>) -> impl FnOnce(kafka::
         let hint = match &error {
             kafka::Error::Fenced => return RelayError::Fenced(context),
             kafka::Error::TooLarge(_) => Some(
-                "the brokers' message.max.bytes or the topic's max.message.bytes is smaller: give it as --max-bytes",
+                "the brokers' message.max.bytes or the topic's max.message.bytes is smaller: give it as --max-bytes".to_owned(),
             ),
             kafka::Error::OffsetOutOfRange(_) => Some(
-                "messages were deleted before they were read; set the group's offset, use another --group, or remove the --state",
+                "messages were deleted before they were read; set the group's offset, use another --group, or remove the --state".to_owned(),
             ),
-            _ => None,
+            _ => error.hint(),
         };
         let cli_error = match error.kind() {
             FaultKind::Invalid => cli::Error::invalid(context, reason),
@@ -54,10 +54,12 @@ pub(crate) fn map_kafka_error(context: impl Into<String>) -> impl FnOnce(kafka::
     }
 }
 
-/// The message counts of a run: every message that was read is either written or rejected.
+/// The message counts of a run: every message that was read or added is either written or rejected.
 #[derive(Debug, Default)]
 pub(crate) struct Progress {
     pub(crate) read_count: u64,
+    /// The number of messages beyond one for each change record: halves of updates, and copies of truncates.
+    pub(crate) added_count: u64,
     pub(crate) written_count: u64,
     pub(crate) rejected_count: u64,
     /// The offset range read from each partition.
@@ -69,8 +71,9 @@ pub(crate) struct Progress {
 impl Progress {
     /// Logs the totals, as a warning if any message was rejected.
     pub(crate) fn log_summary(&self) {
-        let Self { read_count, written_count, rejected_count, .. } = self;
-        let summary = format!("{read_count} in = {written_count} out + {rejected_count} rejected");
+        let Self { read_count, added_count, written_count, rejected_count, .. } = self;
+        let added = if *added_count > 0 { format!(" + {added_count} added") } else { String::new() };
+        let summary = format!("{read_count} in{added} = {written_count} out + {rejected_count} rejected");
         if *rejected_count > 0 {
             cli::warn(summary);
         } else {

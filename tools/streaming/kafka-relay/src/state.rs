@@ -5,6 +5,8 @@ use std::path::{Path, PathBuf};
 
 use cli::Context;
 use files::Attributes;
+use kafka::TopicIdentity;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 /// The offset of the next message, by `TOPIC/PARTITION`.
@@ -20,9 +22,13 @@ const STATE_FORMAT_VERSION: u64 = 1;
 pub(crate) struct Checkpoint {
     version: u64,
     pub(crate) next: NextOffsets,
+    /// The topic that gave out these offsets; unknown in the states of earlier releases.
+    #[serde(default)]
+    pub(crate) topic: TopicIdentity,
 }
 
-/// The layouts of the state file. Without `--into` it holds only the offsets, which every release can read.
+/// The layouts of the state file. Without `--into` it holds only the offsets, which every release can read;
+/// the topic's identity is then in `FILE.topic`.
 #[derive(Deserialize)]
 #[serde(untagged)]
 enum StoredState {
@@ -35,6 +41,8 @@ pub(crate) struct State {
     pub(crate) path: PathBuf,
     pub(crate) lock: files::Lock,
     pub(crate) checkpoint: Checkpoint,
+    /// The identity that this run has written to `FILE.topic`.
+    written_topic: Option<TopicIdentity>,
 }
 
 impl State {
@@ -44,9 +52,13 @@ impl State {
         let checkpoint = if path.exists() {
             read_checkpoint(path)?
         } else {
-            Checkpoint { version: STATE_FORMAT_VERSION, next: NextOffsets::new() }
+            Checkpoint {
+                version: STATE_FORMAT_VERSION,
+                next: NextOffsets::new(),
+                topic: TopicIdentity::default(),
+            }
         };
-        Ok(Self { path: path.to_owned(), lock, checkpoint })
+        Ok(Self { path: path.to_owned(), lock, checkpoint, written_topic: None })
     }
 
     /// Fails if the state has the offsets of another topic: they would be lost, and its batches mixed in.
@@ -59,19 +71,42 @@ impl State {
             .hint("use one state file for each topic"))
     }
 
-    pub(crate) fn write(&self) -> cli::Result<()> {
-        let context = format!("writing {}", self.path.display());
-        let offsets_json = serde_json::to_vec(&self.checkpoint.next).invalid(&context)?;
-        files::replace(&self.path, &offsets_json, &Attributes::mode(0o600)).context(context)
+    /// Writes the offsets, and then the identity. In the other order, a crash could leave the offsets of a
+    /// deleted topic with the identity of the new one.
+    pub(crate) fn write(&mut self) -> cli::Result<()> {
+        write_json(&self.path, &self.checkpoint.next)?;
+        if self.written_topic.as_ref() != Some(&self.checkpoint.topic) {
+            write_json(&identity_path(&self.path), &self.checkpoint.topic)?;
+            self.written_topic = Some(self.checkpoint.topic.clone());
+        }
+        Ok(())
     }
 }
 
-fn read_checkpoint(path: &Path) -> cli::Result<Checkpoint> {
-    let state_json =
+fn write_json(path: &Path, content: &impl Serialize) -> cli::Result<()> {
+    let context = format!("writing {}", path.display());
+    let json = serde_json::to_vec(content).invalid(&context)?;
+    files::replace(path, &json, &Attributes::mode(0o600)).context(context)
+}
+
+fn read_json<T: DeserializeOwned>(path: &Path) -> cli::Result<T> {
+    let json =
         files::read_versioned(path, MAX_STATE_BYTES, STATE_FORMAT_VERSION).context("reading the state")?;
-    Ok(match serde_json::from_slice(&state_json).invalid(format!("reading {}", path.display()))? {
+    serde_json::from_slice(&json).invalid(format!("reading {}", path.display()))
+}
+
+fn identity_path(state_path: &Path) -> PathBuf {
+    state_path.with_added_extension("topic")
+}
+
+fn read_checkpoint(path: &Path) -> cli::Result<Checkpoint> {
+    Ok(match read_json(path)? {
         StoredState::Versioned(checkpoint) => checkpoint,
-        StoredState::OffsetsOnly(next) => Checkpoint { version: STATE_FORMAT_VERSION, next },
+        StoredState::OffsetsOnly(next) => {
+            let identity_path = identity_path(path);
+            let topic = identity_path.exists().then(|| read_json(&identity_path)).transpose()?;
+            Checkpoint { version: STATE_FORMAT_VERSION, next, topic: topic.unwrap_or_default() }
+        }
     })
 }
 
@@ -86,6 +121,20 @@ mod tests {
         std::fs::write(&path, r#"{"version":1,"next":{"V/0":7}}"#).unwrap();
         State::open(&path).unwrap().write().unwrap();
         assert_eq!(std::fs::read_to_string(&path).unwrap(), r#"{"V/0":7}"#);
+    }
+
+    #[test]
+    fn keeps_the_identity_of_the_topic_only_as_long_as_its_offsets() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("v.state");
+        let topic = TopicIdentity { topic_id: Some("1f".to_owned()), cluster_id: None };
+        let mut state = State::open(&path).unwrap();
+        state.checkpoint.topic = topic.clone();
+        state.write().unwrap();
+        drop(state);
+        assert_eq!(State::open(&path).unwrap().checkpoint.topic, topic);
+        std::fs::remove_file(&path).unwrap();
+        assert_eq!(State::open(&path).unwrap().checkpoint.topic, TopicIdentity::default());
     }
 
     #[test]

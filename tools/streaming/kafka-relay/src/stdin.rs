@@ -10,7 +10,7 @@ use text_input::InputReader;
 
 use crate::batch_marker::BatchMarker;
 use crate::format::{self, InvalidMessage, LineFormat};
-use crate::job::{Endpoint, HeaderValue, Job};
+use crate::job::{Endpoint, Header, Job};
 use crate::progress::{Progress, RateLimiter, RelayError, Result, map_kafka_error};
 use crate::rejects::{Rejection, Rejects};
 use crate::target::Target;
@@ -51,17 +51,16 @@ pub(crate) fn relay(job: &Job, stop: &Arc<StopSignal>, progress: &mut Progress) 
         progress.rejected_count = 0;
     }
     // Do not count messages that were neither delivered nor rejected: the error reports their loss.
-    progress.read_count = progress.read_count.min(progress.written_count + progress.rejected_count);
+    progress.added_count = target.take_added_count().min(progress.written_count);
+    progress.read_count =
+        progress.read_count.min(progress.written_count - progress.added_count + progress.rejected_count);
     commit_result
 }
 
 /// Returns the fields that keys and headers are taken from, to warn about those that never occur.
 fn referenced_fields(job: &Job) -> FieldNameChecker {
     let mut name_checker = FieldNameChecker::new();
-    let headers = job.headers.iter().filter_map(|header| match &header.value {
-        HeaderValue::Field(path) => Some(("--header", path)),
-        HeaderValue::Text(_) => None,
-    });
+    let headers = job.headers.iter().filter_map(Header::path).map(|path| ("--header", path));
     for (option, path) in job.key_paths.iter().map(|path| ("--key", path)).chain(headers) {
         // The paths were validated when the arguments were parsed.
         let _ = match job.format {

@@ -3,12 +3,15 @@
 use std::collections::BTreeMap;
 
 use kafka::{
-    DeliveredOffsets, GroupMetadata, OffsetRange, OutgoingMessage, Partitioner, Producer, TopicPartition,
+    CommittedOffset, DeliveredOffsets, GroupMetadata, OffsetRange, OutgoingMessage, Partitioner, Producer,
+    TopicPartition,
 };
 
-use crate::format::{InvalidMessage, ProducerRecord, RecordPreparer};
+use crate::format::{InvalidMessage, ProducerRecord};
 use crate::job::{Job, Partitioning, RejectTarget};
-use crate::progress::{Result, map_kafka_error};
+use crate::partitioner_check::PartitionerCheck;
+use crate::prepare::{Delivery, RecordPreparer};
+use crate::progress::{RelayError, Result, map_kafka_error};
 
 /// The destination topic and its producer.
 pub(crate) struct Target {
@@ -17,6 +20,9 @@ pub(crate) struct Target {
     producer: Producer,
     preparer: RecordPreparer,
     is_transactional: bool,
+    added_count: u64,
+    /// The check that is due before the first message with a key.
+    partitioner_check: Option<PartitionerCheck>,
     /// The offset ranges committed by producers that this one has replaced.
     earlier_ranges: BTreeMap<TopicPartition, OffsetRange>,
 }
@@ -41,8 +47,16 @@ impl Target {
             producer.init_transactions().map_err(map_kafka_error(&context))?;
         }
         let preparer = RecordPreparer::new(job, partition_count);
-        let (topic, earlier_ranges) = (topic.to_owned(), BTreeMap::new());
-        Ok(Self { topic, context, producer, preparer, is_transactional: txn_id.is_some(), earlier_ranges })
+        Ok(Self {
+            topic: topic.to_owned(),
+            context,
+            producer,
+            preparer,
+            is_transactional: txn_id.is_some(),
+            added_count: 0,
+            partitioner_check: PartitionerCheck::new(job).filter(|_| partition_count > 1),
+            earlier_ranges: BTreeMap::new(),
+        })
     }
 
     /// Whether key or header fields were looked up inside change records.
@@ -52,23 +66,60 @@ impl Target {
 
     /// Sends a record. Returns the reason if it must be rejected instead.
     pub(crate) fn send(&mut self, mut record: ProducerRecord) -> Result<Option<InvalidMessage>> {
-        if let Err(invalid) = self.preparer.prepare(&mut record) {
-            return Ok(Some(invalid));
+        let delivery = match self.prepare(&mut record) {
+            Ok(delivery) => delivery,
+            Err(invalid) => return Ok(Some(invalid)),
+        };
+        if let Some(check) = self.partitioner_check.take_if(|_| record.key.is_some()) {
+            check.run(&self.topic, &self.context)?;
         }
         self.begin()?;
+        match delivery {
+            Delivery::Single => self.produce(&record)?,
+            Delivery::AfterDelete(delete) => {
+                self.produce(&delete)?;
+                self.added_count += 1;
+                self.produce(&record)?;
+            }
+            Delivery::AllPartitions => {
+                // The topic may have gained partitions during the run.
+                let partition_count =
+                    self.producer.partition_count(&self.topic).map_err(map_kafka_error(&self.context))?;
+                for partition in (0..).take(partition_count) {
+                    record.partition = Some(partition);
+                    self.produce(&record)?;
+                    self.added_count += u64::from(partition > 0);
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    fn prepare(&mut self, record: &mut ProducerRecord) -> std::result::Result<Delivery, InvalidMessage> {
+        let delivery = self.preparer.prepare(record)?;
+        if let Delivery::AfterDelete(delete) = &delivery {
+            self.preparer.check_size(delete)?;
+        }
+        self.preparer.check_size(record).map(|()| delivery)
+    }
+
+    fn produce(&self, record: &ProducerRecord) -> Result<()> {
         let headers: Vec<_> =
             record.headers.iter().map(|(name, value)| (name.as_ref(), value.as_deref())).collect();
-        self.producer
-            .send(&OutgoingMessage {
-                topic: &self.topic,
-                partition: record.partition,
-                key: record.key.as_deref(),
-                value: record.value.as_deref(),
-                time_ms: record.time_ms,
-                headers: &headers,
-            })
-            .map_err(map_kafka_error(&self.context))?;
-        Ok(None)
+        let message = OutgoingMessage {
+            topic: &self.topic,
+            partition: record.partition,
+            key: record.key.as_deref(),
+            value: record.value.as_deref(),
+            time_ms: record.time_ms,
+            headers: &headers,
+        };
+        self.producer.send(&message).map_err(map_kafka_error(&self.context))
+    }
+
+    /// Returns the number of messages added since the last call: halves of updates, and copies of truncates.
+    pub(crate) fn take_added_count(&mut self) -> u64 {
+        std::mem::take(&mut self.added_count)
     }
 
     /// Sends a message to the reject topic, in the same transaction. An oversized value is truncated.
@@ -95,7 +146,7 @@ impl Target {
     /// together with the group's offsets.
     pub(crate) fn commit(
         &mut self,
-        offsets: Option<(&BTreeMap<TopicPartition, i64>, GroupMetadata)>,
+        offsets: Option<(&BTreeMap<TopicPartition, CommittedOffset>, GroupMetadata)>,
     ) -> std::result::Result<(), kafka::Error> {
         self.producer.flush()?;
         if !self.is_transactional {
@@ -121,15 +172,24 @@ impl Target {
         group: GroupMetadata,
     ) -> Result<bool> {
         match self.producer.is_replaced(partition, group) {
-            Err(kafka::Error::CoordinatorLost) => self.reopen(job).map(|()| false),
+            Err(kafka::Error::CoordinatorLost) => match self.reopen(job) {
+                Err(RelayError::Fenced(_)) => Ok(true),
+                result => result.map(|()| false),
+            },
             result => result.map_err(map_kafka_error(&self.context)),
         }
     }
 
-    /// Replaces the producer with a new one, which aborts the old one's open transaction.
+    /// Replaces a stuck producer with a new one, which aborts the open transaction. Fails unless it is certain
+    /// that no later run has the transactional ID, because the new producer would fence that run.
     pub(crate) fn reopen(&mut self, job: &Job) -> Result<()> {
+        self.producer.confirm_not_replaced().map_err(map_kafka_error(&self.context))?;
         let earlier_ranges = self.with_earlier_ranges(&self.producer.committed());
-        *self = Self { earlier_ranges, ..Self::open(job, &self.topic)? };
+        *self = Self {
+            earlier_ranges,
+            partitioner_check: self.partitioner_check.take(),
+            ..Self::open(job, &self.topic)?
+        };
         Ok(())
     }
 

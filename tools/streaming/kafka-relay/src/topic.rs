@@ -13,7 +13,7 @@ mod poll;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use kafka::{Cluster, Consumer, Isolation};
+use kafka::{Cluster, Consumer, Isolation, TopicIdentity};
 use process::StopSignal;
 
 use self::lifecycle::{Assignment, CommitTimer, Interval, PendingCounts};
@@ -24,11 +24,14 @@ use crate::progress::{Progress, RateLimiter, RelayError, Result, map_kafka_error
 use crate::rejects::Rejects;
 use crate::target::Target;
 
-/// The interval at which a consumer without a group checks the topic for new partitions.
+/// The interval at which the topic is checked for a new ID and, without a group, for new partitions.
 const DISCOVERY_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The minimum time between two requests for the offsets of the group's other members.
 const GROUP_CHECK_INTERVAL: Duration = Duration::from_millis(200);
+
+/// The time that the brokers have to tell whether a silent topic has messages.
+const STALL_QUERY_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The time that a poll may block when no message is buffered.
 const POLL_TIMEOUT: Duration = Duration::from_millis(50);
@@ -44,6 +47,7 @@ pub(crate) fn relay(
     let context = format!("reading topic {topic}");
     let cluster = job.connection.cluster().map_err(map_kafka_error(&context))?;
     let partition_ids = cluster.wait_for_topic(topic).map_err(map_kafka_error(&context))?.topic_partitions();
+    let identity = cluster.topic_identity(topic).map_err(map_kafka_error(&context))?;
     let end_offsets = match job.until {
         None | Some(Until::Count(_)) => None,
         Some(Until::End) => {
@@ -68,6 +72,8 @@ pub(crate) fn relay(
         context,
         stop,
         cluster,
+        topic,
+        identity,
         consumer,
         partitions: partitions.collect(),
         initial_partition_count: partition_ids.len(),
@@ -82,13 +88,14 @@ pub(crate) fn relay(
         assignment: Assignment::Initial,
         commit_timer: CommitTimer::start(),
         last_activity_at: Instant::now(),
+        has_stall_query_failed: false,
         group_check: Interval::new(GROUP_CHECK_INTERVAL),
         discovery: Interval::new(DISCOVERY_INTERVAL),
     };
     if job.group.is_none() {
         relay.assign(&partition_ids)?;
     }
-    let relay_result = relay.run_until_replaced(topic);
+    let relay_result = relay.run_until_replaced();
     let relay_result = relay.finish(relay_result);
     if let Some(target) = &relay.target {
         relay.progress.produced_ranges = target.delivered();
@@ -117,6 +124,9 @@ struct Relay<'a, 'o> {
     context: String,
     stop: &'a StopSignal,
     cluster: Cluster,
+    topic: &'a str,
+    /// The identity that the topic had when the run started.
+    identity: TopicIdentity,
     consumer: Consumer,
     /// All partitions of the topic, indexed by partition number.
     partitions: Vec<Partition>,
@@ -134,18 +144,20 @@ struct Relay<'a, 'o> {
     pending_counts: PendingCounts,
     assignment: Assignment,
     commit_timer: CommitTimer,
-    /// The time of the last full batch of messages, rebalance or rate-limit pause. `--stall-timeout`
-    /// counts from it.
+    /// The time of the last message, rebalance or rate-limit pause. `--stall-timeout` counts from it.
     last_activity_at: Instant,
+    /// Whether nothing has arrived since the brokers failed to tell if there are messages.
+    has_stall_query_failed: bool,
     /// Limits how often the offsets of the group's other members are requested.
     group_check: Interval,
-    /// Limits how often the topic is checked for new partitions.
+    /// Limits how often the topic is checked for a new ID and new partitions.
     discovery: Interval,
 }
 
 impl Relay<'_, '_> {
     /// Runs the main loop, and rejoins the group if it fences this run although no other run has taken over.
-    fn run_until_replaced(&mut self, topic: &str) -> Result<()> {
+    fn run_until_replaced(&mut self) -> Result<()> {
+        let topic = self.topic;
         loop {
             let loop_result = self.run();
             let (Err(RelayError::Fenced(_)), Some(target)) = (&loop_result, &mut self.target) else {
@@ -171,8 +183,11 @@ impl Relay<'_, '_> {
             if self.is_commit_due() {
                 self.commit()?;
             }
-            if self.job.group.is_none() && self.discovery.tick() {
-                self.assign_new_partitions()?;
+            if self.discovery.tick() {
+                self.require_same_topic()?;
+                if self.job.group.is_none() {
+                    self.assign_new_partitions()?;
+                }
             }
             if let Some(delay) = self.rate_limiter.delay() {
                 self.stop.sleep(delay);
@@ -222,7 +237,7 @@ impl Relay<'_, '_> {
     }
 
     /// Fails if an expected message or assignment has not arrived within `--stall-timeout`.
-    fn check_stalled(&self) -> Result<()> {
+    fn check_stalled(&mut self) -> Result<()> {
         let Some(timeout) =
             self.job.stall_timeout.filter(|timeout| self.last_activity_at.elapsed() > *timeout)
         else {
@@ -231,11 +246,37 @@ impl Relay<'_, '_> {
         let seconds = timeout.as_secs();
         let reason = match self.partitions.iter().find(|partition| partition.expects_messages()) {
             Some(partition) => format!("nothing received from {} for {seconds} s", partition.id),
-            None if self.assignment == Assignment::Active => return Ok(()),
+            None if self.assignment == Assignment::Active => return self.look_for_messages(),
             None => format!("the group assigned no partitions for {seconds} s"),
         };
         let error = self.consumer.explain(kafka::Error::Other(reason));
         Err(RelayError::Stopped(Some(format!("stalled: {error}"))))
+    }
+
+    /// Asks the brokers whether the partitions that were read to their end have messages again. The consumer
+    /// alone cannot tell a silent topic from a broker that has stopped responding. Fails if they have not
+    /// responded twice in a row.
+    fn look_for_messages(&mut self) -> Result<()> {
+        let unfinished_partitions = self.assigned_partitions().filter(|partition| !partition.is_done());
+        let ids: Vec<_> = unfinished_partitions.map(|partition| partition.id.clone()).collect();
+        let connection = self.job.connection.clone().timeout(STALL_QUERY_TIMEOUT);
+        let end_offsets = connection.cluster().and_then(|cluster| cluster.end_offsets(&ids));
+        let has_failed_before = std::mem::replace(&mut self.has_stall_query_failed, end_offsets.is_err());
+        match end_offsets {
+            Ok(end_offsets) => {
+                for (id, end) in end_offsets {
+                    if let Some(partition) = partition::find_partition(&mut self.partitions, id.partition) {
+                        partition.record_end(end);
+                    }
+                }
+            }
+            Err(error) if has_failed_before => {
+                return Err(RelayError::Stopped(Some(format!("stalled: {error}"))));
+            }
+            Err(_) => {}
+        }
+        self.last_activity_at = Instant::now();
+        Ok(())
     }
 
     /// Whether the number of messages that `--until` asks for has been read.
@@ -268,7 +309,7 @@ impl Relay<'_, '_> {
         // The other members may be waiting for this consumer's offsets as well.
         self.commit()?;
         // Waiting is safe: if a member has left, the group reassigns its partitions.
-        let offsets = self.start_offsets(&unassigned_ids)?;
+        let (offsets, _) = self.start_offsets(&unassigned_ids)?;
         Ok(self.unassigned_partitions().all(|partition| {
             partition.end_offset.is_some_and(|end| offsets.get(&partition.id) >= Some(&end))
         }))

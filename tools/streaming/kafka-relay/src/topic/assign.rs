@@ -3,11 +3,18 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
+use cli::Error;
+use kafka::TopicIdentity;
+
 use super::Relay;
 use super::lifecycle::{Assignment, CommitTimer};
 use super::partition::{self, Partition};
+use crate::format::LineFormat;
 use crate::job::{Endpoint, StartPosition};
-use crate::progress::{Result, map_kafka_error};
+use crate::progress::{RelayError, Result, map_kafka_error};
+use crate::state::State;
+
+type Offsets = BTreeMap<kafka::TopicPartition, i64>;
 
 impl Relay<'_, '_> {
     /// Starts reading these partitions. With a group they replace the assignment; without one they extend it.
@@ -16,7 +23,10 @@ impl Relay<'_, '_> {
             self.assignment = Assignment::Rebalancing;
             self.warn_if_offsets_expired(ids)?;
         }
-        let mut offsets = self.start_offsets(ids)?;
+        let (mut offsets, recreated_ids) = self.start_offsets(ids)?;
+        if !recreated_ids.is_empty() {
+            self.report_recreated(&recreated_ids)?;
+        }
         if self.job.group.is_none() {
             offsets.extend(self.assigned_partitions().map(Partition::position));
         }
@@ -26,7 +36,9 @@ impl Relay<'_, '_> {
         let should_commit = self.job.start == StartPosition::Latest || self.job.has_state_file;
         for partition in &mut self.partitions {
             match offsets.get(&partition.id) {
-                Some(offset) => partition.assign(*offset, should_commit),
+                Some(offset) => {
+                    partition.assign(*offset, should_commit || recreated_ids.contains(&partition.id));
+                }
                 None => partition.abandon(),
             }
             if partition.is_done() {
@@ -63,8 +75,7 @@ impl Relay<'_, '_> {
     /// Adds the partitions that the topic has gained to the assignment of a consumer without a group.
     pub(super) fn assign_new_partitions(&mut self) -> Result<()> {
         // A failed metadata request is ignored: the next interval retries it.
-        let topic =
-            self.partitions.first().and_then(|partition| self.cluster.topic(&partition.id.topic).ok());
+        let topic = self.cluster.topic(self.topic).ok();
         let partition_ids = topic.map(|topic| topic.topic_partitions()).unwrap_or_default();
         if partition_ids.len() <= self.partitions.len() {
             return Ok(());
@@ -104,31 +115,89 @@ impl Relay<'_, '_> {
         Ok(())
     }
 
-    /// Returns the offset at which reading each of these partitions starts: the one stored in the state file
-    /// or committed by the group, and otherwise the job's start position.
-    pub(super) fn start_offsets(
-        &self,
-        ids: &[kafka::TopicPartition],
-    ) -> Result<BTreeMap<kafka::TopicPartition, i64>> {
-        let with_context = || map_kafka_error(&self.context);
-        let mut offsets = BTreeMap::new();
-        if self.job.group.is_some() {
-            let committed = self.consumer.committed(ids).map_err(with_context())?;
-            offsets.extend(committed.into_iter().map(|(id, committed)| (id, committed.offset)));
+    /// Fails if the topic was deleted and created again during the run. The next run reads the new one.
+    pub(super) fn require_same_topic(&self) -> Result<()> {
+        if !self.cluster.is_recreated(self.topic, &self.identity) {
+            return Ok(());
         }
-        if let Some(state) = &self.output.state {
-            for (id, end) in self.cluster.end_offsets(ids).map_err(with_context())? {
-                // A partition that ends before the stored offset was recreated, so that offset is ignored.
-                match state.checkpoint.next.get(&id.to_string()) {
-                    Some(next) if *next <= end => drop(offsets.insert(id, *next)),
-                    Some(next) => cli::warn(format!(
-                        "{}: {id} ends at offset {end}, before {next} of the state: it was created again, or this is another cluster; starting over",
-                        self.context
-                    )),
-                    None => {}
+        let error = Error::unavailable(&self.context, "it was deleted and created again during the run");
+        Err(error.hint("run it again").into())
+    }
+
+    /// Converts an error of the consumer, unless it is only the effect of a recreated topic.
+    #[cold]
+    pub(super) fn explain_poll_error(&self, error: kafka::Error) -> RelayError {
+        let is_offset_error = matches!(error, kafka::Error::OffsetOutOfRange(_));
+        let cause = is_offset_error.then(|| self.require_same_topic().err()).flatten();
+        cause.unwrap_or_else(|| map_kafka_error(&self.context)(error))
+    }
+
+    /// Returns the offsets that the group or the state file has for these partitions, and the partitions whose
+    /// offsets belong to an earlier topic of this name.
+    fn stored_offsets(&self, ids: &[kafka::TopicPartition]) -> Result<(Offsets, Vec<kafka::TopicPartition>)> {
+        let (mut offsets, mut recreated_ids) = (Offsets::new(), Vec::new());
+        if self.job.group.is_some() {
+            for (id, committed) in self.consumer.committed(ids).map_err(map_kafka_error(&self.context))? {
+                if self.identity.replaces(&TopicIdentity::from_metadata(&committed.metadata)) {
+                    recreated_ids.push(id);
+                } else {
+                    offsets.insert(id, committed.offset);
                 }
             }
         }
+        if let Some(State { checkpoint, .. }) = &self.output.state {
+            let end_offsets = self.cluster.end_offsets(ids).map_err(map_kafka_error(&self.context))?;
+            let stored = |id: &kafka::TopicPartition| checkpoint.next.get(&id.to_string()).copied();
+            // Without IDs, a partition that ends before its stored offset gives a recreated topic away.
+            let is_shorter = |(id, end): (_, &i64)| stored(id).is_some_and(|next| next > *end);
+            let is_recreated = self.identity.differs_from(&checkpoint.topic)
+                || checkpoint.topic.topic_id.is_none() && end_offsets.iter().any(is_shorter);
+            for (id, end) in end_offsets {
+                match stored(&id) {
+                    _ if is_recreated => recreated_ids.push(id),
+                    // The same topic has lost messages, as after an unclean leader election.
+                    Some(next) if next > end => recreated_ids.push(id),
+                    next => offsets.extend(next.map(|next| (id, next))),
+                }
+            }
+        }
+        Ok((offsets, recreated_ids))
+    }
+
+    /// Reports that the stored offsets are not valid. Fails if the commands of `--into` get offsets: lake-sink
+    /// and nosql-put would skip the new messages as known ones.
+    fn report_recreated(&self, ids: &[kafka::TopicPartition]) -> Result<()> {
+        let names: Vec<_> = ids.iter().map(ToString::to_string).collect();
+        let reason = format!(
+            "the stored offsets of {} are not valid: the topic was deleted and created again, or this is another cluster",
+            names.join(", ")
+        );
+        let prints_offsets = self.target.is_none() && self.job.format != LineFormat::Raw;
+        let message = format!("{}: {reason}; starting over", self.context);
+        match (prints_offsets, self.output.into_spool.is_some()) {
+            (true, true) => {
+                let hint = "the commands of --into would take its offsets for known ones; give them a new lake or table, and remove the --state";
+                return Err(Error::invalid(&self.context, reason).hint(hint).into());
+            }
+            (true, false) => {
+                cli::warn_with_hint(message, "a reader that skips known offsets needs a new lake or table");
+            }
+            (false, _) => cli::warn(message),
+        }
+        Ok(())
+    }
+
+    /// Returns the offset at which reading each of these partitions starts: the one stored in the state file
+    /// or committed by the group, and otherwise the job's start position. Also returns the partitions that
+    /// start over, because their topic was recreated.
+    pub(super) fn start_offsets(
+        &self,
+        ids: &[kafka::TopicPartition],
+    ) -> Result<(Offsets, Vec<kafka::TopicPartition>)> {
+        let with_context = || map_kafka_error(&self.context);
+        let (mut offsets, recreated_ids) = self.stored_offsets(ids)?;
+        // All messages of a recreated topic are newer than those that were read.
+        offsets.extend(self.cluster.start_offsets(&recreated_ids).map_err(with_context())?);
         let without_offset = ids.iter().filter(|id| !offsets.contains_key(id)).cloned();
         // A partition that was added during the run holds only messages newer than the latest offsets at the
         // start, so it is read from its first message.
@@ -146,6 +215,6 @@ impl Relay<'_, '_> {
             }
             .map_err(with_context())?,
         );
-        Ok(offsets)
+        Ok((offsets, recreated_ids))
     }
 }

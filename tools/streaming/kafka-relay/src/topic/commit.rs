@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use kafka::CommittedOffset;
+
 use super::Relay;
 use super::lifecycle::{CommitTimer, PendingCounts};
 use super::partition::Partition;
@@ -43,11 +45,17 @@ impl Relay<'_, '_> {
             return self.output.flush();
         }
         self.rejects.flush()?;
+        let metadata = self.identity.to_metadata();
         let offsets = self
             .partitions
             .iter()
             .filter(|partition| partition.needs_commit())
-            .map(Partition::position)
+            .map(|partition| {
+                (
+                    partition.id.clone(),
+                    CommittedOffset { offset: partition.next_offset, metadata: metadata.clone() },
+                )
+            })
             .collect();
         let commit_result = match &mut self.target {
             Some(target) if self.job.txn_id.is_some() => {
@@ -73,7 +81,8 @@ impl Relay<'_, '_> {
                 )(error));
             }
         }
-        self.output.save_offsets(self.partitions.iter().map(Partition::position).collect())?;
+        self.output
+            .save_offsets(self.partitions.iter().map(Partition::position).collect(), &self.identity)?;
         self.record_commit();
         Ok(())
     }
@@ -82,7 +91,10 @@ impl Relay<'_, '_> {
         self.commit().inspect_err(|_| self.try_abort())
     }
 
-    fn commit_group_offsets(&self, offsets: &BTreeMap<kafka::TopicPartition, i64>) -> kafka::Result<()> {
+    fn commit_group_offsets(
+        &self,
+        offsets: &BTreeMap<kafka::TopicPartition, CommittedOffset>,
+    ) -> kafka::Result<()> {
         if self.job.group.is_some() { self.consumer.commit(offsets) } else { Ok(()) }
     }
 
@@ -91,7 +103,9 @@ impl Relay<'_, '_> {
         let PendingCounts { read_count, rejected_count } = std::mem::take(&mut self.pending_counts);
         self.progress.read_count += read_count;
         self.progress.rejected_count += rejected_count;
-        self.progress.written_count += read_count - rejected_count;
+        let added_count = self.target.as_mut().map_or(0, Target::take_added_count);
+        self.progress.added_count += added_count;
+        self.progress.written_count += read_count + added_count - rejected_count;
         for partition in &mut self.partitions {
             if let Some(range) = partition.mark_committed() {
                 let empty_range = kafka::OffsetRange { count: 0, ..range };
@@ -119,6 +133,7 @@ impl Relay<'_, '_> {
     /// Discards all progress since the last commit, and unassigns every partition.
     pub(super) fn discard_pending(&mut self) {
         self.pending_counts = PendingCounts::default();
+        self.target.as_mut().map(Target::take_added_count);
         self.partitions.iter_mut().for_each(Partition::abandon);
     }
 
@@ -127,11 +142,11 @@ impl Relay<'_, '_> {
         let assigned_ids: Vec<_> = self.assigned_partitions().map(|partition| partition.id.clone()).collect();
         self.discard_pending();
         if let Some(target) = &mut self.target {
+            target.reopen(self.job)?;
             cli::verbose(format!(
                 "{}: no group coordinator within the time limit: starting again",
                 target.context()
             ));
-            target.reopen(self.job)?;
         }
         self.assign(&assigned_ids)
     }

@@ -124,6 +124,13 @@ impl Partition {
         }
     }
 
+    /// Records the end offset that the brokers report. Messages before it are expected.
+    pub(super) fn record_end(&mut self, end_offset: i64) {
+        if self.fetch_state == FetchState::CaughtUp && self.next_offset < end_offset {
+            self.fetch_state = FetchState::Fetching;
+        }
+    }
+
     /// Clears the uncommitted progress, and returns the offset range of its messages.
     pub(super) fn mark_committed(&mut self) -> Option<kafka::OffsetRange> {
         match std::mem::replace(&mut self.uncommitted, Uncommitted::Nothing) {

@@ -7,7 +7,7 @@ use kafka::{Event, Message};
 use super::{Relay, partition};
 use crate::format::{self, InvalidMessage, LineFormat, ProducerRecord};
 use crate::output::Output;
-use crate::progress::{Result, map_kafka_error};
+use crate::progress::Result;
 use crate::rejects::Rejection;
 use crate::target::Target;
 
@@ -26,53 +26,64 @@ enum Polled {
 impl Relay<'_, '_> {
     /// Relays the available messages, waiting up to `timeout` for the first. Returns false if nothing arrived.
     pub(super) fn poll_batch(&mut self, timeout: Duration) -> Result<bool> {
+        let has_events = self.poll_events(timeout)?;
+        if has_events {
+            (self.last_activity_at, self.has_stall_query_failed) = (Instant::now(), false);
+        }
+        Ok(has_events)
+    }
+
+    fn poll_events(&mut self, timeout: Duration) -> Result<bool> {
         let mut has_messages = false;
         for _ in 0..MAX_POLL_MESSAGES {
             let timeout = if has_messages { Duration::ZERO } else { timeout };
-            let poll_outcome = match self.consumer.poll(timeout).map_err(map_kafka_error(&self.context))? {
-                Event::Idle => return Ok(has_messages),
-                Event::Message(message) => {
-                    let Some(partition) =
-                        partition::find_partition(&mut self.partitions, message.partition())
-                    else {
-                        continue;
-                    };
-                    let offset = message.offset();
-                    if !partition.accepts(offset) {
-                        partition.skip_to_end();
-                        continue;
-                    }
-                    let invalid_message = forward_message(
-                        &message,
-                        self.job.format,
-                        self.target.as_mut(),
-                        self.output,
-                        &mut self.writer,
-                        &mut self.json_line,
-                    )?;
-                    if let Some(reason) = invalid_message {
-                        encode_json(&message, &mut self.writer, &mut self.json_line);
-                        let rejection = Rejection {
-                            line: self.progress.read_count + self.pending_counts.read_count + 1,
-                            reason: &reason,
-                            row: &self.json_line,
-                            row_bytes: self.json_line.len() as u64,
-                            message: Some(&message),
+            let poll_outcome =
+                match self.consumer.poll(timeout).map_err(|error| self.explain_poll_error(error))? {
+                    Event::Idle => return Ok(has_messages),
+                    Event::Message(message) => {
+                        let Some(partition) =
+                            partition::find_partition(&mut self.partitions, message.partition())
+                        else {
+                            continue;
                         };
-                        let context =
-                            format!("{}/{} offset {offset}, message", self.context, partition.id.partition);
-                        self.rejects.write(&context, &rejection, self.target.as_ref())?;
-                        self.pending_counts.rejected_count += 1;
+                        let offset = message.offset();
+                        if !partition.accepts(offset) {
+                            partition.skip_to_end();
+                            continue;
+                        }
+                        let invalid_message = forward_message(
+                            &message,
+                            self.job.format,
+                            self.target.as_mut(),
+                            self.output,
+                            &mut self.writer,
+                            &mut self.json_line,
+                        )?;
+                        if let Some(reason) = invalid_message {
+                            encode_json(&message, &mut self.writer, &mut self.json_line);
+                            let rejection = Rejection {
+                                line: self.progress.read_count + self.pending_counts.read_count + 1,
+                                reason: &reason,
+                                row: &self.json_line,
+                                row_bytes: self.json_line.len() as u64,
+                                message: Some(&message),
+                            };
+                            let context = format!(
+                                "{}/{} offset {offset}, message",
+                                self.context, partition.id.partition
+                            );
+                            self.rejects.write(&context, &rejection, self.target.as_ref())?;
+                            self.pending_counts.rejected_count += 1;
+                        }
+                        self.pending_counts.read_count += 1;
+                        partition.record_message(offset);
+                        has_messages = true;
+                        Polled::Message { value_bytes: message.value().map_or(0, <[u8]>::len) }
                     }
-                    self.pending_counts.read_count += 1;
-                    partition.record_message(offset);
-                    has_messages = true;
-                    Polled::Message { value_bytes: message.value().map_or(0, <[u8]>::len) }
-                }
-                Event::PartitionEof(id, offset) => Polled::PartitionEof(id, offset),
-                Event::Assigned(ids) => Polled::Assigned(ids),
-                Event::Revoked(_) => Polled::Revoked,
-            };
+                    Event::PartitionEof(id, offset) => Polled::PartitionEof(id, offset),
+                    Event::Assigned(ids) => Polled::Assigned(ids),
+                    Event::Revoked(_) => Polled::Revoked,
+                };
             match poll_outcome {
                 Polled::Message { value_bytes } => {
                     if self.rate_limiter.record(value_bytes) || self.is_batch_full() {
@@ -88,9 +99,6 @@ impl Relay<'_, '_> {
                 Polled::Assigned(ids) => return self.assign(&ids).map(|()| true),
                 Polled::Revoked => return self.revoke().map(|()| true),
             }
-        }
-        if has_messages {
-            self.last_activity_at = Instant::now();
         }
         Ok(true)
     }

@@ -1,0 +1,47 @@
+//! Notices a change of partitioner, which would put the new messages of a key into another partition than its
+//! old ones.
+
+use cli::Error;
+use kafka::{Connection, Partitioner};
+
+use crate::job::{Job, Partitioning};
+
+/// Compares the run's partitioner with the one that placed the topic's newest messages.
+pub(crate) struct PartitionerCheck {
+    connection: Connection,
+    partitioner: Partitioner,
+    /// Whether the document names the partitioner. Only then is a difference an error.
+    is_from_document: bool,
+}
+
+impl PartitionerCheck {
+    /// Returns `None` if the job does not choose partitions by key.
+    pub(crate) fn new(job: &Job) -> Option<Self> {
+        let Partitioning::Key(partitioner) = job.partitioning else { return None };
+        let is_from_document = job.is_partitioner_from_document;
+        Some(Self { connection: job.connection.clone(), partitioner, is_from_document })
+    }
+
+    pub(crate) fn run(self, topic: &str, context: &str) -> cli::Result<()> {
+        let Self { connection, partitioner, is_from_document } = self;
+        // A writer need not be allowed to read the topic.
+        let detected = connection.detect_partitioner(topic).unwrap_or_else(|error| {
+            cli::verbose(format!("{context}: its partitioner is unknown: {error}"));
+            None
+        });
+        let Some(detected) = detected.filter(|detected| *detected != partitioner) else { return Ok(()) };
+        let reason = format!(
+            "its messages are partitioned by {detected}; with {partitioner}, keys move to other partitions"
+        );
+        if is_from_document {
+            return Err(Error::invalid(context, reason).hint(format!(
+                "set topics.{topic}.partitioner to {detected}, or use a new topic; --partitioner {partitioner} writes anyway"
+            )));
+        }
+        cli::warn_with_hint(
+            format!("{context}: {reason}"),
+            format!("--partitioner {detected} keeps the messages of each key in order"),
+        );
+        Ok(())
+    }
+}
