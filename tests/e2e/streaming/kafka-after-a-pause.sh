@@ -44,8 +44,7 @@ assert_stderr 'starts over'
 proved "a group that lost its offsets does not restart silently"
 
 expect 0 lake-sink --brokers "$KAFKA" --in topic:V --until end --url file:lake
-kafka_tool TopicCommand --delete --topic V >/dev/null 2>&1
-until kafka_topic V 3 2>/dev/null; do sleep 0.2; done
+kafka_recreate V 3
 put '{"at":"2026-05-05T08:10:00Z","n":4}'
 expect 2 lake-sink --brokers "$KAFKA" --in topic:V --until end --url file:lake
 assert_stderr 'created again'

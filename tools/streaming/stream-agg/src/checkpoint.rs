@@ -20,6 +20,9 @@ pub(crate) struct Header {
     pub(crate) lines: u64,
     /// The SHA-256 of the last 4096 (or fewer) bytes before `offset_bytes`.
     pub(crate) before_sha256: String,
+    /// The checksum of all input that the state depends on; absent in the checkpoints of earlier releases.
+    #[serde(default)]
+    pub(crate) input: InputChecksum,
     /// The length of the output file. The next two fields are those of the late and reject files.
     pub(crate) out_bytes: u64,
     pub(crate) late_bytes: u64,
@@ -30,6 +33,35 @@ pub(crate) struct Header {
     /// The index of the spill file next to the checkpoint.
     #[serde(default)]
     pub(crate) spilled: SpillIndex,
+}
+
+/// The CRC-32 of the first bytes of the input. It tells a file that has grown from one that was written again.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct InputChecksum {
+    pub(crate) length_bytes: u64,
+    crc32: u32,
+}
+
+impl InputChecksum {
+    /// Returns the checksum of the first `length_bytes` of a file. It reads only those that `self` does not cover.
+    pub(crate) fn extended(mut self, file: &File, length_bytes: u64) -> std::io::Result<Self> {
+        let mut hasher = crc32fast::Hasher::new_with_initial(self.crc32);
+        let mut buffer = vec![0; 128 << 10];
+        while self.length_bytes < length_bytes {
+            let unread = usize::try_from(length_bytes - self.length_bytes).unwrap_or(usize::MAX);
+            let chunk_len = unread.min(buffer.len());
+            file.read_exact_at(&mut buffer[..chunk_len], self.length_bytes)?;
+            hasher.update(&buffer[..chunk_len]);
+            self.length_bytes += chunk_len as u64;
+        }
+        Ok(Self { crc32: hasher.finalize(), ..self })
+    }
+
+    /// Whether a file still begins with the bytes of this checksum.
+    pub(crate) fn is_prefix_of(self, file: &File) -> std::io::Result<bool> {
+        Ok(file.metadata()?.len() >= self.length_bytes
+            && Self::default().extended(file, self.length_bytes)? == self)
+    }
 }
 
 /// The checkpoint file, locked against concurrent runs.

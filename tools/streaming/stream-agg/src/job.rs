@@ -6,10 +6,10 @@ use std::str::FromStr;
 
 use cli::{Context, Error};
 use event_windows::{Plan, Windows};
-use message::change::{PlainRowGuard, UnexpectedChangeRecord};
 use pipeline::{Aggregate, Span, UnknownZone, Weekday, Zone};
 use values::time::MICROS_PER_DAY;
 
+use crate::changes::{self, ChangeReader, OnChange};
 use crate::fingerprint::{DisplayList, DisplayOption};
 use crate::parse::{AggregateInput, FieldRef, RowParser};
 use crate::{Args, Emit};
@@ -20,8 +20,8 @@ pub(crate) struct Job {
     pub(crate) parser: RowParser,
     /// The fields that rows are expected to have, each with the option that refers to it.
     pub(crate) expected_fields: ndjson::FieldNameChecker,
-    /// Refuses a change record that has one of the `expected_fields` only inside its `before` or `after` row.
-    plain_fields: PlainRowGuard,
+    /// Whether updates, deletes and truncates are skipped instead of ending the run.
+    pub(crate) skips_changes: bool,
     /// The output names of the keys, as JSON strings. `aggregate_names` holds those of the aggregates.
     pub(crate) key_names: Vec<String>,
     pub(crate) aggregate_names: Vec<String>,
@@ -50,14 +50,6 @@ pub(crate) struct WindowArg(Windows);
 const RESERVED_FIELDS: [&str; 4] = ["window_start", "window_end", "rev", "final"];
 
 impl Job {
-    /// Fails for a change record that has a time, key or aggregate field only inside its `before` or `after`
-    /// row.
-    pub(crate) fn require_plain(&self, row: &[u8], context: impl FnOnce() -> String) -> cli::Result<()> {
-        self.plain_fields
-            .check(row)
-            .map_err(|error| Error::invalid(context(), error).hint(UnexpectedChangeRecord::HINT))
-    }
-
     pub(crate) fn from_args(args: &Args) -> cli::Result<Self> {
         if args.at_eof == Some(crate::AtEof::Keep) && args.checkpoint.is_none() && args.until.is_none() {
             return Err(Error::invalid(
@@ -240,6 +232,7 @@ impl JobSpec {
             join_keys.clone().map(|path| registry.register_on_side(0, path)).collect::<cli::Result<_>>()?,
             join_keys.map(|path| registry.register_on_side(1, path)).collect::<cli::Result<_>>()?,
         ];
+        let changes = registry.change_reader()?;
         let envelope = if self.has_message_input {
             Some([registry.register_envelope("topic")?, registry.register_envelope("partition")?])
         } else {
@@ -265,10 +258,11 @@ impl JobSpec {
                 dedupe_key,
                 join_keys,
                 envelope,
+                changes,
                 joined_topic,
             },
             expected_fields: registry.expected_fields,
-            plain_fields: registry.plain_fields,
+            skips_changes: args.on_change == OnChange::Skip,
             key_names: self.keys.iter().map(|key| json_string(&key.name)).collect(),
             aggregate_names: self.aggregates.iter().map(|agg| json_string(&agg.name)).collect(),
             dedupe_within_us: self.dedupe.map(|dedupe| dedupe.within.as_micros()),
@@ -288,7 +282,10 @@ struct FieldRegistry {
     /// The option that refers to the fields registered next.
     option: &'static str,
     expected_fields: ndjson::FieldNameChecker,
-    plain_fields: PlainRowGuard,
+    /// The same fields, as they are selected in the row of a change record.
+    row_selectors: [ndjson::FieldSelector; 2],
+    /// Whether a field is a column, rather than a field of a change record itself.
+    has_column: bool,
 }
 
 impl FieldRegistry {
@@ -311,17 +308,38 @@ impl FieldRegistry {
     }
 
     fn register_on_side(&mut self, side: usize, path: &str) -> cli::Result<FieldRef> {
-        let full_path = match (self.has_message_input, path.starts_with('/')) {
-            (false, _) => path.to_owned(),
-            (true, true) => format!("/value{path}"),
-            (true, false) => format!("value.{path}"),
-        };
+        let full_path = self.path_in_line(path);
         let slot = self.field_selectors[side].select(&full_path).invalid("reading arguments")?;
-        self.plain_fields.add_path(path).invalid("reading arguments")?;
+        self.row_selectors[side].select(path).invalid("reading arguments")?;
+        self.has_column |= !changes::is_envelope_path(path);
         if side == 0 {
             self.expected_fields.add_field(self.option, &full_path).invalid("reading arguments")?;
         }
         Ok(FieldRef { side, slot, path: path.to_owned() })
+    }
+
+    fn path_in_line(&self, path: &str) -> String {
+        match (self.has_message_input, path.starts_with('/')) {
+            (false, _) => path.to_owned(),
+            (true, true) => format!("/value{path}"),
+            (true, false) => format!("value.{path}"),
+        }
+    }
+
+    /// Returns the reader of change records, unless the job aggregates these records themselves. Must follow
+    /// the registration of all fields of the row.
+    fn change_reader(&mut self) -> cli::Result<Option<ChangeReader>> {
+        if !self.has_column {
+            return Ok(None);
+        }
+        let paths = ["op", "payload.op"].map(|path| self.path_in_line(path));
+        let mut op_slots = [[0; 2]; 2];
+        for (selector, slots) in self.field_selectors.iter_mut().zip(&mut op_slots) {
+            for (path, slot) in paths.iter().zip(slots) {
+                *slot = selector.select(path).invalid("reading arguments")?;
+            }
+        }
+        Ok(Some(ChangeReader { row_selectors: self.row_selectors.clone(), op_slots }))
     }
 
     /// Registers a field of the Kafka message record itself, such as `topic`, outside its value.

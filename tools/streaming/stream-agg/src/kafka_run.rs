@@ -2,6 +2,8 @@
 
 mod assign;
 mod completion;
+mod copartition;
+mod reader;
 mod source;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,15 +11,18 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use cli::{Answer, Context, Error};
-use event_windows::Row;
-use kafka::{Cluster, CommittedOffset, Connection, Consumer, Event, Isolation, Message, TopicPartition};
+use kafka::{
+    Cluster, CommittedOffset, Connection, Consumer, Event, Isolation, Message, TopicIdentity, TopicPartition,
+};
 use process::StopSignal;
 
-use self::source::{Source, now_ms};
+use self::reader::MessageReader;
+use self::source::{Source, SourceMetadata, now_ms};
+use crate::changes;
 use crate::fingerprint;
 use crate::job::Job;
 use crate::merge::{Merger, PartsMessage};
-use crate::parse::{Batch, MAX_LINE_BYTES, RowError, Scratch};
+use crate::parse::RowError;
 use crate::partitions;
 use crate::run::Counts;
 use crate::sender::{self, Failure, ProcessResult, Sender};
@@ -57,10 +62,10 @@ struct Processor<'a> {
     counts: Counts,
     /// The counts at the last commit. Messages after it may be read again.
     committed_counts: Counts,
-    batch: Batch,
-    scratch: Scratch,
-    /// The fields that rows are expected to have.
-    expected_fields: ndjson::FieldNameChecker,
+    reader: MessageReader<'a>,
+    /// The identities that the inputs and the parts topic had at the start of the run.
+    identities: BTreeMap<String, TopicIdentity>,
+    last_identity_check_at: Instant,
     uncommitted_messages: u64,
     last_commit_at: Instant,
     /// The time of the last request for the other members' offsets.
@@ -71,6 +76,9 @@ struct Processor<'a> {
 
 /// The maximum number of messages polled between two checks of the timers.
 const MAX_POLL_MESSAGES: u32 = 1000;
+
+/// The interval at which the topics are checked for new IDs.
+const IDENTITY_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The time after which a run without `--until` warns about silent partitions.
 const SILENCE_WARNING_DELAY: Duration = Duration::from_mins(1);
@@ -97,6 +105,13 @@ pub(crate) fn run(job: &Job, topics: &Topics, connection: &Connection, counts: &
     let initial_end_offsets = cluster.end_offsets(&input_partitions).context("asking the brokers")?;
     let sender = Sender::open(connection, job, topics)?;
     topic_names.push(&parts_topic);
+    let mut identities = BTreeMap::new();
+    for name in &topic_names {
+        identities.insert(
+            (*name).to_owned(),
+            cluster.topic_identity(name).context(format!("looking for topic {name}"))?,
+        );
+    }
     // Static membership: a member that restarts with the same ID gets its partitions back at once.
     let instance_id = topics.has_stable_id.then_some(&*topics.transactional_id);
     let join_group = || {
@@ -114,6 +129,7 @@ pub(crate) fn run(job: &Job, topics: &Topics, connection: &Connection, counts: &
         parts_topic: parts_topic.clone(),
         parts_partition_count,
         initial_end_offsets,
+        reader: MessageReader::new(job, &input_partitions),
         input_partitions,
         tasks: Vec::new(),
         last_origin: None,
@@ -122,9 +138,8 @@ pub(crate) fn run(job: &Job, topics: &Topics, connection: &Connection, counts: &
         is_assignment_incomplete: false,
         counts: Counts::default(),
         committed_counts: Counts::default(),
-        batch: Batch::default(),
-        scratch: job.parser.new_scratch(),
-        expected_fields: job.expected_fields.clone(),
+        identities,
+        last_identity_check_at: Instant::now(),
         uncommitted_messages: 0,
         last_commit_at: Instant::now(),
         last_group_check_at: Instant::now(),
@@ -132,7 +147,7 @@ pub(crate) fn run(job: &Job, topics: &Topics, connection: &Connection, counts: &
     };
     let loop_result = processor.run_loop(&mut consumer, join_group, &stop);
     *counts = processor.committed_counts;
-    cli::warn_missing_fields(&processor.expected_fields);
+    cli::warn_missing_fields(&processor.reader.expected_fields);
     if topics.until_end && matches!(loop_result, Ok(Answer::Yes)) {
         processor.wait_until_visible()?;
     }
@@ -164,14 +179,16 @@ impl Processor<'_> {
                     self.discard_uncommitted();
                     *consumer = join_group()?;
                 }
-                Err(Failure::Kafka(kafka::Error::Fenced)) => {
+                Err(Failure::Kafka(kafka::Error::CoordinatorLost)) if self.reopen_producer()? => {
+                    self.restart_assignment(consumer)?;
+                }
+                Err(Failure::Kafka(kafka::Error::Fenced | kafka::Error::CoordinatorLost)) => {
                     cli::warn_with_hint(
                         format!("fenced: another process writes as {}", self.topics.transactional_id),
                         "each process needs its own --txn-id; a retry would stop the other process",
                     );
                     return Ok(Answer::No);
                 }
-                Err(Failure::Kafka(kafka::Error::CoordinatorLost)) => self.restart_producer(consumer)?,
                 Err(Failure::Kafka(error)) => return Err(error).context("writing"),
                 Err(Failure::Other(error)) => return Err(error),
             }
@@ -184,6 +201,10 @@ impl Processor<'_> {
         for _ in 0..MAX_POLL_MESSAGES {
             let event = match consumer.poll(std::mem::take(&mut timeout)) {
                 Err(kafka::Error::Fenced) => return Err(Failure::Kafka(kafka::Error::Fenced)),
+                Err(error @ kafka::Error::OffsetOutOfRange(_)) => {
+                    self.check_identities()?;
+                    return Ok(Err(error).context("reading")?);
+                }
                 event => event.context("reading")?,
             };
             let Event::Message(message) = event else {
@@ -206,6 +227,10 @@ impl Processor<'_> {
                 return Err(Error::unavailable("reading", stop.reason()).into());
             }
             return Ok(Some(Answer::Yes));
+        }
+        if self.last_identity_check_at.elapsed() >= IDENTITY_CHECK_INTERVAL {
+            self.check_identities()?;
+            self.last_identity_check_at = Instant::now();
         }
         let is_commit_due = self.uncommitted_messages >= self.topics.commit_rows
             || self.last_commit_at.elapsed() >= self.topics.commit_every;
@@ -264,28 +289,20 @@ impl Processor<'_> {
         self.last_origin = Some((origin, (task_index, source_index)));
         let Task { stage, sources } = &mut self.tasks[task_index];
         let source = &mut sources[source_index];
-        let message_value = message.value().unwrap_or_default();
-        self.job.require_plain(message_value, || format!("reading {} {}", source.id, message.offset()))?;
         source.next_offset = message.offset() + 1;
         source.is_at_eof = false;
         source.has_new_messages = true;
         self.uncommitted_messages += 1;
         let is_joined = self.job.parser.joined_topic.as_ref() == Some(&source.id.topic);
-        if !is_joined {
-            self.expected_fields.observe_row(message_value);
-        }
-        let outcome = process_value(
-            self.job,
-            stage,
-            source.stage_index,
-            is_joined,
-            message_value,
-            &mut self.scratch,
-            &mut self.batch,
-            &mut |_| {},
-        );
+        let outcome = self.reader.process(&source.id, is_joined, message, stage, source.stage_index)?;
         self.counts.read += 1;
         match outcome {
+            Err(RowError::NoRow) => self.counts.skipped += 1,
+            Err(RowError::Change(_)) if self.job.skips_changes => self.counts.skipped += 1,
+            Err(change @ RowError::Change(_)) => {
+                let context = format!("reading {} {}", source.id, message.offset());
+                return Err(Error::invalid(context, change).hint(changes::HINT).into());
+            }
             Ok(Outcome::Counted) => self.counts.aggregated += 1,
             Ok(Outcome::Duplicate) => self.counts.duplicate += 1,
             Ok(Outcome::Late) => {
@@ -373,29 +390,39 @@ impl Processor<'_> {
         let partition = TopicPartition::new(&self.parts_topic, 0);
         match consumer.group_metadata().and_then(|group| self.sender.producer.is_replaced(&partition, group))
         {
-            Err(kafka::Error::CoordinatorLost) => {
-                self.sender.producer = sender::open_producer(self.connection, self.topics)?;
-                Ok(false)
-            }
+            Err(kafka::Error::CoordinatorLost) => Ok(!self.reopen_producer()?),
             result => result.context("writing"),
         }
     }
 
-    /// Recovers from a stuck transaction: a new producer aborts it, and its messages are read again.
-    fn restart_producer(&mut self, consumer: &Consumer) -> cli::Result<()> {
+    /// Replaces a stuck producer with a new one, which aborts the open transaction. Returns false if a later
+    /// process has the transactional ID, and fails if that is unknown: the new producer would fence it.
+    fn reopen_producer(&mut self) -> cli::Result<bool> {
+        // No other process has a generated ID.
+        if self.topics.has_stable_id {
+            match self.sender.producer.confirm_not_replaced() {
+                Err(kafka::Error::Fenced) => return Ok(false),
+                result => result.context("writing")?,
+            }
+        }
+        self.sender.producer = sender::open_producer(self.connection, self.topics)?;
+        Ok(true)
+    }
+
+    /// Reads the messages of an aborted transaction again.
+    fn restart_assignment(&mut self, consumer: &Consumer) -> cli::Result<()> {
         cli::verbose("committing: no group coordinator within the time limit: starting again");
         let sources = self.tasks.iter().flat_map(|task| &task.sources).map(|source| source.id.clone());
         let parts_partitions =
             self.mergers.keys().map(|number| TopicPartition::new(&self.parts_topic, *number));
         let assigned_partitions: Vec<_> = sources.chain(parts_partitions).collect();
-        self.sender.producer = sender::open_producer(self.connection, self.topics)?;
         self.discard_uncommitted();
         self.assign(consumer, &assigned_partitions)
     }
 
     /// Commits the accumulated partial aggregates, the watermarks and the offsets in one transaction.
     fn commit(&mut self, consumer: &Consumer) -> ProcessResult<()> {
-        self.expected_fields.check_sample().context("reading")?;
+        self.reader.expected_fields.check_sample().context("reading")?;
         self.last_commit_at = Instant::now();
         self.uncommitted_messages = 0;
         let mut offsets = BTreeMap::new();
@@ -429,7 +456,11 @@ impl Processor<'_> {
                 }
                 source.last_status = status;
                 source.committed_offset = source.next_offset;
-                let source_metadata = source.checkpoint_metadata(&self.fingerprint, latest_us, stage);
+                let source_metadata = SourceMetadata {
+                    topic: self.identities.get(&source.id.topic).cloned().unwrap_or_default(),
+                    parts_topic: self.identities.get(&self.parts_topic).cloned().unwrap_or_default(),
+                    ..source.checkpoint_metadata(&self.fingerprint, latest_us, stage)
+                };
                 let metadata = serde_json::to_string(&source_metadata).unwrap_or_default();
                 offsets.insert(source.id.clone(), CommittedOffset { offset: source.next_offset, metadata });
             }
@@ -457,7 +488,7 @@ impl Processor<'_> {
         }
         self.sender.producer.begin().map_err(Failure::Kafka)?;
         let group = consumer.group_metadata().map_err(Failure::Kafka)?;
-        self.sender.producer.send_offsets_with_metadata(&offsets, group).map_err(Failure::Kafka)?;
+        self.sender.producer.send_offsets(&offsets, group).map_err(Failure::Kafka)?;
         self.sender.producer.commit().map_err(Failure::Kafka)?;
         self.committed_counts = self.counts;
         if !delete_before.is_empty() {
@@ -470,28 +501,4 @@ impl Processor<'_> {
         }
         Ok(())
     }
-}
-
-/// Parses a message's value and passes the event to a stage.
-#[expect(clippy::too_many_arguments, reason = "buffers reused across the loop")]
-fn process_value(
-    job: &Job,
-    stage: &mut Stage,
-    partition_index: usize,
-    is_joined: bool,
-    value: &[u8],
-    scratch: &mut Scratch,
-    batch: &mut Batch,
-    sink: &mut impl FnMut(&Row),
-) -> Result<Outcome, RowError> {
-    if value.len() > MAX_LINE_BYTES {
-        return Err(RowError::TooLong);
-    }
-    batch.clear();
-    let event = if is_joined {
-        job.parser.parse_joined_row(value, scratch, batch)
-    } else {
-        job.parser.parse_row(value, scratch, batch)
-    };
-    stage.process(partition_index, batch, &event?, value, sink)
 }

@@ -62,15 +62,18 @@
 //! also rejected; only their first kilobyte is kept.
 //!
 //! # Change records
-//! Updates and deletes cannot be taken out of a window. If a change record of db-extract(1) or Debezium has one
-//! of the fields only inside its row, the run ends with status 2, even with `--reject`. To aggregate the
-//! changes themselves, name their fields: `--time src.ts --key op`, or `after.amount`.
+//! In change records of db-extract(1) or Debezium, fields are found in the row. Inserts and snapshot reads are
+//! aggregated. An update, delete or truncate cannot be taken out of a window, and ends the run with status 2,
+//! even with `--reject`. With `--on-change skip` they are counted and skipped, as are tombstones, so each row
+//! counts as it was inserted. To aggregate the changes themselves, name only their own fields:
+//! `--time src.ts --key op --agg sum:after.amount`.
 //!
 //! # Checkpoints
 //! `--checkpoint FILE` stores the state, the position in the input, and the length of the output. It needs
 //! `--out`, and an input file that can be read again. After a crash, output after the last checkpoint is
 //! removed and written again. With `--at-eof keep`, windows stay open at the end of the input. The next run
-//! then continues with the lines that were added.
+//! then continues with the lines that were added. It reads the earlier lines again, and refuses a file in which
+//! they have changed.
 //!
 //! In `db-extract --into`, use `--checkpoint` to keep windows open from one batch to the next. You need
 //! neither a file nor `--out`:
@@ -110,12 +113,17 @@
 //!
 //! The state is in the topic `GROUP.parts`, which the first run creates. Do not use it for anything else. If
 //! Kafka has forgotten the offsets of the group, the run is refused, because it would write all windows
-//! again.
+//! again. It is also refused if that topic or the input was deleted and created again.
 //!
 //! The watermark does not wait for a partition that is silent for `--idle`. If rows for closed windows arrive
 //! from it later, their results go to the topic of late rows. With `--txn-id`, a restarted process continues
-//! at once. Each process needs its own ID: if two have the same, the older one ends with status 1. Duplicates
-//! and joins are found only within partitions of the same number, so write matching rows with the same key.
+//! at once. Each process needs its own ID: if two have the same, the older one ends with status 1. One whose
+//! commit hangs, and that cannot find out whether it was replaced, ends with status 3.
+//!
+//! Duplicates and joins are found only within partitions of the same number, so write matching rows with the
+//! same key and partitioner. A join ends with status 2 if it finds the rows of a pair in different partitions,
+//! or that one topic is partitioned by murmur2 and the other by CRC32. Results are partitioned by murmur2,
+//! unless the document names another partitioner for their topic.
 //!
 //! It runs until it is stopped. With `--until end`, it ends at the current end of the topics; add
 //! `--at-eof flush` to close all windows there.
@@ -137,7 +145,9 @@
 // and feeds the window engine. With files or pipes, `run` drives this, with a `WorkerPool` for parsing and
 // with `checkpoint` and `spill` for state. With Kafka topics, `kafka_run` drives it: it sends partial
 // aggregates through the `GROUP.parts` topic to a `Merger`, which emits the results.
+mod changes;
 mod checkpoint;
+mod combine;
 mod fingerprint;
 mod job;
 mod kafka_run;
@@ -201,6 +211,9 @@ struct Args {
     /// Join with rows of another topic that have the same values, within this time
     #[arg(long, value_name = "TOPIC:FIELD[+FIELD]:TIME")]
     join: Option<job::Join>,
+    /// What to do with the updates, deletes and truncates among change records
+    #[arg(long, value_name = "ACTION", default_value = "fail")]
+    on_change: changes::OnChange,
     /// Take windows, time, keys and aggregates from this pipeline document
     #[arg(long, value_name = "FILE", requires = "step",
         conflicts_with_all = ["window", "time", "keys", "aggregates", "watermark", "lateness", "emit", "dedupe", "join"])]

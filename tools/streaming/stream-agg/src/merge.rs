@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use cli::{Context, Error};
 use event_windows::{Engine, Plan, Row};
-use kafka::{Connection, Consumer, Event, Isolation, TopicPartition};
+use kafka::{Connection, Consumer, Event, Isolation, Message, TopicPartition};
 use serde::{Deserialize, Serialize};
 
 /// A message of the `GROUP.parts` topic, through which group members exchange partial aggregates and
@@ -155,8 +155,9 @@ impl Merger {
         let mut merger = Self::new(plan, source_count, metadata, replay_from)?;
         if merger.metadata.snapshot {
             let mut snapshot_state = Vec::new();
-            replay(connection, partition, replay_from, i64::MAX, &mut |offset, bytes| {
-                match PartsMessage::decode(bytes).ok_or_else(|| foreign_message_error(partition, offset))? {
+            replay(connection, partition, replay_from, i64::MAX, &mut |message| {
+                let decoded = PartsMessage::decode(message.value().unwrap_or_default());
+                match decoded.ok_or_else(|| foreign_message_error(partition, message.offset()))? {
                     PartsMessage::Snapshot { upto: snapshot_offset, chunk_index, chunk_count, bytes }
                         if snapshot_offset == replay_from =>
                     {
@@ -171,8 +172,14 @@ impl Merger {
             (0..source_count).for_each(|source| merger.engine.register_partition(source));
             merger.snapshot_bytes = snapshot_state.len();
         }
-        replay(connection, partition, replay_from, next_offset, &mut |offset, bytes| {
-            merger.process(partition, offset, bytes, &mut |_| {}, &mut |_| {})?;
+        replay(connection, partition, replay_from, next_offset, &mut |message| {
+            merger.process(
+                partition,
+                message.offset(),
+                message.value().unwrap_or_default(),
+                &mut |_| {},
+                &mut |_| {},
+            )?;
             Ok(false)
         })?;
         (merger.next_offset, merger.committed_offset) = (next_offset, next_offset);
@@ -233,7 +240,7 @@ pub(crate) fn replay(
     partition: &TopicPartition,
     from: i64,
     to: i64,
-    visit: &mut impl FnMut(i64, &[u8]) -> cli::Result<bool>,
+    visit: &mut impl FnMut(&Message) -> cli::Result<bool>,
 ) -> cli::Result<()> {
     if from >= to {
         return Ok(());
@@ -251,7 +258,7 @@ pub(crate) fn replay(
         match consumer.poll(Duration::from_millis(100)).context(context())? {
             Event::Message(message) => {
                 last_message_at = Instant::now();
-                if message.offset() >= to || visit(message.offset(), message.value().unwrap_or_default())? {
+                if message.offset() >= to || visit(&message)? {
                     return Ok(());
                 }
             }
@@ -276,7 +283,7 @@ mod tests {
         let connection = Connection::new(&["127.0.0.1:1".to_owned()]).timeout(Duration::from_secs(2));
         let connection = connection.set("test.mock.num.brokers", "1").unwrap();
         let connection = connection.set("allow.auto.create.topics", "true").unwrap();
-        let replay_result = replay(&connection, &TopicPartition::new("V", 0), 0, 5, &mut |_, _| Ok(false));
+        let replay_result = replay(&connection, &TopicPartition::new("V", 0), 0, 5, &mut |_| Ok(false));
         assert_eq!(replay_result.unwrap_err().status(), 3);
     }
 

@@ -1,9 +1,11 @@
 //! Parses input lines into events: a time, a key and the input values of the aggregates.
 
 use event_windows::{Decimal, Input, Side};
+use message::change::{Decoder, InvalidChange};
 use ndjson::{FieldSelector, Line, LineBlock, ShapeCache, Value};
 use records::Reject;
 
+use crate::changes::{self, ChangeReader};
 use crate::time::{self, TimestampParser, Unit};
 
 /// The maximum length of a line: 1 MiB.
@@ -29,6 +31,8 @@ pub(crate) struct RowParser {
     pub(crate) join_keys: [Vec<FieldRef>; 2],
     /// The topic and partition fields, if lines are Kafka message records (`--envelope`).
     pub(crate) envelope: Option<[FieldRef; 2]>,
+    /// Finds the fields inside change records; `None` if they are fields of these records themselves.
+    pub(crate) changes: Option<ChangeReader>,
     /// The topic on the right side of the join.
     pub(crate) joined_topic: Option<String>,
 }
@@ -65,6 +69,14 @@ pub(crate) enum RowError {
     InvalidJson(#[from] ndjson::ScanError),
     #[error("{field}: {reason}")]
     Field { field: String, reason: String },
+    #[error(transparent)]
+    InvalidChange(InvalidChange),
+    /// An update, delete or truncate. It is skipped or ends the run, but is never rejected.
+    #[error("this change record is {0}, which cannot be taken out of a window")]
+    Change(&'static str),
+    /// A change record that concerns no row. It is skipped.
+    #[error("this change record has no row")]
+    NoRow,
 }
 
 impl RowError {
@@ -133,6 +145,7 @@ pub(crate) struct Scratch {
     values: [Vec<Value<'static>>; 2],
     timestamp_parser: TimestampParser,
     shape_cache: ShapeCache,
+    change_decoder: Decoder,
 }
 
 impl Batch {
@@ -190,7 +203,12 @@ impl Batch {
 impl RowParser {
     pub(crate) fn new_scratch(&self) -> Scratch {
         let values = [self.field_selectors[0].empty_slots(), self.field_selectors[1].empty_slots()];
-        Scratch { values, timestamp_parser: TimestampParser::default(), shape_cache: ShapeCache::default() }
+        Scratch {
+            values,
+            timestamp_parser: TimestampParser::default(),
+            shape_cache: ShapeCache::default(),
+            change_decoder: Decoder::default(),
+        }
     }
 
     /// Parses the lines of a block into `batch`, skipping blank lines.
@@ -274,6 +292,9 @@ impl RowParser {
     ) -> Result<RowEvent, RowError> {
         let (topic, partition, side) = self.parse_envelope(values, batch)?;
         let mut event = match side {
+            Side::Left if self.may_be_change(0, values) => {
+                self.change_event(0, values, line, scratch, batch)?
+            }
             Side::Left => self.left_event(values, &mut scratch.timestamp_parser, batch)?,
             Side::Right => self.parse_joined_row(line, scratch, batch)?,
         };
@@ -290,17 +311,54 @@ impl RowParser {
     ) -> Result<RowEvent, RowError> {
         let mut field_values = ndjson::recycle_slots(std::mem::take(&mut scratch.values[1]));
         let parse_result = self.field_selectors[1].extract(line, &mut field_values).map_err(RowError::from);
-        let parse_result =
-            parse_result.and_then(|()| self.right_event(&field_values, &mut scratch.timestamp_parser, batch));
+        let parse_result = parse_result.and_then(|()| {
+            if self.may_be_change(1, &field_values) {
+                return self.change_event(1, &field_values, line, scratch, batch);
+            }
+            self.right_event(&field_values, &mut scratch.timestamp_parser, batch)
+        });
         scratch.values[1] = ndjson::recycle_slots(field_values);
         parse_result
     }
 
+    #[inline]
+    fn may_be_change(&self, side: usize, values: &[Value]) -> bool {
+        self.changes.as_ref().is_some_and(|changes| changes.may_be_change(side, values))
+    }
+
+    /// Builds the event of a line that may be a change record.
+    #[inline(never)]
+    fn change_event(
+        &self,
+        side: usize,
+        values: &[Value],
+        line: &[u8],
+        scratch: &mut Scratch,
+        batch: &mut Batch,
+    ) -> Result<RowEvent, RowError> {
+        let row = changes::inserted_row(line, &mut scratch.change_decoder)?;
+        let mut values = values.to_vec();
+        if let (Some(changes), Some(row)) = (&self.changes, &row) {
+            changes.overlay_row(side, row, &mut values);
+        }
+        match side {
+            0 => self.left_event(&values, &mut scratch.timestamp_parser, batch),
+            _ => self.right_event(&values, &mut scratch.timestamp_parser, batch),
+        }
+    }
+
     /// Builds the event of a joined pair of rows.
     pub(crate) fn parse_pair(&self, rows: [&[u8]; 2], batch: &mut Batch) -> Result<RowEvent, RowError> {
+        let mut inserted_rows = [None, None];
         let mut values = [self.field_selectors[0].empty_slots(), self.field_selectors[1].empty_slots()];
-        for ((fields, row), values) in self.field_selectors.iter().zip(rows).zip(&mut values) {
-            fields.extract(row, values)?;
+        for (side, inserted_row) in inserted_rows.iter_mut().enumerate() {
+            self.field_selectors[side].extract(rows[side], &mut values[side])?;
+            if self.may_be_change(side, &values[side]) {
+                *inserted_row = changes::inserted_row(rows[side], &mut Decoder::default())?;
+            }
+            if let (Some(changes), Some(row)) = (&self.changes, inserted_row) {
+                changes.overlay_row(side, row, &mut values[side]);
+            }
         }
         let values = [&values[0][..], &values[1][..]];
         let key = store_key(&self.key_fields, values, batch)?;
@@ -515,6 +573,9 @@ pub(crate) fn reject_record(line: &Line, error: &RowError) -> Reject {
         }
         RowError::InvalidJson(cause) => Reject { error: cause.to_string(), ..row },
         RowError::TooLong => Reject { rule: Some("length".to_owned()), error: error.to_string(), ..row },
+        RowError::InvalidChange(_) | RowError::Change(_) | RowError::NoRow => {
+            Reject { error: error.to_string(), ..row }
+        }
     }
 }
 
@@ -542,6 +603,7 @@ mod tests {
             dedupe_key: Vec::new(),
             join_keys: [Vec::new(), Vec::new()],
             envelope: None,
+            changes: None,
             joined_topic: None,
         }
     }

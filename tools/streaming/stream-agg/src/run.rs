@@ -8,22 +8,23 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use cli::{BatchId, Context, Error, Input, Out, ResumableFile};
-use event_windows::{Engine, Row};
+use event_windows::{Combiner, Engine, Row};
 use ndjson::{Line, LineBlock, LineReader};
 use process::{InterruptibleReader, StopSignal};
 use serde::{Deserialize, Serialize};
 use text_input::InputReader;
 
-use crate::checkpoint::{self, Checkpoint, Header};
+use crate::checkpoint::{self, Checkpoint, Header, InputChecksum};
+use crate::combine::{self, CombineBackoff};
 use crate::job::Job;
 use crate::parse::{Batch, KEY_SEPARATOR, MAX_LINE_BYTES, RowError, RowEvent};
 use crate::spill::{Spill, SpillIndex};
 use crate::stage::{Outcome, Stage};
 use crate::topics::SideOutput;
 use crate::worker_pool::{ShutdownGuard, WorkerPool};
-use crate::{Args, AtEof, time};
+use crate::{Args, AtEof, changes, time};
 
-/// The row counts of a run. `read` is the sum of the next four fields.
+/// The row counts of a run. `read` is the sum of the next five fields.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Counts {
     pub(crate) read: u64,
@@ -31,6 +32,9 @@ pub(crate) struct Counts {
     pub(crate) late: u64,
     #[serde(default)]
     pub(crate) duplicate: u64,
+    /// The number of change records that are no inserts.
+    #[serde(default)]
+    pub(crate) skipped: u64,
     pub(crate) rejected: u64,
     /// The number of result rows written.
     pub(crate) rows: u64,
@@ -41,12 +45,13 @@ pub(crate) struct Counts {
 
 impl Counts {
     #[expect(clippy::cast_precision_loss, reason = "Prometheus counts in doubles")]
-    pub(crate) fn metrics(&self) -> [(&'static str, &'static str, f64); 6] {
+    pub(crate) fn metrics(&self) -> [(&'static str, &'static str, f64); 7] {
         [
             ("stream_agg_in_total", "rows read", self.read as f64),
             ("stream_agg_aggregated_total", "rows in at least one window", self.aggregated as f64),
             ("stream_agg_late_total", "rows whose windows were all closed", self.late as f64),
             ("stream_agg_duplicate_total", "rows that were there before", self.duplicate as f64),
+            ("stream_agg_skipped_total", "change records that are no inserts", self.skipped as f64),
             ("stream_agg_rejected_total", "rows rejected", self.rejected as f64),
             ("stream_agg_rows_total", "rows written", self.rows as f64),
         ]
@@ -54,11 +59,13 @@ impl Counts {
 
     /// Logs the counts, as a warning if any row was late or rejected.
     pub(crate) fn log_summary(&self, stores_late_rows: bool) {
-        let Self { read, aggregated, late, duplicate, rejected, late_rows, .. } = self;
+        let Self { read, aggregated, late, duplicate, skipped, rejected, late_rows, .. } = self;
         let duplicates = if *duplicate > 0 { format!(" + {duplicate} duplicate") } else { String::new() };
-        let message =
-            format!("{read} in = {aggregated} aggregated + {late} late{duplicates} + {rejected} rejected");
-        match (late + rejected, late) {
+        let changes = if *skipped > 0 { format!(" + {skipped} skipped") } else { String::new() };
+        let message = format!(
+            "{read} in = {aggregated} aggregated + {late} late{duplicates}{changes} + {rejected} rejected"
+        );
+        match (late + skipped + rejected, late) {
             (0, _) => cli::verbose(message),
             (_, 1..) if !stores_late_rows => {
                 cli::warn_with_hint(message, "late rows were dropped; keep them with --late FILE");
@@ -121,12 +128,14 @@ pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) ->
     let mut aggregator = Aggregator {
         job,
         stage,
+        combine_backoff: CombineBackoff::default(),
         spill: open_spill(args, job, batch.is_some(), header.spilled)?,
         out,
         out_file: open_output(args.out.as_ref(), header.out_bytes)?,
         late_file: open_output(SideOutput::file(args.late.as_ref()), header.late_bytes)?,
         reject_file: open_output(SideOutput::file(args.reject.as_ref()), header.reject_bytes)?,
         input_file: input_file.try_clone().context(&context)?,
+        input_checksum: header.input,
         stop: Arc::clone(&stop),
         context,
         counts: header.counts,
@@ -200,11 +209,15 @@ fn open_spill(args: &Args, job: &Job, in_batch: bool, spilled: SpillIndex) -> cl
 struct ParseTask {
     block: LineBlock,
     batch: Batch,
+    should_combine: bool,
+    /// The aggregates of the events, if they were combined.
+    combiner: Option<Combiner>,
 }
 
 /// Parses the lines of a block. Runs on any thread of the pool.
 fn parse_task(job: &Job, mut task: ParseTask) -> ParseTask {
     job.parser.parse_block(&task.block, &mut task.batch);
+    task.combiner = task.should_combine.then(|| combine::combine(job, &task.batch)).flatten();
     task
 }
 
@@ -212,6 +225,7 @@ fn parse_task(job: &Job, mut task: ParseTask) -> ParseTask {
 struct Aggregator<'a> {
     job: &'a Job,
     stage: Stage<'a>,
+    combine_backoff: CombineBackoff,
     spill: Option<Spill>,
     out: &'a mut Out,
     out_file: Option<ResumableFile>,
@@ -219,6 +233,7 @@ struct Aggregator<'a> {
     reject_file: Option<ResumableFile>,
     /// A second handle of the input, to hash the bytes before a checkpoint's offset.
     input_file: File,
+    input_checksum: InputChecksum,
     stop: Arc<StopSignal>,
     context: String,
     counts: Counts,
@@ -260,8 +275,8 @@ impl Aggregator<'_> {
             if self.out.is_closed() {
                 return Ok(());
             }
-            if let Some(task) = pool.try_collect() {
-                self.process_block(&task)?;
+            if let Some(mut task) = pool.try_collect() {
+                self.process_block(&mut task)?;
                 spare_tasks.push(task);
                 continue;
             }
@@ -283,16 +298,17 @@ impl Aggregator<'_> {
                 Err(_) if self.stop.is_requested() => continue,
                 Err(error) => return Err(error).context(&self.context),
             };
-            let ParseTask { block, batch } = spare_tasks.pop().unwrap_or_default();
+            let ParseTask { block, batch, .. } = spare_tasks.pop().unwrap_or_default();
             if let Some(block) = lines.next_block(block) {
-                pool.submit(ParseTask { block, batch });
+                let should_combine = self.spill.is_none() && self.combine_backoff.should_try();
+                pool.submit(ParseTask { block, batch, should_combine, combiner: None });
                 continue;
             }
             // The current line is incomplete. Read line by line, so that an overlong line is discarded while
             // it is read.
             while pool.in_flight() > 0 {
                 match pool.try_collect() {
-                    Some(task) => self.process_block(&task)?,
+                    Some(mut task) => self.process_block(&mut task)?,
                     None => pool.run_one_or_wait(parse),
                 }
             }
@@ -332,7 +348,6 @@ impl Aggregator<'_> {
 
     /// Parses and processes a single line outside a block.
     fn process_line(&mut self, line: &Line) -> cli::Result<()> {
-        self.require_plain(line)?;
         let mut batch = Batch::default();
         match self.job.parser.parse_line(line, &mut self.job.parser.new_scratch(), &mut batch) {
             Some(event) => self.process_event(&batch, event.as_ref(), line),
@@ -340,13 +355,23 @@ impl Aggregator<'_> {
         }
     }
 
-    fn process_block(&mut self, task: &ParseTask) -> cli::Result<()> {
-        let ParseTask { block, batch } = task;
-        // Only the first row is checked, for speed. A change record among plain rows is noticed when
-        // it is rejected.
-        batch.events.first().map_or(Ok(()), |event| self.require_plain(&event.line(block)))?;
-        for event in &batch.events {
-            self.process_event(batch, event.result.as_ref().map_err(|error| &**error), &event.line(block))?;
+    fn process_block(&mut self, task: &mut ParseTask) -> cli::Result<()> {
+        let is_merged = task.combiner.take().is_some_and(|combiner| self.stage.merge_combiner(combiner));
+        let ParseTask { block, batch, should_combine, .. } = &*task;
+        if *should_combine {
+            self.combine_backoff.record(is_merged);
+        }
+        if is_merged {
+            self.counts.read += batch.events.len() as u64;
+            self.counts.aggregated += batch.events.len() as u64;
+        } else {
+            for event in &batch.events {
+                self.process_event(
+                    batch,
+                    event.result.as_ref().map_err(|error| &**error),
+                    &event.line(block),
+                )?;
+            }
         }
         self.position = block.end_position(batch.line_count as u64);
         self.stage.expire();
@@ -409,17 +434,23 @@ impl Aggregator<'_> {
         if self.output_buffer.len() > 64 << 10 { self.write_buffered_rows() } else { Ok(()) }
     }
 
-    fn require_plain(&self, line: &Line) -> cli::Result<()> {
-        self.job.require_plain(line.bytes, || format!("{} line {}", self.context, line.number))
-    }
-
     #[cold]
     fn reject_line(&mut self, line: &Line, error: &RowError) -> cli::Result<()> {
-        self.require_plain(line)?;
+        let context = || format!("{} line {}", self.context, line.number);
+        let is_change = matches!(error, RowError::Change(_));
+        if *error == RowError::NoRow
+            || self.job.skips_changes && (is_change || changes::is_tombstone(line.bytes))
+        {
+            self.counts.skipped += 1;
+            return Ok(());
+        }
+        if is_change {
+            self.counts.read -= 1;
+            return Err(Error::invalid(context(), error).hint(changes::HINT));
+        }
         self.counts.rejected += 1;
         let Some(reject) = &mut self.reject_file else {
-            let context = format!("{} line {}", self.context, line.number);
-            return Err(Error::invalid(context, error).hint("--reject FILE keeps bad rows and continues"));
+            return Err(Error::invalid(context(), error).hint("--reject FILE keeps bad rows and continues"));
         };
         let mut json =
             serde_json::to_vec(&crate::parse::reject_record(line, error)).invalid("writing a record")?;
@@ -458,6 +489,8 @@ impl Aggregator<'_> {
         let before_sha256 = if self.in_batch {
             String::new()
         } else {
+            self.input_checksum =
+                self.input_checksum.extended(&self.input_file, offset_bytes).context(&self.context)?;
             checkpoint::sha256_before(&self.input_file, offset_bytes).context(&self.context)?
         };
         let header = Header {
@@ -465,6 +498,7 @@ impl Aggregator<'_> {
             offset_bytes,
             lines,
             before_sha256,
+            input: self.input_checksum,
             out_bytes,
             late_bytes,
             reject_bytes,
@@ -525,6 +559,7 @@ fn resume(mut input: &File, header: &Header, context: &str) -> cli::Result<bool>
     let offset = header.offset_bytes;
     if input_len < offset
         || (offset > 0 && checkpoint::sha256_before(input, offset).context(context)? != header.before_sha256)
+        || !header.input.is_prefix_of(input).context(context)?
     {
         return Err(
             Error::invalid(context, "not the input that the checkpoint belongs to").hint(restart_hint)

@@ -15,6 +15,7 @@ const MAX_MESSAGE_BYTES: usize = 4 << 20;
 /// A transactional producer that defers errors until [`Sender::check`].
 pub(crate) struct Sender<'a> {
     pub(crate) producer: Producer,
+    output_partition_count: usize,
     job: &'a Job,
     topics: &'a Topics,
     pub(crate) first_error: Option<kafka::Error>,
@@ -51,8 +52,12 @@ pub(crate) fn open_producer(connection: &Connection, topics: &Topics) -> cli::Re
 impl<'a> Sender<'a> {
     /// Opens the producer, which fences earlier producers with the same ID.
     pub(crate) fn open(connection: &Connection, job: &'a Job, topics: &'a Topics) -> cli::Result<Self> {
+        let producer = open_producer(connection, topics)?;
+        let output_partition_count =
+            producer.partition_count(&topics.to).context(format!("looking for topic {}", topics.to))?;
         Ok(Self {
-            producer: open_producer(connection, topics)?,
+            producer,
+            output_partition_count,
             job,
             topics,
             first_error: None,
@@ -92,7 +97,11 @@ impl<'a> Sender<'a> {
         write_row_key(row, self.job, &mut key_json);
         let topic = if is_late { self.topics.late.as_deref() } else { Some(&*self.topics.to) };
         if let Some(topic) = topic {
-            self.send(topic, None, Some(key_json.as_bytes()), row_json.trim_end().as_bytes());
+            // The producer's own partitioner is that of the parts topic, which must never change.
+            let partitioner = self.topics.partitioner;
+            let partition = (!is_late && partitioner != Partitioner::Murmur2)
+                .then(|| partitioner.partition(key_json.as_bytes(), self.output_partition_count));
+            self.send(topic, partition, Some(key_json.as_bytes()), row_json.trim_end().as_bytes());
         }
         (self.row_buffer, self.key_buffer) = (row_json, key_json);
     }

@@ -2,7 +2,7 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use event_windows::{Deduplicator, Engine, Input, IntervalJoin, RestoreError, Row, Side, Windows};
+use event_windows::{Combiner, Deduplicator, Engine, Input, IntervalJoin, RestoreError, Row, Side, Windows};
 
 use values::time::MICROS_PER_DAY;
 
@@ -52,7 +52,7 @@ fn horizon_us() -> i64 {
 }
 
 /// Whether any field of a key is null. As in SQL, null equals nothing.
-fn has_null_field(key: &[u8]) -> bool {
+pub(crate) fn has_null_field(key: &[u8]) -> bool {
     key.split(|byte| *byte == KEY_SEPARATOR).any(|part| part == b"null")
 }
 
@@ -163,6 +163,11 @@ impl<'a> Stage<'a> {
             self.engine.observe_time(partition_index, progress_us, sink);
         }
         Ok(Outcome::Counted)
+    }
+
+    /// Merges the combined events of a block. Returns `false` if they must be processed one by one.
+    pub(crate) fn merge_combiner(&mut self, combiner: Combiner) -> bool {
+        combiner.latest_us() <= self.horizon_us && self.engine.merge_combiner(combiner)
     }
 
     /// Returns the time by which a row later than `horizon_us` advances its partition's watermark:

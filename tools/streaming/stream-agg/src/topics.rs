@@ -5,7 +5,7 @@ use std::str::FromStr;
 use std::time::{Duration, Instant};
 
 use cli::{Context, Error};
-use kafka::Connection;
+use kafka::{Connection, Partitioner};
 
 use crate::{Args, AtEof};
 
@@ -13,6 +13,8 @@ use crate::{Args, AtEof};
 pub(crate) struct Topics {
     pub(crate) from: Vec<String>,
     pub(crate) to: String,
+    /// The partitioner of the results.
+    pub(crate) partitioner: Partitioner,
     pub(crate) late: Option<String>,
     pub(crate) reject: Rejects,
     pub(crate) group: String,
@@ -144,6 +146,9 @@ impl Topics {
         let connection =
             connection.set_default("transaction.timeout.ms", "15000").context("reading arguments")?;
         let topics = Self {
+            partitioner: (document.as_ref().and_then(|document| document.topics.get(&to)))
+                .and_then(kafka_options::partitioner)
+                .unwrap_or(Partitioner::Murmur2),
             late,
             reject: match topic_name(&args.reject)? {
                 Some(name) => Rejects::Topic(name),

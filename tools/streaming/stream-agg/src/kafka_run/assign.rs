@@ -9,7 +9,7 @@ use kafka::{CommittedOffset, Consumer, TopicPartition};
 use serde::Deserialize;
 
 use super::source::{Source, SourceMetadata, now_ms};
-use super::{Processor, Task, process_value};
+use super::{Processor, Task};
 use crate::merge::{self, Merger, MergerMetadata};
 use crate::stage::Stage;
 
@@ -42,6 +42,9 @@ impl Processor<'_> {
         for partition in partitions {
             let start_offset = start_offsets.get(partition).copied().unwrap_or_default();
             let stored_offset = committed_offsets.get(partition);
+            if let Some(stored_offset) = stored_offset {
+                self.require_same_topics(partition, stored_offset)?;
+            }
             let next_offset = stored_offset.map_or(start_offset, |stored_offset| stored_offset.offset);
             if next_offset < start_offset {
                 let reason = format!(
@@ -88,6 +91,31 @@ impl Processor<'_> {
         Ok(())
     }
 
+    /// Fails if an input offset was committed for an earlier topic of this name, or with an earlier parts topic.
+    fn require_same_topics(
+        &self,
+        partition: &TopicPartition,
+        committed: &CommittedOffset,
+    ) -> cli::Result<()> {
+        let Ok(metadata) = serde_json::from_str::<SourceMetadata>(&committed.metadata) else { return Ok(()) };
+        for (name, stored) in
+            [(&partition.topic, &metadata.topic), (&self.parts_topic, &metadata.parts_topic)]
+        {
+            if self.identities.get(name).is_some_and(|identity| identity.replaces(stored)) {
+                return Err(recreated_error(&self.topics.group, name));
+            }
+        }
+        Ok(())
+    }
+
+    /// Fails if an input or the parts topic was deleted and created again during the run.
+    pub(super) fn check_identities(&self) -> cli::Result<()> {
+        match self.identities.iter().find(|(name, identity)| self.cluster.is_recreated(name, identity)) {
+            Some((name, _)) => Err(recreated_error(&self.topics.group, name)),
+            None => Ok(()),
+        }
+    }
+
     /// Fails if the group has lost its offsets. A group without offsets is either new, or was inactive until
     /// Kafka deleted them. Messages in the parts topic indicate the latter, and starting over would write all
     /// windows twice.
@@ -108,7 +136,7 @@ impl Processor<'_> {
             let end_offset = end_offsets.get(partition).copied().unwrap_or_default();
             if end_offset > 0 && !has_earlier_output {
                 // The consumer skips messages of transactions that were never committed.
-                merge::replay(self.connection, partition, 0, end_offset, &mut |_, _| {
+                merge::replay(self.connection, partition, 0, end_offset, &mut |_| {
                     has_earlier_output = true;
                     Ok(true)
                 })?;
@@ -199,11 +227,10 @@ impl Processor<'_> {
             advance_time(stage, metadata.replay_latest_us);
             source.history.push_back((metadata.replay_from, metadata.replay_latest_us, i64::MAX));
             let is_joined = self.job.parser.joined_topic.as_ref() == Some(&partition.topic);
-            let (job, scratch, batch) = (self.job, &mut self.scratch, &mut self.batch);
-            merge::replay(self.connection, partition, metadata.replay_from, next_offset, &mut |_, value| {
+            let reader = &mut self.reader;
+            merge::replay(self.connection, partition, metadata.replay_from, next_offset, &mut |message| {
                 // Replay only to rebuild the dedupe and join state: the results were committed earlier.
-                let _ =
-                    process_value(job, stage, partition_index, is_joined, value, scratch, batch, &mut |_| {});
+                let _ = reader.process(partition, is_joined, message, stage, partition_index)?;
                 Ok(false)
             })?;
             stage.engine.drain_partials(&mut |_, _| {});
@@ -212,6 +239,11 @@ impl Processor<'_> {
         sources.push(source);
         Ok(())
     }
+}
+
+fn recreated_error(group: &str, topic: &str) -> Error {
+    Error::invalid(format!("resuming group {group}"), format!("topic {topic} was deleted and created again"))
+        .hint("another --group starts over, and writes again all windows that are still in the topics")
 }
 
 /// Offset metadata that carries the fingerprint of the group's options.

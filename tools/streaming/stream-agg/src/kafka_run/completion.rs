@@ -45,11 +45,16 @@ impl Processor<'_> {
         let plan = &self.job.plan;
         let threshold_us =
             newest_us.saturating_sub(plan.windows.max_length_us().saturating_add(plan.watermark_delay_us));
+        // A run with `--until end` does not wait for the end-of-partition event of an empty partition.
+        let is_at_end = |source: &Source| {
+            self.topics.until_end
+                && self.initial_end_offsets.get(&source.id).is_some_and(|end| source.next_offset >= *end)
+        };
         let is_blocking = |entry: &(&Task, &Source)| {
             let (_, source) = entry;
             self.topics.idle_timeout.is_none()
                 && !source.is_finished
-                && source.is_at_eof
+                && (source.is_at_eof || is_at_end(source))
                 && latest_us(entry).is_none_or(|latest_us| latest_us < threshold_us)
         };
         sources().filter(is_blocking).map(|(_, source)| source.id.to_string()).collect()

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use kafka::TopicPartition;
+use kafka::{TopicIdentity, TopicPartition};
 use serde::{Deserialize, Serialize};
 
 use crate::merge::PartsMessage;
@@ -29,6 +29,12 @@ pub(super) struct SourceMetadata {
     #[serde(default)]
     #[serde(rename = "heard_ms")]
     pub(super) last_message_ms: u64,
+    /// The topic that gave out the offset; unknown in the metadata of earlier releases.
+    #[serde(default)]
+    pub(super) topic: TopicIdentity,
+    /// The `GROUP.parts` topic that has the open windows of the rows before the offset.
+    #[serde(default)]
+    pub(super) parts_topic: TopicIdentity,
 }
 
 /// An input partition that is assigned to this member.
@@ -100,6 +106,7 @@ impl Source {
                 replay_latest_us: latest_us,
                 is_finished: self.is_finished,
                 last_message_ms: self.last_message_ms,
+                ..SourceMetadata::default()
             };
         }
         // Drop the leading segments whose newest row has expired from the dedupe and join state.
@@ -120,6 +127,7 @@ impl Source {
             replay_latest_us,
             is_finished,
             last_message_ms,
+            ..SourceMetadata::default()
         }
     }
 }

@@ -1,0 +1,33 @@
+#!/bin/bash
+# stream-agg continues from a checkpoint only in the file that it belongs to, and its output does not depend on the
+# number of threads.
+# Weight: 1
+. "$(dirname "$0")/../lib.sh"
+PATH=$BAREPLANE_BIN:$PATH
+cd "$WORK"
+python3 "$ROOT/tests/bench/events.py" 30000 >events
+WINDOWS=(--window tumbling:10s --time ts --key country --agg "n=count,sum:amount,first:id,last:id")
+
+# The first watermark makes some rows late; with the second, whole blocks are combined.
+for watermark in 5s 130s; do
+  # With --max-state, rows are processed one by one.
+  stream-agg -q "${WINDOWS[@]}" --watermark "$watermark" --threads 1 --max-state 1GiB events >expected 2>/dev/null
+  for threads in 1 3; do
+    expect 0 stream-agg "${WINDOWS[@]}" --watermark "$watermark" --threads "$threads" events
+    cmp "$OUT" expected || fail "$threads threads give other rows with a watermark of $watermark"
+  done
+done
+proved "one and three threads give the rows of processing row by row"
+
+resume() { stream-agg "${WINDOWS[@]}" --watermark 130s --checkpoint checkpoint --out results "$@" rows; }
+head -n 10000 events >rows
+expect 0 resume --at-eof keep
+# A corrected export: as long as the old one up to the checkpoint, and with the same last rows.
+sed '2s/"country":"../"country":"XX/' events >rows
+expect 2 resume
+assert_stderr 'not the input that the checkpoint belongs to'
+cp events copy
+mv copy rows
+expect 0 resume
+cmp results expected || fail "the resumed run gives other rows"
+proved "a file with a changed early row is refused; a longer copy of the old one is continued"

@@ -1,0 +1,80 @@
+//! Reads the rows of change records. Inserts and snapshot reads are aggregated; other changes cannot be taken out
+//! of a window.
+
+use message::change::{self, Decoder, Event, Op};
+use ndjson::{FieldSelector, Value};
+
+use crate::parse::RowError;
+
+/// The header of an insert that stands for the second half of an update of the key.
+pub(crate) const OLD_KEY_HEADER: &str = "__debezium.oldkey";
+
+/// The hint for [`RowError::Change`].
+pub(crate) const HINT: &str = "--on-change skip aggregates only inserts; to aggregate the changes themselves, name their fields: after.amount, op";
+
+/// The value of `--on-change`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub(crate) enum OnChange {
+    /// Exit with status 2.
+    Fail,
+    /// Count them and continue, so that each row counts as it was inserted.
+    Skip,
+}
+
+/// Finds the job's fields inside change records.
+#[derive(Clone, Debug)]
+pub(crate) struct ChangeReader {
+    /// For each side of a join, selects the fields in a row, with the slots that they have in a line.
+    pub(crate) row_selectors: [FieldSelector; 2],
+    /// For each side, the slots of `op` and `payload.op`. Every change record has one of them.
+    pub(crate) op_slots: [[usize; 2]; 2],
+}
+
+/// Whether a path names a field of the change record itself, such as `after.amount` or `op`.
+pub(crate) fn is_envelope_path(path: &str) -> bool {
+    let first_name = ndjson::path_segments(path).ok().and_then(|names| names.into_iter().next());
+    first_name.is_some_and(|name| name == "payload" || change::ENVELOPE_FIELDS.contains(&&*name))
+}
+
+/// Whether a line is a message without a value.
+pub(crate) fn is_tombstone(line: &[u8]) -> bool {
+    matches!(Decoder::default().decode(line), Ok(Some(Event::Tombstone { .. })))
+}
+
+impl ChangeReader {
+    /// Whether the line with these values may be a change record.
+    #[inline]
+    pub(crate) fn may_be_change(&self, side: usize, values: &[Value]) -> bool {
+        self.op_slots[side].iter().any(|slot| matches!(values[*slot], Value::Text(_)))
+    }
+
+    /// Replaces the values of a line by those that its row has.
+    pub(crate) fn overlay_row<'a>(&self, side: usize, row: &'a str, values: &mut [Value<'a>]) {
+        let mut row_values = self.row_selectors[side].empty_slots();
+        // Cannot fail: the row was scanned as part of its record.
+        let _ = self.row_selectors[side].extract(row.as_bytes(), &mut row_values);
+        for (value, row_value) in values.iter_mut().zip(row_values) {
+            if row_value != Value::Missing {
+                *value = row_value;
+            }
+        }
+    }
+}
+
+/// Returns the row of an insert, with Debezium's types decoded; `None` if the line is no change record.
+///
+/// # Errors
+/// Fails for any other change.
+pub(crate) fn inserted_row(line: &[u8], decoder: &mut Decoder) -> Result<Option<String>, RowError> {
+    let has_old_key = || memchr::memmem::find(line, format!("[\"{OLD_KEY_HEADER}\",").as_bytes()).is_some();
+    match decoder.decode(line).map_err(RowError::InvalidChange)? {
+        None => Ok(None),
+        Some(Event::Row(change)) if change.op == Op::Insert && change.before.is_none() && !has_old_key() => {
+            Ok(change.after.map(Into::into))
+        }
+        Some(Event::Row(change)) if change.op != Op::Delete => Err(RowError::Change("an update")),
+        Some(Event::Row(_) | Event::Tombstone { .. }) => Err(RowError::Change("a delete")),
+        Some(Event::Truncate(_)) => Err(RowError::Change("a truncate")),
+        Some(Event::Ignored) => Err(RowError::NoRow),
+    }
+}
