@@ -12,8 +12,9 @@ databases:
 # With `kafka: {}` the brokers are endpoints.kafka of --platform or $BAREPLANE_PLATFORM.
 kafka: {brokers: ["kafka1.lan:9092"]}
 
+# murmur2 puts a key into the same partition as Java's clients do.
 topics:
-  orders: {partitions: 4, key: [id]}
+  orders: {partitions: 4, key: [id], partitioner: murmur2}
   orders-by-minute: {}
 
 # Each source copies new and changed rows of one table, in the order of its cursor.

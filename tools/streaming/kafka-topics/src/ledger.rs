@@ -38,6 +38,16 @@ pub(crate) struct Journal {
 }
 
 impl Journal {
+    /// Marks the apply as done, and records the IDs of the topics that it has created.
+    pub(crate) fn finish(&mut self, topics: &BTreeMap<String, TopicState>) {
+        self.done = true;
+        for change in &mut self.changes {
+            if let (Some(claim), Some(topic)) = (&mut change.owned_after, topics.get(&change.topic)) {
+                claim.id = claim.id.take().or_else(|| topic.id.clone());
+            }
+        }
+    }
+
     /// False for a journal that was mirrored or restored from another cluster.
     pub(crate) fn is_for(&self, cluster_id: Option<&str>) -> bool {
         self.cluster_id.as_deref().is_none_or(|recorded| Some(recorded) == cluster_id)

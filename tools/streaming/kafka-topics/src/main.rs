@@ -38,6 +38,8 @@
 //!   `--allow-partition-increase` (`partition_increase`, status 1 without it). Keys then move to other
 //!   partitions, so counts and joins by key are wrong until the old messages have been read.
 //! - The number of replicas is not changed (`replicas_change`, a finding): use kafka-reassign-partitions.sh.
+//! - A `partitioner` other than the one that placed the topic's newest messages is refused
+//!   (`partitioner_change`, a finding). It takes a few different keys to tell: four in four partitions.
 //! - Topics that you remove from the document are kept, with a warning. `--prune` deletes them if this
 //!   command created them for this pipeline and they are empty; `--prune-messages` deletes them with their
 //!   messages (`not_empty`, status 1 without it). Of other topics, both reset this pipeline's settings. A

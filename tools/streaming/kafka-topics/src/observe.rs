@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use cli::Context;
-use kafka::{Admin, Cluster, ConfigOrigin};
+use kafka::{Admin, Cluster, ConfigOrigin, Connection};
 
-use crate::plan::{TopicSpec, TopicState};
+use crate::plan::{PartitionerChange, TopicSpec, TopicState};
 
 /// Describes the named topics. Topics that do not exist are omitted.
 pub(crate) fn describe_topics<'a>(
@@ -44,6 +44,31 @@ fn describe_topic(cluster: &Cluster, admin: &Admin, name: &str) -> kafka::Result
         end_offsets.iter().map(|(partition, end)| end - start_offsets.get(partition).unwrap_or(end));
     state.message_count = message_counts.map(|count| u64::try_from(count).unwrap_or_default()).sum();
     Ok(state)
+}
+
+/// Compares the partitioner that the document names for each topic with the one that placed its newest
+/// messages. Kafka itself does not record a partitioner.
+pub(crate) fn find_partitioner_changes(
+    connection: &Connection,
+    pipeline: &pipeline::Pipeline,
+    topics: &mut BTreeMap<String, TopicState>,
+) -> cli::Result<()> {
+    for (name, state) in topics.iter_mut().filter(|(_, state)| state.message_count > 0) {
+        let Some(desired) = pipeline.topics.get(name).and_then(kafka_options::partitioner) else { continue };
+        match connection.detect_partitioner(name) {
+            // An administrator need not be allowed to read messages.
+            Err(error @ kafka::Error::Auth(_)) => {
+                cli::warn(format!("topic {name}: its partitioner is not checked: {error}"));
+            }
+            detected => {
+                let current = detected
+                    .context(format!("looking at topic {name}"))?
+                    .filter(|current| *current != desired);
+                state.partitioner_change = current.map(|current| PartitionerChange { current, desired });
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Returns the document's topics, together with the reject and state topics that they need.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 
 use fault::FaultKind;
+use kafka::Partitioner;
 use pipeline::clean::Decimal;
 use records::{Action, Change, Finding, Severity, Status};
 use serde::{Deserialize, Serialize};
@@ -40,6 +41,21 @@ pub(crate) struct TopicState {
     pub(crate) message_count: u64,
     /// `None` on brokers older than 2.8.
     pub(crate) id: Option<String>,
+    /// The partitioner that the document names, if the topic's messages were placed by another one.
+    pub(crate) partitioner_change: Option<PartitionerChange>,
+}
+
+/// A difference between the partitioner of a topic's messages and that of the document.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct PartitionerChange {
+    pub(crate) current: Partitioner,
+    pub(crate) desired: Partitioner,
+}
+
+impl PartitionerChange {
+    fn fix(self) -> String {
+        format!("set partitioner: {}, or copy it to a new topic", self.current)
+    }
 }
 
 /// The creation, update or deletion of one topic.
@@ -273,6 +289,12 @@ impl Plan {
                 Some(FaultKind::Invalid),
             );
         }
+        if let Some(change @ PartitionerChange { current, desired }) = current_topic.partitioner_change {
+            let reason = format!(
+                "its messages are partitioned by {current}, {desired} wanted: keys would move to other partitions"
+            );
+            self.refuse(topic, "partitioner_change", reason, change.fix(), Some(FaultKind::Invalid));
+        }
         let mut managed_settings = claim.map(|claim| claim.config.clone()).unwrap_or_default();
         // Reset the settings that this pipeline set and the document no longer has.
         for removed_setting in managed_settings.iter().filter(|name| !desired_spec.config.contains_key(*name))
@@ -450,6 +472,7 @@ pub(crate) fn plan_undo(changes: &[TopicChange], topics: &BTreeMap<String, Topic
 }
 
 /// Returns a pass or fail finding for each check of each topic.
+#[expect(clippy::too_many_lines, reason = "reports each check in turn")]
 pub(crate) fn findings(
     desired: &BTreeMap<String, TopicSpec>,
     state: &ClusterState,
@@ -514,6 +537,17 @@ pub(crate) fn findings(
             "survives the loss of all but one of these brokers",
             fix,
         );
+        if let Some(change) = current_topic.partitioner_change {
+            let (current, desired) = (Some(change.current.to_string()), Some(change.desired.to_string()));
+            report(
+                topic,
+                "partitioner",
+                current,
+                desired,
+                "keys would move to other partitions",
+                Some(&change.fix()),
+            );
+        }
         for (name, value) in &spec.config {
             let current_value = current_topic.effective_config.get(name);
             let fix = (!is_equivalent(current_value, Some(value))).then_some("kafka-topics apply");

@@ -77,6 +77,13 @@ impl Reconciler {
         Ok((desired_topics, ClusterState { topics, claims: valid_claims, other_claims, broker_count }))
     }
 
+    /// Like [`Self::observe`], but also reads the newest messages of topics that name a partitioner.
+    fn observe_with_partitioners(&self, ledger: &Ledger) -> cli::Result<(DesiredTopics, ClusterState)> {
+        let (desired_topics, mut state) = self.observe(ledger, &ledger.claims())?;
+        observe::find_partitioner_changes(&self.connection, &self.pipeline, &mut state.topics)?;
+        Ok((desired_topics, state))
+    }
+
     /// Polls the cluster until `pending` returns no changes or the timeout expires. Returns the last state,
     /// and a finding for each change that is not in effect.
     fn read_back(
@@ -105,7 +112,7 @@ impl Reconciler {
 
     pub(crate) fn check(&self, out: &mut Out) -> cli::Result {
         let ledger = self.read_ledger()?;
-        let (desired_topics, state) = self.observe(&ledger, &ledger.claims())?;
+        let (desired_topics, state) = self.observe_with_partitioners(&ledger)?;
         out.emit_findings(plan::findings(
             &desired_topics,
             &state,
@@ -115,7 +122,7 @@ impl Reconciler {
 
     pub(crate) fn plan(&self, permissions: Permissions, out: &mut Out) -> cli::Result {
         let ledger = self.read_ledger()?;
-        let (desired_topics, mut state) = self.observe(&ledger, &ledger.claims())?;
+        let (desired_topics, mut state) = self.observe_with_partitioners(&ledger)?;
         if permissions.adopt {
             state.adopt(&desired_topics);
         }
@@ -128,7 +135,7 @@ impl Reconciler {
 
     pub(crate) fn apply(&self, permissions: Permissions, out: &mut Out) -> cli::Result {
         let mut ledger = self.read_ledger()?;
-        let (desired_topics, mut state) = self.observe(&ledger, &ledger.claims())?;
+        let (desired_topics, mut state) = self.observe_with_partitioners(&ledger)?;
         let adopted_claims = if permissions.adopt { state.adopt(&desired_topics) } else { Vec::new() };
         let plan = plan::plan(&desired_topics, &state, permissions);
         if report_refusals("applying", &plan.refusals, out)? == Answer::No {
@@ -162,7 +169,7 @@ impl Reconciler {
                 return out.emit_findings(ineffective_findings);
             }
             writer.write_claims(&ledger.stored_claims, &observed_state.claims, &[])?;
-            journal.done = true;
+            journal.finish(&observed_state.topics);
             writer.write_journal(Some(&journal))?;
         }
         out.emit_findings(left_over_findings(&plan, permissions))
@@ -183,14 +190,13 @@ impl Reconciler {
         let mut claims = ledger.claims();
         let (_, state) = self.observe(&ledger, &claims)?;
         // A topic that was deleted and created again is not the one that the apply changed.
-        let is_recreated = |topic: &String| {
-            claims
-                .get(topic)
-                .zip(state.topics.get(topic))
-                .is_some_and(|(claim, current)| !claim.is_for(current))
+        // The journal counts too, because a later apply without changes drops the claim on such a topic.
+        let is_recreated = |change: &TopicChange| {
+            let mut claims = claims.get(&change.topic).into_iter().chain(&change.owned_after);
+            state.topics.get(&change.topic).is_some_and(|current| claims.any(|claim| !claim.is_for(current)))
         };
         let (recreated_changes, changes): (Vec<_>, Vec<_>) =
-            last_apply.changes.iter().cloned().partition(|change| is_recreated(&change.topic));
+            last_apply.changes.iter().cloned().partition(is_recreated);
         let mut plan = plan::plan_undo(&changes, &state.topics);
         plan.refuse_conflicts(&state);
         for change in recreated_changes {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use cli::{Context, Error};
-use pipeline::{Aggregate, Emit, Function, Pipeline, Shape, Windows};
+use pipeline::{Aggregate, Emit, Function, Partitioner, Pipeline, Shape, ValueFormat, Windows};
 use serde_json::{Value, json};
 
 use crate::{LateRule, TimeUnit};
@@ -44,7 +44,8 @@ impl Step {
         }
         let keys = windows.by.iter().map(|path| Ok((last_segment(path, context)?, path.clone())));
         let keys = keys.collect::<cli::Result<Vec<_>>>()?;
-        let errors = validate(windows, &keys);
+        let mut errors = validate(windows, &keys);
+        errors.extend(validate_topics(document, windows));
         if !errors.is_empty() {
             return Err(Error::invalid_all(context, errors));
         }
@@ -77,6 +78,24 @@ fn validate(windows: &Windows, keys: &[(String, String)]) -> Vec<String> {
     for field in output_names {
         if !used_names.insert(field) {
             errors.push(format!("{name}: two output fields are named {field}"));
+        }
+    }
+    errors
+}
+
+/// Returns an error message for each setting of the step's topics that the Spark job does not support.
+fn validate_topics(document: &Pipeline, windows: &Windows) -> Vec<String> {
+    let mut errors = Vec::new();
+    for name in windows.from.iter().chain([&windows.to]) {
+        let Some(topic) = document.topics.get(name) else { continue };
+        if topic.format != ValueFormat::Json {
+            errors.push(format!(
+                "topics.{name}.format: the Spark job reads and writes only JSON; use engine: native"
+            ));
+        }
+        if *name == windows.to && topic.partitioner == Some(Partitioner::Crc32) {
+            errors
+                .push(format!("topics.{name}.partitioner: Spark partitions by murmur2; use engine: native"));
         }
     }
     errors
