@@ -36,7 +36,7 @@ any_metadata() {
 
   start "id int PRIMARY KEY, a int, b int"
   sql "INSERT INTO t VALUES (1, 10, 20); ALTER TABLE t RENAME COLUMN a TO b, RENAME COLUMN b TO a; INSERT INTO t(id, a, b) VALUES (2, 11, 21);
-    ALTER TABLE t ADD c decimal(5,2) AFTER id; INSERT INTO t(id, a, b, c) VALUES (3, 12, 22, 0.5); ALTER TABLE t ADD INDEX (c);
+    ALTER TABLE t ADD c decimal(5,2) AFTER id; INSERT INTO t(id, a, b, c) VALUES (3, 12, 22, 0.5); ALTER TABLE t ADD INDEX (c); FLUSH BINARY LOGS;
     ALTER TABLE t DROP a, MODIFY b int FIRST, RENAME COLUMN c TO d; INSERT INTO t(id, b, d) VALUES (4, 23, 1.5); ALTER TABLE t ADD e date"
   expect 0 follow --accept-schema
   assert_rows '[{id: 1, a: 10, b: 20}, {id: 2, a: 11, b: 21}, {id: 3, a: 12, b: 22, c: 0.5}, {id: 4, b: 23, d: 1.5}]'
@@ -59,6 +59,13 @@ any_metadata() {
   sql "CREATE TABLE t(id int PRIMARY KEY, b int); INSERT INTO t VALUES (1, 6)"
   expect 0 follow --accept-schema
   assert_records 'map([.op, .after]) == [["t", null], ["c", {id: 1, b: 6}]]'
+
+  sql "DROP TABLE t; RENAME TABLE old TO t"
+  for ops in '["t"]' '[]'; do
+    expect 2 follow --accept-schema
+    assert_records "map(.op) == $ops"
+    assert_stderr "hint: --resnapshot"
+  done
 
   # Each server keeps such an index in a hidden column.
   if [ "$SERVER" = mariadb ]; then index='UNIQUE (url)'; else index='INDEX ((left(url, 9)))'; fi

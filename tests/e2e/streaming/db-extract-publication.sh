@@ -86,7 +86,13 @@ expect 2 follow
 assert_stderr "wal_lost: "
 expect 0 follow --resnapshot
 assert_records 'map(.after.id) == [null, 9, 10]'
-proved "changes have the columns of their moment; a renamed table is followed; a new table or slot is not taken for the old one"
+pg "INSERT INTO s.t VALUES (11); DROP TABLE s.t"
+for ids in '[11]' '[]'; do
+  expect 2 follow_on
+  assert_records "map(.after.id) == $ids"
+  assert_stderr "no_such_table: s.t was dropped"
+done
+proved "changes have the columns of their moment, also those of a renamed or dropped table; a new table or slot is not taken for the old one"
 
 for tables in "CREATE TABLE s.t(id int, n int)" "CREATE TABLE s.t(id int PRIMARY KEY DEFERRABLE, n int); CREATE PUBLICATION p" \
   "CREATE TABLE s.t(id int, n int) PARTITION BY LIST (id); CREATE TABLE s.\"Part 1\" PARTITION OF s.t DEFAULT"; do

@@ -194,8 +194,9 @@
 //! - PostgreSQL, change capture: a renamed table is followed. A new table of the same name is `schema_changed`;
 //!   `--accept-schema` then acts as `--resnapshot`. If the table was out of the publication, or the publication
 //!   was created again or got other options or filters, the run ends with `log_gaps`.
-//! - `MariaDB`, `MySQL`, change capture: a table that was dropped and created again gives a record `t`. If it
-//!   is still missing, you get the changes up to the drop or rename, and then `no_such_table`.
+//! - `MariaDB`, `MySQL`, change capture: a table that was dropped and created again gives a record `t`. A
+//!   renamed table is not followed.
+//! - If the table is gone, change capture gives the changes that still wait, and ends with `no_such_table`.
 //!
 //! `--resnapshot` also recovers from `wal_lost` and `binlog_purged`. Give it once: if that run is interrupted
 //! after it has started to read, the next one continues without it.

@@ -557,7 +557,7 @@ impl BinlogSource {
         let restart_hint = "remove the state to start over with all rows";
         let statement =
             Statement::classify(text, TargetTable { default_schema, ..self.history_with_context().1.target });
-        let alteration = statement.alteration();
+        let (alteration, is_drop) = (statement.alteration(), statement == Statement::Drop);
         match statement {
             Statement::Begin => (self.transaction.open, self.transaction.is_explicit) = (true, true),
             Statement::Commit => self.transaction.open = false,
@@ -596,6 +596,12 @@ impl BinlogSource {
             }
             Statement::ReplaceTable => {
                 let message = format!("{} got rows of another table: {}", self.table, abbreviate(text));
+                // After a record `t`, the copies lack all these rows.
+                if self.history.is_absent() && !self.cdc.accept_gaps {
+                    return Err(Error::invalid(message)
+                        .with_code("schema_changed")
+                        .with_hint("--resnapshot reads its rows"));
+                }
                 if !self.cdc.accept_schema {
                     return Err(Error::invalid(message).with_code("schema_changed").with_hint(
                         "if it has the same rows, as after gh-ost, continue by --accept-schema; otherwise by --resnapshot",
@@ -612,6 +618,9 @@ impl BinlogSource {
         if let Some(alteration) = alteration {
             self.history.apply(&alteration);
             self.table_map = None;
+        }
+        if is_drop {
+            self.history.mark_dropped();
         }
         Ok(())
     }

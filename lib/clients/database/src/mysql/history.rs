@@ -27,6 +27,8 @@ pub(super) struct History {
     is_mariadb: bool,
     /// The definition at the stream's position; `None` if not even the names are known.
     definition: Option<Definition>,
+    /// Whether the table was dropped or renamed away. The state then has a definition without columns.
+    was_dropped: bool,
     /// Whether the catalog was already consulted for this definition.
     has_looked_ahead: bool,
     lookahead: Option<Lookahead>,
@@ -42,7 +44,9 @@ pub(super) struct Context<'a> {
 
 impl History {
     pub(super) fn new(is_mariadb: bool, stored: Option<&[LogColumn]>) -> Self {
-        Self { is_mariadb, definition: stored.map(Definition::from_stored), ..Self::default() }
+        let was_dropped = stored.is_some_and(<[_]>::is_empty);
+        let definition = stored.filter(|_| !was_dropped).map(Definition::from_stored);
+        Self { is_mariadb, definition, was_dropped, ..Self::default() }
     }
 
     pub(super) fn start_at(&mut self, columns: &[Column]) {
@@ -50,10 +54,20 @@ impl History {
     }
 
     pub(super) fn to_stored(&self) -> Option<Vec<LogColumn>> {
-        self.definition.as_ref().map(Definition::to_stored)
+        self.definition.as_ref().map(Definition::to_stored).or(self.was_dropped.then(Vec::new))
+    }
+
+    pub(super) fn mark_dropped(&mut self) {
+        self.was_dropped = true;
+    }
+
+    /// Returns whether the table was dropped or renamed away, and no successor has been seen since.
+    pub(super) fn is_absent(&self) -> bool {
+        self.was_dropped && self.definition.is_none()
     }
 
     pub(super) fn apply(&mut self, alteration: &Alteration) {
+        self.was_dropped = self.is_absent();
         self.definition = self.definition.take().and_then(|definition| definition.altered(alteration));
         self.has_looked_ahead = false;
     }

@@ -14,8 +14,9 @@ use streaming_records::{LogPosition, SourceColumns};
 use tokio_postgres::RowStream;
 
 use super::connection::{Connection, READ_COMMITTED, SNAPSHOT, quote_literal};
+use super::identity::{IdentifiedTable, identify_table};
 use super::pgoutput::{self, Message, OldTuple, Relation, Snapshot, Tuple};
-use super::publication::{self, Partition, partition_map, truncates_whole_table};
+use super::publication::{self, Coverage, Partition, partition_map, truncates_whole_table};
 use super::relations::Relations;
 use super::slot::{self, RESTART_HINT, Slot, map_slot_error};
 use super::table::{self, Table};
@@ -36,6 +37,8 @@ pub(crate) struct SlotSource {
     cdc: CdcOptions,
     options: ReadOptions,
     table: Table,
+    /// The error to report once the waiting changes of a dropped table are read.
+    dropped_error: Option<Error>,
     /// The columns that the WAL stream omits.
     unpublished_columns: Vec<String>,
     /// Whether REPLICA IDENTITY FULL is safe to advise.
@@ -75,6 +78,7 @@ enum Phase {
     StartSnapshot,
     Snapshot(Box<table::Reader>),
     SaveTimeline,
+    Failed(Error),
     Peek,
     Streaming(Pin<Box<RowStream>>),
 }
@@ -102,7 +106,8 @@ impl SlotSource {
     ) -> Result<Self> {
         let connection = Connection::open(server, password, TargetSession::Primary, &options.wait_policy)?;
         slot::check_server(&connection)?;
-        let (table, mut warnings) = identify_table(&connection, &options.table, &mut cdc)?;
+        let IdentifiedTable { table, warning, dropped_error } =
+            identify_table(&connection, &options.table, &mut cdc)?;
         let table_columns = table::query_columns(&connection, table.oid)?;
         // The changes that wait may have a column that was dropped since.
         for name in options.columns.iter().filter(|_| !cdc.is_resuming()) {
@@ -115,8 +120,17 @@ impl SlotSource {
             }
         }
         let partitions = publication::partition_tree(&connection, table.oid)?;
-        let coverage =
-            publication::check_coverage(&connection, &cdc.publication, &table, &table_columns, &partitions)?;
+        let coverage = match dropped_error {
+            None => publication::check_coverage(
+                &connection,
+                &cdc.publication,
+                &table,
+                &table_columns,
+                &partitions,
+            )?,
+            Some(_) => Coverage::default(),
+        };
+        cdc.until_now |= dropped_error.is_some();
         let unpublished_columns = coverage.unpublished_columns;
         let mut gaps = coverage.gaps;
         if let Some(name) = options.columns.iter().find(|name| unpublished_columns.contains(name)) {
@@ -132,7 +146,7 @@ impl SlotSource {
             );
             gaps.push(Gap::minor(message, "use --mode snapshot for generated and unpublished columns"));
         }
-        warnings.extend(cdc.check_gaps(gaps)?);
+        let warnings = warning.into_iter().chain(cdc.check_gaps(gaps)?).collect();
         let relations = Relations::new(&connection, table.oid, table_columns, &options.columns)?;
         let (columns, source_columns) = relations.describe_catalog(&unpublished_columns);
         if !cdc.is_resuming() {
@@ -145,6 +159,7 @@ impl SlotSource {
             options,
             partitions: partition_map(&partitions, table.oid),
             table,
+            dropped_error,
             unpublished_columns,
             can_log_full_rows: coverage.can_log_full_rows,
             warnings,
@@ -167,9 +182,15 @@ impl SlotSource {
             position,
             cdc,
         };
-        source.sync_partitions(&connection, &partitions)?;
-        source.resume(&connection)?;
-        source.check_membership(&connection)?;
+        if source.dropped_error.is_some() {
+            let oids = source.position.tables.keys().filter_map(|oid| oid.parse().ok());
+            source.partitions = oids.filter(|oid| *oid != source.table.oid).map(|oid| (oid, true)).collect();
+            source.resume(&connection)?;
+        } else {
+            source.sync_partitions(&connection, &partitions)?;
+            source.resume(&connection)?;
+            source.check_membership(&connection)?;
+        }
         source.connection = Some(connection);
         Ok(source)
     }
@@ -377,7 +398,7 @@ impl SlotSource {
         let slot = Slot::find(connection, &self.cdc.slot)?;
         let slot = slot.ok_or_else(|| Slot::missing_error(&self.cdc.slot))?;
         slot.check_usable(&self.cdc.slot)?;
-        if self.partitions_checked_at.elapsed() >= self.cdc.heartbeat {
+        if self.partitions_checked_at.elapsed() >= self.cdc.heartbeat && self.dropped_error.is_none() {
             self.recheck_catalog()?;
         }
         let connection = self.connection.as_ref().ok_or_else(unexpected_response)?;
@@ -655,7 +676,8 @@ impl ChangeSource for SlotSource {
 
     fn next_batch(&mut self, batch: &mut Batch) -> Result<PollStatus> {
         batch.warnings.append(&mut self.warnings);
-        match std::mem::replace(&mut self.phase, Phase::Peek) {
+        let status = match std::mem::replace(&mut self.phase, Phase::Peek) {
+            Phase::Failed(error) => Err(error),
             Phase::StartSnapshot => {
                 self.start_snapshot(batch)?;
                 Ok(PollStatus::More)
@@ -667,7 +689,12 @@ impl ChangeSource for SlotSource {
             }
             Phase::Peek => self.peek_changes(batch),
             Phase::Streaming(stream) => self.read_changes(stream, batch),
-        }
+        }?;
+        let Some(error) = self.dropped_error.take_if(|_| status != PollStatus::More) else {
+            return Ok(status);
+        };
+        self.phase = Phase::Failed(error);
+        Ok(PollStatus::More)
     }
 
     /// The slot is in use while changes are streaming, so advancing it is then deferred until the next peek.
@@ -682,48 +709,6 @@ impl ChangeSource for SlotSource {
         self.connection = Some(connection);
         advance_result
     }
-}
-
-/// Finds the table of the state, also if it was renamed. If its name now belongs to another table and schema
-/// changes are accepted, `cdc` is reset to start with a snapshot: that table's first rows may not be in the log.
-fn identify_table(
-    connection: &Connection,
-    name: &str,
-    cdc: &mut CdcOptions,
-) -> Result<(Table, Vec<Warning>)> {
-    let stored_tables = cdc.resume_from.as_ref().map(|position| position.tables.clone()).unwrap_or_default();
-    let table = match table::find_table(connection, name) {
-        Err(error) if error.code == Some("no_such_table") => {
-            let has_name =
-                |stored: &str| stored == name || stored.split_once('.').is_some_and(|(_, rest)| rest == name);
-            let oid = stored_tables
-                .iter()
-                .find(|(_, stored)| has_name(stored))
-                .and_then(|(oid, _)| oid.parse().ok());
-            let table = oid
-                .map(|oid| table::find_table_by_oid(connection, oid))
-                .transpose()?
-                .flatten()
-                .ok_or(error)?;
-            let message = format!("{name} was renamed to {}, whose changes follow", table.name);
-            return Ok((
-                table,
-                vec![Warning::new(message, "to use the new name, start over with another state and slot")],
-            ));
-        }
-        table => table?,
-    };
-    if stored_tables.is_empty() || stored_tables.contains_key(&table.oid.to_string()) {
-        return Ok((table, Vec::new()));
-    }
-    let message = format!("{} is another table than the state's, of the same name", table.name);
-    if !cdc.accept_schema {
-        return Err(Error::invalid(message)
-            .with_code("schema_changed")
-            .with_hint("--resnapshot reads all its rows"));
-    }
-    cdc.resume_from = Some(LogPosition::default());
-    Ok((table, vec![Warning::new(message, "a record `t` and all its rows follow")]))
 }
 
 /// Queries the current WAL flush LSN.

@@ -4,6 +4,7 @@ mod changes;
 mod connect;
 mod connection;
 mod error;
+mod identity;
 mod load;
 mod membership;
 mod pgoutput;

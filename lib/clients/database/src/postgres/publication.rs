@@ -65,7 +65,7 @@ pub(super) fn truncates_whole_table(truncated: &[u32], table: u32, partitions: &
 }
 
 /// The parts of a table's changes that a publication omits.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Coverage {
     pub(crate) gaps: Vec<Gap>,
     /// The columns that change messages omit.
