@@ -20,6 +20,9 @@ pub struct RowInputArgs {
     /// CSV: the character between fields, or tab [default: detected]
     #[arg(long, value_name = "CHAR", value_parser = parse_separator)]
     separator: Option<u8>,
+    /// CSV: the character around fields, or none [default: detected]
+    #[arg(long, value_name = "CHAR", value_parser = parse_quote)]
+    quote: Option<u8>,
     /// CSV: encoding, such as windows-1250 [default: UTF-8, UTF-16 or Windows-1252]
     #[arg(long, value_name = "NAME", value_parser = parse_encoding)]
     encoding: Option<&'static Encoding>,
@@ -108,12 +111,17 @@ impl RowInputArgs {
                 format!("the options for CSV do not apply to {format}"),
             ));
         }
+        if self.quote.is_some() && self.quote == self.separator {
+            return Err(Error::invalid("reading arguments", "--quote and --separator must differ"));
+        }
         let named_format = match input {
             Input::File(path) => Format::from_file_name(path),
             Input::Stdin => None,
         };
         let csv = CsvOptions {
             separator: self.separator,
+            quote: self.quote,
+            hides_values: false,
             encoding: self.encoding,
             header_line: self.header_line.map(NonZeroUsize::get),
             column_names: self.column_names.clone(),
@@ -141,6 +149,14 @@ fn parse_separator(text: &str) -> Result<u8, String> {
         b"space" => Ok(b' '),
         [byte] if !matches!(byte, b'"' | b'\n' | b'\r') => Ok(*byte),
         _ => Err("expected one ASCII character, or tab".to_owned()),
+    }
+}
+
+fn parse_quote(text: &str) -> Result<u8, String> {
+    match text.as_bytes() {
+        b"none" => Ok(CsvOptions::NO_QUOTE),
+        [byte @ (b'"' | b'\'' | b'`' | b'~')] => Ok(*byte),
+        _ => Err("expected none, or one of \" ' ` ~".to_owned()),
     }
 }
 

@@ -64,6 +64,13 @@ impl Rows {
         Self { is_quiet: true, ..self }
     }
 
+    /// Keeps the values of cells out of all messages, for a command that masks them.
+    #[must_use]
+    pub fn without_values(mut self) -> Self {
+        self.reader.hide_values();
+        self
+    }
+
     /// Detects the format now, as the first read would. This may wait for input.
     ///
     /// # Errors

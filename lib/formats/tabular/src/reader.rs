@@ -61,6 +61,11 @@ impl<S: Source> RowReader<S> {
         }
     }
 
+    /// Keeps the values of cells out of all messages.
+    pub fn hide_values(&mut self) {
+        self.options.csv.hides_values = true;
+    }
+
     /// Returns the columns whose type the file declares or its sample shows. They are known after the first
     /// read. JSON has none.
     pub fn columns(&self) -> &Columns {

@@ -67,13 +67,16 @@ pub(crate) enum Mismatch {
 }
 
 impl Mismatch {
-    /// Describes the mismatch of `value`.
-    pub(crate) fn describe(self, value: &str) -> String {
+    /// Describes the mismatch of `value`, which is quoted unless it `is_hidden`.
+    pub(crate) fn describe(self, value: &str, is_hidden: bool) -> String {
         let value: String = value.chars().take(40).map(|c| if c.is_control() { ' ' } else { c }).collect();
+        let value = if is_hidden { "the value".to_owned() } else { format!("`{value}`") };
         match self {
-            Self::Type(expected) => format!("`{value}` is not {expected}"),
-            Self::AmbiguousNumber => format!("`{value}` may have a fraction or a thousands separator"),
-            Self::AmbiguousDate => format!("`{value}` may have the day or the month first"),
+            Self::Type(expected) => format!("{value} is not {expected}"),
+            Self::AmbiguousNumber => {
+                format!("{value} is ambiguous: it may have a fraction or a thousands separator")
+            }
+            Self::AmbiguousDate => format!("{value} is ambiguous: it may have the day or the month first"),
         }
     }
 

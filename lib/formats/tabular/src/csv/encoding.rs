@@ -80,7 +80,7 @@ fn detect(text: &[u8]) -> Result<&'static Encoding, Error> {
         decoded.windows(3).filter(|window| is_implausible(window[0], window[1], window[2])).count();
     if implausible_count * 10 > non_ascii_count {
         return Err(Error::new("the text is neither UTF-8 nor Windows-1252").hint(
-            "name its encoding, such as --encoding windows-1251, windows-1250, shift_jis, gbk or macintosh",
+            "name its encoding, such as --encoding windows-1251, shift_jis or macintosh, or convert it with iconv",
         ));
     }
     Ok(WINDOWS_1252)

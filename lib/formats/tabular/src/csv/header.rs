@@ -1,6 +1,6 @@
 //! Finds the header among the first rows, and recognizes the rows of a sheet that are not data.
 
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{HashMap, HashSet};
 
 use super::cell::Class;
 use super::infer::Heading;
@@ -22,42 +22,57 @@ const TOTAL_LABELS: [&str; 9] =
 /// # Errors
 /// Fails if the table starts with a row of data.
 pub(crate) fn find(rows: &[Row]) -> Result<usize, Error> {
-    let first_rows = &rows[..rows.len().min(MAX_TITLE_ROWS + COMPARED_ROWS)];
-    let used_columns: BTreeSet<usize> =
-        first_rows.iter().flat_map(|row| row.values().map(|(index, _)| index)).collect();
-    let last_width = first_rows.last().map_or(0, |row| row.cells.len());
-    let is_title = |index: &usize| {
-        let (row, later_rows) = (&rows[*index], &rows[index + 1..]);
-        let value_count = row.values().count();
+    let median = |measure: fn(&Row) -> usize| {
+        let mut measures: Vec<usize> = rows.iter().take(4 * MAX_TITLE_ROWS).map(measure).collect();
+        measures.sort_unstable();
+        measures[measures.len() / 2]
+    };
+    let value_count = |row: &Row| row.values().count();
+    let (usual_values, usual_width) = (median(value_count), median(|row| row.cells.len()));
+    let looks_like_title = |index: usize| {
+        let (row, count) = (&rows[index], value_count(&rows[index]));
         let first_value = row.values().next().map_or("", |(_, value)| value);
-        let is_comment = first_value.starts_with('#') && row.cells.len() != last_width;
-        // A header is less full than a row only where it leaves a column unnamed.
-        let has_fuller_header = || {
-            let fuller =
-                later_rows.iter().take(MAX_TITLE_ROWS).position(|later| later.values().count() > value_count);
-            fuller.is_some_and(|offset| !is_data(&later_rows[offset..]))
-        };
-        let is_set_apart = later_rows.iter().take(MAX_TITLE_ROWS).any(|later| later.line > row.next_line)
-            && later_rows
-                .first()
-                .is_some_and(|next| next.line > row.next_line || next.values().count() <= value_count);
         let is_label =
             first_value.ends_with(':') || row.values().any(|(_, value)| Class::of(value) != Class::Text);
-        let is_sparse = value_count * 2 <= used_columns.len();
-        let is_short = row.cells.len() < last_width && value_count < used_columns.len();
-        !later_rows.is_empty()
-            && (is_comment
-                || row.is_malformed
-                || (is_sparse || is_label || is_set_apart && is_short) && has_fuller_header())
+        let precedes_gap = rows.get(index + 1).is_some_and(|next| next.line > row.next_line);
+        count == 1
+            || count * 2 <= usual_values
+            || count == 2 && is_label
+            || precedes_gap && row.cells.len() < usual_values
     };
-    let index = (0..rows.len().min(MAX_TITLE_ROWS)).find(|index| !is_title(index)).unwrap_or_default();
+    let is_comment =
+        |row: &Row| row.cell(0).starts_with('#') && !(usual_values..=usual_width).contains(&row.cells.len());
+    let limit = rows.len().min(MAX_TITLE_ROWS);
+    // A title that is not padded to the table's width can have more separators than the header.
+    let is_wide_title = |index: usize| {
+        rows.len() > index + 3
+            && rows[index].cells.len() > usual_width
+            && value_count(&rows[index + 1]) == usual_width
+            && !is_data(&rows[index + 1..])
+            && is_data(&rows[index + 2..])
+    };
+    let first =
+        (0..limit).find(|index| !is_comment(&rows[*index]) && !is_wide_title(*index)).unwrap_or_default();
+    // Rows are titles only above a header that has more values. Otherwise the first one is a header with gaps.
+    let is_below_titles = |index: &usize| {
+        let mut titles = rows[first..*index].iter().filter(|row| !is_comment(row));
+        titles.all(|title| value_count(title) < value_count(&rows[*index])) && !is_data(&rows[*index..])
+    };
+    let candidate = (first..limit).find(|index| !is_comment(&rows[*index]) && !looks_like_title(*index));
+    let index = candidate.filter(is_below_titles).unwrap_or(first);
+    let line = rows[index].line;
     if is_data(&rows[index..]) {
-        let line = rows[index].line;
         return Err(Error::new(format!("line {line} looks like data, not like the names of columns")).hint(
             format!(
                 "name the columns with --column-names A,B,…, or use --header-line {line} if it has names"
             ),
         ));
+    }
+    let data_rows = &rows[index + 1..rows.len().min(index + 1 + COMPARED_ROWS)];
+    let is_wider = |row: &Row| row.values().any(|(column, _)| column >= rows[index].cells.len());
+    if data_rows.len() > 2 && data_rows.iter().all(is_wider) {
+        return Err(Error::new(format!("line {line} is not the header: the rows below it have more fields"))
+            .hint("use --header-line N, --column-names A,B,… or --separator CHAR"));
     }
     Ok(index)
 }

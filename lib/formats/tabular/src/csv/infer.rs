@@ -3,7 +3,7 @@
 use std::net::Ipv4Addr;
 
 use super::CsvOptions;
-use super::cell::{self, DeclaredType, Kind, Mismatch};
+use super::cell::{self, Class, DeclaredType, Kind, Mismatch};
 use super::date::{Date, DateOrder};
 use super::number::{self, DecimalMark, Notation};
 use super::sample::Row;
@@ -89,7 +89,9 @@ pub(crate) struct Heading {
     pub(crate) is_unnamed: bool,
 }
 
-/// Returns the type of each column. `expects_point` says whether the file's dialect is one in which a point is
+/// Returns the type of each column, and adds to `notes` why a column with mostly amounts or dates is text.
+///
+/// `expects_point` says whether the file's dialect is one in which a point is
 /// the decimal mark unless a value shows otherwise.
 ///
 /// # Errors
@@ -99,12 +101,23 @@ pub(crate) fn column_kinds(
     rows: &[Row],
     options: &CsvOptions,
     expects_point: bool,
+    notes: &mut Vec<String>,
 ) -> Result<Vec<Kind>, Error> {
     let candidates: Vec<Candidate> = headings
         .iter()
         .enumerate()
         .map(|(index, heading)| candidate(heading, index, rows, options))
         .collect();
+    for (index, (candidate, heading)) in candidates.iter().zip(headings).enumerate() {
+        let is_text = matches!(candidate, Candidate::Final(Kind::Text))
+            && options.declared_type(&heading.name).is_none();
+        if let Some((line, expected)) = is_text.then(|| stray_text(rows, index)).flatten() {
+            notes.push(format!(
+                "column {} is read as text, because line {line} is not {expected}",
+                heading.name
+            ));
+        }
+    }
     let marks: Vec<DecimalMark> = candidates
         .iter()
         .filter_map(|candidate| match candidate {
@@ -124,7 +137,11 @@ pub(crate) fn column_kinds(
     let resolve = |(candidate, heading): (&Candidate, &Heading)| {
         let require_unambiguous = |evidence: &Evidence, mismatch: Mismatch| match evidence.first_ambiguous {
             Some((line, value)) => {
-                let reason = format!("line {line}: column {}: {}", heading.name, mismatch.describe(value));
+                let reason = format!(
+                    "line {line}: column {}: {}",
+                    heading.name,
+                    mismatch.describe(value, options.hides_values)
+                );
                 Err(Error::new(reason).hint(mismatch.hint(&heading.name)))
             }
             None => Ok(()),
@@ -158,6 +175,27 @@ pub(crate) fn column_kinds(
     candidates.iter().zip(headings).map(resolve).collect()
 }
 
+/// Finds the first of the few values that keep a column of amounts or dates from having that type. Returns its line
+/// and the type.
+fn stray_text(rows: &[Row], index: usize) -> Option<(usize, &'static str)> {
+    let cells = rows
+        .iter()
+        .map(|row| (row.line, row.cell(index)))
+        .filter(|(_, cell)| !cell::is_null(cell.as_bytes()));
+    // Integers among text are usually codes, such as house numbers.
+    let typed = |(_, cell): (usize, &str)| match Class::of(cell) {
+        Class::Number if cell.contains(['.', ',']) && cell.parse::<Ipv4Addr>().is_err() => {
+            Some((Class::Number, "a number"))
+        }
+        Class::Date => Some((Class::Date, "a date")),
+        _ => None,
+    };
+    let (class, expected) = cells.clone().take(10).find_map(typed)?;
+    let strays: Vec<usize> =
+        cells.clone().filter(|(_, cell)| Class::of(cell) != class).map(|(line, _)| line).collect();
+    strays.first().filter(|_| strays.len() * 2 < cells.count()).map(|line| (*line, expected))
+}
+
 fn unanimous<T: PartialEq>(mut votes: impl Iterator<Item = T>) -> Option<T> {
     votes.next().filter(|first| votes.all(|vote| vote == *first))
 }
@@ -175,13 +213,13 @@ fn candidate<'a>(heading: &Heading, index: usize, rows: &'a [Row], options: &Csv
         Some(DeclaredType::Bool) => Some(Candidate::Final(Kind::Bool)),
         Some(DeclaredType::Json) => Some(Candidate::Final(Kind::Json)),
         Some(DeclaredType::Number) => {
-            values.retain(|(_, value)| cell::Class::of(value) == cell::Class::Number);
+            values.retain(|(_, value)| Class::of(value) == Class::Number);
             let unsettled =
                 Kind::Number { mark: options.decimal_mark, is_declared: true, has_non_finite: false };
             numbers(&values, true).or(Some(Candidate::Final(unsettled)))
         }
         Some(DeclaredType::Date) => {
-            values.retain(|(_, value)| cell::Class::of(value) == cell::Class::Date);
+            values.retain(|(_, value)| Class::of(value) == Class::Date);
             dates(&values)
                 .or(Some(Candidate::Final(Kind::Date { order: options.date_order, has_time: false })))
         }

@@ -46,6 +46,8 @@ const CHUNK_BYTES: usize = 64 << 10;
 pub struct CsvOptions {
     /// The character between fields.
     pub separator: Option<u8>,
+    /// The character around fields, or [`CsvOptions::NO_QUOTE`].
+    pub quote: Option<u8>,
     /// The encoding of text that is not UTF-16.
     pub encoding: Option<&'static encoding_rs::Encoding>,
     /// The line of the header, from 1.
@@ -60,9 +62,14 @@ pub struct CsvOptions {
     pub date_order: Option<DateOrder>,
     /// Whether the missing fields of a short row are null. Otherwise the row is invalid.
     pub pads_short_rows: bool,
+    /// Whether messages omit the values of cells, which may be secret.
+    pub hides_values: bool,
 }
 
 impl CsvOptions {
+    /// The quote of a file without quoting: a byte that UTF-8 does not have.
+    pub const NO_QUOTE: u8 = 0xff;
+
     fn declared_type(&self, column: &str) -> Option<DeclaredType> {
         let find = |wanted: &str| self.column_types.iter().rfind(|(name, _)| name == wanted);
         find(column).or_else(|| find("*")).map(|(_, declared_type)| *declared_type)
@@ -72,7 +79,7 @@ impl CsvOptions {
 /// Returns whether text of an unknown format is a table: two rows with a common separator, or only a header of
 /// plain names.
 pub(crate) fn is_table(text: &[u8], is_complete: bool) -> bool {
-    let mut sample = Sample { text, is_complete, start: 0, first_line: 1 };
+    let mut sample = Sample { text, is_complete, start: 0, first_line: 1, quote: None };
     let is_name = |name: &str| name.chars().all(|c| c.is_alphanumeric() || "_-.".contains(c));
     sample.take_separator_line().is_some()
         || sample.detect_dialect().is_some_and(|dialect| {
@@ -124,7 +131,7 @@ impl CsvConverter {
         // The sample must not depend on how the input was cut into reads.
         let text = &head[..head.len().min(SAMPLE_BYTES)];
         let is_complete = origin.is_complete && head.len() < SAMPLE_BYTES;
-        let mut sample = Sample { text, is_complete, start: 0, first_line: 1 };
+        let mut sample = Sample { text, is_complete, start: 0, first_line: 1, quote: options.quote };
         let declared_separator = sample.take_separator_line();
         sample.skip_to_line(options.header_line.unwrap_or_default());
         let dialect = match options.separator.or(declared_separator) {
@@ -233,7 +240,8 @@ fn examine(
             return Err(Error::new(format!(
                 "line {}: a quote is not closed, or text follows it",
                 header.line
-            )));
+            ))
+            .hint("use --header-line N or --quote none"));
         }
         if index > 0 {
             notes.push(format!("the header is line {}; the lines above it are left out", header.line));
@@ -264,12 +272,13 @@ fn examine(
     });
     let layout = Layout {
         dialect,
-        kinds: infer::column_kinds(&headings, &rows, options, expects_point)?,
+        kinds: infer::column_kinds(&headings, &rows, options, expects_point, notes)?,
         headings,
         header: header_text,
         // A writer that quotes everything has no other way to write a missing value.
         has_empty_strings: rows.iter().any(|row| row.has_unquoted_value),
         pads_short_rows: options.pads_short_rows,
+        hides_values: options.hides_values,
         first_line,
     };
     Ok((layout, position))

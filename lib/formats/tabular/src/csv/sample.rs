@@ -15,6 +15,7 @@ const DIALECT_RECORDS: usize = 500;
 
 /// A record of the sample that has at least one value.
 #[derive(Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "independent observations")]
 pub(crate) struct Row<'a> {
     /// The line on which it starts, from 1.
     pub(crate) line: usize,
@@ -26,8 +27,10 @@ pub(crate) struct Row<'a> {
     /// The values, without surrounding whitespace.
     pub(crate) cells: Vec<Cow<'a, str>>,
     pub(crate) has_unquoted_value: bool,
-    /// Whether a space follows each separator that precedes a value.
+    /// Whether a space follows each separator that precedes a value without quotes.
     is_padded: bool,
+    /// Whether a space follows any separator.
+    has_padding: bool,
     pub(crate) is_malformed: bool,
 }
 
@@ -51,6 +54,8 @@ pub(crate) struct Sample<'a> {
     /// The position and the number of the first line to consider.
     pub(crate) start: usize,
     pub(crate) first_line: usize,
+    /// The quote that the user named.
+    pub(crate) quote: Option<u8>,
 }
 
 impl<'a> Sample<'a> {
@@ -97,7 +102,12 @@ impl<'a> Sample<'a> {
                 next: record.next,
                 cells: fields.iter().map(cell).collect(),
                 has_unquoted_value: fields.iter().filter(has_value).any(|field| !field.is_quoted),
-                is_padded: fields.iter().skip(1).filter(has_value).all(follows_space),
+                is_padded: fields
+                    .iter()
+                    .skip(1)
+                    .filter(has_value)
+                    .all(|field| field.is_quoted || follows_space(field)),
+                has_padding: fields.iter().skip(1).any(follows_space),
                 is_malformed: record.is_malformed,
             };
             (start, line) = (row.next, row.next_line);
@@ -118,7 +128,9 @@ impl<'a> Sample<'a> {
     pub(crate) fn dialect_with(self, separator: u8) -> Dialect {
         let contains = |needle: &[u8]| memchr::memmem::find(self.text, needle).is_some();
         let mut dialect = Dialect::new(separator);
-        if contains(&[b'\'', separator, b'\''])
+        if let Some(quote) = self.quote {
+            dialect.quote = quote;
+        } else if contains(&[b'\'', separator, b'\''])
             && !contains(&[separator, b'"'])
             && !contains(&[b'"', separator])
         {
@@ -128,6 +140,7 @@ impl<'a> Sample<'a> {
         if separator != b' '
             && contains(&[separator, b' '])
             && self.rows(padded).take(DIALECT_RECORDS).all(|row| row.is_padded)
+            && self.rows(padded).take(DIALECT_RECORDS).any(|row| row.has_padding)
         {
             dialect = padded;
         }

@@ -74,6 +74,7 @@ fn dialects_give_the_same_rows() {
         "\"id\",\"name\"\n\"1\",\"Ann\"\n\"2\",\"Bö\"\n",
         "'id','name'\n'1','Ann'\n'2','Bö'\n",
         "id, name\n1, \"Ann\"\n2, Bö\n",
+        "id, name\n1,\"Ann\"\n2, Bö\n",
         "id,name,\n1,Ann,\n2,Bö\n",
         ",id ,,name\n,1,,Ann\n,2,,Bö,,\n",
     ] {
@@ -113,6 +114,8 @@ fn quotes_inside_of_fields_are_kept() {
         "\n{\"a\":\"\\\"Weird\\\" Al\",\"b\":\"5\\\" disk\"}\n"
     );
     assert_eq!(read("a,b\n\"x \\\"y\\\", z\",w\n"), "\n{\"a\":\"x \\\"y\\\", z\",\"b\":\"w\"}\n");
+    let unquoted = CsvOptions { quote: Some(CsvOptions::NO_QUOTE), ..CsvOptions::default() };
+    assert_eq!(read_with("a|b\n\"x|y\"\n", unquoted), "\n{\"a\":\"\\\"x\",\"b\":\"y\\\"\"}\n");
     assert_eq!(read("a,b,c\nx,\"\",\n"), "\n{\"a\":\"x\",\"b\":\"\",\"c\":null}\n");
 }
 
@@ -131,6 +134,33 @@ fn titles_units_and_totals_are_left_out_and_named() {
     assert_eq!(
         read("firm,n\nTotal,1\nShell,2\n"),
         "\n{\"firm\":\"Total\",\"n\":1}\n{\"firm\":\"Shell\",\"n\":2}\n"
+    );
+}
+
+#[test]
+fn sparse_rows_are_not_titles() {
+    let output = read("Meetings,,,,,\nwho,when,why,,,\nAnn,May,tea,,,\nBo,June,tea,x,y,z\nCy,July,tea,,,\n");
+    assert!(output.starts_with("\n\n{\"who\":\"Ann\""), "{output}");
+    assert_eq!(read(",value\n0,a\n1,b\n").lines().nth(1), Some(r#"{"column_1":0,"value":"a"}"#));
+    assert_eq!(read("# id;name\n1;Ann;\n2;Bo;\n").lines().nth(1), Some(r##"{"# id":1,"name":"Ann"}"##));
+    assert_eq!(read("Monday, 4 May, 2026\nx,y\n1,2\n3,4\n").lines().nth(2), Some(r#"{"x":1,"y":2}"#));
+    assert!(read("1971\n1,2\n3,4\n5,6\n").starts_with("error: line 1 is not the header"));
+}
+
+#[test]
+fn a_stray_word_makes_amounts_text_with_a_note() {
+    assert_eq!(
+        column("n", ',', &["1.5", "ca. 2", "3"]),
+        r#""1.5" "ca. 2" "3" note: column n is read as text, because line 3 is not a number"#
+    );
+    assert_eq!(column("n", ',', &["1", "2a", "3"]), r#""1" "2a" "3""#);
+}
+
+#[test]
+fn hidden_values_are_in_no_message() {
+    let options = CsvOptions { hides_values: true, ..CsvOptions::default() };
+    assert!(
+        read_with("id,born\n1,03/04/1980\n", options).starts_with("error: line 2: column born: the value is")
     );
 }
 
@@ -181,8 +211,7 @@ fn codes_stay_text() {
 
 #[test]
 fn ambiguous_numbers_are_refused_unless_the_file_settles_them() {
-    let refusal =
-        "error: line 2: column n: `1,234` may have a fraction or a thousands separator: use --decimal-mark";
+    let refusal = "error: line 2: column n: `1,234` is ambiguous: it may have a fraction or a thousands separator: use --decimal-mark";
     assert!(column("n", ',', &["1,234", "5"]).starts_with(refusal));
     assert!(column("n", ';', &["1.234"]).starts_with("error: line 2"));
     assert_eq!(column("n", ',', &["1.234"]), "1.234");
@@ -221,7 +250,7 @@ fn a_row_that_contradicts_the_sample_is_invalid() {
         output.lines().skip(1101).collect::<Vec<_>>(),
         [
             "!column a: `007` is not a number but a code",
-            "!column a: `1.234` may have a fraction or a thousands separator",
+            "!column a: `1.234` is ambiguous: it may have a fraction or a thousands separator",
             r#"{"a":1.5,"b":1,"cccccccccc":"x"}"#,
             r#"{"a":1234,"b":1,"cccccccccc":"ä"}"#,
         ]

@@ -31,6 +31,7 @@ pub(crate) struct Layout {
     /// Whether `""` is an empty text and not a missing value.
     pub(crate) has_empty_strings: bool,
     pub(crate) pads_short_rows: bool,
+    pub(crate) hides_values: bool,
     /// The line of the first record.
     pub(crate) first_line: usize,
 }
@@ -43,6 +44,7 @@ pub(crate) struct RowWriter {
     min_fields: usize,
     header: Vec<u8>,
     has_empty_strings: bool,
+    hides_values: bool,
     /// The line of the next record.
     line: usize,
     /// A row that looks like totals, until it is known whether it is the last one.
@@ -73,6 +75,7 @@ impl RowWriter {
             min_fields: if layout.pads_short_rows { 0 } else { used_count },
             header: layout.header,
             has_empty_strings: layout.has_empty_strings,
+            hides_values: layout.hides_values,
             line: layout.first_line,
             held_totals: None,
         }
@@ -189,7 +192,7 @@ impl RowWriter {
                 _ => {
                     let content = self.dialect.content(text, &field);
                     column.kind.convert(&content, out).map_err(|mismatch| {
-                        let reason = mismatch.describe(&String::from_utf8_lossy(&content));
+                        let reason = mismatch.describe(&String::from_utf8_lossy(&content), self.hides_values);
                         format!("column {}: {reason}; {}", column.name, mismatch.hint(&column.name))
                     })?;
                 }

@@ -125,7 +125,10 @@ fn int96_nanos(value: &Int96) -> i128 {
     const JULIAN_DAY_OF_1970: i128 = 2_440_588;
     let words = value.data();
     let nanos_of_day = (u64::from(words[1]) << 32 | u64::from(words[0])).cast_signed();
-    (i128::from(words[2].cast_signed()) - JULIAN_DAY_OF_1970) * NANOS_PER_DAY + i128::from(nanos_of_day)
+    let nanos =
+        (i128::from(words[2].cast_signed()) - JULIAN_DAY_OF_1970) * NANOS_PER_DAY + i128::from(nanos_of_day);
+    // Spark counts Julian microseconds in 64 bits, which overflow for its latest timestamps.
+    if nanos < i128::from(i64::MIN) * MICRO { nanos + (MICRO << 64) } else { nanos }
 }
 
 /// A column reader with the values of the current batch.
