@@ -97,6 +97,10 @@ bench-stream-growth *args:
 bench-stream-lake *args:
     tests/bench/stream-lake {{args}}
 
+# Benchmark lake-sink on CSV against DuckDB
+bench-stream-csv *args:
+    tests/bench/stream-csv {{args}}
+
 # Benchmark lake-query against DuckDB
 bench-stream-query *args:
     tests/bench/stream-query {{args}}
