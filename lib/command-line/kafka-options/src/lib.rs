@@ -1,6 +1,7 @@
 //! Command-line options for connecting to Kafka. [`BrokerArgs`] combines them with the pipeline document into
 //! a client configuration.
 
+use std::path::Path;
 use std::time::Instant;
 
 use kafka::{Connection, Environment, Partitioner};
@@ -35,6 +36,14 @@ pub fn partitioner(topic: &pipeline::Topic) -> Option<Partitioner> {
         pipeline::Partitioner::Murmur2 => Partitioner::Murmur2,
         pipeline::Partitioner::Crc32 => Partitioner::Consistent,
     })
+}
+
+/// Returns the directory to which the paths in a pipeline document are relative.
+pub fn document_directory(document: Option<&cli::Input>) -> &Path {
+    match document {
+        Some(cli::Input::File(path)) => path.parent().unwrap_or(Path::new("")),
+        _ => Path::new(""),
+    }
 }
 
 /// The maximum timeout for one request to the brokers.

@@ -7,8 +7,10 @@ use std::time::{Duration, Instant};
 use cli::{Context, Error};
 use kafka::{Connection, Partitioner};
 use pipeline::{Size, Span};
+use streaming_records::SourceColumns;
 
 use crate::Args;
+use crate::codec::Codec;
 use crate::format::LineFormat;
 
 /// The source or destination of messages.
@@ -22,7 +24,10 @@ pub(crate) enum Endpoint {
 
 impl Endpoint {
     /// Returns the document's definition of this topic.
-    fn topic_in<'a>(&self, document: Option<&'a pipeline::Pipeline>) -> Option<&'a pipeline::Topic> {
+    pub(crate) fn topic_in<'a>(
+        &self,
+        document: Option<&'a pipeline::Pipeline>,
+    ) -> Option<&'a pipeline::Topic> {
         let Self::Topic(name) = self else { return None };
         document?.topics.get(name)
     }
@@ -43,6 +48,11 @@ pub(crate) struct Job {
     pub(crate) to: Endpoint,
     pub(crate) connection: Connection,
     pub(crate) format: LineFormat,
+    pub(crate) row_input: row_options::RowInputArgs,
+    /// Converts nothing until the registry is connected.
+    pub(crate) codec: Codec,
+    /// The primary key of the source table, if db-extract names it.
+    pub(crate) source_key: Vec<String>,
     pub(crate) group: Option<String>,
     /// Whether `--state` stores the progress in a file.
     pub(crate) has_state_file: bool,
@@ -64,12 +74,11 @@ pub(crate) struct Job {
 }
 
 impl Job {
-    pub(crate) fn from_args(args: &Args) -> cli::Result<Self> {
+    pub(crate) fn from_args(args: &Args, document: Option<&pipeline::Pipeline>) -> cli::Result<Self> {
         let context = "reading arguments";
-        let document = args.pipeline.as_ref().map(|file| file.parse_document(pipeline::parse)).transpose()?;
         let (mut from, mut to) = (args.from.clone(), args.to.clone());
         let (mut key_paths, mut is_raw) = (args.keys.clone(), args.raw);
-        if let (Some(document), Some(step), Some(file)) = (&document, &args.step, &args.pipeline) {
+        if let (Some(document), Some(step), Some(file)) = (document, &args.step, &args.pipeline) {
             let source = document.sources.iter().find(|source| source.name == *step);
             let source = source.ok_or_else(|| {
                 let names: Vec<_> = document.sources.iter().map(|source| source.name.as_str()).collect();
@@ -106,6 +115,14 @@ impl Job {
                 !is_topic.1 && matches!(args.reject, Some(RejectTarget::Topic(_))),
                 "--reject topic:… is for writing a topic; a file holds them",
             ),
+            (
+                is_topic.0 && args.row_input.is_given(),
+                "the options for CSV and Parquet are for reading standard input",
+            ),
+            (
+                !is_topic.1 && args.encoding.is_given(),
+                "--value-schema and --key-schema are for writing a topic",
+            ),
             (from == to, "source and target are the same topic"),
             // librdkafka limits a message to 1000000000 bytes, including its framing.
             (args.max_bytes.bytes > 953 << 20, "--max-bytes: no message can be larger than 953MiB"),
@@ -122,8 +139,8 @@ impl Job {
             (_, true) => LineFormat::Kcat,
             _ => LineFormat::Envelope,
         };
-        let kafka = document.as_ref().and_then(|document| document.kafka.as_ref());
-        let document_partitioner = to.topic_in(document.as_ref()).and_then(kafka_options::partitioner);
+        let kafka = document.and_then(|document| document.kafka.as_ref());
+        let document_partitioner = to.topic_in(document).and_then(kafka_options::partitioner);
         let mut connection = args.brokers.connection(kafka)?;
         if args.eos {
             // From a pipe, one transaction spans the whole input, so use the longest timeout that brokers
@@ -137,6 +154,9 @@ impl Job {
             from,
             to,
             format,
+            row_input: args.row_input.clone(),
+            codec: Codec::default(),
+            source_key: source_key(),
             group: args.group.clone(),
             has_state_file: args.state.is_some(),
             txn_id: args.txn_id.clone(),
@@ -156,6 +176,12 @@ impl Job {
             deadline: args.brokers.deadline(),
         })
     }
+}
+
+fn source_key() -> Vec<String> {
+    let columns =
+        std::env::var(SourceColumns::VARIABLE).ok().and_then(|text| SourceColumns::parse(&text).ok());
+    columns.map(|columns| columns.key).unwrap_or_default()
 }
 
 impl FromStr for Endpoint {

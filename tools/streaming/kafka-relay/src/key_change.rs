@@ -9,13 +9,17 @@ pub(crate) const NEW_KEY_HEADER: &str = "__debezium.newkey";
 /// The header of the insert that names the old key.
 pub(crate) const OLD_KEY_HEADER: &str = "__debezium.oldkey";
 
-/// Returns the delete of the old row and the insert of the new one. Both keep the update's source position.
-pub(crate) fn split(update: &[u8], change: &Change) -> [Vec<u8>; 2] {
-    let delete = [("op", Some("\"d\"")), ("after", Some("null")), ("unchanged", None)];
-    // A sink finds the values of unchanged columns under the old key.
-    let before = if has_unchanged_columns(update) { change.before } else { Some("null") };
-    let insert = [("op", Some("\"c\"")), ("before", before)];
-    [replace_fields(update, change.path, &delete), replace_fields(update, change.path, &insert)]
+/// Returns the values for the old key and for the new one: a delete and an insert, which keep the update's source
+/// position.
+///
+/// Both are the update itself if a sink that reads the delete first would lose data: the values of unchanged
+/// columns, or the whole row, if the table's `primary_key` stays the same.
+pub(crate) fn split(update: &[u8], change: &Change, primary_key: &[String]) -> [Vec<u8>; 2] {
+    if has_unchanged_columns(update) || keeps_columns(change, primary_key) {
+        return [update.to_vec(), update.to_vec()];
+    }
+    [[("op", "\"d\""), ("after", "null")], [("op", "\"c\""), ("before", "null")]]
+        .map(|replacements| replace_fields(update, change.path, &replacements))
 }
 
 fn has_unchanged_columns(update: &[u8]) -> bool {
@@ -23,8 +27,22 @@ fn has_unchanged_columns(update: &[u8]) -> bool {
     matches!(event, Ok(Some(change::Event::Row(row))) if !row.unchanged.is_empty())
 }
 
-/// Copies a valid JSON object, and replaces or (for `None`) removes fields of the object at `path`.
-fn replace_fields(object: &[u8], path: &[&str], replacements: &[(&str, Option<&str>)]) -> Vec<u8> {
+/// Whether there are columns, and both rows have the same values in them.
+fn keeps_columns<'a>(change: &Change<'a>, columns: &[String]) -> bool {
+    let find = |row: Option<&'a str>, column: &str| {
+        let mut found = None;
+        let visit =
+            |name: ndjson::RawString, value| found = (name.decode() == column).then_some(value).or(found);
+        ndjson::for_each_field(row?.as_bytes(), visit).ok().and(found)
+    };
+    let is_kept = |column: &String| {
+        find(change.before, column).is_some_and(|old| find(change.after, column) == Some(old))
+    };
+    !columns.is_empty() && columns.iter().all(is_kept)
+}
+
+/// Copies a valid JSON object, and replaces fields of the object at `path`.
+fn replace_fields(object: &[u8], path: &[&str], replacements: &[(&str, &str)]) -> Vec<u8> {
     let mut copy = vec![b'{'];
     let _ = ndjson::for_each_field(object, |raw_name, value| {
         let name = raw_name.decode();
@@ -35,8 +53,7 @@ fn replace_fields(object: &[u8], path: &[&str], replacements: &[(&str, Option<&s
                 &nested[..]
             }
             _ => match replacements.iter().find(|(replaced, _)| path.is_empty() && *replaced == name) {
-                Some((_, None)) => return,
-                Some((_, Some(json))) => json.as_bytes(),
+                Some((_, json)) => json.as_bytes(),
                 None => change::json_text(value).as_bytes(),
             },
         };
@@ -55,7 +72,7 @@ mod tests {
 
     fn halves(update: &str) -> [String; 2] {
         let change = change::read(update.as_bytes()).unwrap();
-        split(update.as_bytes(), &change).map(|half| String::from_utf8(half).unwrap())
+        split(update.as_bytes(), &change, &["id".to_owned()]).map(|half| String::from_utf8(half).unwrap())
     }
 
     #[test]
@@ -72,15 +89,13 @@ mod tests {
     }
 
     #[test]
-    fn an_insert_with_unchanged_columns_keeps_the_old_key() {
-        assert_eq!(
-            halves(
-                r#"{"record":"row_change","op":"u","before":{"id":1},"after":{"id":2},"unchanged":["text"]}"#
-            ),
-            [
-                r#"{"record":"row_change","op":"d","before":{"id":1},"after":null}"#,
-                r#"{"record":"row_change","op":"c","before":{"id":1},"after":{"id":2},"unchanged":["text"]}"#
-            ]
-        );
+    fn an_update_stays_whole_if_its_delete_would_lose_data() {
+        for update in [
+            r#"{"record":"row_change","op":"u","before":{"id":1},"after":{"id":2},"unchanged":["text"]}"#,
+            r#"{"op":"u","before":{"id":1},"after":{"id":2,"text":"__debezium_unavailable_value"}}"#,
+            r#"{"op":"u","before":{"id":1,"country":"DE"},"after":{"id":1,"country":"FR"}}"#,
+        ] {
+            assert_eq!(halves(update), [update, update]);
+        }
     }
 }

@@ -70,8 +70,22 @@
 //! In a change record of db-extract(1) or Debezium, fields are found in its row: `after`, or for a delete,
 //! `before`. So all changes of a key are in one partition, in order. An update that changes the key becomes a
 //! delete of the old key and an insert of the new one, with the headers `__debezium.newkey` and
-//! `__debezium.oldkey`. A truncate has no key, and goes to every partition, between the changes before and
+//! `__debezium.oldkey`. The update itself goes to both partitions instead if it leaves out unchanged columns, or
+//! if db-extract(1) says that the primary key stays the same. A truncate has no key, and goes to every partition, between the changes before and
 //! after it. A tombstone gets its fields from its key, if that is a JSON object.
+//!
+//! # CSV, Parquet, Avro, Protobuf
+//! Each row of a CSV, TSV, Parquet or Avro file on standard input becomes a JSON value. With `--raw`, lines are
+//! converted only if they must be JSON and there is no `--reject`; otherwise use `--in-format`.
+//!
+//! With `--schema-registry`, or `kafka.registry` in the document, Avro and Protobuf messages are read as JSON.
+//! `--value-schema`, or the topic's `format` in the document, writes them. Keys and headers are taken from the
+//! JSON. A key is written as text unless you use `--key-schema`; from one topic with a schema to another, it
+//! keeps its bytes.
+//!
+//! ```sh
+//! $ kafka-relay --key id --to topic:V --value-schema order.avsc --schema-registry https://sr:8081 --brokers b1:9092 < orders.csv
+//! ```
 //!
 //! # Guarantees
 //! Offsets are committed after the messages are written, so after a crash, some messages may be repeated. To
@@ -118,6 +132,7 @@
 // (standard output or `--into`) or to `Target` (another topic). `format` converts between lines and messages,
 // `prepare` sets their keys and partitions, bad messages go to `Rejects`, and `Progress` holds the counts.
 mod batch_marker;
+mod codec;
 mod format;
 mod job;
 mod key_change;
@@ -219,6 +234,12 @@ struct Args {
     reject: Option<job::RejectTarget>,
     #[command(flatten)]
     metrics: cli::MetricsArgs,
+    #[command(flatten)]
+    row_input: row_options::RowInputArgs,
+    #[command(flatten)]
+    registry: schema_registry_options::RegistryArgs,
+    #[command(flatten)]
+    encoding: schema_registry_options::EncodingArgs,
 }
 
 fn main() -> ExitCode {
@@ -226,11 +247,13 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let mut job = job::Job::from_args(args)?;
+    let document = args.pipeline.as_ref().map(|file| file.parse_document(pipeline::parse)).transpose()?;
+    let mut job = job::Job::from_args(args, document.as_ref())?;
     let stop = StopSignal::on_signals()
         .and_then(|stop| stop.with_deadline(job.deadline))
         .context("catching signals")?;
     let stop = Arc::new(stop);
+    job.codec = codec::Codec::open(args, document.as_ref(), &job.to, &stop)?;
     let state = args.state.as_deref().map(State::open).transpose()?;
     if let (Some(state), job::Endpoint::Topic(topic)) = (&state, &job.from) {
         state.require_topic(topic)?;

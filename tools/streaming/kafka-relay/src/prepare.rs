@@ -16,6 +16,7 @@ pub(crate) struct RecordPreparer {
     /// Finds the key fields, followed by the fields of the headers.
     field_finder: FieldFinder,
     key_paths: Vec<String>,
+    source_key: Vec<String>,
     key_text: Option<Vec<u8>>,
     headers: Vec<Header>,
     partitioning: Partitioning,
@@ -34,8 +35,8 @@ pub(crate) enum Delivery {
     Single,
     /// A copy of the record for each partition: a truncate concerns all keys.
     AllPartitions,
-    /// This delete of the old key, and then the record, which has become the insert of the new key.
-    AfterDelete(Box<ProducerRecord<'static>>),
+    /// This message for the old key, and then the record for the new one; see [`key_change::split`].
+    KeyChange(Box<ProducerRecord<'static>>),
 }
 
 impl RecordPreparer {
@@ -45,6 +46,7 @@ impl RecordPreparer {
                 job.key_paths.iter().chain(job.headers.iter().filter_map(Header::path)),
             ),
             key_paths: job.key_paths.clone(),
+            source_key: job.source_key.clone(),
             key_text: job.key_text.clone().map(String::into_bytes),
             headers: job.headers.clone(),
             partitioning: job.partitioning,
@@ -156,7 +158,7 @@ impl RecordPreparer {
             record.headers.extend(headers);
             return Ok(Delivery::Single);
         };
-        let [delete, insert] = key_change::split(update, &change);
+        let [delete, insert] = key_change::split(update, &change, &self.source_key);
         let own = |bytes: &Bytes| Cow::Owned(bytes.to_vec());
         let delete_headers = record.headers.iter().map(|(name, value)| (own(name), value.as_ref().map(own)));
         let delete = ProducerRecord {
@@ -173,7 +175,7 @@ impl RecordPreparer {
         record.headers.extend(headers.into_iter().chain([old_key_header]));
         (record.partition, record.key, record.value) =
             (partition, key.map(Cow::Owned), Some(Cow::Owned(insert)));
-        Ok(Delivery::AfterDelete(Box::new(delete)))
+        Ok(Delivery::KeyChange(Box::new(delete)))
     }
 
     fn build_headers(&self, values: &[Value], is_partial: bool) -> Result<Vec<OwnedHeader>, InvalidMessage> {
@@ -256,6 +258,7 @@ mod tests {
         RecordPreparer {
             field_finder: FieldFinder::new(&key_paths),
             key_paths,
+            source_key: Vec::new(),
             truncate_finder: Some(Finder::new(b"\"t\"")),
             key_text: None,
             headers: Vec::new(),
@@ -313,7 +316,7 @@ mod tests {
         let old_key = |before: &str| {
             let update = format!(r#"{{"op":"u","before":{before},"after":{{"id":2,"n":5}}}}"#);
             match preparer(&["id"]).prepare(&mut record(&update)).unwrap() {
-                Delivery::AfterDelete(delete) => delete.key.map(Cow::into_owned),
+                Delivery::KeyChange(delete) => delete.key.map(Cow::into_owned),
                 _ => None,
             }
         };

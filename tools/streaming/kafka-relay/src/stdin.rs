@@ -1,12 +1,11 @@
 //! Relays lines from standard input to a topic.
 
-use std::fs::File;
 use std::sync::Arc;
 
 use cli::{BatchId, Context, Error};
 use ndjson::{FieldNameChecker, Line, LineReader};
-use process::{InterruptibleReader, StopSignal};
-use text_input::InputReader;
+use process::StopSignal;
+use row_options::{InvalidRow, Rows};
 
 use crate::batch_marker::BatchMarker;
 use crate::format::{self, InvalidMessage, LineFormat};
@@ -20,10 +19,13 @@ const STDIN_CONTEXT: &str = "reading standard input";
 /// Relays standard input until its end, then commits or aborts.
 pub(crate) fn relay(job: &Job, stop: &Arc<StopSignal>, progress: &mut Progress) -> Result<()> {
     let Endpoint::Topic(topic) = &job.to else { return Ok(()) };
-    let stdin = InterruptibleReader::new(cli::Input::Stdin.open().context(STDIN_CONTEXT)?, stop);
-    // A raw value may be any text, not only a JSON row.
-    let input_reader =
-        if job.format == LineFormat::Raw { InputReader::text(stdin) } else { InputReader::records(stdin) };
+    // A raw value may be any text, unless it must be JSON. Even then, --reject is for all lines that are not.
+    let needs_json = !job.key_paths.is_empty() || job.codec.encodes_values();
+    let rows = if job.format != LineFormat::Raw || needs_json && job.reject.is_none() {
+        job.row_input.open(&cli::Input::Stdin, stop)?
+    } else {
+        job.row_input.open_text(&cli::Input::Stdin, stop)?
+    };
     let mut target = Target::open(job, topic)?;
     let batch = BatchId::current()?.filter(|_| job.txn_id.is_some());
     let marker = batch.map(|batch| BatchMarker::open(job, topic, &batch)).transpose()?;
@@ -33,14 +35,18 @@ pub(crate) fn relay(job: &Job, stop: &Arc<StopSignal>, progress: &mut Progress) 
     }
     target.begin()?;
     let mut rejects = Rejects::open(job.reject.as_ref())?;
-    // JSON escapes can make a line up to six times as long as its message.
-    let escape_factor = if job.format == LineFormat::Raw { 1 } else { 6 };
-    let max_line_bytes = job.max_message_bytes.saturating_mul(escape_factor).saturating_add(4096);
-    let lines = LineReader::new(input_reader, max_line_bytes).with_name_checker(referenced_fields(job));
     let rate_limiter = RateLimiter::new(job.rate);
-    let relay_result =
-        LineRelay { job, stop, target: &mut target, rejects: &mut rejects, rate_limiter, progress }
-            .relay_all(lines);
+    let relay_result = LineRelay {
+        job,
+        format: job.format,
+        is_converted: false,
+        stop,
+        target: &mut target,
+        rejects: &mut rejects,
+        rate_limiter,
+        progress,
+    }
+    .relay_all(rows);
     // Flush the rejects first, so that they are stored by the time the commit is visible.
     let flush_result = rejects.flush().map_err(RelayError::from);
     let commit_result = finish(job, &mut target, marker.as_ref(), relay_result.and(flush_result));
@@ -58,12 +64,12 @@ pub(crate) fn relay(job: &Job, stop: &Arc<StopSignal>, progress: &mut Progress) 
 }
 
 /// Returns the fields that keys and headers are taken from, to warn about those that never occur.
-fn referenced_fields(job: &Job) -> FieldNameChecker {
+fn referenced_fields(job: &Job, format: LineFormat) -> FieldNameChecker {
     let mut name_checker = FieldNameChecker::new();
     let headers = job.headers.iter().filter_map(Header::path).map(|path| ("--header", path));
     for (option, path) in job.key_paths.iter().map(|path| ("--key", path)).chain(headers) {
         // The paths were validated when the arguments were parsed.
-        let _ = match job.format {
+        let _ = match format {
             LineFormat::Raw => name_checker.add_field(option, path),
             LineFormat::Envelope => name_checker.add_nested_field(option, "value", path),
             // kcat prints the value as a JSON string, so its fields cannot be tracked.
@@ -115,6 +121,9 @@ fn mark_partial(job: &Job, error: RelayError) -> RelayError {
 /// Sends input lines to the target topic.
 struct LineRelay<'a> {
     job: &'a Job,
+    format: LineFormat,
+    /// Whether the lines are the rows of a CSV, Parquet or Avro file.
+    is_converted: bool,
     stop: &'a StopSignal,
     target: &'a mut Target,
     rejects: &'a mut Rejects,
@@ -123,7 +132,17 @@ struct LineRelay<'a> {
 }
 
 impl LineRelay<'_> {
-    fn relay_all(&mut self, mut lines: LineReader<InputReader<InterruptibleReader<File>>>) -> Result<()> {
+    fn relay_all(&mut self, mut rows: Rows) -> Result<()> {
+        rows.detect()?;
+        self.is_converted = rows.is_converted();
+        if self.is_converted {
+            self.format = LineFormat::Raw;
+        }
+        // JSON escapes can make a line up to six times as long as its message.
+        let is_verbatim = self.format == LineFormat::Raw && !self.job.codec.encodes_values();
+        let max_line_bytes = self.job.max_message_bytes.saturating_mul(if is_verbatim { 1 } else { 6 });
+        let mut lines = LineReader::new(rows, max_line_bytes.saturating_add(4096))
+            .with_name_checker(referenced_fields(self.job, self.format));
         loop {
             while let Some(line) = lines.next_line() {
                 let line_bytes = line.bytes.len();
@@ -152,23 +171,28 @@ impl LineRelay<'_> {
     }
 
     fn relay_line(&mut self, line: &Line) -> Result<()> {
-        if self.job.format != LineFormat::Raw && line.bytes.trim_ascii().is_empty() && !line.is_too_long() {
+        let keeps_blank_lines = self.format == LineFormat::Raw && !self.is_converted;
+        if !keeps_blank_lines && line.bytes.trim_ascii().is_empty() && !line.is_too_long() {
             return Ok(());
         }
-        let invalid_message = if line.is_too_long() {
+        let invalid_row = InvalidRow::from_line(line.bytes).filter(|_| self.is_converted);
+        let invalid_message = if let Some(row) = invalid_row {
+            Some(InvalidMessage::new(row.reason))
+        } else if line.is_too_long() {
             Some(InvalidMessage::new(format!("{} bytes are more than --max-bytes", line.length_bytes)))
         } else {
-            match format::parse_line(self.job.format, line.bytes) {
+            match format::parse_line(self.format, line.bytes) {
                 Ok(record) => self.target.send(record)?,
                 Err(invalid_message) => Some(invalid_message),
             }
         };
         if let Some(invalid_message) = invalid_message {
+            let row = invalid_row.map_or(line.bytes, |row| row.text);
             let rejection = Rejection {
                 line: line.number,
                 reason: &invalid_message,
-                row: line.bytes,
-                row_bytes: line.length_bytes,
+                row,
+                row_bytes: line.length_bytes - (line.bytes.len() - row.len()) as u64,
                 message: None,
             };
             self.rejects.write("reading standard input line", &rejection, Some(self.target))?;

@@ -7,6 +7,7 @@ use kafka::{
     TopicPartition,
 };
 
+use crate::codec::Codec;
 use crate::format::{InvalidMessage, ProducerRecord};
 use crate::job::{Job, Partitioning, RejectTarget};
 use crate::partitioner_check::PartitionerCheck;
@@ -19,6 +20,7 @@ pub(crate) struct Target {
     context: String,
     producer: Producer,
     preparer: RecordPreparer,
+    codec: Codec,
     is_transactional: bool,
     added_count: u64,
     /// The check that is due before the first message with a key.
@@ -52,6 +54,7 @@ impl Target {
             context,
             producer,
             preparer,
+            codec: job.codec.clone(),
             is_transactional: txn_id.is_some(),
             added_count: 0,
             partitioner_check: PartitionerCheck::new(job).filter(|_| partition_count > 1),
@@ -76,8 +79,8 @@ impl Target {
         self.begin()?;
         match delivery {
             Delivery::Single => self.produce(&record)?,
-            Delivery::AfterDelete(delete) => {
-                self.produce(&delete)?;
+            Delivery::KeyChange(for_old_key) => {
+                self.produce(&for_old_key)?;
                 self.added_count += 1;
                 self.produce(&record)?;
             }
@@ -96,10 +99,12 @@ impl Target {
     }
 
     fn prepare(&mut self, record: &mut ProducerRecord) -> std::result::Result<Delivery, InvalidMessage> {
-        let delivery = self.preparer.prepare(record)?;
-        if let Delivery::AfterDelete(delete) = &delivery {
-            self.preparer.check_size(delete)?;
+        let mut delivery = self.preparer.prepare(record)?;
+        if let Delivery::KeyChange(for_old_key) = &mut delivery {
+            self.codec.encode(for_old_key)?;
+            self.preparer.check_size(for_old_key)?;
         }
+        self.codec.encode(record)?;
         self.preparer.check_size(record).map(|()| delivery)
     }
 

@@ -18,6 +18,7 @@ use process::StopSignal;
 
 use self::lifecycle::{Assignment, CommitTimer, Interval, PendingCounts};
 use self::partition::Partition;
+use crate::codec::Codec;
 use crate::job::{Endpoint, Job, Until};
 use crate::output::Output;
 use crate::progress::{Progress, RateLimiter, RelayError, Result, map_kafka_error};
@@ -78,6 +79,7 @@ pub(crate) fn relay(
         partitions: partitions.collect(),
         initial_partition_count: partition_ids.len(),
         target,
+        codec: job.codec.clone(),
         rejects,
         progress,
         output,
@@ -134,6 +136,7 @@ struct Relay<'a, 'o> {
     initial_partition_count: usize,
     /// The destination topic; `None` if messages go to `output`.
     target: Option<Target>,
+    codec: Codec,
     rejects: Rejects,
     progress: &'a mut Progress,
     output: &'a mut Output<'o>,

@@ -2,6 +2,7 @@
 
 use message::change::{self, Change, Op};
 use ndjson::{FieldSelector, Value};
+use schema_registry_options::{NEEDS_REGISTRY, is_framed};
 
 use crate::format::InvalidMessage;
 
@@ -57,9 +58,12 @@ impl FieldFinder {
     /// Returns the fields of a value. A field in the row of a change record hides one of its envelope.
     pub(crate) fn find<'a>(&self, value: &'a [u8]) -> Result<FoundFields<'a>, InvalidMessage> {
         let mut selected = self.selector.empty_slots();
-        self.selector
-            .extract(value, &mut selected)
-            .map_err(|error| InvalidMessage::field("value", error.to_string()))?;
+        self.selector.extract(value, &mut selected).map_err(|error| {
+            InvalidMessage::field(
+                "value",
+                if is_framed(value) { NEEDS_REGISTRY.to_owned() } else { error.to_string() },
+            )
+        })?;
         let mut values: Vec<_> = self.slots.iter().map(|(slot, _)| selected[*slot]).collect();
         let may_be_change = self.has_envelope_path || values.contains(&Value::Missing);
         let Some(change) = may_be_change.then(|| change::read(value)).flatten() else {

@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use kafka::{Event, Message};
+use schema_registry_options::Decoded;
 
 use super::{Relay, partition};
 use crate::format::{self, InvalidMessage, LineFormat, ProducerRecord};
@@ -51,16 +52,21 @@ impl Relay<'_, '_> {
                             partition.skip_to_end();
                             continue;
                         }
-                        let invalid_message = forward_message(
-                            &message,
-                            self.job.format,
-                            self.target.as_mut(),
-                            self.output,
-                            &mut self.writer,
-                            &mut self.json_line,
-                        )?;
+                        let invalid_message = match self.codec.decode(&message)? {
+                            Ok(decoded) => forward_message(
+                                &message,
+                                decoded,
+                                self.job.format,
+                                self.target.as_mut(),
+                                self.output,
+                                &mut self.writer,
+                                &mut self.json_line,
+                            )?,
+                            Err(reason) => Some(reason),
+                        };
                         if let Some(reason) = invalid_message {
-                            encode_json(&message, &mut self.writer, &mut self.json_line);
+                            let original = Decoded { key: message.key(), value: message.value() };
+                            encode_json(&message, original, &mut self.writer, &mut self.json_line);
                             let rejection = Rejection {
                                 line: self.progress.read_count + self.pending_counts.read_count + 1,
                                 reason: &reason,
@@ -108,6 +114,7 @@ impl Relay<'_, '_> {
 #[inline]
 fn forward_message(
     message: &Message,
+    content: Decoded,
     format: LineFormat,
     target: Option<&mut Target>,
     output: &mut Output,
@@ -118,32 +125,32 @@ fn forward_message(
         return target.send(ProducerRecord {
             partition: Some(message.partition()),
             time_ms: message.time_ms(),
-            key: message.key().map(Into::into),
-            value: message.value().map(Into::into),
+            key: content.key.map(Into::into),
+            value: content.value.map(Into::into),
             headers: message.headers().map(|(name, value)| (name.into(), value.map(Into::into))).collect(),
         });
     }
     if format == LineFormat::Raw {
-        match format::raw_line(message.value()) {
+        match format::raw_line(content.value) {
             Err(reason) => return Ok(Some(reason)),
             Ok(value) => output.write_line(value)?,
         }
     } else {
-        encode_json(message, writer, line);
+        encode_json(message, content, writer, line);
         output.write_line(line)?;
     }
     Ok(None)
 }
 
 /// Replaces the contents of `line` with the message as a JSON record.
-fn encode_json(message: &Message, writer: &mut message::Writer, line: &mut Vec<u8>) {
+fn encode_json(message: &Message, content: Decoded, writer: &mut message::Writer, line: &mut Vec<u8>) {
     let message_ref = message::MessageRef {
         topic: Some(message.topic()),
         partition: Some(message.partition()),
         offset: Some(message.offset()),
         time_ms: message.time_ms(),
-        key: message.key(),
-        value: message.value(),
+        key: content.key,
+        value: content.value,
     };
     line.clear();
     writer.write(&message_ref, message.headers(), line);
