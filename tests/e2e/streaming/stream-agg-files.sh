@@ -31,3 +31,19 @@ mv copy rows
 expect 0 resume
 cmp results expected || fail "the resumed run gives other rows"
 proved "a file with a changed early row is refused; a longer copy of the old one is continued"
+
+{ echo ts,id,amount,country && jq -r '[.ts, .id, .amount, .country] | @csv' events; } >rows
+rm checkpoint results
+# The first run stops at a row that is not converted; its last checkpoint is in the middle of the file.
+sed -i '20000i 2026-01-01T00:02:20Z,1,2,DE,surplus' rows
+expect 2 resume --checkpoint-every 1ms
+assert_stderr 'line 20000'
+[ -s checkpoint ] || fail "there is no checkpoint to continue from"
+expect 0 resume --reject rejected
+assert_stderr '30001 in = 30000 aggregated'
+cmp results expected || fail "the resumed CSV file gives other rows"
+[ "$(jq -r .line rejected)" = 20000 ] || fail "unexpected rejects: $(cat rejected)"
+echo 2026-01-01T00:02:20Z,1,2,DE >>rows
+expect 2 resume
+assert_stderr 'it has grown'
+proved "a CSV file is continued from its checkpoint, as long as it stays the same"

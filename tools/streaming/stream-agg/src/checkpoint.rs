@@ -23,6 +23,10 @@ pub(crate) struct Header {
     /// The checksum of all input that the state depends on; absent in the checkpoints of earlier releases.
     #[serde(default)]
     pub(crate) input: InputChecksum,
+    /// Whether the input is converted from another format than JSON. `offset_bytes` then counts the converted
+    /// bytes, and both checksums are those of the whole file.
+    #[serde(default)]
+    pub(crate) is_converted: bool,
     /// The length of the output file. The next two fields are those of the late and reject files.
     pub(crate) out_bytes: u64,
     pub(crate) late_bytes: u64,

@@ -15,10 +15,10 @@ use kafka::{
     Cluster, CommittedOffset, Connection, Consumer, Event, Isolation, Message, TopicIdentity, TopicPartition,
 };
 use process::StopSignal;
+use schema_registry_options::{Decoder, Encoders};
 
 use self::reader::MessageReader;
 use self::source::{Source, SourceMetadata, now_ms};
-use crate::changes;
 use crate::fingerprint;
 use crate::job::Job;
 use crate::merge::{Merger, PartsMessage};
@@ -28,6 +28,7 @@ use crate::run::Counts;
 use crate::sender::{self, Failure, ProcessResult, Sender};
 use crate::stage::{Outcome, Stage};
 use crate::topics::Topics;
+use crate::{Args, changes};
 
 /// Input partitions that share a stage: a single partition or, for a join, those with the same number.
 struct Task<'a> {
@@ -84,7 +85,13 @@ const IDENTITY_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 const SILENCE_WARNING_DELAY: Duration = Duration::from_mins(1);
 
 /// Aggregates until a signal arrives or `--until` is reached. Sets `counts` to the committed counts.
-pub(crate) fn run(job: &Job, topics: &Topics, connection: &Connection, counts: &mut Counts) -> cli::Result {
+pub(crate) fn run(
+    job: &Job,
+    args: &Args,
+    topics: &Topics,
+    connection: &Connection,
+    counts: &mut Counts,
+) -> cli::Result {
     let stop = StopSignal::on_signals()
         .and_then(|stop| stop.with_deadline(topics.deadline))
         .context("catching signals")?;
@@ -103,7 +110,8 @@ pub(crate) fn run(job: &Job, topics: &Topics, connection: &Connection, counts: &
         cluster.wait_for_topic(&name).context(format!("looking for topic {name}"))?;
     }
     let initial_end_offsets = cluster.end_offsets(&input_partitions).context("asking the brokers")?;
-    let sender = Sender::open(connection, job, topics)?;
+    let (decoder, encoders) = connect_registry(args, topics, &stop)?;
+    let sender = Sender::open(connection, job, topics, encoders)?;
     topic_names.push(&parts_topic);
     let mut identities = BTreeMap::new();
     for name in &topic_names {
@@ -129,7 +137,7 @@ pub(crate) fn run(job: &Job, topics: &Topics, connection: &Connection, counts: &
         parts_topic: parts_topic.clone(),
         parts_partition_count,
         initial_end_offsets,
-        reader: MessageReader::new(job, &input_partitions),
+        reader: MessageReader::new(job, &input_partitions, decoder),
         input_partitions,
         tasks: Vec::new(),
         last_origin: None,
@@ -156,6 +164,22 @@ pub(crate) fn run(job: &Job, topics: &Topics, connection: &Connection, counts: &
         let _ = processor.sender.producer.abort();
     }
     loop_result
+}
+
+/// Returns the decoder of the inputs, if there is a schema registry, and the encoders of the results.
+fn connect_registry(
+    args: &Args,
+    topics: &Topics,
+    stop: &Arc<StopSignal>,
+) -> cli::Result<(Option<Decoder>, Encoders)> {
+    let document = topics.document.as_ref();
+    let registry = args
+        .registry
+        .connect(document.and_then(|document| document.kafka.as_ref()?.registry.as_ref()), stop)?;
+    let topic = document.and_then(|document| document.topics.get(&topics.to));
+    let directory = kafka_options::document_directory(args.pipeline.as_ref());
+    let encoders = args.encoding.encoders(registry.as_ref(), &topics.to, topic, directory)?;
+    Ok((registry.map(Decoder::new), encoders))
 }
 
 impl Processor<'_> {

@@ -1,6 +1,6 @@
 //! Aggregates a stream over windows of event time.
 //!
-//! It reads one JSON object a line, and prints one row for each window and key when the window is over: when
+//! It reads JSON lines, CSV, Parquet or Avro, and prints one row for each window and key when the window is over: when
 //! a row is later than its end plus `--watermark`, or at the end of the input. Only the times in the rows
 //! count, so the same input always gives the same output. Rows that arrive after their windows are late: they
 //! are counted, and `--late` stores them. The end of a file also closes windows that are only half read; for
@@ -73,7 +73,7 @@
 //! `--out`, and an input file that can be read again. After a crash, output after the last checkpoint is
 //! removed and written again. With `--at-eof keep`, windows stay open at the end of the input. The next run
 //! then continues with the lines that were added. It reads the earlier lines again, and refuses a file in which
-//! they have changed.
+//! they have changed. Only a file of JSON lines may grow.
 //!
 //! In `db-extract --into`, use `--checkpoint` to keep windows open from one batch to the next. You need
 //! neither a file nor `--out`:
@@ -110,6 +110,9 @@
 //!
 //! The key of each result is the start of the window and the keys of the row, so a compacted topic keeps the
 //! last revision. With `--kafka`, bad rows of topic V go to V.reject, with the reason in the header `error`.
+//!
+//! With `--schema-registry`, or `kafka.registry` in the document, it reads Avro and Protobuf. `--value-schema`, or
+//! the topic's `format` in the document, writes the results so. Results in the topic of late rows stay JSON.
 //!
 //! The state is in the topic `GROUP.parts`, which the first run creates. Do not use it for anything else. If
 //! Kafka has forgotten the offsets of the group, the run is refused, because it would write all windows
@@ -149,6 +152,7 @@ mod changes;
 mod checkpoint;
 mod combine;
 mod fingerprint;
+mod input;
 mod job;
 mod kafka_run;
 mod merge;
@@ -294,6 +298,12 @@ struct Args {
     /// Input file; standard input if `-`
     #[arg(value_name = "FILE", default_value = "-", conflicts_with_all = ["from", "kafka"])]
     input: cli::Input,
+    #[command(flatten)]
+    row_input: row_options::RowInputArgs,
+    #[command(flatten)]
+    registry: schema_registry_options::RegistryArgs,
+    #[command(flatten)]
+    encoding: schema_registry_options::EncodingArgs,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -336,7 +346,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let topics = topics::Topics::from_args(args)?;
     let mut counts = run::Counts::default();
     let run_result = match &topics {
-        Some((topics, connection)) => kafka_run::run(&job, topics, connection, &mut counts),
+        Some((topics, connection)) => kafka_run::run(&job, args, topics, connection, &mut counts),
         None => run::run(&job, args, out, &mut counts).map(|()| Answer::Yes),
     };
     counts.log_summary(args.late.is_some() || topics.is_some_and(|(topics, _)| topics.late.is_some()));

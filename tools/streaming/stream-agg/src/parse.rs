@@ -69,6 +69,9 @@ pub(crate) enum RowError {
     InvalidJson(#[from] ndjson::ScanError),
     #[error("{field}: {reason}")]
     Field { field: String, reason: String },
+    /// A row or message in another format that has no JSON form. Holds the reason.
+    #[error("{0}")]
+    NotConverted(String),
     #[error(transparent)]
     InvalidChange(InvalidChange),
     /// An update, delete or truncate. It is skipped or ends the run, but is never rejected.
@@ -573,7 +576,7 @@ pub(crate) fn reject_record(line: &Line, error: &RowError) -> Reject {
         }
         RowError::InvalidJson(cause) => Reject { error: cause.to_string(), ..row },
         RowError::TooLong => Reject { rule: Some("length".to_owned()), error: error.to_string(), ..row },
-        RowError::InvalidChange(_) | RowError::Change(_) | RowError::NoRow => {
+        RowError::NotConverted(_) | RowError::InvalidChange(_) | RowError::Change(_) | RowError::NoRow => {
             Reject { error: error.to_string(), ..row }
         }
     }

@@ -1,7 +1,5 @@
 //! Aggregates lines from a file or pipe, with optional checkpoints.
 
-use std::fs::File;
-use std::io::{Seek, SeekFrom};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread;
@@ -10,14 +8,15 @@ use std::time::{Duration, Instant};
 use cli::{BatchId, Context, Error, Input, Out, ResumableFile};
 use event_windows::{Combiner, Engine, Row};
 use ndjson::{Line, LineBlock, LineReader};
-use process::{InterruptibleReader, StopSignal};
+use process::StopSignal;
+use row_options::InvalidRow;
 use serde::{Deserialize, Serialize};
-use text_input::InputReader;
 
-use crate::checkpoint::{self, Checkpoint, Header, InputChecksum};
+use crate::checkpoint::{self, Checkpoint, Header};
 use crate::combine::{self, CombineBackoff};
+use crate::input::{self, CheckpointedFile, Source};
 use crate::job::Job;
-use crate::parse::{Batch, KEY_SEPARATOR, MAX_LINE_BYTES, RowError, RowEvent};
+use crate::parse::{Batch, KEY_SEPARATOR, RowError, RowEvent};
 use crate::spill::{Spill, SpillIndex};
 use crate::stage::{Outcome, Stage};
 use crate::topics::SideOutput;
@@ -97,11 +96,8 @@ pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) ->
     };
     let stop = Arc::new(stop);
     let context = format!("reading {}", args.input);
-    let input_file = args.input.open().context(&context)?;
-    if checkpoint.is_some() && batch.is_none() && !input_file.metadata().context(&context)?.is_file() {
-        return Err(Error::invalid(context, "a pipe cannot be read again")
-            .hint("--checkpoint needs a file: stream-agg … < FILE"));
-    }
+    let input_file =
+        (checkpoint.is_some() && batch.is_none()).then(|| CheckpointedFile::open(&args.input)).transpose()?;
     let (mut header, stage) = match saved_state {
         None => {
             let engine = Engine::new(job.plan.clone()).invalid("reading arguments")?;
@@ -120,38 +116,39 @@ pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) ->
     if batch.is_some() {
         // Each batch is a separate input.
         (header.offset_bytes, header.lines) = (0, 0);
-    } else if checkpoint.is_some() && resume(&input_file, &header, &context)? {
-        return Ok(());
     }
+    let lines = match &input_file {
+        Some(file) => {
+            file.verify(&header)?;
+            if header.done {
+                return Ok(());
+            }
+            file.lines(args, &mut header, &stop)?
+        }
+        None => input::open(args, &stop)?,
+    };
+    // A resumed run has already checked the first rows for the expected fields.
+    let lines = if header.lines == 0 { lines.with_name_checker(job.expected_fields.clone()) } else { lines };
     let open_output =
         |path: Option<&PathBuf>, bytes| path.map(|path| ResumableFile::open(path, bytes)).transpose();
     let mut aggregator = Aggregator {
         job,
         stage,
         combine_backoff: CombineBackoff::default(),
-        spill: open_spill(args, job, batch.is_some(), header.spilled)?,
+        spill: open_spill(args, job, batch.is_some(), std::mem::take(&mut header.spilled))?,
         out,
         out_file: open_output(args.out.as_ref(), header.out_bytes)?,
         late_file: open_output(SideOutput::file(args.late.as_ref()), header.late_bytes)?,
         reject_file: open_output(SideOutput::file(args.reject.as_ref()), header.reject_bytes)?,
-        input_file: input_file.try_clone().context(&context)?,
-        input_checksum: header.input,
+        input_file,
         stop: Arc::clone(&stop),
         context,
         counts: header.counts,
         output_buffer: String::new(),
         position: (header.offset_bytes, header.lines),
         in_batch: batch.is_some(),
+        header,
     };
-    let input_reader = InterruptibleReader::new(input_file, &stop);
-    // With a checkpoint, the input must be addressable by byte offset to be read again after a crash.
-    let input_reader = match checkpoint {
-        Some(_) => InputReader::resumable_records(input_reader, header.offset_bytes),
-        None => InputReader::records(input_reader),
-    };
-    let lines = LineReader::resume_at(input_reader, MAX_LINE_BYTES, header.offset_bytes, header.lines);
-    // A resumed run has already checked the first rows for the expected fields.
-    let lines = if header.lines == 0 { lines.with_name_checker(job.expected_fields.clone()) } else { lines };
     let pool = WorkerPool::new();
     let parse = |task| parse_task(job, task);
     let process_result = thread::scope(|scope| {
@@ -231,9 +228,10 @@ struct Aggregator<'a> {
     out_file: Option<ResumableFile>,
     late_file: Option<ResumableFile>,
     reject_file: Option<ResumableFile>,
-    /// A second handle of the input, to hash the bytes before a checkpoint's offset.
-    input_file: File,
-    input_checksum: InputChecksum,
+    /// The input, if checkpoints refer to positions in it.
+    input_file: Option<CheckpointedFile>,
+    /// The header of the last checkpoint.
+    header: Header,
     stop: Arc<StopSignal>,
     context: String,
     counts: Counts,
@@ -248,7 +246,7 @@ struct Aggregator<'a> {
 impl Aggregator<'_> {
     fn process_all(
         &mut self,
-        mut lines: LineReader<InputReader<InterruptibleReader<File>>>,
+        mut lines: LineReader<Source>,
         args: &Args,
         checkpoint: Option<&Checkpoint>,
         pool: &WorkerPool<ParseTask, ParseTask>,
@@ -436,6 +434,12 @@ impl Aggregator<'_> {
 
     #[cold]
     fn reject_line(&mut self, line: &Line, error: &RowError) -> cli::Result<()> {
+        if let Some(InvalidRow { reason, text }) =
+            InvalidRow::from_line(line.bytes).filter(|_| matches!(error, RowError::InvalidJson(_)))
+        {
+            let row = Line { bytes: text, length_bytes: text.len() as u64, ..*line };
+            return self.reject_line(&row, &RowError::NotConverted(reason.to_owned()));
+        }
         let context = || format!("{} line {}", self.context, line.number);
         let is_change = matches!(error, RowError::Change(_));
         if *error == RowError::NoRow
@@ -486,27 +490,21 @@ impl Aggregator<'_> {
         let engine = &mut self.stage.engine;
         let spill_index =
             self.spill.as_mut().map(|spill| spill.checkpoint(engine)).transpose()?.unwrap_or_default();
-        let before_sha256 = if self.in_batch {
-            String::new()
-        } else {
-            self.input_checksum =
-                self.input_checksum.extended(&self.input_file, offset_bytes).context(&self.context)?;
-            checkpoint::sha256_before(&self.input_file, offset_bytes).context(&self.context)?
-        };
-        let header = Header {
-            fingerprint: self.job.fingerprint.clone(),
+        self.header = Header {
             offset_bytes,
             lines,
-            before_sha256,
-            input: self.input_checksum,
             out_bytes,
             late_bytes,
             reject_bytes,
             counts: self.counts,
             done,
             spilled: spill_index,
+            ..std::mem::take(&mut self.header)
         };
-        checkpoint.write(&header, &self.stage.save())?;
+        if let Some(file) = &self.input_file {
+            file.update_checksums(&mut self.header)?;
+        }
+        checkpoint.write(&self.header, &self.stage.save())?;
         // The state from before a batch needs its ranges of the spill file until the next batch arrives.
         self.spill.as_mut().filter(|_| !self.in_batch).map_or(Ok(()), Spill::deallocate_obsolete)
     }
@@ -549,27 +547,4 @@ fn write_field(rows: &mut String, name: &str, value: &str) {
     rows.push_str(name);
     rows.push(':');
     rows.push_str(value);
-}
-
-/// Checks that the input matches the checkpoint, and seeks to its offset. Returns true if the run is already
-/// complete.
-fn resume(mut input: &File, header: &Header, context: &str) -> cli::Result<bool> {
-    let restart_hint = "remove the checkpoint to start over";
-    let input_len = input.metadata().context(context)?.len();
-    let offset = header.offset_bytes;
-    if input_len < offset
-        || (offset > 0 && checkpoint::sha256_before(input, offset).context(context)? != header.before_sha256)
-        || !header.input.is_prefix_of(input).context(context)?
-    {
-        return Err(
-            Error::invalid(context, "not the input that the checkpoint belongs to").hint(restart_hint)
-        );
-    }
-    if header.done && input_len > offset {
-        let reason = "new rows came after its windows were closed";
-        return Err(Error::invalid(context, reason)
-            .hint(format!("{restart_hint}; --at-eof keep leaves windows open")));
-    }
-    input.seek(SeekFrom::Start(offset)).context(context)?;
-    Ok(header.done)
 }

@@ -1,8 +1,11 @@
 //! Writes results, partial aggregates and rejected rows to Kafka in transactions.
 
+use std::borrow::Cow;
+
 use cli::{Context, Error};
 use event_windows::Row;
 use kafka::{Connection, Message, OutgoingMessage, Partitioner, Producer};
+use schema_registry_options::Encoders;
 
 use crate::job::Job;
 use crate::parse::MAX_LINE_BYTES;
@@ -16,6 +19,7 @@ const MAX_MESSAGE_BYTES: usize = 4 << 20;
 pub(crate) struct Sender<'a> {
     pub(crate) producer: Producer,
     output_partition_count: usize,
+    encoders: Encoders,
     job: &'a Job,
     topics: &'a Topics,
     pub(crate) first_error: Option<kafka::Error>,
@@ -51,13 +55,19 @@ pub(crate) fn open_producer(connection: &Connection, topics: &Topics) -> cli::Re
 
 impl<'a> Sender<'a> {
     /// Opens the producer, which fences earlier producers with the same ID.
-    pub(crate) fn open(connection: &Connection, job: &'a Job, topics: &'a Topics) -> cli::Result<Self> {
+    pub(crate) fn open(
+        connection: &Connection,
+        job: &'a Job,
+        topics: &'a Topics,
+        encoders: Encoders,
+    ) -> cli::Result<Self> {
         let producer = open_producer(connection, topics)?;
         let output_partition_count =
             producer.partition_count(&topics.to).context(format!("looking for topic {}", topics.to))?;
         Ok(Self {
             producer,
             output_partition_count,
+            encoders,
             job,
             topics,
             first_error: None,
@@ -95,15 +105,36 @@ impl<'a> Sender<'a> {
         let row_count = if is_late { &mut self.late_row_count } else { &mut self.row_count };
         write_row(row, self.job, &mut row_json, row_count);
         write_row_key(row, self.job, &mut key_json);
-        let topic = if is_late { self.topics.late.as_deref() } else { Some(&*self.topics.to) };
-        if let Some(topic) = topic {
-            // The producer's own partitioner is that of the parts topic, which must never change.
-            let partitioner = self.topics.partitioner;
-            let partition = (!is_late && partitioner != Partitioner::Murmur2)
-                .then(|| partitioner.partition(key_json.as_bytes(), self.output_partition_count));
-            self.send(topic, partition, Some(key_json.as_bytes()), row_json.trim_end().as_bytes());
+        let (key, value) = (key_json.as_bytes(), row_json.trim_end().as_bytes());
+        match (is_late, &self.topics.late) {
+            (true, Some(topic)) => self.send(topic, None, Some(key), value),
+            (true, None) => {}
+            (false, _) => {
+                if let Err(reason) = self.send_result(key, value) {
+                    let error =
+                        kafka::Error::Invalid(format!("a result for topic {}: {reason}", self.topics.to));
+                    self.first_error.get_or_insert(error);
+                }
+            }
         }
         (self.row_buffer, self.key_buffer) = (row_json, key_json);
+    }
+
+    /// Encodes a result and sends it to the output topic. Fails if it does not fit the topic's schema.
+    fn send_result(&mut self, key_json: &[u8], value_json: &[u8]) -> Result<(), String> {
+        let (mut key, mut value) = (Cow::Borrowed(key_json), Cow::Borrowed(value_json));
+        if let Some(encoder) = &self.encoders.key {
+            encoder.encode_key(key_json, key.to_mut())?;
+        }
+        if let Some(encoder) = &self.encoders.value {
+            encoder.encode(value_json, value.to_mut())?;
+        }
+        // The producer's own partitioner is that of the parts topic, which must never change.
+        let Topics { to, partitioner, .. } = self.topics;
+        let partition = (*partitioner != Partitioner::Murmur2)
+            .then(|| partitioner.partition(&key, self.output_partition_count));
+        self.send(to, partition, Some(&key), &value);
+        Ok(())
     }
 
     /// Sends a copy of a message with extra headers. An oversized value is truncated.

@@ -13,6 +13,8 @@ use crate::{Args, AtEof};
 pub(crate) struct Topics {
     pub(crate) from: Vec<String>,
     pub(crate) to: String,
+    /// The document, with `--kafka`.
+    pub(crate) document: Option<pipeline::Pipeline>,
     /// The partitioner of the results.
     pub(crate) partitioner: Partitioner,
     pub(crate) late: Option<String>,
@@ -125,8 +127,14 @@ impl Topics {
             if side_outputs.iter().any(|output| matches!(output, Some(SideOutput::Topic(_)))) {
                 return Err(usage_error("a topic for rejected rows needs --from and --to"));
             }
+            if args.registry.is_given() || args.encoding.is_given() {
+                return Err(usage_error("a schema registry is for topics: --from and --to, or --kafka"));
+            }
             return Ok(None);
         };
+        if args.row_input.is_given() {
+            return Err(usage_error("the options for CSV and Parquet are for reading a file"));
+        }
         let late = topic_name(&args.late)?.or_else(|| step.and_then(|step| step.time.late.clone()));
         let step_group =
             document.as_ref().zip(step).map(|(document, step)| format!("{}.{}", document.name, step.name));
@@ -169,6 +177,7 @@ impl Topics {
             from,
             to,
             group,
+            document,
         };
         Ok(Some((topics, connection)))
     }

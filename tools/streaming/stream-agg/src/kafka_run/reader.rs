@@ -1,16 +1,20 @@
 //! Parses the messages of the input topics, and passes their events to a stage.
 
+use cli::Context;
 use kafka::{Message, TopicPartition};
+use schema_registry_options::{DecodeError, Decoder, NEEDS_REGISTRY, is_framed};
 
 use super::copartition::CopartitionCheck;
 use crate::changes::OLD_KEY_HEADER;
 use crate::job::Job;
-use crate::parse::{Batch, MAX_LINE_BYTES, RowError, RowEvent, Scratch};
+use crate::parse::{Batch, MAX_LINE_BYTES, RowError, Scratch};
 use crate::stage::{self, Outcome, Stage};
 
 /// The buffers and checks that all input partitions share.
 pub(super) struct MessageReader<'a> {
     job: &'a Job,
+    /// `None` without a schema registry.
+    decoder: Option<Decoder>,
     batch: Batch,
     scratch: Scratch,
     /// The fields that rows are expected to have.
@@ -20,9 +24,10 @@ pub(super) struct MessageReader<'a> {
 }
 
 impl<'a> MessageReader<'a> {
-    pub(super) fn new(job: &'a Job, input_partitions: &[TopicPartition]) -> Self {
+    pub(super) fn new(job: &'a Job, input_partitions: &[TopicPartition], decoder: Option<Decoder>) -> Self {
         Self {
             job,
+            decoder,
             batch: Batch::default(),
             scratch: job.parser.new_scratch(),
             expected_fields: job.expected_fields.clone(),
@@ -36,7 +41,7 @@ impl<'a> MessageReader<'a> {
     /// only this message.
     ///
     /// # Errors
-    /// Fails if the topics of a join are partitioned differently.
+    /// Fails if the topics of a join are partitioned differently, or if the schema registry cannot be asked.
     #[inline]
     pub(super) fn process(
         &mut self,
@@ -54,8 +59,25 @@ impl<'a> MessageReader<'a> {
                 return Ok(Err(RowError::Change("an update")));
             }
         }
-        let row = message.value().unwrap_or_default();
-        let event = match self.parse(row, is_joined) {
+        let value = message.value().unwrap_or_default();
+        let row = match self.decoder.as_mut().map(|decoder| decoder.decode_value(value)) {
+            None if is_framed(value) => return Ok(Err(RowError::NotConverted(NEEDS_REGISTRY.to_owned()))),
+            None => value,
+            Some(Ok(row)) => row,
+            Some(Err(DecodeError::Message(reason))) => return Ok(Err(RowError::NotConverted(reason))),
+            Some(Err(error)) => return Err(error).context(format!("reading {source} {}", message.offset())),
+        };
+        if row.len() > MAX_LINE_BYTES {
+            return Ok(Err(RowError::TooLong));
+        }
+        self.batch.clear();
+        let parse_result = if is_joined {
+            self.job.parser.parse_joined_row(row, &mut self.scratch, &mut self.batch)
+        } else {
+            self.expected_fields.observe_row(row);
+            self.job.parser.parse_row(row, &mut self.scratch, &mut self.batch)
+        };
+        let event = match parse_result {
             Ok(event) => event,
             Err(error) => return Ok(Err(error)),
         };
@@ -67,18 +89,5 @@ impl<'a> MessageReader<'a> {
             }
         }
         Ok(stage.process(partition_index, &self.batch, &event, row, &mut |_| {}))
-    }
-
-    #[inline]
-    fn parse(&mut self, row: &[u8], is_joined: bool) -> Result<RowEvent, RowError> {
-        if row.len() > MAX_LINE_BYTES {
-            return Err(RowError::TooLong);
-        }
-        self.batch.clear();
-        if is_joined {
-            return self.job.parser.parse_joined_row(row, &mut self.scratch, &mut self.batch);
-        }
-        self.expected_fields.observe_row(row);
-        self.job.parser.parse_row(row, &mut self.scratch, &mut self.batch)
     }
 }
