@@ -602,7 +602,7 @@ mod tests {
     fn topic_state(spec: &TopicSpec, message_count: u64) -> TopicState {
         let mut effective_config = spec.config.clone();
         effective_config.entry("cleanup.policy".to_owned()).or_insert_with(|| "delete".to_owned());
-        TopicState { spec: spec.clone(), effective_config, message_count, id: None }
+        TopicState { spec: spec.clone(), effective_config, message_count, ..TopicState::default() }
     }
 
     fn topics<T: Clone>(topics: &[(&str, T)]) -> BTreeMap<String, T> {
