@@ -105,7 +105,7 @@ expect 0 follow days
 my "ALTER TABLE days DROP PARTITION mon"
 expect 0 follow days
 assert_stderr "mon, a partition of days, .*was truncated or detached"
-[ "$(tail -1 days.rows | jq -r '.op + .src.table')" = "tdays#P#mon" ] || fail "no record of the partition"
+[ "$(tail -1 days.rows | jq -r '.op + (.src | select(.partition).table)')" = "tdays#P#mon" ] || fail "no record of the partition"
 my "CREATE TABLE next LIKE days; RENAME TABLE days TO old, next TO days"
 expect 2 follow days
 assert_stderr "schema_changed: days got rows of another table: RENAME TABLE"
@@ -157,6 +157,7 @@ pg "CREATE TABLE y3(id int PRIMARY KEY); INSERT INTO y3 VALUES (21)"
 pg "ALTER TABLE years ATTACH PARTITION y3 FOR VALUES FROM (20) TO (30)"
 expect 0 pg_follow years --publication root
 assert_stderr "public.y1, a partition of public.years, .*was truncated or detached"
+jq -es '.[-1].src | .partition and .table == "public.y1"' pg.years.rows >/dev/null || fail "no record of the detached partition"
 assert_stderr "public.y3 was attached to the table, and the rows it already had are not in the log"
 expect 0 pg_follow years --publication root
 [ ! -s "$ERR" ] || fail "the warning was repeated"

@@ -32,7 +32,7 @@ assert_gap() {
   expect 2 follow
   assert_stderr "log_gaps: the publication p $4"
   expect 0 follow --resnapshot
-  assert_records 'map([.op, .after.id]) == [["t", null], ["r", 2]]'
+  assert_records 'map([.op, .after.id]) == [["t", null], ["r", 2]] and .[0].src == .[1].src'
   pg "UPDATE s.t SET n = 1"
   expect 0 follow
   assert_records 'map(.after) == [{id: 2, n: 1}]'

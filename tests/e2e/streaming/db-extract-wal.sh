@@ -105,6 +105,7 @@ pg "TRUNCATE parts"
 expect 0 timeout 240 db-extract "${PARTS[@]}" --until now
 cp parts.rows "$OUT"
 assert_records 'map(.op + " " + .src.table) == ["c parts", "c parts", "t public.part_1", "t parts"]'
+assert_records 'map(.src.partition) == [null, null, true, null]'
 proved "truncating a partition is not reported as truncating the table"
 db-extract "${PARTS[@]}" >"$OUT" 2>"$ERR" &
 pid=$!

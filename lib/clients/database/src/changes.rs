@@ -153,15 +153,21 @@ pub(crate) fn append_snapshot_rows(snapshot: &Batch, [db, table, lsn]: [&str; 3]
 }
 
 /// Appends a truncate record (op `t`) that belongs to no transaction in the log.
-pub(crate) fn append_truncate([db, table, lsn]: [&str; 3], batch: &mut Batch) {
+pub(crate) fn append_truncate([db, table, lsn]: [&str; 3], is_partition: bool, batch: &mut Batch) {
     let line = format!(
-        "{{\"record\":\"row_change\",\"op\":\"t\",\"before\":null,\"after\":null,\"src\":{{\"db\":{},\"table\":{},\"lsn\":{},\"tx\":null,\"seq\":null,\"ts\":null}}}}\n",
+        "{{\"record\":\"row_change\",\"op\":\"t\",\"before\":null,\"after\":null,\"src\":{{\"db\":{},\"table\":{},\"lsn\":{},\"tx\":null,\"seq\":null,\"ts\":null{}}}}}\n",
         json::quoted(db),
         json::quoted(table),
         json::quoted(lsn),
+        partition_field(is_partition),
     );
     batch.lines.extend_from_slice(line.as_bytes());
     batch.rows += 1;
+}
+
+/// Returns the last field of `src`, which only the truncate of a partition has.
+pub(crate) fn partition_field(is_partition: bool) -> &'static str {
+    if is_partition { ",\"partition\":true" } else { "" }
 }
 
 /// Returns the warning for a truncated or detached partition, whose rows the log does not list.

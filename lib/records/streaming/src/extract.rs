@@ -173,4 +173,7 @@ pub struct ChangeSource {
     pub seq: Option<u64>,
     /// The commit time; null for snapshot rows.
     pub ts: Option<String>,
+    /// True if only the partition named in `table` was truncated; otherwise absent.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub partition: bool,
 }

@@ -103,7 +103,7 @@
 //! never in the log, such as generated columns in PostgreSQL, are left out.
 //!
 //! If a partition is truncated, dropped or detached, the log does not name the removed rows. You get a record
-//! `t` with the name of the partition in `src.table`, and a message.
+//! `t` with the name of the partition in `src.table` and `src.partition` true, and a message.
 //!
 //! - PostgreSQL: set `wal_level` to logical, and run `CREATE PUBLICATION orders FOR TABLE orders`. A table
 //!   without a primary key first needs `REPLICA IDENTITY FULL`, or its updates and deletes then fail. The first

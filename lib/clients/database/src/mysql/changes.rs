@@ -231,7 +231,7 @@ impl BinlogSource {
             return Err(Error::unavailable("the table was altered while its snapshot started"));
         }
         if self.cdc.has_delivered_rows {
-            changes::append_truncate([&self.schema, &self.table, &self.position.to_text()], batch);
+            changes::append_truncate([&self.schema, &self.table, &self.position.to_text()], false, batch);
         }
         self.phase = Phase::Snapshot(Box::new(reader), corrections);
         Ok(())
@@ -673,7 +673,7 @@ impl BinlogSource {
         self.transaction.change_count += 1;
         let Transaction { gtid, change_count, .. } = &self.transaction;
         let source_suffix = format!(
-            ",\"src\":{{\"db\":{},\"table\":{},\"lsn\":{},\"tx\":{},\"seq\":{change_count},\"ts\":\"{}\"}}}}\n",
+            ",\"src\":{{\"db\":{},\"table\":{},\"lsn\":{},\"tx\":{},\"seq\":{change_count},\"ts\":\"{}\"{}}}}}\n",
             json::quoted(&self.schema),
             json::quoted(
                 &partition.map_or(self.table.clone(), |partition| format!("{}#P#{partition}", self.table))
@@ -681,6 +681,7 @@ impl BinlogSource {
             json::quoted(&self.position.to_text()),
             gtid.as_deref().map_or("null".to_owned(), json::quoted),
             time::rfc3339(i64::from(seconds) * 1_000_000),
+            changes::partition_field(partition.is_some()),
         );
         out.extend_from_slice(source_suffix.as_bytes());
         batch.rows += 1;

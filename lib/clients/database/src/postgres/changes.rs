@@ -326,7 +326,7 @@ impl SlotSource {
         }
         for (oid, name) in std::mem::take(&mut self.detached_partitions) {
             self.position.tables.remove(&oid);
-            changes::append_truncate([&self.database, &name, &pgoutput::format_lsn(lsn)], batch);
+            changes::append_truncate([&self.database, &name, &pgoutput::format_lsn(lsn)], true, batch);
             batch.warnings.push(changes::partition_truncated_warning(&self.table.name, &name));
         }
     }
@@ -348,12 +348,13 @@ impl SlotSource {
         let row = rows.first().ok_or_else(unexpected_response)?;
         let (snapshot, snapshot_lsn): (String, String) = (row.get(0), row.get(1));
         self.snapshot = Snapshot::parse(&snapshot).zip(pgoutput::parse_lsn(&snapshot_lsn));
+        // Sinks order records by LSN. A later change may commit before the snapshot's, but not before the slot's.
+        let slot_lsn = pgoutput::format_lsn(self.confirmed_lsn);
         if self.cdc.has_delivered_rows {
-            changes::append_truncate([&self.database, &self.options.table, &snapshot_lsn], batch);
+            changes::append_truncate([&self.database, &self.options.table, &slot_lsn], false, batch);
         }
-        let at = Some(pgoutput::format_lsn(self.confirmed_lsn));
         self.position = LogPosition {
-            at,
+            at: Some(slot_lsn),
             saw: Some(snapshot),
             saw_until: Some(snapshot_lsn),
             ..std::mem::take(&mut self.position)
@@ -374,7 +375,7 @@ impl SlotSource {
     fn read_snapshot(&mut self, mut reader: Box<table::Reader>, batch: &mut Batch) -> Result<PollStatus> {
         let mut snapshot = Batch::default();
         let has_more = reader.next_batch(&mut snapshot)?;
-        let lsn = self.position.saw_until.as_deref().unwrap_or_default();
+        let lsn = self.position.at.as_deref().unwrap_or_default();
         changes::append_snapshot_rows(&snapshot, [&self.database, &self.options.table, lsn], batch);
         if has_more {
             self.phase = Phase::Snapshot(reader);
@@ -632,9 +633,10 @@ impl SlotSource {
         let Transaction { xid, commit_lsn, committed_at, change_count, .. } = &mut self.transaction;
         *change_count += 1;
         let source_suffix = format!(
-            ",\"src\":{{\"db\":{},\"table\":{},\"lsn\":\"{commit_lsn}\",\"tx\":{xid},\"seq\":{change_count},\"ts\":\"{committed_at}\"}}}}\n",
+            ",\"src\":{{\"db\":{},\"table\":{},\"lsn\":\"{commit_lsn}\",\"tx\":{xid},\"seq\":{change_count},\"ts\":\"{committed_at}\"{}}}}}\n",
             json::quoted(&self.database),
             json::quoted(partition.unwrap_or(&self.options.table)),
+            changes::partition_field(partition.is_some()),
         );
         batch.lines.extend_from_slice(source_suffix.as_bytes());
         batch.rows += 1;
