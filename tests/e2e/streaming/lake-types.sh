@@ -35,6 +35,12 @@ echo '{"at":"2026-01-31T12:00:00Z"}' | expect 0 declared lake-sink --url file:da
 assert_records '.[0].file | startswith("dt=2026-01-31/")'
 proved "declared types apply from the first batch on, except to a masked column and to times in a text column"
 
+"$DUCKDB" -c 'import duckdb
+duckdb.sql("SELECT 1::double AS ratio, NULL::decimal(8,2) AS refund, 3::decimal(5,3) AS rate").write_parquet("export.parquet")'
+expect 0 lake-sink --url file:exported --in export.parquet
+assert_duckdb exported 'typeof(ratio), typeof(refund), typeof(rate)' 'DOUBLE DECIMAL(8,2) DECIMAL(5,3)'
+proved "the columns of a Parquet file keep their types"
+
 expect 0 load piped '{"id":1,"coupon":null,"refund":null}'
 expect 0 load piped '{"id":2,"coupon":"SAVE10","refund":9.5}' '{"id":3,"coupon":"SAVE10","refund":120.25}'
 assert_duckdb piped "count(*), count_if(coupon = 'SAVE10'), max(refund)" '3 2 120.25'

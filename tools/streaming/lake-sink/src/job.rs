@@ -4,7 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use cli::{Context, Error};
-use lake::{Schema, SourceTypes};
+use lake::Schema;
 use message::change::PlainRowGuard;
 use pipeline::{Kafka, Partition, PartitionSource, Roll, Sink, Span};
 use streaming_records::SourceColumns;
@@ -117,6 +117,12 @@ impl Job {
         let topic_arg = args.topic.as_ref().map(|topic| topic.0.clone());
         let is_line_input =
             !args.check && !args.compact && !args.expire && !matches!(args.input, RowSource::Topics(_));
+        if args.row_input.is_given() && (args.messages || !is_line_input) {
+            return Err(Error::invalid(
+                "reading arguments",
+                "the options for CSV, Parquet and Avro need a file of rows",
+            ));
+        }
         if args.input == RowSource::Topics(Vec::new()) && topics.is_empty() {
             return Err(Error::invalid("reading arguments", "--in topics needs a step of a pipeline"));
         }
@@ -196,16 +202,12 @@ impl Job {
     }
 }
 
-/// Returns the column types that the command which runs lake-sink declares, as `db-extract --into` does.
-pub(crate) fn declared_types() -> cli::Result<SourceTypes> {
-    let mut types = SourceTypes::default();
-    if let Some(text) = std::env::var(SourceColumns::VARIABLE).ok().filter(|text| !text.is_empty()) {
-        let source = SourceColumns::parse(&text).invalid(format!("reading {}", SourceColumns::VARIABLE))?;
-        for (column, type_name) in &source.columns {
-            types.declare(column, type_name);
-        }
+/// Returns the columns that the command which runs lake-sink declares, as `db-extract --into` does.
+pub(crate) fn declared_columns() -> cli::Result<SourceColumns> {
+    match std::env::var(SourceColumns::VARIABLE).ok().filter(|text| !text.is_empty()) {
+        Some(text) => SourceColumns::parse(&text).invalid(format!("reading {}", SourceColumns::VARIABLE)),
+        None => Ok(SourceColumns::default()),
     }
-    Ok(types)
 }
 
 fn load_schema(file: &cli::Input) -> cli::Result<Schema> {

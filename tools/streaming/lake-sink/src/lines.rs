@@ -11,7 +11,7 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use process::StopSignal;
 
 use crate::Args;
-use crate::job::RowSource;
+use crate::job::{RowSource, declared_columns};
 use crate::run::{CommitTrigger, Loader, Row, RowOrigin};
 
 /// The maximum length of a line.
@@ -24,7 +24,9 @@ pub(crate) fn load(
     args: &Args,
     stop: &Arc<StopSignal>,
 ) -> cli::Result<()> {
-    let mut lines = LineReader::new(input.rows(stop)?, MAX_LINE_BYTES)
+    loader.declare_columns(&declared_columns()?);
+    let mut has_read_input = false;
+    let mut lines = LineReader::new(args.row_input.open(input, stop)?, MAX_LINE_BYTES)
         .with_name_checker(loader.job.expected_fields(args.messages));
     let context = format!("reading {}", args.input);
     let mut resume_state = ResumeState::new(loader, args, BatchId::current()?);
@@ -42,8 +44,7 @@ pub(crate) fn load(
         loader.commit_if_due()?;
         let wakeup = match lines.input() {
             input if input.has_buffered_data() => Wakeup::Input,
-            input => wait_for_input(input.input().as_fd(), stop, loader.time_until_commit())
-                .unavailable(&context)?,
+            input => wait_for_input(input.as_fd(), stop, loader.time_until_commit()).unavailable(&context)?,
         };
         match wakeup {
             Wakeup::Input => {}
@@ -53,7 +54,13 @@ pub(crate) fn load(
                 break;
             }
         }
-        match lines.fill() {
+        let filled = lines.fill();
+        if !std::mem::replace(&mut has_read_input, true)
+            && let Some(columns) = lines.input().columns()
+        {
+            loader.declare_columns(&columns);
+        }
+        match filled {
             Ok(true) => {}
             Ok(false) => break,
             Err(_) if stop.is_requested() => {

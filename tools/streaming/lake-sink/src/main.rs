@@ -1,7 +1,7 @@
 //! Writes rows to a lake of Parquet files.
 //!
-//! It reads one JSON object a line, writes Parquet files into folders, and adds them to the lake's log. It
-//! prints a record for each file added.
+//! It reads one JSON object a line, or a CSV, TSV, Parquet or Avro file. It writes Parquet files into folders,
+//! adds them to the lake's log, and prints a record for each file added.
 //!
 //! To load a file, with a folder for each day:
 //!
@@ -43,10 +43,10 @@
 //! # Columns
 //! `--row-schema FILE` defines the columns, a JSON object of names and types: bool, int, double,
 //! decimal(P,S), string, timestamp, date, json. By default, they are the columns of the lake. A new column
-//! gets the type that its source declares, as in `db-extract --into`, if the values fit it. Otherwise the type
-//! is found from the first 10000 rows, or from the first value of a column that is null in all of them.
-//! Values of mixed types, nested values and numbers of more than 38 digits are stored as JSON. Numbers with up
-//! to 12 decimal places are decimals. Missing fields are null.
+//! gets the type that its source declares, as a Parquet file or `db-extract --into` does, if the values fit
+//! it. Otherwise the type is found from the first 10000 rows, or from the first value of a column that is null
+//! in all of them. Values of mixed types, nested values and numbers of more than 38 digits are stored as JSON.
+//! Numbers with up to 12 decimal places are decimals. Missing fields are null.
 //!
 //! Columns adapt to later rows: new fields become new columns, whole numbers become decimals, and decimals
 //! get more digits. A column that outgrows 38 digits becomes a double, if that changes none of its numbers.
@@ -207,6 +207,8 @@ struct Args {
     metrics: cli::MetricsArgs,
     #[command(flatten)]
     clock: cli::ClockArgs,
+    #[command(flatten)]
+    row_input: row_options::RowInputArgs,
 }
 
 /// The options for reaching a bucket.

@@ -15,12 +15,12 @@ use message::change::{PlainRowGuard, UnexpectedChangeRecord};
 use pipeline::PartitionSource;
 use process::StopSignal;
 use records::Reject;
-use streaming_records::LakeFile;
+use streaming_records::{LakeFile, SourceColumns};
 
 use crate::Args;
 use crate::job::{Job, RowSource};
 use crate::topic_identity::recreated_error;
-use crate::{job, lines, maintain, topics};
+use crate::{lines, maintain, topics};
 
 /// The number of rows from which a schema is inferred if none is given.
 const SAMPLE_ROWS: usize = 10_000;
@@ -80,10 +80,7 @@ pub(crate) fn run(job: &Job, lake: Lake, args: &Args, stop: &Arc<StopSignal>, ou
         stop,
     };
     let load_result = match &args.input {
-        RowSource::Input(input) => {
-            loader.set_source_types(job::declared_types()?);
-            lines::load(&mut loader, input, args, stop)
-        }
+        RowSource::Input(input) => lines::load(&mut loader, input, args, stop),
         RowSource::Topics(topics) => {
             let topics = if topics.is_empty() { &job.topics } else { topics };
             topics::load(&mut loader, topics, args, stop)
@@ -258,10 +255,12 @@ impl<'a> RowOrigin<'a> {
 }
 
 impl Loader<'_> {
-    /// Sets the column types that the source declares, for columns that are new or must change.
-    pub(crate) fn set_source_types(&mut self, mut types: SourceTypes) {
-        types.drop_unsuitable(&self.job.partition_dirs);
-        self.source_types = types;
+    /// Adds the column types that the source declares, for columns that are new or must change.
+    pub(crate) fn declare_columns(&mut self, source: &SourceColumns) {
+        for (column, type_name) in &source.columns {
+            self.source_types.declare(column, type_name);
+        }
+        self.source_types.drop_unsuitable(&self.job.partition_dirs);
     }
 
     /// Rewrites the earlier files of the topics in which a column's type has changed.
@@ -559,12 +558,17 @@ impl Loader<'_> {
         error: InvalidRow,
     ) -> cli::Result<()> {
         self.counts.rejected_rows += 1;
+        // A row that could not be converted to JSON comes with its own reason and text.
+        let unconverted = row_options::InvalidRow::from_line(row.value);
+        let error = unconverted
+            .as_ref()
+            .map_or(error, |row| InvalidRow { field: None, reason: row.reason.to_owned() });
         let Some(reject) = &mut self.reject_writer else {
             let field = error.field.map(|field| format!("{field}: ")).unwrap_or_default();
             return Err(Error::invalid(row.location(topic, partition), format!("{field}{}", error.reason))
                 .hint("--reject FILE keeps such rows and continues"));
         };
-        let origin_bytes = row.origin.bytes();
+        let origin_bytes = unconverted.map_or_else(|| row.origin.bytes(), |row| row.text.into());
         reject.write(&Reject {
             rule: error.field.is_some().then(|| "column".to_owned()),
             field: error.field,
