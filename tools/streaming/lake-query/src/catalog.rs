@@ -125,6 +125,12 @@ fn text_summary(table: &LakeTable) -> Value {
 pub(crate) fn print_ddl(selection: &TableSelection, stop: &Arc<StopSignal>, out: &mut Out) -> cli::Result {
     let (url, topics) = selection.topics(stop)?;
     for topic in topics {
+        if topic.has_outdated_files {
+            cli::warn(format!(
+                "{}: earlier files have another type for a column, which Athena cannot read until you run lake-sink --compact",
+                topic.name
+            ));
+        }
         out.write(topic.athena_ddl(&url, &selection.database).as_bytes())?;
     }
     Ok(Answer::Yes)

@@ -55,7 +55,7 @@
 //! The table has the name of the topic, with underscores for dots and hyphens. Names are not case-sensitive.
 //! Its columns are the fields of the rows, and the folders, such as `dt`. A condition on a folder column
 //! reads only the matching folders. A query sees only committed files, so each row is there once, and it is
-//! not affected by later writes.
+//! not affected by later writes or by compaction.
 //!
 //! The SQL dialect is that of DataFusion, close to PostgreSQL:
 //! <https://datafusion.apache.org/user-guide/sql/>. Statements that write, create or set something are
@@ -74,6 +74,9 @@
 //! lake-query ddl --lake s3://data/lake --database lakedb >tables.sql
 //! lake-query --athena --database lakedb --workgroup reports --sql report.sql --param since=2026-01-01
 //! ```
+//!
+//! Run the statements again for new folders and columns. If a column has changed its type, they drop the
+//! table and create it again; its files stay.
 //!
 //! Parameters are numbers or texts; for other types, write `CAST($since AS date)`. The amount of scanned
 //! data, which you pay for, is shown on standard error. After a signal or `--timeout`, the query is
