@@ -380,6 +380,7 @@ impl FieldStats {
     pub(crate) fn column_type(&self) -> ColumnType {
         let is_exact_number = self.kinds & !(KIND_INT | KIND_DECIMAL) == 0;
         match (self.declared, u8::try_from(self.scale)) {
+            (Some(ColumnType::Timestamp), _) if self.kinds == KIND_DATE => ColumnType::Date,
             (Some(declared), _) if !self.has_misfit => declared,
             (Some(ColumnType::Decimal { .. }), Ok(scale))
                 if is_exact_number && self.integer_digits + self.scale <= 38 =>

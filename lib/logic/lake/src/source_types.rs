@@ -28,9 +28,9 @@ impl SourceTypes {
         self.0.get(column).copied()
     }
 
-    /// Drops the types by which `partitioning` cannot partition, so that the values decide. A text column
-    /// may hold times, for example.
-    pub fn drop_unsuitable(&mut self, partitioning: &[Partition]) {
+    /// Drops the types by which `partitioning` cannot partition, so that the values decide. The column of a
+    /// `day` or `hour` level counts as a timestamp, even if its source says text or its times have no `T`.
+    pub fn adapt_to(&mut self, partitioning: &[Partition]) {
         use ColumnType::{Date, Double, Json, Timestamp};
         self.0.retain(|name, column_type| {
             partitioning.iter().all(|level| match &level.source {
@@ -42,5 +42,10 @@ impl SourceTypes {
                 _ => true,
             })
         });
+        for level in partitioning {
+            if let PartitionSource::Day(field) | PartitionSource::Hour(field) = &level.source {
+                self.0.entry(field.clone()).or_insert(Timestamp);
+            }
+        }
     }
 }

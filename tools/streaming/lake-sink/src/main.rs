@@ -61,7 +61,7 @@
 //!
 //! # Folders
 //! `--partition` names the folders, outermost first: `topic`, `FIELD`, `NAME=FIELD`, `NAME=day(FIELD)`,
-//! `NAME=hour(FIELD)`. Times are in UTC. The names follow Hive's rules.
+//! `NAME=hour(FIELD)`. Times are in UTC, also those without a zone. The names follow Hive's rules.
 //!
 //! # Files
 //! Rows are committed at `--roll-bytes`, at `--roll-age`, when there are more than 64 folders, and at the

@@ -79,6 +79,7 @@ pub(crate) fn run(job: &Job, lake: Lake, args: &Args, stop: &Arc<StopSignal>, ou
         topic_ids: BTreeMap::new(),
         stop,
     };
+    loader.source_types.adapt_to(&job.partition_dirs);
     let load_result = match &args.input {
         RowSource::Input(input) => lines::load(&mut loader, input, args, stop),
         RowSource::Topics(topics) => {
@@ -260,7 +261,7 @@ impl Loader<'_> {
         for (column, type_name) in &source.columns {
             self.source_types.declare(column, type_name);
         }
-        self.source_types.drop_unsuitable(&self.job.partition_dirs);
+        self.source_types.adapt_to(&self.job.partition_dirs);
     }
 
     /// Rewrites the earlier files of the topics in which a column's type has changed.
