@@ -68,6 +68,17 @@ assert len(found) == 1 and len(nulls) == 3, (adds, folders)
 assert len(adds) - 1 == len(folders) - 3 == 15, (len(adds), len(folders))
 END
 proved "the statements parse as Hive SQL, and add every partition despite hostile names, or let Hive discover it"
+# assert_statements ROW KINDS: adds the row, and asserts the first words of the statements.
+assert_statements() {
+  echo "$1" | expect 0 lake-sink --url file:grown --partition shop --append
+  expect 0 lake-query ddl --lake file:grown
+  [ "$(grep -oE '^(DROP|CREATE)|REPLACE COLUMNS|ADD IF' "$OUT" | xargs)" = "$2" ] || fail "other statements than $2: $(cat "$OUT")"
+}
+assert_statements '{"shop":"a","fee":1}' 'CREATE ADD IF'
+assert_statements '{"shop":"a","fee":1,"note":"x"}' 'CREATE REPLACE COLUMNS ADD IF'
+[ "$(grep -c '`note` string' "$OUT")" = 2 ] || fail "the new column is missing: $(cat "$OUT")"
+assert_statements '{"shop":"a","fee":1.5}' 'DROP CREATE ADD IF'
+proved "a new column is added to an existing table, and a new type creates the table and its partitions again"
 for topic in a.b A-b; do echo '{"n":1}' | lake-sink --url file:alike --topic "$topic" --partition topic >/dev/null; done
 expect 2 lake-query ddl --lake file:alike
 assert_stderr "several topics would be the table a_b"

@@ -36,3 +36,24 @@ expect 0 warehouse-load apply --url "$PG" --password file:pw --table fees --lake
 [ "$(postgres_do "$WORK/pg" -At -c 'SELECT count(*), sum(fee), max(shop), bool_and(paid) FROM fees')" = '5|12345678901234578.125|north|t' ] ||
   fail "the warehouse has other rows"
 proved "integers widen to decimals, new fields are added, and every reader gets all rows"
+
+# The warehouse lags behind a compaction, and then behind the expiry of the replaced files.
+load() { warehouse-load apply --url "$PG" --password file:pw --table fees --lake file:lake --topic fees; }
+add() { for id; do echo "{\"id\":$id,\"fee\":1}" | expect 0 sink --append; done; }
+purge() { expect 0 lake-sink --url file:lake --compact --expire --at "$(date -ud '25 hours' +%FT%TZ)"; }
+assert_ids() { [ "$(postgres_do "$WORK/pg" -At -c 'SELECT count(*), max(id) FROM fees')" = "$1|$1" ] || fail "the warehouse has not $1 rows"; }
+add 6 7
+expect 0 lake-sink --url file:lake --compact
+expect 0 load
+assert_records 'map(.rows) == [1, 1]'
+purge
+add 8
+expect 0 load
+assert_ids 8
+add 9
+expect 0 lake-sink --url file:lake --compact
+purge
+expect 2 load
+assert_stderr 'lake-sink --expire has removed it'
+assert_ids 8
+proved "warehouse-load loads each commit once across compaction, and refuses one whose files have expired"
