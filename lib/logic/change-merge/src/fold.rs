@@ -109,8 +109,15 @@ impl<'a, K: Clone + Eq + Hash> Fold<'a, K> {
     }
 
     pub(crate) fn apply(&mut self, change: &Change<K>) -> Outcome {
-        let age = self.age(change, &change.key);
+        let mut age = self.age(change, &change.key);
         let has_row = self.has_row(&change.key);
+        // A relay splits an update that changes its topic's key into a delete and an insert at the same position.
+        // The target's key may be the same in both.
+        let is_insert =
+            change.kind != Kind::Snapshot && change.after.is_some() && change.unchanged.is_empty();
+        if age == Age::Duplicate && is_insert && !has_row && change.age(self.floor) == Age::Newer {
+            age = Age::Newer;
+        }
         let mut is_applied = age >= Age::Tie;
         let mut row = None;
         if let Some(after) = change.after.as_ref().filter(|_| is_applied) {

@@ -259,6 +259,16 @@ fn the_truncate_of_a_partition_is_rejected_also_in_a_later_run() {
 }
 
 #[test]
+fn an_update_that_was_split_into_a_delete_and_an_insert_keeps_its_row() {
+    let (delete, insert) = (record("d", 2, Some(1), Value::Null), record("c", 2, None, row(1, 2)));
+    for halves in [[delete.clone(), insert.clone()], [insert, delete]] {
+        let target =
+            Memory::loaded(&[&[record("c", 1, None, row(1, 1))], &halves[..], &halves[..]].concat(), 1);
+        assert_eq!(target.rows()[&1], row(1, 2));
+    }
+}
+
+#[test]
 fn debeziums_key_change_keeps_the_long_value() {
     let records = [
         json!({"op": "c", "after": row(1, 7), "source": {"lsn": 1}}),
