@@ -1,6 +1,6 @@
 //! The state of the `dedupe` rule: the last N keys, or the keys within a time window.
 
-use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::rc::Rc;
 
 use jiff::SignedDuration;
@@ -19,14 +19,16 @@ pub(crate) struct DedupeState {
     key_window: KeyWindow,
     /// The key and time of the current row, until the row is written or dropped.
     pending_key: Option<(String, Option<DateTime>)>,
+    /// The time of the last row that was written.
+    previous_time: Option<DateTime>,
     /// Whether a key had to be evicted before its time window ended.
     pub(crate) has_overflowed: bool,
 }
 
 #[derive(Debug)]
 enum KeyWindow {
-    /// The most recent keys, as a set and in order of arrival.
-    Last(HashSet<Rc<str>>, VecDeque<Rc<str>>),
+    /// The most recent keys, each with its number in the order of arrival, and the keys by that number.
+    Last(HashMap<Rc<str>, u64>, BTreeMap<u64, Rc<str>>),
     /// The length of the time window, the row time of each key, and the keys ordered by that time.
     Within(SignedDuration, HashMap<Rc<str>, DateTime>, BTreeSet<(DateTime, Rc<str>)>),
 }
@@ -35,19 +37,25 @@ impl DedupeState {
     /// Creates the empty state for a rule.
     pub(crate) fn new(rule: &Dedupe) -> Self {
         let key_window = match rule.within {
-            None => KeyWindow::Last(HashSet::new(), VecDeque::new()),
+            None => KeyWindow::Last(HashMap::new(), BTreeMap::new()),
             Some(span) => {
                 let span = SignedDuration::from_millis(span.ms.cast_signed());
                 KeyWindow::Within(span, HashMap::new(), BTreeSet::new())
             }
         };
-        Self { max_keys: rule.last as usize, key_window, pending_key: None, has_overflowed: false }
+        Self {
+            max_keys: rule.last as usize,
+            key_window,
+            pending_key: None,
+            previous_time: None,
+            has_overflowed: false,
+        }
     }
 
     /// Returns whether a key is new. A new key stays pending until `commit_pending` or `discard_pending`.
     pub(crate) fn check_key(&mut self, key: String, time: Option<DateTime>) -> bool {
         let is_new = match (&self.key_window, time) {
-            (KeyWindow::Last(keys, _), _) => !keys.contains(key.as_str()),
+            (KeyWindow::Last(keys, _), _) => !keys.contains_key(key.as_str()),
             (KeyWindow::Within(span, keys, _), Some(time)) => {
                 keys.get(key.as_str()).is_none_or(|seen_at| time.duration_since(*seen_at).abs() > *span)
             }
@@ -64,12 +72,13 @@ impl DedupeState {
         match (&mut self.key_window, time) {
             (KeyWindow::Last(keys, order), _) => {
                 if order.len() == self.max_keys
-                    && let Some(oldest) = order.pop_front()
+                    && let Some((_, oldest)) = order.pop_first()
                 {
                     keys.remove(&oldest);
                 }
-                keys.insert(Rc::clone(&key));
-                order.push_back(key);
+                let number = order.last_key_value().map_or(0, |(number, _)| number + 1);
+                keys.insert(Rc::clone(&key), number);
+                order.insert(number, key);
             }
             (KeyWindow::Within(span, keys, order), Some(time)) => {
                 // Keep the later of the two times, since it stays in the window longer.
@@ -81,13 +90,14 @@ impl DedupeState {
                 }
                 keys.insert(Rc::clone(&key), time);
                 order.insert((time, key));
-                let newest_time = order.last().map_or(time, |(newest_time, _)| *newest_time);
+                // Two rows must agree that time has advanced, so that one with a wrong date expires no key.
+                let now = self.previous_time.replace(time).map_or(time, |previous| previous.min(time));
                 while let Some((oldest, key)) = order.first() {
                     let is_full = order.len() > self.max_keys;
-                    if !is_full && newest_time.duration_since(*oldest) <= *span {
+                    if !is_full && now.duration_since(*oldest) <= *span {
                         break;
                     }
-                    self.has_overflowed |= is_full && newest_time.duration_since(*oldest) <= *span;
+                    self.has_overflowed |= is_full && now.duration_since(*oldest) <= *span;
                     keys.remove(key);
                     order.pop_first();
                 }
@@ -103,13 +113,17 @@ impl DedupeState {
             |row: &Option<Row>| row.as_ref().and_then(|row| step::dedupe_key(row, paths).ok()?);
         match (dedupe_key_of(&change.before), dedupe_key_of(&change.after), &mut self.key_window) {
             (Some(before), Some(after), _) if before == after => {}
-            (Some(before), _, KeyWindow::Last(keys, _)) => drop(keys.remove(before.as_str())),
+            (Some(before), _, KeyWindow::Last(keys, order)) => {
+                if let Some(number) = keys.remove(before.as_str()) {
+                    order.remove(&number);
+                }
+            }
             (Some(before), _, KeyWindow::Within(_, keys, order)) => {
                 if let Some((key, time)) = keys.remove_entry(before.as_str()) {
                     order.remove(&(time, key));
                 }
             }
-            (None, Some(after), KeyWindow::Last(keys, _)) if keys.contains(after.as_str()) => {}
+            (None, Some(after), KeyWindow::Last(keys, _)) if keys.contains_key(after.as_str()) => {}
             (None, Some(after), KeyWindow::Within(_, keys, _)) if keys.contains_key(after.as_str()) => {}
             (None, _, KeyWindow::Last(keys, order)) => (*keys, *order) = Default::default(),
             (None, _, KeyWindow::Within(_, keys, order)) => (*keys, *order) = Default::default(),
@@ -153,6 +167,19 @@ mod tests {
         assert!(!is_new("a", "10:15:00"));
         assert!(is_new("b", "10:20:01"));
         assert!(is_new("c", "10:21:00"));
+    }
+
+    #[test]
+    fn a_row_from_the_far_future_expires_no_key() {
+        let mut state = dedupe_state("dedupe: {key: [id], within: 10m, time: ts}");
+        let rows = [("a", "2026"), ("x", "2062"), ("b", "2026"), ("a", "2026"), ("b", "2026")];
+        let is_new = rows.map(|(key, year)| {
+            let was_new =
+                state.check_key(key.to_owned(), Some(format!("{year}-01-01T10:00").parse().unwrap()));
+            state.commit_pending();
+            was_new
+        });
+        assert_eq!(is_new, [true, true, true, false, false]);
     }
 
     #[test]

@@ -1,9 +1,9 @@
 //! Filters, converts or masks rows by rules.
 //!
-//! It reads one JSON object a line, and prints the resulting rows. The rules come from `clean` of a source in
-//! the pipeline document, or from `--rule`. They are applied in order. bareplane-pipeline(5) explains all
-//! rules: require, keep, drop, rename, copy, format, cast, default, trim, lower, upper, range, match,
-//! `one_of`, mask, hash, discard, purge, dedupe, jq, schema.
+//! It reads one JSON object a line, or a CSV, Parquet or Avro file, and prints the resulting rows as JSON. The
+//! rules come from `clean` of a source in the pipeline document, or from `--rule`. They are applied in order.
+//! bareplane-pipeline(5) explains all rules: require, keep, drop, rename, copy, format, cast, default, trim,
+//! lower, upper, range, match, `one_of`, mask, hash, discard, purge, dedupe, jq, schema.
 //!
 //! To apply the rules of a document, or rules on the command line:
 //!
@@ -114,6 +114,7 @@ mod row;
 mod runner;
 mod schema;
 mod step;
+mod value_set;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -162,6 +163,8 @@ struct Args {
     now: Option<Timestamp>,
     #[command(flatten)]
     metrics: MetricsArgs,
+    #[command(flatten)]
+    row_input: row_options::RowInputArgs,
 }
 
 /// The value of `--max-reject`: a number of rows, or a percentage of the input.
@@ -216,7 +219,7 @@ fn clean_input(args: &Args, rules: Vec<Rule>, out: &mut Out) -> cli::Result {
     let cleaner = Cleaner::new(rules, now, |hash| load_hash_key(args, hash))?;
     let rejects = args.reject.as_deref().map(cli::RejectWriter::create).transpose()?;
     let mut runner = Runner::new(&args.rows, cleaner, expected_fields, rejects, out)?;
-    let clean_result = runner.clean_all(&args.rows);
+    let clean_result = runner.clean_all(&args.rows, &args.row_input);
     let counts = runner.counts;
     if runner.cleaner.has_dedupe_overflowed() {
         cli::warn("dedupe: more keys than `last` allows within the time: the oldest were dropped");
@@ -253,7 +256,10 @@ fn load_rules(args: &Args) -> cli::Result<Vec<Rule>> {
                 .hint(format!("there are: {}", source_names.join(", ")))
         })?;
         rules = source.clean;
-        schema = pipeline.topics.get(&source.to).and_then(|topic| topic.schema.clone());
+        // The schema of an Avro or Protobuf topic is checked when the rows are encoded.
+        let topic =
+            pipeline.topics.get(&source.to).filter(|topic| topic.format == pipeline::ValueFormat::Json);
+        schema = topic.and_then(|topic| topic.schema.clone());
     }
     for rule_text in &args.rules {
         let parsed_rules = pipeline::clean::parse(rule_text);

@@ -7,6 +7,7 @@ use cli::{Context, Error, Input, Out, RejectWriter};
 use ndjson::{FieldNameChecker, Line, LineReader};
 use process::StopSignal;
 use records::Reject;
+use row_options::{InvalidRow, RowInputArgs};
 
 use crate::cleaner::Cleaner;
 use crate::mask_guard::has_more_than_a_key;
@@ -91,8 +92,8 @@ impl<'a> Runner<'a> {
     /// # Errors
     /// Fails if a mask matches nothing, at the first bad row without `--reject`, on a signal, or if reading
     /// or writing fails.
-    pub(crate) fn clean_all(&mut self, input: &Input) -> cli::Result<()> {
-        let read_result = self.read_lines(input);
+    pub(crate) fn clean_all(&mut self, input: &Input, options: &RowInputArgs) -> cli::Result<()> {
+        let read_result = self.read_lines(input, options);
         // The rows before a failure are still written, unless a mask is unmatched.
         self.release_held()?;
         if let Err(unmatched_error) = self.require_masks_matched() {
@@ -108,9 +109,9 @@ impl<'a> Runner<'a> {
         Ok(())
     }
 
-    fn read_lines(&mut self, input: &Input) -> cli::Result<()> {
+    fn read_lines(&mut self, input: &Input, options: &RowInputArgs) -> cli::Result<()> {
         let stop = Arc::new(StopSignal::on_signals().unavailable("catching signals")?);
-        let mut lines = LineReader::new(input.rows(&stop)?, MAX_LINE_BYTES);
+        let mut lines = LineReader::new(options.open(input, &stop)?, MAX_LINE_BYTES);
         loop {
             while let Some(line) = lines.next_line() {
                 self.process_line(&line)?;
@@ -174,6 +175,13 @@ impl<'a> Runner<'a> {
         }
         self.counts_with_held.rows_read += 1;
         self.held_output.input_bytes += line.bytes.len();
+        if let Some(InvalidRow { reason, text }) = InvalidRow::from_line(line.bytes) {
+            // The reason may quote a value that should be masked.
+            let reason =
+                if self.cleaner.hidden_fields.has_masks { "not a valid row of the file" } else { reason };
+            let row = Line { bytes: text, length_bytes: text.len() as u64, ..*line };
+            return self.reject(&row, Violation::in_row(reason));
+        }
         let verdict = if line.is_too_long() {
             Err(Violation::in_row("longer than 16 MiB"))
         } else {

@@ -6,7 +6,7 @@ use std::fmt::Write;
 
 use jiff::SignedDuration;
 use jiff::civil::DateTime;
-use pipeline::clean::{Cast, Decimal, FieldPath, Rule, Scalar, Segment, Template};
+use pipeline::clean::{Cast, Decimal, FieldPath, Rule, Segment, Template};
 use regex::Regex;
 use ring::hmac;
 
@@ -17,6 +17,7 @@ use crate::hidden;
 use crate::mask_guard::{ColumnEvidence, MaskGuard};
 use crate::row::{JsonKind, Row, json_kind, quoted, try_unquote, unquote};
 use crate::schema::Schema;
+use crate::value_set::ValueSet;
 
 /// The reason why a row is rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -59,6 +60,8 @@ pub(crate) struct Step {
     pub(crate) guard: Option<MaskGuard>,
     /// For `match`: the regular expression of each field.
     patterns: BTreeMap<FieldPath, Regex>,
+    /// For `one_of` and `discard`: the listed values of each field.
+    value_sets: BTreeMap<FieldPath, ValueSet>,
     /// For `hash`: the HMAC key.
     pub(crate) hmac_key: Option<hmac::Key>,
     /// For `dedupe`: the keys seen so far.
@@ -79,6 +82,7 @@ impl Step {
             is_sensitive: false,
             guard: None,
             patterns: BTreeMap::new(),
+            value_sets: BTreeMap::new(),
             hmac_key,
             dedupe_state: None,
             expression: None,
@@ -91,6 +95,10 @@ impl Step {
                     let regex = cli::Context::invalid(Regex::new(pattern), "reading rules")?;
                     step.patterns.insert(field.clone(), regex);
                 }
+            }
+            Rule::OneOf(lists) | Rule::Discard(lists) => {
+                step.value_sets =
+                    lists.iter().map(|(field, list)| (field.clone(), ValueSet::new(list))).collect();
             }
             Rule::Default(values) => step.paths = values.keys().cloned().collect(),
             Rule::Dedupe(dedupe) => step.dedupe_state = Some(DedupeState::new(dedupe)),
@@ -183,7 +191,7 @@ impl Step {
             Rule::Upper(paths) => update_strings(row, paths, uppercase)?,
             Rule::Range(ranges) => check_fields(row, ranges, check_range)?,
             Rule::Match(_) => check_fields(row, &self.patterns, check_pattern)?,
-            Rule::OneOf(values) => check_fields(row, values, |json, values| check_one_of(json, values))?,
+            Rule::OneOf(_) => check_fields(row, &self.value_sets, check_one_of)?,
             Rule::Mask(ends) => update_fields(row, ends, |json, end| mask(json, *end as usize).map(Some))?,
             Rule::Hash(hash) => {
                 let Some(key) = &self.hmac_key else { return Ok(Verdict::Passed) };
@@ -194,10 +202,10 @@ impl Step {
                     })?;
                 }
             }
-            Rule::Discard(values) => {
-                for (path, values) in values {
+            Rule::Discard(_) => {
+                for (path, values) in &self.value_sets {
                     if let Some(json) = row.get_non_null(path)?
-                        && is_one_of(json, values).map_err(|error| Violation::in_field(path, error))?
+                        && values.contains(json).map_err(|error| Violation::in_field(path, error))?
                     {
                         return Ok(Verdict::Filtered);
                     }
@@ -384,31 +392,11 @@ fn check_pattern(json: &str, pattern: &Regex) -> Result<(), String> {
     if pattern.is_match(&try_unquote(json)?) { Ok(()) } else { Err(format!("does not match {pattern}")) }
 }
 
-fn check_one_of(json: &str, values: &[Scalar]) -> Result<(), String> {
-    if is_one_of(json, values)? {
+fn check_one_of(json: &str, values: &ValueSet) -> Result<(), String> {
+    if values.contains(json)? {
         return Ok(());
     }
-    Err(format!("{} is not among the {} allowed", abbreviate(json), values.len()))
-}
-
-fn is_one_of(json: &str, values: &[Scalar]) -> Result<bool, String> {
-    Ok(match json_kind(json) {
-        JsonKind::Text => {
-            let text = try_unquote(json)?;
-            values.iter().any(|value| matches!(value, Scalar::Text(allowed) if *allowed == *text))
-        }
-        JsonKind::Number => {
-            let number = Decimal::parse(json);
-            values.iter().any(|value| match value {
-                Scalar::Int(allowed) => Decimal::parse(&allowed.to_string()) == number,
-                _ => false,
-            })
-        }
-        JsonKind::Bool => {
-            values.iter().any(|value| matches!(value, Scalar::Bool(_)) && value.to_json() == json)
-        }
-        JsonKind::Null | JsonKind::Nested => false,
-    })
+    Err(format!("{} is not among the {} allowed", abbreviate(json), values.listed_count))
 }
 
 fn mask(json: &str, visible_chars: usize) -> Result<String, String> {
