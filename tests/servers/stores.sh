@@ -8,6 +8,7 @@
 #                                   store_certificates, it speaks only TLS
 #   sentinel_up DIR PRIMARY [LINE…] starts a Sentinel for the server in the directory PRIMARY, named `shop`
 #   redis_do DIR [ARGUMENT…]        runs redis-cli
+#   redis_rows DIR TABLE            prints the rows that nosql-put has stored on that server, without deleted ones
 #   redis_down DIR [SIGNAL]
 #
 # MongoDB (requires oracles.sh and databases.sh):
@@ -78,6 +79,7 @@ redis_do() {
   mapfile -t flags <"$1/redis.flags"
   redis-cli -p "$(cat "$1/redis.port")" "${flags[@]}" "${@:2}"
 }
+redis_rows() { redis_do "$1" KEYS "$2:*" | sed -n 's/^./GET &/p' | redis_do "$1" | sed -n 's/^{"v":"[0-9]*",\("pos":"\([^"\\]\|\\.\)*",\)\?"row":\(.*\)}$/\3/p'; }
 redis_down() { stop_store "$1/redis.pid" "${2:-TERM}"; }
 
 # stop_store PID_FILE SIGNAL: ends a server, also one that is suspended.

@@ -35,10 +35,6 @@ impl SinkConfig {
             },
         };
         config.version_field = args.version_field.clone().or(config.version_field);
-        if config.version_field.is_none() && !args.messages {
-            return Err(Error::invalid("reading arguments", "cannot tell which of two rows is newer")
-                .hint("use --version-field FIELD, or --messages, which uses offsets"));
-        }
         if args.sentinel_password.is_some() && config.kind != StoreKind::Redis {
             return Err(Error::invalid("reading arguments", "--sentinel-password is only for Redis"));
         }

@@ -1,5 +1,7 @@
 //! The `DynamoDB` store: one conditional `PutItem` per item, with several requests in flight.
 
+mod read;
+
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -15,8 +17,8 @@ use serde_json::value::RawValue;
 use serde_json::{Map, Value, json};
 
 use crate::config::SinkConfig;
-use crate::item::{Item, Key};
-use crate::store::{PutOutcomes, Store, put_newest_first};
+use crate::item::{Item, Key, RowKey};
+use crate::store::{Found, PutOutcomes, ScanCursor, Store, put_newest_first};
 
 /// The number of items in a batch.
 const BATCH_SIZE: usize = 256;
@@ -35,6 +37,12 @@ const VERSION_ATTRIBUTE: &str = "_v";
 
 /// The attribute that marks a tombstone.
 const DELETED_ATTRIBUTE: &str = "_deleted";
+
+/// The attribute that holds the position of a change at its source.
+const POSITION_ATTRIBUTE: &str = "_pos";
+
+/// The value of [`Key::State`] in a numeric key attribute.
+const STATE_NUMBER: &str = "-0.000000000000000000000000000000000000001";
 
 /// A writer of one `DynamoDB` table.
 pub(crate) struct Dynamo {
@@ -110,20 +118,29 @@ impl Dynamo {
     /// Returns the table's description, waiting while the table is being created.
     fn describe_table(&mut self) -> cli::Result<Value> {
         loop {
-            let (code, reason, retry_after) =
-                match self.call("DescribeTable", &json!({"TableName": self.table})) {
-                    Ok(mut response) => match response["Table"]["TableStatus"].as_str() {
-                        Some("CREATING") => ("throttled", "the table is being created".to_owned(), None),
-                        _ => return Ok(response["Table"].take()),
-                    },
-                    Err(CallError::Transient(code, reason, retry_after)) => (code, reason, retry_after),
-                    Err(CallError::Fatal(error)) => return Err(error),
-                    Err(CallError::InvalidItem(reason)) => return Err(Error::invalid(&self.context, reason)),
-                    Err(CallError::ConditionFailed(_)) => {
-                        return Err(Error::invalid(&self.context, "unexpected answer"));
-                    }
-                };
-            self.backoff.wait(&self.context, code, &reason, retry_after)?;
+            let mut response = self.call_with_retries("DescribeTable", &json!({"TableName": self.table}))?;
+            if response["Table"]["TableStatus"] != "CREATING" {
+                return Ok(response["Table"].take());
+            }
+            self.backoff.wait(&self.context, "throttled", "the table is being created", None)?;
+        }
+    }
+
+    /// Calls an action that only reads, and retries it after transient errors.
+    fn call_with_retries(&mut self, action: &str, body: &Value) -> cli::Result<Value> {
+        loop {
+            self.backoff.check_stop(&self.context)?;
+            match self.call(action, body) {
+                Ok(response) => return Ok(response),
+                Err(CallError::Transient(code, reason, retry_after)) => {
+                    self.backoff.wait(&self.context, code, &reason, retry_after)?;
+                }
+                Err(CallError::Fatal(error)) => return Err(error),
+                Err(CallError::InvalidItem(reason)) => return Err(Error::invalid(&self.context, reason)),
+                Err(CallError::ConditionFailed(_)) => {
+                    return Err(Error::invalid(&self.context, "unexpected answer"));
+                }
+            }
         }
     }
 
@@ -173,6 +190,11 @@ impl Dynamo {
             attributes.insert(key_attribute.name.clone(), key_value);
         }
         attributes.insert(VERSION_ATTRIBUTE.to_owned(), json!({"N": item.version.to_string()}));
+        if let Some(position) = &item.position
+            && attributes.insert(POSITION_ATTRIBUTE.to_owned(), json!({"S": position})).is_some()
+        {
+            return Err(RowError::field(POSITION_ATTRIBUTE, "name", "this field name is reserved"));
+        }
         if size_bytes > MAX_ITEM_BYTES {
             return Err(RowError { rule: Some("size"), ..RowError::whole_row("larger than 400 KB") });
         }
@@ -244,6 +266,18 @@ impl Dynamo {
 }
 
 impl Store for Dynamo {
+    fn context(&self) -> &str {
+        &self.context
+    }
+
+    fn fetch(&mut self, keys: &[RowKey], with_rows: bool) -> cli::Result<Vec<Option<Found>>> {
+        self.read_items(keys, with_rows)
+    }
+
+    fn scan(&mut self, cursor: &mut ScanCursor, _: bool) -> cli::Result<Option<Vec<RowKey>>> {
+        self.scan_keys(cursor)
+    }
+
     fn validate(&self, item: &Item) -> Result<(), RowError> {
         self.attributes(item).map(|_| ())
     }
@@ -307,6 +341,7 @@ impl KeyAttribute {
         match (key, self.is_number) {
             (Key::Number(text) | Key::Ambiguous(text), true) => encode_number(text)
                 .map_err(|error| RowError { field: Some(self.field.clone()), rule: Some("key"), ..error }),
+            (Key::State, true) => Ok(json!({"N": STATE_NUMBER})),
             (Key::Text(_), true) => Err(invalid_key(format!("the table's {} is a number", self.name))),
             (key, false) if key.text().len() > self.max_bytes => {
                 Err(invalid_key(format!("longer than {} bytes", self.max_bytes)))

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use message::change::{PlainRowGuard, UnexpectedChangeRecord};
+use message::change::{ENVELOPE_FIELDS, PlainRowGuard, UnexpectedChangeRecord};
 use ndjson::{FieldNameChecker, FieldSelector, Value};
 use records::RowError;
 use serde_json::value::RawValue;
@@ -18,11 +18,32 @@ pub(crate) struct Item {
     pub(crate) version: u64,
     /// The row as JSON; `None` for a tombstone.
     pub(crate) row: Option<Box<[u8]>>,
-    /// The input line, if it was a Kafka message.
+    /// The input line, if it was a Kafka message or a change record.
     pub(crate) message: Option<Box<[u8]>>,
+    /// The position at the source, if the item comes from change records.
+    pub(crate) position: Option<String>,
 }
 
 impl Item {
+    /// Creates the item that change records lead to.
+    pub(crate) fn from_change(
+        RowKey { pk, sk }: RowKey,
+        version: u64,
+        position: String,
+        row: Option<&str>,
+        line: Option<&change_merge::Line>,
+    ) -> Self {
+        Self {
+            line_number: line.map_or(0, |line| line.number),
+            pk,
+            sk,
+            version,
+            row: row.map(|row| row.as_bytes().into()),
+            message: line.map(|line| Box::from(&*line.text)),
+            position: Some(position),
+        }
+    }
+
     /// Returns the input line from which the item was parsed.
     pub(crate) fn source_line(&self) -> &[u8] {
         self.message.as_deref().or(self.row.as_deref()).unwrap_or_default()
@@ -35,6 +56,13 @@ impl Item {
     }
 }
 
+/// The whole key of an item.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct RowKey {
+    pub(crate) pk: Key,
+    pub(crate) sk: Option<Key>,
+}
+
 /// A partition key or a sort key.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Key {
@@ -43,12 +71,15 @@ pub(crate) enum Key {
     Number(String),
     /// A Kafka message key, which may stand for a number or for a string of the same characters.
     Ambiguous(String),
+    /// The key of the item that holds the state of a table that follows change records.
+    State,
 }
 
 impl Key {
     pub(crate) fn text(&self) -> &str {
         match self {
             Self::Text(text) | Self::Number(text) | Self::Ambiguous(text) => text,
+            Self::State => "%bareplane-state",
         }
     }
 }
@@ -108,6 +139,42 @@ impl ItemParser {
         self.plain_fields.check(line)
     }
 
+    /// Whether the key names fields of a change record itself, such as `after.id`. Such records are stored as they
+    /// are.
+    pub(crate) fn is_keyed_by_envelope(&self) -> bool {
+        let is_envelope_field = |name: &String| ENVELOPE_FIELDS.contains(&&**name) || name == "payload";
+        let mut paths = std::iter::once(&self.pk).chain(&self.sk);
+        paths.all(|(path, _)| {
+            ndjson::path_segments(path).is_ok_and(|names| names.first().is_some_and(is_envelope_field))
+        })
+    }
+
+    pub(crate) fn pk_path(&self) -> &str {
+        &self.pk.0
+    }
+
+    pub(crate) fn state_key(&self) -> RowKey {
+        RowKey { pk: Key::State, sk: self.sk.as_ref().map(|_| Key::State) }
+    }
+
+    /// Parses a key from the rows of a change. Each part comes from the first row that has it.
+    pub(crate) fn parse_change_key(&self, rows: [Option<&str>; 2]) -> Result<RowKey, RowError> {
+        let mut values = self.field_selector.empty_slots();
+        for row in rows.into_iter().flatten() {
+            let mut row_values = self.field_selector.empty_slots();
+            let result = self.field_selector.extract(row.as_bytes(), &mut row_values);
+            result.map_err(|error| RowError::whole_row(error.to_string()))?;
+            for (value, row_value) in values.iter_mut().zip(row_values) {
+                if matches!(value, Value::Missing | Value::Null) && row_value != Value::Missing {
+                    *value = row_value;
+                }
+            }
+        }
+        let pk = parse_key(&self.pk.0, values[self.pk.1])?;
+        let sk = self.sk.as_ref().map(|(name, index)| parse_key(name, values[*index])).transpose()?;
+        Ok(RowKey { pk, sk })
+    }
+
     /// Parses a row.
     pub(crate) fn parse_row(&self, line: u64, row: &[u8]) -> Result<Item, RowError> {
         self.parse_item(line, row, None)
@@ -132,16 +199,19 @@ impl ItemParser {
 
     /// Parses a tombstone. It has no row, so the key fields come from the message's key.
     fn parse_tombstone(&self, line_number: u64, key: &[u8], offset: u64) -> Result<Item, RowError> {
-        let invalid_key = |reason: &str| RowError::field("key", "key", reason);
         if self.version.is_some() {
-            return Err(invalid_key("a tombstone has no field to take the version from"));
+            return Err(RowError::field("key", "key", "a tombstone has no field to take the version from"));
         }
+        let RowKey { pk, sk } = self.parse_message_key(key)?;
+        Ok(Item { line_number, pk, sk, version: offset, row: None, message: None, position: None })
+    }
+
+    /// Parses the key of a message: an object with the key fields, or their values as kafka-relay writes them.
+    pub(crate) fn parse_message_key(&self, key: &[u8]) -> Result<RowKey, RowError> {
+        let invalid_key = |reason: &str| RowError::field("key", "key", reason);
         let key = std::str::from_utf8(key).map_err(|_| invalid_key("not text"))?;
         if key.starts_with('{') {
-            let item = self
-                .parse_item(line_number, key.as_bytes(), Some(offset))
-                .map_err(|error| invalid_key(&error.message))?;
-            return Ok(Item { row: None, ..item });
+            return self.parse_change_key([Some(key), None]).map_err(|error| invalid_key(&error.message));
         }
         let (pk, sk) = if self.sk.is_some() {
             let pair = parse_composite_key(key).ok_or_else(|| {
@@ -159,7 +229,7 @@ impl ItemParser {
         if pk.text().is_empty() {
             return Err(invalid_key("empty"));
         }
-        Ok(Item { line_number, pk, sk, version: offset, row: None, message: None })
+        Ok(RowKey { pk, sk })
     }
 
     fn parse_item(&self, line_number: u64, row: &[u8], offset: Option<u64>) -> Result<Item, RowError> {
@@ -175,7 +245,7 @@ impl ItemParser {
             (None, Some(offset)) => offset,
             (None, None) => return Err(RowError::whole_row("no version")),
         };
-        Ok(Item { line_number, pk, sk, version, row: Some(row.into()), message: None })
+        Ok(Item { line_number, pk, sk, version, row: Some(row.into()), message: None, position: None })
     }
 }
 

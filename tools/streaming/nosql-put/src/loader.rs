@@ -1,21 +1,20 @@
-//! The main loop: reads lines, batches their items for the store, and rejects invalid rows.
+//! The main loop: reads lines, batches their items for the store, and passes change records to the merger.
 
-use std::sync::Arc;
-
-use cli::{Context, Error, Input, RejectWriter};
-use message::change::UnexpectedChangeRecord;
+use change_merge::Merger;
+use cli::{Context, Error, RejectWriter};
+use message::change::{Decoder, Event, UnexpectedChangeRecord};
 use ndjson::{Line, LineReader};
-use process::{Linger, StopSignal};
+use process::Linger;
 use records::RowError;
+use row_options::{InvalidRow, Rows};
 
-use crate::item::{Item, ItemParser};
+use crate::changes::{self, StoreTarget};
+use crate::item::{Item, ItemParser, RowKey};
+use crate::rejects::Rejects;
 use crate::store::{PutOutcomes, Store};
 
 /// The maximum length of an input line.
-const MAX_LINE_BYTES: usize = 16 << 20;
-
-/// The size at which a batch is sent, even if it has fewer items than the store's batch size.
-const MAX_BATCH_BYTES: usize = 4 << 20;
+pub(crate) const MAX_LINE_BYTES: usize = 16 << 20;
 
 /// The row counts of a run.
 #[derive(Clone, Debug, Default)]
@@ -55,42 +54,112 @@ impl Counts {
     }
 }
 
-/// Loads the rows of one input into a store.
-pub(crate) struct Loader<'a> {
-    pub(crate) context: String,
-    pub(crate) parser: ItemParser,
-    pub(crate) has_message_input: bool,
-    pub(crate) store: &'a mut dyn Store,
-    pub(crate) rejects: Option<RejectWriter>,
-    pub(crate) batch: Vec<Item>,
-    pub(crate) batch_bytes: usize,
-    pub(crate) linger: Linger,
-    pub(crate) counts: Counts,
+/// Reads the first line of an input that has no versions, and fails unless that is a change record.
+pub(crate) fn require_change(
+    lines: &mut LineReader<Rows>,
+    context: &str,
+) -> cli::Result<Option<(u64, Vec<u8>)>> {
+    let mut is_open = true;
+    loop {
+        let line = if is_open { lines.next_line() } else { lines.unterminated_line() };
+        match line {
+            Some(line) if line.bytes.trim_ascii().is_empty() && !line.is_too_long() => {}
+            Some(line) if Decoder::default().decode(line.bytes) == Ok(None) => {
+                return Err(Error::invalid("reading arguments", "cannot tell which of two rows is newer")
+                    .hint("use --version-field FIELD, or --messages, which uses offsets"));
+            }
+            Some(line) => return Ok(Some((line.number, line.bytes.to_vec()))),
+            None if is_open => is_open = lines.fill().context(context)?,
+            None => return Ok(None),
+        }
+    }
 }
 
-impl Loader<'_> {
-    /// Writes all rows of an input, and waits until the store has confirmed them.
-    pub(crate) fn load_all(&mut self, input: &Input, stop: &Arc<StopSignal>) -> cli::Result<()> {
-        let mut lines = LineReader::new(input.rows(stop)?, MAX_LINE_BYTES)
-            .with_name_checker(self.parser.required_fields(self.has_message_input));
+/// Loads the rows of one input into a store.
+pub(crate) struct Loader<'a> {
+    parser: ItemParser,
+    has_message_input: bool,
+    /// Whether change records are stored as they are.
+    is_keyed_by_envelope: bool,
+    store: &'a mut dyn Store,
+    rejects: Rejects,
+    batch: Vec<Item>,
+    batch_bytes: usize,
+    linger: Linger,
+    counts: Counts,
+    decoder: Decoder,
+    merger: Merger<RowKey>,
+    /// Whether the table follows change records; `None` until a change record or a tombstone arrives.
+    follows_changes: Option<bool>,
+    /// Whether the last line went to the merger. The lines of one kind are flushed before those of the other.
+    is_merging: bool,
+    /// The number of changes that the merger counts as applied, although the server refused their rows.
+    refused_changes: u64,
+}
+
+impl<'a> Loader<'a> {
+    pub(crate) fn new(
+        parser: ItemParser,
+        has_message_input: bool,
+        store: &'a mut dyn Store,
+        rejects: Rejects,
+    ) -> Self {
+        Self {
+            is_keyed_by_envelope: parser.is_keyed_by_envelope(),
+            parser,
+            has_message_input,
+            store,
+            rejects,
+            batch: Vec::new(),
+            batch_bytes: 0,
+            linger: Linger::default(),
+            counts: Counts::default(),
+            decoder: Decoder::default(),
+            merger: Merger::default(),
+            follows_changes: None,
+            is_merging: false,
+            refused_changes: 0,
+        }
+    }
+
+    /// Writes `first_line` and all further rows of an input, and waits until the store has confirmed them.
+    pub(crate) fn load_all(
+        &mut self,
+        first_line: Option<(u64, Vec<u8>)>,
+        mut lines: LineReader<Rows>,
+    ) -> cli::Result<()> {
+        if let Some((number, bytes)) = first_line {
+            self.process_line(&Line { bytes: &bytes, number, offset: 0, length_bytes: bytes.len() as u64 })?;
+        }
         loop {
             while let Some(line) = lines.next_line() {
                 self.process_line(&line)?;
             }
             // If the input is slow, the pending rows are flushed once the linger time has passed.
             if !lines.input().is_ready_within(self.linger.remaining()) {
-                self.flush()?;
+                self.flush(false)?;
             }
-            if !lines.fill().context(&self.context)? {
+            if !lines.fill().context(&self.rejects.context)? {
                 break;
             }
         }
         if let Some(line) = lines.unterminated_line() {
             self.process_line(&line)?;
         }
-        cli::warn_missing_fields(lines.name_checker());
-        self.flush()?;
-        self.rejects.as_mut().map_or(Ok(()), RejectWriter::sync)
+        if self.follows_changes != Some(true) {
+            cli::warn_missing_fields(lines.name_checker());
+        }
+        self.flush(true)?;
+        self.rejects.writer.as_mut().map_or(Ok(()), RejectWriter::sync)
+    }
+
+    pub(crate) fn into_counts(mut self) -> Counts {
+        let (changes, outcomes) = (self.merger.counts(0), &mut self.counts.outcomes);
+        outcomes.written += (changes.inserted + changes.updated).saturating_sub(self.refused_changes);
+        outcomes.deleted += changes.deleted;
+        outcomes.unchanged += changes.unchanged;
+        outcomes.stale += changes.superseded;
+        Counts { rejected_rows: self.rejects.count, ..self.counts }
     }
 
     fn process_line(&mut self, line: &Line) -> cli::Result<()> {
@@ -98,34 +167,75 @@ impl Loader<'_> {
             return Ok(());
         }
         self.counts.read_rows += 1;
-        let item = if line.is_too_long() {
-            Err(RowError::whole_row("longer than 16 MiB"))
-        } else if self.has_message_input {
+        if line.is_too_long() {
+            return self.reject(line, RowError::whole_row("longer than 16 MiB"));
+        }
+        if let Some(InvalidRow { reason, text }) = InvalidRow::from_line(line.bytes) {
+            let row = Line { bytes: text, length_bytes: text.len() as u64, ..*line };
+            return self.reject(&row, RowError::whole_row(reason));
+        }
+        let item = if self.has_message_input {
             self.parser.parse_message(line.number, line.bytes)
         } else {
             self.parser.parse_row(line.number, line.bytes)
         };
-        let item = item.and_then(|item| self.store.validate(&item).map(|()| item));
-        match item {
+        if !item.as_ref().is_ok_and(|item| item.row.is_some()) && self.try_change(line)? {
+            return Ok(());
+        }
+        match item.and_then(|item| self.store.validate(&item).map(|()| item)) {
             Ok(item) => {
+                self.set_merging(false)?;
                 self.batch.push(item);
                 self.batch_bytes += line.bytes.len();
             }
             Err(error) => {
                 if let Err(error) = self.parser.require_plain(line.bytes) {
-                    self.flush()?;
-                    let context = format!("{} line {}", self.context, line.number);
+                    self.flush(false)?;
+                    let context = format!("{} line {}", self.rejects.context, line.number);
                     return Err(Error::invalid(context, error).hint(UnexpectedChangeRecord::HINT));
-                }
-                // Without --reject, the run ends at an invalid row, after all earlier rows are written.
-                if self.rejects.is_none() {
-                    self.flush()?;
                 }
                 return self.reject(line, error);
             }
         }
-        let is_full = self.batch.len() >= self.store.batch_size() || self.batch_bytes >= MAX_BATCH_BYTES;
-        if is_full { self.send_batch() } else { Ok(()) }
+        if self.store.is_batch_full(self.batch.len(), self.batch_bytes) { self.send_batch() } else { Ok(()) }
+    }
+
+    /// Handles a line if it is a change record to apply, or a tombstone among such records.
+    fn try_change(&mut self, line: &Line) -> cli::Result<bool> {
+        if self.is_keyed_by_envelope {
+            return Ok(false);
+        }
+        let event = match self.decoder.decode(line.bytes) {
+            Ok(Some(event)) => event,
+            Ok(None) => return Ok(false),
+            Err(error) => return self.reject(line, RowError::whole_row(error.to_string())).map(|()| true),
+        };
+        if matches!(event, Event::Tombstone { .. }) {
+            if self.follows_changes.is_none() {
+                self.flush(false)?;
+                self.follows_changes = Some(changes::has_state(self.store, &self.parser));
+            }
+            if self.follows_changes == Some(false) {
+                return Ok(false);
+            }
+        }
+        self.follows_changes = Some(true);
+        self.set_merging(true)?;
+        let source = change_merge::Line { input: 0, number: line.number, text: line.bytes.into() };
+        match changes::push(&mut self.merger, event, source, &self.parser, self.store) {
+            Err(error) => self.reject(line, error)?,
+            Ok(()) if self.merger.is_full() => self.flush(false)?,
+            Ok(()) => {}
+        }
+        Ok(true)
+    }
+
+    fn set_merging(&mut self, is_merging: bool) -> cli::Result<()> {
+        if is_merging != self.is_merging {
+            self.flush(false)?;
+            self.is_merging = is_merging;
+        }
+        Ok(())
     }
 
     fn send_batch(&mut self) -> cli::Result<()> {
@@ -138,42 +248,54 @@ impl Loader<'_> {
         self.drain_rejected()
     }
 
-    /// Sends the pending batch and waits until the store has confirmed all writes.
-    fn flush(&mut self) -> cli::Result<()> {
+    /// Sends the pending rows and changes, and waits until the store has confirmed all writes.
+    fn flush(&mut self, is_last: bool) -> cli::Result<()> {
         self.send_batch()?;
         self.store.flush(&mut self.counts.outcomes)?;
-        self.drain_rejected()
+        self.drain_rejected()?;
+        let mut target = StoreTarget::new(self.store, &mut self.rejects, &self.parser);
+        let result = self.merger.flush(&mut target, is_last);
+        self.refused_changes += target.refused_count;
+        self.linger.reset();
+        result
     }
 
     /// Rejects the items that the store found invalid.
     fn drain_rejected(&mut self) -> cli::Result<()> {
-        for (item, error) in std::mem::take(&mut self.counts.outcomes.rejected) {
-            let bytes = item.source_line();
-            let line = Line { bytes, number: item.line_number, offset: 0, length_bytes: bytes.len() as u64 };
-            self.reject(&line, error)?;
-        }
-        Ok(())
+        let mut rejected = std::mem::take(&mut self.counts.outcomes.rejected).into_iter();
+        rejected.try_for_each(|(item, error)| self.rejects.reject_item(&item, error))
     }
 
     fn reject(&mut self, line: &Line, error: RowError) -> cli::Result<()> {
-        self.counts.rejected_rows += 1;
-        if let Some(rejects) = &mut self.rejects {
-            return rejects.write(&error.into_reject(line.number, line.bytes, line.length_bytes));
+        // Without --reject, the run ends at an invalid row, after all earlier rows are written.
+        if self.rejects.writer.is_none() {
+            self.flush(false)?;
         }
-        let field_suffix = error.field.as_ref().map(|field| format!(": {field}")).unwrap_or_default();
-        Err(Error::invalid(format!("{} line {}{field_suffix}", self.context, line.number), error.message)
-            .hint("--reject FILE keeps such rows and continues"))
+        self.rejects.reject(line.number, line.bytes, line.length_bytes, error)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::store::{Found, ScanCursor};
 
     #[derive(Default)]
     struct BatchSizeRecorder(Vec<usize>);
 
     impl Store for BatchSizeRecorder {
+        fn context(&self) -> &'static str {
+            "recording"
+        }
+
+        fn fetch(&mut self, keys: &[RowKey], _: bool) -> cli::Result<Vec<Option<Found>>> {
+            Ok(vec![None; keys.len()])
+        }
+
+        fn scan(&mut self, _: &mut ScanCursor, _: bool) -> cli::Result<Option<Vec<RowKey>>> {
+            Ok(None)
+        }
+
         fn batch_size(&self) -> usize {
             1000
         }
@@ -195,17 +317,9 @@ mod tests {
     #[test]
     fn large_rows_make_smaller_batches() {
         let mut store = BatchSizeRecorder::default();
-        let mut loader = Loader {
-            context: String::new(),
-            parser: ItemParser::new("id", None, Some("v")).unwrap(),
-            has_message_input: false,
-            store: &mut store,
-            rejects: None,
-            batch: Vec::new(),
-            batch_bytes: 0,
-            linger: Linger::default(),
-            counts: Counts::default(),
-        };
+        let rejects = Rejects { context: String::new(), writer: None, count: 0 };
+        let mut loader =
+            Loader::new(ItemParser::new("id", None, Some("v")).unwrap(), false, &mut store, rejects);
         let row = format!(r#"{{"id":1,"v":1,"x":"{}"}}"#, "x".repeat(1 << 20));
         for number in 1..=9 {
             let (bytes, length_bytes) = (row.as_bytes(), row.len() as u64);

@@ -1,7 +1,7 @@
 //! Writes the newest row of each key to a key-value store.
 //!
-//! It reads one JSON object a line and writes it under its key, unless the store already has the same version
-//! or a newer one. So you can repeat the same input, in any order.
+//! It reads one JSON object a line, or a CSV, Parquet or Avro file, and writes each row under its key, unless the
+//! store already has the same version or a newer one. So you can repeat the same input, in any order.
 //!
 //! To write the results of stream-agg(1) or a topic to Redis:
 //!
@@ -19,6 +19,25 @@
 //! A message without a value deletes the row of its key. The store keeps the version, so that an older row
 //! does not come back. The key must contain the fields of `--pk` and `--sk`, as `kafka-relay --key` writes
 //! them, or as an object.
+//!
+//! # Change records
+//! The change records of db-extract(1) and Debezium are applied, so that the store equals the source table:
+//! inserts, updates, deletes, key changes and truncates. `--pk` and `--sk` name columns of the row. No version is
+//! needed: each key stores the position of its last change in the source's log, as `pos` or `_pos`, and an older
+//! change is skipped. So changes may be repeated, and may come from any topic that is keyed like the table.
+//!
+//! To keep a copy of a table:
+//!
+//! ```sh
+//! db-extract --url postgres://app@db/shop --table orders --mode cdc --slot orders --state orders.state --into 'nosql-put --store redis --url redis://127.0.0.1 --table orders --pk id'
+//! ```
+//!
+//! Long values that an update omits are taken from the stored row. A change is a bad row if that is missing, or if
+//! it has no key. So is the truncate of a partition, since the record does not name the rows. A truncate reads all
+//! keys of the table; let only one run write to the table at a time. The key `%bareplane-state` holds the position
+//! of the last truncate, and looks like a deleted row. To follow another server, first remove all keys.
+//!
+//! If `--pk` names a field of the record itself, such as `after.id`, records are stored as they are.
 //!
 //! # Connecting
 //! A URL may contain a password only if it comes from `--url env:NAME` or `file:PATH`. `--ca-file`,
@@ -50,7 +69,8 @@
 //! ```
 //!
 //! An ACL user needs `+set +getrange +evalsha +script|load` on the keys `TABLE:*`, and `+select` for a database.
-//! With replicas it needs `+wait +setrange` and is faster with `+info`; in a cluster, `+cluster|slots +asking`.
+//! With replicas it needs `+wait +setrange` and is faster with `+info`; in a cluster, `+cluster|slots +asking`; for
+//! truncates, `+scan`.
 //!
 //! # Redis failover
 //! Redis replicates asynchronously. So a row is counted only when all replicas that are in sync have confirmed
@@ -73,7 +93,8 @@
 //! ```
 //!
 //! An item without `_v` was written by another program, and ends the run. Rows above 400 KB, numbers of more
-//! than 38 digits, and fields named `_v` or `_deleted` are bad rows.
+//! than 38 digits, and fields named `_v` or `_deleted` are bad rows. Change records also need the permissions
+//! `BatchGetItem` and `Scan`; with a numeric key, their state has the key -1e-39.
 //!
 //! # `MongoDB`
 //! The URL is a connection string: `mongodb://[USER@]HOST[:PORT][,HOST…]/DATABASE` or
@@ -103,8 +124,7 @@
 //! # Bad rows
 //! A row without a key or a version, or one that the store cannot take, ends the run with status 2, after all
 //! earlier rows are written. With `--reject FILE`, it is written to FILE instead, and the run continues.
-//! After a crash, FILE may contain a row twice. A change record of db-extract(1) or Debezium that has the key
-//! inside its row ends the run even with `--reject`: its updates and deletes cannot be applied.
+//! After a crash, FILE may contain a row twice.
 //!
 //! # Waiting
 //! If the store is loading, busy, throttling or failing over, requests are retried after 50 ms, 100 ms, … up to
@@ -120,7 +140,8 @@
 
 // `config::SinkConfig` merges the arguments with the pipeline document. `loader::Loader` reads the input, has
 // `item::ItemParser` turn each line into an `Item`, and sends batches to a `store::Store`: `dynamo`, `mongo`
-// or `redis`.
+// or `redis`. Change records go to a `change_merge::Merger` instead, which reaches the store through `changes`.
+mod changes;
 mod config;
 mod connect;
 mod dynamo;
@@ -128,6 +149,7 @@ mod item;
 mod loader;
 mod mongo;
 mod redis;
+mod rejects;
 mod store;
 
 use std::process::ExitCode;
@@ -136,13 +158,15 @@ use std::time::{Duration, Instant};
 
 use clap::{Parser, ValueEnum};
 use cli::{Context, Input, Out};
+use ndjson::LineReader;
 use pipeline::{SecretRef, Span};
-use process::{Linger, StopSignal};
+use process::StopSignal;
 
 use crate::config::SinkConfig;
 use crate::dynamo::Dynamo;
 use crate::item::ItemParser;
-use crate::loader::{Counts, Loader};
+use crate::loader::{Loader, MAX_LINE_BYTES};
+use crate::rejects::Rejects;
 use crate::store::Store;
 
 #[derive(Parser)]
@@ -193,6 +217,8 @@ struct Args {
     aws: aws_options::AwsArgs,
     #[command(flatten)]
     metrics: cli::MetricsArgs,
+    #[command(flatten)]
+    row_input: row_options::RowInputArgs,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -218,20 +244,17 @@ fn run(args: &Args, _: &mut Out) -> cli::Result {
     let stop =
         StopSignal::on_signals().and_then(|stop| stop.with_deadline(deadline)).context("catching signals")?;
     let stop = Arc::new(stop);
+    let context = format!("reading {}", args.input);
+    let mut lines = LineReader::new(args.row_input.open(&args.input, &stop)?, MAX_LINE_BYTES)
+        .with_name_checker(parser.required_fields(args.messages));
+    let has_versions = config.version_field.is_some() || args.messages;
+    let first_line = if has_versions { None } else { loader::require_change(&mut lines, &context)? };
     let mut store = open_store(&config, args, &stop)?;
-    let mut loader = Loader {
-        context: format!("reading {}", args.input),
-        parser,
-        has_message_input: args.messages,
-        store: &mut *store,
-        rejects: args.rejects.open()?,
-        batch: Vec::new(),
-        batch_bytes: 0,
-        linger: Linger::default(),
-        counts: Counts::default(),
-    };
-    let load_result = loader.load_all(&args.input, &stop);
-    let counts = if load_result.is_err() { loader.counts.confirmed_only() } else { loader.counts };
+    let rejects = Rejects { context, writer: args.rejects.open()?, count: 0 };
+    let mut loader = Loader::new(parser, args.messages, &mut *store, rejects);
+    let load_result = loader.load_all(first_line, lines);
+    let counts = loader.into_counts();
+    let counts = if load_result.is_err() { counts.confirmed_only() } else { counts };
     counts.log();
     let metrics_result = args.metrics.write(&counts.metrics());
     load_result.and(metrics_result).map(|()| args.rejects.answer(counts.rejected_rows))

@@ -2,6 +2,7 @@
 //! older documents are replaced with a conditional update that is safe against concurrent writers.
 
 mod layout;
+mod read;
 mod response;
 
 use std::collections::HashMap;
@@ -16,10 +17,10 @@ use records::RowError;
 use serde::de::DeserializeOwned;
 
 use self::layout::{Encoding, ID_FIELD, VERSION_FIELD};
-use self::response::{FindResponse, WriteErrorKind, WriteResponse};
+use self::response::{FindResponse, StoredVersion, WriteErrorKind, WriteResponse};
 use crate::config::SinkConfig;
-use crate::item::Item;
-use crate::store::{PutOutcomes, Store, put_newest_first};
+use crate::item::{Item, RowKey};
+use crate::store::{Found, PutOutcomes, ScanCursor, Store, put_newest_first};
 
 /// The number of items in a batch.
 const BATCH_SIZE: usize = 1000;
@@ -309,7 +310,7 @@ impl Mongo {
             "batchSize": i64::try_from(items.len()).unwrap_or(i64::MAX),
             "singleBatch": true,
         };
-        let response: FindResponse =
+        let response: FindResponse<StoredVersion> =
             self.call(&command)?.map_err(|reason| Error::invalid(&self.context, reason))?;
         let documents = response.cursor.first_batch.iter();
         Ok(documents
@@ -364,6 +365,18 @@ impl Mongo {
 }
 
 impl Store for Mongo {
+    fn context(&self) -> &str {
+        &self.context
+    }
+
+    fn fetch(&mut self, keys: &[RowKey], with_rows: bool) -> cli::Result<Vec<Option<Found>>> {
+        self.read_items(keys, with_rows)
+    }
+
+    fn scan(&mut self, cursor: &mut ScanCursor, _: bool) -> cli::Result<Option<Vec<RowKey>>> {
+        self.scan_keys(cursor)
+    }
+
     fn validate(&self, item: &Item) -> Result<(), RowError> {
         layout::encode(item, self.is_keyed_by_id).map(drop)
     }

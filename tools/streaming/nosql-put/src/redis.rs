@@ -11,6 +11,7 @@ mod endpoint;
 mod error;
 mod layout;
 mod primary;
+mod read;
 mod replication;
 
 use std::rc::Rc;
@@ -27,8 +28,8 @@ use self::endpoint::Address;
 pub(crate) use self::endpoint::{Endpoint, Overrides};
 use self::error::{Error, Recovery};
 use self::primary::{Ledger, Primary, WriteMode};
-use crate::item::Item;
-use crate::store::{PutOutcomes, Store};
+use crate::item::{Item, RowKey};
+use crate::store::{Found, PutOutcomes, ScanCursor, Store};
 
 /// The number of items in a batch.
 const BATCH_SIZE: usize = 128;
@@ -120,16 +121,16 @@ impl Redis {
 
     /// Sends a batch, split by primary. `primaries` starts with those of the shards, in their order.
     fn send_batch(&mut self, mode: WriteMode, items: Vec<Item>) {
-        let Some(slots) = &self.topology.slots else {
+        if self.topology.slots.is_none() {
             return self.primaries[0].write(&self.table, mode, items, &mut self.ledger);
-        };
+        }
         let (mut batches, mut key) = (vec![Vec::new(); self.topology.shards.len()], Vec::new());
         for item in items {
-            layout::encode_key(&self.table, &item, &mut key);
-            if let Some(index) = slots.get(&Slot::for_key(&key)) {
-                batches[*index].push(item);
+            layout::encode_key(&self.table, &item.pk, item.sk.as_ref(), &mut key);
+            if let Some(index) = self.shard_of(&key) {
+                batches[index].push(item);
             } else {
-                self.ledger.record_error(Error::NoPrimary("no node serves the slot of a key".to_owned()));
+                self.ledger.record_error(Error::unserved_slot());
                 self.ledger.backlog.push(item);
             }
         }
@@ -139,13 +140,22 @@ impl Redis {
         }
     }
 
-    /// Sends an item to the node that imports its slot, which may have no slot of its own yet.
+    /// Returns the index of the shard that serves a key.
+    fn shard_of(&self, key: &[u8]) -> Option<usize> {
+        self.topology.slots.as_ref().map_or(Some(0), |slots| slots.get(&Slot::for_key(key)).copied())
+    }
+
+    /// Returns the index of a node that imports a slot, and may have no slot of its own yet.
+    fn primary_at(&mut self, address: Address) -> usize {
+        self.primaries.iter().position(|primary| primary.address == address).unwrap_or_else(|| {
+            self.primaries.push(Primary::new(&self.connector, address, 0));
+            self.primaries.len() - 1
+        })
+    }
+
+    /// Sends an item to the node that imports its slot.
     fn send_redirected(&mut self, address: Address, item: Item) {
-        let index =
-            self.primaries.iter().position(|primary| primary.address == address).unwrap_or_else(|| {
-                self.primaries.push(Primary::new(&self.connector, address, 0));
-                self.primaries.len() - 1
-            });
+        let index = self.primary_at(address);
         self.primaries[index].write(&self.table, WriteMode::AskingScriptPerKey, vec![item], &mut self.ledger);
     }
 
@@ -262,6 +272,18 @@ impl Redis {
 }
 
 impl Store for Redis {
+    fn context(&self) -> &str {
+        &self.context
+    }
+
+    fn fetch(&mut self, keys: &[RowKey], with_rows: bool) -> cli::Result<Vec<Option<Found>>> {
+        self.read_items(keys, with_rows)
+    }
+
+    fn scan(&mut self, cursor: &mut ScanCursor, has_sk: bool) -> cli::Result<Option<Vec<RowKey>>> {
+        self.scan_keys(cursor, has_sk)
+    }
+
     fn batch_size(&self) -> usize {
         BATCH_SIZE
     }

@@ -5,7 +5,10 @@ use std::collections::btree_map::Entry;
 
 use records::RowError;
 
-use crate::item::Item;
+use crate::item::{Item, RowKey};
+
+/// The size at which a batch is sent, even if it has fewer items than the store's batch size.
+const MAX_BATCH_BYTES: usize = 4 << 20;
 
 /// The outcomes of the items that were sent to a store.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -37,8 +40,38 @@ impl PutOutcomes {
     }
 }
 
+/// A stored item.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Found {
+    /// `None` if another program wrote the item.
+    pub(crate) version: Option<u64>,
+    pub(crate) position: Option<String>,
+    pub(crate) is_deleted: bool,
+    /// The row as JSON, if it was requested. It may have the store's own fields too.
+    pub(crate) row: Option<String>,
+}
+
+/// The progress of listing a table's keys, which a store may divide into parts.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ScanCursor {
+    pub(crate) part: usize,
+    /// The store's own cursor in the current part; `None` at its start.
+    pub(crate) token: Option<String>,
+}
+
+impl ScanCursor {
+    /// Continues at `token`, or with the next part if there is none.
+    pub(crate) fn advance(&mut self, token: Option<String>) {
+        self.part += usize::from(token.is_none());
+        self.token = token;
+    }
+}
+
 /// A key-value store that keeps the newest version of each key.
 pub(crate) trait Store {
+    /// Returns the prefix of error messages.
+    fn context(&self) -> &str;
+
     /// Checks an item against the store's limits, without a request.
     fn validate(&self, _: &Item) -> Result<(), RowError> {
         Ok(())
@@ -46,6 +79,16 @@ pub(crate) trait Store {
 
     /// Returns the number of items in a batch.
     fn batch_size(&self) -> usize;
+
+    fn is_batch_full(&self, item_count: usize, bytes: usize) -> bool {
+        item_count >= self.batch_size() || bytes >= MAX_BATCH_BYTES
+    }
+
+    /// Reads the items of at most a batch of keys, in their order. All writes must be flushed.
+    fn fetch(&mut self, keys: &[RowKey], with_rows: bool) -> cli::Result<Vec<Option<Found>>>;
+
+    /// Returns the next keys of the table, or `None` at the end. Keys of deleted rows may be left out.
+    fn scan(&mut self, cursor: &mut ScanCursor, has_sk: bool) -> cli::Result<Option<Vec<RowKey>>>;
 
     /// Writes a batch in order. Its outcomes may be recorded by a later call.
     fn put(&mut self, items: Vec<Item>, outcomes: &mut PutOutcomes) -> cli::Result<()>;
@@ -109,6 +152,7 @@ mod tests {
             version,
             row: None,
             message: None,
+            position: None,
         };
         let (newest_items, superseded_items) = split_newest(vec![
             item(1, "a", 1),

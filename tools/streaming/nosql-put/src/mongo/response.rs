@@ -65,14 +65,14 @@ impl WriteConcernError {
 
 /// The response to `find`.
 #[derive(Debug, Deserialize)]
-pub(super) struct FindResponse {
-    pub(super) cursor: Cursor,
+pub(super) struct FindResponse<T> {
+    pub(super) cursor: Cursor<T>,
 }
 
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Cursor {
-    pub(super) first_batch: Vec<StoredVersion>,
+pub(super) struct Cursor<T> {
+    pub(super) first_batch: Vec<T>,
 }
 
 /// The key and the version of a stored document.

@@ -40,6 +40,10 @@ pub(super) enum Recovery {
 }
 
 impl Error {
+    pub(super) fn unserved_slot() -> Self {
+        Self::NoPrimary("no node serves the slot of a key".to_owned())
+    }
+
     /// Returns the code of an error reply, such as `NOSCRIPT`.
     pub(super) fn code(&self) -> Option<&str> {
         let Self::Reply(text) = self else { return None };

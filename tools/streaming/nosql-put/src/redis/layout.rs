@@ -1,6 +1,9 @@
 //! The format of the keys and values stored in Redis, and the Lua script that relies on it.
 
-use crate::item::{Item, Key};
+use percent_encoding::percent_decode;
+
+use crate::item::{Item, Key, RowKey};
+use crate::store::Found;
 
 /// The start of every value. The version follows, padded to 20 digits so that versions compare as text.
 const VALUE_PREFIX: &[u8] = b"{\"v\":\"";
@@ -31,22 +34,54 @@ return {put,gone,same,older}";
 
 /// Replaces the contents of `key` with `TABLE:PK:SK`. `:` and `%` inside a component are percent-encoded, so
 /// that different primary keys never collide.
-pub(super) fn encode_key(table: &str, item: &Item, key: &mut Vec<u8>) {
+pub(super) fn encode_key(table: &str, pk: &Key, sk: Option<&Key>, key: &mut Vec<u8>) {
     key.clear();
     key.extend_from_slice(table.as_bytes());
-    for component in [Some(&item.pk), item.sk.as_ref()].into_iter().flatten() {
+    for component in [Some(pk), sk].into_iter().flatten() {
         key.push(b':');
         for byte in Key::text(component).bytes() {
             match byte {
                 b':' => key.extend_from_slice(b"%3A"),
-                b'%' => key.extend_from_slice(b"%25"),
+                b'%' if *component != Key::State => key.extend_from_slice(b"%25"),
                 byte => key.push(byte),
             }
         }
     }
 }
 
-/// Replaces the contents of `value` with `{"v":"00000000000000000007","row":…}`. A tombstone has no `row`.
+/// Returns the key that [`encode_key`] encodes as `name`, or `None` if there is none.
+pub(super) fn decode_key(table: &str, name: &[u8], has_sk: bool) -> Option<RowKey> {
+    let mut components = name.strip_prefix(table.as_bytes())?.strip_prefix(b":")?.split(|byte| *byte == b':');
+    let mut next = || Some(Key::Text(percent_decode(components.next()?).decode_utf8().ok()?.into_owned()));
+    let key = RowKey { pk: next()?, sk: if has_sk { Some(next()?) } else { None } };
+    let mut encoded = Vec::new();
+    encode_key(table, &key.pk, key.sk.as_ref(), &mut encoded);
+    (encoded == name).then_some(key)
+}
+
+/// Returns the pattern of `SCAN` that matches a table's keys.
+pub(super) fn key_pattern(table: &str) -> String {
+    let escape = |c: char| matches!(c, '*' | '?' | '[' | ']' | '\\').then_some('\\').into_iter().chain([c]);
+    table.chars().flat_map(escape).chain(":*".chars()).collect()
+}
+
+/// Parses a value. Returns `None` if it is empty, as that of a missing key is.
+pub(super) fn decode_value(value: &[u8]) -> Option<Found> {
+    let mut found = Found { is_deleted: true, ..Found::default() };
+    let result = ndjson::for_each_field(value, |name, value| match (name.as_plain_str(), value) {
+        (Some("v"), value) => found.version = value.text().and_then(|digits| digits.parse().ok()),
+        (Some("pos"), value) => found.position = value.text().map(std::borrow::Cow::into_owned),
+        (Some("row"), ndjson::Value::Object(row)) => {
+            (found.row, found.is_deleted) = (Some(row.to_owned()), false);
+        }
+        _ => {}
+    });
+    let is_ours = result.is_ok() && value.starts_with(VALUE_PREFIX) && value.get(26) == Some(&b'"');
+    (!value.is_empty()).then(|| if is_ours { found } else { Found::default() })
+}
+
+/// Replaces the contents of `value` with `{"v":"00000000000000000007","pos":…,"row":…}`. A tombstone has no `row`,
+/// and only an item from change records has `pos`.
 pub(super) fn encode_value(item: &Item, value: &mut Vec<u8>) {
     let (mut digits, mut rest) = ([b'0'; 20], item.version);
     for digit in digits.iter_mut().rev() {
@@ -59,6 +94,10 @@ pub(super) fn encode_value(item: &Item, value: &mut Vec<u8>) {
     value.extend_from_slice(VALUE_PREFIX);
     value.extend_from_slice(&digits);
     value.push(b'"');
+    if let Some(position) = &item.position {
+        value.extend_from_slice(b",\"pos\":");
+        ndjson::quote(position, value);
+    }
     if let Some(row) = &item.row {
         value.extend_from_slice(b",\"row\":");
         value.extend_from_slice(row);
@@ -79,6 +118,7 @@ mod tests {
             version: u64::MAX,
             row: row.map(|row| row.as_bytes().into()),
             message: None,
+            position: None,
         };
         let encoded_value = |row| {
             let mut out = Vec::new();
@@ -89,5 +129,18 @@ mod tests {
         assert_eq!(row_value, r#"{"v":"18446744073709551615","row":{"a":1}}"#);
         assert_eq!((&row_value[..6], &row_value[6..26]), (r#"{"v":""#, "18446744073709551615"));
         assert_eq!(encoded_value(None).len(), 28);
+    }
+
+    #[test]
+    fn a_scan_finds_only_the_keys_of_its_table() {
+        let text = |text: &str| Key::Text(text.to_owned());
+        assert_eq!(
+            decode_key("t", b"t:a%3Ab:%25", true),
+            Some(RowKey { pk: text("a:b"), sk: Some(text("%")) })
+        );
+        for name in ["t:a:b", "t2:a", "t:%bareplane-state", "t:100%"] {
+            assert_eq!(decode_key("t", name.as_bytes(), false), None, "{name}");
+        }
+        assert_eq!(key_pattern("a*[b]"), r"a\*\[b\]:*");
     }
 }

@@ -83,7 +83,7 @@ impl Ledger {
 }
 
 /// Returns the node of an `ASK` redirection. Without a host, it is on that of `origin`.
-fn ask_target(reply: &redis::ServerError, origin: &Address) -> Option<Address> {
+pub(super) fn ask_target(reply: &redis::ServerError, origin: &Address) -> Option<Address> {
     let Address::Tcp(origin) = origin else { return None };
     let error = (reply.code() == "ASK").then(|| RedisError::from(reply.clone()))?;
     let (host, port) = error.redirect_node()?.0.rsplit_once(':')?;
@@ -175,7 +175,7 @@ impl Primary {
             command.write_packed_command(&mut self.buffer);
             self.in_flight.push_back(Request::CountReplicas);
         }
-        let should_touch = self.replication.is_required() && !session.has_run_script;
+        let should_touch = self.needs_touch();
         encode_batch(table, mode, &items, (&session.script_sha, should_touch), &mut self.buffer);
         self.in_flight.push_back(Request::Write(mode, items));
         self.batches_since_wait += 1;
@@ -186,6 +186,29 @@ impl Primary {
         while self.in_flight.len() > MAX_IN_FLIGHT {
             self.read_oldest(ledger);
         }
+    }
+
+    /// Sends commands while no write is in flight, and returns their replies. After a failure, it records the error
+    /// and returns none.
+    pub(super) fn query(&mut self, commands: &[Cmd], ledger: &mut Ledger) -> Vec<Value> {
+        if commands.is_empty() {
+            return Vec::new();
+        }
+        let replies = self.connect().and_then(|()| {
+            let bytes: Vec<u8> = commands.iter().flat_map(Cmd::get_packed_command).collect();
+            self.session.as_mut().ok_or(Error::Timeout)?.connection.send(&bytes)?;
+            commands.iter().map(|_| self.read_reply()).collect()
+        });
+        replies.unwrap_or_else(|error| {
+            ledger.record_error(error);
+            self.disconnect(ledger);
+            Vec::new()
+        })
+    }
+
+    /// Whether `WAIT` would not yet cover what this connection has read. See `touch` in the script.
+    pub(super) fn needs_touch(&self) -> bool {
+        self.replication.is_required() && self.session.as_ref().is_none_or(|session| !session.has_run_script)
     }
 
     /// Asks the replicas to acknowledge all writes so far, if there are any to confirm.
@@ -342,7 +365,7 @@ fn encode_batch(table: &str, mode: WriteMode, items: &[Item], script: (&str, boo
             command.arg("EVALSHA").arg(script.0).arg(items.len());
         }
         for item in items {
-            layout::encode_key(table, item, &mut scratch);
+            layout::encode_key(table, &item.pk, item.sk.as_ref(), &mut scratch);
             command.arg(&scratch);
         }
         for item in items {

@@ -1,0 +1,240 @@
+//! Applies change records to a store.
+//!
+//! An item that comes from a change record has the change's position, and its version only counts the writes to
+//! its key. Each write has the version that was read plus one, so the store's own condition turns it into a
+//! compare-and-set.
+
+use std::collections::HashMap;
+
+use change_merge::{Line, Merger, State, Stored, Target, Version, Write};
+use cli::Error;
+use message::change::{Event, Position};
+use records::RowError;
+
+use crate::item::{Item, ItemParser, Key, RowKey};
+use crate::rejects::Rejects;
+use crate::store::{Found, PutOutcomes, ScanCursor, Store};
+
+/// The number of writes in a row that may lose against another writer.
+const MAX_CONFLICTS: u32 = 100;
+
+/// Adds a decoded record to the merger, if its keys and its row are valid for the store.
+pub(crate) fn push(
+    merger: &mut Merger<RowKey>,
+    event: Event,
+    line: Line,
+    parser: &ItemParser,
+    store: &dyn Store,
+) -> Result<(), RowError> {
+    let validate = |key: &RowKey, row: Option<&str>| {
+        if key.pk.text() == Key::State.text() {
+            return Err(RowError::field(parser.pk_path(), "key", "this key is reserved"));
+        }
+        store.validate(&Item::from_change(key.clone(), 0, String::new(), row, None))
+    };
+    match event {
+        Event::Row(change) => {
+            let (before, after) = (change.before.as_deref(), change.after.as_deref());
+            let key = parser.parse_change_key([after, before])?;
+            let old_key = parser.parse_change_key([before, after])?;
+            validate(&key, after)?;
+            if old_key != key {
+                validate(&old_key, None)?;
+            }
+            merger.push_change(change, key, Some(old_key), line);
+        }
+        Event::Tombstone { key } => {
+            let mut key = parser.parse_message_key(key.as_bytes())?;
+            if let Key::Ambiguous(text) = key.pk {
+                key.pk = Key::Number(text);
+            }
+            validate(&key, None)?;
+            merger.push_tombstone(key, line);
+        }
+        Event::Truncate(truncate) => merger.push_truncate(truncate, line),
+        Event::Ignored => merger.counts(0).unchanged += 1,
+    }
+    Ok(())
+}
+
+/// Returns whether change records were ever applied to the store's table.
+pub(crate) fn has_state(store: &mut dyn Store, parser: &ItemParser) -> bool {
+    // A user who writes only plain rows may lack the permission to read. Any other error recurs at the next write.
+    store.fetch(&[parser.state_key()], false).is_ok_and(|found| found.iter().any(Option::is_some))
+}
+
+/// A store as the target of one flush.
+pub(crate) struct StoreTarget<'a> {
+    store: &'a mut dyn Store,
+    rejects: &'a mut Rejects,
+    state_key: RowKey,
+    /// The stored state and its item's version.
+    state: Option<(State, u64)>,
+    /// The items of the last fetch, with the rows of the base keys.
+    found: HashMap<RowKey, Found>,
+    conflict_count: u32,
+    /// The number of applied changes whose rows the server then refused.
+    pub(crate) refused_count: u64,
+}
+
+impl<'a> StoreTarget<'a> {
+    pub(crate) fn new(store: &'a mut dyn Store, rejects: &'a mut Rejects, parser: &ItemParser) -> Self {
+        let state_key = parser.state_key();
+        Self {
+            store,
+            rejects,
+            state_key,
+            state: None,
+            found: HashMap::new(),
+            conflict_count: 0,
+            refused_count: 0,
+        }
+    }
+
+    fn read(&mut self, keys: &[RowKey], with_rows: bool) -> cli::Result<()> {
+        for keys in keys.chunks(self.store.batch_size()) {
+            let found = keys.iter().zip(self.store.fetch(keys, with_rows)?);
+            self.found.extend(found.filter_map(|(key, found)| Some((key.clone(), found?))));
+        }
+        Ok(())
+    }
+
+    fn version(&self, found: &Found) -> cli::Result<Version> {
+        let version = found.position.as_deref().map_or(Ok(Version::default()), str::parse);
+        version.map_err(|()| Error::invalid(self.store.context(), change_merge::StateError::Damaged))
+    }
+
+    /// Writes items and waits for their confirmation. Returns false if another writer was faster.
+    fn put(&mut self, items: Vec<Item>) -> cli::Result<bool> {
+        let (mut items, mut outcomes) = (items.into_iter().peekable(), PutOutcomes::default());
+        while items.peek().is_some() {
+            let (mut batch, mut bytes) = (Vec::new(), 0);
+            while let Some(item) = items.next_if(|_| !self.store.is_batch_full(batch.len(), bytes)) {
+                bytes += item.row.as_ref().map_or(0, |row| row.len());
+                batch.push(item);
+            }
+            self.store.put(batch, &mut outcomes)?;
+        }
+        self.store.flush(&mut outcomes)?;
+        for (item, error) in outcomes.rejected {
+            if item.message.is_none() {
+                let reason = format!("the store refuses the mark of a deleted row: {}", error.message);
+                return Err(Error::invalid(self.store.context(), reason));
+            }
+            self.refused_count += 1;
+            self.rejects.reject_item(&item, error)?;
+        }
+        let has_conflict = outcomes.unchanged + outcomes.stale > 0;
+        self.conflict_count += u32::from(has_conflict);
+        if self.conflict_count > MAX_CONFLICTS {
+            return Err(Error::unavailable(
+                self.store.context(),
+                "locked: another run keeps writing the same keys",
+            ));
+        }
+        Ok(!has_conflict)
+    }
+
+    fn write_state(&mut self, state: &State) -> cli::Result<()> {
+        while self.state.as_ref().is_none_or(|(stored, _)| stored != state) {
+            let version = self.state.as_ref().map_or(0, |(_, version)| *version) + 1;
+            let item = Item::from_change(self.state_key.clone(), version, state.to_json(), None, None);
+            if self.put(vec![item])? {
+                self.state = Some((state.clone(), version));
+            } else if self.read_state()? != *state {
+                let reason = "locked: another run has applied a truncate or a snapshot to this table";
+                return Err(Error::unavailable(self.store.context(), reason));
+            }
+        }
+        Ok(())
+    }
+
+    fn next_version(&self, key: &RowKey) -> u64 {
+        self.found.get(key).and_then(|found| found.version).unwrap_or(0).saturating_add(1)
+    }
+
+    /// Deletes the rows of one page of keys that a truncate removes. Returns whether there were any.
+    fn truncate_keys(&mut self, keys: &[RowKey], position: &Position) -> cli::Result<bool> {
+        self.found.clear();
+        self.read(keys, false)?;
+        let mut tombstones = Vec::new();
+        for (key, found) in
+            self.found.iter().filter(|(_, found)| found.version.is_some() && !found.is_deleted)
+        {
+            let version = self.version(found)?;
+            if version.is_truncated_by(position) {
+                let position = version.truncated(position).to_string();
+                tombstones.push(Item::from_change(key.clone(), self.next_version(key), position, None, None));
+            }
+        }
+        let has_tombstones = !tombstones.is_empty();
+        self.put(tombstones).map(|_| has_tombstones)
+    }
+}
+
+impl Target for StoreTarget<'_> {
+    type Key = RowKey;
+    type Error = Error;
+    const IS_ATOMIC: bool = false;
+
+    fn read_state(&mut self) -> cli::Result<State> {
+        let found = self.store.fetch(std::slice::from_ref(&self.state_key), false)?.pop().flatten();
+        let Some(Found { version, position, .. }) = found else { return Ok(State::default()) };
+        let state = State::from_json(&position.unwrap_or_default());
+        let state = state.map_err(|error| Error::invalid(self.store.context(), error))?;
+        self.state = Some((state.clone(), version.unwrap_or(0)));
+        Ok(state)
+    }
+
+    fn fetch(&mut self, keys: &[RowKey], base_keys: &[RowKey]) -> cli::Result<HashMap<RowKey, Stored>> {
+        self.found.clear();
+        self.read(base_keys, true)?;
+        let other_keys: Vec<_> = keys.iter().filter(|key| !self.found.contains_key(key)).cloned().collect();
+        self.read(&other_keys, false)?;
+        let stored = |(key, found): (&RowKey, &Found)| {
+            if found.version.is_none() {
+                let reason = format!("foreign: {} was not written by nosql-put", key.pk.text());
+                return Err(Error::invalid(self.store.context(), reason));
+            }
+            Ok((key.clone(), Stored { version: self.version(found)?, has_row: !found.is_deleted }))
+        };
+        self.found.iter().map(stored).collect()
+    }
+
+    fn write(&mut self, writes: Vec<Write<RowKey>>, state: &State) -> cli::Result<bool> {
+        self.write_state(state)?;
+        let (mut first_items, mut moved_items) = (Vec::new(), Vec::new());
+        for Write { key, version, mut row, is_moved, line } in writes {
+            if let Some(row) = &mut row
+                && let Some((base_key, columns)) = row.base.take()
+            {
+                let base_row = self.found.get(&base_key).and_then(|found| found.row.as_deref());
+                row.copy_columns(base_row.unwrap_or_default(), &columns);
+            }
+            let (next_version, row) = (self.next_version(&key), row.as_ref().map(|row| &*row.json));
+            let item = Item::from_change(key, next_version, version.to_string(), row, Some(&line));
+            if is_moved { &mut moved_items } else { &mut first_items }.push(item);
+        }
+        Ok(self.put(first_items)? && self.put(moved_items)?)
+    }
+
+    fn truncate(&mut self, position: &Position, state: &State) -> cli::Result<()> {
+        // A scan may miss a key that moves to another node, so it is repeated until it finds nothing.
+        let mut has_deleted = true;
+        while std::mem::take(&mut has_deleted) {
+            let mut cursor = ScanCursor::default();
+            while let Some(keys) = self.store.scan(&mut cursor, self.state_key.sk.is_some())? {
+                has_deleted |= self.truncate_keys(&keys, position)?;
+            }
+        }
+        self.write_state(state)
+    }
+
+    fn reject(&mut self, line: &Line, error: RowError) -> cli::Result<()> {
+        self.rejects.reject(line.number, &line.text, line.text.len() as u64, error)
+    }
+
+    fn warn(&mut self, message: &str, hint: &str) {
+        cli::warn_with_hint(message, hint);
+    }
+}
