@@ -184,7 +184,10 @@ def describe(body):
 
 def result(body):
     """A page of two rows, so that there are several."""
-    rows = STATEMENTS[body["Id"]]["rows"][0]
+    name, _, number = body["Id"].partition(":")
+    if not number and len(STATEMENTS[name]["sqls"]) > 1:
+        raise Refused("a batch has no result: use the ID of one of its statements")
+    rows = STATEMENTS[name]["rows"][int(number or 1) - 1]
     at = int(body.get("NextToken", 0))
     field = lambda text: {"isNull": True} if text == "\x1e" else {"longValue": int(text)} if re.fullmatch(r"\d{1,9}", text) else {"stringValue": text}
     page = {"Records": [[field(text) for text in row] for row in rows[at:at + 2]], "TotalNumRows": len(rows)}

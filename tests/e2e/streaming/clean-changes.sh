@@ -97,10 +97,18 @@ assert_refused stream-agg --window tumbling:1h --watermark 1h --agg n=count --ti
   --from topic:patients --to topic:raw --group wards --until end
 assert_refused lake-sink --url file:lake --partition ward --reject rejected --in changes
 assert_refused warehouse-load apply --url "$url" --table copy --reject rejected --in changes
-assert_refused nosql-put --store redis --url "redis://127.0.0.1:$(cat redis.port)" --table t --pk patient --messages --reject rejected --in cleaned
 assert_refused spark-render --pipeline pipeline.yaml --step wards
 expect 0 "${windows[@]}" --time after.seen --key op changes
 assert_records '[.[].n] | add == 5'
 expect 0 lake-sink --url file:lake --partition op --in changes
 assert_records '[.[].rows] | add == 8'
 proved "steps that expect plain columns refuse change records; steps that name the envelope's fields accept them"
+
+sql "CREATE UNIQUE INDEX ON copy (patient)"
+# The first update omits the long history, and the second makes a row private.
+head -4 cleaned >first
+expect 0 warehouse-load apply --url "$url" --table copy --mode merge --key patient --in first
+expect 0 nosql-put --store redis --url "redis://127.0.0.1:$(cat redis.port)" --table t --pk patient --messages --in first
+[ "$(sql "SELECT phone, length(history) FROM copy")" = "*******33|9000" ] || fail "the warehouse differs from the source"
+[ "$(redis_rows "$WORK" t | jq -r '"\(.phone)|\(.history | length)"')" = "*******33|9000" ] || fail "Redis differs from the source"
+proved "the cleaned changes are applied, by the hashed key"

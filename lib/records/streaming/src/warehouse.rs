@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 /// A completed load, from this run or an earlier one.
 ///
-/// `rows` = `inserted` + `updated` + `unchanged` + `superseded` + `rejected`.
+/// `rows` = `inserted` + `updated` + `deleted` + `unchanged` + `superseded` + `rejected`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "load")]
@@ -26,15 +26,24 @@ pub struct Load {
     pub inserted: u64,
     /// Number of rows that replaced an existing row with the same key.
     pub updated: u64,
-    /// Number of rows that already existed with the same values.
+    /// Number of change records that deleted a row or truncated the table; left out if 0.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub deleted: u64,
+    /// Number of rows that already existed with the same values, or of changes that were applied before.
     pub unchanged: u64,
-    /// Number of rows that a later row of this load with the same key replaced.
+    /// Number of rows that a later row of this load with the same key replaced, or of changes that are older than
+    /// their key.
     pub superseded: u64,
     /// Number of rejected rows.
     pub rejected: u64,
     /// Input fields that were omitted because the database computes them.
     #[serde(default)]
     pub computed: Vec<String>,
+}
+
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+fn is_zero(count: &u64) -> bool {
+    *count == 0
 }
 
 /// A load that would be performed.

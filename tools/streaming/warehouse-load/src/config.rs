@@ -73,6 +73,9 @@ impl LoadConfig {
             (Mode::Append, false) => return Err(usage_error("--key only applies to --mode merge")),
             _ => {}
         }
+        if args.row_input.is_given() && matches!(raw_config.source, RowSource::Lake { .. }) {
+            return Err(usage_error("the options for input files do not apply to a lake"));
+        }
         let RawConfig { url, password, table, key_columns, version_field, role, source, .. } = raw_config;
         let url = UrlText::read(&url)?;
         let context = "reading the database's URL";

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use aws_options::{AwsArgs, AwsConnection};
 use cli::{Context, Error};
 use lake::{Commit, Lake, S3Options, Store};
+use ndjson::Line;
 use process::StopSignal;
+use sha2::{Digest, Sha256};
 use streaming_records::Load;
 
 /// Opens the lake at a URL.
@@ -60,12 +62,45 @@ pub(crate) fn require_same_rows(
     .hint("this is another lake, or it was created again; give it its own --ledger"))
 }
 
+/// Passes each row of a commit's files to `on_line`, and checks the row count of each file. Returns the
+/// commit's hash.
+pub(crate) fn read_commit<E: From<Error>>(
+    lake: &Lake,
+    commit: &Commit,
+    context: &str,
+    on_line: &mut dyn FnMut(&Line) -> Result<(), E>,
+) -> Result<String, E> {
+    let (mut hasher, mut line, mut line_number) = (Sha256::new(), Vec::new(), 0);
+    for file in &commit.files {
+        let mut rows = lake.open_rows(&commit.topic, file).context(context)?;
+        hasher.update(rows.sha256());
+        let rows_before = line_number;
+        while rows.read_row(&mut line).context(context)? {
+            line_number += 1;
+            on_line(&Line { bytes: &line, number: line_number, offset: 0, length_bytes: line.len() as u64 })?;
+        }
+        if line_number - rows_before != file.rows {
+            let reason =
+                format!("{} has {} rows, and not {}", file.file, line_number - rows_before, file.rows);
+            return Err(Error::invalid(context, reason).into());
+        }
+    }
+    Ok(data_encoding::HEXLOWER.encode(&hasher.finalize()))
+}
+
+/// Sets the number of deletes of a load from the ledger, which has no column for it.
+pub(crate) fn with_deleted(load: Load) -> Load {
+    let others = load.inserted + load.updated + load.unchanged + load.superseded + load.rejected;
+    Load { deleted: load.rows.saturating_sub(others), ..load }
+}
+
 /// Adds the counts of a load to the total.
 pub(crate) fn add_counts(total: &mut Load, load: &Load) {
     total.already &= load.already;
     total.rows += load.rows;
     total.inserted += load.inserted;
     total.updated += load.updated;
+    total.deleted += load.deleted;
     total.unchanged += load.unchanged;
     total.superseded += load.superseded;
     total.rejected += load.rejected;

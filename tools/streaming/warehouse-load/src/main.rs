@@ -1,7 +1,8 @@
 //! Loads rows into a warehouse table exactly once.
 //!
-//! It reads one JSON object a line, checks each row against the columns of the table, and loads all rows in
-//! one transaction. It remembers each load in a ledger table, so repeating a load does nothing.
+//! It reads one JSON object a line, or a CSV, Parquet or Avro file. It checks each row against the columns of the
+//! table, and loads all rows in one transaction. It remembers each load in a ledger table, so repeating a load
+//! does nothing.
 //!
 //! To preview a load, and run it:
 //!
@@ -31,6 +32,26 @@
 //! `--mode append`, the default, adds the rows. `--mode merge --key id` replaces rows with the same key; the
 //! table needs a unique index on the key. If a load has several rows with the same key, the last one is used.
 //! Unchanged rows are not written again.
+//!
+//! # Change records
+//! With `--mode merge`, the change records of db-extract(1) and Debezium are applied, so that the table equals the
+//! source table: inserts, updates, deletes, key changes and truncates. They may come as lines, as Kafka messages,
+//! or from a lake. The table `bareplane_loads_keys` has the position of each key's last change in the source's
+//! log, and an older change is skipped. So changes may be repeated, and may come from any topic that is keyed like
+//! the table.
+//!
+//! To keep a copy of a table:
+//!
+//! ```sh
+//! db-extract --url postgres://app@db/shop --table orders --mode cdc --slot orders --state orders.state --into 'warehouse-load apply --url postgres://app@wh/shop --table orders --mode merge --key id'
+//! ```
+//!
+//! Long values that an update omits are taken from the table. A change is a bad row if their row is missing, or if
+//! it has no key. So is the truncate of a partition, since the record does not name the rows. To follow another
+//! server, first empty the table: its positions are then forgotten.
+//!
+//! If the table has a column for each field of the record (`op`, `before`, `after`, …), records are stored as they
+//! are. A load has either rows or change records.
 //!
 //! # Repeated loads
 //! Each load has a name: `--load-id`, or the SHA-256 of its rows, or in `db-extract --into` the name of the
@@ -72,14 +93,13 @@
 //!
 //! Redshift does not keep keys unique. If a commit has a key twice, use `--version-field COLUMN` to choose
 //! the row; without it, this is an error. Rows whose key exists count as updated, even if they are equal.
-//! During a load, there is a file `_load/….manifest` in the lake.
+//! During a load, there is a file `_load/….manifest` in the lake. Change records are read by this command, and
+//! staged in `_load` too. They are applied in transactions of up to 50000, and a killed run repeats the rest.
 //!
 //! # Columns
 //! Fields go to the columns of the same name. An unknown field, or a value that does not fit its column, ends
 //! the load with status 2 and `schema_changed`, and names line and field. Values are never rounded or cut.
 //! With `--reject FILE`, bad rows are written to FILE instead; after a crash, FILE may contain a row twice.
-//! Change records of db-extract(1) or Debezium end the load even then, unless the table has their fields (`op`,
-//! `before`, `after`, …) as columns: updates and deletes cannot be applied.
 //!
 //! If a field is missing, new rows get null, and merged rows keep their value. Columns with a default or an
 //! identity are loaded only if the first row has them, or with `merge`, any row. Computed columns are
@@ -88,6 +108,16 @@
 //! Numbers may be text, so that they keep all digits. Bytes are Base64. Times are RFC 3339, in UTC if they
 //! have no zone. Lists go to array columns. Text that contains a JSON object or list is stored as such in a
 //! JSON column.
+//!
+//! # Following the source
+//! In PostgreSQL, the table follows a source that declares its types: `db-extract --into`, through
+//! `BAREPLANE_COLUMNS`, or Debezium's envelope with a schema. A new field becomes a column. If a value does not
+//! fit, a number, text or time column is widened to the declared type; with `--reject`, the row is rejected
+//! instead. A field that was masked or renamed on the way gets the type of its values. No column is dropped.
+//!
+//! A missing table is created from `BAREPLANE_COLUMNS`, or from the types of a CSV, Parquet or Avro file, with
+//! `--key` as its primary key. These statements are part of the load's transaction. `plan` shows them, `apply`
+//! names them in a message, and `--fixed-columns` turns them off.
 //!
 //! # Exit status
 //! 0 loaded, or loaded before; 1 changes pending (`plan`), the number of rows is wrong, or more rows were
@@ -98,7 +128,8 @@
 // `config::LoadConfig` merges the arguments with the pipeline document. `postgres` validates rows and sends
 // them with COPY; `redshift` has the cluster copy a lake's files from S3. Both record each load in a ledger
 // table in the same transaction, so that a repeated load is skipped. `lake_source` is their shared access to
-// a lake's commits.
+// a lake's commits, and `changes` their shared way to apply change records.
+mod changes;
 mod config;
 mod lake_source;
 mod ledger;
@@ -176,6 +207,9 @@ struct LoadArgs {
     /// Ledger table, in the schema of the target table
     #[arg(long, value_name = "NAME", default_value = "bareplane_loads")]
     ledger: String,
+    /// Never create the table, or add or widen a column
+    #[arg(long)]
+    fixed_columns: bool,
     #[command(flatten)]
     reject_args: cli::RejectArgs,
     /// Time limit
@@ -185,6 +219,8 @@ struct LoadArgs {
     aws: aws_options::AwsArgs,
     #[command(flatten)]
     metrics: cli::MetricsArgs,
+    #[command(flatten)]
+    row_input: row_options::RowInputArgs,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -237,19 +273,21 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 }
 
 fn log_counts(load: &Load) {
-    let Load { rows, inserted, updated, unchanged, superseded, rejected, already, .. } = load;
+    let Load { rows, inserted, updated, deleted, unchanged, superseded, rejected, already, .. } = load;
     let suffix = if *already { " (before)" } else { "" };
+    let deleted = if *deleted > 0 { format!(" + {deleted} deleted") } else { String::new() };
     cli::verbose(format!(
-        "{rows} in = {inserted} inserted + {updated} updated + {unchanged} unchanged + {superseded} superseded + {rejected} rejected{suffix}"
+        "{rows} in = {inserted} inserted + {updated} updated{deleted} + {unchanged} unchanged + {superseded} superseded + {rejected} rejected{suffix}"
     ));
 }
 
 #[expect(clippy::cast_precision_loss, reason = "Prometheus counts in doubles")]
-fn metrics(load: &Load) -> [(&'static str, &'static str, f64); 6] {
+fn metrics(load: &Load) -> [(&'static str, &'static str, f64); 7] {
     [
         ("warehouse_load_in_total", "Rows read.", load.rows as f64),
         ("warehouse_load_inserted_total", "Rows that were new.", load.inserted as f64),
         ("warehouse_load_updated_total", "Rows that took another's place.", load.updated as f64),
+        ("warehouse_load_deleted_total", "Deletes and truncates applied.", load.deleted as f64),
         ("warehouse_load_unchanged_total", "Rows that were there already.", load.unchanged as f64),
         (
             "warehouse_load_superseded_total",

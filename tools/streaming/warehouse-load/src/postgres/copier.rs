@@ -4,11 +4,13 @@ use std::collections::BTreeSet;
 
 use cli::{Error, RejectWriter};
 use database::load::{CopyIn, Session, Target};
-use message::change::{PlainRowGuard, UnexpectedChangeRecord};
+use message::change::PlainRowGuard;
 use ndjson::Line;
 use process::StopSignal;
 use records::RowError;
+use row_options::InvalidRow;
 
+use super::columns::{ColumnChange, Follower, apply_changes};
 use super::loader::{LoadIdentity, Loader, with_db_context};
 use super::row::RowEncoder;
 use super::sql::Statements;
@@ -19,7 +21,8 @@ const COPY_CHUNK_BYTES: usize = 256 << 10;
 /// Encodes the rows of one load and sends them with COPY.
 pub(super) struct RowCopier<'a> {
     session: &'a Session,
-    target: &'a Target,
+    target: &'a mut Target,
+    follower: &'a mut Follower,
     key_columns: &'a [String],
     ledger: &'a str,
     /// Whether bad rows are rejected instead of ending the run.
@@ -30,14 +33,16 @@ pub(super) struct RowCopier<'a> {
     context: String,
     /// False during a plan, which only validates the rows.
     should_send: bool,
-    pub(super) is_staged: bool,
+    is_staged: bool,
     /// The statements of the load. `None` until the first row has determined the columns.
-    pub(super) sql: Option<Statements>,
+    sql: Option<Statements>,
     encoder: Option<RowEncoder>,
     copy: Option<CopyIn<'a>>,
     buffer: Vec<u8>,
-    pub(super) rows: u64,
-    pub(super) rejected: u64,
+    rows: u64,
+    rejected: u64,
+    /// The number of rows of the COPY statements before the current one. A change of columns starts a new one.
+    copied_rows: u64,
     line_map: LineMap,
     /// The table's columns, to tell a change record from a bad row.
     plain_fields: PlainRowGuard,
@@ -63,7 +68,8 @@ impl<'a> RowCopier<'a> {
             is_staged: !loader.key_columns.is_empty() || identity.id.is_none(),
             plain_fields: loader.target.columns.iter().map(|column| column.name.as_str()).collect(),
             session: &loader.session,
-            target: &loader.target,
+            target: &mut loader.target,
+            follower: &mut loader.follower,
             key_columns: loader.key_columns,
             ledger: loader.ledger,
             allows_rejects: loader.reject_args.is_enabled(),
@@ -76,6 +82,7 @@ impl<'a> RowCopier<'a> {
             buffer: Vec::with_capacity(COPY_CHUNK_BYTES + (64 << 10)),
             rows: 0,
             rejected: 0,
+            copied_rows: 0,
             line_map: LineMap::default(),
         }
     }
@@ -85,12 +92,61 @@ impl<'a> RowCopier<'a> {
         if line.is_too_long() {
             return self.reject(line, RowError::whole_row("longer than 16 MiB"));
         }
-        if self.encoder.is_none()
-            && let Err(error) = self.start_copy(line.bytes)?
-        {
-            return self.reject(line, error);
+        if let Some(InvalidRow { reason, text }) = InvalidRow::from_line(line.bytes) {
+            let row = Line { bytes: text, length_bytes: text.len() as u64, ..*line };
+            return self.reject(&row, RowError::whole_row(reason));
         }
-        let Some(encoder) = &mut self.encoder else { return Ok(()) };
+        if self.encoder.is_none() {
+            self.fit_table(line.bytes)?;
+            if let Err(error) = self.start_copy(line.bytes)? {
+                return self.reject(line, error);
+            }
+        }
+        let mut result = self.write_row(line)?;
+        if result.is_err() && self.fit_table(line.bytes)? {
+            result = self.write_row(line)?;
+        }
+        result.or_else(|error| self.reject(line, error))
+    }
+
+    /// Adds or widens the columns that a row needs, if the source declares types. Returns whether it did.
+    fn fit_table(&mut self, row: &[u8]) -> cli::Result<bool> {
+        // The fields of a change record must not become columns.
+        if self.follower.declared.is_none() || message::change::read(row).is_some() {
+            return Ok(false);
+        }
+        let changes = self.follower.fit(self.target, self.key_columns, row, &[]);
+        if changes.is_empty() {
+            return Ok(false);
+        }
+        self.finish_copy()?;
+        self.follower.alter(
+            self.should_send.then_some(self.session),
+            self.target,
+            self.key_columns,
+            &changes,
+        )?;
+        let (Some(sql), Some(encoder)) = (&mut self.sql, &mut self.encoder) else { return Ok(true) };
+        let mut columns = sql.columns().to_vec();
+        apply_changes(&mut columns, &changes);
+        let is_loaded =
+            |change: &&ColumnChange| columns.iter().any(|column| column.name == change.column().name);
+        for change in changes.iter().filter(is_loaded).filter(|_| self.should_send && self.is_staged) {
+            with_db_context(
+                &self.context,
+                self.session.execute(&Statements::alter_staging(&change.action())),
+            )?;
+        }
+        encoder.set_columns(columns.clone());
+        sql.set_columns(columns);
+        if self.should_send {
+            self.copy = Some(with_db_context(&self.context, self.session.copy(&sql.copy(self.is_staged)))?);
+        }
+        Ok(true)
+    }
+
+    fn write_row(&mut self, line: &Line) -> cli::Result<Result<(), RowError>> {
+        let Some(encoder) = &mut self.encoder else { return Ok(Ok(())) };
         let row_start = self.buffer.len();
         match encoder.write(line.bytes, &mut self.buffer) {
             Ok(()) if !self.should_send => self.buffer.truncate(row_start),
@@ -111,10 +167,10 @@ impl<'a> RowCopier<'a> {
             }
             Err(error) => {
                 self.buffer.truncate(row_start);
-                return self.reject(line, error);
+                return Ok(Err(error));
             }
         }
-        Ok(())
+        Ok(Ok(()))
     }
 
     /// Selects the columns and starts the COPY. In an append, a column with a default is loaded only if the
@@ -126,6 +182,11 @@ impl<'a> RowCopier<'a> {
             field_names.insert(name.decode().into_owned());
         }) {
             return Ok(Err(RowError::whole_row(parse_error.to_string())));
+        }
+        if self.target.columns.is_empty() {
+            let reason =
+                "no table can be created for this row: it lacks the key, or a name is empty or too long";
+            return Ok(Err(RowError::whole_row(reason)));
         }
         let columns = self.target.columns.iter();
         let columns = columns.filter(|column| !column.is_generated);
@@ -156,29 +217,16 @@ impl<'a> RowCopier<'a> {
     }
 
     fn reject(&mut self, line: &Line, error: RowError) -> cli::Result<()> {
-        if let Err(not_plain) = self.plain_fields.check(line.bytes) {
+        if self.plain_fields.check(line.bytes).is_err() {
             let context = format!("{}: line {}", self.context, line.number);
-            return Err(Error::invalid(context, not_plain).hint(UnexpectedChangeRecord::HINT));
+            return Err(Error::invalid(
+                context,
+                "this is a change record, but the load began with a plain row",
+            )
+            .hint("load rows and changes in separate runs"));
         }
-        if self.allows_rejects {
-            self.rejected += 1;
-            return match self.rejects {
-                Some(rejects) => {
-                    rejects.write(&error.into_reject(line.number, line.bytes, line.length_bytes))
-                }
-                None => Ok(()),
-            };
-        }
-        let location = match &error.field {
-            Some(field) => format!("{}: line {}: {field}", self.context, line.number),
-            None => format!("{}: line {}", self.context, line.number),
-        };
-        let hint = if error.rule == Some("column") {
-            "ALTER TABLE … ADD COLUMN …, or --reject FILE puts such rows aside"
-        } else {
-            "--reject FILE keeps such rows and continues"
-        };
-        Err(Error::invalid(location, error.message).hint(hint))
+        self.rejected += 1;
+        reject(&self.context, self.allows_rejects, self.rejects, line, error)
     }
 
     fn send_buffer(&mut self) -> cli::Result<()> {
@@ -193,7 +241,7 @@ impl<'a> RowCopier<'a> {
 
     /// Returns the statements of the load, adjusted to the columns that the rows had. Must be called after
     /// the last row.
-    pub(super) fn take_statements(&mut self) -> Option<Statements> {
+    fn take_statements(&mut self) -> Option<Statements> {
         let mut sql = self.sql.take()?;
         if let Some(encoder) = self.encoder.as_ref().filter(|_| !self.key_columns.is_empty()) {
             sql.set_column_presence(&encoder.ever_present, &encoder.ever_missing);
@@ -201,14 +249,18 @@ impl<'a> RowCopier<'a> {
         Some(sql)
     }
 
-    pub(super) fn finish(mut self) -> cli::Result<CopySummary> {
+    fn finish_copy(&mut self) -> cli::Result<()> {
         if !self.buffer.is_empty() {
             self.send_buffer()?;
         }
-        let copied_rows = match self.copy.take() {
-            Some(copy) => copy.finish().map_err(|error| self.copy_error(error))?,
-            None => 0,
-        };
+        if let Some(copy) = self.copy.take() {
+            self.copied_rows += copy.finish().map_err(|error| self.copy_error(error))?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn finish(mut self) -> cli::Result<CopySummary> {
+        self.finish_copy()?;
         let skipped_fields = self.encoder.as_ref().map(RowEncoder::skipped_fields).unwrap_or_default();
         Ok(CopySummary {
             skipped_fields,
@@ -216,7 +268,7 @@ impl<'a> RowCopier<'a> {
             is_staged: self.is_staged,
             rows: self.rows,
             sent_rows: self.rows - self.rejected,
-            copied_rows,
+            copied_rows: self.copied_rows,
             rejected: self.rejected,
         })
     }
@@ -226,7 +278,7 @@ impl<'a> RowCopier<'a> {
         let position = error.context.as_deref().and_then(parse_error_position);
         let context = match &position {
             Some((line, column)) => {
-                let line = self.line_map.input_line(*line);
+                let line = self.line_map.input_line(self.copied_rows + line);
                 let column = column.as_ref().map(|name| format!(": {name}")).unwrap_or_default();
                 format!("{}: line {line}{column}", self.context)
             }
@@ -237,6 +289,30 @@ impl<'a> RowCopier<'a> {
             Ok(()) => Error::invalid(context, ""),
         }
     }
+}
+
+/// Writes a bad row to the reject file, which a plan does not have. Fails unless rejects are enabled.
+pub(super) fn reject(
+    context: &str,
+    is_enabled: bool,
+    rejects: &mut Option<RejectWriter>,
+    line: &Line,
+    error: RowError,
+) -> cli::Result<()> {
+    if is_enabled {
+        let Some(rejects) = rejects else { return Ok(()) };
+        return rejects.write(&error.into_reject(line.number, line.bytes, line.length_bytes));
+    }
+    let location = match &error.field {
+        Some(field) => format!("{context}: line {}: {field}", line.number),
+        None => format!("{context}: line {}", line.number),
+    };
+    let hint = if error.rule == Some("column") {
+        "ALTER TABLE … ADD COLUMN …, or --reject FILE puts such rows aside"
+    } else {
+        "--reject FILE keeps such rows and continues"
+    };
+    Err(Error::invalid(location, error.message).hint(hint))
 }
 
 /// Maps line numbers in the COPY stream to those in the input, which also counts empty and rejected lines.

@@ -15,11 +15,11 @@ pub(crate) fn content_load_id(sha256: &str) -> String {
 }
 
 /// Passes each non-blank line to `on_line`. Returns the SHA-256 of the entire input.
-pub(crate) fn read_lines(
+pub(crate) fn read_lines<E: From<Error>>(
     input: impl Read,
     context: &str,
-    on_line: &mut dyn FnMut(&Line) -> cli::Result<()>,
-) -> cli::Result<String> {
+    on_line: &mut dyn FnMut(&Line) -> Result<(), E>,
+) -> Result<String, E> {
     let mut lines = LineReader::new(HashingReader { input, hasher: Sha256::new() }, MAX_LINE_BYTES);
     loop {
         while let Some(line) = lines.next_line() {
@@ -75,7 +75,7 @@ mod tests {
     #[test]
     fn skips_empty_lines_but_hashes_every_byte() {
         let (mut received_lines, input_bytes) = (Vec::new(), b"{}\n\n{\"a\":1}");
-        let sha256 = read_lines(&input_bytes[..], "reading", &mut |line| {
+        let sha256 = read_lines::<Error>(&input_bytes[..], "reading", &mut |line| {
             received_lines.push((line.number, line.bytes.to_vec()));
             Ok(())
         });

@@ -2,15 +2,21 @@
 
 use cli::{Answer, Context, Error, RejectArgs, RejectWriter};
 use database::load::{Session, Target};
+use lake::{Commit, Lake};
 use ndjson::Line;
 use process::StopSignal;
 use records::RowError;
 use streaming_records::{Load, LoadPlan};
 
-use super::copier::{CopySummary, RowCopier};
+use super::changes::ChangeDatabase;
+use super::columns::Follower;
+use super::copier::CopySummary;
 use super::input::content_load_id;
+use super::lines::{self, Content};
 use super::row::NOT_NULL_MESSAGE;
 use super::sql::Statements;
+use crate::changes::{ChangeLoader, Failure};
+use crate::lake_source::{commit_load_id, with_deleted};
 use crate::ledger::{LEDGER_VERSION, unsupported_version};
 
 /// The ID of a load and the source of its rows.
@@ -24,7 +30,9 @@ pub(crate) struct LoadIdentity {
 /// The connection and settings that all loads of a run share.
 pub(crate) struct Loader<'a> {
     pub(crate) session: Session,
+    /// Has no columns if the table is yet to be created.
     pub(crate) target: Target,
+    pub(super) follower: Follower,
     pub(crate) key_columns: &'a [String],
     pub(crate) ledger: &'a str,
     pub(crate) rejects: Option<RejectWriter>,
@@ -40,14 +48,17 @@ pub(crate) fn with_db_context<T>(context: &str, result: database::Result<T>) -> 
 
 /// A function that passes each row of a source to a callback, and returns the source's SHA-256.
 pub(crate) type ReadRows<'f> =
-    dyn FnMut(&mut dyn FnMut(&Line) -> cli::Result<()>) -> cli::Result<String> + 'f;
+    dyn FnMut(&mut dyn FnMut(&Line) -> Result<(), Failure>) -> Result<String, Failure> + 'f;
 
 impl Loader<'_> {
     /// Checks that the key columns exist and have a unique index.
     pub(crate) fn check_key(&self) -> cli::Result<()> {
+        if self.target.columns.is_empty() {
+            return Ok(());
+        }
         let context = format!("looking at {}", self.table_name());
         for name in self.key_columns {
-            if !self.target.columns.iter().any(|column| column.name == *name) {
+            if !self.has_column(name) {
                 let column_names: Vec<_> = self.target.columns.iter().map(|column| &*column.name).collect();
                 return Err(Error::invalid(context, format!("no_such_column: there is no column `{name}`"))
                     .hint(format!("there are: {}", column_names.join(", "))));
@@ -65,6 +76,10 @@ impl Loader<'_> {
             .hint(format!("CREATE UNIQUE INDEX ON {} ({key_list})", self.table_name())));
         }
         Ok(())
+    }
+
+    pub(crate) fn has_column(&self, name: &str) -> bool {
+        self.target.columns.iter().any(|column| column.name == name)
     }
 
     pub(crate) fn table_name(&self) -> String {
@@ -112,7 +127,7 @@ impl Loader<'_> {
     /// Looks up a load in the ledger, and returns it with the source that was recorded.
     pub(crate) fn read_ledger_entry(&self, id: &str) -> cli::Result<Option<Load>> {
         let context = "reading the ledger";
-        if self.ledger_columns()?.is_empty() {
+        if self.target.columns.is_empty() || self.ledger_columns()?.is_empty() {
             return Ok(None);
         }
         let rows =
@@ -123,7 +138,7 @@ impl Loader<'_> {
         if count_at(7) > LEDGER_VERSION {
             return Err(unsupported_version(count_at(7)));
         }
-        Ok(Some(Load {
+        Ok(Some(with_deleted(Load {
             target: self.table_name(),
             load_id: id.to_owned(),
             source: row[8].clone().unwrap_or_default(),
@@ -135,8 +150,8 @@ impl Loader<'_> {
             unchanged: count_at(4),
             superseded: count_at(5),
             rejected: count_at(6),
-            computed: Vec::new(),
-        }))
+            ..Load::default()
+        })))
     }
 
     /// Reads and validates all rows, and returns the plan of their load. Changes nothing.
@@ -145,10 +160,18 @@ impl Loader<'_> {
         identity: &LoadIdentity,
         read_rows: &mut ReadRows,
     ) -> cli::Result<LoadPlan> {
-        let mut copier = RowCopier::new(self, identity, false);
-        let sha256 = read_rows(&mut |line| copier.push_line(line))?;
-        let (rows, rejected) = (copier.rows, copier.rejected);
-        let sql = copier.take_statements().map(|sql| sql.plan(copier.is_staged)).unwrap_or_default();
+        let (content, sha256) = match lines::read(self, identity, read_rows, false) {
+            Ok(result) => result,
+            Err(Failure::Error(error)) => return Err(error),
+            Err(Failure::CountsDiffer) => unreachable!("a plan writes nothing"),
+        };
+        let (rows, rejected, statements) = match content {
+            Content::Rows(CopySummary { rows, rejected, sql, is_staged, .. }) => {
+                (rows, rejected, sql.map(|sql| sql.plan(is_staged)).unwrap_or_default())
+            }
+            Content::Changes(load, statements) => (load.rows, load.rejected, statements),
+        };
+        let sql = [std::mem::take(&mut self.follower.statements), statements].concat();
         Ok(LoadPlan {
             target: self.table_name(),
             load_id: identity.id.clone().unwrap_or_else(|| content_load_id(&sha256)),
@@ -167,65 +190,128 @@ impl Loader<'_> {
         read_rows: &mut ReadRows,
     ) -> cli::Result<(Answer, Load)> {
         let context = format!("loading {} into {}", identity.source, self.table_name());
-        let ledger_sql = self.sql(Vec::new());
-        with_db_context(&context, self.session.begin())?;
-        self.execute(&context, &ledger_sql.lock_table())?;
+        self.begin(&context)?;
         if let Some(id) = &identity.id
             && let Some(recorded_load) = self.find_load(&identity.source, id)?
         {
             with_db_context(&context, self.session.roll_back())?;
             return Ok((Answer::Yes, recorded_load));
         }
-        let mut copier = RowCopier::new(self, identity, true);
-        let sha256 = read_rows(&mut |line| copier.push_line(line))?;
-        let summary = copier.finish()?;
+        let (content, sha256) = match lines::read(self, identity, read_rows, true) {
+            Ok(result) => result,
+            Err(failure) => return self.abandon(&context, failure).map(|()| (Answer::No, Load::default())),
+        };
         let load_id = identity.id.clone().unwrap_or_else(|| content_load_id(&sha256));
-        let CopySummary { sql, is_staged, rows, sent_rows, copied_rows, rejected, skipped_fields } = summary;
         if identity.id.is_none()
             && let Some(recorded_load) = self.find_load(&identity.source, &load_id)?
         {
             with_db_context(&context, self.session.roll_back())?;
             return Ok((Answer::Yes, recorded_load));
         }
-        let mut load = Load {
-            target: self.table_name(),
-            load_id,
-            source: identity.source.clone(),
-            sha256,
-            rows,
-            rejected,
-            computed: skipped_fields,
-            ..Load::default()
+        let (target, source) = (self.table_name(), identity.source.clone());
+        let (load, is_complete) = match content {
+            Content::Rows(summary) => self.merge_rows(&context, summary)?,
+            Content::Changes(load, _) => (load, true),
         };
-        if let Some(sql) = &sql {
-            self.move_to_target(&context, sql, is_staged, copied_rows, &mut load)?;
-        }
-        let Load { inserted, updated, unchanged, superseded, .. } = load;
-        let incomplete_rows = load.rejected - rejected;
-        let (rejected, accounted_rows) =
-            (load.rejected, inserted + updated + unchanged + superseded + incomplete_rows);
-        if copied_rows != sent_rows || accounted_rows != sent_rows {
+        let load = Load { target, load_id, source, sha256, ..load };
+        let is_committed = is_complete && self.commit(&context, std::slice::from_ref(&load))?;
+        Ok((if is_committed { Answer::Yes } else { Answer::No }, load))
+    }
+
+    /// Applies the first of a lake's commits of change records in one transaction. Returns a load for each commit
+    /// that it took, or `None` if it was rolled back.
+    pub(crate) fn apply_commits(
+        &mut self,
+        lake: &Lake,
+        url: &str,
+        commits: &[Commit],
+    ) -> cli::Result<Option<Vec<Load>>> {
+        let context = format!("loading {url} into {}", self.table_name());
+        self.begin(&context)?;
+        // Another run may have loaded commits while this one waited for the lock. It took them in the same order.
+        if let Some(recorded_load) = self.find_load(url, &commit_load_id(&commits[0]))? {
             with_db_context(&context, self.session.roll_back())?;
+            return Ok(Some(vec![recorded_load]));
+        }
+        let mut changes = ChangeLoader::new(ChangeDatabase::new(self, url, true)?, true)?;
+        match changes.load_commits(lake, url, commits) {
+            Ok(loads) => Ok(self.commit(&context, &loads)?.then_some(loads)),
+            Err(failure) => self.abandon(&context, failure).map(|()| None),
+        }
+    }
+
+    /// Starts the transaction of a load, and waits for other loads into the table.
+    fn begin(&mut self, context: &str) -> cli::Result<()> {
+        with_db_context(context, self.session.begin())?;
+        self.execute(context, &self.sql(Vec::new()).lock_table())?;
+        // One of them may have changed the columns.
+        match self.session.describe_table(&self.table_name()) {
+            Err(error) if error.code == Some("no_such_table") && self.target.columns.is_empty() => {
+                if !self.ledger_columns()?.is_empty() {
+                    self.execute(context, &self.sql(Vec::new()).delete_ledger_entries())?;
+                }
+            }
+            result => self.target = with_db_context(context, result)?,
+        }
+        Ok(())
+    }
+
+    /// Returns the error of a failure, or rolls back if only the counts differ.
+    fn abandon(&self, context: &str, failure: Failure) -> cli::Result<()> {
+        if let Failure::Error(error) = failure {
+            return Err(error);
+        }
+        cli::warn(format!(
+            "{context}: counts differ: the table lacks rows that were written, or has deleted ones; nothing was loaded"
+        ));
+        with_db_context(context, self.session.roll_back())
+    }
+
+    /// Moves copied rows into the table. Returns their counts, and false if those differ and all was rolled back.
+    fn merge_rows(&mut self, context: &str, summary: CopySummary) -> cli::Result<(Load, bool)> {
+        let CopySummary { sql, is_staged, rows, sent_rows, copied_rows, rejected, skipped_fields } = summary;
+        let mut load = Load { rows, rejected, computed: skipped_fields, ..Load::default() };
+        if let Some(sql) = &sql {
+            self.move_to_target(context, sql, is_staged, copied_rows, &mut load)?;
+        }
+        let incomplete_rows = load.rejected - rejected;
+        let accounted_rows =
+            load.inserted + load.updated + load.unchanged + load.superseded + incomplete_rows;
+        let is_complete = copied_rows == sent_rows && accounted_rows == sent_rows;
+        if !is_complete {
+            with_db_context(context, self.session.roll_back())?;
             cli::warn(format!(
                 "{context}: counts differ: {sent_rows} rows sent, {copied_rows} copied, {accounted_rows} in the table; nothing was loaded"
             ));
-            return Ok((Answer::No, load));
         }
+        Ok((load, is_complete))
+    }
+
+    /// Records loads in the ledger and commits. Rolls back and returns false if one has too many rejected rows.
+    fn commit(&mut self, context: &str, loads: &[Load]) -> cli::Result<bool> {
+        let rejected = loads.iter().map(|load| load.rejected).max().unwrap_or(0);
         if let Some(max) = self.reject_args.exceeded_limit(rejected) {
-            with_db_context(&context, self.session.roll_back())?;
+            with_db_context(context, self.session.roll_back())?;
             cli::warn(format!(
                 "{context}: {rejected} rows were rejected, more than {max}; nothing was loaded"
             ));
-            return Ok((Answer::No, load));
+            return Ok(false);
         }
         self.rejects.as_mut().map_or(Ok(()), RejectWriter::sync)?;
+        let ledger_sql = self.sql(Vec::new());
         if self.ledger_columns()?.is_empty() {
-            self.execute(&context, &ledger_sql.lock_ledger())?;
-            self.execute(&context, &ledger_sql.create_ledger())?;
+            self.execute(context, &ledger_sql.lock_ledger())?;
+            self.execute(context, &ledger_sql.create_ledger())?;
         }
-        self.execute(&context, &ledger_sql.insert_ledger_entry(&load))?;
-        with_db_context(&context, self.session.commit())?;
-        Ok((Answer::Yes, load))
+        for load in loads {
+            self.execute(context, &ledger_sql.insert_ledger_entry(load))?;
+        }
+        with_db_context(context, self.session.commit())?;
+        self.follower
+            .statements
+            .drain(..)
+            .for_each(|statement| cli::warn(format!("following the source: {statement}")));
+        Ok(true)
     }
 
     /// Moves the staged rows into the target table, by insert or merge, and stores the counts in `load`.

@@ -1,8 +1,11 @@
 //! Loads rows into `PostgreSQL`. This process reads and validates the rows, and sends them with COPY.
 
+mod changes;
+mod columns;
 mod commits;
 mod copier;
 mod input;
+mod lines;
 mod loader;
 mod row;
 mod sql;
@@ -10,13 +13,16 @@ mod sql;
 use std::sync::Arc;
 
 use cli::{Answer, BatchId, Context, Error, Input, Out};
-use database::load::Session;
+use database::load::{Session, Target};
 use database::{Url, WaitPolicy};
 use process::StopSignal;
-use streaming_records::Load;
+use row_options::{RowInputArgs, Rows};
+use streaming_records::{Load, SourceColumns};
 
+use self::columns::{Extent, Follower};
 use self::loader::{LoadIdentity, Loader, with_db_context};
 use crate::LoadArgs;
+use crate::changes::Failure;
 use crate::config::{LoadConfig, RowSource};
 
 /// Runs or plans the configured loads. `total` accumulates their counts, up to a failure.
@@ -31,10 +37,30 @@ pub(crate) fn load(
 ) -> cli::Result {
     let context = format!("reading {} in {url}", config.table);
     let session = with_db_context(&context, Session::open(url, password, &wait_policy(stop)))?;
-    let target = with_db_context(&context, session.describe_table(&config.table))?;
+    let mut declared = declared_columns()?;
+    let mut opened_rows = None;
+    let target = match session.describe_table(&config.table) {
+        Err(error) if error.code == Some("no_such_table") && !args.fixed_columns => {
+            // A file's types create a table, but never change one: its header is no schema to follow.
+            if let (None, RowSource::Input(input)) = (&declared, &config.source) {
+                let rows = opened_rows.insert(args.row_input.open(input, stop)?);
+                rows.detect()?;
+                declared = rows.columns();
+            }
+            let target = if declared.is_some() { missing_table(&session, &config.table) } else { Err(error) };
+            with_db_context(&context, target)?
+        }
+        result => with_db_context(&context, result)?,
+    };
+    let extent = match () {
+        () if args.fixed_columns => Extent::Nothing,
+        () if args.reject_args.is_enabled() => Extent::Add,
+        () => Extent::AddAndWiden,
+    };
     let loader = Loader {
         session,
         target,
+        follower: Follower::new(extent, declared.map(|declared| declared.columns)),
         key_columns: &config.key_columns,
         ledger: &args.ledger,
         rejects: if should_apply { args.reject_args.open()? } else { None },
@@ -52,7 +78,8 @@ pub(crate) fn load(
             let batch = if *input == Input::Stdin { BatchId::current()? } else { None };
             let is_batch = batch.is_some() && args.load_id.is_none();
             let load_id = args.load_id.clone().or_else(|| batch.map(|batch| format!("batch:{batch}")));
-            let (answer, load) = load_input(loader, input, load_id, is_batch, should_apply, stop, out)?;
+            let source = InputSource { input, options: &args.row_input, stop, opened_rows };
+            let (answer, load) = load_input(loader, source, load_id, is_batch, should_apply, out)?;
             *total = load;
             Ok(answer)
         }
@@ -60,6 +87,48 @@ pub(crate) fn load(
             let lake = crate::lake_source::open(url, &args.aws, stop)?;
             commits::load(loader, &lake, url, topic.as_deref(), should_apply, out, total)
         }
+    }
+}
+
+/// Returns the column types that the source declares in the environment.
+fn declared_columns() -> cli::Result<Option<SourceColumns>> {
+    let text = std::env::var(SourceColumns::VARIABLE).ok().filter(|text| !text.is_empty());
+    text.map(|text| SourceColumns::parse(&text))
+        .transpose()
+        .invalid(format!("reading {}", SourceColumns::VARIABLE))
+}
+
+/// Describes a table that is yet to be created.
+fn missing_table(session: &Session, name: &str) -> database::Result<Target> {
+    let (schema, table) = match name.split_once('.') {
+        Some((schema, table)) => (Some(schema.to_owned()), table),
+        None => (session.query("SELECT pg_catalog.current_schema()")?.concat().pop().flatten(), name),
+    };
+    let schema = schema.unwrap_or_else(|| "public".to_owned());
+    Ok(Target { schema, table: table.to_owned(), columns: Vec::new(), is_partitioned: false })
+}
+
+/// A file or standard input.
+struct InputSource<'a> {
+    input: &'a Input,
+    options: &'a RowInputArgs,
+    stop: &'a Arc<StopSignal>,
+    /// The reader, if it was opened early to learn the types.
+    opened_rows: Option<Rows>,
+}
+
+impl InputSource<'_> {
+    /// Returns the rows as JSON lines.
+    fn rows(&mut self) -> cli::Result<Rows> {
+        self.opened_rows.take().map_or_else(|| self.options.open(self.input, self.stop), Ok)
+    }
+
+    /// Hashes the rows in a pass of their own, if the input is a regular file and so can be read twice.
+    fn hash_file(&self, context: &str) -> cli::Result<Option<String>> {
+        if !matches!(self.input, Input::File(path) if path.is_file()) {
+            return Ok(None);
+        }
+        files::sha256_hex_reader(self.options.open(self.input, self.stop)?.quiet()).context(context).map(Some)
     }
 }
 
@@ -76,32 +145,25 @@ fn wait_policy(stop: &Arc<StopSignal>) -> WaitPolicy {
 /// Runs or plans the load of one file or of standard input.
 fn load_input(
     mut loader: Loader,
-    input: &Input,
+    mut source: InputSource,
     id: Option<String>,
     is_batch: bool,
     should_apply: bool,
-    stop: &Arc<StopSignal>,
     out: &mut Out,
 ) -> cli::Result<(Answer, Load)> {
+    let input = source.input;
     let mut identity = LoadIdentity { source: input.to_string(), id };
     let context = format!("reading {input}");
-    // A regular file can be read twice, so its load ID is computed before the COPY.
-    let hash_file = || match input {
-        Input::File(path) if path.is_file() => {
-            files::sha256_hex_reader(input.rows(stop)?).context(&context).map(Some)
-        }
-        _ => Ok(None),
-    };
-    let initial_sha256 = if identity.id.is_none() { hash_file()? } else { None };
+    let initial_sha256 = if identity.id.is_none() { source.hash_file(&context)? } else { None };
     identity.id = identity.id.or_else(|| initial_sha256.as_deref().map(input::content_load_id));
     let recorded_load = match &identity.id {
         Some(id) => loader.find_load(&identity.source, id)?,
         None => None,
     };
     let (answer, load) = if let Some(load) = recorded_load {
-        let sha256 = match hash_file()? {
+        let sha256 = match source.hash_file(&context)? {
             // A repeated batch is not compared: upstream commands may turn it into different rows.
-            None if !is_batch => Some(files::sha256_hex_reader(input.rows(stop)?).context(&context)?),
+            None if !is_batch => Some(files::sha256_hex_reader(source.rows()?).context(&context)?),
             sha256 => sha256,
         };
         if let Some(actual_sha256) = sha256.filter(|actual_sha256| *actual_sha256 != load.sha256) {
@@ -112,9 +174,9 @@ fn load_input(
         }
         (Answer::Yes, load)
     } else {
-        let mut read_rows = |on_line: &mut dyn FnMut(&ndjson::Line) -> cli::Result<()>| {
-            let actual_sha256 = input::read_lines(input.rows(stop)?, &context, on_line)?;
-            input::require_unchanged(initial_sha256.as_deref(), actual_sha256, &context)
+        let mut read_rows = |on_line: &mut dyn FnMut(&ndjson::Line) -> Result<(), Failure>| {
+            let actual_sha256 = input::read_lines(source.rows()?, &context, on_line)?;
+            Ok(input::require_unchanged(initial_sha256.as_deref(), actual_sha256, &context)?)
         };
         if !should_apply {
             let plan = loader.plan(&identity, &mut read_rows)?;

@@ -54,6 +54,14 @@ impl RowEncoder {
         }
     }
 
+    /// Replaces the columns by the same ones with other types, and new ones at the end.
+    pub(crate) fn set_columns(&mut self, columns: Vec<Column>) {
+        for flags in [&mut self.is_key, &mut self.ever_missing, &mut self.ever_present] {
+            flags.resize(columns.len(), false);
+        }
+        self.columns = columns;
+    }
+
     /// Appends a row without a line terminator. After an error, the caller must discard the partial output.
     pub(crate) fn write(&mut self, line: &[u8], out: &mut Vec<u8>) -> Result<(), RowError> {
         let mut values = ndjson::recycle_slots(std::mem::take(&mut self.values));
@@ -175,6 +183,11 @@ impl RowEncoder {
 
 /// The error message for a null in a `NOT NULL` column.
 pub(super) const NOT_NULL_MESSAGE: &str = "the column does not allow nulls";
+
+/// Whether a column's type takes a value.
+pub(super) fn fits(column: &Column, value: Value) -> bool {
+    value == Value::Null || write_value(column, value, &mut Vec::new()).is_ok()
+}
 
 /// Writes a non-null value, or an array of values.
 fn write_value(column: &Column, value: Value, out: &mut Vec<u8>) -> Result<(), String> {

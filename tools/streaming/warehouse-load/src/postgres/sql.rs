@@ -62,6 +62,22 @@ impl Statements {
             .collect();
     }
 
+    /// Replaces the columns by the same ones with other types, and new ones at the end.
+    pub(crate) fn set_columns(&mut self, columns: Vec<Column>) {
+        self.sometimes_missing.resize(columns.len(), false);
+        self.always_missing.resize(columns.len(), false);
+        self.columns = columns;
+    }
+
+    pub(crate) fn alter_staging(action: &str) -> String {
+        format!("ALTER TABLE {STAGING_TABLE} {action}")
+    }
+
+    /// Deletes the ledger's entries of an earlier table of this name.
+    pub(crate) fn delete_ledger_entries(&self) -> String {
+        format!("DELETE FROM {} WHERE target = {}", self.ledger, quote_literal(&self.table_name))
+    }
+
     pub(crate) fn columns(&self) -> &[Column] {
         &self.columns
     }

@@ -98,6 +98,15 @@ impl DataApiClient {
             StatementOutcome::Finished(statement_id) => statement_id,
             StatementOutcome::Failed(failure) => return Err(failure.to_error(context)),
         };
+        self.read_result(context, &statement_id)
+    }
+
+    /// Returns the rows of a finished statement. The ID of one in a batch ends in `:` and its number.
+    pub(crate) fn read_result(
+        &mut self,
+        context: &str,
+        statement_id: &str,
+    ) -> cli::Result<Vec<Vec<Option<String>>>> {
         let (mut rows, mut next_token) = (Vec::new(), None);
         loop {
             let mut body = json!({"Id": statement_id});

@@ -2,6 +2,7 @@
 //! Each commit of the lake is submitted as one transaction.
 
 mod api;
+mod changes;
 mod columns;
 mod endpoint;
 mod sql;
@@ -17,11 +18,13 @@ use serde_json::json;
 use streaming_records::{Load, LoadPlan};
 
 use self::api::{DataApiClient, StatementFailure, StatementOutcome};
+use self::changes::ChangeDatabase;
 use self::columns::Column;
 use self::sql::{LedgerEntry, Statements, Step, parse_row_count};
 use crate::LoadArgs;
+use crate::changes::{ChangeLoader, Failure, has_changes};
 use crate::config::{LoadConfig, RowSource};
-use crate::lake_source::{add_counts, commit_load_id, open, select_topic};
+use crate::lake_source::{add_counts, commit_load_id, open, select_topic, with_deleted};
 use crate::ledger::{LEDGER_VERSION, unsupported_version};
 
 pub(crate) use self::endpoint::Endpoint;
@@ -112,9 +115,10 @@ fn read_ledger(
             inserted: count_at(3),
             updated: count_at(4),
             superseded: count_at(5),
+            unchanged: count_at(7),
             ..Load::default()
         };
-        (text_at(0), load)
+        (text_at(0), with_deleted(load))
     };
     let rows = api.query(context, sql.select_ledger_entries(id))?;
     let version_of = |row: &Vec<Option<String>>| row.get(6)?.as_ref()?.parse::<u64>().ok();
@@ -135,6 +139,9 @@ struct Loader<'a> {
 
 /// The lake's directory for COPY manifests.
 const MANIFEST_DIR: &str = "_load";
+
+/// The number of loads that one batch records. The Data API takes 40 statements.
+const LOADS_PER_BATCH: usize = 32;
 
 /// A COPY manifest, which lists the files to load.
 struct Manifest {
@@ -165,20 +172,28 @@ impl Loader<'_> {
         } else {
             Vec::new()
         };
+        let mut pending = Vec::new();
         for commit in self.lake.entries() {
             let commit = commit.context(&context)?;
             if commit.topic != topic {
                 continue;
             }
-            let load_id = commit_load_id(&commit);
-            if let Some(recorded_load) = recorded_loads.remove(&load_id) {
+            if let Some(recorded_load) = recorded_loads.remove(&commit_load_id(&commit)) {
                 crate::lake_source::require_same_rows(&commit, None, &recorded_load, &context)?;
                 add_counts(total, &recorded_load);
                 if !leftover_manifests.is_empty() {
                     self.remove_leftover_manifest(&leftover_manifests, &commit).context(&context)?;
                 }
-                continue;
+            } else {
+                pending.push(commit);
             }
+        }
+        let is_column = |name: &str| self.columns.iter().any(|column| column.name.eq_ignore_ascii_case(name));
+        if has_changes(self.lake, &pending, is_column, &context)? {
+            return self.load_changes(&pending, should_apply, out, total);
+        }
+        for commit in pending {
+            let load_id = commit_load_id(&commit);
             let manifest = self.manifest(&commit);
             let statements = self.statements(&commit, &load_id, &manifest)?;
             let rows = commit.files.iter().map(|file| file.rows).sum();
@@ -198,6 +213,55 @@ impl Loader<'_> {
             out.flush()?;
         }
         Ok(answer)
+    }
+
+    /// Applies or plans commits of change records.
+    fn load_changes(
+        &mut self,
+        mut commits: &[Commit],
+        should_apply: bool,
+        out: &mut Out,
+        total: &mut Load,
+    ) -> cli::Result {
+        let context = format!("loading {} into {}", self.url, self.sql.table_name());
+        while !commits.is_empty() {
+            let mut database =
+                ChangeDatabase::new(&mut self.api, &self.sql, &self.columns, (self.lake, self.url))?;
+            if should_apply && !self.sql.key_columns.is_empty() {
+                database.create_versions()?;
+            }
+            let mut changes = ChangeLoader::new(database, should_apply)?;
+            let loads = match changes.load_commits(self.lake, self.url, commits) {
+                Ok(loads) => loads,
+                Err(Failure::Error(error)) => return Err(error),
+                Err(Failure::CountsDiffer) => {
+                    cli::warn(format!(
+                        "{context}: counts differ: rows are missing, or a key occurs twice; the rest was not loaded"
+                    ));
+                    return Ok(Answer::No);
+                }
+            };
+            let sql = changes.plan();
+            commits = &commits[loads.len()..];
+            for loads in loads.chunks(LOADS_PER_BATCH).filter(|_| should_apply) {
+                if let StatementOutcome::Failed(failure) =
+                    self.api.execute(&context, &self.sql.record_loads(loads))?
+                {
+                    return Err(failure.to_error(&context));
+                }
+            }
+            for load in loads {
+                add_counts(total, &load);
+                if should_apply {
+                    out.emit(&load)?;
+                } else {
+                    let Load { target, load_id, source, rows, .. } = load;
+                    out.emit(&LoadPlan { target, load_id, source, rows, rejected: 0, sql: sql.clone() })?;
+                }
+            }
+            out.flush()?;
+        }
+        Ok(if should_apply { Answer::Yes } else { Answer::No })
     }
 
     /// Removes the COPY manifest of a load that is in the ledger, if a killed run left it behind.

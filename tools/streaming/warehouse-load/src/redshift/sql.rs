@@ -5,8 +5,10 @@
 //! message contains the count that was found.
 
 use database::load::quote_identifier;
+use streaming_records::Load;
 
 use super::columns::ColumnMapping;
+use crate::changes::assertion;
 
 /// The temporary table into which COPY writes.
 const STAGING_TABLE: &str = "\"bareplane_staging\"";
@@ -32,6 +34,10 @@ const LEDGER_COLUMNS: [(&str, &str); 12] = [
     ("loaded_at", "TIMESTAMP NOT NULL"),
     (VERSION_COLUMN, "INTEGER DEFAULT 1 NOT NULL"),
 ];
+
+/// The ledger's columns that every release has.
+const LOAD_COLUMNS: &str = "\"target\", \"load_id\", \"source\", \"sha256\", \"rows\", \"inserted\", \"updated\", \
+    \"unchanged\", \"superseded\", \"rejected\", \"loaded_at\"";
 
 /// The column with the format version of a ledger row. Ledgers of the first release lack it.
 pub(crate) const VERSION_COLUMN: &str = "version";
@@ -104,6 +110,28 @@ impl Statements {
         )
     }
 
+    /// Selects a row if the schema has a table of this name.
+    pub(crate) fn select_table(&self, name: &str) -> String {
+        let (schema, name) = (literal(&self.schema), literal(name));
+        format!("SELECT 1 FROM svv_columns WHERE table_schema = {schema} AND table_name = {name} LIMIT 1")
+    }
+
+    /// Records loads of change records that are applied, unless another run has recorded them.
+    pub(crate) fn record_loads(&self, loads: &[Load]) -> Vec<String> {
+        let ledger = self.quoted_ledger();
+        let insert = |load: &Load| {
+            let Load { rows, inserted, updated, unchanged, superseded, .. } = load;
+            let [target, id, source, sha256] =
+                [&load.target, &load.load_id, &load.source, &load.sha256].map(|text| literal(text));
+            format!(
+                "INSERT INTO {ledger} ({LOAD_COLUMNS}) SELECT {target}, {id}, {source}, {sha256}, {rows}, {inserted}, {updated}, \
+                 {unchanged}, {superseded}, 0, GETDATE() FROM (SELECT COUNT(*) AS n FROM {ledger} \
+                 WHERE \"target\" = {target} AND \"load_id\" = {id}) AS a WHERE a.n = 0"
+            )
+        };
+        std::iter::once(format!("LOCK TABLE {ledger}")).chain(loads.iter().map(insert)).collect()
+    }
+
     pub(crate) fn create_ledger(&self) -> String {
         let columns = LEDGER_COLUMNS
             .map(|(name, definition)| format!("{} {definition}", quote_identifier(name)))
@@ -126,7 +154,7 @@ impl Statements {
         let id_filter = id.map(|id| format!(" AND \"load_id\" = {}", literal(id))).unwrap_or_default();
         let version = if self.has_version_column { quote_identifier(VERSION_COLUMN) } else { "1".to_owned() };
         format!(
-            "SELECT \"load_id\", \"sha256\", \"rows\", \"inserted\", \"updated\", \"superseded\", {version} FROM {} \
+            "SELECT \"load_id\", \"sha256\", \"rows\", \"inserted\", \"updated\", \"superseded\", {version}, \"unchanged\" FROM {} \
              WHERE \"target\" = {}{id_filter}",
             self.quoted_ledger(),
             literal(&self.table_name())
@@ -225,7 +253,7 @@ impl Statements {
         assertion("COUNT(*) = 0", "'loaded already'", &from_clause)
     }
 
-    fn copy(&self, manifest: &str) -> String {
+    pub(crate) fn copy(&self, manifest: &str) -> String {
         let role = if self.role == "default" { "default".to_owned() } else { literal(&self.role) };
         format!("COPY {STAGING_TABLE} FROM {} IAM_ROLE {role} FORMAT AS PARQUET MANIFEST", literal(manifest))
     }
@@ -273,8 +301,7 @@ impl Statements {
             (format!("a.n - b.n, b.n, 0, {rows} - a.n"), from_clause)
         };
         format!(
-            "INSERT INTO {} (\"target\", \"load_id\", \"source\", \"sha256\", \"rows\", \"inserted\", \"updated\", \
-             \"unchanged\", \"superseded\", \"rejected\", \"loaded_at\") SELECT {literals}, {rows}, {counts}, 0, GETDATE(){from_clause}",
+            "INSERT INTO {} ({LOAD_COLUMNS}) SELECT {literals}, {rows}, {counts}, 0, GETDATE(){from_clause}",
             self.quoted_ledger()
         )
     }
@@ -325,11 +352,6 @@ fn column_list(columns: &[ColumnMapping], prefix: &str) -> String {
         .join(", ")
 }
 
-/// Builds a statement that fails unless `condition` holds, with the value of `message` in its error.
-fn assertion(condition: &str, message: &str, from: &str) -> String {
-    format!("SELECT CAST(CASE WHEN {condition} THEN '0' ELSE {message} END AS INTEGER) FROM {from}")
-}
-
 /// Extracts the row count from the error of a failed check. Returns `None` if Redshift does not quote the
 /// text.
 pub(crate) fn parse_row_count(message: &str) -> Option<u64> {
@@ -341,7 +363,7 @@ pub(crate) fn parse_row_count(message: &str) -> Option<u64> {
 
 /// Formats a SQL string literal. Unlike `PostgreSQL`, Redshift treats a backslash as an escape, so it is
 /// written as `CHR(92)`.
-fn literal(text: &str) -> String {
+pub(crate) fn literal(text: &str) -> String {
     format!("'{}'", text.replace('\'', "''").replace('\\', "' || CHR(92) || '"))
 }
 
