@@ -1,46 +1,99 @@
-//! Finds steps that expect plain rows but read a topic of change records.
+//! Finds steps that read a topic of change records, and cannot apply them.
 
 use crate::clean::Rule;
 use crate::expressions::{Aggregate, PartitionSource};
-use crate::model::{Mode, Pipeline, Sink, Source, Windows};
+use crate::model::{Engine, LoadMode, Mode, Pipeline, Sink, Source, TableFormat, Windows};
 use crate::warnings::Warning;
 
 /// The fields of a `row_change` record.
 const ROW_CHANGE_FIELDS: [&str; 6] = ["record", "op", "before", "after", "unchanged", "src"];
 
+const EXTRACT_ROWS_HINT: &str =
+    "use mode: incremental, or extract the rows and ignore deletes: clean: [{jq: \".after // empty\"}]";
+
 impl Pipeline {
-    /// Returns a warning for each step that expects a column at the top level of a source's change records.
+    /// Returns a warning for each step that reads columns from a source's change records without applying the
+    /// changes, and for each sink that applies them from a topic that does not keep those of a row in order.
     pub fn change_conflicts(&self) -> Vec<Warning> {
-        let windows = self.windows.iter().map(|step| (&*step.name, &step.from, step.input_fields()));
-        let sinks = self.sinks.iter().filter_map(|sink| match sink {
-            Sink::Lake(lake) => {
-                let fields = lake.partition.iter().filter_map(|partition| match &partition.source {
-                    PartitionSource::Topic => None,
-                    PartitionSource::Field(field)
-                    | PartitionSource::Day(field)
-                    | PartitionSource::Hour(field) => Some(field),
-                });
-                Some((&*lake.name, &lake.from, fields.collect()))
-            }
-            Sink::Nosql(nosql) => {
-                let fields = std::iter::once(&nosql.pk).chain(&nosql.sk).chain(&nosql.version_field);
-                Some((&*nosql.name, &nosql.from, fields.collect()))
-            }
-            Sink::Warehouse(_) => None,
-        });
-        let conflict = |(name, topics, fields): (&str, &Vec<String>, Vec<&String>)| {
-            let is_read_by_step =
-                |(_, source): &(usize, &Source)| source.writes_changes() && topics.contains(&source.to);
-            let (n, source) = self.sources.iter().enumerate().find(is_read_by_step)?;
-            let field = fields.into_iter().find(|field| !is_row_change_field(field))?;
-            Some(Warning {
-                path: format!("sources[{n}].mode"),
-                message: format!("{name} reads {field}, but {} writes change records, which have it inside the row", source.name),
-                hint: "use mode: incremental, or extract the rows and ignore deletes: clean: [{jq: \".after // empty\"}]".to_owned(),
-                steps: vec![name.to_owned()],
-            })
+        let windows = self.windows.iter().filter_map(|step| self.window_conflict(step));
+        windows.chain(self.sinks.iter().filter_map(|sink| self.sink_conflict(sink))).collect()
+    }
+
+    /// Returns the first source that writes change records to one of these topics, with its index.
+    fn change_source(&self, topics: &[String]) -> Option<(usize, &Source)> {
+        self.sources
+            .iter()
+            .enumerate()
+            .find(|(_, source)| source.writes_changes() && topics.contains(&source.to))
+    }
+
+    fn window_conflict(&self, step: &Windows) -> Option<Warning> {
+        let (n, source) = self.change_source(&step.from)?;
+        let field = step.input_fields().into_iter().find(|field| !is_row_change_field(field))?;
+        let problem = match step.engine {
+            Engine::Spark => "which have it inside the row",
+            Engine::Native => "and their first update or delete will end the step",
         };
-        windows.chain(sinks).filter_map(conflict).collect()
+        Some(Warning {
+            path: format!("sources[{n}].mode"),
+            message: format!(
+                "{} reads {field}, but {} writes change records, {problem}",
+                step.name, source.name
+            ),
+            hint: EXTRACT_ROWS_HINT.to_owned(),
+            steps: vec![step.name.clone()],
+        })
+    }
+
+    fn sink_conflict(&self, sink: &Sink) -> Option<Warning> {
+        let lake = match sink {
+            Sink::Lake(lake) if lake.format == TableFormat::Iceberg && !lake.key.is_empty() => {
+                return self.order_conflict(&lake.name, &lake.from);
+            }
+            Sink::Lake(lake) => lake,
+            Sink::Nosql(nosql) if is_row_change_field(&nosql.pk) => return None,
+            Sink::Nosql(nosql) => return self.order_conflict(&nosql.name, &nosql.from),
+            Sink::Warehouse(warehouse) => {
+                let lake = self.sinks.iter().find(|sink| sink.name() == warehouse.from)?;
+                let topic = warehouse.topic.as_ref().or(lake.topics().first())?;
+                let conflict = self.order_conflict(&warehouse.name, std::slice::from_ref(topic));
+                return conflict.filter(|_| warehouse.mode == LoadMode::Merge);
+            }
+        };
+        let (n, source) = self.change_source(&lake.from)?;
+        let mut fields = lake.partition.iter().filter_map(|partition| match &partition.source {
+            PartitionSource::Topic => None,
+            PartitionSource::Field(field) | PartitionSource::Day(field) | PartitionSource::Hour(field) => {
+                Some(field)
+            }
+        });
+        let field = fields.find(|field| !is_row_change_field(field))?;
+        Some(Warning {
+            path: format!("sources[{n}].mode"),
+            message: format!(
+                "{} reads {field}, but {} writes change records, which have it inside the row",
+                lake.name, source.name
+            ),
+            hint: format!("apply the changes with format: iceberg and a key; or {EXTRACT_ROWS_HINT}"),
+            steps: vec![lake.name.clone()],
+        })
+    }
+
+    /// An update that omits a long value takes it from the target, which must have all earlier changes of the row.
+    fn order_conflict(&self, name: &str, topics: &[String]) -> Option<Warning> {
+        let is_unordered = |topic: &&String| {
+            self.topics.get(*topic).is_some_and(|settings| settings.partitions > 1 && settings.key.is_empty())
+                && self.change_source(std::slice::from_ref(topic)).is_some()
+        };
+        let topic = topics.iter().find(is_unordered)?;
+        Some(Warning {
+            path: format!("topics.{topic}.key"),
+            message: format!(
+                "{name} applies change records, but those of one row may be in different partitions"
+            ),
+            hint: "give the topic the key of the table, or one partition".to_owned(),
+            steps: vec![name.to_owned()],
+        })
     }
 }
 
@@ -100,5 +153,25 @@ mod tests {
         assert!(conflicts("mode: cdc", "src.ts", "after.city").is_empty());
         assert!(conflicts("mode: cdc, clean: [{jq: '.after // empty'}]", "at", "city").is_empty());
         assert!(conflicts("mode: snapshot", "at", "city").is_empty());
+    }
+
+    #[test]
+    fn sinks_that_apply_changes_need_only_the_order_of_each_row() {
+        let paths = |topic: &str, sink: &str| {
+            let pipeline_yaml = format!(
+                "version: 1\nname: p\ndatabases: {{d: {{url: \"postgres://a@d/d\"}}}}\ntopics: {{V: {{{topic}}}}}\n\
+                 sources: [{{name: s, from: d, table: t, to: V, mode: cdc}}]\nsinks: [{{name: k, from: [V], {sink}}}]\n"
+            );
+            let pipeline = crate::parse(&pipeline_yaml).unwrap_or_else(|problems| panic!("{problems:?}"));
+            pipeline.change_conflicts().into_iter().map(|warning| warning.path).collect::<Vec<_>>()
+        };
+        let lake = "kind: lake, url: \"s3://bucket/p\", partition: [city]";
+        assert_eq!(paths("partitions: 1", lake), ["sources[0].mode"]);
+        for sink in
+            [&*format!("{lake}, format: iceberg, key: [id]"), "kind: nosql, store: redis, table: t, pk: id"]
+        {
+            assert!(paths("partitions: 3, key: [id]", sink).is_empty(), "{sink}");
+            assert_eq!(paths("partitions: 3", sink), ["topics.V.key"], "{sink}");
+        }
     }
 }

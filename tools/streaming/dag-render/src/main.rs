@@ -33,8 +33,9 @@
 //! If a program of a source fails, the next try repeats its rows, and they are in the topic once. The same
 //! holds for key-value stores; to write everything there again, remove the task's `.state` file in the
 //! `--state` folder. Change capture never ends, so it is not part of the DAG: run it as a service. The check
-//! of a lake fails until the lake has its first file. You get a message if a step expects plain rows in a
-//! topic of change records; its task will fail.
+//! of a lake fails until the lake has its first file. Change records are applied by key-value stores, by
+//! warehouses with `mode: merge`, and by Iceberg lakes with a `key`. You get a message if another step reads columns
+//! from them, since its task will fail, or if their topic has several partitions and no key.
 //!
 //! # On the workers
 //! Each worker needs the commands on its PATH, the document at `--document`, and the environment variables
