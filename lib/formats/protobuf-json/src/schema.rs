@@ -55,7 +55,11 @@ impl FileResolver for Sources {
 
 /// A compiled file.
 #[derive(Clone, Debug)]
-pub struct Schema(FileDescriptor);
+pub struct Schema {
+    file: FileDescriptor,
+    /// Whether the entry types of maps are spelled out, as in a schema that was made from a descriptor.
+    declares_map_entries: bool,
+}
 
 impl Schema {
     /// Compiles a file. `imports` has the name and the text of each file that it needs, directly or not.
@@ -66,36 +70,39 @@ impl Schema {
         let sources = imports.iter().copied().chain([(MAIN_FILE, text)]);
         let sources = Sources(sources.map(|(name, text)| (name.to_owned(), text.to_owned())).collect());
         let pool = protox::Compiler::with_file_resolver(sources).open_file(MAIN_FILE)?.descriptor_pool();
-        pool.get_file_by_name(MAIN_FILE).map(Self).ok_or_else(|| SchemaError("it is empty".to_owned()))
+        let file = pool.get_file_by_name(MAIN_FILE).ok_or_else(|| SchemaError("it is empty".to_owned()))?;
+        let declares_map_entries =
+            text.contains("option map_entry") || typed_json::parse::bytes(text).is_some();
+        Ok(Self { file, declares_map_entries })
     }
 
     /// Returns the type at a path of indexes: one among the file's messages, then among the nested ones.
     pub fn message_at(&self, indexes: &[usize]) -> Option<MessageType> {
         let (first, nested) = indexes.split_first()?;
-        let outermost = self.0.messages().nth(*first)?;
+        let outermost = self.file.messages().nth(*first)?;
         nested
             .iter()
-            .try_fold(outermost, |message, index| nested_messages(&message).nth(*index))
+            .try_fold(outermost, |message, index| self.nested_messages(&message).nth(*index))
             .map(MessageType)
     }
 
     /// Returns the path of indexes of the type with this name, with or without its package.
     pub fn find_message(&self, name: &str) -> Option<Vec<usize>> {
-        let package_prefix = format!("{}.", self.0.package_name());
-        let mut candidates: Vec<MessageDescriptor> = self.0.messages().collect();
+        let package_prefix = format!("{}.", self.file.package_name());
+        let mut candidates: Vec<MessageDescriptor> = self.file.messages().collect();
         let indexes = name.strip_prefix(&package_prefix).unwrap_or(name).split('.').map(|part| {
             let index = candidates.iter().position(|message| message.name() == part)?;
-            candidates = nested_messages(&candidates[index]).collect();
+            candidates = self.nested_messages(&candidates[index]).collect();
             Some(index)
         });
         indexes.collect()
     }
-}
 
-/// Returns the nested types as the source declares them, which is how Confluent's Java client counts: the entry
-/// types that the compiler makes for maps are not among them.
-fn nested_messages(message: &MessageDescriptor) -> impl Iterator<Item = MessageDescriptor> {
-    message.child_messages().filter(|child| !child.is_map_entry())
+    /// Returns the nested types as the schema declares them, which is how Confluent's clients count: the entry
+    /// type that the compiler makes for `map<K, V>` is not among them.
+    fn nested_messages(&self, message: &MessageDescriptor) -> impl Iterator<Item = MessageDescriptor> {
+        message.child_messages().filter(|child| self.declares_map_entries || !child.is_map_entry())
+    }
 }
 
 /// The type of a message.

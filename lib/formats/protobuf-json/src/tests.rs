@@ -88,6 +88,34 @@ fn indexes_do_not_count_the_entries_of_maps() {
 }
 
 #[test]
+fn reads_maps_as_a_registry_prints_them() {
+    let text = "syntax = 'proto3'; package p;
+        message A {
+          repeated .p.A.CountsEntry counts = 1;
+          message CountsEntry { option map_entry = true; optional string key = 1; optional int32 value = 2; }
+          message B {}
+        }";
+    let schema = Schema::parse(text, &[]).unwrap();
+    assert_eq!(
+        decode(&schema.message_at(&[0]).unwrap(), b"\x0a\x05\x0a\x01x\x10\x07"),
+        r#"{"counts":{"x":7}}"#
+    );
+    assert_eq!(schema.find_message("A.B"), Some(vec![0, 1]));
+}
+
+#[test]
+fn built_in_files_need_no_reference() {
+    let names = "calendar_period color date datetime dayofweek decimal expr fraction interval latlng localized_text money month phone_number postal_address quaternion timeofday";
+    let imports: String =
+        names.split(' ').map(|name| format!("import 'google/type/{name}.proto';")).collect();
+    let text = format!(
+        "syntax = 'proto3'; {imports} message A {{ google.type.Month m = 1; google.type.DayOfWeek d = 2; }}"
+    );
+    let message = Schema::parse(&text, &[]).unwrap().message_at(&[0]).unwrap();
+    assert_eq!(decode(&message, b"\x08\x0c\x10\x07"), r#"{"m":"DECEMBER","d":"SUNDAY"}"#);
+}
+
+#[test]
 fn an_error_names_its_line() {
     let error = Schema::parse("syntax = 'proto3';\nmessage A { B b = 1; }", &[]).unwrap_err().to_string();
     assert!(error.contains("line 2:13"), "{error}");
