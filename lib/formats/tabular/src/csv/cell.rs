@@ -46,6 +46,8 @@ pub(crate) enum Kind {
     Number {
         /// `None` until a value shows it.
         mark: Option<DecimalMark>,
+        /// Whether `1.234` has a decimal point even if no other value shows it.
+        expects_point: bool,
         is_declared: bool,
         has_non_finite: bool,
     },
@@ -114,13 +116,16 @@ impl Kind {
         }
         let text = str::from_utf8(cell).unwrap_or_default();
         match self {
-            Self::Number { mark, is_declared, .. } => {
+            Self::Number { mark, expects_point, is_declared, .. } => {
                 if let Some(json) = number::non_finite(cell) {
                     out.extend_from_slice(json);
                     return Ok(());
                 }
                 let known_mark = match *mark {
                     Some(mark) => mark,
+                    None if *expects_point && cell.contains(&b'.') && number::is_plain(cell, true) => {
+                        *mark.insert(DecimalMark::Point)
+                    }
                     None => settle([DecimalMark::Point, DecimalMark::Comma], mark, |mark| {
                         let mut json = Vec::new();
                         number::convert(cell, mark, &mut json).map(|_| json)

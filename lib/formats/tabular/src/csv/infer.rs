@@ -161,7 +161,7 @@ pub(crate) fn column_kinds(
                 if mark.is_none() {
                     require_unambiguous(&evidence, Mismatch::AmbiguousNumber)?;
                 }
-                Kind::Number { mark, is_declared, has_non_finite }
+                Kind::Number { mark, expects_point, is_declared, has_non_finite }
             }
             Candidate::Date { evidence, has_time } => {
                 let order = options.date_order.or(evidence.only(ORDERS)).or(file_order);
@@ -214,9 +214,8 @@ fn candidate<'a>(heading: &Heading, index: usize, rows: &'a [Row], options: &Csv
         Some(DeclaredType::Json) => Some(Candidate::Final(Kind::Json)),
         Some(DeclaredType::Number) => {
             values.retain(|(_, value)| Class::of(value) == Class::Number);
-            let unsettled =
-                Kind::Number { mark: options.decimal_mark, is_declared: true, has_non_finite: false };
-            numbers(&values, true).or(Some(Candidate::Final(unsettled)))
+            // Values with both marks are judged one by one.
+            numbers(&values, true).or_else(|| numbers(&[], true))
         }
         Some(DeclaredType::Date) => {
             values.retain(|(_, value)| Class::of(value) == Class::Date);

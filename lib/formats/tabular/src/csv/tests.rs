@@ -258,6 +258,12 @@ fn a_row_that_contradicts_the_sample_is_invalid() {
 }
 
 #[test]
+fn a_late_fraction_between_commas_has_a_decimal_point() {
+    let sample = format!("a,b\n{}", format!("1,{}\n", "x".repeat(1000)).repeat(1100));
+    assert_eq!(read(sample + "1.234,x\n").lines().last(), Some(r#"{"a":1.234,"b":"x"}"#));
+}
+
+#[test]
 fn declared_types_win() {
     let column_types = vec![
         ("*".into(), DeclaredType::Text),
