@@ -3,6 +3,9 @@
 //! Rows are read page by page in key or cursor order. In WAL mode, all pages come from one snapshot. In other
 //! modes a reader blocks writers, so each page is a separate, short transaction. Without a unique key, as in
 //! a view, a page cannot resume where the previous one ended, so a single statement streams all rows.
+//!
+//! Without an index for the order, every page scans the table again. After the first such page, the remaining rows
+//! are sorted once into a temporary table, which is read without a lock on the database.
 
 use std::io::Write;
 use std::os::unix::fs::MetadataExt;
@@ -11,7 +14,7 @@ use std::sync::mpsc::{Receiver, sync_channel};
 use std::time::{Duration, UNIX_EPOCH};
 
 use rusqlite::types::{ToSqlOutput, ValueRef};
-use rusqlite::{Connection, ErrorCode, OpenFlags, Row, Rows, ToSql, params_from_iter};
+use rusqlite::{Connection, ErrorCode, OpenFlags, Row, Rows, StatementStatus, ToSql, params_from_iter};
 use streaming_records::SourceColumns;
 
 use crate::overlap::{self, Selection, SortKey, StartBound};
@@ -24,6 +27,23 @@ const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The number of `SQLite` virtual machine steps between checks for cancellation.
 const STEPS_PER_CANCEL_CHECK: i32 = 1_000_000;
+
+/// A page scans other rows if it takes this many times the steps that its own rows need.
+const MAX_STEP_FACTOR: u64 = 2;
+/// An upper bound for the steps that start a query.
+const SETUP_STEPS: u64 = 1000;
+
+const SORTED_TABLE: &str = "temp.\"remaining rows\"";
+
+/// How the next page of a table with a key is found.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Paging {
+    ByQuery,
+    /// The last query scanned many other rows.
+    ShouldSort,
+    /// There is no room for a temporary table.
+    CannotSort,
+}
 
 #[derive(Debug)]
 pub(crate) struct Reader {
@@ -40,6 +60,7 @@ pub(crate) struct Reader {
     /// The quoted sort columns; empty if there is neither a cursor nor a key.
     sort_columns: Vec<String>,
     has_key: bool,
+    paging: Paging,
     /// The quoted cursor columns that may be NULL.
     nullable_columns: Vec<String>,
     /// The lower bound of the next page, relative to `options.after`; `None` at the first row.
@@ -175,12 +196,13 @@ impl Reader {
             encoder,
             sort_columns: order,
             has_key,
+            paging: Paging::ByQuery,
             nullable_columns: nullable,
             start_bound: start,
         })
     }
 
-    /// Builds the query for a sample, the next page or all rows, and its parameter values.
+    /// Builds the query for a sample or for all remaining rows, and its parameter values.
     fn build_query(&self, selection: Selection) -> (String, Vec<Scalar>) {
         let selected_columns: Vec<_> = self
             .column_names
@@ -206,18 +228,49 @@ impl Reader {
             sql += &format!(" WHERE {}", conditions.join(" AND "));
         }
         sql += &selection.order_by(&self.sort_columns);
-        if self.has_key && matches!(selection, Selection::From(_)) {
-            sql += &format!(" LIMIT {}", self.options.batch_rows);
-        }
         (sql, bound_values.to_vec())
+    }
+
+    /// Copies the remaining rows, in order, into a temporary table, and starts to stream that.
+    fn sort_remaining_rows(&mut self) -> Result<()> {
+        let (sql, bound_values) = self.build_query(Selection::From(self.start_bound.as_ref()));
+        let Some(connection) = self.connection.take() else { return Ok(()) };
+        match connection
+            .execute(&format!("CREATE TABLE {SORTED_TABLE} AS {sql}"), params_from_iter(bound_values))
+        {
+            Ok(_) => {
+                let sql = format!("SELECT * FROM {SORTED_TABLE}");
+                self.pages = Some(stream_pages(connection, sql, Vec::new(), self.encoder.clone()));
+                self.paging = Paging::ByQuery;
+            }
+            Err(error) => match error.sqlite_error_code() {
+                Some(ErrorCode::DiskFull | ErrorCode::CannotOpen | ErrorCode::SystemIoFailure) => {
+                    (self.connection, self.paging) = (Some(connection), Paging::CannotSort);
+                }
+                _ => return Err(error.into()),
+            },
+        }
+        Ok(())
     }
 
     /// Reads the next page, reusing the buffer `lines`.
     fn next_page(&mut self, lines: Vec<u8>) -> Result<Page> {
+        if self.paging == Paging::ShouldSort {
+            self.sort_remaining_rows()?;
+        }
         if let Some(connection) = self.connection.as_ref().filter(|_| self.has_key) {
             let (sql, bound_values) = self.build_query(Selection::From(self.start_bound.as_ref()));
-            let mut statement = connection.prepare_cached(&sql)?;
-            return self.encoder.encode_page(&mut statement.query(params_from_iter(bound_values))?, lines);
+            let mut statement =
+                connection.prepare_cached(&format!("{sql} LIMIT {}", self.options.batch_rows))?;
+            let page =
+                self.encoder.encode_page(&mut statement.query(params_from_iter(bound_values))?, lines)?;
+            let steps = u64::from(statement.reset_status(StatementStatus::VmStep).cast_unsigned());
+            // A row takes a step for each column, and a few for the loop.
+            let own_steps = u64::from(self.options.batch_rows) * (statement.column_count() as u64 + 10);
+            if self.paging == Paging::ByQuery && steps > SETUP_STEPS + MAX_STEP_FACTOR * own_steps {
+                self.paging = Paging::ShouldSort;
+            }
+            return Ok(page);
         }
         if let Some(connection) = self.connection.take() {
             let (sql, bound_values) = self.build_query(Selection::From(self.start_bound.as_ref()));
@@ -592,6 +645,30 @@ mod tests {
         let resume_options =
             ReadOptions { after: Some(vec![Scalar::Text("2026-01-01".into()), Scalar::Int(1)]), ..options };
         assert_eq!(read_all(schema, resume_options).unwrap(), expected_lines[2..]);
+    }
+
+    #[test]
+    fn a_cursor_without_an_index_is_sorted_once_and_leaves_the_database_unlocked() {
+        for (index, is_sorted_once) in [("", true), ("CREATE INDEX i ON t(at, id);", false)] {
+            let dir = tempfile::tempdir().unwrap();
+            let path = dir.path().join("a.db");
+            let writer = Connection::open(&path).unwrap();
+            writer.execute_batch(&format!("CREATE TABLE t(id INTEGER PRIMARY KEY, at REAL NOT NULL); {index}
+                INSERT INTO t WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i+1 FROM n WHERE i<1000) SELECT i, -i FROM n")).unwrap();
+            let mut reader =
+                Reader::open(&path, ReadOptions { cursor: vec!["at".into()], ..read_options(10) }).unwrap();
+            let (mut text, mut has_more) = (Vec::new(), true);
+            while has_more {
+                let mut batch = Batch::default();
+                has_more = reader.next_batch(&mut batch).unwrap();
+                text.extend(batch.lines);
+                writer.execute_batch("BEGIN EXCLUSIVE; COMMIT").unwrap();
+            }
+            let expected: Vec<_> =
+                (1..=1000).rev().map(|id| format!("{{\"id\":{id},\"at\":-{id}.0}}\n")).collect();
+            assert_eq!(String::from_utf8(text).unwrap(), expected.concat());
+            assert_eq!(reader.pages.is_some(), is_sorted_once, "{index}");
+        }
     }
 
     #[test]

@@ -211,7 +211,8 @@
 //! # Notes
 //! In PostgreSQL, `MariaDB` and `SQLite` in WAL mode, all rows of a run show the table at one moment. In
 //! other modes of `SQLite`, this holds for each batch, and writers wait for one batch at most; but views, and
-//! tables without a key that are read by a cursor, block writers until the end. A snapshot that continues
+//! tables without a key that are read by a cursor, block writers until the end. If `SQLite` has no index for
+//! the cursor, the rows after the first batch are sorted into a temporary file, and writers wait for that. A snapshot that continues
 //! after an interruption shows later rows as they are then. `MySQL` transactions compressed with
 //! `binlog_transaction_compression` are unpacked in memory. uuid and inet columns cannot be read from the log
 //! of `MariaDB`.
