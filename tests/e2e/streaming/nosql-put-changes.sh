@@ -92,6 +92,19 @@ for name in redis cluster mongo dynamodb; do
   expect 0 "${put[@]}" --messages < <(echo '{"record":"message","offset":0,"key":"{\"schema\":null,\"payload\":{\"id\":2}}","value":null}')
   assert_rows /dev/null
   proved "$name follows changes from partitions, replays and late truncates, and refuses what it cannot apply"
+
+  use $name ties
+  quiet=(nosql-put "${put[@]:2}" --version-field at)
+  balance() { printf '{"n":%s,"id":1,"at":"2026-03-02T10:00:00Z"}\n' "$@"; }
+  expect 0 "${quiet[@]}" < <(balance 100.50 40)
+  assert_stderr "1 rows were not written"
+  expect 0 "${quiet[@]}" < <(balance 40)
+  assert_stderr "1 rows were not written"
+  expect 0 "${quiet[@]}" < <(balance 100.50 100.50)
+  [ ! -s "$ERR" ] || fail "a repeated row gets a message"
+  expect 0 "${quiet[@]}" --reject rejected < <(echo '{"id":2,"at":"02.03.2026"}')
+  assert_stderr "1 in = .* 1 rejected"
+  proved "$name: rows that tie with another, and rejected rows, are counted in a message"
 done
 
 use redis stored

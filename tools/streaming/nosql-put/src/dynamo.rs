@@ -15,6 +15,7 @@ use process::StopSignal;
 use records::RowError;
 use serde_json::value::RawValue;
 use serde_json::{Map, Value, json};
+use values::number;
 
 use crate::config::SinkConfig;
 use crate::item::{Item, Key, RowKey};
@@ -69,7 +70,8 @@ struct KeyAttribute {
 /// The outcome of writing one item.
 enum PutOutcome {
     Written,
-    Unchanged,
+    /// The table has the same version; holds whether its item differs.
+    Unchanged(bool),
     Stale,
     /// The item is invalid, so a retry cannot succeed.
     Rejected(RowError),
@@ -220,7 +222,9 @@ impl Dynamo {
                 let version =
                     existing[VERSION_ATTRIBUTE]["N"].as_str().and_then(|version| version.parse::<u64>().ok());
                 match version {
-                    Some(version) if version == item.version => PutOutcome::Unchanged,
+                    Some(version) if version == item.version => {
+                        PutOutcome::Unchanged(!is_same_value(&existing, &body["Item"]))
+                    }
                     Some(_) => PutOutcome::Stale,
                     None => PutOutcome::Failed(
                         Error::invalid(
@@ -305,7 +309,10 @@ impl Dynamo {
                     None => retry_items.push(item),
                     Some(PutOutcome::Written) if item.row.is_some() => outcomes.written += 1,
                     Some(PutOutcome::Written) => outcomes.deleted += 1,
-                    Some(PutOutcome::Unchanged) => outcomes.unchanged += 1,
+                    Some(PutOutcome::Unchanged(differs)) => {
+                        outcomes.unchanged += 1;
+                        outcomes.tied += u64::from(differs);
+                    }
                     Some(PutOutcome::Stale) => outcomes.stale += 1,
                     Some(PutOutcome::Rejected(bad)) => outcomes.rejected.push((item, bad)),
                     Some(PutOutcome::Retry(code, reason, retry_after)) => {
@@ -381,6 +388,25 @@ fn parse_key_schema(
         }
         (None, Some(_)) => Err("the table has no sort key, but --sk names one".to_owned()),
         _ => Ok((check_type(partition_key)?, sort_key.map(check_type).transpose()?)),
+    }
+}
+
+/// Compares items or attribute values. The server changes the order of names and the notation of numbers.
+fn is_same_value(a: &Value, b: &Value) -> bool {
+    match (a, b) {
+        (Value::Object(a), Value::Object(b)) => {
+            let is_same_field = |(name, value): (&String, &Value)| match (value, b.get(name)) {
+                (Value::String(m), Some(Value::String(n))) if name == "N" => {
+                    number::canonical(m) == number::canonical(n)
+                }
+                (value, other) => other.is_some_and(|other| is_same_value(value, other)),
+            };
+            a.len() == b.len() && a.iter().all(is_same_field)
+        }
+        (Value::Array(a), Value::Array(b)) => {
+            a.len() == b.len() && a.iter().zip(b).all(|(a, b)| is_same_value(a, b))
+        }
+        _ => a == b,
     }
 }
 

@@ -32,12 +32,20 @@ impl Counts {
         Self { read_rows: written + deleted + unchanged + stale + self.rejected_rows, ..self }
     }
 
-    pub(crate) fn log(&self) {
-        let PutOutcomes { written, deleted, unchanged, stale, .. } = &self.outcomes;
+    /// Prints the counts: always if a row went to the reject file, and otherwise with `-v`.
+    pub(crate) fn log(&self, has_reject_file: bool) {
+        let PutOutcomes { written, deleted, unchanged, tied, stale, .. } = &self.outcomes;
         let Self { read_rows, rejected_rows, .. } = self;
-        cli::verbose(format!(
+        if *tied > 0 {
+            cli::warn_with_hint(
+                format!("{tied} rows were not written: their key has another row with the same version"),
+                "use a version that grows with every change, such as a counter",
+            );
+        }
+        let counts = format!(
             "{read_rows} in = {written} put + {deleted} deleted + {unchanged} there already + {stale} older + {rejected_rows} rejected"
-        ));
+        );
+        if has_reject_file && *rejected_rows > 0 { cli::info(counts) } else { cli::verbose(counts) }
     }
 
     #[expect(clippy::cast_precision_loss, reason = "Prometheus counts in doubles")]

@@ -14,7 +14,8 @@
 //! `--version-field FIELD` names the version of a row: a whole number up to 2^64, or an RFC 3339 time. With
 //! `--messages`, each line is a Kafka message as kafka-relay(1) prints it. Its value is the row, and its
 //! offset is the version, unless you use `--version-field`. If partitions were added to the topic, use
-//! `--version-field`: a key may be in two partitions, whose offsets cannot be compared.
+//! `--version-field`: a key may be in two partitions, whose offsets cannot be compared. Of two different rows with
+//! the same version, the first is kept, and a message counts the others.
 //!
 //! A message without a value deletes the row of its key. The store keeps the version, so that an older row
 //! does not come back. The key must contain the fields of `--pk` and `--sk`, as `kafka-relay --key` writes
@@ -124,7 +125,7 @@
 //! # Bad rows
 //! A row without a key or a version, or one that the store cannot take, ends the run with status 2, after all
 //! earlier rows are written. With `--reject FILE`, it is written to FILE instead, and the run continues.
-//! After a crash, FILE may contain a row twice.
+//! A message then gives the counts. After a crash, FILE may contain a row twice.
 //!
 //! # Waiting
 //! If the store is loading, busy, throttling or failing over, requests are retried after 50 ms, 100 ms, … up to
@@ -255,7 +256,7 @@ fn run(args: &Args, _: &mut Out) -> cli::Result {
     let load_result = loader.load_all(first_line, lines);
     let counts = loader.into_counts();
     let counts = if load_result.is_err() { counts.confirmed_only() } else { counts };
-    counts.log();
+    counts.log(args.rejects.is_enabled());
     let metrics_result = args.metrics.write(&counts.metrics());
     load_result.and(metrics_result).map(|()| args.rejects.answer(counts.rejected_rows))
 }

@@ -263,7 +263,7 @@ impl Mongo {
         outcomes: &mut PutOutcomes,
     ) -> cli::Result<Vec<EncodedItem>> {
         let versions = self.fetch_versions(&items)?;
-        let (mut retry_items, mut newer_items) = (Vec::new(), Vec::new());
+        let (mut retry_items, mut newer_items, mut equal_items) = (Vec::new(), Vec::new(), Vec::new());
         for encoded in items {
             match versions.get(encoded.encoding.id.as_bytes()) {
                 None => retry_items.push(encoded),
@@ -274,10 +274,12 @@ impl Mongo {
                     )));
                 }
                 Some(Some(stored)) if *stored < encoded.encoding.version => newer_items.push(encoded),
-                Some(Some(stored)) if *stored == encoded.encoding.version => outcomes.unchanged += 1,
+                Some(Some(stored)) if *stored == encoded.encoding.version => equal_items.push(encoded),
                 Some(Some(_)) => outcomes.stale += 1,
             }
         }
+        outcomes.unchanged += equal_items.len() as u64;
+        outcomes.tied += self.count_differing(&equal_items)?;
         if newer_items.is_empty() {
             return Ok(retry_items);
         }

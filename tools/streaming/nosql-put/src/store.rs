@@ -17,6 +17,8 @@ pub(crate) struct PutOutcomes {
     pub(crate) deleted: u64,
     /// The number of items whose version the store already has.
     pub(crate) unchanged: u64,
+    /// The number of `unchanged` items whose row differs from the one that was kept.
+    pub(crate) tied: u64,
     /// The number of items for which the store has a newer version.
     pub(crate) stale: u64,
     /// The items that the store cannot accept, each with the reason.
@@ -31,10 +33,11 @@ impl PutOutcomes {
 
     /// Moves all outcomes of `other` here.
     pub(crate) fn absorb(&mut self, other: &mut Self) {
-        let Self { written, deleted, unchanged, stale, rejected } = std::mem::take(other);
+        let Self { written, deleted, unchanged, tied, stale, rejected } = std::mem::take(other);
         self.written += written;
         self.deleted += deleted;
         self.unchanged += unchanged;
+        self.tied += tied;
         self.stale += stale;
         self.rejected.extend(rejected);
     }
@@ -112,26 +115,40 @@ pub(crate) fn put_newest_first(
     let retry_items =
         superseded_items.extract_if(.., |(item, _)| rejected_keys.contains(&(&item.pk, &item.sk)));
     let retry_items: Vec<_> = retry_items.map(|(item, _)| item).collect();
-    let equal = superseded_items.iter().filter(|(_, equal)| *equal).count() as u64;
-    outcomes.unchanged += equal;
-    outcomes.stale += superseded_items.len() as u64 - equal;
+    for (_, standing) in superseded_items {
+        outcomes.stale += u64::from(standing == Standing::Older);
+        outcomes.unchanged += u64::from(standing != Standing::Older);
+        outcomes.tied += u64::from(standing == Standing::Tied);
+    }
     if retry_items.is_empty() { Ok(()) } else { put_newest_first(retry_items, outcomes, put) }
 }
 
-/// Splits items into the newest of each key and the others. Each of the others comes with whether its version
-/// equaled the newest so far.
-fn split_newest(items: Vec<Item>) -> (Vec<Item>, Vec<(Item, bool)>) {
+/// The relation of an item to the newest of its key so far.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Standing {
+    Older,
+    Equal,
+    /// It has the same version, but another row.
+    Tied,
+}
+
+/// Splits items into the newest of each key and the others.
+fn split_newest(items: Vec<Item>) -> (Vec<Item>, Vec<(Item, Standing)>) {
     let mut newest_by_key: BTreeMap<_, Item> = BTreeMap::new();
     let mut superseded_items = Vec::new();
     for item in items {
         match newest_by_key.entry((item.pk.clone(), item.sk.clone())) {
             Entry::Vacant(entry) => _ = entry.insert(item),
             Entry::Occupied(mut entry) if entry.get().version < item.version => {
-                superseded_items.push((entry.insert(item), false));
+                superseded_items.push((entry.insert(item), Standing::Older));
             }
             Entry::Occupied(entry) => {
-                let is_same_version = entry.get().version == item.version;
-                superseded_items.push((item, is_same_version));
+                let standing = match entry.get() {
+                    newest if newest.version != item.version => Standing::Older,
+                    newest if newest.row == item.row => Standing::Equal,
+                    _ => Standing::Tied,
+                };
+                superseded_items.push((item, standing));
             }
         }
     }
@@ -163,11 +180,8 @@ mod tests {
         ]);
         assert_eq!(newest_items.iter().map(|item| item.line_number).collect::<Vec<_>>(), [3, 2]);
         assert_eq!(
-            superseded_items
-                .iter()
-                .map(|(item, is_same_version)| (item.line_number, *is_same_version))
-                .collect::<Vec<_>>(),
-            [(1, false), (4, true), (5, false)]
+            superseded_items.iter().map(|(item, standing)| (item.line_number, *standing)).collect::<Vec<_>>(),
+            [(1, Standing::Older), (4, Standing::Equal), (5, Standing::Older)]
         );
     }
 }

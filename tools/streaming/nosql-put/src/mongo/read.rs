@@ -6,7 +6,7 @@ use ::mongo::bson::{Bson, Document, RawArrayBuf, RawDocumentBuf, rawdoc};
 use cli::Error;
 
 use super::response::FindResponse;
-use super::{BATCH_SIZE, Mongo, layout};
+use super::{BATCH_SIZE, EncodedItem, Mongo, layout};
 use crate::item::RowKey;
 use crate::store::{Found, ScanCursor};
 
@@ -37,6 +37,25 @@ impl Mongo {
                 return Ok(ids.iter().map(|id| found.get(id.as_bytes()).cloned()).collect());
             }
         }
+    }
+
+    /// Returns the number of items whose stored document is another one.
+    pub(super) fn count_differing(&mut self, items: &[EncodedItem]) -> cli::Result<u64> {
+        if items.is_empty() {
+            return Ok(0);
+        }
+        let key = |encoded: &EncodedItem| RowKey { pk: encoded.item.pk.clone(), sk: encoded.item.sk.clone() };
+        let found = self.read_items(&items.iter().map(key).collect::<Vec<_>>(), true)?;
+        let differs = |(encoded, found): &(&EncodedItem, Option<Found>)| {
+            let mut document = Document::try_from(&*encoded.encoding.document).unwrap_or_default();
+            // The server stores `_id` first.
+            let mut stored_form: Document =
+                document.remove("_id").map(|id| ("_id".to_owned(), id)).into_iter().collect();
+            stored_form.extend(document);
+            let own = layout::decode(&stored_form, true);
+            found.as_ref().is_some_and(|found| found.version == own.version && found.row != own.row)
+        };
+        Ok(items.iter().zip(found).filter(differs).count() as u64)
     }
 
     /// Returns the next keys of rows that are not deleted.

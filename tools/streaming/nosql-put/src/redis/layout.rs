@@ -9,13 +9,13 @@ use crate::store::Found;
 const VALUE_PREFIX: &[u8] = b"{\"v\":\"";
 
 /// A Lua script that sets each key whose stored version is older, and returns the counts of written, deleted,
-/// equal and older items. It recognizes a tombstone by its length: `{"v":"VERSION"}` without a `row` field is
+/// equal and older items, and of the equal ones that have another row. It recognizes a tombstone by its length: `{"v":"VERSION"}` without a `row` field is
 /// exactly 28 bytes.
 ///
 /// Since Redis 7.2, `WAIT` returns at once on a connection that has written nothing, although the values that it
 /// has read may not be replicated yet. So with `touch` after the values, a call that changes nothing overwrites
 /// one byte with itself.
-pub(super) const SET_IF_NEWER_SCRIPT: &str = "local put,gone,same,older=0,0,0,0
+pub(super) const SET_IF_NEWER_SCRIPT: &str = "local put,gone,same,older,tied=0,0,0,0,0
 for i=1,#KEYS do
  local k,new=KEYS[i],ARGV[i]
  local cur=redis.call('GETRANGE',k,0,25)
@@ -24,13 +24,14 @@ for i=1,#KEYS do
   return redis.error_reply('FOREIGN '..k..' holds what is not ours')
  elseif cur~='' and old>=v then
   if old==v then same=same+1 else older=older+1 end
+  if old==v and redis.call('GETRANGE',k,0,-1)~=new then tied=tied+1 end
  else
   redis.call('SET',k,new)
   if #new==28 then gone=gone+1 else put=put+1 end
  end
 end
 if ARGV[#KEYS+1] and put+gone==0 then redis.pcall('SETRANGE',KEYS[1],0,'{') end
-return {put,gone,same,older}";
+return {put,gone,same,older,tied}";
 
 /// Replaces the contents of `key` with `TABLE:PK:SK`. `:` and `%` inside a component are percent-encoded, so
 /// that different primary keys never collide.

@@ -320,15 +320,16 @@ impl Primary {
             if mode == WriteMode::AskingScriptPerKey {
                 convert::<()>(self.read_reply()?)?;
             }
-            let (written, deleted, unchanged, stale): (u64, u64, u64, u64) = match self.read_reply()? {
-                // Only a new connection loads the script.
-                Value::ServerError(reply) if reply.code() == "NOSCRIPT" => return Err(reply.into()),
-                Value::ServerError(reply) => {
-                    ledger.record_refusal(reply, items.take(items_per_call), &self.address);
-                    continue;
-                }
-                reply => convert(reply)?,
-            };
+            let (written, deleted, unchanged, stale, tied): (u64, u64, u64, u64, u64) =
+                match self.read_reply()? {
+                    // Only a new connection loads the script.
+                    Value::ServerError(reply) if reply.code() == "NOSCRIPT" => return Err(reply.into()),
+                    Value::ServerError(reply) => {
+                        ledger.record_refusal(reply, items.take(items_per_call), &self.address);
+                        continue;
+                    }
+                    reply => convert(reply)?,
+                };
             if written + deleted + unchanged + stale != items_per_call as u64 {
                 return Err(Error::Mismatch(
                     "unexpected answer: its count does not match what was sent".to_owned(),
@@ -338,6 +339,7 @@ impl Primary {
                 written,
                 deleted,
                 unchanged,
+                tied,
                 stale,
                 rejected: Vec::new(),
             });
