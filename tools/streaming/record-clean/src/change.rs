@@ -7,6 +7,7 @@ use message::change::{self, Op};
 use pipeline::clean::{FieldPath, Rule};
 
 use crate::Violation;
+use crate::connect_schema::SchemaRewriter;
 use crate::expression;
 use crate::key_and_headers::MessagePart;
 use crate::row::{Row, quoted};
@@ -111,6 +112,15 @@ impl Change {
         let message_parts =
             if record.is_message() { MessagePart::find_all(record, &rows) } else { Vec::new() };
         Some(Self { format, layers, before, after, message_parts, parse_error })
+    }
+
+    /// Rewrites the `schema` next to the envelope, if there is one.
+    pub(crate) fn rewrite_schema(&mut self, record: &mut Row, rewriter: &mut SchemaRewriter) {
+        match self.format.envelope_path {
+            Some(["payload"]) => rewriter.rewrite(record),
+            Some([_, "payload"]) => rewriter.rewrite(&mut self.layers[0]),
+            _ => {}
+        }
     }
 
     /// Turns an update into the delete of its row.

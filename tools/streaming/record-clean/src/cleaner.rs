@@ -7,6 +7,7 @@ use ring::hmac;
 
 use crate::change::{Change, ChangeFormat, KnownColumns};
 use crate::change_rules;
+use crate::connect_schema::SchemaRewriter;
 use crate::hidden::HiddenFields;
 use crate::key_and_headers::MessagePart;
 use crate::mask_guard::{ColumnEvidence, MaskGuard};
@@ -23,6 +24,7 @@ pub(crate) struct Cleaner {
     now: DateTime,
     pub(crate) hidden_fields: HiddenFields,
     known_columns: KnownColumns,
+    schema_rewriter: SchemaRewriter,
     /// True if the last record was a plain row. A tombstone is then treated as a plain row too.
     is_plain_stream: bool,
     /// The key of the last change message, before and after cleaning.
@@ -68,6 +70,7 @@ impl Cleaner {
         }
         let mirror_steps = steps.iter().map(|step| mirror_step(step, &steps)).collect::<cli::Result<_>>()?;
         Ok(Self {
+            schema_rewriter: SchemaRewriter::new(steps.iter().map(|step| &step.rule)),
             steps,
             mirror_steps,
             now,
@@ -191,7 +194,8 @@ impl Cleaner {
                 return Ok(Verdict::Filtered);
             }
         }
-        if let Some(change) = change {
+        if let Some(mut change) = change {
+            change.rewrite_schema(record, &mut self.schema_rewriter);
             change.write_back(record);
         }
         Ok(Verdict::Passed)

@@ -104,6 +104,7 @@ mod cast;
 mod change;
 mod change_rules;
 mod cleaner;
+mod connect_schema;
 mod dedupe;
 mod expression;
 mod hidden;

@@ -146,8 +146,12 @@ impl Encoding {
     /// Appends a value in db-extract's form. Returns `None` if the value is not of this encoding.
     pub(super) fn write(&self, value: Value, out: &mut String) -> Option<()> {
         match (self, value) {
-            // With `decimal.format=NUMERIC`, the converter has already written a decimal as a number.
-            (Self::Plain, _) | (_, Value::Null) | (Self::Decimal(_), Value::Number(_)) => {
+            // With `decimal.format=NUMERIC`, the converter has already written a decimal as a number. A time is text
+            // if a cleaning rule has converted it, which leaves the schema as it was.
+            (Self::Plain, _)
+            | (_, Value::Null)
+            | (Self::Decimal(_), Value::Number(_))
+            | (Self::Date | Self::Timestamp(_) | Self::Time(_), Value::Text(_)) => {
                 out.push_str(json_text(value));
             }
             (Self::Decimal(scale), Value::Text(_)) => write_decimal(&decode_bytes(value)?, *scale, out)?,
