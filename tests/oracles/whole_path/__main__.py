@@ -34,7 +34,7 @@ class Servers:
     def __init__(self, args):
         self.args, self.kafka = args, args.kafka
         self.sources = [name for name in SERVERS if getattr(args, name)] + ["sqlite"]
-        self.warehouse = None
+        self.warehouse = self.topics = None
         if args.postgres:
             Postgres(args.postgres).execute("CREATE DATABASE warehouse")
             self.warehouse = Postgres(args.postgres, "warehouse")
@@ -44,10 +44,16 @@ class Servers:
 
     def create_topics(self, names, partitions):
         """Creates these topics, and deletes earlier ones, by applying a pipeline document that has only these."""
+        self.topics = (names, partitions)
         document = pathlib.Path(self.args.work, "topics.yaml")
         topics = ", ".join(f"{name}: {{partitions: {partitions}}}" for name in sorted(set(names)))
         document.write_text(f"{{version: 1, name: whole, kafka: {{brokers: ['{self.kafka}']}}, topics: {{{topics}}}}}\n")
         Runner(document.parent, 0).run_to_completion(["kafka-topics", "apply", "--prune-messages", "--pipeline", str(document)])
+
+    def recreate_topics(self):
+        names, partitions = self.topics
+        self.create_topics(["unused"], 1)
+        self.create_topics(names, partitions)
 
 
 def round_numbers(args):

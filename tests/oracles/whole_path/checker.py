@@ -50,14 +50,15 @@ class RowChecker:
         seen, has_seen_change = set(), False
         rows, rows_by_key = Counter(), {}
         for op, before, after, unchanged, src in changes:
-            position = (src["lsn"], src["seq"]) if op != "r" else None
+            position = (src["lsn"], src["seq"]) if src["seq"] is not None else None
             if position in seen or (op == "r" and has_seen_change):
                 raise Mismatch(f"a change came twice, or a row that was there after a change: {op} {src}")
             if position:
                 seen.add(position)
                 has_seen_change = True
             if op == "t":
-                rows, rows_by_key = Counter(), {}
+                # A new snapshot may follow.
+                rows, rows_by_key, has_seen_change = Counter(), {}, False
                 continue
             if not self.key_indexes:
                 if op in "ud":

@@ -26,6 +26,8 @@ EDGE_SQL_TYPES = [column_type.sql for types in EDGE_TYPES.values() for column_ty
 UNSUPPORTED_TYPES = {"mongo": ["numeric(38,10)", "decimal(38,10)", *EDGE_SQL_TYPES], "lake": EDGE_SQL_TYPES, "lakehouse": EDGE_SQL_TYPES}
 # warehouse-load rejects infinity, years BC and years after 9999, although its columns could hold them.
 UNSUPPORTED_TYPES["warehouse"] = ["timestamp(6)", "timestamptz(6)"]
+# The changes that a writer makes while changes are captured; those that are listed more often are more likely.
+CDC_CHANGES = 5 * ["insert", "update", "delete", "rename"] + ["truncate", "add_column", "add_column", "widen_column", "widen_column", "drop_column"]
 CHANGE_COLUMNS = [("record", "text"), ("op", "text"), ("before", "raw"), ("after", "raw"), ("unchanged", "raw"), ("src", "raw")]
 
 
@@ -38,8 +40,6 @@ def all_routes(servers):
         for mode in MODES[: 2 if source == "sqlite" else 3]
         for path in ["pipe", "clean", *(["kafka"] if servers.kafka else [])]
         for sink in ["lake", "warehouse", "lakehouse", "file", *(name for name in STORES if getattr(servers.args, name))]
-        # Only the lake and files can store change events.
-        if mode != "cdc" or sink in ("lake", "file")
     ] + [(source, "snapshot", "pipe", "strict") for source in servers.sources]
 
 
@@ -48,21 +48,32 @@ class Round:
         self.servers, self.runner, self.rng, self.directory = servers, runner, rng, runner.directory
         self.source, self.mode, self.path, self.sink_name = route
         self.database = servers.source(self.source, self.directory)
-        key = rng.choice([["id"], ["name", "id"], *([] if self.sink_name in STORES else [[]])])
+        # The lake and files store change records; the other sinks apply them.
+        self.applies_changes = self.mode == "cdc" and self.sink_name not in ("lake", "file")
+        key = rng.choice([["id"], ["name", "id"], *([] if self.sink_name in STORES or self.applies_changes else [[]])])
         has_time_cursor = self.mode == "incremental" and rng.random() < 0.5
         self.table = Table(rng, self.database, name, key, has_time_cursor, UNSUPPORTED_TYPES.get(self.sink_name, []))
-        self.checker = RowChecker(list(self.table.columns), key)
         if self.sink_name in STORES:
-            self.sink = STORES[self.sink_name](self.directory, self.table, getattr(servers.args, self.sink_name))
+            self.sink = STORES[self.sink_name](self.table, getattr(servers.args, self.sink_name), self.applies_changes)
         elif self.sink_name == "strict":
             self.sink = Strict(self.directory, self.table, servers.warehouse)
         elif self.sink_name in ("warehouse", "lakehouse"):
             lake = Lake(self.directory, self.table, rng) if self.sink_name == "lakehouse" else None
-            self.sink = Warehouse(self.table, rng, servers.warehouse, lake)
+            self.sink = Warehouse(self.table, rng, servers.warehouse, lake, self.applies_changes)
         else:
             self.sink = {"lake": Lake, "file": File}[self.sink_name](self.directory, self.table, rng)
-        self.columns = [(column, column_type.kind) for column, column_type in self.table.columns.items()]
-        self.count = 0
+        # Only the commands of db-extract's --into learn the new types.
+        if self.path == "kafka" or self.sink_name == "lakehouse":
+            self.table.before_migration = self.sink.migrate
+        self.count, self.partitions, self.can_recreate_topics = 0, 1, False
+
+    @property
+    def columns(self):
+        return [(column, column_type.kind) for column, column_type in self.table.columns.items()]
+
+    @property
+    def checker(self):
+        return RowChecker(list(self.table.columns), self.table.key)
 
     def __str__(self):
         key = ",".join(self.table.key) or "no key"
@@ -94,26 +105,28 @@ class Round:
             argv += ["--cursor", ",".join(["rev", *self.rng.choice([[], self.table.key])])]
             argv += ["--overlap", "2s"] if self.table.has_time_cursor else []
         if self.mode == "cdc":
-            argv += ["--until", "now", "--server-id", str(self.rng.randrange(1000, 2**31)), *(["--slot", name] if self.source == "postgres" else [])]
+            argv += ["--accept-schema", "--until", "now", "--server-id", str(self.rng.randrange(1000, 2**31)), *(["--slot", name] if self.source == "postgres" else [])]
         return [argv, *after]
 
     def kafka_commands(self):
         """Returns the command that produces rows to a topic, and the commands that move them on to the sink."""
         first = last = self.table.name
         brokers = ["--brokers", self.servers.kafka]
-        # Changes of one key must stay in order.
-        key = f"--key {','.join(self.table.key)}" if self.table.key and self.mode != "cdc" else ""
-        partitions, after = self.rng.choice([1, 3]) if key else 1, []
+        # Stored change records are replayed in their order, so they need one partition.
+        key = f"--key {','.join(self.table.key)}" if self.table.key and (self.mode != "cdc" or self.applies_changes) else ""
+        self.partitions, after = self.rng.choice([1, 3]) if key else 1, []
         if self.rng.random() < 0.3:
             last = f"{first}.copy"
             after = [["kafka-relay", "--from", f"topic:{first}", "--to", f"topic:{last}", "--group", first, "--eos", "--txn-id", last, "--until", "end", *brokers]]
-        self.servers.create_topics([first, last], partitions)
+        self.servers.create_topics([first, last], self.partitions)
         into = f"kafka-relay --raw {key} --to topic:{first} --eos --txn-id {first} {' '.join(brokers)}"
         if self.sink_name in ("lake", "lakehouse") and first == last and self.rng.random() < 0.5:
             return into, [*after, [*shlex.split(self.sink.command), "--in", f"topic:{last}", "--until", "end", *brokers]]
         # A key-value store may use message offsets as versions.
         uses_offsets = self.sink_name in STORES and self.rng.random() < 0.5
-        command = self.sink.command.replace("--newer-by rev", "--messages") if uses_offsets else self.sink.command
+        command = f"{self.sink.command.removesuffix(' --newer-by rev')} --messages" if uses_offsets else self.sink.command
+        # A reader of offsets refuses a recreated topic.
+        self.can_recreate_topics = not uses_offsets
         argv = ["kafka-relay", "--from", f"topic:{last}", "--until", "end", *brokers, "--state", "relay.state", *self.roll_args(), "--into", command]
         return into, [*after, argv if uses_offsets else [*argv, "--raw"]]
 
@@ -121,17 +134,27 @@ class Round:
         return ["--roll-age", "100ms", "--roll-bytes", self.rng.choice(["4KiB", "64KiB", "64MiB"])]
 
     def change_kinds(self):
-        if self.mode != "incremental":
+        if self.mode == "cdc":
+            return CDC_CHANGES
+        if self.mode == "snapshot":
             return ["insert", "update", "delete", "rename"]
         return ["insert", "insert"] + ["update"] * bool(self.table.key) + ["late"] * self.table.has_time_cursor
 
+    def publish(self):
+        """Prepares a new PostgreSQL table for change capture."""
+        name = self.table.name
+        if self.mode == "cdc" and self.source == "postgres":
+            self.database.execute(f"ALTER PUBLICATION {name} ADD TABLE {name}")
+            # A key change that omits long values cannot always be applied from several partitions.
+            if not self.table.key or self.partitions > 1:
+                self.database.execute(f"ALTER TABLE {name} REPLICA IDENTITY FULL")
+
     def run(self):
         if self.mode == "cdc" and self.source == "postgres":
-            self.database.execute(f"CREATE PUBLICATION {self.table.name} FOR TABLE {self.table.name}")
-            if not self.table.key:
-                self.database.execute(f"ALTER TABLE {self.table.name} REPLICA IDENTITY FULL")
+            self.database.execute(f"CREATE PUBLICATION {self.table.name}")
         self.table.insert(self.rng.choice([0, 5, 300, 1500]))
         commands = self.commands()
+        self.publish()
         if self.mode == "snapshot":
             self.run_snapshots(commands)
         else:
@@ -181,9 +204,23 @@ class Round:
             if self.rng.random() < 0.5:
                 self.run_all(commands)
                 self.check_with_retries(commands, self.check_sink)
+                if self.can_recreate_topics and self.rng.random() < 0.5:
+                    self.servers.recreate_topics()
+            if self.mode == "cdc":
+                self.change_while_stopped()
         self.run_all(commands)
         self.check_with_retries(commands, self.check_sink)
         self.count += len(self.table.rows())
+
+    def change_while_stopped(self):
+        """Leaves changes in the log, with a migration or a new table between them."""
+        self.change(self.rng.randrange(3))
+        if self.rng.random() < 0.15:
+            self.table.recreate()
+            self.publish()
+        elif self.rng.random() < 0.5:
+            self.table.change(["add_column", "widen_column", "drop_column"])
+        self.change(self.rng.randrange(3))
 
     def change(self, count, table_states=None):
         for _ in range(count):
@@ -210,7 +247,7 @@ class Round:
 
     def check_sink(self):
         rows = self.table.rows()
-        if self.mode == "cdc":
+        if self.mode == "cdc" and not self.applies_changes:
             changes = [(op, before, after, unchanged, src) for _, op, before, after, unchanged, src in self.sink.rows(CHANGE_COLUMNS)]
             parse_row = lambda row: tuple(from_json_value(kind, row.get(name)) for name, kind in self.columns)
             self.checker.assert_same(rows, self.checker.replay_changes(changes, parse_row))

@@ -19,6 +19,9 @@ class Sink:
     # Commands that must run after `command` before the rows are readable.
     after = ()
 
+    def migrate(self, name, column_type):
+        """Adds or widens a column by hand, if the sink has columns."""
+
     def clean_up(self):
         """Drops the sink's data from its server."""
 
@@ -69,9 +72,9 @@ class Lake(Sink):
 class Warehouse(Sink):
     """PostgreSQL, in another database than the source, optionally loaded from a lake."""
 
-    def __init__(self, table, rng, database, lake=None):
+    def __init__(self, table, rng, database, lake=None, must_merge=False):
         self.database, self.table = database, table
-        self.merges = bool(table.key) and rng.random() < 0.7
+        self.merges = must_merge or bool(table.key) and rng.random() < 0.7
         key = f", UNIQUE ({', '.join(table.key)})" if table.key else ""
         definitions = [f"{quote_name(name)} {column_type.warehouse_type}" for name, column_type in table.columns.items()]
         database.execute(f"CREATE TABLE {table.name} ({', '.join(definitions)}{key if self.merges else ''})")
@@ -81,6 +84,10 @@ class Warehouse(Sink):
         if lake:
             self.after = [[*self.command.split(), "--lake", f"file:{lake.lake}", "--topic", table.name]]
             self.command = lake.command
+
+    def migrate(self, name, column_type):
+        sql_type = column_type.warehouse_type
+        self.database.execute(f"ALTER TABLE {self.table.name} ADD IF NOT EXISTS {name} {sql_type}; ALTER TABLE {self.table.name} ALTER {name} TYPE {sql_type}")
 
     def rows(self, columns):
         return self.database.rows(self.table.name, [(name, self.table.columns[name].warehouse_type, kind) for name, kind in columns])

@@ -14,39 +14,45 @@ SCAN = "local all = {} for _, key in ipairs(redis.call('KEYS', ARGV[1])) do all[
 class Store(Sink):
     merges = True
 
-    def __init__(self, directory, table, store_args):
+    def __init__(self, table, store_args, has_changes):
         self.table = table.name
         # The first column of a composite key is the partition key.
         parts = " ".join(f"--{part} {name}" for part, name in zip(("pk", "sk"), table.key))
-        self.command = f"nosql-put {store_args} --table {self.table} {parts} --newer-by rev"
+        self.command = f"nosql-put {store_args} --table {self.table} {parts}{'' if has_changes else ' --newer-by rev'}"
+
+
+def field(row, name):
+    """A row from before a migration lacks the columns that it added."""
+    return row.get(name) if name.startswith("added") else row[name]
 
 
 class Redis(Store):
-    def __init__(self, directory, table, port):
+    def __init__(self, table, port, has_changes):
         self.client = ["redis-cli", "-p", port]
-        super().__init__(directory, table, f"--store redis --url redis://127.0.0.1:{port}")
+        super().__init__(table, f"--store redis --url redis://127.0.0.1:{port}", has_changes)
 
     def rows(self, columns):
         output = subprocess.run([*self.client, "EVAL", SCAN, "0", f"{self.table}:*"], capture_output=True, encoding="utf-8", check=True).stdout
         for line in filter(None, output.split("\n")):
-            row = parse_json(line)["row"]
-            yield tuple(from_json_value(kind, row[name]) for name, kind in columns)
+            if row := parse_json(line).get("row"):
+                yield tuple(from_json_value(kind, field(row, name)) for name, kind in columns)
 
     def clean_up(self):
         subprocess.run([*self.client, "FLUSHALL"], capture_output=True, check=True)
 
 
 class Mongo(Store):
-    def __init__(self, directory, table, port):
+    def __init__(self, table, port, has_changes):
         url = f"mongodb://127.0.0.1:{port}/shop"
         self.documents = pymongo.MongoClient(url).get_default_database()[table.name]
-        super().__init__(directory, table, f"--store mongo --url {url}")
+        super().__init__(table, f"--store mongo --url {url}", has_changes)
 
     def rows(self, columns):
         for document in self.documents.find():
             if "_v" not in document:
                 raise Mismatch(f"a document without a version: {document}")
-            yield tuple(from_json_value(kind, bson_to_json(document[name])) for name, kind in columns)
+            if "_deleted" not in document:
+                yield tuple(from_json_value(kind, bson_to_json(field(document, name))) for name, kind in columns)
 
     def clean_up(self):
         self.documents.drop()

@@ -1,7 +1,7 @@
 """A source table with random columns, rows and changes."""
 import datetime
 
-from columns import EDGE_TYPES, TYPES, Type, strings
+from columns import EDGE_TYPES, TYPES, Type, decimals, strings
 
 NUMBER = Type("bigint", "number", "bigint", None, "0")
 # The types of a modification-time column in each database.
@@ -16,6 +16,9 @@ KEY_NAMES = ["a", "b c", "d:e", "é", "漢", "%", "x'y", "z\\", "1", "01", "/", 
 # Column names that need quoting or escaping.
 UNUSUAL_COLUMN_NAMES = ["Größe", "a b", "select", "x.y", 'q"q', "it's", "Upper", "a-b", "100%", "名", "1", "back\\slash", "ti`ck", "a,b", "a:b", "/a", "{a}"]
 ROWS_PER_INSERT = 100
+# The type of a column that a migration adds, and that to which another widens it.
+NARROW_DECIMAL = Type("decimal(6,2)", "number", "numeric(6,2)", decimals(6, 2), "1.25")
+WIDE_DECIMAL = Type("decimal(14,4)", "number", "numeric(14,4)", decimals(14, 4), "1.25")
 # How many milliseconds a row may be late.
 MAX_LATENESS_MS = 1000
 
@@ -37,13 +40,23 @@ class Table:
         self.columns = fixed | dict(zip(self.value_columns, chosen))
         # New rows may have the same `rev` as rows that were already extracted.
         self.rev = 0
-        self.keys, self.next = [], 1
-        definitions = [f"{database.quote_name(name)} {column_type.sql}{' NOT NULL' if name in fixed else ''}" for name, column_type in self.columns.items()]
-        if key:
-            definitions.append(f"PRIMARY KEY ({', '.join(key)})")
-        self.names = ", ".join(map(database.quote_name, self.columns))
-        database.execute(f"CREATE TABLE {name} ({', '.join(definitions)})")
+        self.keys, self.free_keys, self.next = [], [], 1
+        # Called with a column's name and new type before a migration adds or widens it.
+        self.before_migration = lambda name, column_type: None
+        self.added_columns = 0
+        self.create()
+
+    def create(self):
+        quote_name = self.database.quote_name
+        definitions = [f"{quote_name(name)} {column_type.sql}{'' if name in self.value_columns else ' NOT NULL'}" for name, column_type in self.columns.items()]
+        if self.key:
+            definitions.append(f"PRIMARY KEY ({', '.join(self.key)})")
+        self.database.execute(f"CREATE TABLE {self.name} ({', '.join(definitions)})")
         self.insert(1, is_first_row=True)
+
+    @property
+    def names(self):
+        return ", ".join(map(self.database.quote_name, self.columns))
 
     def literal(self, name, value):
         return self.database.literal(self.columns[name].sql, value)
@@ -53,6 +66,9 @@ class Table:
         return None if self.rng.random() < 0.15 else self.columns[name].generate(self.rng)
 
     def fresh_key(self):
+        """Returns a key that no row has, which is often one that a row had before."""
+        if self.free_keys and self.rng.random() < 0.5:
+            return self.free_keys.pop(self.rng.randrange(len(self.free_keys)))
         self.next += self.rng.choice([1, 1, 1, 7])
         return {"id": str(self.next - 1)} | ({"name": self.rng.choice(KEY_NAMES)} if "name" in self.key else {})
 
@@ -106,6 +122,7 @@ class Table:
         if keys := self.sample_keys():
             self.database.execute(f"DELETE FROM {self.name} WHERE {self.key_condition(keys)}")
             self.keys = [key for key in self.keys if key not in keys]
+            self.free_keys += keys
 
     def rename(self):
         """Changes the key of one row."""
@@ -115,9 +132,45 @@ class Table:
             changes = [f"{name} = {self.literal(name, value)}" for name, value in new.items()]
             self.database.execute(f"UPDATE {self.name} SET rev = {self.literal('rev', self.format_rev(self.rev))}, {', '.join(changes)} WHERE {self.key_condition([old])}")
             self.keys.append(new)
+            self.free_keys.append(old)
+
+    def truncate(self):
+        self.database.execute(f"TRUNCATE TABLE {self.name}")
+        self.keys, self.free_keys = [], self.free_keys + self.keys[:20]
+        self.insert(1, is_first_row=True)
+
+    def recreate(self):
+        """Drops the table, and creates it again with other rows."""
+        self.database.execute(f"DROP TABLE {self.name}")
+        self.keys, self.free_keys = [], self.free_keys + self.keys[:20]
+        self.create()
+        self.insert(self.rng.choice([0, 5, 100]))
+
+    def add_column(self):
+        self.added_columns += 1
+        name = f"added{self.added_columns}"
+        self.before_migration(name, NARROW_DECIMAL)
+        self.database.execute(f"ALTER TABLE {self.name} ADD {name} {NARROW_DECIMAL.sql}")
+        self.columns[name] = NARROW_DECIMAL
+        self.value_columns.append(name)
+        self.insert(3)
+
+    def widen_column(self):
+        for name in [name for name, column_type in self.columns.items() if column_type is NARROW_DECIMAL][:1]:
+            self.before_migration(name, WIDE_DECIMAL)
+            action = f"ALTER {name} TYPE" if self.database.types == "postgres" else f"MODIFY {name}"
+            self.database.execute(f"ALTER TABLE {self.name} {action} {WIDE_DECIMAL.sql}")
+            self.columns[name] = WIDE_DECIMAL
+            self.insert(3)
+
+    def drop_column(self):
+        if len(self.value_columns) > 2:
+            name = self.value_columns.pop(1)
+            self.database.execute(f"ALTER TABLE {self.name} DROP {self.database.quote_name(name)}")
+            del self.columns[name]
 
     def change(self, kinds):
-        """Makes one random change out of `kinds`: insert, late, update, delete or rename."""
+        """Makes one random change out of `kinds`, which are names of methods."""
         kind = self.rng.choice(kinds)
         if kind == "insert":
             self.insert(self.rng.choice([1, 10, 150]))
