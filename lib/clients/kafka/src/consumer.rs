@@ -1,6 +1,6 @@
 //! The Kafka consumer.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::sync::{Arc, mpsc};
 use std::thread;
@@ -13,7 +13,7 @@ use rdkafka::{Offset, TopicPartitionList};
 use crate::cluster::{create_consumer, fetch_committed, fetch_metadata, retry_without_coordinator};
 use crate::diagnostics::Diagnostics;
 use crate::login::Registration;
-use crate::native::{Queue, QueueEvent};
+use crate::native::{FetchQueue, Queue, QueueEvent};
 use crate::{CommittedOffset, Connection, Error, Isolation, Message, Result, TopicPartition};
 
 /// Kafka consumer that reads manually assigned partitions or those that its group assigns.
@@ -21,10 +21,12 @@ use crate::{CommittedOffset, Connection, Error, Isolation, Message, Result, Topi
 /// The caller always supplies the start offsets, so no message is silently skipped because an offset no
 /// longer exists. Offsets are never committed automatically.
 pub struct Consumer {
+    fetch_queue: RefCell<FetchQueue>,
+    /// The queue of rebalances, errors and logs.
     queue: Queue,
     _registration: Option<Registration>,
     client: Arc<BaseConsumer<Diagnostics>>,
-    /// Dropped after `queue` and `client`.
+    /// Dropped after the queues and `client`.
     _closer: BackgroundCloser,
     connection: Connection,
     has_fetched_metadata: Cell<bool>,
@@ -37,6 +39,9 @@ pub struct Consumer {
 /// Closing hangs forever if the client leaves its group before it has responded to an announced rebalance, as
 /// happens to a fenced member.
 struct BackgroundCloser(Option<Arc<BaseConsumer<Diagnostics>>>);
+
+/// The longest time that a rebalance or an error waits while there are no messages.
+const EVENT_CHECK_INTERVAL: Duration = Duration::from_millis(25);
 
 /// The maximum time to wait for a client to close.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -128,10 +133,13 @@ impl Consumer {
         isolation: Isolation,
     ) -> Result<Self> {
         let (client, registration) = create_consumer(connection, Some(group), instance, isolation)?;
-        let queue = Queue::consumer(client.client().native_client())
+        let native_client = client.client().native_client();
+        let (queue, fetch_queue) = Queue::consumer(native_client)
+            .zip(FetchQueue::new(native_client))
             .ok_or_else(|| Error::Other("librdkafka has no queue".to_owned()))?;
         let (connection, has_fetched_metadata) = (connection.clone(), Cell::new(false));
         Ok(Self {
+            fetch_queue: RefCell::new(fetch_queue),
             queue,
             _registration: registration,
             _closer: BackgroundCloser(Some(Arc::clone(&client))),
@@ -149,10 +157,24 @@ impl Consumer {
     /// unreachable broker is not an error, because it may come back.
     #[inline]
     pub fn poll(&self, timeout: Duration) -> Result<Event<'_>> {
-        match self.queue.poll(timeout) {
+        let batched_event = self.fetch_queue.borrow_mut().pop();
+        match batched_event.or_else(|| self.wait_for_event(timeout)) {
             Some(QueueEvent::Message(message)) => Ok(Event::Message(message)),
             None => Ok(Event::Idle),
             Some(event) => self.handle_event(event),
+        }
+    }
+
+    /// Returns the next event of either queue. Only one can be waited on, so the other is looked at in between.
+    fn wait_for_event(&self, timeout: Duration) -> Option<QueueEvent<'_>> {
+        let mut time_left = timeout;
+        loop {
+            let wait = time_left.min(EVENT_CHECK_INTERVAL);
+            let event = self.queue.poll(Duration::ZERO).or_else(|| self.fetch_queue.borrow_mut().fetch(wait));
+            time_left = time_left.saturating_sub(wait);
+            if event.is_some() || time_left.is_zero() {
+                return event;
+            }
         }
     }
 
@@ -215,6 +237,7 @@ impl Consumer {
     pub fn assign(&self, offsets: &BTreeMap<TopicPartition, i64>) -> Result<()> {
         self.prefetch_metadata(offsets.keys().next().map(|partition| partition.topic.as_str()))?;
         let assignment = partition_list(offsets.iter().map(|(partition, offset)| (partition, *offset)))?;
+        self.fetch_queue.borrow_mut().set_partitions(self.client.client().native_client(), offsets.keys());
         self.client.assign(&assignment).map_err(|error| Error::from_rdkafka(&error, ""))
     }
 
@@ -223,6 +246,7 @@ impl Consumer {
     /// # Errors
     /// Fails if the client has had a fatal error.
     pub fn unassign(&self) -> Result<()> {
+        self.fetch_queue.borrow_mut().set_partitions(self.client.client().native_client(), []);
         self.client.unassign().map_err(|error| Error::from_rdkafka(&error, ""))
     }
 
@@ -231,6 +255,7 @@ impl Consumer {
     /// # Errors
     /// Fails if the client does not know the partition.
     pub fn pause(&self, partition: &TopicPartition) -> Result<()> {
+        self.fetch_queue.borrow_mut().discard(partition);
         let paused_partitions = partition_list([(partition, 0)])?;
         self.client
             .pause(&paused_partitions)
@@ -342,6 +367,7 @@ mod tests {
     use rdkafka::types::{RDKafkaApiKey, RDKafkaRespErr};
 
     use super::*;
+    use crate::{OutgoingMessage, Partitioner, Producer};
 
     fn committed_at(offset: i64) -> BTreeMap<TopicPartition, CommittedOffset> {
         BTreeMap::from([(TopicPartition::new("V", 0), CommittedOffset { offset, metadata: "m".to_owned() })])
@@ -402,6 +428,36 @@ mod tests {
         let refusal = RDKafkaRespErr::RD_KAFKA_RESP_ERR_GROUP_AUTHORIZATION_FAILED;
         brokers.request_errors(RDKafkaApiKey::OffsetFetch, &[refusal]);
         assert!(matches!(consumer.committed(&[partition]), Err(Error::Auth(_))));
+    }
+
+    #[test]
+    fn each_assignment_delivers_from_its_own_offset_to_the_end() {
+        let brokers = MockCluster::new(1).unwrap();
+        brokers.create_topic("V", 1, 1).unwrap();
+        let connection = Connection::new(&[brokers.bootstrap_servers()]);
+        let producer = Producer::open(&connection, Partitioner::default(), None, 1000).unwrap();
+        for _ in 0..1000 {
+            producer
+                .send(&OutgoingMessage { topic: "V", value: Some(b"x"), ..OutgoingMessage::default() })
+                .unwrap();
+        }
+        producer.flush().unwrap();
+        let consumer = Consumer::assigned(&connection, None, Isolation::Committed, &BTreeMap::new()).unwrap();
+        // The first two assignments end in the middle of a batch.
+        for (start, end) in [(0, 10), (500, 510), (5, 1001)] {
+            consumer.assign(&BTreeMap::from([(TopicPartition::new("V", 0), start)])).unwrap();
+            let deadline = Instant::now() + Duration::from_secs(30);
+            let mut next = start;
+            while next < end {
+                assert!(Instant::now() < deadline, "offset {next} does not arrive");
+                match consumer.poll(Duration::from_millis(100)).unwrap() {
+                    Event::Message(message) => assert_eq!(message.offset(), next),
+                    Event::PartitionEof(_, offset) => assert_eq!((offset, next), (1000, 1000)),
+                    _ => continue,
+                }
+                next += 1;
+            }
+        }
     }
 
     #[test]

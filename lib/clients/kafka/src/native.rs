@@ -4,6 +4,8 @@
 
 #![expect(unsafe_code, reason = "librdkafka is C")]
 
+mod batch;
+
 use std::collections::BTreeMap;
 use std::ffi::{CStr, CString, c_char, c_void};
 use std::marker::PhantomData;
@@ -13,6 +15,7 @@ use std::time::{Duration, SystemTime};
 use rdkafka::bindings as c;
 use rdkafka::client::NativeClient;
 
+pub(crate) use self::batch::FetchQueue;
 use crate::{Error, Result, TopicPartition};
 
 type Code = c::rd_kafka_resp_err_t;
@@ -58,14 +61,21 @@ impl<'a> Iterator for Headers<'a> {
 #[derive(Debug)]
 pub struct Message<'a> {
     raw: NonNull<c::rd_kafka_message_t>,
-    /// The event that owns the message's memory.
-    _event: OwnedEvent,
+    _owner: MessageOwner,
     consumer: PhantomData<&'a ()>,
 }
 
+/// The object that frees a message's memory.
+#[derive(Debug)]
+enum MessageOwner {
+    Event { _event: OwnedEvent },
+    Batch { _message: Owned<c::rd_kafka_message_t> },
+}
+
 impl Message<'_> {
+    #[inline]
     fn raw(&self) -> &c::rd_kafka_message_t {
-        // SAFETY: the message belongs to the event, which lives as long as `self`.
+        // SAFETY: the message belongs to its owner, which lives as long as `self`.
         unsafe { self.raw.as_ref() }
     }
 
@@ -76,28 +86,33 @@ impl Message<'_> {
     }
 
     /// Returns the number of the partition that the message was read from.
+    #[inline]
     pub fn partition(&self) -> i32 {
         self.raw().partition
     }
 
     /// Returns a cheap key that is unique to the message's topic and partition while that partition stays
     /// assigned.
+    #[inline]
     pub fn partition_handle(&self) -> (usize, i32) {
         (self.raw().rkt.addr(), self.raw().partition)
     }
 
     /// Returns the message's offset in its partition.
+    #[inline]
     pub fn offset(&self) -> i64 {
         self.raw().offset
     }
 
     /// Returns the message key, or `None` if the message has none.
+    #[inline]
     pub fn key(&self) -> Option<&[u8]> {
         // SAFETY: the pointer and length belong to this live message.
         unsafe { slice(self.raw().key, self.raw().key_len) }
     }
 
     /// Returns the value; `None` is a tombstone, which deletes the key.
+    #[inline]
     pub fn value(&self) -> Option<&[u8]> {
         // SAFETY: the pointer and length belong to this live message.
         unsafe { slice(self.raw().payload, self.raw().len) }
@@ -163,8 +178,8 @@ impl Queue {
         Owned::new(unsafe { c::rd_kafka_queue_get_main(client.ptr()) }, c::rd_kafka_queue_destroy).map(Self)
     }
 
-    /// Waits for the next event; `None` on timeout.
-    pub(crate) fn poll(&self, timeout: Duration) -> Option<QueueEvent<'_>> {
+    /// Waits for the next event; `None` on timeout. The caller must bind a message to the life of the client.
+    pub(crate) fn poll<'a>(&self, timeout: Duration) -> Option<QueueEvent<'a>> {
         let timeout_ms = i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX);
         // SAFETY: this function owns the event, which is freed after its last use. Each accessor matches the
         // event's type.
@@ -177,7 +192,7 @@ impl Queue {
                     match NonNull::new(c::rd_kafka_event_message_next(ptr).cast_mut()) {
                         Some(message) if message.as_ref().err == NO_ERROR => QueueEvent::Message(Message {
                             raw: message,
-                            _event: event,
+                            _owner: MessageOwner::Event { _event: event },
                             consumer: PhantomData,
                         }),
                         Some(message) => {
