@@ -122,6 +122,14 @@ impl Accumulator {
                 *sum = sum.saturating_add(number);
                 *count = count.saturating_add(1);
             }
+            (other, input) => other.add_slow(time_us, input),
+        }
+    }
+
+    /// Adds to the aggregates that are too large to inline.
+    #[inline(never)]
+    fn add_slow(&mut self, time_us: i64, input: Input) {
+        match (self, input) {
             (Self::Min(min), Input::Number(number)) => {
                 *min = Some(min.map_or(number, |min| min.min(number)));
             }

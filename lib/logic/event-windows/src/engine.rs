@@ -36,6 +36,8 @@ struct WindowAssigner {
     hop_us: i64,
     /// Set for calendar windows, whose length varies.
     calendar: Option<CalendarWindows>,
+    /// The latest window start of an earlier event, which is usually that of the next one too.
+    cached_start: i64,
 }
 
 impl WindowAssigner {
@@ -45,7 +47,7 @@ impl WindowAssigner {
             Windows::Days { count, anchor_day, zone } => Some(CalendarWindows::new(count, anchor_day, zone)),
             _ => None,
         };
-        Self { size_us, hop_us, calendar }
+        Self { size_us, hop_us, calendar, cached_start: 0 }
     }
 
     /// Returns the start of the latest window that contains `time_us`.
@@ -56,6 +58,20 @@ impl WindowAssigner {
             None => time_us.saturating_sub(time_us.rem_euclid(self.hop_us)),
             Some(calendar) => calendar.window_containing(time_us).0,
         }
+    }
+
+    /// Like [`Self::latest_start`], but mostly without a division.
+    #[inline]
+    fn latest_start_cached(&mut self, time_us: i64) -> i64 {
+        let is_cached =
+            time_us.checked_sub(self.cached_start).is_some_and(|offset| (0..self.hop_us).contains(&offset));
+        if !is_cached || self.calendar.is_some() {
+            let start = self.latest_start(time_us);
+            // A start that has saturated is not a multiple of the hop.
+            self.cached_start = if start == i64::MIN { 0 } else { start };
+            return start;
+        }
+        self.cached_start
     }
 
     /// Returns the end of the window that starts at `start`.
@@ -228,6 +244,7 @@ impl Engine {
     }
 
     /// Registers a partition, and all with lower numbers. The watermark waits for the first event of each.
+    #[inline]
     pub fn register_partition(&mut self, partition: usize) {
         while self.partitions.len() <= partition {
             self.partitions.push(PartitionProgress::INITIAL);
@@ -269,7 +286,7 @@ impl Engine {
         values: &[Input],
         sink: &mut impl FnMut(&Row),
     ) -> EventOutcome {
-        let outcome = self.add(partition, time_us, key, values, sink);
+        let outcome = self.add(partition, time_us, key, values.iter().copied(), sink);
         self.observe_time(partition, time_us, sink);
         outcome
     }
@@ -295,12 +312,12 @@ impl Engine {
     /// Adds an event without advancing its partition's watermark. This suits events, such as joined pairs,
     /// whose time does not show the partition's progress.
     #[inline]
-    pub fn add(
+    pub fn add<'a>(
         &mut self,
         partition: usize,
         time_us: i64,
         key: &[u8],
-        values: &[Input],
+        values: impl Iterator<Item = Input<'a>> + Clone,
         sink: &mut impl FnMut(&Row),
     ) -> EventOutcome {
         if self.partitions.len() <= partition {
@@ -477,18 +494,19 @@ impl Engine {
     }
 
     #[inline]
-    fn push_to_panes(
+    fn push_to_panes<'a>(
         &mut self,
         effective_watermark_us: i64,
         time_us: i64,
         key: &[u8],
-        values: &[Input],
+        values: impl IntoIterator<Item = Input<'a>, IntoIter: Clone>,
         sink: &mut impl FnMut(&Row),
     ) -> EventOutcome {
         let WindowStore::Panes(panes) = &mut self.store else { return EventOutcome::Late };
+        let values = values.into_iter();
+        let mut start = self.assigner.latest_start_cached(time_us);
         let assigner = &self.assigner;
         let mut outcome = EventOutcome::Late;
-        let mut start = assigner.latest_start(time_us);
         loop {
             let end = assigner.end(start);
             if end <= time_us {
@@ -507,8 +525,8 @@ impl Engine {
                 let new_group = || Group { accumulators: new_accumulators(&self.plan), emitted_rows: 0 };
                 pane.groups.entry(key.into()).or_insert_with(new_group)
             };
-            for (state, value) in group.accumulators.iter_mut().zip(values) {
-                state.add(time_us, *value);
+            for (state, value) in group.accumulators.iter_mut().zip(values.clone()) {
+                state.add(time_us, value);
             }
             if pane.has_fired {
                 sink(&group.row(start, end, key, false));

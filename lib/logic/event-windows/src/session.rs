@@ -40,13 +40,13 @@ impl Sessions {
 
     /// Adds an event, unless its time plus the allowed lateness is before `watermark_us`. An accepted event
     /// cannot touch a closed session, so the sessions do not depend on the arrival order.
-    pub(crate) fn push(
+    pub(crate) fn push<'a>(
         &mut self,
         plan: &Plan,
         watermark_us: i64,
         time_us: i64,
         key: &[u8],
-        values: &[Input],
+        values: impl Iterator<Item = Input<'a>>,
     ) -> EventOutcome {
         if time_us.saturating_add(plan.lateness_us) < watermark_us {
             return EventOutcome::Late;
@@ -175,9 +175,9 @@ impl Sessions {
 }
 
 impl Session {
-    fn add(&mut self, time_us: i64, values: &[Input]) {
+    fn add<'a>(&mut self, time_us: i64, values: impl Iterator<Item = Input<'a>>) {
         for (state, value) in self.accumulators.iter_mut().zip(values) {
-            state.add(time_us, *value);
+            state.add(time_us, value);
         }
     }
 }

@@ -292,7 +292,7 @@ proptest! {
             for run in numbered_events.chunks(run_length) {
                 let mut combiner = Combiner::new(&plan).unwrap();
                 for (event, number) in run {
-                    combiner.add(event.time, event.key.as_bytes(), &[Input::Json(number); 3]);
+                    combiner.add(event.time, event.key.as_bytes(), [Input::Json(number); 3].into_iter());
                 }
                 if !(should_combine && engine.merge_combiner(combiner)) {
                     for (event, number) in run {
@@ -451,7 +451,8 @@ proptest! {
 fn many_open_windows_of_one_key_close_in_order() {
     const COUNT: i64 = 100_000;
     for windows in [Windows::Session { gap_us: 5 }, Windows::Tumbling { size_us: 10 }] {
-        let plan = Plan { aggregates: vec![Aggregate::Count], ..plan(windows, 5 * COUNT, COUNT, Emit::Final) };
+        let plan =
+            Plan { aggregates: vec![Aggregate::Count], ..plan(windows, 5 * COUNT, COUNT, Emit::Final) };
         let (mut engine, mut starts) = (Engine::new(plan).unwrap(), Vec::new());
         // The first half arrives in reverse order.
         for number in (0..COUNT / 2).rev().chain(COUNT / 2..COUNT) {

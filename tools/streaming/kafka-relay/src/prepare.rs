@@ -2,7 +2,6 @@
 
 use std::borrow::Cow;
 
-use memchr::memmem::Finder;
 use message::change::{self, Op};
 use ndjson::Value;
 
@@ -22,8 +21,8 @@ pub(crate) struct RecordPreparer {
     partitioning: Partitioning,
     partition_count: usize,
     max_message_bytes: usize,
-    /// Finds the `op` of a truncate among messages that bring their own keys; `None` for `--raw` lines.
-    truncate_finder: Option<Finder<'static>>,
+    /// Whether messages bring their own keys, as `--raw` lines do not.
+    has_own_keys: bool,
     /// Set once a field has been looked up inside a change record.
     pub(crate) has_seen_changes: bool,
 }
@@ -52,7 +51,7 @@ impl RecordPreparer {
             partitioning: job.partitioning,
             partition_count,
             max_message_bytes: job.max_message_bytes,
-            truncate_finder: (job.format != LineFormat::Raw).then(|| Finder::new(b"\"t\"")),
+            has_own_keys: job.format != LineFormat::Raw,
             has_seen_changes: false,
         }
     }
@@ -107,8 +106,11 @@ impl RecordPreparer {
     }
 
     fn is_truncate(&self, record: &ProducerRecord) -> bool {
-        let (Some(finder), Some(value)) = (&self.truncate_finder, &record.value) else { return false };
-        finder.find(value).is_some() && change::read(value).is_some_and(|change| change.op == Op::Truncate)
+        let Some(value) = record.value.as_deref().filter(|_| self.has_own_keys) else { return false };
+        // The search for the operation's letter saves parsing most values.
+        let may_be_truncate =
+            value.starts_with(b"{") && str::from_utf8(value).is_ok_and(|json| json.contains("\"t\""));
+        may_be_truncate && change::read(value).is_some_and(|change| change.op == Op::Truncate)
     }
 
     fn find_fields<'a>(&self, record: &'a ProducerRecord) -> Result<FoundFields<'a>, InvalidMessage> {
@@ -259,7 +261,7 @@ mod tests {
             field_finder: FieldFinder::new(&key_paths),
             key_paths,
             source_key: Vec::new(),
-            truncate_finder: Some(Finder::new(b"\"t\"")),
+            has_own_keys: true,
             key_text: None,
             headers: Vec::new(),
             partitioning: Partitioning::Key(kafka::Partitioner::Consistent),

@@ -66,7 +66,8 @@ impl ChangeReader {
 /// # Errors
 /// Fails for any other change.
 pub(crate) fn inserted_row(line: &[u8], decoder: &mut Decoder) -> Result<Option<String>, RowError> {
-    let has_old_key = || memchr::memmem::find(line, format!("[\"{OLD_KEY_HEADER}\",").as_bytes()).is_some();
+    let has_old_key =
+        || str::from_utf8(line).is_ok_and(|line| line.contains(&format!("[\"{OLD_KEY_HEADER}\",")));
     match decoder.decode(line).map_err(RowError::InvalidChange)? {
         None => Ok(None),
         Some(Event::Row(change)) if change.op == Op::Insert && change.before.is_none() && !has_old_key() => {

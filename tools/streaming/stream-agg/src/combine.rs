@@ -1,28 +1,49 @@
 //! Aggregates whole blocks on the threads that parse them, so that the main thread only merges the results.
 
 use event_windows::Combiner;
+use ndjson::LineBlock;
 
 use crate::job::Job;
 use crate::parse::Batch;
 
 /// The minimum number of rows for each partial aggregate at which combining saves work.
 const MIN_ROWS_PER_GROUP: usize = 4;
+/// The number of lines that are parsed before their events are added.
+const RUN_LINES: usize = 32;
 /// The maximum number of blocks between two attempts.
 const MAX_PAUSE_BLOCKS: u32 = 64;
 
-/// Aggregates the events of a batch. Returns `None` if they must be processed one by one, or if that is faster.
-pub(crate) fn combine(job: &Job, batch: &Batch) -> Option<Combiner> {
+/// The aggregates of a block in which all rows are valid.
+pub(crate) struct CombinedBlock {
+    pub(crate) combiner: Combiner,
+    pub(crate) row_count: u64,
+    pub(crate) line_count: usize,
+}
+
+/// Parses and aggregates a block. Returns `None` if its rows must be processed one by one, or if that is faster.
+pub(crate) fn combine(job: &Job, block: &LineBlock) -> Option<CombinedBlock> {
     if job.dedupe_within_us.is_some() || job.parser.envelope.is_some() {
         return None;
     }
     let mut combiner = Combiner::new(&job.plan)?;
-    let mut values = Vec::new();
-    for line in &batch.events {
-        let event = line.result.as_ref().ok()?;
-        batch.values(event, job.parser.inputs.len(), &mut values);
-        combiner.add(event.time_us, batch.key(event), &values);
-    }
-    (combiner.group_count() * MIN_ROWS_PER_GROUP <= batch.events.len()).then_some(combiner)
+    let (mut batch, mut row_count, mut are_valid) = (Batch::default(), 0, true);
+    // The events are used up in small runs, so that they never leave the processor's first cache.
+    job.parser.parse_block_in_runs(block, &mut batch, RUN_LINES, &mut |batch| {
+        for line in &batch.events {
+            match &line.result {
+                Ok(event) => combiner.add(
+                    event.time_us,
+                    batch.key(event),
+                    batch.values(event, job.parser.inputs.len()),
+                ),
+                Err(_) => are_valid = false,
+            }
+        }
+        row_count += batch.events.len();
+        batch.clear_events();
+    });
+    let is_useful = are_valid && combiner.group_count() * MIN_ROWS_PER_GROUP <= row_count;
+    is_useful.then_some(CombinedBlock { combiner, row_count: row_count as u64, line_count: batch.line_count })
 }
 
 /// Decides which blocks to combine. It backs off while that fails, as with many keys or late rows.

@@ -120,8 +120,11 @@ impl JobSpec {
     fn from_step(file: &cli::Input, step: &str, args: &Args) -> cli::Result<Self> {
         let pipeline = file.parse_document(pipeline::parse)?;
         let context = format!("reading {file}");
+        let change_paths: Vec<_> =
+            pipeline.change_conflicts().into_iter().map(|warning| warning.path).collect();
         for pipeline::Warning { path, message: reason, hint, steps } in pipeline.warnings() {
-            if steps.iter().any(|name| *name == step) {
+            let is_answered = args.on_change == OnChange::Skip && change_paths.contains(&path);
+            if !is_answered && steps.iter().any(|name| *name == step) {
                 cli::warn_with_hint(format!("{path}: {reason}"), hint);
             }
         }

@@ -1,5 +1,7 @@
 //! Parses input lines into events: a time, a key and the input values of the aggregates.
 
+#![expect(clippy::inline_always, reason = "returning events through memory costs a fifth of the run")]
+
 use event_windows::{Decimal, Input, Side};
 use message::change::{Decoder, InvalidChange};
 use ndjson::{FieldSelector, Line, LineBlock, ShapeCache, Value};
@@ -13,6 +15,9 @@ pub(crate) const MAX_LINE_BYTES: usize = 1 << 20;
 
 /// The separator between the fields of a key. JSON text cannot contain this control character.
 pub(crate) const KEY_SEPARATOR: u8 = 0x1e;
+
+/// Ends a row with enough bytes that the scanner can load whole words up to its last field.
+const ROW_PADDING: &str = "\n                                ";
 
 /// Extracts the time, key and aggregate inputs from JSON rows.
 #[derive(Clone, Debug)]
@@ -83,6 +88,7 @@ pub(crate) enum RowError {
 }
 
 impl RowError {
+    #[cold]
     fn field(field_ref: &FieldRef, reason: impl Into<String>) -> Self {
         Self::Field { field: field_ref.path.clone(), reason: reason.into() }
     }
@@ -149,12 +155,19 @@ pub(crate) struct Scratch {
     timestamp_parser: TimestampParser,
     shape_cache: ShapeCache,
     change_decoder: Decoder,
+    /// A copy of a single row, followed by [`ROW_PADDING`].
+    padded_row: String,
 }
 
 impl Batch {
     pub(crate) fn clear(&mut self) {
-        self.events.clear();
         self.line_count = 0;
+        self.clear_events();
+    }
+
+    /// Removes the events, and keeps counting lines.
+    pub(crate) fn clear_events(&mut self) {
+        self.events.clear();
         self.span_text.clear();
         self.values.clear();
         self.numbers.clear();
@@ -172,22 +185,23 @@ impl Batch {
         &self.span_text[event.topic.0..event.topic.1]
     }
 
-    /// Replaces the contents of `values` with the event's input for each aggregate.
+    /// Returns the event's input for each of the `count` aggregates.
     #[inline]
-    pub(crate) fn values<'a>(&'a self, event: &RowEvent, count: usize, values: &mut Vec<Input<'a>>) {
-        values.clear();
-        values.extend(self.values[event.first_value..event.first_value + count].iter().map(|stored| {
-            match *stored {
-                StoredValue::Missing => Input::Nothing,
-                StoredValue::Present => Input::Present,
-                StoredValue::Number(index) => Input::Number(self.numbers[index]),
-                StoredValue::Json((from, to)) => Input::Json(&self.span_text[from..to]),
-            }
-        }));
+    pub(crate) fn values(
+        &self,
+        event: &RowEvent,
+        count: usize,
+    ) -> impl Iterator<Item = Input<'_>> + Clone + use<'_> {
+        self.values[event.first_value..event.first_value + count].iter().map(|stored| match *stored {
+            StoredValue::Missing => Input::Nothing,
+            StoredValue::Present => Input::Present,
+            StoredValue::Number(index) => Input::Number(self.numbers[index]),
+            StoredValue::Json((from, to)) => Input::Json(&self.span_text[from..to]),
+        })
     }
 
     /// Appends the result of the next line; `None` stands for a blank line.
-    #[inline]
+    #[inline(always)]
     fn push_line(&mut self, start: usize, length: usize, result: Option<Result<RowEvent, RowError>>) {
         if let Some(result) = result {
             self.events.push(ParsedLine {
@@ -211,11 +225,23 @@ impl RowParser {
             timestamp_parser: TimestampParser::default(),
             shape_cache: ShapeCache::default(),
             change_decoder: Decoder::default(),
+            padded_row: String::new(),
         }
     }
 
     /// Parses the lines of a block into `batch`, skipping blank lines.
     pub(crate) fn parse_block(&self, block: &LineBlock, batch: &mut Batch) {
+        self.parse_block_in_runs(block, batch, usize::MAX, &mut |_| {});
+    }
+
+    /// Like [`Self::parse_block`], but calls `consume` whenever `batch` has `run_len` events, and at the end.
+    pub(crate) fn parse_block_in_runs(
+        &self,
+        block: &LineBlock,
+        batch: &mut Batch,
+        run_len: usize,
+        consume: &mut dyn FnMut(&mut Batch),
+    ) {
         batch.clear();
         let (mut scratch, mut shape_cache) = (self.new_scratch(), ShapeCache::default());
         let Some(block_text) = block.text() else {
@@ -226,7 +252,7 @@ impl RowParser {
                 batch.push_line(start, length, parse_result);
                 start += length + 1;
             }
-            return;
+            return consume(batch);
         };
         let (mut start, mut values) = (0, self.field_selectors[0].empty_slots());
         while start < block_text.len() {
@@ -236,15 +262,21 @@ impl RowParser {
                 &mut values,
             );
             let line = block.line(batch.line_count, start, line_len);
-            let parse_result = match scan_result {
-                Ok(()) if !line.is_too_long() => {
-                    Some(self.build_event(&values, line.bytes, &mut scratch, batch))
+            if scan_result.is_ok() && !line.is_too_long() {
+                match self.build_event(&values, line.bytes, &mut scratch, batch) {
+                    Ok(event) => batch.push_line(start, line_len, Some(Ok(event))),
+                    Err(error) => batch.push_line(start, line_len, Some(Err(error))),
                 }
-                _ => self.parse_line(&line, &mut scratch, batch),
-            };
-            batch.push_line(start, line_len, parse_result);
+            } else {
+                let parse_result = self.parse_line(&line, &mut scratch, batch);
+                batch.push_line(start, line_len, parse_result);
+            }
             start += line_len + 1;
+            if batch.events.len() >= run_len {
+                consume(batch);
+            }
         }
+        consume(batch);
     }
 
     /// Parses a line. Returns `None` if it is blank.
@@ -266,26 +298,30 @@ impl RowParser {
         scratch: &mut Scratch,
         batch: &mut Batch,
     ) -> Result<RowEvent, RowError> {
+        let mut padded_row = std::mem::take(&mut scratch.padded_row);
+        padded_row.clear();
+        padded_row.extend([simdutf8::basic::from_utf8(line).unwrap_or_default(), ROW_PADDING]);
         let mut field_values = ndjson::recycle_slots(std::mem::take(&mut scratch.values[0]));
         // Try the fast path for rows with the same layout as earlier ones. It stops at a line feed, which a
         // message's value may contain.
-        let is_scanned = std::str::from_utf8(line).is_ok_and(|text| {
-            let (length, result) =
-                self.field_selectors[0].extract_first_line(text, &mut scratch.shape_cache, &mut field_values);
-            result.is_ok() && length == line.len()
-        });
-        let parse_result = if is_scanned {
+        let (length, scan_result) = self.field_selectors[0].extract_first_line(
+            &padded_row,
+            &mut scratch.shape_cache,
+            &mut field_values,
+        );
+        let parse_result = if scan_result.is_ok() && length == line.len() {
             Ok(())
         } else {
             self.field_selectors[0].extract(line, &mut field_values).map_err(RowError::from)
         };
         let parse_result = parse_result.and_then(|()| self.build_event(&field_values, line, scratch, batch));
         scratch.values[0] = ndjson::recycle_slots(field_values);
+        scratch.padded_row = padded_row;
         parse_result
     }
 
     /// Builds the event of a row from its extracted fields.
-    #[inline]
+    #[inline(always)]
     fn build_event(
         &self,
         values: &[Value],
@@ -379,7 +415,7 @@ impl RowParser {
 
     /// Returns the topic, partition and join side of a Kafka message record (`--envelope`). Plain rows have
     /// an empty topic.
-    #[inline]
+    #[inline(always)]
     fn parse_envelope(&self, values: &[Value], batch: &mut Batch) -> Result<(Span, i32, Side), RowError> {
         let Some([topic, partition]) = &self.envelope else { return Ok(((0, 0), 0, Side::Left)) };
         let partition_number = match values[partition.slot] {
@@ -397,7 +433,7 @@ impl RowParser {
         Ok((batch.span_from(span_start), partition_number, side))
     }
 
-    #[inline]
+    #[inline(always)]
     fn left_event(
         &self,
         values: &[Value],
@@ -439,7 +475,7 @@ impl RowParser {
         })
     }
 
-    #[inline]
+    #[inline(always)]
     fn parse_time(
         &self,
         field: &FieldRef,
@@ -472,7 +508,7 @@ impl RowParser {
     }
 
     /// Stores a row's input for each aggregate, and returns the index of the first.
-    #[inline]
+    #[inline(always)]
     fn store_values(&self, values: [&[Value]; 2], batch: &mut Batch) -> Result<usize, RowError> {
         let first_index = batch.values.len();
         for input in &self.inputs {
@@ -525,9 +561,12 @@ impl RowParser {
 }
 
 /// Appends the fields' values to the batch as JSON, separated by [`KEY_SEPARATOR`].
-#[inline]
+#[inline(always)]
 fn store_key(fields: &[FieldRef], values: [&[Value]; 2], batch: &mut Batch) -> Result<Span, RowError> {
     let span_start = batch.span_text.len();
+    if fields.is_empty() {
+        return Ok((0, 0));
+    }
     // Fast path: most keys are a single string without escapes.
     if let [field] = fields
         && let Value::Text(text) = field_value(field, values)
@@ -536,6 +575,11 @@ fn store_key(fields: &[FieldRef], values: [&[Value]; 2], batch: &mut Batch) -> R
         batch.span_text.push_str(text.quoted());
         return Ok(batch.span_from(span_start));
     }
+    store_any_key(fields, values, batch)?;
+    Ok(batch.span_from(span_start))
+}
+
+fn store_any_key(fields: &[FieldRef], values: [&[Value]; 2], batch: &mut Batch) -> Result<(), RowError> {
     for (index, field) in fields.iter().enumerate() {
         if index > 0 {
             batch.span_text.push(char::from(KEY_SEPARATOR));
@@ -553,7 +597,7 @@ fn store_key(fields: &[FieldRef], values: [&[Value]; 2], batch: &mut Batch) -> R
             }
         }
     }
-    Ok(batch.span_from(span_start))
+    Ok(())
 }
 
 /// Returns a field's value, or `Missing` if its side of the join is absent.
@@ -640,8 +684,7 @@ mod tests {
         let parser = parser(&[], &["n"], &["any"]);
         let inputs_of = |line: &str| {
             parse(&parser, line).map(|(batch, event)| {
-                let mut values = Vec::new();
-                batch.values(&event, 2, &mut values);
+                let values: Vec<_> = batch.values(&event, 2).collect();
                 format!("{values:?}")
             })
         };

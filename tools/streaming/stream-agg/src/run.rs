@@ -6,14 +6,14 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use cli::{BatchId, Context, Error, Input, Out, ResumableFile};
-use event_windows::{Combiner, Engine, Row};
+use event_windows::{Engine, Row};
 use ndjson::{Line, LineBlock, LineReader};
 use process::StopSignal;
 use row_options::InvalidRow;
 use serde::{Deserialize, Serialize};
 
 use crate::checkpoint::{self, Checkpoint, Header};
-use crate::combine::{self, CombineBackoff};
+use crate::combine::{self, CombineBackoff, CombinedBlock};
 use crate::input::{self, CheckpointedFile, Source};
 use crate::job::Job;
 use crate::parse::{Batch, KEY_SEPARATOR, RowError, RowEvent};
@@ -207,14 +207,16 @@ struct ParseTask {
     block: LineBlock,
     batch: Batch,
     should_combine: bool,
-    /// The aggregates of the events, if they were combined.
-    combiner: Option<Combiner>,
+    /// The aggregates of the block, if it was combined. `batch` is then not filled.
+    combined: Option<CombinedBlock>,
 }
 
 /// Parses the lines of a block. Runs on any thread of the pool.
 fn parse_task(job: &Job, mut task: ParseTask) -> ParseTask {
-    job.parser.parse_block(&task.block, &mut task.batch);
-    task.combiner = task.should_combine.then(|| combine::combine(job, &task.batch)).flatten();
+    task.combined = task.should_combine.then(|| combine::combine(job, &task.block)).flatten();
+    if task.combined.is_none() {
+        job.parser.parse_block(&task.block, &mut task.batch);
+    }
     task
 }
 
@@ -299,7 +301,7 @@ impl Aggregator<'_> {
             let ParseTask { block, batch, .. } = spare_tasks.pop().unwrap_or_default();
             if let Some(block) = lines.next_block(block) {
                 let should_combine = self.spill.is_none() && self.combine_backoff.should_try();
-                pool.submit(ParseTask { block, batch, should_combine, combiner: None });
+                pool.submit(ParseTask { block, batch, should_combine, combined: None });
                 continue;
             }
             // The current line is incomplete. Read line by line, so that an overlong line is discarded while
@@ -354,22 +356,22 @@ impl Aggregator<'_> {
     }
 
     fn process_block(&mut self, task: &mut ParseTask) -> cli::Result<()> {
-        let is_merged = task.combiner.take().is_some_and(|combiner| self.stage.merge_combiner(combiner));
-        let ParseTask { block, batch, should_combine, .. } = &*task;
-        if *should_combine {
-            self.combine_backoff.record(is_merged);
-        }
-        if is_merged {
-            self.counts.read += batch.events.len() as u64;
-            self.counts.aggregated += batch.events.len() as u64;
-        } else {
-            for event in &batch.events {
-                self.process_event(
-                    batch,
-                    event.result.as_ref().map_err(|error| &**error),
-                    &event.line(block),
-                )?;
+        let ParseTask { block, batch, should_combine, combined } = task;
+        if let Some(CombinedBlock { combiner, row_count, line_count }) = combined.take() {
+            if self.stage.merge_combiner(combiner) {
+                self.combine_backoff.record(true);
+                self.counts.read += row_count;
+                self.counts.aggregated += row_count;
+                self.position = block.end_position(line_count as u64);
+                return Ok(());
             }
+            self.job.parser.parse_block(block, batch);
+        }
+        if *should_combine {
+            self.combine_backoff.record(false);
+        }
+        for event in &batch.events {
+            self.process_event(batch, event.result.as_ref().map_err(|error| &**error), &event.line(block))?;
         }
         self.position = block.end_position(batch.line_count as u64);
         self.stage.expire();

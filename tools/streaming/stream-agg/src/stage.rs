@@ -2,7 +2,7 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use event_windows::{Combiner, Deduplicator, Engine, Input, IntervalJoin, RestoreError, Row, Side, Windows};
+use event_windows::{Combiner, Deduplicator, Engine, IntervalJoin, RestoreError, Row, Side, Windows};
 
 use values::time::MICROS_PER_DAY;
 
@@ -24,7 +24,6 @@ pub(crate) struct Stage<'a> {
     pub(crate) future_rows: Option<(u64, i64)>,
     /// A reusable buffer for joined pairs.
     pairs: Batch,
-    values: Vec<Input<'static>>,
 }
 
 /// A topic partition. Its index in `Stage::partitions` is its source number in the engine.
@@ -56,12 +55,6 @@ pub(crate) fn has_null_field(key: &[u8]) -> bool {
     key.split(|byte| *byte == KEY_SEPARATOR).any(|part| part == b"null")
 }
 
-/// Empties the vector and changes its lifetime. Collecting in place keeps the allocation.
-fn recycle<'b>(mut values: Vec<Input>) -> Vec<Input<'b>> {
-    values.clear();
-    values.into_iter().map(|_| Input::Nothing).collect()
-}
-
 impl<'a> Stage<'a> {
     pub(crate) fn new(job: &'a Job, engine: Engine) -> Self {
         Self {
@@ -74,7 +67,6 @@ impl<'a> Stage<'a> {
             horizon_us: horizon_us(),
             future_rows: None,
             pairs: Batch::default(),
-            values: Vec::new(),
         }
     }
 
@@ -141,9 +133,8 @@ impl<'a> Stage<'a> {
                 pairs.clear();
                 match job.parser.parse_pair([left, right], pairs) {
                     Ok(pair) => {
-                        let mut values = Vec::new();
-                        pairs.values(&pair, job.parser.inputs.len(), &mut values);
-                        engine.add(partition_index, later_us, pairs.key(&pair), &values, sink);
+                        let values = pairs.values(&pair, job.parser.inputs.len());
+                        engine.add(partition_index, later_us, pairs.key(&pair), values, sink);
                     }
                     Err(error) => pair_error = Some(error),
                 }
@@ -153,10 +144,8 @@ impl<'a> Stage<'a> {
                 return Err(error);
             }
         } else {
-            let mut values = recycle(std::mem::take(&mut self.values));
-            batch.values(event, self.job.parser.inputs.len(), &mut values);
-            let outcome = self.engine.add(partition_index, time_us, batch.key(event), &values, sink);
-            self.values = recycle(values);
+            let values = batch.values(event, self.job.parser.inputs.len());
+            let outcome = self.engine.add(partition_index, time_us, batch.key(event), values, sink);
             if outcome == event_windows::EventOutcome::Late {
                 return Ok(Outcome::Late);
             }

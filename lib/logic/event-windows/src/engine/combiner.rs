@@ -25,9 +25,9 @@ impl Combiner {
         Some(Self { engine: Engine::pre_aggregator(plan.clone()).ok()?, latest_us: i64::MIN })
     }
 
-    /// Adds an event, as [`Engine::push`] takes it.
+    /// Adds an event, as [`Engine::add`] takes it.
     #[inline]
-    pub fn add(&mut self, time_us: i64, key: &[u8], values: &[Input]) {
+    pub fn add<'a>(&mut self, time_us: i64, key: &[u8], values: impl Iterator<Item = Input<'a>> + Clone) {
         self.latest_us = self.latest_us.max(time_us);
         self.engine.push_to_panes(i64::MIN, time_us, key, values, &mut |_| {});
     }
