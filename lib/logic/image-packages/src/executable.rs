@@ -48,6 +48,7 @@ pub(crate) fn scan_stream(content: &mut impl BufRead, probe: Option<Probe<'_>>) 
     // it is only a fallback.
     let mut fallback = StreamScan::Nothing;
     let mut markers_inspected = 0;
+    let mut is_launcher = false;
     loop {
         window.fill_to(WINDOW_BYTES)?;
         if let Some(probe) = probe
@@ -55,6 +56,7 @@ pub(crate) fn scan_stream(content: &mut impl BufRead, probe: Option<Probe<'_>>) 
         {
             return Ok(StreamScan::Runtime(probe.runtime, Some(version)));
         }
+        is_launcher |= probe.is_some_and(|probe| probe.is_launcher(&window.bytes));
         let mut search_start = 0;
         while let Some(index) =
             finders.0.find(&window.bytes[search_start..]).map(|index| index + search_start)
@@ -84,7 +86,7 @@ pub(crate) fn scan_stream(content: &mut impl BufRead, probe: Option<Probe<'_>>) 
         }
         window.advance();
     }
-    let probe = probe.filter(|_| fallback == StreamScan::Nothing);
+    let probe = probe.filter(|_| fallback == StreamScan::Nothing && !is_launcher);
     Ok(probe.map_or(fallback, |probe| StreamScan::Runtime(probe.runtime, None)))
 }
 
@@ -183,6 +185,17 @@ fn writable_segment(head: &[u8]) -> Option<Range<u64>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn node_without_a_version_is_named_unless_it_starts_the_library() {
+        let notes = |path, content: &[u8]| match scan_stream(&mut &*content, Probe::for_path(path)).unwrap() {
+            StreamScan::Runtime(runtime, None) => runtime::scan_result(runtime, None, path).harmless.len(),
+            _ => 0,
+        };
+        assert_eq!(notes("bin/node", b"\x7fELF\0libc.so.6\0"), 1);
+        assert_eq!(notes("bin/node", b"\x7fELF\0libnode.so.108\0"), 0);
+        assert_eq!(notes("lib/libnode.so.108", b"\x7fELF\0libnode.so.108\0"), 1);
+    }
 
     #[test]
     fn stops_streaming_after_too_many_markers() {

@@ -19,19 +19,23 @@ struct Library {
 }
 
 /// Returns the packages that ship with a program, from the `NAME/VERSION` keys of `libraries`. Includes the
-/// bundled runtime (type `runtimepack`), but not the project itself.
+/// bundled runtime (type `runtimepack`) and the program's own projects: an application such as Jellyfin has
+/// advisories under their names. A project has low confidence, because its name need not be that of a package.
 pub(crate) fn parse_deps_json(path: &str, text: &[u8]) -> Result<Vec<Package>, String> {
     let text = text.strip_prefix(b"\xef\xbb\xbf").unwrap_or(text);
     let deps: DepsFile = serde_json::from_slice(text).map_err(|error| error.to_string())?;
-    let shipped_libraries = deps
-        .libraries
-        .iter()
-        .filter(|(_, library)| ["package", "runtimepack"].contains(&library.kind.as_str()));
-    let coordinates = shipped_libraries.filter_map(|(name, _)| name.split_once('/'));
-    let to_package = |(name, version): (&str, &str)| {
-        new_package(PackageType::Nuget, name.strip_prefix("runtimepack.").unwrap_or(name), version, path)
+    let to_package = |(key, library): (&String, &Library)| {
+        let (name, version) = key.split_once('/')?;
+        let name = name.strip_prefix("runtimepack.").unwrap_or(name);
+        let mut package = new_package(PackageType::Nuget, name, version, path);
+        match library.kind.as_str() {
+            "package" | "runtimepack" => {}
+            "project" => package.confidence = Confidence::Low,
+            _ => return None,
+        }
+        Some(package)
     };
-    Ok(coordinates.map(to_package).collect())
+    Ok(deps.libraries.iter().filter_map(to_package).collect())
 }
 
 #[derive(Deserialize)]
@@ -88,16 +92,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn packages_and_the_runtime_are_listed_but_not_the_program() {
+    fn packages_the_runtime_and_the_program_are_listed() {
         let deps_json = r#"{"runtimeTarget":{"name":"x"},"targets":{},"libraries":{
             "app/1.0.0":{"type":"project","serviceable":false},
+            "Vendor.Driver/2.0.0.0":{"type":"reference"},
             "Newtonsoft.Json/13.0.1":{"type":"package","serviceable":true},
             "runtimepack.Microsoft.NETCore.App.Runtime.linux-x64/6.0.9":{"type":"runtimepack"}}}"#;
-        let names: Vec<_> =
-            parse_deps_json("x", deps_json.as_bytes()).unwrap().into_iter().map(|p| p.purl).collect();
+        let packages = parse_deps_json("x", deps_json.as_bytes()).unwrap();
         assert_eq!(
-            names,
-            ["pkg:nuget/Newtonsoft.Json@13.0.1", "pkg:nuget/Microsoft.NETCore.App.Runtime.linux-x64@6.0.9"]
+            packages.iter().map(|package| (package.purl.as_str(), package.confidence)).collect::<Vec<_>>(),
+            [
+                ("pkg:nuget/Newtonsoft.Json@13.0.1", Confidence::High),
+                ("pkg:nuget/app@1.0.0", Confidence::Low),
+                ("pkg:nuget/Microsoft.NETCore.App.Runtime.linux-x64@6.0.9", Confidence::High),
+            ]
         );
         assert!(parse_deps_json("x", b"{}").is_err());
     }

@@ -17,6 +17,7 @@ pub(crate) struct Probe<'a> {
     pub(crate) runtime: Runtime,
     /// Python's major and minor version, from the file name.
     series: &'a str,
+    is_library: bool,
 }
 
 impl<'a> Probe<'a> {
@@ -35,7 +36,12 @@ impl<'a> Probe<'a> {
                 (Runtime::Python, series.contains('.').then_some(series)?)
             }
         };
-        Some(Self { runtime, series })
+        Some(Self { runtime, series, is_library: name.starts_with("lib") })
+    }
+
+    /// Whether a part of the file shows that it only starts Node.js's shared library, which has the version.
+    pub(crate) fn is_launcher(self, bytes: &[u8]) -> bool {
+        self.runtime == Runtime::Node && !self.is_library && memmem::find(bytes, b"\0libnode.so").is_some()
     }
 
     /// Searches a part of the file. A string that the part cuts off is not accepted.
@@ -45,7 +51,10 @@ impl<'a> Probe<'a> {
         };
         let version = match self.runtime {
             Runtime::Nginx => after("nginx version: nginx/").or_else(|| after("nginx version: openresty/")),
-            Runtime::Node => ["node.js/v", "/download/release/v", "\0node v"].into_iter().find_map(after),
+            // In 0.12 the version appears only after the option that prints it.
+            Runtime::Node => {
+                ["node.js/v", "/download/release/v", "\0node v", "\0-v\0v"].into_iter().find_map(after)
+            }
             Runtime::Redis => after("Redis version ").or_else(|| redis_build_version(bytes)),
             Runtime::Python => python_version(bytes, self.series),
             Runtime::Java => None,
@@ -107,8 +116,8 @@ pub(crate) fn scan_result(runtime: Runtime, version: Option<&str>, path: &str) -
         let mut package = new_package(PackageType::Generic, runtime.name(), version, path);
         package.confidence = Confidence::Low;
         scan.packages.push(package);
-    } else if !matches!(runtime, Runtime::Node | Runtime::Python) {
-        // The executables of these two have no version if they are linked to a library, which has.
+    } else if runtime != Runtime::Python {
+        // Python's executable has no version if it is linked to the library, which has.
         let why = format!("it may be {}, but has no version string", runtime.name());
         scan.harmless.push(UnreadableFile { location: path.to_owned(), why });
     }
@@ -133,6 +142,8 @@ mod tests {
         for (path, content, expected) in [
             ("usr/local/bin/node", "\0node.js/v22.11.0\0", Some("22.11.0")),
             ("usr/local/bin/node", "\0node.js/v22.11.1", None),
+            ("bin/node", "\0https://nodejs.org/download/release/v4.9.1/node-v4.9.1.tar.gz\0", Some("4.9.1")),
+            ("bin/node", "\0--debug-port=\0-v\0v0.12.18\0--enable-ssl2\0", Some("0.12.18")),
             ("opt/nginx/sbin/nginx", "\0nginx version: nginx/1.27.3\n\0", Some("1.27.3")),
             ("opt/nginx/sbin/nginx", "\0nginx version: openresty/1.25.3.2\n\0", Some("1.25.3")),
             ("lib/libpython3.12.so.1.0", "\x003.11.2\0\x003.12.\0\x003.12.8\0", Some("3.12.8")),
