@@ -76,6 +76,8 @@ pub struct AffectedPackage {
     pub severity: Severity,
     /// The RPM module stream that the fix is for, such as `nodejs:20`; empty unless the feed has a field for it.
     pub stream: String,
+    /// Whether `name` is that of a binary package, so that other packages of a source of this name are not meant.
+    pub is_binary_only: bool,
 }
 
 impl AffectedPackage {
@@ -90,6 +92,7 @@ impl AffectedPackage {
             fixed_since: String::new(),
             severity: Severity::Unknown,
             stream: String::new(),
+            is_binary_only: false,
         }
     }
 

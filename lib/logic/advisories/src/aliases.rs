@@ -4,125 +4,104 @@
 //! without a CVE belongs to the CVEs that other advisories list together with one of its IDs. If there are
 //! none, advisories that share an ID form one vulnerability.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap};
 
-use crate::advisory::Advisory;
-
-/// Maps advisory IDs to the vulnerabilities that they refer to.
+/// Maps advisory IDs to the vulnerabilities that they refer to. An advisory is given as its own ID, followed by
+/// its aliases.
 #[derive(Debug, Default)]
-pub(crate) struct AliasIndex {
-    /// The CVEs associated with each non-CVE ID.
-    cves: HashMap<String, BTreeSet<String>>,
-    /// Union-find links between IDs without a CVE. The root of a group is its alphabetically first ID.
-    parents: HashMap<String, String>,
-}
-
-/// Returns an advisory's own ID, followed by its aliases.
-pub(crate) fn all_ids(advisory: &Advisory) -> impl Iterator<Item = &str> {
-    std::iter::once(&advisory.id).chain(&advisory.aliases).map(String::as_str)
+pub(crate) struct AliasIndex<'a> {
+    /// The CVEs associated with each ID of an advisory that lists no CVE.
+    cves: HashMap<&'a str, Vec<&'a str>>,
+    /// Union-find links between IDs without a CVE. The root of a group is its alphabetically first ID that is not
+    /// specific to a package.
+    parents: HashMap<&'a str, &'a str>,
 }
 
 pub(crate) fn is_cve(name: &str) -> bool {
     name.starts_with("CVE-")
 }
 
-impl AliasIndex {
-    pub(crate) fn new<'a>(advisories: impl Iterator<Item = &'a Advisory> + Clone) -> Self {
-        let mut index = Self::default();
-        for advisory in advisories.clone() {
-            let cves: Vec<&str> = all_ids(advisory).filter(|name| is_cve(name)).collect();
-            for name in all_ids(advisory).filter(|name| !is_cve(name) && !cves.is_empty()) {
-                index
-                    .cves
-                    .entry(name.to_owned())
-                    .or_default()
-                    .extend(cves.iter().map(|cve| (*cve).to_owned()));
+/// Whether an ID is from a vendor that issues an advisory for each package and vulnerability, as Chainguard and
+/// `MinimOS` do. A vulnerability in Go has thousands of these, and each concerns only its own package.
+pub(crate) fn is_package_specific(name: &str) -> bool {
+    name.starts_with("CGA-") || name.starts_with("MINI-")
+}
+
+/// Whether `name` is another name for a vulnerability as a whole, given that an advisory lists both. A notice
+/// that fixes several CVEs also lists the distribution's name for each, such as `UBUNTU-CVE-2024-6387`.
+pub(crate) fn is_shared_alias(name: &str, vulnerability: &str) -> bool {
+    let is_other_cve = is_cve(vulnerability) && name.contains("-CVE-") && !name.ends_with(vulnerability);
+    name != vulnerability && !is_cve(name) && !is_package_specific(name) && !is_other_cve
+}
+
+impl<'a> AliasIndex<'a> {
+    pub(crate) fn new(advisories: impl Iterator<Item = Vec<&'a str>> + Clone) -> Self {
+        let lacks_cve = |ids: &Vec<&str>| !ids.iter().any(|name| is_cve(name));
+        let without_cve: Vec<_> = advisories.clone().filter(lacks_cve).collect();
+        let cves = without_cve.iter().flatten().map(|name| (*name, Vec::new())).collect();
+        let mut index = Self { cves, parents: HashMap::new() };
+        for ids in advisories.filter(|ids| !lacks_cve(ids)) {
+            for name in &ids {
+                if let Some(cves) = index.cves.get_mut(name) {
+                    cves.extend(ids.iter().copied().filter(|name| is_cve(name)));
+                }
             }
         }
-        for advisory in advisories.filter(|advisory| !index.has_cve(advisory)).collect::<Vec<_>>() {
-            let roots: BTreeSet<String> = all_ids(advisory).map(|name| index.root(name).to_owned()).collect();
-            if let Some(first) = roots.first() {
-                index.parents.extend(roots.iter().map(|root| (root.clone(), first.clone())));
+        index.cves.retain(|_, cves| {
+            cves.sort_unstable();
+            cves.dedup();
+            !cves.is_empty()
+        });
+        index.cves.shrink_to_fit();
+        for ids in without_cve.iter().filter(|ids| !ids.iter().any(|name| index.cves.contains_key(name))) {
+            let roots: Vec<_> = ids.iter().map(|name| root(&index.parents, name)).collect();
+            if let Some(&first) = roots.iter().min_by_key(|root| (is_package_specific(root), **root)) {
+                index
+                    .parents
+                    .extend(roots.into_iter().filter(|root| *root != first).map(|root| (root, first)));
             }
         }
         index
     }
 
-    fn has_cve(&self, advisory: &Advisory) -> bool {
-        all_ids(advisory).any(|name| is_cve(name) || self.cves.contains_key(name))
-    }
-
-    fn root<'a>(&'a self, mut name: &'a str) -> &'a str {
-        while let Some(next) = self.parents.get(name).filter(|next| *next != name) {
-            name = next;
-        }
-        name
-    }
-
     /// Returns the primary IDs of the vulnerabilities that an advisory covers.
-    pub(crate) fn vulnerability_ids<'a>(&'a self, advisory: &'a Advisory) -> BTreeSet<&'a str> {
-        let direct_cves: BTreeSet<&str> = all_ids(advisory).filter(|name| is_cve(name)).collect();
+    pub(crate) fn vulnerability_ids(&self, ids: &[&'a str]) -> BTreeSet<&'a str> {
+        let direct_cves: BTreeSet<&str> = ids.iter().copied().filter(|name| is_cve(name)).collect();
         if !direct_cves.is_empty() {
             return direct_cves;
         }
-        let linked_cves = all_ids(advisory).filter_map(|name| self.cves.get(name)).flatten();
-        let linked_cves: BTreeSet<&str> = linked_cves.map(String::as_str).collect();
-        if linked_cves.is_empty() { BTreeSet::from([self.root(&advisory.id)]) } else { linked_cves }
+        let linked_cves: BTreeSet<&str> =
+            ids.iter().filter_map(|name| self.cves.get(name)).flatten().copied().collect();
+        if linked_cves.is_empty() { BTreeSet::from([root(&self.parents, ids[0])]) } else { linked_cves }
     }
+}
 
-    /// Groups advisories by the primary IDs of their vulnerabilities.
-    pub(crate) fn group<'a>(
-        &'a self,
-        advisories: impl Iterator<Item = &'a Advisory>,
-    ) -> BTreeMap<&'a str, Vec<&'a Advisory>> {
-        let mut groups: BTreeMap<&str, Vec<&Advisory>> = BTreeMap::new();
-        for advisory in advisories {
-            for id in self.vulnerability_ids(advisory) {
-                groups.entry(id).or_default().push(advisory);
-            }
-        }
-        groups
+fn root<'a>(parents: &HashMap<&'a str, &'a str>, mut name: &'a str) -> &'a str {
+    while let Some(next) = parents.get(name) {
+        name = next;
     }
+    name
 }
 
 #[cfg(test)]
 mod tests {
-    use records::Severity;
-
     use super::*;
-
-    fn advisory(id: &str, aliases: &[&str]) -> Advisory {
-        Advisory {
-            id: id.into(),
-            aliases: aliases.iter().map(|alias| (*alias).into()).collect(),
-            summary: String::new(),
-            cvss: None,
-            severity: Severity::Unknown,
-            ratings: BTreeMap::new(),
-            is_malware: false,
-            invalid_ranges: Vec::new(),
-            published: String::new(),
-            reference: None,
-            affected: Vec::new(),
-        }
-    }
 
     #[test]
     fn groups_advisories_by_direct_and_indirect_aliases() {
-        let advisories = [
-            advisory("GHSA-1", &["CVE-1"]),
-            advisory("PYSEC-1", &["GHSA-1"]),
-            advisory("DSA-1", &["CVE-1", "CVE-2"]),
-            advisory("RUSTSEC-9", &["GHSA-9"]),
-            advisory("GHSA-9", &[]),
-            advisory("GO-7", &["GHSA-8"]),
-            advisory("X-1", &["GO-7", "RUSTSEC-9"]),
+        let advisories: [(&[&str], &[&str]); 8] = [
+            (&["GHSA-1", "CVE-1"], &["CVE-1"]),
+            (&["PYSEC-1", "GHSA-1"], &["CVE-1"]),
+            (&["DSA-1", "CVE-1", "CVE-2"], &["CVE-1", "CVE-2"]),
+            (&["RUSTSEC-9", "GHSA-9"], &["GHSA-8"]),
+            (&["GHSA-9"], &["GHSA-8"]),
+            (&["GO-7", "GHSA-8"], &["GHSA-8"]),
+            (&["X-1", "GO-7", "RUSTSEC-9"], &["GHSA-8"]),
+            (&["CGA-1", "GHSA-9"], &["GHSA-8"]),
         ];
-        let index = AliasIndex::new(advisories.iter());
-        let groups = index.group(advisories.iter());
-        let ids = |id: &str| groups[id].iter().map(|advisory| advisory.id.as_str()).collect::<Vec<_>>();
-        assert_eq!(groups.keys().copied().collect::<Vec<_>>(), ["CVE-1", "CVE-2", "GHSA-8"]);
-        assert_eq!(ids("CVE-1"), ["GHSA-1", "PYSEC-1", "DSA-1"]);
-        assert_eq!(ids("GHSA-8"), ["RUSTSEC-9", "GHSA-9", "GO-7", "X-1"]);
+        let index = AliasIndex::new(advisories.iter().map(|(ids, _)| ids.to_vec()));
+        for (ids, expected) in advisories {
+            assert_eq!(Vec::from_iter(index.vulnerability_ids(ids)), expected, "{ids:?}");
+        }
     }
 }

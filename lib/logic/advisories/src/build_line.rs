@@ -1,10 +1,14 @@
 //! Selects the RPM advisories that apply to an installed build.
 //!
 //! A release can have several lines of one package, and updates never move from one to another: the regular
-//! package, each module stream, Oracle's Ksplice and FIPS builds, and each kernel series.
+//! package, each module stream, Oracle's Ksplice and FIPS builds, builds for other products, and each kernel
+//! series.
+
+use std::cmp::Ordering;
 
 use image_records::Package;
 use sbom::Purl;
+use version::Scheme;
 
 use crate::record::PackageEntry;
 
@@ -41,6 +45,10 @@ impl BuildLine {
         entries.retain(|entry| {
             entry.fixed_versions().next().is_none() || best.is_some() && closeness(entry) == best
         });
+        if is_modular(&self.version) {
+            let all_entries = entries.clone();
+            entries.retain(|entry| !all_entries.iter().any(|other| is_later_context(entry, other)));
+        }
     }
 
     /// Scores how likely a fixed build is to be in this line; `None` if it is in another one.
@@ -50,6 +58,7 @@ impl BuildLine {
             upstream_numbers(installed).zip(upstream_numbers(fixed)).take_while(|(a, b)| a == b).count();
         if is_modular(installed) != is_modular(fixed)
             || flavor(installed) != flavor(fixed)
+            || product_tag(fixed).is_some_and(|tag| product_tag(installed) != Some(tag))
             || self.is_kernel && common_numbers < 2
         {
             return None;
@@ -83,6 +92,32 @@ pub(crate) fn is_modular(version: &str) -> bool {
 /// Returns the marker of Oracle's Ksplice and FIPS builds; `None` for a regular build.
 pub(crate) fn flavor(version: &str) -> Option<&'static str> {
     [".ksplice", "_fips"].into_iter().find(|marker| version.contains(marker))
+}
+
+/// Returns the marker of a build for a separate product, whose fixes are not for the regular package: `fdp` in
+/// `el9fdp` (Red Hat's Fast Datapath), `a` in `el7a` (RHEL for ARM), or `cloud` (Rocky's SIG Cloud).
+fn product_tag(version: &str) -> Option<&str> {
+    version.rsplit_once('-')?.1.split(['.', '_', '+']).find_map(|part| {
+        if part == "cloud" {
+            return Some(part);
+        }
+        let numbered = part.strip_prefix("el")?;
+        let suffix = numbered.trim_start_matches(|c: char| c.is_ascii_digit());
+        (!suffix.is_empty() && suffix != numbered).then_some(suffix)
+    })
+}
+
+/// Whether one advisory lists both builds, and that of `entry` only has a higher build number or context. A module
+/// is built once for each stream that it depends on, and each of these builds has the fix.
+fn is_later_context(entry: &PackageEntry<'_>, other: &PackageEntry<'_>) -> bool {
+    // `1.641-4.module+el8.6.0+13388+70c0920f` ends with the build number and the context.
+    let source = |version| str::rsplitn(version, 3, '+').nth(2);
+    entry.advisory_id() == other.advisory_id()
+        && entry.fixed_versions().zip(other.fixed_versions()).any(|(fixed, other)| {
+            source(fixed).is_some()
+                && source(fixed) == source(other)
+                && Scheme::Rpm.compare(fixed, other).is_ok_and(Ordering::is_gt)
+        })
 }
 
 /// Extracts the module streams from an advisory title such as `Important: nodejs:20 security update`.

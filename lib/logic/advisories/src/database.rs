@@ -9,6 +9,7 @@ use image_records::{AdvisoryMatch, DataState, Package, PackageType, Vulnerabilit
 use records::Severity;
 use version::{Scheme, Version};
 
+use crate::aliases::is_package_specific;
 use crate::build_line::BuildLine;
 use crate::ecosystem::{self, lookup_names};
 use crate::encoding::{DecodeError, Reader, saturating_usize};
@@ -136,7 +137,7 @@ impl Database {
         if matches!(package.kind, PackageType::Rpm | PackageType::Apk) && (name, version) != binary {
             matches = self.match_name(
                 dataset,
-                binary.0,
+                (binary.0, true),
                 parse_comparable(package.kind, binary.1).as_ref(),
                 line.as_ref(),
             )?;
@@ -145,6 +146,7 @@ impl Database {
                 installed_version = installed_version.map(Version::without_epoch);
             }
         }
+        let name = (name, (name, version) == binary);
         matches.extend(self.match_name(dataset, name, installed_version.as_ref(), line.as_ref())?);
         matches.sort_by(|a, b| a.id.cmp(&b.id));
         let scheme = Scheme::for_package_type(package.kind);
@@ -213,18 +215,19 @@ impl Database {
         }
     }
 
-    /// Returns the vulnerabilities of one package name in one version.
+    /// Returns the vulnerabilities of one package name in one version. `is_binary` is false for the name and
+    /// version of a source package that differ from those of the installed package.
     fn match_name(
         &self,
         dataset: &Dataset,
-        name: &str,
+        (name, is_binary): (&str, bool),
         installed: Option<&Version<'_>>,
         line: Option<&BuildLine>,
     ) -> Result<Vec<VulnerabilityMatch>, Error> {
         let encoded_entries = self.read_entries(dataset, name)?;
         let entries = self.decode_entries(&encoded_entries)?;
         let mut vulnerabilities: BTreeMap<(u64, u64), Vec<&PackageEntry<'_>>> = BTreeMap::new();
-        for entry in &entries {
+        for entry in entries.iter().filter(|entry| is_binary || !entry.is_binary_only()) {
             vulnerabilities.entry(entry.vulnerability_extent).or_default().push(entry);
         }
         let scheme = Scheme::for_package_type(dataset.kind);
@@ -241,7 +244,9 @@ impl Database {
                 let matching_entries =
                     entries.iter().filter(|entry| entry.matching_range(scheme, installed).is_some());
                 let ratings: Vec<_> = matching_entries.map(|entry| entry.severity).collect();
-                let hit = self.build_match(dataset, entry, &ratings, range, installed.is_some())?;
+                let mut hit = self.build_match(dataset, entry, &ratings, range, installed.is_some())?;
+                let own_ids = entries.iter().map(|entry| entry.advisory_id());
+                hit.add_aliases(own_ids.filter(|id| is_package_specific(id)).map(ToOwned::to_owned));
                 matches.push(VulnerabilityMatch {
                     fixed: fixed_version,
                     fixed_since: time::format_rfc3339(fixed_since),
@@ -348,6 +353,12 @@ pub enum NotAffectedReason {
 }
 
 impl VulnerabilityMatch {
+    fn add_aliases(&mut self, ids: impl IntoIterator<Item = String>) {
+        self.aliases.extend(ids.into_iter().filter(|id| *id != self.id));
+        self.aliases.sort();
+        self.aliases.dedup();
+    }
+
     /// Merges a match for the same vulnerability under the package's other name. The later fixed version
     /// wins; if either match has no fix, the result has none. Always returns `true`, for `dedup_by`.
     fn merge(&mut self, scheme: Scheme, other: &mut Self) -> bool {
@@ -356,6 +367,7 @@ impl VulnerabilityMatch {
             if scheme.compare(&candidate, &current).is_ok_and(Ordering::is_gt) { candidate } else { current }
         });
         self.severity = self.severity.max(other.severity);
+        self.add_aliases(std::mem::take(&mut other.aliases));
         self.fixed_since = self.fixed_since.take().or(other.fixed_since.take());
         true
     }

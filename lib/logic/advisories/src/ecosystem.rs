@@ -137,20 +137,32 @@ pub(crate) fn parse_osv_ecosystem(name: &str) -> Option<(PackageType, String)> {
 /// because an older minor release gets its fixes from the next one. Returns `None` for other products, which
 /// have separate packages and fixes.
 fn rhel_major_version(product: &str) -> Option<&str> {
-    product.strip_prefix("enterprise_linux:")?.split([':', '.']).next()
+    // `hypervisor` is Red Hat Virtualization.
+    product
+        .strip_prefix("enterprise_linux:")
+        .filter(|rest| !rest.contains("::hypervisor"))?
+        .split([':', '.'])
+        .next()
 }
 
 /// Returns the release for a SUSE product, such as `Linux Enterprise Server 15 SP4-LTSS` or `Linux Enterprise
-/// Module for Basesystem 15 SP4`. All products of a service pack map to one release, because its images may
-/// contain any of them.
+/// Module for Basesystem 15 SP4`. The modules and extensions of a service pack map to one release, because
+/// its images may contain any of them. Returns `None` for products that are sold in place of SLES.
 fn suse_release(product: &str) -> Option<String> {
+    const OTHER_PRODUCTS: [&str; 6] =
+        ["High Performance Computing", "Real Time", "Point of Sale", "-BCL", "-ESPOS", "-TERADATA"];
+    if OTHER_PRODUCTS.iter().any(|name| product.contains(name)) {
+        return None;
+    }
     let is_micro = product.contains("Micro");
     if !["Linux Enterprise", "Linux Micro", "Package Hub"].iter().any(|name| product.starts_with(name)) {
         return None;
     }
-    let mut product_tokens = product.split([' ', '-']);
-    let version = product_tokens.find(|word| word.starts_with(|first: char| first.is_ascii_digit()))?;
-    let service_pack = product_tokens.next().and_then(|word| word.strip_prefix("SP"));
+    // The release is the last number, as in `Module for Python 3 15 SP6`.
+    let words = product.split([' ', '-']);
+    let version = words.clone().rfind(|word| word.starts_with(|first: char| first.is_ascii_digit()))?;
+    let service_pack =
+        words.skip_while(|word| *word != version).nth(1).and_then(|word| word.strip_prefix("SP"));
     Some(match service_pack {
         _ if is_micro && product.starts_with("Linux Micro") => format!("sl-micro-{version}"),
         _ if is_micro => format!("sle-micro-{version}"),
@@ -208,7 +220,11 @@ mod tests {
             ("SUSE:Linux Enterprise Server 16.0", Some("Rpm sles-16.0")),
             ("SUSE:Linux Enterprise Server 12-LTSS", Some("Rpm sles-12.0")),
             ("SUSE:Linux Enterprise Micro 5.5", Some("Rpm sle-micro-5.5")),
+            ("SUSE:Linux Enterprise Module for Python 3 15 SP6", Some("Rpm sles-15.6")),
             ("SUSE:Manager Server 4.3", None),
+            ("SUSE:Linux Enterprise Real Time 15 SP3", None),
+            ("SUSE:Linux Enterprise Server 15 SP2-BCL", None),
+            ("Red Hat:enterprise_linux:7::hypervisor", None),
             ("Wolfi", Some("Apk wolfi")),
             ("Alpaquita:stream", Some("Apk alpaquita-stream")),
             ("Azure Linux:2", Some("Rpm mariner-2")),

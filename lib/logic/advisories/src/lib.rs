@@ -37,6 +37,8 @@ mod ecosystem;
 mod encoding;
 pub mod feed;
 mod malware;
+mod module_streams;
+mod packed;
 mod record;
 mod severity;
 mod store;
@@ -46,6 +48,7 @@ pub use advisory::{Advisory, AffectedPackage, RangeEnd, VersionRange};
 pub use build::{Builder, BuiltDatabase};
 pub use database::{Database, NotAffectedReason, VulnerabilityMatch};
 pub use malware::is_malware;
+pub use packed::PackedAdvisory;
 #[doc(hidden)]
 pub use store::assemble; // for the fuzzer, which needs files with valid checksums
 pub use time::normalize_timestamp;

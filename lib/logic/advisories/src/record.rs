@@ -19,7 +19,7 @@ use crate::encoding::{DecodeError, Reader, Writer};
 use crate::time;
 
 /// Package types, indexed by their code in the file. Append new types, so that codes stay stable.
-const PACKAGE_TYPES_BY_CODE: [PackageType; 16] = [
+pub(crate) const PACKAGE_TYPES_BY_CODE: [PackageType; 16] = [
     PackageType::Apk,
     PackageType::Cargo,
     PackageType::Composer,
@@ -42,14 +42,17 @@ const PACKAGE_TYPES_BY_CODE: [PackageType; 16] = [
 const ORIGINAL_PACKAGE_TYPES: u8 = 12;
 
 /// Severities, indexed by their code in the file. Append new ones, so that codes stay stable.
-const SEVERITIES_BY_CODE: [Severity; 6] =
+pub(crate) const SEVERITIES_BY_CODE: [Severity; 6] =
     [Severity::Unknown, Severity::Info, Severity::Low, Severity::Medium, Severity::High, Severity::Critical];
 
-fn to_stored_code<T: PartialEq>(table: &[T], value: &T) -> u8 {
+/// Follows the advisory ID in an entry whose name is that of a binary package, and not of its source.
+pub(crate) const BINARY_ONLY_TAG: &str = "bin";
+
+pub(crate) fn to_stored_code<T: PartialEq>(table: &[T], value: &T) -> u8 {
     (0..).zip(table).find(|(_, candidate)| *candidate == value).map_or(0, |(code, _)| code)
 }
 
-fn from_stored_code<T: Copy>(table: &[T], code: u8) -> Result<T, DecodeError> {
+pub(crate) fn from_stored_code<T: Copy>(table: &[T], code: u8) -> Result<T, DecodeError> {
     table.get(usize::from(code)).copied().ok_or(DecodeError)
 }
 
@@ -164,13 +167,13 @@ impl Header {
 }
 
 /// The stored form of one advisory's statement about one package and vulnerability.
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct PackageEntry<'a> {
     /// The offset and length of the [`Vulnerability`] record.
     pub(crate) vulnerability_extent: (u64, u64),
     pub(crate) feed_index: u64,
-    /// The advisory ID, followed by the module streams that it fixes (such as `nodejs:20`), separated by
-    /// spaces.
+    /// The advisory ID, followed by the module streams that it fixes (such as `nodejs:20`) and by
+    /// [`BINARY_ONLY_TAG`], separated by spaces.
     pub(crate) id: Cow<'a, str>,
     pub(crate) severity: Severity,
     pub(crate) fixed_since: u64,
@@ -253,7 +256,17 @@ impl<'a> PackageEntry<'a> {
 
     /// Returns the module streams that the advisory fixes; none if it does not name them.
     pub(crate) fn streams(&self) -> impl Iterator<Item = &str> {
-        self.id.split(' ').skip(1)
+        self.id.split(' ').skip(1).filter(|tag| tag.contains(':'))
+    }
+
+    /// Whether the entry is about a binary package, and not about a source package of the same name.
+    pub(crate) fn is_binary_only(&self) -> bool {
+        self.id.split(' ').skip(1).any(|tag| tag == BINARY_ONLY_TAG)
+    }
+
+    /// Returns all fields but the feed.
+    pub(crate) fn statement(&self) -> impl Ord {
+        (self.vulnerability_extent, &self.id, self.severity, self.fixed_since, &self.ranges, &self.versions)
     }
 
     /// Returns the fixed versions that the entry lists.

@@ -25,7 +25,7 @@ pub(crate) fn score_severity(score: f64) -> Severity {
 /// Returns the vector of the newest CVSS version, preferring those that can be scored.
 pub(crate) fn best_vector<'a>(vectors: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     let rank = |vector: &'a str| (cvss_severity(vector) != Severity::Unknown, vector.split('/').next());
-    vectors.reduce(|best, next| if rank(next) > rank(best) { next } else { best })
+    vectors.reduce(|best, next| if next != best && rank(next) > rank(best) { next } else { best })
 }
 
 /// Converts a vendor's rating to a severity; unknown for `untriaged`, `not yet assigned` and the like.

@@ -98,17 +98,19 @@ impl Store {
 }
 
 /// Builds a database file from an encoded header and body, adding the preamble and checksums.
-pub fn assemble(header: &[u8], body: &[u8]) -> Vec<u8> {
+pub fn assemble(header: &[u8], body: impl Into<Vec<u8>>) -> Vec<u8> {
+    let mut body = body.into();
     let mut header_and_checksums = header.to_vec();
     header_and_checksums.extend(body.chunks(BLOCK_BYTES).flat_map(|block| crc32(block).to_le_bytes()));
-    let mut file_bytes = DATABASE_MAGIC.to_vec();
-    file_bytes.extend((header.len() as u64).to_le_bytes());
-    file_bytes.extend((body.len() as u64).to_le_bytes());
-    let checksum = header_checksum(&file_bytes, &header_and_checksums);
-    file_bytes.extend(checksum.to_le_bytes());
-    file_bytes.extend(header_and_checksums);
-    file_bytes.extend(body);
-    file_bytes
+    let mut head = DATABASE_MAGIC.to_vec();
+    head.extend((header.len() as u64).to_le_bytes());
+    head.extend((body.len() as u64).to_le_bytes());
+    let checksum = header_checksum(&head, &header_and_checksums);
+    head.extend(checksum.to_le_bytes());
+    head.extend(header_and_checksums);
+    // In place, because the body may have hundreds of megabytes.
+    body.splice(..0, head);
+    body
 }
 
 fn header_checksum(preamble: &[u8], rest: &[u8]) -> u32 {

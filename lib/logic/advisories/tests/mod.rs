@@ -2,4 +2,5 @@
 
 mod database;
 mod debian;
+mod up_to_date;
 mod vendors;

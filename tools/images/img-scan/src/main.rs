@@ -42,7 +42,9 @@
 //! `python3-urllib3`, the finding is `not_applicable`, and `waived` names the source.
 //!
 //! An RPM is compared only with fixes of its own line: the regular package, its module stream, or Oracle's
-//! Ksplice or FIPS builds. `CentOS` Linux 6 to 8 is matched with Red Hat's data, and is past its end of life.
+//! Ksplice or FIPS builds. Fixes for other products, such as Red Hat's Fast Datapath or SUSE's Real Time, do not
+//! count; those of Ubuntu Pro and SUSE's LTSS do. SLES and Leap are matched by binary package.
+//! `CentOS` Linux 6 to 8 is matched with Red Hat's data, and is past its end of life.
 //!
 //! Node.js, Python, Java, nginx and Redis outside any package are matched with Bitnami's feed. conda has no
 //! feed: its Python packages are matched with that of `PyPI`, and its runtimes with Bitnami's. Its other

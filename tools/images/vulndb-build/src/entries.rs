@@ -6,7 +6,8 @@ use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
-use advisories::feed::{self, EntryContent, FeedEntry, FeedError};
+use advisories::PackedAdvisory;
+use advisories::feed::{self, EntryContent, FeedEntry, FeedError, SkipReason};
 use cli::{Context, Error, Result};
 use serde::de::IgnoredAny;
 use serde_json::Value;
@@ -14,7 +15,7 @@ use text_input::InputReader;
 
 use crate::tree::FeedFile;
 
-/// Size limit of one entry. The largest real ones have a few hundred kilobytes.
+/// Size limit of one entry. The largest real ones, from SUSE, have several megabytes.
 const MAX_ENTRY_BYTES: u64 = 16 << 20;
 
 /// Size limit of a file with many entries that is read into memory, such as the Debian tracker's.
@@ -54,7 +55,30 @@ pub(crate) struct Entry {
     /// Name of the zip member. Empty outside a zip archive.
     pub(crate) member: String,
     pub(crate) line: u64,
-    pub(crate) parse_result: std::result::Result<FeedEntry, InvalidEntry>,
+    pub(crate) parse_result: std::result::Result<ValidEntry, InvalidEntry>,
+}
+
+/// A valid entry, in a form that is small enough to hold a whole feed in memory.
+pub(crate) struct ValidEntry {
+    /// The time of the last modification in RFC 3339; empty if the entry has none.
+    pub(crate) modified: String,
+    pub(crate) content: std::result::Result<PackedAdvisory, SkipReason>,
+    /// A message for each invalid range of versions.
+    pub(crate) warnings: Box<[String]>,
+}
+
+impl ValidEntry {
+    fn new(entry: FeedEntry) -> std::result::Result<Self, FeedError> {
+        let (content, warnings) = match entry.content {
+            EntryContent::Skipped(reason) => (Err(reason), Box::default()),
+            EntryContent::Advisory(mut advisory) => {
+                let packed = PackedAdvisory::new(&mut advisory)?;
+                let describe = |reason| format!("{}: a range of versions is left out: {reason}", advisory.id);
+                (Ok(packed), advisory.invalid_ranges.iter().map(describe).collect())
+            }
+        };
+        Ok(Self { modified: entry.modified, content, warnings })
+    }
 }
 
 impl Entry {
@@ -64,13 +88,7 @@ impl Entry {
         bytes: &[u8],
         parse_result: std::result::Result<FeedEntry, FeedError>,
     ) -> Self {
-        let normalized_entry = parse_result.and_then(|mut item| {
-            if let EntryContent::Advisory(advisory) = &mut item.content {
-                advisory.normalize()?;
-            }
-            Ok(item)
-        });
-        let parse_result = normalized_entry.map_err(|error| InvalidEntry {
+        let parse_result = parse_result.and_then(ValidEntry::new).map_err(|error| InvalidEntry {
             reason: error.0,
             bytes: bytes.to_vec(),
             is_file_damaged: false,
@@ -277,6 +295,7 @@ fn decode_utf8(bytes: &[u8]) -> std::result::Result<&str, FeedError> {
 /// Parses each member of a zip archive as one entry of at most [`MAX_ENTRY_BYTES`].
 fn unzip(path: &Path, entries: &mut Vec<Entry>) -> io::Result<()> {
     let mut archive = zip::ZipArchive::new(BufReader::new(File::open(path)?))?;
+    entries.reserve(archive.len());
     for member_index in 0..archive.len() {
         let file = archive.by_index(member_index)?;
         let member = file.name()?.into_owned();

@@ -5,7 +5,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use advisories::feed::{self, EntryContent, SkipReason};
+use advisories::feed::{self, SkipReason};
 use advisories::{Builder, BuiltDatabase};
 use cli::{Context, Error, RejectWriter, Result};
 use image_records::VulnerabilityFeed;
@@ -173,7 +173,7 @@ impl Collector {
         let valid_entries =
             files.iter().flat_map(|file| &file.entries).filter_map(|entry| entry.parse_result.as_ref().ok());
         let withdrawn_entries =
-            valid_entries.clone().filter(|item| item.content == EntryContent::Skipped(SkipReason::Withdrawn));
+            valid_entries.clone().filter(|item| item.content == Err(SkipReason::Withdrawn));
         self.counts.withdrawn_by_feed.insert(feed.name.clone(), withdrawn_entries.count() as u64);
         let now =
             advisories::normalize_timestamp(&cli::rfc3339(SystemTime::now()).to_string()).unwrap_or_default();
@@ -195,18 +195,11 @@ impl Collector {
         let location = location(path, &entry);
         match entry.parse_result {
             Ok(item) => match item.content {
-                EntryContent::Skipped(reason) => *self.counts.left_out.entry(reason).or_default() += 1,
-                EntryContent::Advisory(_) if !is_crate => {
-                    *self.counts.left_out.entry(SkipReason::NoPackage).or_default() += 1;
-                }
-                EntryContent::Advisory(advisory) => {
-                    for reason in &advisory.invalid_ranges {
-                        self.warn(&format!(
-                            "{location}: {}: a range of versions is left out: {reason}",
-                            advisory.id
-                        ));
-                    }
-                    self.builder.add(*advisory).invalid(format_args!("reading {location}"))?;
+                Err(reason) => *self.counts.left_out.entry(reason).or_default() += 1,
+                Ok(_) if !is_crate => *self.counts.left_out.entry(SkipReason::NoPackage).or_default() += 1,
+                Ok(advisory) => {
+                    item.warnings.iter().for_each(|warning| self.warn(&format!("{location}: {warning}")));
+                    self.builder.add_packed(advisory);
                     self.counts.added_count += 1;
                 }
             },

@@ -79,6 +79,7 @@ impl Issue {
                 versions: Vec::new(),
                 fixed_since: String::new(),
                 stream: String::new(),
+                is_binary_only: false,
                 severity,
             }
         });
@@ -192,6 +193,7 @@ fn parse_fix_line(line: &str, day: &str) -> Option<AffectedPackage> {
         versions: Vec::new(),
         fixed_since: day.to_owned(),
         stream: String::new(),
+        is_binary_only: false,
         severity: notes.split([';', ')']).map(parse_rating).max().unwrap_or_default(),
     })
 }

@@ -3,7 +3,7 @@
 //!
 //! See <https://ossf.github.io/osv-schema/>.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use records::Severity;
 use serde::{Deserialize, Deserializer};
@@ -13,12 +13,33 @@ use super::osv_ratings::{
     ExtensionFields, Score, cvss_vector, rating_from_details, rating_from_scores, rating_from_url,
 };
 use super::{EntryContent, FeedEntry, FeedError, SkipReason, parse_yaml_as_json, truncate_summary};
+use crate::aliases::{is_cve, is_package_specific};
 use crate::ecosystem::{azure_dist_tag, parse_osv_ecosystem};
 use crate::severity::{cvss_severity, first_known_severity, rating_from_title};
 use crate::{Advisory, AffectedPackage, RangeEnd, VersionRange};
 
 /// Bounds the pairwise comparison of a range's events. No real entry has this many.
 const MAX_RANGE_EVENTS: usize = 1000;
+
+/// Prefixes of the distributions' advisories that fix the CVEs in `related`, the field used before OSV had
+/// `upstream`.
+const ERRATUM_PREFIXES: [&str; 15] = [
+    "ALSA-",
+    "DLA-",
+    "DSA-",
+    "DTSA-",
+    "MGASA-",
+    "OESA-",
+    "openSUSE-",
+    "PHSA-",
+    "RHBA-",
+    "RHEA-",
+    "RHSA-",
+    "RLSA-",
+    "RXSA-",
+    "SUSE-",
+    "USN-",
+];
 
 #[derive(Deserialize)]
 struct OsvEntry {
@@ -91,6 +112,8 @@ enum Event {
 struct Reference {
     #[serde(rename = "type", default)]
     kind: String,
+    /// Empty in many of SUSE's entries.
+    #[serde(default, deserialize_with = "null_as_default")]
     url: String,
 }
 
@@ -134,10 +157,26 @@ fn convert_entry(osv: OsvEntry) -> Result<FeedEntry, FeedError> {
     let package_scores = osv.affected.iter().flat_map(|product| &product.severity);
     let cvss = cvss_vector(&osv.severity).or_else(|| cvss_vector(package_scores)).map(ToOwned::to_owned);
     let mut invalid_ranges = Vec::new();
+    let mut binary_fixes = BTreeSet::new();
     for product in osv.affected {
         let is_ubuntu_pro = product.is_ubuntu_pro();
-        let package = product.into_affected_package(vendor_rating, &mut invalid_ranges);
-        affected_packages.extend(package.map(|package| (package, is_ubuntu_pro)));
+        let binaries = product.suse_binaries();
+        let Some(package) = product.into_affected_package(vendor_rating, &mut invalid_ranges) else {
+            continue;
+        };
+        if binaries.is_empty() {
+            affected_packages.push((package, is_ubuntu_pro));
+            continue;
+        }
+        // Each source package of an advisory repeats the binaries of all.
+        for (name, version) in binaries {
+            if binary_fixes.insert((package.distro.clone(), name.clone(), version.clone())) {
+                let ranges = vec![VersionRange::up_to(RangeEnd::Fixed(version))];
+                let binary = AffectedPackage::new(package.kind, &package.distro, &name, ranges);
+                let binary = AffectedPackage { severity: package.severity, is_binary_only: true, ..binary };
+                affected_packages.push((binary, false));
+            }
+        }
     }
     if let Some(reason) = invalid_ranges.first().filter(|_| affected_packages.is_empty()) {
         return Err(reason.clone().into());
@@ -146,28 +185,19 @@ fn convert_entry(osv: OsvEntry) -> Result<FeedEntry, FeedError> {
     let content = if affected_packages.is_empty() {
         EntryContent::Skipped(SkipReason::NoPackage)
     } else {
-        // Before OSV had `upstream`, distributions listed the fixed CVEs in `related`.
-        let erratum_prefixes = [
-            "DSA-",
-            "DLA-",
-            "USN-",
-            "RHSA-",
-            "ALSA-",
-            "RLSA-",
-            "SUSE-",
-            "openSUSE-",
-            "MGASA-",
-            "OESA-",
-            "PHSA-",
-        ];
-        let is_erratum = erratum_prefixes.iter().any(|prefix| osv.id.starts_with(prefix));
-        let fixed_cves = osv.related.into_iter().filter(|name| is_erratum && name.starts_with("CVE-"));
-        let aliases: Vec<String> = osv.aliases.into_iter().chain(osv.upstream).chain(fixed_cves).collect();
+        let mut aliases = [osv.aliases, osv.upstream].concat();
+        if ERRATUM_PREFIXES.iter().any(|prefix| osv.id.starts_with(prefix)) {
+            aliases.extend(osv.related.into_iter().filter(|name| is_cve(name)));
+        } else if is_package_specific(&osv.id) && aliases.iter().all(|name| is_package_specific(name)) {
+            // Such an advisory is about one vulnerability, so all related IDs are names of it.
+            aliases.extend(osv.related.into_iter().filter(|name| !is_package_specific(name)));
+        }
         let stated_severity =
             first_known_severity([osv.database_specific.rating(), rating_from_scores(&osv.severity)]);
         let scored_severity = cvss.as_deref().map_or(Severity::Unknown, cvss_severity);
-        let advisory_link = osv.references.iter().find(|reference| reference.kind == "ADVISORY");
-        let reference = advisory_link.or(osv.references.first()).map(|reference| reference.url.clone());
+        let mut links = osv.references.iter().filter(|reference| !reference.url.is_empty());
+        let advisory_link = links.clone().find(|reference| reference.kind == "ADVISORY");
+        let reference = advisory_link.or(links.next()).map(|reference| reference.url.clone());
         EntryContent::Advisory(Box::new(Advisory {
             summary: truncate_summary(if osv.summary.is_empty() { &osv.details } else { &osv.summary }),
             severity: first_known_severity([scored_severity, stated_severity]),
@@ -191,15 +221,14 @@ fn prefer_public_fixes(affected: Vec<(AffectedPackage, bool)>) -> Vec<AffectedPa
     let has_fix = |package: &AffectedPackage| {
         package.ranges.iter().any(|range| matches!(range.end, RangeEnd::Fixed(_)))
     };
+    let fixes: BTreeSet<_> = affected
+        .iter()
+        .filter(|(package, _)| has_fix(package))
+        .map(|(package, is_ubuntu_pro)| (*is_ubuntu_pro, &package.distro, &package.name))
+        .collect();
     let is_overridden = |(package, is_ubuntu_pro): &(AffectedPackage, bool)| {
-        let mut counterparts = affected.iter().filter(|(other, other_is_pro)| {
-            other_is_pro != is_ubuntu_pro && (&other.distro, &other.name) == (&package.distro, &package.name)
-        });
-        counterparts.any(
-            |(other, _)| {
-                if *is_ubuntu_pro { has_fix(other) } else { !has_fix(package) && has_fix(other) }
-            },
-        )
+        (*is_ubuntu_pro || !has_fix(package))
+            && fixes.contains(&(!is_ubuntu_pro, &package.distro, &package.name))
     };
     let keep_flags: Vec<bool> = affected.iter().map(|package| !is_overridden(package)).collect();
     affected
@@ -245,6 +274,28 @@ impl OsvEntry {
 impl OsvAffected {
     fn is_ubuntu_pro(&self) -> bool {
         self.package.as_ref().is_some_and(|package| package.ecosystem.starts_with("Ubuntu:Pro:"))
+    }
+
+    /// Returns the name and fixed version of each binary package in an entry on SLES or Leap.
+    ///
+    /// These releases maintain several versions of one source side by side, and only the binary names tell them
+    /// apart: `python-urllib3` is 1.25 in `python3-urllib3` and 2.0 in `python311-urllib3`. Tumbleweed has one
+    /// version, and renames its binaries too often.
+    fn suse_binaries(&self) -> Vec<(String, String)> {
+        let is_suse = |package: &OsvPackage| {
+            ["SUSE:", "openSUSE:Leap"].iter().any(|prefix| package.ecosystem.starts_with(prefix))
+        };
+        let binaries =
+            self.ecosystem_specific.binaries.as_ref().filter(|_| self.package.as_ref().is_some_and(is_suse));
+        let lists: Option<Vec<BTreeMap<String, String>>> =
+            binaries.and_then(|json| serde_json::from_str(json.get()).ok());
+        let binaries: Vec<_> = lists.into_iter().flatten().flatten().collect();
+        // A list in another form, such as Ubuntu's, leaves the source package to be matched.
+        if binaries.iter().all(|(name, version)| name != "binary_name" && version.contains('-')) {
+            binaries
+        } else {
+            Vec::new()
+        }
     }
 
     /// Returns `None` if images cannot contain packages of this ecosystem, or if the entry lists no versions.
@@ -351,6 +402,16 @@ fn parse_last_known_range(constraint: &str) -> RangeEnd {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn skips_references_without_an_address() {
+        let entry = br#"{"id":"A-1","affected":[{"package":{"ecosystem":"npm","name":"a"},"versions":["1.0.0"]}],
+            "references":[{"type":"ADVISORY"},{"type":"ADVISORY","url":""},{"type":"WEB","url":"https://example.org"}]}"#;
+        let EntryContent::Advisory(advisory) = parse_osv_json(entry).unwrap().content else {
+            panic!("skipped")
+        };
+        assert_eq!(advisory.reference.as_deref(), Some("https://example.org"));
+    }
 
     #[test]
     fn ignores_invalid_versions_in_withdrawn_entries() {

@@ -5,6 +5,7 @@
 use records::Severity;
 use serde::Deserialize;
 use serde_json::Value;
+use serde_json::value::RawValue;
 
 use crate::malware::is_malware_label;
 use crate::severity::{best_vector, first_known_severity, parse_rating};
@@ -51,6 +52,8 @@ pub(super) fn rating_from_details(details: &str) -> Severity {
 #[serde(default)]
 pub(super) struct ExtensionFields {
     pub(super) last_known_affected_version_range: Value,
+    /// Not parsed unless needed, because it is most of Ubuntu's feed.
+    pub(super) binaries: Option<Box<RawValue>>,
     severity: Value,
     urgency: Value,
     ubuntu_priority: Value,

@@ -50,6 +50,7 @@ pub fn parse_rustsec(text: &str) -> Result<FeedEntry, FeedError> {
         versions: Vec::new(),
         fixed_since: String::new(),
         stream: String::new(),
+        is_binary_only: false,
         severity: if is_notice { Severity::Info } else { Severity::Unknown },
     };
     let title = markdown.lines().find_map(|line| line.strip_prefix("# ")).unwrap_or_default();

@@ -95,9 +95,8 @@ fn convert_repository(repository: &Repository) -> Result<Vec<FeedEntry>, FeedErr
             };
             let ranges = match version.as_str() {
                 "0" => Vec::new(),
-                fixed => {
-                    vec![VersionRange { introduced: String::new(), end: RangeEnd::Fixed(fixed.to_owned()) }]
-                }
+                // The lists are written by hand. `1.18.-r2` would sort after every revision of 1.18.
+                fixed => vec![VersionRange::up_to(RangeEnd::Fixed(fixed.replace(".-r", "-r")))],
             };
             let lines = names.iter().filter_map(Value::as_str);
             feed_entries.extend(lines.map(|line| parse_fix_line(line, &pkg.name, &distro, &ranges)));
@@ -119,6 +118,7 @@ fn parse_fix_line(line: &str, package: &str, distro: &str, ranges: &[VersionRang
         versions: Vec::new(),
         fixed_since: String::new(),
         stream: String::new(),
+        is_binary_only: false,
         severity: Severity::Unknown,
     };
     let advisory = Advisory {
@@ -140,6 +140,15 @@ fn parse_fix_line(line: &str, package: &str, distro: &str, ranges: &[VersionRang
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn removes_a_stray_dot_before_the_revision() {
+        let json = br#"{"distroversion":"v3.5","packages":[{"pkg":{"name":"a","secfixes":{"1.18.-r2":["CVE-1"]}}}]}"#;
+        let EntryContent::Advisory(advisory) = &parse_secdb_json(json).unwrap()[0].content else {
+            panic!("skipped")
+        };
+        assert_eq!(advisory.affected[0].ranges[0].describe(), "< 1.18-r2");
+    }
 
     #[test]
     fn detects_the_distribution_of_a_secdb_file() {
