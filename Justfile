@@ -124,6 +124,14 @@ bench-images:
 bench-images-beside *args:
     tests/bench/images-beside {{args}}
 
+# Count img-scan's false findings in up-to-date systems; takes a directory of feeds
+bench-images-up-to-date feeds:
+    tests/bench/images-up-to-date {{feeds}}
+
+# Benchmark vulndb-build, and img-scan against Trivy, with feeds of the size of `--fetch all` (root)
+bench-images-full-size feeds:
+    tests/bench/images-full-size {{feeds}}
+
 # Benchmark monitoring against ipmitool, net-snmp and zabbix_sender
 bench-monitor:
     tests/bench/monitor-redfish

@@ -4,9 +4,13 @@
 //	trivy-db CACHE FOLDER…     folders of JSON files, an advisory each; CACHE is Trivy's --cache-dir
 //
 // Those packages read distributions from their own lists only, so these advisories are put in here.
+//
+// They take too long for millions of advisories. In place of a folder, a sorted file ROWS.tsv is therefore copied
+// into the database as it is: bucket, inner bucket (a package, or empty), key and JSON value.
 package main
 
 import (
+	"bufio"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -42,6 +46,12 @@ func run(cache string, folders []string) error {
 	}
 	into := db.Config{}
 	for _, folder := range folders {
+		if strings.HasSuffix(folder, ".tsv") {
+			if err := copyRows(folder); err != nil {
+				return err
+			}
+			continue
+		}
 		if err := osv.New("", "osv", sources).Update(folder); err != nil {
 			return err
 		}
@@ -52,7 +62,15 @@ func run(cache string, folders []string) error {
 			return err
 		}
 	}
-	err := into.ForEachVulnerabilityID(func(tx *bbolt.Tx, id string) error {
+	// Without an advisory from a folder, the list of IDs would not exist.
+	err := into.Connection().Update(func(tx *bbolt.Tx) error {
+		_, err := tx.CreateBucketIfNotExists([]byte("vulnerability-id"))
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	err = into.ForEachVulnerabilityID(func(tx *bbolt.Tx, id string) error {
 		if err := into.SaveAdvisoryDetails(tx, id); err != nil {
 			return err
 		}
@@ -65,6 +83,41 @@ func run(cache string, folders []string) error {
 	ever := time.Now().AddDate(100, 0, 0)
 	return metadata.NewClient(filepath.Join(cache, "db")).Update(
 		metadata.Metadata{Version: db.SchemaVersion, NextUpdate: ever, UpdatedAt: time.Now(), DownloadedAt: time.Now()})
+}
+
+// copyRows commits often, because bbolt splits its pages only then.
+func copyRows(path string) error {
+	file, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	rows := bufio.NewScanner(file)
+	for more := true; more; {
+		err := db.Config{}.Connection().Update(func(tx *bbolt.Tx) error {
+			for range 20000 {
+				if more = rows.Scan(); !more {
+					return rows.Err()
+				}
+				fields := strings.SplitN(rows.Text(), "\t", 4)
+				bucket, err := tx.CreateBucketIfNotExists([]byte(fields[0]))
+				if err == nil && fields[1] != "" {
+					bucket, err = bucket.CreateBucketIfNotExists([]byte(fields[1]))
+				}
+				if err != nil {
+					return err
+				}
+				if err := bucket.Put([]byte(fields[2]), []byte(fields[3])); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // What Trivy calls the distributions.
