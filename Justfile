@@ -47,7 +47,7 @@ new area tool *kind:
     cargo xtask docs
 
 # Run every benchmark
-bench: bench-ha bench-ha-foreign bench-cluster bench-cluster-operations bench-stream bench-stream-query bench-partners bench-logs bench-images bench-images-beside bench-monitor bench-delivery bench-base
+bench: bench-ha bench-ha-foreign bench-cluster bench-cluster-operations bench-stream bench-stream-csv bench-stream-iceberg bench-stream-growth bench-stream-query bench-partners bench-logs bench-images bench-images-beside bench-monitor bench-delivery bench-base
 
 # Benchmark load balancing against the setup of kubeadm's guide (root)
 bench-ha *args:
@@ -96,6 +96,10 @@ bench-stream-growth *args:
 # Benchmark lake-sink against DuckDB
 bench-stream-lake *args:
     tests/bench/stream-lake {{args}}
+
+# Benchmark appends to an Iceberg table against PyIceberg
+bench-stream-iceberg *args:
+    tests/bench/stream-iceberg {{args}}
 
 # Benchmark lake-sink on CSV against DuckDB
 bench-stream-csv *args:

@@ -36,6 +36,7 @@ targets! {
     haproxy
     haproxy_socket
     hosts
+    iceberg
     iam
     intake
     ipmi

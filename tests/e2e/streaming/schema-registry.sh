@@ -120,3 +120,14 @@ expect 0 stream-agg --brokers "$KAFKA" --schema-registry "$SCHEMA_REGISTRY" --fr
 expect 0 read_topic sums --raw
 assert_records 'map(.total) == [12.43]'
 proved "stream-agg reads Avro"
+
+sink() { lake-sink --brokers "$KAFKA" --until end "$@"; }
+expect 2 sink --in topic:avro-in --url file:lake
+assert_stderr --schema-registry
+expect 0 sink --schema-registry "$SCHEMA_REGISTRY" --in topic:avro-in,mixed --url file:lake --reject lake.reject
+assert_records 'map([.topic, .rows]) | sort == [["avro-in", 2], ["mixed", 2]]'
+jq -es 'last | .schemas["avro-in"].price == "decimal(8,2)"' lake/_log/0*.json >/dev/null || fail "the price does not have its schema's type"
+expect 0 sink --schema-registry "$SCHEMA_REGISTRY" --in topic:changes-in --url file:tables --table-format iceberg --key id -v
+assert_stderr "3 in = 3 written"
+assert_records 'length == 0'
+proved "lake-sink takes its types from the registry, and applies Debezium's insert, delete and tombstone"

@@ -69,6 +69,8 @@ pub const IMAGEBUILDER: Api =
     Api { signing_name: "imagebuilder", service_id: "imagebuilder", protocol: Protocol::Rest };
 /// Athena, which runs SQL queries on files in S3.
 pub const ATHENA: Api = json_api("athena", "athena", "AmazonAthena", JSON_1_1);
+/// The Glue Data Catalog.
+pub const GLUE: Api = json_api("glue", "glue", "AWSGlue", JSON_1_1);
 /// The endpoint of S3. Its callers sign and send their own requests.
 pub const S3: Api = Api { signing_name: "s3", service_id: "s3", protocol: Protocol::Rest };
 /// Security Token Service: caller identity and assumed roles.
@@ -88,7 +90,7 @@ impl Api {
         // In GovCloud, the regular endpoints of most services are the FIPS ones.
         let is_always_fips = partition.name == "aws-us-gov"
             && !variant.is_dual_stack
-            && !["athena", "redshift-data", "s3"].contains(&name);
+            && !["athena", "glue", "redshift-data", "s3"].contains(&name);
         let fips = if variant.is_fips && !is_always_fips { "-fips" } else { "" };
         let (dual_stack, domain) = match (variant.is_dual_stack, name) {
             (true, "s3") => (".dualstack", partition.dns_suffix),

@@ -36,7 +36,7 @@ mod sign;
 mod source;
 
 pub use api::{
-    ATHENA, AUTOSCALING, Api, DYNAMODB, EC2, EndpointVariant, IMAGEBUILDER, REDSHIFT_DATA, S3, SSM, STS,
+    ATHENA, AUTOSCALING, Api, DYNAMODB, EC2, EndpointVariant, GLUE, IMAGEBUILDER, REDSHIFT_DATA, S3, SSM, STS,
 };
 pub use aws_credential_types::Credentials;
 pub use config::SharedConfig;

@@ -94,6 +94,16 @@ impl AwsArgs {
         Ok(AwsConnection { options: self.options(api, DefaultRegion::Assumed)?, max_attempts: self.tries })
     }
 
+    /// Returns the time limit for one request.
+    pub fn request_timeout(&self) -> std::time::Duration {
+        self.request_timeout.into()
+    }
+
+    /// Returns the maximum number of attempts for each request.
+    pub fn max_attempts(&self) -> u32 {
+        self.tries
+    }
+
     fn options(&self, api: Api, default_region: DefaultRegion) -> Result<Options> {
         let session = if let Some(session) = self.session.get() {
             session

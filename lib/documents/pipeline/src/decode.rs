@@ -391,6 +391,8 @@ fn decode_lake(mut keys: MappingReader) -> Lake {
         format: keys.optional_or("format", TableFormat::default(), |f| f.one_of(&format_choices)),
         catalog: keys.optional("catalog", decode_catalog),
         namespace: keys.optional("namespace", validators::name),
+        catalog_token: keys.optional("catalog_token", Field::parse),
+        catalog_credential: keys.optional("catalog_credential", Field::parse),
         key: keys.optional_or("key", Vec::new(), names_or_empty),
         retain: keys.optional("retain", validators::positive_span),
     };

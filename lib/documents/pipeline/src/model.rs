@@ -417,11 +417,19 @@ pub struct Lake {
     /// The namespace of the tables in the catalog; absent for `default`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub namespace: Option<String>,
+    /// The source of a REST catalog's bearer token: `env:NAME` or `file:PATH`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
+    pub catalog_token: Option<SecretRef>,
+    /// The source of a REST catalog's OAuth client, as `ID:SECRET`: `env:NAME` or `file:PATH`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
+    pub catalog_credential: Option<SecretRef>,
     /// The key columns of Iceberg tables. With a key, changes are applied, and a row replaces the one with the
     /// same key.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub key: Vec<String>,
-    /// The age beyond which `lake-sink --expire` removes Iceberg snapshots, or the commits of a Parquet lake.
+    /// The age beyond which `lake-sink --expire` removes Iceberg snapshots, or the rows of a Parquet lake.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub retain: Option<Span>,

@@ -174,7 +174,7 @@ impl Lake {
 
 /// Parses the Parquet footer from the last bytes of a file. If `tail` is too short, the error holds the
 /// length needed.
-fn parse_footer(tail: &[u8]) -> std::result::Result<ParquetMetaData, Option<u64>> {
+pub(crate) fn parse_footer(tail: &[u8]) -> std::result::Result<ParquetMetaData, Option<u64>> {
     let Some((before_trailer, [a, b, c, d, b'P', b'A', b'R', b'1'])) = tail.split_last_chunk::<8>() else {
         return Err(None);
     };

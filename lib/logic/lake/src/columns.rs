@@ -3,15 +3,16 @@
 use std::io::Write;
 
 use bytes::Bytes;
+use parquet::basic::Type as Physical;
 use parquet::data_type::{
-    BoolType, ByteArray, ByteArrayType, DoubleType, FixedLenByteArray, FixedLenByteArrayType, Int32Type,
-    Int64Type,
+    BoolType, ByteArray, ByteArrayType, DoubleType, FixedLenByteArray, FixedLenByteArrayType, FloatType,
+    Int32Type, Int64Type,
 };
 use parquet::file::writer::SerializedFileWriter;
+use parquet::schema::types::Type as Node;
 
 use crate::Result;
 use crate::cell::Cell;
-use crate::schema::{ColumnType, Schema};
 
 /// The rows of the next row group, stored by column.
 #[derive(Debug)]
@@ -33,18 +34,24 @@ enum ColumnValues {
     Bool(Vec<bool>),
     Int64(Vec<i64>),
     Int32(Vec<i32>),
+    Float(Vec<f32>),
     Double(Vec<f64>),
     Int128(Vec<i128>),
     Text { bytes: Vec<u8>, ends: Vec<usize> },
 }
 
 impl RowGroupBuffer {
-    pub(crate) fn new(schema: &Schema) -> Self {
-        let column = |column_type: ColumnType| ColumnBuffer {
-            values: ColumnValues::for_column_type(column_type),
+    /// Creates a buffer for a Parquet schema without nested fields.
+    pub(crate) fn new(parquet_schema: &Node) -> Self {
+        let column = |field: &Node| ColumnBuffer {
+            values: ColumnValues::for_field(field),
             definition_levels: Vec::new(),
         };
-        Self { columns: schema.columns().iter().map(|c| column(c.data_type)).collect(), rows: 0, bytes: 0 }
+        Self {
+            columns: parquet_schema.get_fields().iter().map(|field| column(field)).collect(),
+            rows: 0,
+            bytes: 0,
+        }
     }
 
     /// Appends a row with one cell for each column.
@@ -73,15 +80,21 @@ impl RowGroupBuffer {
                     ColumnValues::Int32(values) => {
                         writer.typed::<Int32Type>().write_batch(values, levels, None)
                     }
+                    ColumnValues::Float(values) => {
+                        writer.typed::<FloatType>().write_batch(values, levels, None)
+                    }
                     ColumnValues::Double(values) => {
                         writer.typed::<DoubleType>().write_batch(values, levels, None)
                     }
                     ColumnValues::Int128(values) => {
-                        let to_fixed_bytes = |value: &i128| {
-                            FixedLenByteArray::from(ByteArray::from(value.to_be_bytes().to_vec()))
+                        let writer = writer.typed::<FixedLenByteArrayType>();
+                        let length = usize::try_from(writer.get_descriptor().type_length()).unwrap_or(16);
+                        let buffer: Bytes = values.iter().flat_map(|value| value.to_be_bytes()).collect();
+                        let to_fixed_bytes = |end: usize| {
+                            FixedLenByteArray::from(ByteArray::from(buffer.slice(end - length..end)))
                         };
-                        let values: Vec<_> = values.iter().map(to_fixed_bytes).collect();
-                        writer.typed::<FixedLenByteArrayType>().write_batch(&values, levels, None)
+                        let values: Vec<_> = (16..=buffer.len()).step_by(16).map(to_fixed_bytes).collect();
+                        writer.write_batch(&values, levels, None)
                     }
                     ColumnValues::Text { bytes, ends } => {
                         let buffer = Bytes::from(std::mem::take(bytes));
@@ -107,16 +120,15 @@ impl RowGroupBuffer {
 }
 
 impl ColumnValues {
-    fn for_column_type(column_type: ColumnType) -> Self {
-        match column_type {
-            ColumnType::Bool => Self::Bool(Vec::new()),
-            ColumnType::Int | ColumnType::Timestamp | ColumnType::Decimal { precision: ..=18, .. } => {
-                Self::Int64(Vec::new())
-            }
-            ColumnType::Date => Self::Int32(Vec::new()),
-            ColumnType::Double => Self::Double(Vec::new()),
-            ColumnType::Decimal { .. } => Self::Int128(Vec::new()),
-            ColumnType::Text | ColumnType::Json => Self::Text { bytes: Vec::new(), ends: Vec::new() },
+    fn for_field(field: &Node) -> Self {
+        match field.get_physical_type() {
+            Physical::BOOLEAN => Self::Bool(Vec::new()),
+            Physical::INT32 => Self::Int32(Vec::new()),
+            Physical::INT64 | Physical::INT96 => Self::Int64(Vec::new()),
+            Physical::FLOAT => Self::Float(Vec::new()),
+            Physical::DOUBLE => Self::Double(Vec::new()),
+            Physical::FIXED_LEN_BYTE_ARRAY => Self::Int128(Vec::new()),
+            Physical::BYTE_ARRAY => Self::Text { bytes: Vec::new(), ends: Vec::new() },
         }
     }
 
@@ -144,6 +156,14 @@ impl ColumnValues {
                 values.push(*value as i32);
                 4
             }
+            (Self::Int32(values), Cell::Decimal(value)) => {
+                values.push(*value as i32);
+                4
+            }
+            (Self::Float(values), Cell::Double(value)) => {
+                values.push(*value as f32);
+                4
+            }
             (Self::Double(values), Cell::Double(value)) => {
                 values.push(*value);
                 8
@@ -166,6 +186,7 @@ impl ColumnValues {
             Self::Bool(values) => values.clear(),
             Self::Int64(values) => values.clear(),
             Self::Int32(values) => values.clear(),
+            Self::Float(values) => values.clear(),
             Self::Double(values) => values.clear(),
             Self::Int128(values) => values.clear(),
             Self::Text { bytes, ends } => {

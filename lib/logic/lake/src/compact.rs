@@ -170,7 +170,7 @@ impl Maintenance<'_> {
         let (schema, properties) =
             (Arc::clone(&self.table.parquet_schema), Arc::clone(&self.table.properties));
         let mut writer = SerializedFileWriter::new(output, schema, properties)?;
-        let mut buffer = RowGroupBuffer::new(&self.table.schema);
+        let mut buffer = RowGroupBuffer::new(&self.table.parquet_schema);
         for file in &group.files {
             let mut input = self.lake.open_data_file(file)?;
             let reader = input.try_clone().map_err(io_error(Path::new(&file.file)))?;

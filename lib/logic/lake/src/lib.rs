@@ -13,7 +13,9 @@
 //! [`Maintenance`] merges and expires files, beside running writers and readers. From its first change on, the
 //! log has version 2, which earlier releases refuse.
 //!
-//! The crate reads no environment variables. Only the time in a log entry depends on the clock.
+//! The module [`iceberg`] writes Apache Iceberg tables with the same stores, column types and offsets.
+//!
+//! The crate reads no environment variables.
 //!
 //! The S3 client is written directly on the HTTP client: it needs only request signing, a few calls and four
 //! XML elements, whereas an SDK would add an async runtime, a date library and a second HTTP stack.
@@ -26,6 +28,7 @@ mod ddl;
 mod decimal;
 mod error;
 mod expire;
+pub mod iceberg;
 mod identity;
 mod log;
 mod maintenance;

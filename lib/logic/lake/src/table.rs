@@ -71,7 +71,7 @@ impl Table {
     pub fn encode<'a>(&self, rows: impl IntoIterator<Item = &'a [u8]>) -> Result<(Vec<u8>, u64)> {
         let (parquet_schema, properties) = (Arc::clone(&self.parquet_schema), Arc::clone(&self.properties));
         let mut writer = SerializedFileWriter::new(Vec::new(), parquet_schema, properties)?;
-        let mut buffer = RowGroupBuffer::new(&self.schema);
+        let mut buffer = RowGroupBuffer::new(&self.parquet_schema);
         let mut directory = String::new();
         for row in rows {
             let mut field_values = vec![Value::Missing; self.schema.columns().len()];

@@ -393,12 +393,12 @@ impl PartitionWriter {
                 return Ok(PushOutcome::Full);
             }
             None => self.open_files.entry(self.directory.clone()).or_insert(OpenFile {
-                buffer: RowGroupBuffer::new(&self.table.schema),
+                buffer: RowGroupBuffer::new(&self.table.parquet_schema),
                 file: Some(SpoolFile {
                     rows: 0,
                     path: self.spool_dir.join(format!("{open_file_count}.part")),
                     writer: None,
-                    spare_buffer: RowGroupBuffer::new(&self.table.schema),
+                    spare_buffer: RowGroupBuffer::new(&self.table.parquet_schema),
                 }),
             }),
         };

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "lake-file")]
 pub struct LakeFile {
-    /// The file's path, relative to the lake.
+    /// The file's path, relative to the lake; for Iceberg, the table's name and the path inside the table.
     pub file: String,
     /// Number of rows in the file.
     pub rows: u64,
@@ -15,7 +15,7 @@ pub struct LakeFile {
     pub bytes: u64,
     /// The topic that the rows came from.
     pub topic: String,
-    /// The partition of the topic, or the name of the input.
+    /// The partition of the topic, or the name of the input. An Iceberg commit may have several, with commas.
     pub partition: String,
     /// The offset of the first row of the file's commit.
     pub first_offset: u64,
@@ -42,6 +42,9 @@ pub struct LakeMaintenance {
     pub expired_rows: u64,
     /// Number of files, replaced earlier and kept for readers, that were deleted.
     pub purged_files: u64,
+    /// Number of Iceberg snapshots that were removed; absent unless an Iceberg table was expired.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expired_snapshots: Option<u64>,
 }
 
 /// A table of a data lake, which makes one topic available to queries.

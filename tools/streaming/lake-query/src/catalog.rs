@@ -4,13 +4,14 @@
 use std::sync::Arc;
 
 use cli::{Answer, Context, Error, Out};
-use lake::{ColumnType, Topic};
+use lake::iceberg::{ScanFile, Table, column_type};
+use lake::{ColumnType, Lake, Topic};
 use process::StopSignal;
 use serde_json::{Value, json};
 use streaming_records::{LakeColumn, LakeTable};
 use values::time;
 
-use crate::lake_args::LakeArgs;
+use crate::lake_args::{LakeArgs, Tables, load_table};
 
 /// Options that select the tables to export and name their database.
 #[derive(Debug, clap::Args)]
@@ -41,8 +42,15 @@ pub(crate) struct DataSetArgs {
 impl TableSelection {
     /// Returns the lake's URL and the selected topics. Fails if Athena could not keep their tables apart.
     fn topics(&self, stop: &Arc<StopSignal>) -> cli::Result<(String, Vec<Topic>)> {
-        let url = self.lake_args.url()?;
-        let (_, mut topics) = self.lake_args.open(&url, stop)?;
+        let location = self.lake_args.location()?;
+        let url = location.to_string();
+        let Tables::Parquet(_, mut topics) = self.lake_args.open(&location, stop)? else {
+            return Err(Error::invalid(
+                format!("reading the lake {url}"),
+                "it has Iceberg tables, which need no definition",
+            )
+            .hint("Athena and QuickSight find the tables that lake-sink --catalog glue writes"));
+        };
         let has_several_topics = topics.len() > 1;
         if let Some(requested) = &self.table {
             let table_names: Vec<_> = topics.iter().map(Topic::table_name).collect();
@@ -81,34 +89,72 @@ impl TableSelection {
 
 /// Prints one record for each table.
 pub(crate) fn list_tables(lake_args: &LakeArgs, stop: &Arc<StopSignal>, out: &mut Out) -> cli::Result {
-    let url = lake_args.url()?;
-    let (lake, topics) = lake_args.open(&url, stop)?;
-    for topic in topics {
-        let newest_timestamp = lake.latest_timestamp_us(&topic).context(format!("reading the lake {url}"))?;
-        let newest_timestamp = newest_timestamp.map(|micros| {
-            let mut rfc3339_text = String::new();
-            time::write_rfc3339(micros, &mut rfc3339_text);
-            rfc3339_text
-        });
-        let columns = topic.schema.columns().iter();
-        let table = LakeTable {
-            table: topic.table_name(),
-            rows: topic.files.iter().map(|file| file.rows).sum(),
-            files: topic.files.len() as u64,
-            bytes: topic.files.iter().map(|file| file.bytes).sum(),
-            newest: newest_timestamp,
-            columns: columns
-                .map(|column| LakeColumn {
-                    name: column.name.clone(),
-                    data_type: column.data_type.to_string(),
-                })
-                .collect(),
-            partitions: topic.partition_columns().iter().map(|partition| partition.name.clone()).collect(),
-            topic: topic.name,
-        };
-        if out.is_json() { out.emit(&table)? } else { out.emit(&text_summary(&table))? }
+    let location = lake_args.location()?;
+    let mut emit =
+        |table: LakeTable| if out.is_json() { out.emit(&table) } else { out.emit(&text_summary(&table)) };
+    match lake_args.open(&location, stop)? {
+        Tables::Parquet(lake, topics) => {
+            for topic in topics {
+                emit(topic_record(&lake, topic).context(format!("reading the lake {location}"))?)?;
+            }
+        }
+        Tables::Iceberg(catalog, names) => {
+            let mut last_error = None;
+            for name in names {
+                match load_table(&catalog, &name) {
+                    Ok(table) => {
+                        table.map_or(Ok(()), |(table, files)| emit(iceberg_record(&table, &files)))?;
+                    }
+                    Err(error) => last_error
+                        .replace(error)
+                        .into_iter()
+                        .for_each(|earlier| cli::warn(earlier.to_string())),
+                }
+            }
+            last_error.map_or(Ok(()), Err)?;
+        }
     }
     Ok(Answer::Yes)
+}
+
+fn rfc3339(micros: i64) -> String {
+    let mut text = String::new();
+    time::write_rfc3339(micros, &mut text);
+    text
+}
+
+fn topic_record(lake: &Lake, topic: Topic) -> lake::Result<LakeTable> {
+    let column = |column: &lake::Column| LakeColumn {
+        name: column.name.clone(),
+        data_type: column.data_type.to_string(),
+    };
+    Ok(LakeTable {
+        table: topic.table_name(),
+        rows: topic.files.iter().map(|file| file.rows).sum(),
+        files: topic.files.len() as u64,
+        bytes: topic.files.iter().map(|file| file.bytes).sum(),
+        newest: lake.latest_timestamp_us(&topic)?.map(rfc3339),
+        columns: topic.schema.columns().iter().map(column).collect(),
+        partitions: topic.partition_columns().iter().map(|partition| partition.name.clone()).collect(),
+        topic: topic.name,
+    })
+}
+
+fn iceberg_record(table: &Table, files: &[ScanFile]) -> LakeTable {
+    let column = |field: &iceberg_spec::Field| LakeColumn {
+        name: field.name.clone(),
+        data_type: column_type(field).map_or_else(|| field.field_type.to_string(), |known| known.to_string()),
+    };
+    LakeTable {
+        table: table.name().to_owned(),
+        topic: table.topic().unwrap_or(table.name()).to_owned(),
+        rows: files.iter().map(|scan| scan.file.record_count - scan.deleted_rows.len() as u64).sum(),
+        files: files.len() as u64,
+        bytes: files.iter().map(|scan| scan.file.file_size_in_bytes).sum(),
+        newest: table.latest_timestamp_us(files).map(rfc3339),
+        columns: table.metadata().schema().fields.iter().map(column).collect(),
+        partitions: table.metadata().default_spec().fields.iter().map(|field| field.name.clone()).collect(),
+    }
 }
 
 /// Flattens a table's record for the text formats.

@@ -1,4 +1,4 @@
-//! Runs a query locally, with DataFusion, over the files in the lake's commit log.
+//! Runs a query locally, with DataFusion, over the lake's committed files.
 
 use std::collections::BTreeMap;
 use std::num::NonZero;
@@ -14,20 +14,17 @@ use datafusion::common::{DataFusionError, SchemaError, TableReference};
 use datafusion::execution::SessionStateBuilder;
 use datafusion::execution::context::SQLOptions;
 use datafusion::execution::memory_pool::FairSpillPool;
-use datafusion::execution::object_store::ObjectStoreUrl;
 use datafusion::execution::runtime_env::RuntimeEnvBuilder;
 use datafusion::prelude::{SessionConfig, SessionContext};
 use datafusion::sql::parser::Statement;
 use fault::{Fault, FaultKind};
 use futures_util::StreamExt;
-use lake::{Lake, Topic};
 use process::StopSignal;
 use tokio::runtime::Builder;
 use tokio::sync::mpsc::{Sender, channel};
 
+use crate::sources::{SourceTable, Sources};
 use crate::sql::{PARSE_CONTEXT, Query, lowercase_first};
-use crate::store::{FirstError, LakeObjectStore};
-use crate::table_provider::TopicTable;
 use crate::{overflow, parameter, partial_aggregate};
 
 /// A query with its parameter values and memory limit.
@@ -47,8 +44,7 @@ const STACK_BYTES: usize = 64 << 20;
 /// first batch is empty and carries the schema.
 pub(crate) fn run_query(
     request: QueryRequest,
-    lake: Lake,
-    topics: Vec<Topic>,
+    sources: Sources,
     stop: &StopSignal,
     mut on_batch: impl FnMut(&RecordBatch) -> cli::Result<bool>,
 ) -> cli::Result<()> {
@@ -64,8 +60,7 @@ pub(crate) fn run_query(
     let temp_dir = tempfile::tempdir().ok();
     let spill_dir = temp_dir.as_ref().map(|dir| dir.path().to_owned());
     let (sender, mut receiver) = channel(threads);
-    let task =
-        runtime.spawn(async move { execute(request, lake, topics, threads, spill_dir, &sender).await });
+    let task = runtime.spawn(async move { execute(request, sources, threads, spill_dir, &sender).await });
     let query_result = loop {
         // The timeout lets the loop notice a signal while no batch arrives.
         let next_batch = runtime
@@ -95,26 +90,23 @@ pub(crate) fn run_query(
 /// Plans and executes the query, and sends the result batches to `sender`.
 async fn execute(
     request: QueryRequest,
-    lake: Lake,
-    topics: Vec<Topic>,
+    sources: Sources,
     threads: usize,
     spill_dir: Option<PathBuf>,
     sender: &Sender<RecordBatch>,
 ) -> cli::Result<()> {
-    let store_url = ObjectStoreUrl::parse("lake://lake").map_err(|error| convert_error(&error, &request))?;
+    let Sources { store_url, store, tables, table_names } = sources;
     let session = new_session(&request, threads, spill_dir.as_deref())
         .map_err(|error| convert_error(&error, &request))?;
-    let first_error = FirstError::default();
-    let store = LakeObjectStore::new(lake, &topics, Arc::clone(&first_error));
+    let first_error = Arc::clone(&store.first_error);
     session.runtime_env().register_object_store(store_url.as_ref(), Arc::new(store));
-    let tables: Vec<_> =
-        topics.into_iter().map(|topic| Arc::new(TopicTable::new(topic, store_url.clone()))).collect();
     register_tables(&session, &tables).map_err(|error| convert_error(&error, &request))?;
-    let columns = tables.iter().flat_map(|table| table.column_names());
+    let schemas: Vec<_> = tables.iter().map(|table| table.provider.schema()).collect();
+    let columns = schemas.iter().flat_map(|schema| schema.fields()).map(|field| &**field.name());
     let query = request.query.clone().with_columns(columns);
     let aliases = query.aliases.clone();
     let statement = query.into_statement()?;
-    check_tables_exist(&session, &statement, &tables)?;
+    check_tables_exist(&session, &statement, &tables, &table_names)?;
     let stream_batches = async {
         let plan = session.state().statement_to_plan(statement).await?;
         let read_only_options =
@@ -145,7 +137,7 @@ fn with_aliases(schema: &Schema, aliases: &BTreeMap<String, String>) -> SchemaRe
 }
 
 /// Converts an error from reading the lake, keeping its kind: a corrupt file is a permanent error.
-fn lake_read_error(error: &lake::Error) -> Error {
+fn lake_read_error(error: &lake::iceberg::Error) -> Error {
     let message = Err::<(), _>(error).invalid("").map_or_else(|error| error.to_string(), |()| String::new());
     match error.kind() {
         FaultKind::Unavailable => Error::unavailable("reading the lake", message),
@@ -179,19 +171,19 @@ fn new_session(
 }
 
 /// Registers each topic under its own name and under its table name, lowercased like an unquoted identifier.
-fn register_tables(session: &SessionContext, tables: &[Arc<TopicTable>]) -> datafusion::common::Result<()> {
-    let mut tables_by_name: BTreeMap<String, Vec<&Arc<TopicTable>>> = BTreeMap::new();
+fn register_tables(session: &SessionContext, tables: &[SourceTable]) -> datafusion::common::Result<()> {
+    let mut tables_by_name: BTreeMap<String, Vec<&SourceTable>> = BTreeMap::new();
     for table in tables {
-        tables_by_name.entry(table.topic().table_name().to_lowercase()).or_default().push(table);
+        tables_by_name.entry(table.table_name.to_lowercase()).or_default().push(table);
     }
     // Topics that share a table name are registered only under their own names.
     tables_by_name.retain(|_, tables| tables.len() == 1);
     for table in tables {
-        tables_by_name.insert(table.topic().name.clone(), vec![table]);
+        tables_by_name.insert(table.topic.clone(), vec![table]);
     }
     for (name, tables) in tables_by_name {
         for table in tables {
-            session.register_table(TableReference::bare(name.clone()), Arc::clone(table) as Arc<_>)?;
+            session.register_table(TableReference::bare(name.clone()), Arc::clone(&table.provider))?;
         }
     }
     Ok(())
@@ -201,9 +193,9 @@ fn register_tables(session: &SessionContext, tables: &[Arc<TopicTable>]) -> data
 fn check_tables_exist(
     session: &SessionContext,
     statement: &Statement,
-    topics: &[Arc<TopicTable>],
+    topics: &[SourceTable],
+    table_names: &[String],
 ) -> cli::Result<()> {
-    let table_names: Vec<_> = topics.iter().map(|table| table.topic().table_name()).collect();
     let tables =
         session.state().resolve_table_references(statement).map_err(|error| root_cause_error(&error))?;
     let is_table_function = |name: &str| session.state().table_functions().contains_key(name);
@@ -212,9 +204,8 @@ fn check_tables_exist(
         let exists = session.table_exist(table.clone()).unwrap_or(false) || is_table_function(table.table());
         if !(is_unqualified && exists) {
             let candidates =
-                topics.iter().zip(&table_names).filter(|(_, name)| name.eq_ignore_ascii_case(table.table()));
-            let candidates: Vec<_> =
-                candidates.map(|(topic, _)| format!("\"{}\"", topic.topic().name)).collect();
+                topics.iter().filter(|topic| topic.table_name.eq_ignore_ascii_case(table.table()));
+            let candidates: Vec<_> = candidates.map(|topic| format!("\"{}\"", topic.topic)).collect();
             if candidates.len() > 1 {
                 let reason = format!("several topics would be the table {table}");
                 return Err(

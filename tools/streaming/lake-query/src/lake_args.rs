@@ -1,12 +1,11 @@
-//! Locates and opens the lake, from `--lake` or from a pipeline document.
+//! Locates and opens the lake, from `--lake`, `--catalog` or a pipeline document.
 
-use std::env;
 use std::sync::Arc;
 
-use aws_options::AwsConnection;
 use cli::{Context, Error};
-use lake::{Lake, S3Options, Store, Topic};
-use pipeline::Sink;
+use lake::iceberg::{Catalog, Table};
+use lake::{Lake, Topic};
+use lake_options::{Access, Location, OpenLake};
 use process::StopSignal;
 
 /// Options that identify the lake.
@@ -23,48 +22,56 @@ pub(crate) struct LakeArgs {
     step: Option<String>,
     #[command(flatten)]
     pub(crate) aws: aws_options::AwsArgs,
+    #[command(flatten)]
+    catalog: lake_options::CatalogArgs,
+}
+
+/// The tables of a lake.
+pub(crate) enum Tables {
+    /// The topics of a Parquet lake.
+    Parquet(Box<Lake>, Vec<Topic>),
+    /// A catalog, and the names under which it may have a table. Only those that are used get loaded.
+    Iceberg(Catalog, Vec<String>),
 }
 
 impl LakeArgs {
-    /// Returns the lake's URL.
-    pub(crate) fn url(&self) -> cli::Result<String> {
-        match (&self.lake, &self.pipeline, &self.step) {
-            (Some(url), ..) => Ok(url.clone()),
-            (None, Some(file), Some(step)) => url_from_pipeline(file, step),
-            _ => Err(Error::invalid("reading arguments", "no lake given")
-                .hint("--lake URL, or --pipeline FILE --step NAME")),
+    pub(crate) fn location(&self) -> cli::Result<Location> {
+        if let Some((file, step)) = self.pipeline.as_ref().zip(self.step.as_ref()) {
+            return lake_options::read_step(file, step).map(|(location, ..)| location);
         }
+        let location = self.catalog.location(self.lake.clone());
+        if location.url.is_none() && !location.has_catalog() {
+            return Err(Error::invalid("reading arguments", "no lake given")
+                .hint("--lake URL, or --pipeline FILE --step NAME"));
+        }
+        Ok(location)
     }
 
-    /// Opens the lake and lists its topics. Fails if it has none.
-    pub(crate) fn open(&self, url: &str, stop: &Arc<StopSignal>) -> cli::Result<(Lake, Vec<Topic>)> {
-        let context = format!("opening the lake {url}");
-        let aws_connection = url.starts_with("s3://").then(|| self.aws.connection(aws::S3)).transpose()?;
-        let store =
-            Store::from_url(url, aws_connection.map(|aws_connection| s3_options(aws_connection, stop)));
-        let lake = Lake::open(store.context(&context)?).context(&context)?;
-        let topics = lake.topics().context(&context)?;
-        if topics.is_empty() {
-            return Err(Error::invalid(context, "it is empty").hint("lake-sink writes rows to it"));
-        }
-        Ok((lake, topics))
+    /// Opens the lake and lists its tables. Fails if it has none.
+    pub(crate) fn open(&self, location: &Location, stop: &Arc<StopSignal>) -> cli::Result<Tables> {
+        let context = format!("opening the lake {location}");
+        let access = Access { aws: &self.aws, catalog: &self.catalog, spool_dir: std::env::temp_dir(), stop };
+        let tables = match access.open(location, false)? {
+            OpenLake::Parquet(lake) => {
+                let topics = lake.topics().context(&context)?;
+                (!topics.is_empty()).then(|| Tables::Parquet(lake, topics))
+            }
+            OpenLake::Iceberg(catalog) => {
+                let names = catalog.table_names().context(&context)?;
+                (!names.is_empty()).then(|| Tables::Iceberg(catalog, names))
+            }
+        };
+        tables.ok_or_else(|| Error::invalid(context, "it is empty").hint("lake-sink writes rows to it"))
     }
 }
 
-fn s3_options(access: AwsConnection, stop: &Arc<StopSignal>) -> S3Options {
-    let AwsConnection { options, max_attempts } = access;
-    S3Options { aws: options, spool_dir: env::temp_dir(), max_attempts, stop: Arc::clone(stop) }
-}
-
-fn url_from_pipeline(file: &cli::Input, step: &str) -> cli::Result<String> {
-    let pipeline = file.parse_document(pipeline::parse)?;
-    let lake = pipeline.sink(step, "lake", |sink| match sink {
-        Sink::Lake(lake) => Some(lake),
-        _ => None,
-    });
-    let lake = lake.invalid(format!("reading {file}"))?.clone();
-    match lake.url.strip_prefix("env:") {
-        Some(name) => env::var(name).invalid(format!("reading the URL of {step} from {}", lake.url)),
-        None => Ok(lake.url),
-    }
+/// Loads an Iceberg table with its files. Returns `None` if the name is not that of a table.
+pub(crate) fn load_table(
+    catalog: &Catalog,
+    name: &str,
+) -> cli::Result<Option<(Table, Vec<lake::iceberg::ScanFile>)>> {
+    let context = format!("reading the table {name}");
+    let Some(table) = catalog.table(name).context(&context)? else { return Ok(None) };
+    let files = table.scan().context(context)?;
+    Ok(Some((table, files)))
 }

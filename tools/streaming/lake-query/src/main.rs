@@ -1,4 +1,4 @@
-//! Queries a lake of Parquet files with SQL.
+//! Queries a lake of Parquet files or Iceberg tables with SQL.
 //!
 //! Each topic that lake-sink(1) has written is a table. The result is JSON lines, a text table, CSV or a
 //! chart.
@@ -61,6 +61,16 @@
 //! <https://datafusion.apache.org/user-guide/sql/>. Statements that write, create or set something are
 //! refused. Put text in single quotes: `"DE"` is the name of a column.
 //!
+//! # Iceberg
+//! `--lake URL` also finds the Iceberg tables in a folder, and `--catalog` those of Glue or a REST catalog,
+//! whichever engine has written them. A query reads the current snapshot, without its deleted rows. A partition
+//! is no column: a condition on any column skips the files that cannot match. Nested and binary columns are left
+//! out, with a warning. Equality deletes and deletion vectors are refused.
+//!
+//! ```sh
+//! lake-query --catalog glue --namespace shop --sql "SELECT count(*) FROM orders WHERE ts >= '2026-01-01'"
+//! ```
+//!
 //! # Rows
 //! Numbers keep all their digits. Times are RFC 3339 in UTC. Nested values and JSON columns are JSON. NaN is
 //! null. If two columns have the same name, the second one gets a number. In CSV, null is an empty field, and
@@ -105,6 +115,7 @@
 mod athena;
 mod catalog;
 mod engine;
+mod iceberg_table;
 mod interner;
 mod lake_args;
 mod output;
@@ -113,6 +124,7 @@ mod parameter;
 mod partial_aggregate;
 mod print;
 mod row;
+mod sources;
 mod sql;
 mod store;
 mod table_provider;
@@ -228,11 +240,10 @@ fn run_query(args: &QueryArgs, format: Format, stop: &Arc<StopSignal>, out: &mut
         client.run_query(&args.athena, &positional_sql, &literals, &mut writer)?;
         return writer.finish();
     }
-    let url = args.lake_args.url()?;
-    let (lake, topics) = args.lake_args.open(&url, stop)?;
+    let sources = sources::Sources::new(args.lake_args.open(&args.lake_args.location()?, stop)?, &query)?;
     let request = engine::QueryRequest { query, parameters, max_memory_bytes: args.max_memory.bytes };
     let (mut row, mut is_first_batch) = (row::Row::default(), true);
-    engine::run_query(request, lake, topics, stop, |batch| {
+    engine::run_query(request, sources, stop, |batch| {
         if std::mem::take(&mut is_first_batch) {
             writer.set_columns(row::columns(&batch.schema()))?;
         }

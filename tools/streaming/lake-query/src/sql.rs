@@ -75,6 +75,13 @@ impl Query {
         })
     }
 
+    /// Returns the keywords and identifiers.
+    pub(crate) fn words(&self) -> impl Iterator<Item = &str> {
+        self.tokens
+            .iter()
+            .filter_map(|token| if let Token::Word(word) = token { Some(&*word.value) } else { None })
+    }
+
     /// Makes column names case-insensitive, as in other engines. An unquoted identifier is replaced with the
     /// quoted name of a column that has uppercase letters, if exactly one column matches it.
     pub(crate) fn with_columns<'a>(mut self, columns: impl Iterator<Item = &'a str>) -> Self {

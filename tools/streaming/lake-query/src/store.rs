@@ -13,29 +13,59 @@ use datafusion::object_store::{
 };
 use futures_util::StreamExt;
 use futures_util::stream::{self, BoxStream};
+use lake::iceberg::{Error as LakeError, FileIo};
 use lake::{Lake, Topic};
 
 /// A read-only object store that serves only the lake's committed files.
 #[derive(Debug)]
 pub(crate) struct LakeObjectStore {
-    lake: &'static Lake,
-    /// The size of each file in bytes, by path.
-    sizes: HashMap<String, u64>,
-    first_error: FirstError,
+    storage: Storage,
+    /// The name or URI of each file, and its size in bytes, by its path in this store.
+    files: HashMap<String, (String, u64)>,
+    pub(crate) first_error: FirstError,
+}
+
+/// The storage is leaked, because its client must not be dropped where DataFusion drops the store.
+#[derive(Clone, Copy)]
+enum Storage {
+    Parquet(&'static Lake),
+    Iceberg(&'static FileIo),
+}
+
+impl fmt::Debug for Storage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Storage")
+    }
 }
 
 /// The first error from reading a file. It is stored separately, because DataFusion passes on only its text.
-pub(crate) type FirstError = Arc<OnceLock<lake::Error>>;
+pub(crate) type FirstError = Arc<OnceLock<LakeError>>;
 
 impl LakeObjectStore {
-    pub(crate) fn new(lake: Lake, topics: &[Topic], first_error: FirstError) -> Self {
+    pub(crate) fn for_topics(lake: Box<Lake>, topics: &[Topic]) -> Self {
         let files = topics.iter().flat_map(|topic| &topic.files);
-        // The lake is leaked, because its client must not be dropped where DataFusion drops this store.
         Self {
-            lake: Box::leak(Box::new(lake)),
-            sizes: files.map(|file| (file.file.clone(), file.bytes)).collect(),
-            first_error,
+            storage: Storage::Parquet(Box::leak(lake)),
+            files: files.map(|file| (file.file.clone(), (file.file.clone(), file.bytes))).collect(),
+            first_error: FirstError::default(),
         }
+    }
+
+    pub(crate) fn for_iceberg(io: Arc<FileIo>) -> Self {
+        let io: &Arc<FileIo> = Box::leak(Box::new(io));
+        Self { storage: Storage::Iceberg(io), files: HashMap::new(), first_error: FirstError::default() }
+    }
+
+    /// Adds a file of an Iceberg table, and returns its path in this store.
+    pub(crate) fn add_iceberg_file(&mut self, uri: &str, bytes: u64) -> String {
+        let file_name = uri
+            .rsplit('/')
+            .next()
+            .unwrap_or_default()
+            .replace(|c: char| !c.is_ascii_alphanumeric() && c != '-', "_");
+        let path = format!("{}/{file_name}", self.files.len());
+        self.files.insert(path.clone(), (uri.to_owned(), bytes));
+        path
     }
 }
 
@@ -53,7 +83,7 @@ fn unsupported<T>(operation: &str) -> Result<T> {
 impl ObjectStore for LakeObjectStore {
     async fn get_opts(&self, location: &Path, options: GetOptions) -> Result<GetResult> {
         let path = location.as_ref().to_owned();
-        let Some(size) = self.sizes.get(&path).copied() else {
+        let Some((name, size)) = self.files.get(&path).cloned() else {
             return Err(Error::NotFound { source: "no commit lists it".into(), path });
         };
         let store_error = |source| Error::Generic { store: "lake", source };
@@ -72,8 +102,12 @@ impl ObjectStore for LakeObjectStore {
         let payload = if options.head {
             stream::empty().boxed()
         } else {
-            let (lake, byte_range): (_, Range<u64>) = (self.lake, range.clone());
-            let read_result = tokio::task::spawn_blocking(move || lake.read_range(&path, byte_range)).await?;
+            let (storage, byte_range): (_, Range<u64>) = (self.storage, range.clone());
+            let read_result = tokio::task::spawn_blocking(move || match storage {
+                Storage::Parquet(lake) => lake.read_range(&name, byte_range).map_err(LakeError::from),
+                Storage::Iceberg(io) => io.read_range(&name, byte_range),
+            })
+            .await?;
             let bytes = read_result.map_err(|error| {
                 let error_message = error.to_string();
                 let _ = self.first_error.set(error);

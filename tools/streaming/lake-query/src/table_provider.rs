@@ -56,15 +56,6 @@ impl TopicTable {
         Self { topic, columns, store_url, partition_indices }
     }
 
-    pub(crate) fn topic(&self) -> &Topic {
-        &self.topic
-    }
-
-    /// Returns the names of the data and partition columns.
-    pub(crate) fn column_names(&self) -> impl Iterator<Item = &str> {
-        self.columns.table_schema().fields().iter().map(|field| &**field.name())
-    }
-
     /// Returns the partition values, one row per file.
     fn partition_values(&self) -> Result<RecordBatch> {
         let values_by_file: Vec<_> =
@@ -133,7 +124,7 @@ impl TopicTable {
     }
 }
 
-fn arrow_field(name: &str, column_type: ColumnType) -> Field {
+pub(crate) fn arrow_field(name: &str, column_type: ColumnType) -> Field {
     let data_type = match column_type {
         ColumnType::Bool => DataType::Boolean,
         ColumnType::Int => DataType::Int64,

@@ -5,8 +5,9 @@ use std::str::FromStr;
 
 use cli::{Context, Error};
 use lake::Schema;
+use lake_options::Location;
 use message::change::PlainRowGuard;
-use pipeline::{Kafka, Partition, PartitionSource, Roll, Sink, Span};
+use pipeline::{Kafka, Partition, PartitionSource, Roll, Span, TableFormat};
 use streaming_records::SourceColumns;
 
 use crate::Args;
@@ -14,7 +15,11 @@ use crate::Args;
 /// The validated settings of a run.
 #[derive(Debug)]
 pub(crate) struct Job {
-    pub(crate) url: String,
+    pub(crate) location: Location,
+    /// The key columns of an Iceberg table.
+    pub(crate) key: Vec<String>,
+    /// Whether change records are stored as rows in an Iceberg table.
+    pub(crate) keeps_changes: bool,
     pub(crate) partition_dirs: Vec<Partition>,
     pub(crate) roll: Roll,
     pub(crate) retain: Option<Span>,
@@ -33,12 +38,35 @@ pub(crate) enum RowSource {
     Input(cli::Input),
     /// Kafka topics; an empty list means all topics of the step.
     Topics(Vec<String>),
+    /// The URL of a Parquet lake that is converted to Iceberg.
+    Lake(String),
+}
+
+/// The value of `--table-format`.
+#[derive(Clone, Copy, clap::ValueEnum)]
+pub(crate) enum TableFormatArg {
+    /// Parquet files in folders, with a commit log.
+    Parquet,
+    /// An Apache Iceberg table for each topic.
+    Iceberg,
+}
+
+impl TableFormatArg {
+    fn format(self) -> TableFormat {
+        match self {
+            Self::Parquet => TableFormat::Parquet,
+            Self::Iceberg => TableFormat::Iceberg,
+        }
+    }
 }
 
 impl FromStr for RowSource {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
+        if let Some(url) = text.strip_prefix("lake:") {
+            return Ok(Self::Lake(url.to_owned()));
+        }
         let Some(topics) = text.strip_prefix("topic:") else {
             return Ok(match text {
                 "topics" => Self::Topics(Vec::new()),
@@ -56,6 +84,7 @@ impl fmt::Display for RowSource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Input(input) => input.fmt(f),
+            Self::Lake(url) => write!(f, "the lake {url}"),
             Self::Topics(topics) if topics.is_empty() => f.write_str("the topics of the step"),
             Self::Topics(topics) => write!(f, "topic {}", topics.join(", ")),
         }
@@ -101,22 +130,26 @@ impl FromStr for Source {
 
 impl Job {
     pub(crate) fn from_args(args: &Args) -> cli::Result<Self> {
-        let (url, partition_dirs, roll, retain, topics, kafka) = match (&args.pipeline, &args.step) {
-            (Some(file), Some(step)) => load_step(file, step)?,
-            _ => (
-                args.url.clone().unwrap_or_default(),
-                args.partitions.clone(),
-                Roll::default(),
-                None,
-                Vec::new(),
-                None,
-            ),
-        };
+        let (location, step, kafka) =
+            if let Some((file, step)) = args.pipeline.as_ref().zip(args.step.as_ref()) {
+                let (location, step, pipeline) = lake_options::read_step(file, step)?;
+                (location, step, pipeline.kafka)
+            } else {
+                let mut location = args.catalog.location(args.url.clone());
+                location.format = args.table_format.map(TableFormatArg::format);
+                let step = pipeline::Lake {
+                    partition: args.partitions.clone(),
+                    key: args.key.clone(),
+                    ..pipeline::Lake::default()
+                };
+                (location, step, None)
+            };
+        let pipeline::Lake { partition: partition_dirs, roll, retain, from: topics, key, .. } = step;
         let roll =
             Roll { size: args.roll_bytes.unwrap_or(roll.size), age: args.roll_age.unwrap_or(roll.age) };
         let topic_arg = args.topic.as_ref().map(|topic| topic.0.clone());
         let is_line_input =
-            !args.check && !args.compact && !args.expire && !matches!(args.input, RowSource::Topics(_));
+            !args.check && !args.compact && !args.expire && matches!(args.input, RowSource::Input(_));
         if args.row_input.is_given() && (args.messages || !is_line_input) {
             return Err(Error::invalid(
                 "reading arguments",
@@ -144,24 +177,19 @@ impl Job {
         };
         let schema = args.row_schema.as_ref().map(load_schema).transpose()?;
         let retain = args.retain.or(retain);
-        Ok(Self { url, partition_dirs, roll, retain, topic, topics, kafka, schema })
+        Ok(Self {
+            location,
+            key,
+            keeps_changes: args.keep_changes,
+            partition_dirs,
+            roll,
+            retain,
+            topic,
+            topics,
+            kafka,
+            schema,
+        })
     }
-}
-
-type StepSettings = (String, Vec<Partition>, Roll, Option<Span>, Vec<String>, Option<Kafka>);
-
-fn load_step(file: &cli::Input, step: &str) -> cli::Result<StepSettings> {
-    let pipeline = file.parse_document(pipeline::parse)?;
-    let lake = pipeline.sink(step, "lake", |sink| match sink {
-        Sink::Lake(lake) => Some(lake),
-        _ => None,
-    });
-    let lake = lake.invalid(format!("reading {file}"))?.clone();
-    let url = match lake.url.strip_prefix("env:") {
-        Some(name) => std::env::var(name).invalid(format!("reading the URL of {step} from {}", lake.url))?,
-        None => lake.url,
-    };
-    Ok((url, lake.partition, lake.roll, lake.retain, lake.from, pipeline.kafka))
 }
 
 impl Job {

@@ -12,29 +12,32 @@ use process::StopSignal;
 
 use crate::Args;
 use crate::job::{RowSource, declared_columns};
-use crate::run::{CommitTrigger, Loader, Row, RowOrigin};
+use crate::loader::{CommitTrigger, Loader};
+use crate::row::{Row, RowOrigin};
 
 /// The maximum length of a line.
 const MAX_LINE_BYTES: usize = 16 << 20;
 
 /// Loads all lines of the input into the lake.
 pub(crate) fn load(
-    loader: &mut Loader,
+    loader: &mut dyn Loader<'_>,
     input: &Input,
     args: &Args,
     stop: &Arc<StopSignal>,
 ) -> cli::Result<()> {
-    loader.declare_columns(&declared_columns()?);
+    let topic = loader.run().job.topic.as_deref();
+    if let Some(topic) = topic {
+        loader.run().declare_columns(topic, &declared_columns()?);
+        loader.open_topic(topic, 0)?;
+    }
     let mut has_read_input = false;
     let mut lines = LineReader::new(args.row_input.open(input, stop)?, MAX_LINE_BYTES)
-        .with_name_checker(loader.job.expected_fields(args.messages));
+        .with_name_checker(loader.run().job.expected_fields(args.messages));
     let context = format!("reading {}", args.input);
     let mut resume_state = ResumeState::new(loader, args, BatchId::current()?);
     let mut is_interrupted = false;
-    if let Some(topic) = loader.job.topic.as_ref().filter(|topic| loader.lake.has_topic(topic)) {
-        // Open the partition's writer early, to report mismatched columns or partitioning before reading any
-        // input.
-        loader.partition_writer(topic, &resume_state.source)?;
+    if let Some(topic) = topic {
+        loader.check_layout(topic, &resume_state.source)?;
     }
     loop {
         while let Some(line) = lines.next_line() {
@@ -44,7 +47,9 @@ pub(crate) fn load(
         loader.commit_if_due()?;
         let wakeup = match lines.input() {
             input if input.has_buffered_data() => Wakeup::Input,
-            input => wait_for_input(input.as_fd(), stop, loader.time_until_commit()).unavailable(&context)?,
+            input => {
+                wait_for_input(input.as_fd(), stop, loader.run().time_until_commit()).unavailable(&context)?
+            }
         };
         match wakeup {
             Wakeup::Input => {}
@@ -56,9 +61,9 @@ pub(crate) fn load(
         }
         let filled = lines.fill();
         if !std::mem::replace(&mut has_read_input, true)
-            && let Some(columns) = lines.input().columns()
+            && let Some((topic, columns)) = topic.zip(lines.input().columns())
         {
-            loader.declare_columns(&columns);
+            loader.run().declare_columns(topic, &columns);
         }
         match filled {
             Ok(true) => {}
@@ -72,7 +77,8 @@ pub(crate) fn load(
     }
     if is_interrupted {
         loader.commit_all(CommitTrigger::Early)?;
-        let stored_rows_text = if loader.batch.is_some() { "nothing of this batch" } else { "what was read" };
+        let stored_rows_text =
+            if loader.run().batch.is_some() { "nothing of this batch" } else { "what was read" };
         return Err(Error::unavailable(
             context,
             format!("{}; {stored_rows_text} is in the lake", stop.reason()),
@@ -88,17 +94,17 @@ pub(crate) fn load(
     Ok(())
 }
 
-fn load_line(loader: &mut Loader, line: &Line, resume: &mut ResumeState) -> cli::Result<()> {
+fn load_line(loader: &mut dyn Loader<'_>, line: &Line, resume: &mut ResumeState) -> cli::Result<()> {
     if line.bytes.trim_ascii().is_empty() && !line.is_too_long() {
         return Ok(());
     }
-    loader.counts.rows_read += 1;
-    let job = loader.job;
+    loader.run().counts.rows_read += 1;
+    let job = loader.run().job;
     let Some(topic) = &job.topic else { return load_message(loader, line, resume) };
     let offset = resume.base_offset + line.number - 1;
     resume.checksum = resume.checksum.map(|checksum| checksum.followed_by(offset, line.bytes));
     if offset < resume.stored_end_offset {
-        loader.counts.duplicate_rows += 1;
+        loader.run().counts.duplicate_rows += 1;
         return resume.verify_line(offset, line.bytes);
     }
     resume.require_verified()?;
@@ -115,7 +121,7 @@ fn load_line(loader: &mut Loader, line: &Line, resume: &mut ResumeState) -> cli:
 
 /// Loads a line that is a Kafka message, whose value is the row. The message needs an offset, so that
 /// duplicates can be detected.
-fn load_message(loader: &mut Loader, line: &Line, resume: &ResumeState) -> cli::Result<()> {
+fn load_message(loader: &mut dyn Loader<'_>, line: &Line, resume: &ResumeState) -> cli::Result<()> {
     let context = || format!("reading {} line {}", resume.input_name, line.number);
     if line.is_too_long() {
         return Err(Error::invalid(context(), "longer than 16 MiB"));
@@ -135,10 +141,11 @@ fn load_message(loader: &mut Loader, line: &Line, resume: &ResumeState) -> cli::
     let origin = RowOrigin::Line { bytes: line.bytes, name: &resume.input_name };
     let identity = RowIdentity::Message(fingerprint);
     let row = Row { offset, number: line.number, origin, identity, value: value.unwrap_or_default() };
-    let stored = loader.lake.committed_offsets(topic, &partition);
+    loader.open_topic(topic, 0)?;
+    let stored = loader.committed_offsets(topic, &partition);
     if let Some(stored) = stored.filter(|stored| (stored.from..stored.to).contains(&offset)) {
         row.require_held(&stored.identity, topic, &partition)?;
-        loader.counts.duplicate_rows += 1;
+        loader.run().counts.duplicate_rows += 1;
         return Ok(());
     }
     loader.write_row(topic, &partition, row)
@@ -162,14 +169,15 @@ struct ResumeState {
 impl ResumeState {
     /// Looks up the input in the lake. An `--into` batch is appended after the previous one, unless the lake
     /// already has it.
-    fn new(loader: &mut Loader, args: &Args, batch: Option<BatchId>) -> Self {
-        let batch =
-            batch.filter(|_| loader.job.topic.is_some() && args.input == RowSource::Input(cli::Input::Stdin));
+    fn new(loader: &mut dyn Loader<'_>, args: &Args, batch: Option<BatchId>) -> Self {
+        let batch = batch.filter(|_| {
+            loader.run().job.topic.is_some() && args.input == RowSource::Input(cli::Input::Stdin)
+        });
         let source_arg = args.source.as_ref().map(|source| &source.0);
         let source =
             source_arg.or(batch.as_ref().map(|batch| &batch.stream)).cloned().unwrap_or("0".to_owned());
         let stored_offsets =
-            loader.job.topic.as_ref().and_then(|topic| loader.lake.committed_offsets(topic, &source));
+            loader.run().job.topic.as_ref().and_then(|topic| loader.committed_offsets(topic, &source));
         let stored_end_offset = stored_offsets.map_or(0, |stored_offsets| stored_offsets.to);
         let batch = batch.map(|batch| batch.to_string());
         let has_batch =
@@ -186,7 +194,7 @@ impl ResumeState {
             last_sha256: stored_offsets.and_then(|stored_offsets| stored_offsets.last_sha256.clone()),
             is_verified: args.append || batch.is_some() || stored_end_offset == 0,
         };
-        loader.batch = batch;
+        loader.run().batch = batch;
         resume_state
     }
 

@@ -1,4 +1,4 @@
-//! Writes rows to a lake of Parquet files.
+//! Writes rows to a lake of Parquet files or Iceberg tables.
 //!
 //! It reads one JSON object a line, or a CSV, TSV, Parquet or Avro file. It writes Parquet files into folders,
 //! adds them to the lake's log, and prints a record for each file added.
@@ -37,6 +37,8 @@
 //! no consumer group. It runs until a signal arrives; with `--until end`, it ends when it has read all
 //! messages that were there at the start.
 //!
+//! With `--schema-registry`, Avro and Protobuf messages are decoded, and their schemas give the types.
+//!
 //! A topic that was deleted and created again is refused. It is recognized by its ID, or by the last message
 //! that the lake has. With `--messages`, it is recognized by an offset that comes again with another message.
 //!
@@ -56,7 +58,7 @@
 //! When a type changes, the earlier files of a topic of up to 256 MiB and 1000 files are rewritten. For a
 //! larger one, each run warns until you use `--compact`; lake-query(1) reads it in the meantime.
 //!
-//! Change records are stored as they are, with the columns `op`, `before` and `after`. If `--partition` or
+//! In a Parquet lake, change records are stored as they are, with the columns `op`, `before` and `after`. If `--partition` or
 //! `--row-schema` names a field that is inside their row, the run ends with status 2, even with `--reject`.
 //!
 //! # Folders
@@ -92,6 +94,51 @@
 //! see rows twice while files are swapped, and after a kill until the next `--compact` or `--expire`.
 //! Releases without these options refuse a lake once a file was rewritten or expired.
 //!
+//! # Iceberg
+//! With `--table-format iceberg`, each topic is an Apache Iceberg table (format version 2), which Spark, Trino,
+//! Athena and `PyIceberg` read. Its name is the topic's in lowercase, with `_` for `.` and `-`. A commit is one
+//! snapshot, and stores its offsets in the table's properties. Later runs find the format by themselves.
+//!
+//! ```console
+//! $ lake-sink --topic payments --url file:tables --table-format iceberg --partition 'dt=day(ts)' --in payments.ndjson
+//! {"record":"lake-file","file":"payments/data/dt=2026-01-01/[..].parquet","rows":5,"bytes":[..],"topic":"payments","partition":"0","first_offset":0,"last_offset":4,"commit":1}
+//! ```
+//!
+//! `--catalog glue` or `--catalog URL` keeps the tables in the AWS Glue Data Catalog or a REST catalog, whose URL
+//! may have the parameters `warehouse`, `scope` and `oauth2-server-uri`. `--url` is then the place for new tables.
+//! Files are always reached with your own AWS credentials. Without a catalog, a table is the folder `URL/TABLE`,
+//! and cannot be moved.
+//!
+//! `--partition` is hidden partitioning: queries filter by the column itself. Another value applies to new files,
+//! and without it a table keeps its own. New columns and more digits before the point change only the schema.
+//! Any other new type replaces the column, and rewrites the table in the same commit; a key or partition column
+//! cannot do that. A column without a declared type appears with its first value. Other engines may rename and
+//! drop columns. Nested and binary columns of their tables stay null, and such a table cannot be compacted here.
+//!
+//! `--compact` merges small files and applies deletes. `--expire` removes snapshots that are older than
+//! `--retain`, but no current row, and after three days the files that a killed run has left. Run both daily.
+//! Without `--topic` they leave out tables that other programs have created.
+//!
+//! To convert a Parquet lake, stop its writers and copy it. They then continue at the same offsets:
+//!
+//! ```sh
+//! lake-sink --in lake:s3://data/lake --url s3://data/tables --catalog glue --namespace shop
+//! ```
+//!
+//! # Changes
+//! An Iceberg table with a key follows its source: the inserts, updates, deletes and truncates of db-extract(1)
+//! and Debezium are applied, and so are tombstones. A plain row replaces the one with its key. `--key` names the
+//! key of a new table; `db-extract --mode cdc --into` passes that of its source.
+//!
+//! ```sh
+//! db-extract --url postgres://app@db/shop --table orders --mode cdc --slot orders --state orders.state --into 'lake-sink --topic orders --url s3://data/tables --table-format iceberg'
+//! ```
+//!
+//! Old rows become position deletes. To find them, each commit reads the key columns of the files whose range of
+//! the first key column has a changed value. A column that the source drops or renames keeps its old values.
+//! These end the run even with `--reject`: a truncated partition, and Debezium's truncate in a topic with several
+//! partitions. Equality deletes of other writers are refused.
+//!
 //! # Buckets
 //! Credentials, region and endpoint are found as by the AWS CLI, never in the URL, and sessions are renewed.
 //! Failed requests are retried. A killed run can leave parts of a large file that you cannot see, but pay for:
@@ -104,19 +151,23 @@
 //!
 //! # Exit status
 //! 0 all rows are in the lake, or were rejected to a file; 1 more rows were rejected than `--max-reject`
-//! allows, another run has committed the same rows, or `--compact` skipped a damaged file;
+//! allows, another run has committed the same rows, an update lacked its old row, or
+//! `--compact` skipped a damaged file;
 //! 2 invalid argument, document or lake, or a bad row
 //! without `--reject`; 3 interrupted, another run is active, or the disk is full: try again.
 
-// `Job` holds the validated options, and `storage` opens the lake. `lines` (a file or pipe) and `topics`
-// (Kafka) pass rows to `Loader` (in `run`), which determines each topic's columns, writes each partition's
-// files, and commits them. `check` implements `--check`, and `maintain` `--compact` and `--expire`.
+// `Job` holds the validated options. `lines` (a file or pipe) and `topics` (Kafka) pass rows to a `Loader`:
+// that of `parquet` or of `iceberg`. `check` and `maintain` implement `--check`, `--compact` and `--expire`
+// for Parquet lakes.
 mod check;
+mod decode;
+mod iceberg;
 mod job;
 mod lines;
+mod loader;
 mod maintain;
-mod run;
-mod storage;
+mod parquet;
+mod row;
 mod topic_identity;
 mod topics;
 
@@ -125,9 +176,15 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use clap::Parser;
-use cli::{Context, Out};
+use cli::{Context, Error, Out};
+use lake_options::{Access, OpenLake};
 use pipeline::{Partition, Size, Span};
 use process::StopSignal;
+
+use crate::iceberg::load::IcebergLoader;
+use crate::job::RowSource;
+use crate::loader::{Loader, RunState};
+use crate::parquet::ParquetLoader;
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -149,15 +206,24 @@ struct Args {
     /// Remove rows older than --retain, and replaced files
     #[arg(long, group = "maintenance", conflicts_with_all = NOT_WITH_MAINTENANCE)]
     expire: bool,
-    /// Age at which --expire removes rows [default: never]
+    /// Age at which --expire removes rows [default: never], or Iceberg snapshots [default: 5d]
     #[arg(long, value_name = "TIME", requires = "maintenance")]
     retain: Option<Span>,
-    /// Input: a file, standard input if `-`, topic:NAME,…, or topics for those of the step
+    /// Input: a file, standard input if `-`, topic:NAME,…, topics for those of the step, or lake:URL
     #[arg(long = "in", value_name = "SOURCE", default_value = "-")]
-    input: job::RowSource,
+    input: RowSource,
     /// URL of the lake: `file:PATH` or `s3://BUCKET/PREFIX`
-    #[arg(long, value_name = "URL", required_unless_present = "pipeline")]
+    #[arg(long, value_name = "URL", required_unless_present_any = ["pipeline", "catalog"])]
     url: Option<String>,
+    /// Format of a new lake [default: iceberg with --catalog, else parquet]
+    #[arg(long, value_name = "FORMAT")]
+    table_format: Option<job::TableFormatArg>,
+    /// Key columns of an Iceberg table: changes are applied, and a row replaces the one with its key
+    #[arg(long, value_name = "COLUMNS", value_delimiter = ',')]
+    key: Vec<String>,
+    /// Store change records as rows of an Iceberg table, instead of applying them
+    #[arg(long, conflicts_with = "key")]
+    keep_changes: bool,
     /// Topic of the rows
     #[arg(long, value_name = "NAME")]
     topic: Option<job::Topic>,
@@ -165,7 +231,7 @@ struct Args {
     #[arg(long = "partition", value_name = "KEY", value_delimiter = ',')]
     partitions: Vec<Partition>,
     /// Take the lake and its folders from this pipeline document
-    #[arg(long, value_name = "FILE", requires = "step", conflicts_with_all = ["url", "partitions"])]
+    #[arg(long, value_name = "FILE", requires = "step", conflicts_with_all = ["url", "partitions", "table_format", "key"])]
     pipeline: Option<cli::Input>,
     /// Name of the step in the document
     #[arg(long, value_name = "NAME", requires = "pipeline")]
@@ -208,6 +274,10 @@ struct Args {
     #[command(flatten)]
     clock: cli::ClockArgs,
     #[command(flatten)]
+    catalog: lake_options::CatalogArgs,
+    #[command(flatten)]
+    registry: schema_registry_options::RegistryArgs,
+    #[command(flatten)]
     row_input: row_options::RowInputArgs,
 }
 
@@ -236,12 +306,45 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let job = job::Job::from_args(args)?;
     let stop = StopSignal::on_signals().and_then(|stop| stop.with_deadline(args.brokers.deadline()));
     let stop = Arc::new(stop.context("catching signals")?);
-    let lake = storage::open(&job.url, &args.place, &stop, args.check)?;
-    if args.check {
-        return check::check(&lake, &job.url, out);
+    let spool_dir = args.place.spool.clone().unwrap_or_else(std::env::temp_dir);
+    let access = Access { aws: &args.place.aws, catalog: &args.catalog, spool_dir, stop: &stop };
+    let is_maintenance = args.compact || args.expire;
+    match (access.open(&job.location, args.check)?, &args.input) {
+        (OpenLake::Parquet(lake), _) if args.check => check::check(&lake, &job.location.to_string(), out),
+        (OpenLake::Parquet(lake), _) if is_maintenance => maintain::maintain(&job, *lake, args, &stop, out),
+        (OpenLake::Parquet(_), input) if !job.key.is_empty() || matches!(input, RowSource::Lake(_)) => {
+            Err(Error::invalid("reading arguments", "--key and --in lake:URL need Iceberg tables")
+                .hint("use --table-format iceberg, with a URL that is not a Parquet lake"))
+        }
+        (OpenLake::Parquet(lake), _) => {
+            let run = RunState::new(&job, args, &stop, out)?;
+            load(&mut ParquetLoader::new(run, *lake, job.topic.is_some()), args, &stop)
+        }
+        (OpenLake::Iceberg(catalog), _) if args.check => iceberg::maintain::check(&job, &catalog, args, out),
+        (OpenLake::Iceberg(catalog), _) if is_maintenance => {
+            iceberg::maintain::maintain(&job, &catalog, args, &stop, out)
+        }
+        (OpenLake::Iceberg(catalog), input) => {
+            let mut loader = IcebergLoader::new(RunState::new(&job, args, &stop, out)?, catalog);
+            let RowSource::Lake(url) = input else { return load(&mut loader, args, &stop) };
+            let only_topic = args.topic.as_ref().map(|topic| &*topic.0);
+            let result =
+                iceberg::convert::convert(&mut loader, &access.open_parquet(url, false)?, url, only_topic);
+            loader.run().finish(result, args)
+        }
     }
-    if args.compact || args.expire {
-        return maintain::maintain(&job, lake, args, &stop, out);
+}
+
+/// Loads the lines or the topics of `--in`.
+fn load(loader: &mut dyn Loader<'_>, args: &Args, stop: &Arc<StopSignal>) -> cli::Result {
+    let job = loader.run().job;
+    let result = match &args.input {
+        RowSource::Input(input) => lines::load(loader, input, args, stop),
+        RowSource::Topics(topics) if !topics.is_empty() => topics::load(loader, topics, args, stop),
+        RowSource::Topics(_) | RowSource::Lake(_) => topics::load(loader, &job.topics, args, stop),
+    };
+    if result.is_ok() {
+        loader.after_commit();
     }
-    run::run(&job, lake, args, &stop, out)
+    loader.run().finish(result, args)
 }

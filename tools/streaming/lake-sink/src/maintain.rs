@@ -30,7 +30,7 @@ pub(crate) fn maintain(
     let now_ms = i64::try_from(now.as_millis()).unwrap_or(i64::MAX);
     let mut answer = Answer::Yes;
     for topic in selected_topics(job, &lake, args)? {
-        let context = format!("maintaining {topic} in the lake {}", job.url);
+        let context = format!("maintaining {topic} in the lake {}", job.location);
         let mut maintenance = Maintenance::start(&mut lake, &topic).context(&context)?;
         // Expiry comes first, so that no file is merged only to be removed.
         if args.expire {
@@ -52,6 +52,7 @@ pub(crate) fn maintain(
             expired_files,
             expired_rows,
             purged_files,
+            expired_snapshots: None,
         })?;
         out.flush()?;
         if stop.is_requested() {
@@ -65,7 +66,7 @@ pub(crate) fn maintain(
 fn selected_topics(job: &Job, lake: &Lake, args: &Args) -> cli::Result<Vec<String>> {
     let mut topics: Vec<_> = lake.partitions().map(|(topic, _, _)| topic.to_owned()).collect();
     topics.dedup();
-    let context = format!("maintaining the lake {}", job.url);
+    let context = format!("maintaining the lake {}", job.location);
     match &args.topic {
         _ if topics.is_empty() => Err(Error::invalid(context, "none found")),
         Some(topic) if topics.contains(&topic.0) => Ok(vec![topic.0.clone()]),

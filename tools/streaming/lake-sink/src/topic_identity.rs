@@ -5,9 +5,10 @@ use std::time::{Duration, Instant};
 
 use cli::Error;
 use kafka::{Connection, Consumer, Event, Isolation, TopicPartition};
-use lake::{Lake, MessageFingerprint};
+use lake::MessageFingerprint;
 use process::StopSignal;
 
+use crate::loader::Loader;
 use crate::topics::map_kafka_error;
 
 /// Returns the error for a topic that is another one than the lake has, as `evidence` shows.
@@ -27,10 +28,13 @@ pub(crate) fn fingerprint(message: &kafka::Message) -> MessageFingerprint {
 }
 
 /// Fails if the lake has rows of `topic` from a topic with another ID.
-pub(crate) fn require_same_id(lake: &Lake, topic: &str, id: &str, context: &str) -> cli::Result<()> {
-    let held = lake.partitions().filter(|(name, _, _)| *name == topic);
-    let mut held_ids = held.filter_map(|(_, _, offsets)| offsets.identity.topic_id.as_deref());
-    match held_ids.find(|held_id| *held_id != id) {
+pub(crate) fn require_same_id(
+    loader: &dyn Loader<'_>,
+    topic: &str,
+    id: &str,
+    context: &str,
+) -> cli::Result<()> {
+    match loader.held_topic_ids(topic).into_iter().find(|held_id| *held_id != id) {
         Some(held_id) => Err(recreated_error(
             context,
             &format!("{topic} has the ID {id}, but the lake has rows of {held_id}"),
@@ -42,7 +46,7 @@ pub(crate) fn require_same_id(lake: &Lake, topic: &str, id: &str, context: &str)
 /// Reads the given offsets, at which the lake's last messages were, and fails if another message is there.
 /// This recognizes a topic if the broker or the lake has no ID for it.
 pub(crate) fn require_same_messages(
-    lake: &Lake,
+    loader: &dyn Loader<'_>,
     connection: &Connection,
     mut offsets: BTreeMap<TopicPartition, i64>,
     timeout: Duration,
@@ -79,7 +83,7 @@ pub(crate) fn require_same_messages(
         }
         consumer.pause(&partition).map_err(map_kafka_error(context))?;
         // A later message proves nothing: log compaction may have removed the one that the lake has.
-        if let Some(held) = lake.committed_offsets(&partition.topic, &partition.partition.to_string())
+        if let Some(held) = loader.committed_offsets(&partition.topic, &partition.partition.to_string())
             && let Some(found) = found.filter(|found| found.offset < held.to)
             && held.identity.contradicts(&found)
         {

@@ -7,12 +7,13 @@ use std::time::{Duration, Instant};
 use cli::{Context, Error};
 use fault::{Fault, FaultKind};
 use kafka::{Consumer, Event, Isolation, TopicPartition};
-use lake::{CommittedOffsets, RowIdentity};
+use lake::CommittedOffsets;
 use process::StopSignal;
 
 use crate::Args;
-use crate::run::{CommitTrigger, Loader, Row, RowOrigin};
-use crate::topic_identity::{fingerprint, recreated_error, require_same_id, require_same_messages};
+use crate::decode::MessageDecoder;
+use crate::loader::{CommitTrigger, Loader};
+use crate::topic_identity::{recreated_error, require_same_id, require_same_messages};
 
 /// The maximum number of messages polled between two checks of the timers.
 const MAX_POLL_MESSAGES: u32 = 1000;
@@ -36,7 +37,7 @@ impl PartitionState {
 /// Loads messages until a signal arrives or, with `--until end`, up to the current end offsets. The lake
 /// provides the start offsets, so no consumer group is needed.
 pub(crate) fn load(
-    loader: &mut Loader,
+    loader: &mut dyn Loader<'_>,
     topics: &[String],
     args: &Args,
     stop: &Arc<StopSignal>,
@@ -45,19 +46,20 @@ pub(crate) fn load(
     let stop_signal = Arc::clone(stop);
     let connection = args
         .brokers
-        .connection(loader.job.kafka.as_ref())?
+        .connection(loader.run().job.kafka.as_ref())?
         .with_stop_check(move || stop_signal.is_requested());
     let cluster = connection.cluster().map_err(map_kafka_error(&context))?;
     let mut partitions = Vec::new();
     for topic in topics {
+        let count_before = partitions.len();
         partitions
             .extend(cluster.wait_for_topic(topic).map_err(map_kafka_error(&context))?.topic_partitions());
+        loader.open_topic(topic, partitions.len() - count_before)?;
         if let Some(id) = cluster.topic_id(topic).map_err(map_kafka_error(&context))? {
-            require_same_id(&loader.lake, topic, &id, &context)?;
-            loader.topic_ids.insert(topic.clone(), id);
+            require_same_id(loader, topic, &id, &context)?;
+            loader.run().topic_ids.insert(topic.clone(), id);
         }
     }
-    loader.divide_buffer(partitions.len());
     let start_offsets = cluster.start_offsets(&partitions).map_err(map_kafka_error(&context))?;
     let end_offsets = if args.until.is_some() {
         cluster.settled_end_offsets(&partitions)
@@ -70,11 +72,10 @@ pub(crate) fn load(
     for partition in partitions {
         let start_offset = start_offsets.get(&partition).copied().unwrap_or_default();
         let name = partition.partition.to_string();
-        let stored = loader.lake.committed_offsets(&partition.topic, &name);
+        let has_topic_id = loader.run().topic_ids.contains_key(&partition.topic);
+        let stored = loader.committed_offsets(&partition.topic, &name);
         let stored_offset = stored.map(|stored| i64::try_from(stored.to).unwrap_or(i64::MAX));
-        let has_same_id = |stored: &&CommittedOffsets| {
-            stored.identity.topic_id.is_some() && loader.topic_ids.contains_key(&partition.topic)
-        };
+        let has_same_id = |stored: &&CommittedOffsets| stored.identity.topic_id.is_some() && has_topic_id;
         let last_message =
             stored.filter(|stored| !has_same_id(stored)).and_then(|stored| stored.identity.last_message);
         let last_offset = last_message.and_then(|message| i64::try_from(message.offset).ok());
@@ -105,7 +106,7 @@ pub(crate) fn load(
             .insert(partition, PartitionState { name, next_offset, end_offset, is_at_eof: false });
     }
     require_same_messages(
-        &loader.lake,
+        loader,
         &connection,
         last_message_offsets,
         args.stall_timeout.into(),
@@ -129,16 +130,17 @@ pub(crate) fn load(
 }
 
 fn consume(
-    loader: &mut Loader,
+    loader: &mut dyn Loader<'_>,
     consumer: &Consumer,
     states: &mut BTreeMap<TopicPartition, PartitionState>,
     args: &Args,
-    stop: &StopSignal,
+    stop: &Arc<StopSignal>,
     context: &str,
 ) -> cli::Result<()> {
+    let mut decoder = MessageDecoder::new(loader.run().job, args, stop)?;
     let mut last_message_at = Instant::now();
     let mut message_number = 0;
-    let mut expected_fields = loader.job.expected_fields(false);
+    let mut expected_fields = loader.run().job.expected_fields(false);
     while !stop.is_requested() && !states.values().all(PartitionState::is_done) {
         let mut has_messages = false;
         for _ in 0..MAX_POLL_MESSAGES {
@@ -160,18 +162,8 @@ fn consume(
                         continue;
                     }
                     state.next_offset = offset + 1;
-                    loader.counts.rows_read += 1;
-                    let offset = u64::try_from(offset).unwrap_or_default();
-                    let message_value = message.value().unwrap_or_default();
-                    expected_fields.observe_row(message_value);
-                    let row = Row {
-                        offset,
-                        number: message_number,
-                        origin: RowOrigin::Message(&message),
-                        identity: RowIdentity::Message(fingerprint(&message)),
-                        value: message_value,
-                    };
-                    loader.write_row(&partition.topic, &state.name, row)?;
+                    loader.run().counts.rows_read += 1;
+                    decoder.load(loader, &message, &state.name, message_number, &mut expected_fields)?;
                 }
                 Event::PartitionEof(partition, offset) => {
                     if let Some(state) = states.get_mut(&partition) {

@@ -109,7 +109,17 @@ pub(crate) fn add_processors(
         }
         _ => errors.extend(add_cleaning_processors(&mut chain, pipeline, source)),
     }
-    let key = &pipeline.topics[&source.to].key;
+    let topic = &pipeline.topics[&source.to];
+    if topic.format != pipeline::ValueFormat::Json {
+        errors.push(format!("topics.{}.format: this flow writes only JSON", source.to));
+    }
+    if topic.partitioner == Some(pipeline::Partitioner::Crc32) {
+        errors.push(format!(
+            "topics.{}.partitioner: NiFi partitions by murmur2, as Java's clients do",
+            source.to
+        ));
+    }
+    let key = &topic.key;
     if key.len() > 1 || key.iter().any(|key| !is_literal(key)) {
         errors.push(format!("topics.{}.key: in NiFi a key is one field, without `${{` and `#{{`", source.to));
     }

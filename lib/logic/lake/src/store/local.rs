@@ -69,6 +69,19 @@ impl LocalStore {
         Ok(outcome)
     }
 
+    /// Copies a file to `name`, which must not exist. The copy is not atomic.
+    pub(super) fn upload(&self, mut source: &fs::File, name: &str) -> Result<()> {
+        let path = self.path(name);
+        create_dir_durably(path.parent().unwrap_or(Path::new(".")))?;
+        let mut file = fs::File::create_new(&path).map_err(io_error(&path))?;
+        let copied = source.rewind().and_then(|()| std::io::copy(&mut source, &mut file));
+        if let Err(error) = copied.and_then(|_| file.sync_all()) {
+            let _ = fs::remove_file(&path);
+            return Err(io_error(&path)(error));
+        }
+        Ok(files::sync_directory(&path)?)
+    }
+
     /// Opens a file for reading.
     pub(super) fn open(&self, name: &str) -> Result<fs::File> {
         let path = self.path(name);

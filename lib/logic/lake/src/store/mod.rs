@@ -88,6 +88,27 @@ impl Store {
         Ok(outcome)
     }
 
+    /// Stores a file under a unique name, to which nothing refers yet.
+    pub(crate) fn upload(&self, file: &fs::File, name: &str) -> Result<()> {
+        match &self.0 {
+            Backend::Local(store) => store.upload(file, name),
+            // If the name exists, the response to an earlier attempt was lost.
+            Backend::S3(store) => store.upload(file, name).map(drop),
+        }
+    }
+
+    /// Lists the names of the top-level directories.
+    pub(crate) fn list_directories(&self) -> Result<Vec<String>> {
+        match &self.0 {
+            Backend::Local(store) => {
+                let mut names = store.list_names("")?;
+                names.retain(|name| store.0.join(name).is_dir());
+                Ok(names)
+            }
+            Backend::S3(store) => store.list_directories(),
+        }
+    }
+
     /// Returns whether the stored file `name` has the same content as a spool file.
     pub(crate) fn has_same_content(&self, name: &str, spool_path: &Path) -> Result<bool> {
         match &self.0 {

@@ -20,7 +20,7 @@ use crate::log::parse_entry_number;
 use crate::{Error, Result};
 
 /// Connection settings for an S3 bucket.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct S3Options {
     /// The credentials, region, endpoint and transport.
     pub aws: aws::Options,
@@ -128,6 +128,11 @@ impl S3Store {
 
     pub(super) fn publish(&self, spool_path: &Path, name: &str) -> Result<CreateOutcome> {
         let file = fs::File::open(spool_path).map_err(io_error(spool_path))?;
+        self.upload(&file, name)
+    }
+
+    pub(super) fn upload(&self, file: &fs::File, name: &str) -> Result<CreateOutcome> {
+        let spool_path = &self.options.spool_dir;
         let length = file.metadata().map_err(io_error(spool_path))?.len();
         let read_part = |offset: u64| -> Result<Bytes> {
             let mut buffer = vec![0; usize::try_from(PART_BYTES.min(length - offset)).unwrap_or(usize::MAX)];
@@ -332,20 +337,39 @@ impl S3Store {
     /// Lists the keys that start with `prefix`, with their sizes.
     fn list_objects(&self, prefix: &str) -> Result<Vec<(String, u64)>> {
         let mut keys = Vec::new();
+        self.list_pages(&[("list-type", "2"), ("prefix", prefix)], |page| {
+            let sizes =
+                xml::element_texts(page, "Size").into_iter().map(|size| size.parse().unwrap_or_default());
+            keys.extend(xml::element_texts(page, "Key").into_iter().zip(sizes));
+        })?;
+        Ok(keys)
+    }
+
+    /// Lists the names of the top-level directories.
+    pub(super) fn list_directories(&self) -> Result<Vec<String>> {
+        let mut names = Vec::new();
+        self.list_pages(&[("delimiter", "/"), ("list-type", "2"), ("prefix", &self.prefix)], |page| {
+            let prefixes = xml::element_texts(page, "Prefix");
+            let directories =
+                prefixes.iter().filter_map(|prefix| prefix.strip_prefix(&self.prefix)?.strip_suffix('/'));
+            names.extend(directories.map(str::to_owned));
+        })?;
+        Ok(names)
+    }
+
+    fn list_pages(&self, query: &[(&str, &str)], mut on_page: impl FnMut(&str)) -> Result<()> {
         let mut continuation: Option<String> = None;
         loop {
-            let mut query = vec![("list-type", "2"), ("prefix", prefix)];
+            let mut query = query.to_vec();
             if let Some(token) = &continuation {
                 query.insert(0, ("continuation-token", token));
             }
             let page = self
                 .fetch_text(&S3Request { name: None, query: &query, ..S3Request::new("GET", "") }, "_log/")?;
-            let sizes =
-                xml::element_texts(&page, "Size").into_iter().map(|size| size.parse().unwrap_or_default());
-            keys.extend(xml::element_texts(&page, "Key").into_iter().zip(sizes));
+            on_page(&page);
             continuation = xml::element_text(&page, "NextContinuationToken");
             if xml::element_text(&page, "IsTruncated").as_deref() != Some("true") {
-                return Ok(keys);
+                return Ok(());
             }
             if continuation.is_none() {
                 return Err(self.malformed_response("_log/"));

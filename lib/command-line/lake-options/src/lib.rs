@@ -1,0 +1,242 @@
+//! Command-line options that open a lake: Parquet files with a commit log, or Iceberg tables.
+//!
+//! A command flattens [`CatalogArgs`], takes a [`Location`] from them or from [`read_step`], and opens it
+//! through an [`Access`]. Without a catalog, the format of an existing lake is found from its files.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use aws_options::{AwsArgs, AwsConnection};
+use cli::{Context, Error};
+use fault::{FailureReason, SecretRef};
+use lake::iceberg::{Catalog, CatalogOptions, FileIo, RestLogin, RestOptions};
+use lake::{Lake, S3Options, Store};
+use pipeline::{Pipeline, Sink, TableFormat};
+use process::{Retry, StopSignal};
+
+/// The number of directories in which Iceberg tables are looked for, to find the format of a lake.
+const MAX_PROBED_DIRECTORIES: usize = 100;
+
+/// The options for an Iceberg catalog.
+#[derive(Clone, Debug, clap::Args)]
+#[command(next_help_heading = "Iceberg options")]
+pub struct CatalogArgs {
+    /// Catalog of the tables: glue, or the URL of a REST catalog [default: none]
+    #[arg(long, value_name = "glue|URL", conflicts_with = "pipeline")]
+    catalog: Option<String>,
+    /// Namespace in the catalog, or database in Glue [default: default]
+    #[arg(long, value_name = "NAME", requires = "catalog")]
+    namespace: Option<String>,
+    /// Bearer token for a REST catalog, from a variable or a file
+    #[arg(long, value_name = "env:NAME|file:PATH")]
+    catalog_token: Option<SecretRef>,
+    /// OAuth client ID and secret for a REST catalog, as ID:SECRET in a variable or a file
+    #[arg(long, value_name = "env:NAME|file:PATH", conflicts_with = "catalog_token")]
+    catalog_credential: Option<SecretRef>,
+}
+
+/// Where a lake is, and what is known about its format.
+#[derive(Clone, Debug, Default)]
+pub struct Location {
+    /// `file:PATH` or `s3://BUCKET/PREFIX`; a catalog can do without.
+    pub url: Option<String>,
+    /// The format that the user asks for.
+    pub format: Option<TableFormat>,
+    catalog: Option<String>,
+    namespace: Option<String>,
+    /// The login of a pipeline document, which the options override.
+    token: Option<SecretRef>,
+    credential: Option<SecretRef>,
+}
+
+impl std::fmt::Display for Location {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let catalog = self.catalog.as_deref().and_then(|catalog| catalog.split('?').next());
+        f.write_str(self.url.as_deref().or(catalog).unwrap_or_default())
+    }
+}
+
+impl Location {
+    /// Whether the lake's tables are in a catalog.
+    pub fn has_catalog(&self) -> bool {
+        self.catalog.is_some()
+    }
+}
+
+impl CatalogArgs {
+    /// Returns the location of the lake at `url`, in the catalog that the options name.
+    pub fn location(&self, url: Option<String>) -> Location {
+        Location {
+            url,
+            catalog: self.catalog.clone(),
+            namespace: self.namespace.clone(),
+            ..Location::default()
+        }
+    }
+
+    fn login(&self, location: &Location) -> cli::Result<Option<RestLogin>> {
+        let (token, credential) = match (&self.catalog_token, &self.catalog_credential) {
+            (None, None) => (&location.token, &location.credential),
+            options => options,
+        };
+        let token = token.as_ref().map(cli::read_secret).transpose()?;
+        let credential = credential.as_ref().map(cli::read_secret).transpose()?;
+        Ok(token.map(RestLogin::Token).or(credential.map(RestLogin::ClientCredentials)))
+    }
+}
+
+/// Reads a lake step of a pipeline document.
+///
+/// # Errors
+/// Fails if the document is invalid or has no such step, or a variable that it refers to is not set.
+pub fn read_step(file: &cli::Input, step: &str) -> cli::Result<(Location, pipeline::Lake, Pipeline)> {
+    let pipeline = file.parse_document(pipeline::parse)?;
+    let lake = pipeline.sink(step, "lake", |sink| match sink {
+        Sink::Lake(lake) => Some(lake),
+        _ => None,
+    });
+    let lake = lake.invalid(format!("reading {file}"))?.clone();
+    let url = match lake.url.strip_prefix("env:") {
+        Some(name) => std::env::var(name).invalid(format!("reading the URL of {step} from {}", lake.url))?,
+        None => lake.url.clone(),
+    };
+    let resolve = |catalog: &String| match catalog.parse() {
+        Ok(reference) => cli::read_secret(&reference),
+        Err(_) => Ok(catalog.clone()),
+    };
+    let catalog = lake.catalog.as_ref().map(resolve).transpose()?;
+    let location = Location {
+        url: Some(url),
+        format: Some(lake.format),
+        catalog,
+        namespace: lake.namespace.clone(),
+        token: lake.catalog_token.clone(),
+        credential: lake.catalog_credential.clone(),
+    };
+    Ok((location, lake, pipeline))
+}
+
+/// An open lake.
+pub enum OpenLake {
+    /// Parquet files with a commit log.
+    Parquet(Box<Lake>),
+    /// Iceberg tables.
+    Iceberg(Catalog),
+}
+
+/// The settings with which a lake's storage and catalog are reached.
+pub struct Access<'a> {
+    /// The options for S3 and Glue. Their TLS, proxy and retry settings also apply to a REST catalog.
+    pub aws: &'a AwsArgs,
+    /// The login to a REST catalog.
+    pub catalog: &'a CatalogArgs,
+    /// The directory for temporary files.
+    pub spool_dir: PathBuf,
+    /// The signal that ends retries.
+    pub stop: &'a Arc<StopSignal>,
+}
+
+impl Access<'_> {
+    /// Opens a lake. With `allow_damaged`, a Parquet lake with corrupt log entries is opened too.
+    ///
+    /// # Errors
+    /// Fails if the lake cannot be read, or has another format than the one that is asked for.
+    pub fn open(&self, location: &Location, allow_damaged: bool) -> cli::Result<OpenLake> {
+        let context = format!("opening the lake {location}");
+        let other_format = |format: &str| {
+            Err(Error::invalid(&context, format!("it has the table format {format}"))
+                .hint("a lake has one format: use another URL"))
+        };
+        if location.has_catalog() {
+            if location.format == Some(TableFormat::Parquet) {
+                return Err(Error::invalid("reading arguments", "a catalog holds only Iceberg tables"));
+            }
+            return self.open_catalog(location).map(OpenLake::Iceberg);
+        }
+        let lake = self.open_parquet(location.url.as_deref().unwrap_or_default(), allow_damaged)?;
+        let has_commits = lake.partitions().next().is_some();
+        match (has_commits, location.format) {
+            (true, Some(TableFormat::Iceberg)) => return other_format("parquet"),
+            (true, _) => return Ok(OpenLake::Parquet(Box::new(lake))),
+            (false, Some(TableFormat::Iceberg)) => return self.open_catalog(location).map(OpenLake::Iceberg),
+            (false, _) => {}
+        }
+        // A path that Iceberg cannot name holds no Iceberg tables.
+        if let Ok(catalog) = self.open_catalog(location) {
+            let names = catalog.table_names().context(&context)?;
+            for name in names.iter().filter(|name| !name.contains('=')).take(MAX_PROBED_DIRECTORIES) {
+                if catalog.table(name).context(&context)?.is_some() {
+                    return if location.format.is_some() {
+                        other_format("iceberg")
+                    } else {
+                        Ok(OpenLake::Iceberg(catalog))
+                    };
+                }
+            }
+        }
+        Ok(OpenLake::Parquet(Box::new(lake)))
+    }
+
+    /// Opens a lake of Parquet files with a commit log.
+    ///
+    /// # Errors
+    /// Fails if the lake cannot be read.
+    pub fn open_parquet(&self, url: &str, allow_damaged: bool) -> cli::Result<Lake> {
+        let context = format!("opening the lake {url}");
+        let options =
+            url.starts_with("s3://").then(|| s3_options(self.aws, self.spool_dir.clone(), self.stop));
+        let store = Store::from_url(url, options.transpose()?).context(&context)?;
+        if allow_damaged { Lake::open_skipping_corrupt(store) } else { Lake::open(store) }.context(context)
+    }
+
+    fn open_catalog(&self, location: &Location) -> cli::Result<Catalog> {
+        let retry = Retry::new(Duration::from_millis(200), Duration::from_secs(5))
+            .stop(Arc::clone(self.stop))
+            .max_attempts(self.aws.max_attempts());
+        let options = match location.catalog.as_deref() {
+            None => CatalogOptions::Directory,
+            Some("glue") => {
+                let service = aws::Service::new(aws::GLUE, self.aws.connection(aws::GLUE)?.options);
+                CatalogOptions::Glue(
+                    Box::new(service.map_err(|reason| Error::invalid("reading arguments", reason))?),
+                    retry,
+                )
+            }
+            Some(url) if url.starts_with("https://") || url.starts_with("http://") => {
+                CatalogOptions::Rest(Box::new(RestOptions {
+                    url: url.to_owned(),
+                    login: self.catalog.login(location)?,
+                    http: self.aws.tls.client_options(&self.aws.proxy)?,
+                    request_timeout: self.aws.request_timeout(),
+                    retry,
+                }))
+            }
+            Some(_) => {
+                return Err(Error::invalid(
+                    "reading arguments",
+                    "the catalog is neither glue nor an HTTP URL",
+                ));
+            }
+        };
+        let (aws, spool_dir, stop) = (self.aws.clone(), self.spool_dir.clone(), Arc::clone(self.stop));
+        let io = FileIo::new(self.spool_dir.clone(), move || {
+            s3_options(&aws, spool_dir.clone(), &stop).map_err(|error| FailureReason {
+                hint: error.hint_text().map(str::to_owned),
+                ..FailureReason::new("auth", error.kind(), error.to_string())
+            })
+        });
+        Catalog::open(
+            options,
+            location.namespace.as_deref().unwrap_or("default"),
+            location.url.as_deref(),
+            io,
+        )
+        .context(format!("opening the lake {location}"))
+    }
+}
+
+fn s3_options(aws: &AwsArgs, spool_dir: PathBuf, stop: &Arc<StopSignal>) -> cli::Result<S3Options> {
+    let AwsConnection { options, max_attempts } = aws.connection(aws::S3)?;
+    Ok(S3Options { aws: options, spool_dir, max_attempts, stop: Arc::clone(stop) })
+}

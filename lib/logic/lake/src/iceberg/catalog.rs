@@ -1,0 +1,185 @@
+//! Catalogs, which map a table's name to its current metadata and change it atomically.
+
+mod directory;
+mod glue;
+mod rest;
+
+use std::sync::Arc;
+
+use iceberg_spec::{TableMetadata, Update};
+use serde_json::Value;
+
+pub use rest::{RestLogin, RestOptions};
+
+use super::file_io::{FileIo, normalize};
+use super::{Result, Table, TableDefinition, corrupt, now_ms, unsupported};
+use crate::error::io_error;
+
+/// The kind of a catalog, and how to reach it.
+pub enum CatalogOptions {
+    /// No catalog: each table is a directory with numbered metadata files.
+    Directory,
+    /// An Iceberg REST catalog.
+    Rest(Box<RestOptions>),
+    /// The AWS Glue Data Catalog, and the retry policy for its requests.
+    Glue(Box<aws::Service>, process::Retry),
+}
+
+/// The tables of one namespace.
+#[derive(Clone)]
+pub struct Catalog {
+    pub(super) backend: Arc<dyn Backend>,
+    pub(super) io: Arc<FileIo>,
+    /// The directory in which new tables are placed; `None` lets a REST catalog decide.
+    location: Option<String>,
+}
+
+/// One version of a table, as its catalog has it.
+pub(super) struct Version {
+    pub(super) metadata: TableMetadata,
+    pub(super) metadata_location: String,
+    /// What the backend needs to replace this version and no other.
+    pub(super) token: Value,
+}
+
+pub(super) trait Backend: Send + Sync {
+    /// Returns the names of all possible tables.
+    fn list(&self) -> Result<Vec<String>>;
+
+    fn load(&self, name: &str) -> Result<Option<Version>>;
+
+    /// Creates a table, unless it exists. The catalog may assign other field IDs.
+    fn create(&self, name: &str, metadata: &TableMetadata) -> Result<()>;
+
+    /// Applies the updates to `base`. Returns `None` if that is no longer the current version. After `None` or
+    /// an error they may have been applied all the same, if a response was lost.
+    fn commit(&self, name: &str, base: &Version, updates: &[Update]) -> Result<Option<Version>>;
+
+    /// Lets readers find a version that a killed writer committed.
+    fn repair(&self, _version: &Version) -> Result<()> {
+        Ok(())
+    }
+
+    /// Removes numbered metadata files that have left the metadata log and are older than `before_ms`. Returns
+    /// their number.
+    fn remove_old_versions(&self, _version: &Version, _before_ms: i64) -> Result<u64> {
+        Ok(0)
+    }
+}
+
+impl Catalog {
+    /// Opens a catalog. `url` is `file:PATH` or `s3://BUCKET/PREFIX`.
+    ///
+    /// # Errors
+    /// Fails if the URL is invalid, a directory catalog has none, or a REST catalog does not answer.
+    pub fn open(options: CatalogOptions, namespace: &str, url: Option<&str>, io: FileIo) -> Result<Self> {
+        let (io, location) = (Arc::new(io), url.map(absolute_uri).transpose()?);
+        let backend: Arc<dyn Backend> = match options {
+            CatalogOptions::Directory => {
+                let root =
+                    location.clone().ok_or_else(|| unsupported("a lake without a catalog needs a URL"))?;
+                Arc::new(directory::Directory { root, io: Arc::clone(&io) })
+            }
+            CatalogOptions::Rest(options) => Arc::new(rest::Rest::connect(*options, namespace)?),
+            CatalogOptions::Glue(service, retry) => Arc::new(glue::Glue {
+                service: *service,
+                retry,
+                database: namespace.to_owned(),
+                io: Arc::clone(&io),
+            }),
+        };
+        Ok(Self { backend, io, location })
+    }
+
+    /// Returns the name of a topic's table. Glue and Athena know only lowercase letters, digits and `_`.
+    pub fn table_name(topic: &str) -> String {
+        topic.replace(['.', '-'], "_").to_lowercase()
+    }
+
+    /// Returns the names that [`Self::table`] may find, sorted.
+    ///
+    /// # Errors
+    /// Fails if the catalog cannot be read.
+    pub fn table_names(&self) -> Result<Vec<String>> {
+        let mut names = self.backend.list()?;
+        names.sort_unstable();
+        Ok(names)
+    }
+
+    /// Loads a table. Returns `None` if there is none of this name.
+    ///
+    /// # Errors
+    /// Fails if the catalog or the table's metadata cannot be read.
+    pub fn table(&self, name: &str) -> Result<Option<Table>> {
+        Ok(self.backend.load(name)?.map(|version| Table::new(self.clone(), name, version)))
+    }
+
+    /// Loads the table to which a topic's rows are written. Returns `None` if it does not exist yet.
+    ///
+    /// # Errors
+    /// As [`Self::table`], and if the table belongs to another topic.
+    pub fn topic_table(&self, topic: &str) -> Result<Option<Table>> {
+        let Some(table) = self.table(&Self::table_name(topic))? else { return Ok(None) };
+        if let Some(owner) = table.topic().filter(|owner| *owner != topic) {
+            let reason = format!("the table {} holds the topic {owner}", table.name());
+            return Err(unsupported(reason).hint("use another namespace, URL or topic name").into());
+        }
+        self.backend.repair(&table.version)?;
+        Ok(Some(table))
+    }
+
+    /// Creates an empty table for a topic. If another writer is faster, its table is returned.
+    ///
+    /// # Errors
+    /// Fails if the definition is invalid, or the catalog refuses it.
+    pub fn create_table(&self, topic: &str, definition: &TableDefinition) -> Result<Table> {
+        let name = Self::table_name(topic);
+        let location = self.location.as_ref().map(|root| format!("{root}/{name}")).unwrap_or_default();
+        let (schema, spec) = definition.initial_layout()?;
+        let mut metadata =
+            TableMetadata::new(uuid::Uuid::new_v4().to_string(), location, schema, spec, now_ms());
+        metadata.properties.insert(super::table::TOPIC_PROPERTY.to_owned(), topic.to_owned());
+        self.backend.create(&name, &metadata)?;
+        self.topic_table(topic)?
+            .ok_or_else(|| unsupported(format!("the name {name} is taken, but not by a table")).into())
+    }
+
+    /// Returns the access to the tables' files.
+    pub fn io(&self) -> &Arc<FileIo> {
+        &self.io
+    }
+}
+
+/// Makes a lake's URL absolute, since other engines find the files by it.
+fn absolute_uri(url: &str) -> Result<String> {
+    let Some(path) = url.strip_prefix("file:").filter(|path| !path.is_empty()) else {
+        if !url.starts_with("s3://") {
+            return Err(crate::Error::InvalidUrl(url.to_owned()).into());
+        }
+        return normalize(url.trim_end_matches('/'));
+    };
+    let path = std::path::Path::new(path.strip_prefix("//").unwrap_or(path));
+    let mut absolute = std::path::PathBuf::new();
+    for component in std::path::absolute(path).map_err(io_error(path))?.components() {
+        absolute.push(component);
+        if component == std::path::Component::ParentDir {
+            absolute = absolute.canonicalize().map_err(io_error(path))?;
+        }
+    }
+    normalize(absolute.to_str().ok_or_else(|| crate::Error::InvalidUrl(url.to_owned()))?)
+}
+
+fn parse_metadata(uri: &str, content: &[u8]) -> Result<TableMetadata> {
+    if content.starts_with(b"\x1f\x8b") {
+        let reason = format!("{uri}: compressed metadata is not supported");
+        return Err(unsupported(reason)
+            .hint("set the table's write.metadata.compression-codec to none")
+            .into());
+    }
+    let json = serde_json::from_slice(content).map_err(|error| corrupt(uri, error))?;
+    TableMetadata::from_json(json).map_err(|error| corrupt(uri, error))
+}
+
+fn encode_metadata(uri: &str, metadata: &TableMetadata) -> Result<Vec<u8>> {
+    serde_json::to_vec(metadata).map_err(|error| corrupt(uri, error))
+}

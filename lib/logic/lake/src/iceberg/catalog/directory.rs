@@ -1,0 +1,149 @@
+//! Tables without a catalog, in the layout of Iceberg's Hadoop tables: `metadata/vN.metadata.json`.
+//!
+//! A commit creates the next number, only if it is free. `version-hint.text` follows, and may lag.
+
+use std::sync::Arc;
+
+use iceberg_spec::{TableMetadata, Update};
+
+use super::{Backend, Version, encode_metadata, parse_metadata};
+use crate::iceberg::file_io::{FileIo, normalize};
+use crate::iceberg::{Result, now_ms, unsupported};
+
+pub(super) struct Directory {
+    pub(super) root: String,
+    pub(super) io: Arc<FileIo>,
+}
+
+impl Directory {
+    fn metadata_uri(&self, name: &str, number: u64) -> String {
+        format!("{}/{name}/metadata/v{number}.metadata.json", self.root)
+    }
+
+    fn metadata_names(&self, location: &str, prefix: &str) -> Result<Vec<String>> {
+        Ok(self.io.directory(location)?.list_names("metadata", prefix)?)
+    }
+
+    fn version_numbers(&self, location: &str) -> Result<Vec<u64>> {
+        let parse = |name: &String| name.strip_prefix('v')?.strip_suffix(".metadata.json")?.parse().ok();
+        let mut numbers: Vec<_> = self.metadata_names(location, "v")?.iter().filter_map(parse).collect();
+        numbers.sort_unstable();
+        Ok(numbers)
+    }
+
+    fn hinted_number(&self, location: &str) -> Result<Option<u64>> {
+        let hint = self.io.find(&hint_uri(location))?;
+        Ok(hint.and_then(|hint| std::str::from_utf8(&hint).ok()?.trim().parse().ok()))
+    }
+
+    /// Reads the last of the consecutive versions from `number`; `None` if that one does not exist.
+    fn latest_from(&self, name: &str, number: u64) -> Result<Option<(u64, Vec<u8>)>> {
+        let mut latest = None;
+        for number in number.. {
+            let Some(content) = self.io.find(&self.metadata_uri(name, number))? else { break };
+            latest = Some((number, content));
+        }
+        Ok(latest)
+    }
+
+    fn write_version(&self, name: &str, number: u64, metadata: TableMetadata) -> Result<Option<Version>> {
+        let metadata_location = self.metadata_uri(name, number);
+        if !self.io.create(&metadata_location, &encode_metadata(&metadata_location, &metadata)?)? {
+            return Ok(None);
+        }
+        self.io.replace(&hint_uri(&metadata.location), number.to_string().as_bytes())?;
+        Ok(Some(Version { metadata, metadata_location, token: number.into() }))
+    }
+}
+
+fn hint_uri(location: &str) -> String {
+    format!("{location}/metadata/version-hint.text")
+}
+
+fn number_of(version: &Version) -> u64 {
+    version.token.as_u64().unwrap_or_default()
+}
+
+/// Returns whether two URIs name one directory, if need be through symbolic links.
+fn is_same_directory(left: &str, right: &str) -> bool {
+    let real_path = |uri: &str| std::fs::canonicalize(uri.strip_prefix("file://")?).ok();
+    left == right || real_path(left).is_some_and(|path| Some(path) == real_path(right))
+}
+
+impl Backend for Directory {
+    fn list(&self) -> Result<Vec<String>> {
+        Ok(self.io.directory(&self.root)?.list_directories()?)
+    }
+
+    fn load(&self, name: &str) -> Result<Option<Version>> {
+        let location = format!("{}/{name}", self.root);
+        let mut latest = None;
+        if let Some(number) = self.hinted_number(&location)? {
+            latest = self.latest_from(name, number)?;
+        }
+        if latest.is_none()
+            && let Some(number) = self.version_numbers(&location)?.pop()
+        {
+            latest = self.latest_from(name, number)?;
+        }
+        let Some((number, content)) = latest else { return Ok(None) };
+        let metadata_location = self.metadata_uri(name, number);
+        let metadata = parse_metadata(&metadata_location, &content)?;
+        if !is_same_directory(normalize(&metadata.location)?.trim_end_matches('/'), &location) {
+            let reason = format!("the table {name} was moved or copied from {}", metadata.location);
+            return Err(unsupported(reason)
+                .hint("Iceberg stores absolute paths: use it at that location")
+                .into());
+        }
+        Ok(Some(Version { metadata, metadata_location, token: number.into() }))
+    }
+
+    fn create(&self, name: &str, metadata: &TableMetadata) -> Result<()> {
+        let is_catalog_version = |name: &String| name.ends_with(".metadata.json");
+        if self.metadata_names(&metadata.location, "0")?.iter().any(is_catalog_version) {
+            let reason = format!("{} is a table of a catalog", metadata.location);
+            return Err(unsupported(reason).hint("name the catalog with --catalog").into());
+        }
+        self.write_version(name, 1, metadata.clone()).map(drop)
+    }
+
+    fn commit(&self, name: &str, base: &Version, updates: &[Update]) -> Result<Option<Version>> {
+        let metadata = base.metadata.updated(updates, &base.metadata_location, now_ms());
+        self.write_version(name, number_of(base) + 1, metadata)
+    }
+
+    fn repair(&self, version: &Version) -> Result<()> {
+        let (location, number) = (&version.metadata.location, number_of(version));
+        // A higher number is right if another writer has committed meanwhile.
+        let is_current = match self.hinted_number(location)? {
+            Some(hinted) if hinted > number => {
+                self.io.find(&format!("{location}/metadata/v{hinted}.metadata.json"))?.is_some()
+            }
+            hinted => hinted == Some(number),
+        };
+        if !is_current {
+            self.io.replace(&hint_uri(location), number.to_string().as_bytes())?;
+        }
+        Ok(())
+    }
+
+    fn remove_old_versions(&self, version: &Version, before_ms: i64) -> Result<u64> {
+        let location = &version.metadata.location;
+        let oldest_logged =
+            number_of(version).saturating_sub(version.metadata.previous_files().count() as u64);
+        let mut removed = 0;
+        // Oldest first, so that the versions stay consecutive. A number must stay taken for as long as a
+        // writer could still try to commit it.
+        for number in self.version_numbers(location)?.into_iter().take_while(|number| *number < oldest_logged)
+        {
+            let uri = format!("{location}/metadata/v{number}.metadata.json");
+            let Some(content) = self.io.find(&uri)? else { continue };
+            if parse_metadata(&uri, &content)?.last_updated_ms >= before_ms {
+                break;
+            }
+            self.io.remove(&uri)?;
+            removed += 1;
+        }
+        Ok(removed)
+    }
+}

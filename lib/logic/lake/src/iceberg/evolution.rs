@@ -1,0 +1,198 @@
+//! Derives a table's schema and partition spec, and their later versions.
+
+use iceberg_spec::{Field, PartitionField, PartitionSpec, TableMetadata, Transform, Type, Update};
+use pipeline::{Partition, PartitionSource};
+
+use super::layout::{Layout, column_type, new_field};
+use super::{Result, unsupported};
+use crate::Schema;
+
+/// The columns, key and partitioning of a new table.
+#[derive(Clone, Debug)]
+pub struct TableDefinition<'a> {
+    /// The columns.
+    pub schema: &'a Schema,
+    /// The key columns; empty for a table to which rows are only appended.
+    pub key: &'a [String],
+    /// The partitioning. A level by topic is ignored, since each topic has its own table.
+    pub partitioning: &'a [Partition],
+}
+
+impl TableDefinition<'_> {
+    pub(super) fn initial_layout(&self) -> Result<(iceberg_spec::Schema, PartitionSpec)> {
+        let fields = (1..).zip(self.schema.columns()).map(|(id, column)| new_field(id, column)).collect();
+        let mut schema = iceberg_spec::Schema { fields, ..iceberg_spec::Schema::default() };
+        schema.identifier_field_ids = key_field_ids(&schema, self.key)?;
+        for field in &mut schema.fields {
+            field.required = schema.identifier_field_ids.contains(&field.id);
+        }
+        let mut fields = partition_fields(&schema, self.partitioning)?;
+        (1000..).zip(&mut fields).for_each(|(id, field)| field.field_id = id);
+        Ok((schema, PartitionSpec { spec_id: 0, fields }))
+    }
+}
+
+fn find_field<'a>(schema: &'a iceberg_spec::Schema, name: &str, purpose: &str) -> Result<&'a Field> {
+    schema.field_named(name).ok_or_else(|| {
+        let names: Vec<_> = schema.fields.iter().map(|field| &*field.name).collect();
+        unsupported(format!("no column {name} for the {purpose}"))
+            .hint(format!("there are: {}", names.join(", ")))
+            .into()
+    })
+}
+
+pub(super) fn key_field_ids(schema: &iceberg_spec::Schema, key: &[String]) -> Result<Vec<i32>> {
+    let field_id = |name: &String| match find_field(schema, name, "key")? {
+        Field { field_type: field_type @ (Type::Float | Type::Double | Type::Other(_)), .. } => {
+            Err(unsupported(format!("the column {name} is a {field_type}, which cannot be a key")).into())
+        }
+        field => Ok(field.id),
+    };
+    key.iter().map(field_id).collect()
+}
+
+/// Returns the partition fields, without their IDs.
+fn partition_fields(
+    schema: &iceberg_spec::Schema,
+    partitioning: &[Partition],
+) -> Result<Vec<PartitionField>> {
+    let mut fields: Vec<PartitionField> = Vec::new();
+    for level in partitioning {
+        let (source, transform) = match &level.source {
+            PartitionSource::Topic => continue,
+            PartitionSource::Field(source) => (source, Transform::Identity),
+            PartitionSource::Day(source) => (source, Transform::Day),
+            PartitionSource::Hour(source) => (source, Transform::Hour),
+        };
+        let source_id = find_field(schema, source, "partitioning")?.id;
+        let field = PartitionField { source_id, field_id: 0, name: level.name.clone(), transform };
+        field.result_type(schema)?;
+        let is_own_name = field.transform == Transform::Identity && level.name == *source;
+        if !is_own_name && schema.field_named(&level.name).is_some() {
+            return Err(unsupported(format!("the partition {level} has the name of a column")).into());
+        }
+        let is_time = |field: &PartitionField| field.transform != Transform::Identity;
+        if fields.iter().any(|other| other.source_id == source_id && is_time(other) == is_time(&field)) {
+            let reason = format!("Iceberg partitions by {source} only once");
+            return Err(unsupported(reason)
+                .hint("keep the finest level; queries by day still use it")
+                .into());
+        }
+        fields.push(field);
+    }
+    Ok(fields)
+}
+
+/// Returns the spec for a partitioning: an existing one if it is equivalent. Without levels, the table keeps
+/// its partitioning.
+pub(super) fn spec_for(metadata: &TableMetadata, partitioning: &[Partition]) -> Result<PartitionSpec> {
+    let mut fields = partition_fields(metadata.schema(), partitioning)?;
+    let is_equivalent = |left: &PartitionField, right: &PartitionField| {
+        (left.source_id, &left.transform) == (right.source_id, &right.transform)
+    };
+    let matches = |spec: &&PartitionSpec| {
+        spec.fields.len() == fields.len()
+            && spec.fields.iter().zip(&fields).all(|(left, right)| is_equivalent(left, right))
+    };
+    let mut candidates = std::iter::once(metadata.default_spec()).chain(&metadata.partition_specs);
+    if let Some(spec) = candidates.find(|spec| fields.is_empty() || matches(spec)) {
+        return Ok(spec.clone());
+    }
+    let mut last_id = metadata.last_partition_id;
+    for field in &mut fields {
+        let mut earlier_fields = metadata.partition_specs.iter().flat_map(|spec| &spec.fields);
+        if let Some(earlier) = earlier_fields.clone().find(|earlier| is_equivalent(earlier, field)) {
+            field.clone_from(earlier);
+            continue;
+        }
+        if earlier_fields.any(|earlier| earlier.name == field.name) {
+            let reason = format!("the table has another partition field named {}", field.name);
+            return Err(unsupported(reason).hint("give the new one another name").into());
+        }
+        last_id += 1;
+        field.field_id = last_id;
+    }
+    let spec_id = metadata.partition_specs.iter().map(|spec| spec.spec_id + 1).max().unwrap_or(0);
+    Ok(PartitionSpec { spec_id, fields })
+}
+
+/// Returns the layout that also holds `columns`. A column whose type Iceberg cannot promote gets a new field
+/// ID, and its old files must be rewritten. Returns the reason if a column cannot change.
+pub(super) fn widened(
+    layout: &Layout,
+    columns: &Schema,
+    key_ids: &[i32],
+    metadata: &TableMetadata,
+    last_column_id: &mut i32,
+) -> std::result::Result<iceberg_spec::Schema, String> {
+    let mut schema = layout.schema.clone();
+    let partition_fields =
+        || metadata.partition_specs.iter().chain([&layout.spec]).flat_map(|spec| &spec.fields);
+    for column in columns.columns() {
+        let name = &column.name;
+        let Some(field) = schema.fields.iter_mut().find(|field| field.name == *name) else {
+            if partition_fields().any(|field| field.name == *name) {
+                return Err(format!("the new column {name} has the name of a partition field"));
+            }
+            *last_column_id += 1;
+            schema.fields.push(new_field(*last_column_id, column));
+            continue;
+        };
+        let current_type = column_type(field)
+            .ok_or_else(|| format!("{name} is a {}, which cannot be written here", field.field_type))?;
+        let wider = new_field(*last_column_id + 1, column);
+        if current_type == column.data_type {
+            continue;
+        }
+        if field.field_type != wider.field_type && field.field_type.is_promotable_to(&wider.field_type) {
+            field.field_type = wider.field_type;
+        } else if key_ids.contains(&field.id)
+            || partition_fields().any(|partition| partition.source_id == field.id)
+        {
+            return Err(format!(
+                "{name} is a key or partition column, so it cannot become {}",
+                column.data_type
+            ));
+        } else {
+            *last_column_id += 1;
+            *field = Field {
+                required: field.required,
+                doc: wider
+                    .doc
+                    .clone()
+                    .or(field.doc.take().filter(|_| current_type != crate::ColumnType::Json)),
+                ..wider
+            };
+        }
+    }
+    Ok(schema)
+}
+
+/// Returns the updates that make a schema, if there is a new one, and a spec the table's current ones.
+pub(super) fn updates_for(
+    schema: Option<&iceberg_spec::Schema>,
+    spec: &PartitionSpec,
+    metadata: &TableMetadata,
+    last_column_id: i32,
+) -> Vec<Update> {
+    let mut updates = Vec::new();
+    if let Some(new) = schema {
+        // Catalogs reuse the ID of an equal schema, and otherwise take the next one.
+        let equal = metadata.schemas().iter().find(|schema| {
+            (&schema.fields, &schema.identifier_field_ids) == (&new.fields, &new.identifier_field_ids)
+        });
+        let next_id = metadata.schemas().iter().map(|schema| schema.schema_id + 1).max().unwrap_or(0);
+        if equal.is_none() {
+            let schema = iceberg_spec::Schema { schema_id: next_id, ..new.clone() };
+            updates.push(Update::AddSchema { schema, last_column_id });
+        }
+        updates
+            .push(Update::SetCurrentSchema { schema_id: equal.map_or(next_id, |schema| schema.schema_id) });
+    }
+    // A spec that another engine has made the default in the meantime stays the default.
+    if metadata.spec(spec.spec_id).is_none() {
+        updates.push(Update::AddSpec { spec: spec.clone() });
+        updates.push(Update::SetDefaultSpec { spec_id: spec.spec_id });
+    }
+    updates
+}

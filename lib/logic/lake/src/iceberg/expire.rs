@@ -1,0 +1,112 @@
+//! Removes old snapshots, and the files that nothing refers to any more.
+
+use std::collections::HashSet;
+
+use iceberg_spec::Snapshot;
+
+use super::file_io::{creation_time_ms, normalize};
+use super::{Result, Table, unsupported};
+
+/// The age at which a file that no snapshot names is taken for the remains of a killed run. A younger one may
+/// belong to a commit in progress.
+const ORPHAN_AGE_MS: i64 = 3 * 24 * 3_600_000;
+
+/// What an expiry has removed.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Expiration {
+    /// The number of snapshots.
+    pub snapshots: u64,
+    /// The number of data, delete and metadata files.
+    pub files: u64,
+}
+
+impl Table {
+    /// Removes the snapshots that the retention policy no longer keeps, the files that only they name, and
+    /// old orphans. `max_age_ms` overrides the table's setting. The current rows stay the same.
+    ///
+    /// # Errors
+    /// Fails if the table forbids it, or a manifest cannot be read. Files are removed only after all retained
+    /// snapshots have been read.
+    pub fn expire(&mut self, max_age_ms: Option<i64>, now_ms: i64) -> Result<Expiration> {
+        if self
+            .metadata()
+            .properties
+            .get("gc.enabled")
+            .is_some_and(|value| value.eq_ignore_ascii_case("false"))
+        {
+            return Err(
+                unsupported("the table has gc.enabled=false: other tables may share its files").into()
+            );
+        }
+        let mut expired: Vec<Snapshot> = Vec::new();
+        self.commit_updates(|table| {
+            let expiry = table.metadata().expiry(max_age_ms, now_ms);
+            expired
+                .extend(expiry.snapshot_ids.iter().filter_map(|id| table.metadata().snapshot(*id)).cloned());
+            Ok(expiry.updates())
+        })?;
+        expired.sort_by_key(|snapshot| snapshot.snapshot_id);
+        expired.dedup_by_key(|snapshot| snapshot.snapshot_id);
+        expired.retain(|snapshot| self.metadata().snapshot(snapshot.snapshot_id).is_none());
+        let mut retained = HashSet::new();
+        for snapshot in &self.metadata().snapshots {
+            self.collect_files(snapshot, &mut retained, &mut drop)?;
+        }
+        let (mut seen, mut unused) = (retained.clone(), Vec::new());
+        for snapshot in &expired {
+            // Another expiry may have removed it already; whatever it leaves becomes an orphan.
+            if self.io().find(&snapshot.manifest_list)?.is_some() {
+                self.collect_files(snapshot, &mut seen, &mut |uri| unused.push(uri))?;
+            }
+        }
+        let location = format!("{}/", normalize(self.location())?);
+        // A file outside the table's directory was imported, and is not the table's to remove.
+        unused.retain(|uri| uri.starts_with(&location));
+        let versions = self.metadata().previous_files().chain([&*self.version.metadata_location]);
+        // Unique names are compared without their directory, which a symbolic link may spell differently.
+        let known: HashSet<_> = seen.iter().map(String::as_str).chain(versions).map(file_name).collect();
+        for (path, _) in self.io().directory(&location)?.list_data_files()? {
+            let is_own_kind =
+                [".parquet", ".avro", ".metadata.json"].iter().any(|suffix| path.ends_with(suffix))
+                    && (path.starts_with("data/") || path.starts_with("metadata/"));
+            let is_old = creation_time_ms(file_name(&path))
+                .is_some_and(|created_ms| created_ms < now_ms - ORPHAN_AGE_MS);
+            if is_own_kind && is_old && !known.contains(file_name(&path)) {
+                unused.push(format!("{location}{path}"));
+            }
+        }
+        unused.iter().try_for_each(|uri| self.io().remove(uri))?;
+        let old_versions = self.catalog.backend.remove_old_versions(&self.version, now_ms - ORPHAN_AGE_MS)?;
+        Ok(Expiration { snapshots: expired.len() as u64, files: unused.len() as u64 + old_versions })
+    }
+
+    /// Adds the URIs of a snapshot's files to `seen`, and passes the new ones to `on_new`.
+    fn collect_files(
+        &self,
+        snapshot: &Snapshot,
+        seen: &mut HashSet<String>,
+        on_new: &mut impl FnMut(String),
+    ) -> Result<()> {
+        let mut add = |uri: &str| {
+            let uri = normalize(uri).unwrap_or_else(|_| uri.to_owned());
+            let is_new = seen.insert(uri.clone());
+            if is_new {
+                on_new(uri);
+            }
+            is_new
+        };
+        add(&snapshot.manifest_list);
+        for manifest in self.manifests_of(snapshot)? {
+            if add(&manifest.manifest_path) {
+                for entry in self.read_live_entries(&manifest)? {
+                    add(&entry.file.file_path);
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+fn file_name(uri: &str) -> &str {
+    uri.rsplit('/').next().unwrap_or(uri)
+}

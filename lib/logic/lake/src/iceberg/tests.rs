@@ -1,0 +1,217 @@
+//! Tests of whole operations on tables in a temporary directory. The end-to-end tests read such tables with
+//! `PyIceberg` and Spark.
+
+use std::collections::BTreeMap;
+
+use super::data_reader::DataReader;
+use super::*;
+use crate::cell::Cell;
+use crate::{CommittedOffsets, Schema};
+
+const TARGET_BYTES: u64 = 1 << 20;
+const DAY_MS: i64 = 86_400_000;
+
+struct Fixture {
+    catalog: Catalog,
+    directory: tempfile::TempDir,
+}
+
+impl Fixture {
+    fn new(columns: &str, key: &[&str], partitioning: &[&str]) -> Self {
+        let directory = tempfile::tempdir().unwrap();
+        let io = FileIo::new(directory.path().to_owned(), || Err(unsupported("no S3")));
+        let url = format!("file:{}", directory.path().display());
+        let catalog = Catalog::open(CatalogOptions::Directory, "", Some(&url), io).unwrap();
+        let key: Vec<_> = key.iter().map(ToString::to_string).collect();
+        let partitioning: Vec<_> = partitioning.iter().map(|level| level.parse().unwrap()).collect();
+        catalog
+            .create_table(
+                "t",
+                &TableDefinition { schema: &schema(columns), key: &key, partitioning: &partitioning },
+            )
+            .unwrap();
+        Self { catalog, directory }
+    }
+
+    fn table(&self) -> Table {
+        self.catalog.topic_table("t").unwrap().unwrap()
+    }
+
+    fn writer(&self) -> TableWriter {
+        TableWriter::new(self.table(), &[], &[], TARGET_BYTES).unwrap()
+    }
+
+    /// Commits rows as the input `input`.
+    fn load(&self, input: &str, rows: &[&str]) -> Committed {
+        let mut writer = self.writer();
+        rows.iter().for_each(|row| writer.push(row.as_bytes()).unwrap().unwrap());
+        writer.commit(offsets(input, 1)).unwrap()
+    }
+
+    /// Returns the live rows, sorted, with their cells separated by blanks.
+    fn rows(&self) -> Vec<String> {
+        let (table, mut rows) = (self.table(), Vec::new());
+        for scan in table.scan().unwrap() {
+            let reader = DataReader::open(table.io(), &scan.file).unwrap();
+            let fields = &table.metadata().schema().fields;
+            let columns: Vec<_> = fields.iter().map(|field| reader.column_with_id(field.id)).collect();
+            let text = |cell: &Cell| match cell {
+                Cell::Int(value) => value.to_string(),
+                Cell::Decimal(value) => format!("{value}d"),
+                Cell::Text(text) => text.to_string(),
+                other => format!("{other:?}"),
+            };
+            reader
+                .for_each_row(
+                    &columns,
+                    |_| true,
+                    |position, cells| {
+                        if !scan.deleted_rows.contains(&position) {
+                            rows.push(cells.iter().map(text).collect::<Vec<_>>().join(" "));
+                        }
+                        Ok(())
+                    },
+                )
+                .unwrap();
+        }
+        rows.sort();
+        rows
+    }
+
+    fn parquet_file_count(&self) -> usize {
+        let files = self
+            .catalog
+            .io()
+            .directory(self.directory.path().to_str().unwrap())
+            .unwrap()
+            .list_data_files()
+            .unwrap();
+        files.iter().filter(|(name, _)| name.ends_with("parquet")).count()
+    }
+}
+
+fn schema(json: &str) -> Schema {
+    serde_json::from_str(json).unwrap()
+}
+
+fn offsets(input: &str, to: u64) -> BTreeMap<String, CommittedOffsets> {
+    [(input.to_owned(), CommittedOffsets { to, ..CommittedOffsets::default() })].into()
+}
+
+fn update<'a>(old_row: &'a str, row: &'a str, unchanged: &'a [String]) -> RowChange<'a> {
+    RowChange::Upsert { row: row.as_bytes(), old_row: Some(old_row.as_bytes()), unchanged, is_update: true }
+}
+
+#[test]
+fn writers_of_different_inputs_both_commit_and_of_the_same_input_only_one() {
+    let lake = Fixture::new(r#"{"a":"int"}"#, &[], &[]);
+    let mut writers = [lake.writer(), lake.writer(), lake.writer()];
+    for (number, writer) in writers.iter_mut().enumerate() {
+        writer.push(format!(r#"{{"a":{number}}}"#).as_bytes()).unwrap().unwrap();
+    }
+    writers[0].commit(offsets("x", 1)).unwrap();
+    writers[1].commit(offsets("y", 1)).unwrap();
+    assert!(matches!(writers[2].commit(offsets("x", 1)), Err(Error::Fenced(_))));
+    assert_eq!(lake.rows(), ["0", "1"]);
+}
+
+#[test]
+fn an_update_moves_a_row_between_partitions_and_keys_with_its_unchanged_values() {
+    let lake = Fixture::new(r#"{"id":"int","city":"string","note":"string"}"#, &["id"], &["city"]);
+    lake.load(
+        "a",
+        &[
+            r#"{"id":1,"city":"Oslo","note":"long"}"#,
+            r#"{"id":2,"city":"Oslo"}"#,
+            r#"{"id":3,"city":"Oslo"}"#,
+        ],
+    );
+    let (mut writer, note) = (lake.writer(), ["note".to_owned()]);
+    writer.apply(update(r#"{"id":1}"#, r#"{"id":7,"city":"Rome"}"#, &note)).unwrap();
+    writer.apply(update("{}", r#"{"id":7,"city":"Bern"}"#, &note)).unwrap();
+    writer.push(br#"{"id":1,"city":"Oslo","note":"new"}"#).unwrap().unwrap();
+    writer.apply(RowChange::Delete(br#"{"id":2,"gone":true}"#)).unwrap();
+    writer.apply(update("{}", r#"{"id":9,"city":"Oslo"}"#, &note)).unwrap();
+    assert_eq!(writer.apply(RowChange::Delete(b"{}")).unwrap_err().reason, "the key is missing or null");
+    let committed = writer.commit(offsets("b", 1)).unwrap();
+    assert_eq!((committed.deleted_rows, committed.incomplete_rows), (2, 1));
+    assert_eq!(lake.rows(), ["1 Oslo new", "3 Oslo Null", "7 Bern long", "9 Oslo Null"]);
+    writer.apply(RowChange::Truncate).unwrap();
+    writer.push(br#"{"id":3,"city":"Rome"}"#).unwrap().unwrap();
+    assert_eq!(writer.commit(offsets("b", 2)).unwrap().deleted_rows, 4);
+    assert_eq!(lake.rows(), ["3 Rome Null"]);
+}
+
+#[test]
+fn a_type_that_cannot_be_promoted_rewrites_stored_and_uncommitted_rows() {
+    let lake = Fixture::new(r#"{"n":"int","x":"decimal(4,1)"}"#, &[], &[]);
+    lake.load("a", &[r#"{"n":12,"x":1.5}"#]);
+    let mut writer = lake.writer();
+    writer.widen(&schema(r#"{"x":"decimal(30,1)","new":"string"}"#)).unwrap().unwrap();
+    writer.push(br#"{"n":13,"new":"s"}"#).unwrap().unwrap();
+    assert_eq!(writer.commit(offsets("b", 1)).unwrap().rewritten_files, 0);
+    writer.push(br#"{"n":14}"#).unwrap().unwrap();
+    writer.widen(&schema(r#"{"n":"decimal(22,2)"}"#)).unwrap().unwrap();
+    writer.push(br#"{"n":12.55}"#).unwrap().unwrap();
+    assert_eq!(writer.commit(offsets("b", 2)).unwrap().rewritten_files, 2);
+    assert_eq!(lake.rows(), ["1200d 15d Null", "1255d Null Null", "1300d Null s", "1400d Null Null"]);
+    let ids: Vec<_> = lake.table().metadata().schema().fields.iter().map(|field| field.id).collect();
+    assert_eq!(ids, [4, 2, 3]);
+}
+
+#[test]
+fn a_writer_whose_column_was_replaced_does_not_commit() {
+    let lake = Fixture::new(r#"{"n":"int"}"#, &[], &[]);
+    let (mut stale, mut widening) = (lake.writer(), lake.writer());
+    stale.push(br#"{"n":1}"#).unwrap().unwrap();
+    widening.widen(&schema(r#"{"n":"string"}"#)).unwrap().unwrap();
+    widening.commit(offsets("a", 1)).unwrap();
+    assert_eq!(stale.commit(offsets("b", 1)).unwrap_err().kind(), FaultKind::Unavailable);
+}
+
+#[test]
+fn compaction_does_not_bring_back_a_row_that_was_deleted_meanwhile() {
+    let lake = Fixture::new(r#"{"id":"int","p":"int"}"#, &["id"], &["p"]);
+    lake.load("a", &[r#"{"id":1,"p":1}"#, r#"{"id":2,"p":1}"#, r#"{"id":3,"p":2}"#]);
+    lake.load("b", &[r#"{"id":4,"p":1}"#, r#"{"id":5,"p":2}"#]);
+    let (mut stale, mut writer) = (lake.table(), lake.writer());
+    writer.apply(RowChange::Delete(br#"{"id":1}"#)).unwrap();
+    writer.commit(offsets("c", 1)).unwrap();
+    let first = stale.compact(TARGET_BYTES, || false).unwrap();
+    assert_eq!((first.removed_files, first.added_files.len(), first.conflicts), (2, 1, 1));
+    assert_eq!(lake.table().compact(TARGET_BYTES, || false).unwrap().removed_files, 3);
+    assert_eq!(lake.table().compact(TARGET_BYTES, || false).unwrap(), Compaction::default());
+    assert_eq!(lake.rows(), ["2 1", "3 2", "4 1", "5 2"]);
+}
+
+#[test]
+fn expiry_removes_replaced_files_at_once_and_orphans_only_when_they_are_old() {
+    let lake = Fixture::new(r#"{"a":"int"}"#, &[], &[]);
+    let mut fenced = lake.writer();
+    fenced.push(br#"{"a":0}"#).unwrap().unwrap();
+    for number in 0..105 {
+        lake.load(&number.to_string(), &[r#"{"a":1}"#]);
+    }
+    fenced.commit(offsets("0", 1)).unwrap_err();
+    assert!(lake.table().current_manifests().unwrap().len() <= 33, "small manifests are merged");
+    lake.table().compact(TARGET_BYTES, || false).unwrap();
+    assert_eq!(lake.table().expire(None, now_ms()).unwrap(), Expiration::default());
+    assert_eq!(lake.table().expire(Some(0), now_ms() + DAY_MS).unwrap().snapshots, 105);
+    assert_eq!(lake.parquet_file_count(), 2);
+    lake.table().expire(None, now_ms() + 4 * DAY_MS).unwrap();
+    assert_eq!(lake.parquet_file_count(), 1);
+    assert!(!lake.directory.path().join("t/metadata/v1.metadata.json").exists());
+    assert_eq!((lake.rows().len(), lake.table().offsets().unwrap().len()), (105, 105));
+}
+
+#[test]
+fn finds_the_latest_version_if_the_hint_lags_or_is_missing() {
+    let lake = Fixture::new(r#"{"a":"int"}"#, &[], &[]);
+    lake.load("a", &[r#"{"a":1}"#]);
+    let hint = lake.directory.path().join("t/metadata/version-hint.text");
+    for content in ["1", "", "9"] {
+        std::fs::write(&hint, content).unwrap();
+        assert_eq!(lake.rows(), ["1"], "{content}");
+        assert_eq!(std::fs::read_to_string(&hint).unwrap(), "2");
+    }
+}

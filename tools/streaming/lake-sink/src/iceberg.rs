@@ -1,0 +1,7 @@
+//! The commands for a lake of Iceberg tables.
+
+pub(crate) mod convert;
+pub(crate) mod load;
+pub(crate) mod maintain;
+mod topic_writer;
+mod truncates;

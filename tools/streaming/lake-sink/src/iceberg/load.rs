@@ -1,0 +1,407 @@
+//! Loads rows into Iceberg tables: one for each topic, with all its partitions in one snapshot.
+
+use std::collections::BTreeMap;
+
+use cli::{Context, Error};
+use lake::iceberg::{Catalog, Committed, Table, TableDefinition, TableWriter};
+use lake::{CommittedOffsets, InvalidRow, RowIdentity, Schema, SchemaSampler};
+use message::change::{Decoder, Event};
+use pipeline::Partition;
+use streaming_records::LakeFile;
+
+use super::topic_writer::{Outcome, RowPolicy, TopicWriter, is_change, needs_key, with_record_types};
+use crate::loader::{CommitTrigger, Loader, RunState};
+use crate::row::{Row, SampleRows};
+
+/// Routes rows to the writers of their topics' tables, and commits them.
+pub(crate) struct IcebergLoader<'a> {
+    run: RunState<'a>,
+    catalog: Catalog,
+    /// The open topics; there are few.
+    topics: Vec<TopicState>,
+    pub(super) partitioning: Vec<Partition>,
+    pub(super) keeps_changes: bool,
+}
+
+#[derive(Default)]
+struct TopicState {
+    name: String,
+    /// The writer; `None` until the table exists.
+    writer: Option<TopicWriter>,
+    /// The rows from which the columns of a new table are inferred.
+    sample: SampleRows,
+    committed: BTreeMap<String, CommittedOffsets>,
+    /// The offsets of the inputs that have uncommitted rows.
+    pending: BTreeMap<String, CommittedOffsets>,
+    pending_rows: u64,
+    partition_count: usize,
+}
+
+impl TopicState {
+    /// Drops the uncommitted rows after a failure, so that no later commit claims their offsets.
+    fn abandon(&mut self) {
+        (self.writer, self.pending, self.pending_rows) = (None, BTreeMap::new(), 0);
+    }
+}
+
+impl<'a> IcebergLoader<'a> {
+    pub(crate) fn new(run: RunState<'a>, catalog: Catalog) -> Self {
+        let (partitioning, keeps_changes) = (run.job.partition_dirs.clone(), run.job.keeps_changes);
+        Self { run, catalog, topics: Vec::new(), partitioning, keeps_changes }
+    }
+
+    fn context(&self, topic: &str) -> String {
+        format!("writing {topic} to the lake {}", self.run.job.location)
+    }
+
+    /// Returns the index of a topic, and loads its table the first time.
+    #[inline]
+    fn topic_index(&mut self, topic: &str) -> cli::Result<usize> {
+        if let Some(index) = self.topics.iter().position(|state| state.name == topic) {
+            return Ok(index);
+        }
+        let mut state = TopicState { name: topic.to_owned(), ..TopicState::default() };
+        let job = self.run.job;
+        let table = match (self.catalog.topic_table(topic).context(self.context(topic))?, &job.schema) {
+            (None, Some(schema)) if !job.key.is_empty() || self.run.source_key.is_empty() => {
+                Some(self.create_table(topic, schema, &job.key)?)
+            }
+            (table, _) => table,
+        };
+        if let Some(table) = table {
+            state.committed = table.offsets().context(self.context(topic))?;
+            state.partition_count = state.committed.len();
+            state.writer = Some(self.open_writer(topic, table)?);
+        }
+        self.topics.push(state);
+        Ok(self.topics.len() - 1)
+    }
+
+    fn create_table(&self, topic: &str, schema: &Schema, key: &[String]) -> cli::Result<Table> {
+        let definition = TableDefinition { schema, key, partitioning: &self.partitioning };
+        self.catalog.create_table(topic, &definition).context(self.context(topic))
+    }
+
+    fn open_writer(&self, topic: &str, table: Table) -> cli::Result<TopicWriter> {
+        let (job, context) = (self.run.job, self.context(topic));
+        let mut writer =
+            TableWriter::new(table, &job.key, &self.partitioning, job.roll.size.bytes).context(&context)?;
+        if let Some(requested) = &job.schema {
+            let merged = writer.schema().merged_with(requested);
+            if !merged.is_some_and(|merged| {
+                requested.columns().iter().all(|column| merged.columns().contains(column))
+            }) {
+                return Err(Error::invalid(
+                    &context,
+                    "--row-schema has narrower or other types than its table",
+                ));
+            }
+            writer.widen(requested).context(&context)?.map_err(|reason| Error::invalid(&context, reason))?;
+        }
+        Ok(TopicWriter::new(writer))
+    }
+
+    /// Infers the columns of the sampled rows, and finds out whether they are change records. The schema is
+    /// `None` if no row has a value.
+    fn infer_schema(&self, topic: &str, sample: &SampleRows) -> cli::Result<(Option<Schema>, bool)> {
+        let (mut decoder, mut has_changes, mut rows) = (Decoder::default(), false, Vec::new());
+        for (_, row) in sample.iter() {
+            if self.keeps_changes || !is_change(row.value) {
+                rows.push(row.value.into());
+                continue;
+            }
+            has_changes = true;
+            if let Ok(Some(Event::Row(change))) = decoder.decode(row.value) {
+                rows.extend(change.after.map(|after| std::borrow::Cow::Owned(after.as_bytes().to_vec())));
+            }
+        }
+        let source_types = with_record_types(self.run.source_types(topic), &decoder);
+        let mut sampler = SchemaSampler::with_source_types(source_types.clone());
+        for row in &rows {
+            // An invalid row is reported when it is written.
+            let _ = sampler.add_row(row);
+        }
+        if sampler.is_empty() {
+            return Ok((None, has_changes));
+        }
+        let schema =
+            sampler.provisional_schema().map_err(|reason| Error::invalid(self.context(topic), reason))?;
+        // A column's type cannot change cheaply, so one without values and a declared type is added later.
+        let (mut columns, empty_columns) = (schema.columns().to_vec(), schema.empty_columns());
+        columns.retain(|column| {
+            !empty_columns.contains(&column.name) || source_types.get(&column.name).is_some()
+        });
+        Ok((Schema::new(columns).ok(), has_changes))
+    }
+
+    /// Moves an input's position past a row. Returns false if the table or this run has the row already.
+    #[inline]
+    fn advance(&mut self, index: usize, partition: &str, row: &Row) -> cli::Result<bool> {
+        let state = &mut self.topics[index];
+        let is_first = !state.pending.contains_key(partition) && !state.committed.contains_key(partition);
+        if !state.pending.contains_key(partition) {
+            let from = if matches!(row.identity, RowIdentity::Message(_)) { row.offset } else { 0 };
+            let mut offsets = state.committed.get(partition).cloned().unwrap_or(CommittedOffsets {
+                from,
+                to: from,
+                ..CommittedOffsets::default()
+            });
+            (offsets.last_sha256, offsets.batch) = (None, self.run.batch.clone());
+            if let Some(id) = self.run.topic_ids.get(&state.name) {
+                offsets.identity.topic_id = Some(id.clone());
+            }
+            state.partition_count =
+                state.partition_count.max(partition.parse().map_or(1, |number: usize| number + 1));
+            state.pending.insert(partition.to_owned(), offsets);
+        }
+        let Some(offsets) = state.pending.get_mut(partition) else { return Ok(false) };
+        if row.offset < offsets.from {
+            let reason = format!(
+                "offset {} comes after {}, but a partition's rows must be in order",
+                row.offset, offsets.from
+            );
+            return Err(Error::invalid(row.location(&state.name, partition), reason));
+        }
+        if row.offset < offsets.to {
+            row.require_held(&offsets.identity, &state.name, partition)?;
+            return Ok(false);
+        }
+        offsets.to = row.offset + 1;
+        offsets.identity.observe(row.identity, is_first);
+        Ok(true)
+    }
+
+    /// Whether an input's position is past this row already.
+    #[inline]
+    fn has_passed(&self, index: usize, partition: &str, row: &Row) -> bool {
+        let state = &self.topics[index];
+        state
+            .pending
+            .get(partition)
+            .or_else(|| state.committed.get(partition))
+            .is_some_and(|offsets| row.offset < offsets.to)
+    }
+
+    /// Counts a row by its outcome, and commits if that is due.
+    #[inline]
+    fn settle(
+        &mut self,
+        index: usize,
+        topic: &str,
+        partition: &str,
+        row: &Row,
+        outcome: Outcome,
+    ) -> cli::Result<()> {
+        let may_commit = match outcome {
+            Outcome::Written => true,
+            Outcome::Deleted => self.topics[index].pending_rows.is_multiple_of(1 << 16),
+            Outcome::Invalid(error) => return self.reject_row(topic, partition, row, 0, error),
+            Outcome::Refused { reason, hint } => {
+                return Err(Error::invalid(row.location(topic, partition), reason).hint(hint));
+            }
+        };
+        self.advance(index, partition, row)?;
+        let state = &mut self.topics[index];
+        state.pending_rows += 1;
+        let is_full = state.writer.as_ref().is_some_and(|writer| writer.table.is_full());
+        if may_commit && is_full && self.run.batch.is_none() { self.commit(index) } else { Ok(()) }
+    }
+
+    /// Returns the offsets that a topic's table holds.
+    pub(super) fn held_offsets(&mut self, topic: &str) -> cli::Result<&BTreeMap<String, CommittedOffsets>> {
+        self.topic_index(topic).map(|index| &self.topics[index].committed)
+    }
+
+    /// Commits a topic's rows under other offsets than those that they came with.
+    pub(super) fn commit_as(
+        &mut self,
+        topic: &str,
+        offsets: BTreeMap<String, CommittedOffsets>,
+    ) -> cli::Result<()> {
+        self.finish_sampling(topic)?;
+        let index = self.topic_index(topic)?;
+        self.topics[index].pending = offsets;
+        self.commit(index)
+    }
+
+    fn commit(&mut self, index: usize) -> cli::Result<()> {
+        let context = format!("committing {} to the lake {}", self.topics[index].name, self.run.job.location);
+        let state = &mut self.topics[index];
+        state.pending.retain(|input, offsets| {
+            state.committed.get(input).is_none_or(|committed| committed.to != offsets.to)
+        });
+        let Some(writer) = state.writer.as_mut().filter(|_| !state.pending.is_empty()) else {
+            // Without a table, the changes so far have deleted nothing. Their offsets go with its first commit.
+            self.run.counts.rows_written += std::mem::take(&mut state.pending_rows);
+            return Ok(());
+        };
+        self.run.sync_rejects()?;
+        let offsets = std::mem::take(&mut state.pending);
+        let result = writer.table.commit(offsets.clone());
+        self.run.is_fenced |= matches!(result, Err(lake::iceberg::Error::Fenced(_)));
+        let location = format!("{}/", writer.table.table().metadata().location.trim_end_matches('/'));
+        let table_name = writer.table.table().name().to_owned();
+        let Committed { sequence_number, files, deleted_rows, incomplete_rows, rewritten_files } =
+            result.inspect_err(|_| state.abandon()).context(context)?;
+        self.run.counts.rows_written += std::mem::take(&mut state.pending_rows);
+        let first_offset = offsets
+            .iter()
+            .map(|(input, new)| state.committed.get(input).map_or(new.from, |old| old.to))
+            .min();
+        for file in files {
+            self.run.out.emit(&LakeFile {
+                file: format!(
+                    "{table_name}/{}",
+                    file.file_path.strip_prefix(&location).unwrap_or(&file.file_path)
+                ),
+                rows: file.record_count,
+                bytes: file.file_size_in_bytes,
+                topic: state.name.clone(),
+                partition: offsets.keys().cloned().collect::<Vec<_>>().join(","),
+                first_offset: first_offset.unwrap_or_default(),
+                last_offset: offsets.values().map(|new| new.to.saturating_sub(1)).max().unwrap_or_default(),
+                commit: sequence_number,
+            })?;
+        }
+        state.committed.extend(offsets);
+        if deleted_rows > 0 {
+            cli::verbose(format!("{table_name}: {deleted_rows} rows deleted or replaced"));
+        }
+        if rewritten_files > 0 {
+            cli::info(format!(
+                "{table_name}: a column has a new type; {rewritten_files} earlier files were rewritten"
+            ));
+        }
+        if incomplete_rows > 0 {
+            cli::warn(format!(
+                "{table_name}: {incomplete_rows} updates left out unchanged values, but the table lacks their old row; the values are null"
+            ));
+            self.run.is_incomplete = true;
+        }
+        self.run.out.flush()
+    }
+}
+
+impl<'a> Loader<'a> for IcebergLoader<'a> {
+    fn run(&mut self) -> &mut RunState<'a> {
+        &mut self.run
+    }
+
+    fn open_topic(&mut self, topic: &str, partition_count: usize) -> cli::Result<()> {
+        let index = self.topic_index(topic)?;
+        let state = &mut self.topics[index];
+        state.partition_count = state.partition_count.max(partition_count);
+        Ok(())
+    }
+
+    fn committed_offsets(&self, topic: &str, partition: &str) -> Option<&CommittedOffsets> {
+        self.topics.iter().find(|state| state.name == topic)?.committed.get(partition)
+    }
+
+    fn held_topic_ids(&self, topic: &str) -> Vec<&str> {
+        let offsets =
+            self.topics.iter().filter(|state| state.name == topic).flat_map(|state| state.committed.values());
+        offsets.filter_map(|offsets| offsets.identity.topic_id.as_deref()).collect()
+    }
+
+    #[inline]
+    fn write_row(&mut self, topic: &str, partition: &str, row: Row) -> cli::Result<()> {
+        self.run.note_pending_row();
+        let index = self.topic_index(topic)?;
+        if self.has_passed(index, partition, &row) {
+            self.advance(index, partition, &row)?;
+            self.run.counts.duplicate_rows += 1;
+            return Ok(());
+        }
+        let state = &mut self.topics[index];
+        let Some(writer) = &mut state.writer else {
+            return if state.sample.push(partition, &row) { self.finish_sampling(topic) } else { Ok(()) };
+        };
+        let policy = RowPolicy {
+            source_types: self.run.source_types(topic),
+            may_widen: self.run.job.schema.is_none(),
+            keeps_changes: self.keeps_changes,
+            partition_count: matches!(row.identity, RowIdentity::Message(_)).then_some(state.partition_count),
+        };
+        match writer.write(partition, &row, policy) {
+            Ok(outcome) => self.settle(index, topic, partition, &row, outcome),
+            Err(error) => {
+                state.abandon();
+                Err(error).context(self.context(topic))
+            }
+        }
+    }
+
+    fn reject_row(
+        &mut self,
+        topic: &str,
+        partition: &str,
+        row: &Row,
+        bytes: u64,
+        error: InvalidRow,
+    ) -> cli::Result<()> {
+        self.run.reject(topic, partition, row, bytes, error)?;
+        let index = self.topic_index(topic)?;
+        self.advance(index, partition, row).map(drop)
+    }
+
+    fn finish_sampling(&mut self, topic: &str) -> cli::Result<()> {
+        let index = self.topic_index(topic)?;
+        let sample = std::mem::take(&mut self.topics[index].sample);
+        if sample.is_empty() {
+            return Ok(());
+        }
+        let (schema, has_changes) = self.infer_schema(topic, &sample)?;
+        let job = self.run.job;
+        let key =
+            if job.key.is_empty() && has_changes { self.run.source_key.clone() } else { job.key.clone() };
+        if let Some((partition, row)) =
+            sample.iter().find(|(_, row)| has_changes && key.is_empty() && is_change(row.value))
+        {
+            return self.settle(index, topic, partition, &row, needs_key());
+        }
+        let Some(schema) = job.schema.as_ref().or(schema.as_ref()) else {
+            for (partition, row) in sample.iter() {
+                let reason = ndjson::for_each_field(row.value, |_, _| ()).err().map_or_else(
+                    || "a row without values, and no earlier row had any".to_owned(),
+                    |error| error.to_string(),
+                );
+                let is_no_op = !key.is_empty() && (row.value.is_empty() || is_change(row.value));
+                let outcome = if is_no_op {
+                    Outcome::Written
+                } else {
+                    Outcome::Invalid(InvalidRow { field: None, reason })
+                };
+                self.settle(index, topic, partition, &row, outcome)?;
+            }
+            return Ok(());
+        };
+        let table = self.create_table(topic, schema, &key)?;
+        // Another run may have created the table first, and written rows of the same input.
+        if let Some(input) = table
+            .offsets()
+            .context(self.context(topic))?
+            .into_keys()
+            .find(|input| sample.iter().any(|(partition, _)| partition == input))
+        {
+            self.run.is_fenced = true;
+            return Err(lake::iceberg::Error::Fenced(input)).context(self.context(topic));
+        }
+        self.topics[index].writer = Some(self.open_writer(topic, table)?);
+        sample.iter().try_for_each(|(partition, row)| self.write_row(topic, partition, row))
+    }
+
+    fn commit_all(&mut self, trigger: CommitTrigger) -> cli::Result<()> {
+        // A batch is committed whole or not at all.
+        for index in (0..self.topics.len())
+            .filter(|_| trigger == CommitTrigger::End || self.run.batch.is_none())
+            .collect::<Vec<_>>()
+        {
+            let sampling_result = self.finish_sampling(&self.topics[index].name.clone());
+            self.commit_on_invalid(sampling_result)?;
+            self.commit(index)?;
+        }
+        self.run.oldest_row_at = None;
+        Ok(())
+    }
+}

@@ -1,0 +1,134 @@
+//! Implements `--compact`, `--expire` and `--check` for Iceberg tables.
+
+use std::time::UNIX_EPOCH;
+
+use cli::{Answer, Context, Error, Out};
+use lake::iceberg::{Catalog, Compaction, Table};
+use process::StopSignal;
+use records::{Finding, Severity, Status};
+use streaming_records::LakeMaintenance;
+
+use crate::Args;
+use crate::job::Job;
+
+/// The number of times that a partition is compacted again, if a writer has changed it meanwhile.
+const MAX_COMPACTION_ROUNDS: u32 = 3;
+
+/// Compacts and expires each selected table, and prints a record for each. One that fails does not stop the
+/// others.
+pub(crate) fn maintain(
+    job: &Job,
+    catalog: &Catalog,
+    args: &Args,
+    stop: &StopSignal,
+    out: &mut Out,
+) -> cli::Result {
+    let mut result = Ok(Answer::Yes);
+    for mut table in selected_tables(job, catalog, args)? {
+        let context = format!("maintaining {} in the lake {}", table.name(), job.location);
+        let mut record = LakeMaintenance {
+            topic: table.topic().unwrap_or(table.name()).to_owned(),
+            ..LakeMaintenance::default()
+        };
+        let table_result = maintain_table(&mut table, job, args, stop, &mut record, &context);
+        out.emit(&record)?;
+        out.flush()?;
+        if stop.is_requested() {
+            return Err(Error::unavailable(context, stop.reason()));
+        }
+        if let Err(error) = table_result
+            && let Err(earlier) = std::mem::replace(&mut result, Err(error))
+        {
+            cli::warn(earlier.to_string());
+        }
+    }
+    result
+}
+
+fn maintain_table(
+    table: &mut Table,
+    job: &Job,
+    args: &Args,
+    stop: &StopSignal,
+    record: &mut LakeMaintenance,
+    context: &str,
+) -> cli::Result<()> {
+    let mut conflicts = 0;
+    for _ in (0..MAX_COMPACTION_ROUNDS).filter(|_| args.compact) {
+        let Compaction { removed_files, added_files, conflicts: skipped } =
+            table.compact(job.roll.size.bytes, || stop.is_requested()).context(context)?;
+        record.replaced_files += removed_files;
+        record.written_files += added_files.len() as u64;
+        conflicts = skipped;
+        if conflicts == 0 {
+            break;
+        }
+    }
+    if args.expire {
+        let now = args.clock.time().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let now_ms = i64::try_from(now.as_millis()).unwrap_or(i64::MAX);
+        let expiration = table
+            .expire(job.retain.map(|retain| retain.ms.try_into().unwrap_or(i64::MAX)), now_ms)
+            .context(context)?;
+        (record.expired_snapshots, record.purged_files) = (Some(expiration.snapshots), expiration.files);
+    }
+    match conflicts {
+        0 => Ok(()),
+        _ => Err(Error::unavailable(
+            context,
+            format!("{conflicts} partitions were not compacted, since a writer keeps changing them"),
+        )),
+    }
+}
+
+/// Prints a finding for each live file that is missing or damaged.
+pub(crate) fn check(job: &Job, catalog: &Catalog, args: &Args, out: &mut Out) -> cli::Result {
+    let (mut findings, mut file_count) = (Vec::new(), 0);
+    for table in selected_tables(job, catalog, args)? {
+        let files =
+            table.check().context(format!("checking {} in the lake {}", table.name(), job.location))?;
+        file_count += files.len();
+        findings.extend(files.into_iter().filter_map(|(file, problem)| {
+            Some(Finding {
+                tool: "lake-sink".to_owned(),
+                target: table.name().to_owned(),
+                check: "file-damaged".to_owned(),
+                status: Status::Fail,
+                severity: Severity::High,
+                line: None,
+                current: Some(problem?),
+                want: Some(format!("{} rows in {} bytes", file.record_count, file.file_size_in_bytes)),
+                file: Some(file.file_path),
+                why: "a file of the current snapshot is missing, or is not the one that was committed"
+                    .to_owned(),
+                fix: Some("restore it from a copy".to_owned()),
+                reference: None,
+            })
+        }));
+    }
+    cli::verbose(format!("{file_count} files; {} problems", findings.len()));
+    out.emit_findings(findings)
+}
+
+/// Returns the table of `--topic`, or those of the step, or all that lake-sink has created: a namespace may
+/// also hold the tables of other teams.
+fn selected_tables(job: &Job, catalog: &Catalog, args: &Args) -> cli::Result<Vec<Table>> {
+    let context = format!("opening the lake {}", job.location);
+    let topics = args.topic.as_ref().map_or(&job.topics[..], |topic| std::slice::from_ref(&topic.0));
+    let mut tables = Vec::new();
+    for topic in topics {
+        tables.extend(catalog.topic_table(topic).context(&context)?);
+    }
+    if topics.is_empty() {
+        for name in catalog.table_names().context(&context)? {
+            match catalog.table(&name).context(&context)? {
+                Some(table) if table.topic().is_some() => tables.push(table),
+                Some(_) => cli::info(format!(
+                    "{name} is left out, since another program has created it; --topic {name} selects it"
+                )),
+                None => {}
+            }
+        }
+    }
+    if tables.is_empty() { Err(Error::invalid(context, "no table found")) } else { Ok(tables) }
+}
