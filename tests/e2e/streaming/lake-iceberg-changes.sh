@@ -20,7 +20,7 @@ insert() { sql "INSERT INTO orders(id, city, amount, note) SELECT g, 'c' || g % 
 
 extract() {
   db-extract -q --url "postgres://postgres@127.0.0.1:$(cat pg/port)/postgres" --table orders --mode cdc --publication orders --slot "$1" \
-    --state "$1.state" --until now --into "$2"
+    --state "$1.state" --until now --accept-schema --into "$2"
 }
 consume() { lake-sink --brokers "$KAFKA" --in topic:orders --until end --url file:relayed --table-format iceberg --key id --partition city; }
 # synchronize [STEP]: kills lake-sink at that link call first, if it makes so many.

@@ -17,6 +17,8 @@ mod debezium;
 mod decoder;
 mod position;
 
+use std::sync::LazyLock;
+
 use memchr::memmem::Finder;
 use ndjson::{FieldSelector, PathError, Value};
 
@@ -74,6 +76,13 @@ impl<'a> Change<'a> {
     pub fn row(&self) -> Option<&'a str> {
         self.after.or(self.before)
     }
+}
+
+/// Returns whether a line is a change record. Most lines that are not need no parsing.
+#[inline]
+pub fn is_change(line: &[u8]) -> bool {
+    static OP_FINDER: LazyLock<Finder> = LazyLock::new(|| Finder::new(b"\"op\""));
+    OP_FINDER.find(line).is_some() && read(line).is_some()
 }
 
 /// Parses a change record. Returns `None` if the line is not one.

@@ -1,6 +1,7 @@
 //! The commands for a lake of Iceberg tables.
 
 pub(crate) mod convert;
+mod key_moves;
 pub(crate) mod load;
 pub(crate) mod maintain;
 mod topic_writer;

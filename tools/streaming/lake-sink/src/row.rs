@@ -90,9 +90,9 @@ pub(crate) struct SampleRows {
     bytes: usize,
 }
 
-/// A row that is buffered until the schema is inferred.
-struct BufferedRow {
-    partition: String,
+/// A copy of a row that is written later.
+pub(crate) struct BufferedRow {
+    pub(crate) partition: String,
     offset: u64,
     number: u64,
     origin_bytes: Vec<u8>,
@@ -101,11 +101,9 @@ struct BufferedRow {
     value: Vec<u8>,
 }
 
-impl SampleRows {
-    /// Adds a row of a partition. Returns whether the sample is complete.
-    pub(crate) fn push(&mut self, partition: &str, row: &Row) -> bool {
-        self.bytes += row.value.len();
-        self.rows.push(BufferedRow {
+impl BufferedRow {
+    pub(crate) fn new(partition: &str, row: &Row) -> Self {
+        Self {
             partition: partition.to_owned(),
             offset: row.offset,
             number: row.number,
@@ -113,7 +111,20 @@ impl SampleRows {
             input_name: row.origin.name(),
             identity: row.identity,
             value: row.value.to_vec(),
-        });
+        }
+    }
+
+    pub(crate) fn as_row(&self) -> Row<'_> {
+        let origin = RowOrigin::Line { bytes: &self.origin_bytes, name: &self.input_name };
+        Row { offset: self.offset, number: self.number, origin, identity: self.identity, value: &self.value }
+    }
+}
+
+impl SampleRows {
+    /// Adds a row of a partition. Returns whether the sample is complete.
+    pub(crate) fn push(&mut self, partition: &str, row: &Row) -> bool {
+        self.bytes += row.value.len();
+        self.rows.push(BufferedRow::new(partition, row));
         self.rows.len() >= SAMPLE_ROWS || self.bytes >= SAMPLE_BYTES
     }
 
@@ -123,11 +134,6 @@ impl SampleRows {
 
     /// Returns each row with its partition.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&str, Row<'_>)> {
-        self.rows.iter().map(
-            |BufferedRow { partition, offset, number, origin_bytes, input_name, identity, value }| {
-                let origin = RowOrigin::Line { bytes: origin_bytes, name: input_name };
-                (&**partition, Row { offset: *offset, number: *number, origin, identity: *identity, value })
-            },
-        )
+        self.rows.iter().map(|row| (&*row.partition, row.as_row()))
     }
 }

@@ -137,10 +137,13 @@ impl Merge<'_> {
         let mut rows: Vec<_> = self.changes.rows.iter().collect();
         // Sorted files have narrow key ranges, by which later merges skip them.
         rows.sort_unstable_by_key(|(key, _)| *key);
-        let new_rows =
-            || rows.iter().filter(|(_, state)| !state.is_deleted).filter_map(|(_, state)| state.row.as_ref());
+        let new_rows = || {
+            let live = rows.iter().filter(|(_, state)| !state.is_deleted);
+            live.filter_map(|(key, state)| Some((*key, state.row.as_ref()?)))
+        };
+        let base_keys = new_rows().filter_map(|(key, row)| Some([&row.inherited.as_ref()?.1, key]));
         let mut base_rows: HashMap<&Key, Option<Vec<Cell>>> =
-            new_rows().filter_map(|row| Some((&row.inherited.as_ref()?.1, None))).collect();
+            base_keys.flatten().map(|key| (key, None)).collect();
         let mut first_key_values: Vec<_> =
             rows.iter().map(|(key, _)| *key).chain(base_rows.keys().copied()).map(|key| &key[0]).collect();
         first_key_values.sort();
@@ -185,11 +188,12 @@ impl Merge<'_> {
                 removed.insert(file.file_path.clone());
             }
         }
-        for row in new_rows() {
+        for (key, row) in new_rows() {
             let mut cells: Vec<_> = row.cells.iter().map(borrowed).collect();
             cells.resize(layout.fields.len(), Cell::Null);
-            if let Some((indices, key)) = &row.inherited {
-                match &base_rows[key] {
+            if let Some((indices, base_key)) = &row.inherited {
+                // After a repeated key change, the values are under the new key.
+                match base_rows[base_key].as_ref().or(base_rows[key].as_ref()) {
                     Some(base) => indices.iter().for_each(|index| cells[*index] = borrowed(&base[*index])),
                     None => merged.incomplete_rows += 1,
                 }

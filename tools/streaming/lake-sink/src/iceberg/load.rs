@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use cli::{Context, Error};
 use lake::iceberg::{Catalog, Committed, Table, TableDefinition, TableWriter};
 use lake::{CommittedOffsets, InvalidRow, RowIdentity, Schema, SchemaSampler};
-use message::change::{Decoder, Event};
+use message::change::{Decoder, Event, is_change};
 use pipeline::Partition;
 use streaming_records::LakeFile;
 
-use super::topic_writer::{Outcome, RowPolicy, TopicWriter, is_change, needs_key, with_record_types};
+use super::key_moves::{KeyMoves, Release};
+use super::topic_writer::{Outcome, RowPolicy, TopicWriter, needs_key, with_record_types};
 use crate::loader::{CommitTrigger, Loader, RunState};
 use crate::row::{Row, SampleRows};
 
@@ -35,6 +36,7 @@ struct TopicState {
     pending: BTreeMap<String, CommittedOffsets>,
     pending_rows: u64,
     partition_count: usize,
+    key_moves: KeyMoves,
 }
 
 impl TopicState {
@@ -182,6 +184,62 @@ impl<'a> IcebergLoader<'a> {
             .is_some_and(|offsets| row.offset < offsets.to)
     }
 
+    /// Writes a row to its table, which must exist.
+    #[inline]
+    fn apply(&mut self, index: usize, topic: &str, partition: &str, row: &Row) -> cli::Result<Outcome> {
+        let state = &mut self.topics[index];
+        let policy = RowPolicy {
+            source_types: self.run.source_types(topic),
+            may_widen: self.run.job.schema.is_none(),
+            keeps_changes: self.keeps_changes,
+            partition_count: matches!(row.identity, RowIdentity::Message(_)).then_some(state.partition_count),
+        };
+        match state.writer.as_mut().map(|writer| writer.write(partition, row, policy)) {
+            Some(Ok(outcome)) => Ok(outcome),
+            Some(Err(error)) => {
+                state.abandon();
+                Err(error).context(self.context(topic))
+            }
+            None => Err(Error::unavailable(self.context(topic), "an earlier write has failed")),
+        }
+    }
+
+    /// Writes the rows that no longer wait for a key change.
+    fn release_waiting(&mut self, index: usize, topic: &str, is_at_end: bool) -> cli::Result<()> {
+        while let Some(release) = self.topics[index].key_moves.release(is_at_end) {
+            let (first, twin) = match &release {
+                Release::Row(row) => (row, None),
+                Release::Pair(rows) => (&rows[0], Some(&rows[1])),
+                Release::Unpaired(row) => {
+                    let location = row.as_row().location(topic, &row.partition);
+                    cli::warn(format!(
+                        "{location}: a key change is applied without its copy in the other partition, so its order is not certain"
+                    ));
+                    (row, None)
+                }
+            };
+            let (partition, row) = (&first.partition, first.as_row());
+            let settled =
+                self.apply(index, topic, partition, &row).and_then(|outcome| match (twin, outcome) {
+                    (Some(twin), Outcome::Written) => {
+                        // No commit may come between the two copies.
+                        self.advance(index, partition, &row)?;
+                        self.topics[index].pending_rows += 1;
+                        self.settle(index, topic, &twin.partition, &twin.as_row(), Outcome::Written)
+                    }
+                    (twin, outcome) => {
+                        self.settle(index, topic, partition, &row, outcome)?;
+                        twin.map_or(Ok(()), |twin| {
+                            self.settle(index, topic, &twin.partition, &twin.as_row(), Outcome::Written)
+                        })
+                    }
+                });
+            // The rows behind a bad one must not be committed.
+            settled.inspect_err(|_| self.topics[index].key_moves = KeyMoves::default())?;
+        }
+        Ok(())
+    }
+
     /// Counts a row by its outcome, and commits if that is due.
     #[inline]
     fn settle(
@@ -317,19 +375,12 @@ impl<'a> Loader<'a> for IcebergLoader<'a> {
         let Some(writer) = &mut state.writer else {
             return if state.sample.push(partition, &row) { self.finish_sampling(topic) } else { Ok(()) };
         };
-        let policy = RowPolicy {
-            source_types: self.run.source_types(topic),
-            may_widen: self.run.job.schema.is_none(),
-            keeps_changes: self.keeps_changes,
-            partition_count: matches!(row.identity, RowIdentity::Message(_)).then_some(state.partition_count),
-        };
-        match writer.write(partition, &row, policy) {
-            Ok(outcome) => self.settle(index, topic, partition, &row, outcome),
-            Err(error) => {
-                state.abandon();
-                Err(error).context(self.context(topic))
-            }
+        let is_message = matches!(row.identity, RowIdentity::Message(_));
+        if is_message && writer.has_key && !self.keeps_changes && state.key_moves.hold(partition, &row) {
+            return self.release_waiting(index, topic, false);
         }
+        let outcome = self.apply(index, topic, partition, &row)?;
+        self.settle(index, topic, partition, &row, outcome)
     }
 
     fn reject_row(
@@ -342,7 +393,12 @@ impl<'a> Loader<'a> for IcebergLoader<'a> {
     ) -> cli::Result<()> {
         self.run.reject(topic, partition, row, bytes, error)?;
         let index = self.topic_index(topic)?;
-        self.advance(index, partition, row).map(drop)
+        // The offset must not pass rows that still wait.
+        if self.topics[index].key_moves.is_waiting(partition) {
+            Ok(())
+        } else {
+            self.advance(index, partition, row).map(drop)
+        }
     }
 
     fn finish_sampling(&mut self, topic: &str) -> cli::Result<()> {
@@ -397,11 +453,17 @@ impl<'a> Loader<'a> for IcebergLoader<'a> {
             .filter(|_| trigger == CommitTrigger::End || self.run.batch.is_none())
             .collect::<Vec<_>>()
         {
-            let sampling_result = self.finish_sampling(&self.topics[index].name.clone());
-            self.commit_on_invalid(sampling_result)?;
+            let topic = self.topics[index].name.clone();
+            let written = self
+                .finish_sampling(&topic)
+                .and_then(|()| self.release_waiting(index, &topic, trigger == CommitTrigger::End));
+            self.commit_on_invalid(written)?;
             self.commit(index)?;
         }
         self.run.oldest_row_at = None;
+        if self.topics.iter().any(|state| !state.key_moves.is_empty()) {
+            self.run.note_pending_row();
+        }
         Ok(())
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use lake::iceberg::{RowChange, TableWriter};
 use lake::{InvalidRow, SourceTypes};
-use message::change::{Decoder, Event, Op};
+use message::change::{Decoder, Event, Op, is_change};
 
 use super::truncates::{self, LastTruncate};
 use crate::row::Row;
@@ -35,15 +35,9 @@ pub(super) struct RowPolicy<'a> {
 /// The writer of a topic's table.
 pub(super) struct TopicWriter {
     pub(super) table: TableWriter,
-    has_key: bool,
+    pub(super) has_key: bool,
     decoder: Decoder,
     last_truncate: LastTruncate,
-}
-
-/// Whether a row is a change record. It is quick to tell that most rows are not.
-#[inline]
-pub(super) fn is_change(row: &[u8]) -> bool {
-    memchr::memmem::find(row, b"\"op\"").is_some() && message::change::read(row).is_some()
 }
 
 fn invalid(reason: impl Into<String>) -> Outcome {
