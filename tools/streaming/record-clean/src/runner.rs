@@ -111,7 +111,9 @@ impl<'a> Runner<'a> {
 
     fn read_lines(&mut self, input: &Input, options: &RowInputArgs) -> cli::Result<()> {
         let stop = Arc::new(StopSignal::on_signals().unavailable("catching signals")?);
-        let mut lines = LineReader::new(options.open(input, &stop)?, MAX_LINE_BYTES);
+        let rows = options.open(input, &stop)?;
+        let rows = if self.cleaner.hidden_fields.has_masks { rows.without_values() } else { rows };
+        let mut lines = LineReader::new(rows, MAX_LINE_BYTES);
         loop {
             while let Some(line) = lines.next_line() {
                 self.process_line(&line)?;
