@@ -8,7 +8,7 @@ uses oracles iceberg
 { need_pyiceberg && need_iceberg_spark && need_iceberg_catalog; } || skip "PyIceberg, Spark or the catalog is missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
-trap 'status=$?; exec 4>&-; iceberg_catalog_down; end_test $status' EXIT
+trap 'status=$?; exec 4>&-; [ -z "${front:-}" ] || end_job "$front" 5; iceberg_catalog_down; end_test $status' EXIT
 iceberg_catalog_up "$WORK/catalog" || fail "the catalog does not start: $(tail catalog/catalog.log)"
 export CATALOG
 mkfifo statements answers
@@ -81,3 +81,16 @@ spark "INSERT INTO rest.shop.theirs SELECT * FROM rest.shop.theirs"
 echo '{"id":2147483648}' | expect 2 lake-sink --catalog "$CATALOG" --namespace shop --topic theirs --append
 assert_stderr "32 bits"
 proved "a table that Spark made is written with its types, and its rows get the partitions that Spark gives them"
+
+port=$(free_port)
+job python3 "$ROOT/tests/oracles/catalog_front.py" "$port" "$CATALOG" 2>front.log
+front=$JOB
+within 10 is_listening "$port"
+hosted() { lake-sink --catalog "http://127.0.0.1:$port?warehouse=shop" --namespace shop --topic hosted --roll-bytes 512B --in rows "$@"; }
+expect 2 hosted
+assert_stderr --catalog-credential
+CLIENT=app:wrong expect 2 hosted --catalog-credential env:CLIENT
+CLIENT=app:secret expect 0 hosted --catalog-credential env:CLIENT
+assert_records 'length >= 6'
+compare rest hosted
+proved "with a login that expires, a prefix and lost responses to commits, each row is there once"
