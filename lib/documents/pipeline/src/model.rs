@@ -428,6 +428,7 @@ pub struct Lake {
     /// The key columns of Iceberg tables. With a key, changes are applied, and a row replaces the one with the
     /// same key.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(feature = "schema", schemars(extend("default" = [])))]
     pub key: Vec<String>,
     /// The age beyond which `lake-sink --expire` removes Iceberg snapshots, or the rows of a Parquet lake.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -205,7 +205,7 @@ struct Args {
     /// Use the same key for all messages
     #[arg(long, value_name = "TEXT", conflicts_with = "keys")]
     key_text: Option<String>,
-    /// How to choose the partition: murmur2, crc32, keep, or a number [default: the document's, or crc32]
+    /// How to choose the partition: murmur2, consistent (crc32), keep, or a number [default: consistent, or the document's]
     #[arg(long, value_name = "PARTITIONER")]
     partitioner: Option<job::Partitioning>,
     /// Add a header: NAME=TEXT, or NAME=/FIELD of the value
