@@ -90,7 +90,7 @@ def time(value):
     try: return datetime(1970, 1, 1, tzinfo=timezone.utc) + timedelta(seconds=int(number(value)))
     except OverflowError: raise Reject('time')
 now = datetime(2026, 5, 31, tzinfo=timezone.utc)
-seen, order, near = set(), deque(), {}
+seen, order, near, last_two = set(), deque(), {}, deque(maxlen=2)
 def has(row, name): return row.get(name) is not None
 def clean(row):
     if row.get('id') in (None, ''): raise Reject('require')
@@ -146,7 +146,8 @@ def clean(row):
         key, span = (row['country'], meta['n'].text), timedelta(hours=2)
         if key in near and abs(at - near[key]) <= span: return None
         near[key] = max(at, near.get(key, at))
-        for old in [old for old, time in near.items() if max(near.values()) - time > span]: del near[old]
+        last_two.append(at)
+        for old in [old for old, time in near.items() if min(last_two) - time > span]: del near[old]
     seen.add(row['id'].text); order.append(row['id'].text)
     if len(order) > 5: seen.discard(order.popleft())
     return row

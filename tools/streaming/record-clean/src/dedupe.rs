@@ -82,14 +82,13 @@ impl DedupeState {
             }
             (KeyWindow::Within(span, keys, order), Some(time)) => {
                 // Keep the later of the two times, since it stays in the window longer.
+                let mut latest = time;
                 if let Some(seen_at) = keys.get(&key).copied() {
-                    if seen_at > time {
-                        return;
-                    }
                     order.remove(&(seen_at, Rc::clone(&key)));
+                    latest = latest.max(seen_at);
                 }
-                keys.insert(Rc::clone(&key), time);
-                order.insert((time, key));
+                keys.insert(Rc::clone(&key), latest);
+                order.insert((latest, key));
                 // Two rows must agree that time has advanced, so that one with a wrong date expires no key.
                 let now = self.previous_time.replace(time).map_or(time, |previous| previous.min(time));
                 while let Some((oldest, key)) = order.first() {
