@@ -13,6 +13,8 @@ libfuzzer_sys::fuzz_target!(|line: &[u8]| {
     // serde_json rejects the largest doubles as out of range if they have no exponent.
     let in_range = expected.as_ref().err().is_none_or(|error| !error.to_string().contains("out of range"));
     assert!(actual.is_err() || expected.is_ok() || !in_range);
+    let is_match = ndjson::KeyOrder::new(["a", "c"]).visit_values(line, |_, _| true);
+    assert!(!is_match || actual.is_ok());
     if let (Ok(()), Ok(object)) = (actual, expected) {
         let text = object.get("c").and_then(|value| value.as_str());
         assert_eq!(values[2].text().as_deref(), text);

@@ -3,7 +3,8 @@
 //! A [`FieldSelector`] holds the paths to extract. [`FieldSelector::extract`] scans a line once: it checks
 //! that the line is exactly one JSON object, as strictly as `serde_json` does, and borrows each selected
 //! [`Value`] from it. Numbers keep their exact text, and the last of duplicate keys wins. [`for_each_field`]
-//! visits all fields of a row, and [`quote`] writes a JSON string.
+//! visits all fields of a row, [`KeyOrder`] does so faster if the keys are known, and [`quote`] writes a JSON
+//! string.
 //!
 //! [`LineReader`] splits input into lines in bounded memory. [`FieldNameChecker`] reports field names that
 //! the user specified but no row contains.
@@ -21,6 +22,7 @@
 //! ```
 
 mod fields;
+mod key_order;
 mod lines;
 mod name_check;
 mod scan;
@@ -29,6 +31,7 @@ mod simd;
 mod value;
 
 pub use fields::{FieldSelector, PathError, path_segments};
+pub use key_order::KeyOrder;
 pub use lines::{Line, LineBlock, LineReader};
 pub use name_check::{FieldNameChecker, MisspelledField};
 pub use scan::{ScanError, ScanErrorKind, array_items, for_each_field};

@@ -188,6 +188,43 @@ impl<'a> Scanner<'a> {
         }
     }
 
+    /// Matches an object whose keys are some of `keys`, in their order, and passes each key's value to `visit`.
+    #[inline]
+    pub(crate) fn match_keys(
+        mut self,
+        keys: &[Literal],
+        mut visit: impl FnMut(usize, Value<'a>) -> bool,
+    ) -> bool {
+        let (text, bytes) = (self.text, self.bytes);
+        let skip_space = |pos: usize| pos + usize::from(bytes.get(pos) == Some(&b' '));
+        let (mut pos, mut is_closed) = (1, false);
+        if bytes.first() != Some(&b'{') {
+            return false;
+        }
+        for (index, key) in keys.iter().enumerate() {
+            let mut value = Value::Missing;
+            if !is_closed && key.is_prefix_of(&bytes[pos..]) {
+                let start = skip_space(pos + key.len());
+                if let Some(end) = simple_value_end(bytes, start) {
+                    (value, pos) = (simple_value(&text[start..end]), end);
+                } else {
+                    self.pos = start;
+                    let Ok(scanned_value) = self.scan_value(1) else { return false };
+                    (value, pos) = (scanned_value, self.pos);
+                }
+                match bytes.get(pos) {
+                    Some(b',') => pos = skip_space(pos + 1),
+                    Some(b'}') => is_closed = true,
+                    _ => return false,
+                }
+            }
+            if !visit(index, value) {
+                return false;
+            }
+        }
+        is_closed && matches!(bytes[pos + 1..], [] | [b'\r'])
+    }
+
     /// Scans a value that the fast path cannot handle. Returns whether the line still matches the shape.
     fn match_step_value(&mut self, step: &ShapeStep, slots: &mut [Value<'a>]) -> bool {
         let start = self.pos;

@@ -34,7 +34,8 @@ pub fn has_submicrosecond_digits(text: &str) -> bool {
 
 /// Returns the number of fractional-second digits, without trailing zeros.
 pub fn fraction_digits(text: &str) -> usize {
-    let fraction = text.split(['.', ',']).nth(1).unwrap_or_default().as_bytes();
+    let Some(mark) = text.bytes().position(|byte| matches!(byte, b'.' | b',')) else { return 0 };
+    let fraction = &text.as_bytes()[mark + 1..];
     let digits = fraction.iter().position(|byte| !byte.is_ascii_digit()).unwrap_or(fraction.len());
     fraction[..digits].iter().rposition(|digit| *digit != b'0').map_or(0, |last| last + 1)
 }

@@ -3,7 +3,8 @@
 use std::borrow::Cow;
 
 use ndjson::Value;
-use values::{number, time};
+use values::number;
+use values::time::{self, TimestampParser};
 
 use crate::decimal;
 use crate::schema::ColumnType;
@@ -21,6 +22,31 @@ pub(crate) enum Cell<'a> {
 }
 
 impl<'a> Cell<'a> {
+    /// Sets the cell like [`Cell::from_json`] if the value is of the most common kinds, and returns whether it is.
+    #[inline]
+    pub(crate) fn set_common(
+        &mut self,
+        value: Value<'a>,
+        column_type: ColumnType,
+        timestamps: &mut TimestampParser,
+    ) -> bool {
+        let cell = match (column_type, value) {
+            (_, Value::Missing | Value::Null) => Some(Self::Null),
+            (ColumnType::Text, Value::Text(text)) => text.as_plain_str().map(|text| Self::Text(text.into())),
+            (ColumnType::Int, Value::Number(text)) => text.parse().ok().map(Self::Int),
+            (ColumnType::Decimal { precision, scale }, Value::Number(text)) => {
+                decimal::parse_unscaled(text, precision, scale).map(Self::Decimal)
+            }
+            (ColumnType::Timestamp, Value::Text(text)) => {
+                let text = text.as_plain_str().filter(|text| has_short_fraction(text.as_bytes()));
+                text.and_then(|text| timestamps.parse(text)).map(Self::Int)
+            }
+            (ColumnType::Bool, Value::Bool(flag)) => Some(Self::Bool(flag)),
+            _ => None,
+        };
+        cell.map(|cell| *self = cell).is_some()
+    }
+
     /// Converts a JSON value to `column_type`, or returns the reason why it does not fit.
     #[inline]
     pub(crate) fn from_json(value: Value<'a>, column_type: ColumnType) -> Result<Self, String> {
@@ -71,6 +97,12 @@ impl<'a> Cell<'a> {
     }
 }
 
+/// Returns whether a timestamp has seconds, and no digit where a seventh decimal place would be.
+#[inline]
+fn has_short_fraction(timestamp: &[u8]) -> bool {
+    timestamp.get(16) == Some(&b':') && !timestamp.get(26).is_some_and(u8::is_ascii_digit)
+}
+
 /// Parses an integer, even if it is written with a decimal point or an exponent.
 fn parse_int(text: &str) -> Result<i64, String> {
     text.parse().or_else(|_| {
@@ -95,8 +127,12 @@ mod tests {
         let line = format!("{{\"a\":{json}}}");
         let mut converted_cell = None;
         ndjson::for_each_field(line.as_bytes(), |_, value| {
-            converted_cell =
-                Some(Cell::from_json(value, column_type.parse().unwrap()).map(|cell| format!("{cell:?}")));
+            let (column_type, mut common) = (column_type.parse().unwrap(), Cell::Null);
+            let general = Cell::from_json(value, column_type);
+            if common.set_common(value, column_type, &mut TimestampParser::default()) {
+                assert_eq!(Ok(common), general, "{json}");
+            }
+            converted_cell = Some(general.map(|cell| format!("{cell:?}")));
         })
         .unwrap();
         converted_cell.unwrap()

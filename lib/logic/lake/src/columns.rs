@@ -1,18 +1,21 @@
 //! Buffers rows column by column until they are written as a Parquet row group.
 
 use std::io::Write;
+use std::ops::Range;
 
 use bytes::Bytes;
 use parquet::basic::Type as Physical;
+use parquet::column::writer::ColumnCloseResult;
 use parquet::data_type::{
     BoolType, ByteArray, ByteArrayType, DoubleType, FixedLenByteArray, FixedLenByteArrayType, FloatType,
     Int32Type, Int64Type,
 };
-use parquet::file::writer::SerializedFileWriter;
-use parquet::schema::types::Type as Node;
+use parquet::file::writer::{SerializedColumnWriter, SerializedFileWriter};
+use parquet::schema::types::{ColumnDescPtr, Type as Node};
 
 use crate::Result;
 use crate::cell::Cell;
+use crate::dictionary::Dictionary;
 
 /// The rows of the next row group, stored by column.
 #[derive(Debug)]
@@ -27,6 +30,8 @@ struct ColumnBuffer {
     values: ColumnValues,
     /// Parquet definition levels: 1 for a value, 0 for a null.
     definition_levels: Vec<i16>,
+    /// Whether an earlier row group had too many different values for a dictionary.
+    has_many_values: bool,
 }
 
 #[derive(Debug)]
@@ -37,7 +42,7 @@ enum ColumnValues {
     Float(Vec<f32>),
     Double(Vec<f64>),
     Int128(Vec<i128>),
-    Text { bytes: Vec<u8>, ends: Vec<usize> },
+    Text { text: String, ends: Vec<usize> },
 }
 
 impl RowGroupBuffer {
@@ -46,6 +51,7 @@ impl RowGroupBuffer {
         let column = |field: &Node| ColumnBuffer {
             values: ColumnValues::for_field(field),
             definition_levels: Vec::new(),
+            has_many_values: false,
         };
         Self {
             columns: parquet_schema.get_fields().iter().map(|field| column(field)).collect(),
@@ -57,58 +63,23 @@ impl RowGroupBuffer {
     /// Appends a row with one cell for each column.
     #[inline]
     pub(crate) fn push(&mut self, cells: &[Cell]) {
-        for (column, cell) in self.columns.iter_mut().zip(cells) {
+        let push_cell = |(column, cell): (&mut ColumnBuffer, &Cell)| {
             column.definition_levels.push(i16::from(!matches!(cell, Cell::Null)));
-            self.bytes += 2 + column.values.push(cell);
-        }
+            2 + column.values.push(cell)
+        };
+        self.bytes += self.columns.iter_mut().zip(cells).map(push_cell).sum::<usize>();
         self.rows += 1;
     }
 
     /// Writes all rows as one row group and clears the buffer.
     pub(crate) fn write<W: Write + Send>(&mut self, file_writer: &mut SerializedFileWriter<W>) -> Result<()> {
+        let descriptors = file_writer.schema_descr().columns().to_vec();
         let mut group = file_writer.next_row_group()?;
-        for column in &mut self.columns {
-            if let Some(mut writer) = group.next_column()? {
-                let levels = Some(&*column.definition_levels);
-                match &mut column.values {
-                    ColumnValues::Bool(values) => {
-                        writer.typed::<BoolType>().write_batch(values, levels, None)
-                    }
-                    ColumnValues::Int64(values) => {
-                        writer.typed::<Int64Type>().write_batch(values, levels, None)
-                    }
-                    ColumnValues::Int32(values) => {
-                        writer.typed::<Int32Type>().write_batch(values, levels, None)
-                    }
-                    ColumnValues::Float(values) => {
-                        writer.typed::<FloatType>().write_batch(values, levels, None)
-                    }
-                    ColumnValues::Double(values) => {
-                        writer.typed::<DoubleType>().write_batch(values, levels, None)
-                    }
-                    ColumnValues::Int128(values) => {
-                        let writer = writer.typed::<FixedLenByteArrayType>();
-                        let length = usize::try_from(writer.get_descriptor().type_length()).unwrap_or(16);
-                        let buffer: Bytes = values.iter().flat_map(|value| value.to_be_bytes()).collect();
-                        let to_fixed_bytes = |end: usize| {
-                            FixedLenByteArray::from(ByteArray::from(buffer.slice(end - length..end)))
-                        };
-                        let values: Vec<_> = (16..=buffer.len()).step_by(16).map(to_fixed_bytes).collect();
-                        writer.write_batch(&values, levels, None)
-                    }
-                    ColumnValues::Text { bytes, ends } => {
-                        let buffer = Bytes::from(std::mem::take(bytes));
-                        let mut start = 0;
-                        let next_byte_array = |end: &usize| {
-                            let value_bytes = buffer.slice(start..*end);
-                            start = *end;
-                            ByteArray::from(value_bytes)
-                        };
-                        let values: Vec<_> = ends.iter().map(next_byte_array).collect();
-                        writer.typed::<ByteArrayType>().write_batch(&values, levels, None)
-                    }
-                }?;
-                writer.close()?;
+        for (column, descriptor) in self.columns.iter_mut().zip(descriptors) {
+            if let Some((pages, description)) = column.encode_with_dictionary(descriptor)? {
+                group.append_column(&pages, description)?;
+            } else if let Some(writer) = group.next_column()? {
+                column.write(writer)?;
             }
             column.definition_levels.clear();
             column.values.clear();
@@ -117,6 +88,61 @@ impl RowGroupBuffer {
         (self.rows, self.bytes) = (0, 0);
         Ok(())
     }
+}
+
+impl ColumnBuffer {
+    /// Encodes a column of integers or texts whose values repeat.
+    fn encode_with_dictionary(
+        &mut self,
+        descriptor: ColumnDescPtr,
+    ) -> Result<Option<(Bytes, ColumnCloseResult)>> {
+        let levels = &self.definition_levels;
+        let chunk = match &self.values {
+            _ if self.has_many_values => None,
+            ColumnValues::Int64(values) if !values.is_sorted_by(|earlier, later| earlier < later) => {
+                Dictionary::new(values.iter().copied())
+                    .map(|dictionary| dictionary.encode(descriptor, levels))
+            }
+            ColumnValues::Text { text, ends } => Dictionary::new(ranges(ends).map(|range| &text[range]))
+                .map(|dictionary| dictionary.encode(descriptor, levels)),
+            _ => None,
+        };
+        self.has_many_values |=
+            chunk.is_none() && levels.iter().filter(|level| **level > 0).count() > 1 << 16;
+        Ok(chunk.transpose()?)
+    }
+
+    fn write(&mut self, mut writer: SerializedColumnWriter) -> Result<()> {
+        let levels = Some(&*self.definition_levels);
+        match &mut self.values {
+            ColumnValues::Bool(values) => writer.typed::<BoolType>().write_batch(values, levels, None),
+            ColumnValues::Int64(values) => writer.typed::<Int64Type>().write_batch(values, levels, None),
+            ColumnValues::Int32(values) => writer.typed::<Int32Type>().write_batch(values, levels, None),
+            ColumnValues::Float(values) => writer.typed::<FloatType>().write_batch(values, levels, None),
+            ColumnValues::Double(values) => writer.typed::<DoubleType>().write_batch(values, levels, None),
+            ColumnValues::Int128(values) => {
+                let writer = writer.typed::<FixedLenByteArrayType>();
+                let length = usize::try_from(writer.get_descriptor().type_length()).unwrap_or(16);
+                let buffer: Bytes = values.iter().flat_map(|value| value.to_be_bytes()).collect();
+                let to_fixed_bytes =
+                    |end: usize| FixedLenByteArray::from(ByteArray::from(buffer.slice(end - length..end)));
+                let values: Vec<_> = (16..=buffer.len()).step_by(16).map(to_fixed_bytes).collect();
+                writer.write_batch(&values, levels, None)
+            }
+            ColumnValues::Text { text, ends } => {
+                let buffer = Bytes::from(std::mem::take(text));
+                let values: Vec<_> = ranges(ends).map(|range| ByteArray::from(buffer.slice(range))).collect();
+                writer.typed::<ByteArrayType>().write_batch(&values, levels, None)
+            }
+        }?;
+        Ok(writer.close()?)
+    }
+}
+
+/// Returns the adjacent ranges that have these ends.
+fn ranges(ends: &[usize]) -> impl ExactSizeIterator<Item = Range<usize>> {
+    let mut start = 0;
+    ends.iter().map(move |end| std::mem::replace(&mut start, *end)..*end)
 }
 
 impl ColumnValues {
@@ -128,7 +154,7 @@ impl ColumnValues {
             Physical::FLOAT => Self::Float(Vec::new()),
             Physical::DOUBLE => Self::Double(Vec::new()),
             Physical::FIXED_LEN_BYTE_ARRAY => Self::Int128(Vec::new()),
-            Physical::BYTE_ARRAY => Self::Text { bytes: Vec::new(), ends: Vec::new() },
+            Physical::BYTE_ARRAY => Self::Text { text: String::new(), ends: Vec::new() },
         }
     }
 
@@ -172,9 +198,9 @@ impl ColumnValues {
                 values.push(*value);
                 16
             }
-            (Self::Text { bytes, ends }, Cell::Text(value)) => {
-                bytes.extend_from_slice(value.as_bytes());
-                ends.push(bytes.len());
+            (Self::Text { text, ends }, Cell::Text(value)) => {
+                text.push_str(value);
+                ends.push(text.len());
                 8 + value.len()
             }
             _ => 0,
@@ -189,8 +215,8 @@ impl ColumnValues {
             Self::Float(values) => values.clear(),
             Self::Double(values) => values.clear(),
             Self::Int128(values) => values.clear(),
-            Self::Text { bytes, ends } => {
-                bytes.clear();
+            Self::Text { text, ends } => {
+                text.clear();
                 ends.clear();
             }
         }

@@ -10,10 +10,12 @@ pub(crate) fn count_digits(text: &str) -> (usize, usize) {
 
 /// Parses a JSON number and returns it multiplied by 10^`scale`. Returns `None` if it has more than `scale`
 /// decimal places or needs more than `precision` digits.
+#[inline]
 pub(crate) fn parse_unscaled(text: &str, precision: u8, scale: u8) -> Option<i128> {
-    if let Some(short_value) = parse_short(text.as_bytes(), precision, scale) {
-        return Some(short_value);
-    }
+    parse_short(text.as_bytes(), precision, scale).or_else(|| parse_any(text, precision, scale))
+}
+
+fn parse_any(text: &str, precision: u8, scale: u8) -> Option<i128> {
     let (is_negative, text) = match text.strip_prefix('-') {
         Some(rest) => (true, rest),
         None => (false, text),

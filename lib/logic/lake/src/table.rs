@@ -3,7 +3,7 @@
 use std::fmt::Write;
 use std::sync::Arc;
 
-use ndjson::Value;
+use ndjson::KeyOrder;
 use parquet::basic::{Compression, LogicalType, Repetition, TimeUnit, Type as Physical, ZstdLevel};
 use parquet::file::properties::{EnabledStatistics, WriterProperties};
 use parquet::file::writer::SerializedFileWriter;
@@ -14,6 +14,7 @@ use values::time;
 use crate::cell::Cell;
 use crate::columns::RowGroupBuffer;
 use crate::decimal;
+use crate::dictionary::ZSTD_LEVEL;
 use crate::schema::{ColumnType, Schema};
 use crate::writer::InvalidRow;
 use crate::{Error, Result};
@@ -22,6 +23,7 @@ use crate::{Error, Result};
 #[derive(Debug)]
 pub struct Table {
     pub(crate) schema: Schema,
+    pub(crate) key_order: KeyOrder,
     pub(crate) partitioning: Vec<Partition>,
     /// The column index for each directory level, or `None` if the level is the topic's name.
     source_columns: Vec<Option<usize>>,
@@ -44,17 +46,24 @@ impl Table {
             schema.columns().iter().map(|column| parquet_field(&column.name, column.data_type));
         let parquet_fields = parquet_fields.collect::<Result<_>>()?;
         let parquet_schema = Node::group_type_builder("row").with_fields(parquet_fields).build()?;
-        let properties = WriterProperties::builder()
-            .set_compression(Compression::ZSTD(ZstdLevel::try_new(1)?))
+        let mut properties = WriterProperties::builder()
+            .set_compression(Compression::ZSTD(ZstdLevel::try_new(ZSTD_LEVEL)?))
             .set_statistics_enabled(EnabledStatistics::Chunk)
-            .set_created_by("bareplane".to_owned())
-            .build();
+            .set_offset_index_disabled(true)
+            .set_created_by("bareplane".to_owned());
+        for field in parquet_schema.get_fields() {
+            // The `parquet` crate gets these only if `Dictionary` has found too many different values.
+            if matches!(field.get_physical_type(), Physical::INT64 | Physical::BYTE_ARRAY) {
+                properties = properties.set_column_dictionary_enabled(field.name().into(), false);
+            }
+        }
         Ok(Self {
+            key_order: KeyOrder::new(schema.columns().iter().map(|column| &*column.name)),
             schema,
             partitioning,
             source_columns,
             parquet_schema: Arc::new(parquet_schema),
-            properties: Arc::new(properties),
+            properties: Arc::new(properties.build()),
         })
     }
 
@@ -74,9 +83,8 @@ impl Table {
         let mut buffer = RowGroupBuffer::new(&self.parquet_schema);
         let mut directory = String::new();
         for row in rows {
-            let mut field_values = vec![Value::Missing; self.schema.columns().len()];
-            let mut cells = vec![Cell::Null; field_values.len()];
-            if self.parse_row(row, &mut field_values, &mut cells).is_ok()
+            let mut cells = vec![Cell::Null; self.schema.columns().len()];
+            if self.parse_row(row, &mut cells, &mut time::TimestampParser::default()).is_ok()
                 && self.partition_directory("t", &cells, &mut directory).is_ok()
             {
                 buffer.push(&cells);

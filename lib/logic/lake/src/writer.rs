@@ -6,8 +6,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 
-use ndjson::{ScanError, Value};
+use ndjson::ScanError;
 use parquet::file::writer::SerializedFileWriter;
+use values::time::TimestampParser;
 
 use crate::cell::Cell;
 use crate::columns::RowGroupBuffer;
@@ -68,7 +69,7 @@ pub struct InvalidRow {
 }
 
 impl InvalidRow {
-    fn for_field(name: &str, reason: impl Into<String>) -> Self {
+    pub(crate) fn for_field(name: &str, reason: impl Into<String>) -> Self {
         Self { field: Some(name.to_owned()), reason: reason.into() }
     }
 }
@@ -119,9 +120,9 @@ pub struct PartitionWriter {
     spilled_file_count: usize,
     background_write: Option<BackgroundWrite>,
     /// Scratch buffers that are reused for each row.
-    field_values: Vec<Value<'static>>,
     cells: Vec<Cell<'static>>,
     directory: String,
+    timestamps: TimestampParser,
 }
 
 /// A data file that still receives rows.
@@ -212,9 +213,9 @@ impl PartitionWriter {
             written_bytes: 0,
             spilled_file_count: 0,
             background_write: None,
-            field_values: vec![Value::Missing; column_count],
             cells: vec![Cell::Null; column_count],
             directory: String::new(),
+            timestamps: TimestampParser::default(),
         })
     }
 
@@ -238,9 +239,7 @@ impl PartitionWriter {
             self.finish_open_files()?;
         }
         self.has_retyped_files |= is_retyped && !self.finished_files.is_empty();
-        let column_count = table.schema.columns().len();
-        (self.field_values, self.cells) =
-            (vec![Value::Missing; column_count], vec![Cell::Null; column_count]);
+        self.cells = vec![Cell::Null; table.schema.columns().len()];
         self.table = table;
         Ok(())
     }
@@ -349,18 +348,15 @@ impl PartitionWriter {
         if line.is_empty() {
             return Ok(PushOutcome::Invalid(InvalidRow { field: None, reason: "no value".to_owned() }));
         }
-        let mut values: Vec<Value> =
-            std::mem::take(&mut self.field_values).into_iter().map(|_| Value::Missing).collect();
-        let mut cells: Vec<Cell> = std::mem::take(&mut self.cells).into_iter().map(|_| Cell::Null).collect();
+        let mut cells: Vec<Cell> = std::mem::take(&mut self.cells);
         let parse_result = self
             .table
-            .parse_row(line, &mut values, &mut cells)
+            .parse_row(line, &mut cells, &mut self.timestamps)
             .and_then(|()| self.table.partition_directory(&self.topic, &cells, &mut self.directory));
         let outcome = match parse_result {
             Ok(()) => self.buffer_row(offset, line, &cells),
             Err(invalid) => Ok(PushOutcome::Invalid(invalid)),
         };
-        self.field_values = ndjson::recycle_slots(values);
         self.cells = cells.into_iter().map(|_| Cell::Null).collect();
         outcome
     }
@@ -583,55 +579,6 @@ impl OpenFile {
         file.sync_all().map_err(io_error(&path))?;
         let bytes = file.metadata().map_err(io_error(&path))?.len();
         Ok((path, rows, bytes))
-    }
-}
-
-impl Table {
-    /// Parses a JSON row into one cell for each column.
-    #[inline]
-    pub(crate) fn parse_row<'a>(
-        &self,
-        line: &'a [u8],
-        values: &mut [Value<'a>],
-        cells: &mut [Cell<'a>],
-    ) -> std::result::Result<(), InvalidRow> {
-        let columns = self.schema.columns();
-        // Rows mostly list their fields in the same order, so try the next column first.
-        let mut next_column = 0;
-        let mut unknown_field = None;
-        ndjson::for_each_field(line, |name, value| {
-            let decoded_name;
-            let name = if let Some(name) = name.as_plain_str() {
-                name
-            } else {
-                decoded_name = name.decode();
-                &decoded_name
-            };
-            let index = match columns.get(next_column) {
-                Some(column) if column.name == name => Some(next_column),
-                _ => self.schema.position(name),
-            };
-            match index {
-                Some(index) => {
-                    values[index] = value;
-                    next_column = index + 1;
-                }
-                // An unknown field that is null is the same as a missing one.
-                None if value == Value::Null => {}
-                None => unknown_field = Some(name.to_owned()),
-            }
-        })?;
-        if let Some(name) = unknown_field {
-            return Err(InvalidRow::for_field(&name, "no such column"));
-        }
-        // The first value of an empty column decides its type, so the schema must change first.
-        let has_value = |index: &&usize| !matches!(values[**index], Value::Missing | Value::Null);
-        let filled_column = self.schema.empty_indices().iter().find(has_value);
-        for ((cell, value), column) in cells.iter_mut().zip(values).zip(columns) {
-            *cell = Cell::from_json(*value, column.data_type)
-                .map_err(|reason| InvalidRow::for_field(&column.name, reason))?;
-        }
-        filled_column.map_or(Ok(()), |index| Err(InvalidRow::for_field(&columns[*index].name, "no type yet")))
     }
 }
 

@@ -164,7 +164,6 @@ impl<'a> ParquetLoader<'a> {
     }
 
     /// Returns the writer of a partition, opening it if needed; `None` while the columns are unknown.
-    #[inline]
     fn partition_writer(
         &mut self,
         topic: &str,
@@ -273,8 +272,12 @@ impl<'a> Loader<'a> for ParquetLoader<'a> {
             Error::invalid(row.location(topic, partition), error).hint(UnexpectedChangeRecord::HINT)
         })?;
         self.run.note_pending_row();
-        let Some(writer) = self.partition_writer(topic, partition)? else {
-            return self.buffer_sample(topic, partition, row);
+        let writer = match self.topics.get_mut(topic).and_then(|state| state.writers.get_mut(partition)) {
+            Some(writer) => writer,
+            None => match self.partition_writer(topic, partition)? {
+                Some(writer) => writer,
+                None => return self.buffer_sample(topic, partition, row),
+            },
         };
         match writer.push(row.offset, row.value).context("writing rows")? {
             PushOutcome::Accepted => {

@@ -154,8 +154,9 @@ impl RowWriter {
             self.check_field_count(text, fields)?;
         }
         let object_start = out.len();
+        let missing_field = Field::default();
         for (index, column) in self.columns.iter_mut().enumerate() {
-            let field = fields.get(index).copied().unwrap_or_default();
+            let field = fields.get(index).unwrap_or(&missing_field);
             let cell = &text[field.start..field.end];
             if column.kind == Kind::Unused && cell.trim_ascii().is_empty() {
                 continue;
@@ -163,14 +164,14 @@ impl RowWriter {
             copy(&column.key, 0, column.key_len, out);
             match column.kind {
                 Kind::Text | Kind::Unused if field.is_plain && !cell.is_empty() => {
-                    copy_string(text, &field, out);
+                    copy_string(text, field, out);
                 }
                 Kind::Text | Kind::Unused => match cell {
                     [] if field.is_quoted && self.has_empty_strings => out.extend_from_slice(b"\"\""),
                     // The second is how PostgreSQL and MySQL dump a null.
                     [] | b"\\N" => out.extend_from_slice(b"null"),
                     _ => {
-                        let content = self.dialect.content(text, &field);
+                        let content = self.dialect.content(text, field);
                         let content = str::from_utf8(&content)
                             .map_err(|_| format!("column {}: not UTF-8", column.name))?;
                         ndjson::quote(content, out);
@@ -184,13 +185,13 @@ impl RowWriter {
                     if field.is_plain && is_iso(cell, has_time, &mut column.timestamps) =>
                 {
                     let date_end = out.len() + 11;
-                    copy_string(text, &field, out);
+                    copy_string(text, field, out);
                     if has_time {
                         out[date_end] = b'T';
                     }
                 }
                 _ => {
-                    let content = self.dialect.content(text, &field);
+                    let content = self.dialect.content(text, field);
                     column.kind.convert(&content, out).map_err(|mismatch| {
                         let reason = mismatch.describe(&String::from_utf8_lossy(&content), self.hides_values);
                         format!("column {}: {reason}; {}", column.name, mismatch.hint(&column.name))
@@ -236,7 +237,8 @@ fn copy_string(text: &[u8], field: &Field, out: &mut Vec<u8>) {
 }
 
 /// Appends `source[start..end]`.
-#[inline]
+#[inline(always)]
+#[expect(clippy::inline_always, reason = "a call costs as much as the copy")]
 fn copy(source: &[u8], start: usize, end: usize, out: &mut Vec<u8>) {
     match source[start..].first_chunk::<SHORT_COPY_BYTES>() {
         Some(chunk) if end - start <= SHORT_COPY_BYTES => {

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use iceberg_spec::{Field, Literal, PartitionSpec, Transform, Type};
-use ndjson::Value;
 use parquet::basic::{LogicalType, Repetition, TimeUnit, Type as Physical};
 use parquet::schema::types::Type as Node;
+use values::time::TimestampParser;
 
 use super::{Result, unsupported};
 use crate::cell::Cell;
@@ -113,11 +113,11 @@ impl Layout {
     pub(super) fn parse_row<'a>(
         &self,
         line: &'a [u8],
-        values: &mut [Value<'a>],
         cells: &mut [Cell<'a>],
         omitted: &[usize],
+        timestamps: &mut TimestampParser,
     ) -> std::result::Result<(), InvalidRow> {
-        self.columns.parse_row(line, values, cells)?;
+        self.columns.parse_row(line, cells, timestamps)?;
         for index in self.constrained_cells.iter().filter(|index| !omitted.contains(index)) {
             let field = &self.fields[*index];
             let reason = match (&cells[*index], &field.field_type) {

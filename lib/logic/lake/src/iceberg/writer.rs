@@ -7,6 +7,7 @@ use fault::FailureReason;
 use iceberg_spec::{Content, DataFile, Field, Update};
 use ndjson::Value;
 use pipeline::Partition;
+use values::time::TimestampParser;
 
 use super::change_set::{ChangeSet, Key};
 use super::convert::{convert, into_owned, observe_number};
@@ -76,8 +77,8 @@ pub struct TableWriter {
     /// The numbers that were found in outgrown columns, so that a column is not read again for each bad row.
     held_numbers: HashMap<String, NumberRange>,
     /// Scratch buffers that are reused for each row.
-    values: Vec<Value<'static>>,
     cells: Vec<Cell<'static>>,
+    timestamps: TimestampParser,
 }
 
 impl TableWriter {
@@ -118,8 +119,8 @@ impl TableWriter {
             changes: ChangeSet::default(),
             properties: BTreeMap::new(),
             held_numbers: HashMap::new(),
-            values: Vec::new(),
             cells: Vec::new(),
+            timestamps: TimestampParser::default(),
             layout,
             table,
         })
@@ -161,16 +162,13 @@ impl TableWriter {
                 is_update: false,
             }));
         }
-        let (mut values, mut cells): (Vec<Value>, Vec<Cell>) =
-            (std::mem::take(&mut self.values), std::mem::take(&mut self.cells));
-        values.resize(self.layout.fields.len(), Value::Missing);
+        let mut cells: Vec<Cell> = std::mem::take(&mut self.cells);
         cells.resize(self.layout.fields.len(), Cell::Null);
-        let outcome = match self.layout.parse_row(row, &mut values, &mut cells, &[]) {
+        let outcome = match self.layout.parse_row(row, &mut cells, &[], &mut self.timestamps) {
             Ok(()) => self.appended.push(&cells).map(Ok),
             Err(invalid) => Ok(Err(invalid)),
         };
-        // Collecting in place keeps the allocations, and ends the borrow of `row`.
-        self.values = values.into_iter().map(|_| Value::Missing).collect();
+        // Collecting in place keeps the allocation, and ends the borrow of `row`.
         self.cells = cells.into_iter().map(|_| Cell::Null).collect();
         outcome
     }
@@ -189,9 +187,8 @@ impl TableWriter {
             RowChange::Upsert { row, old_row, unchanged, is_update } => {
                 let mut unchanged: Vec<_> =
                     unchanged.iter().filter_map(|name| self.schema().position(name)).collect();
-                let mut values = vec![Value::Missing; self.layout.fields.len()];
-                let mut cells = vec![Cell::Null; values.len()];
-                self.layout.parse_row(row, &mut values, &mut cells, &unchanged)?;
+                let mut cells = vec![Cell::Null; self.layout.fields.len()];
+                self.layout.parse_row(row, &mut cells, &unchanged, &mut self.timestamps)?;
                 let mut cells: Vec<_> = cells.into_iter().map(into_owned).collect();
                 let old_cells = old_row.map(|old_row| self.key_cells_of(old_row)).transpose()?;
                 // A long key that did not change is only in the old row.

@@ -1,0 +1,271 @@
+//! Encodes a Parquet column chunk of integers or texts with a dictionary.
+//!
+//! The `parquet` crate needs a reference-counted handle for each text and compares every value with the
+//! bounds. Here values are borrowed and the bounds come from the dictionary. The layout is that of
+//! <https://parquet.apache.org/docs/file-format/data-pages/encodings/>.
+
+use std::collections::hash_map::Entry;
+use std::hash::Hash;
+
+use bytes::Bytes;
+use foldhash::{HashMap, HashMapExt};
+use parquet::basic::{Compression, Encoding, ZstdLevel};
+use parquet::column::page::{CompressedPage, Page, PageWriter};
+use parquet::column::writer::ColumnCloseResult;
+use parquet::data_type::ByteArray;
+use parquet::errors::Result;
+use parquet::file::metadata::ColumnChunkMetaData;
+use parquet::file::statistics::{Statistics, ValueStatistics};
+use parquet::file::writer::{SerializedPageWriter, TrackedWrite};
+use parquet::schema::types::ColumnDescPtr;
+
+/// The compression level of all pages.
+pub(crate) const ZSTD_LEVEL: i32 = 1;
+/// The limits that the `parquet` crate has by default.
+const MAX_DICTIONARY_BYTES: usize = 1 << 20;
+const MAX_PAGE_ROWS: usize = 20_000;
+const MAX_BOUND_BYTES: usize = 64;
+
+/// A value of a column that can have a dictionary.
+pub(crate) trait DictionaryValue: Copy + Hash + Ord {
+    /// Appends the value in the encoding `PLAIN`.
+    fn write_plain(self, out: &mut Vec<u8>);
+    fn statistics(min: Self, max: Self, null_count: u64) -> Statistics;
+}
+
+impl DictionaryValue for i64 {
+    fn write_plain(self, out: &mut Vec<u8>) {
+        out.extend_from_slice(&self.to_le_bytes());
+    }
+
+    fn statistics(min: Self, max: Self, null_count: u64) -> Statistics {
+        let statistics = ValueStatistics::new(Some(min), Some(max), None, Some(null_count), false);
+        statistics.with_backwards_compatible_min_max(true).into()
+    }
+}
+
+impl DictionaryValue for &str {
+    fn write_plain(self, out: &mut Vec<u8>) {
+        out.extend_from_slice(&to_u32(self.len()).to_le_bytes());
+        out.extend_from_slice(self.as_bytes());
+    }
+
+    fn statistics(min: Self, max: Self, null_count: u64) -> Statistics {
+        let (lower, upper) = (&min[..min.floor_char_boundary(MAX_BOUND_BYTES)], upper_bound(max));
+        let bound = |text: &str| Some(ByteArray::from(text));
+        ValueStatistics::new(bound(lower), bound(&upper), None, Some(null_count), false)
+            .with_min_is_exact(lower == min)
+            .with_max_is_exact(upper == max)
+            .into()
+    }
+}
+
+/// Returns a short text that is not less than `text`.
+fn upper_bound(text: &str) -> String {
+    let prefix = &text[..text.floor_char_boundary(MAX_BOUND_BYTES)];
+    let increment = |(index, last): (usize, char)| {
+        Some(format!("{}{}", &prefix[..index], char::from_u32(u32::from(last) + 1)?))
+    };
+    let shortened = prefix.char_indices().rev().find_map(increment).filter(|_| prefix.len() < text.len());
+    shortened.unwrap_or_else(|| text.to_owned())
+}
+
+/// The distinct values of a column chunk, and each value's index among them.
+pub(crate) struct Dictionary<T> {
+    page: Vec<u8>,
+    entry_count: usize,
+    indices: Vec<u32>,
+    min: T,
+    max: T,
+}
+
+impl<T: DictionaryValue> Dictionary<T> {
+    /// Returns `None` if there are no values, or too many different ones.
+    pub(crate) fn new(values: impl ExactSizeIterator<Item = T>) -> Option<Self> {
+        let (mut page, mut indices) = (Vec::new(), Vec::with_capacity(values.len()));
+        let mut index_by_value = HashMap::new();
+        for value in values {
+            let next_index = to_u32(index_by_value.len());
+            indices.push(match index_by_value.entry(value) {
+                Entry::Occupied(entry) => *entry.get(),
+                Entry::Vacant(_) if page.len() > MAX_DICTIONARY_BYTES => return None,
+                Entry::Vacant(entry) => {
+                    value.write_plain(&mut page);
+                    *entry.insert(next_index)
+                }
+            });
+        }
+        let (min, max) = (*index_by_value.keys().min()?, *index_by_value.keys().max()?);
+        Some(Self { page, entry_count: index_by_value.len(), indices, min, max })
+    }
+
+    /// Returns the compressed pages of a column without nesting, and their description. `levels` has the
+    /// definition level of each row.
+    pub(crate) fn encode(&self, column: ColumnDescPtr, levels: &[i16]) -> Result<(Bytes, ColumnCloseResult)> {
+        let mut chunk = TrackedWrite::new(Vec::new());
+        let mut page_writer = SerializedPageWriter::new(&mut chunk);
+        let mut compressor = zstd::bulk::Compressor::new(ZSTD_LEVEL)?;
+        let page = Page::DictionaryPage {
+            buf: compressor.compress(&self.page)?.into(),
+            num_values: to_u32(self.entry_count),
+            encoding: Encoding::PLAIN,
+            is_sorted: false,
+        };
+        let dictionary_page = page_writer.write_page(CompressedPage::new(page, self.page.len()))?;
+        let mut uncompressed_bytes = dictionary_page.uncompressed_size;
+        let bit_width = self.entry_count.next_power_of_two().trailing_zeros().max(1);
+        let (mut indices, mut content) = (&self.indices[..], Vec::new());
+        for levels in levels.chunks(MAX_PAGE_ROWS) {
+            content.clear();
+            if column.max_def_level() > 0 {
+                let mut run = Vec::new();
+                write_run(levels, 1, |level| level.cast_unsigned().into(), &mut run);
+                content.extend_from_slice(&to_u32(run.len()).to_le_bytes());
+                content.append(&mut run);
+            }
+            let page_indices;
+            (page_indices, indices) = indices.split_at(levels.iter().filter(|level| **level > 0).count());
+            content.push(bit_width.to_le_bytes()[0]);
+            write_run(page_indices, bit_width, |index| index, &mut content);
+            let page = Page::DataPage {
+                buf: compressor.compress(&content)?.into(),
+                num_values: to_u32(levels.len()),
+                encoding: Encoding::RLE_DICTIONARY,
+                def_level_encoding: Encoding::RLE,
+                rep_level_encoding: Encoding::RLE,
+                statistics: None,
+            };
+            uncompressed_bytes +=
+                page_writer.write_page(CompressedPage::new(page, content.len()))?.uncompressed_size;
+        }
+        let chunk = Bytes::from(chunk.into_inner()?);
+        let metadata = ColumnChunkMetaData::builder(column)
+            .set_compression(Compression::ZSTD(ZstdLevel::try_new(ZSTD_LEVEL)?))
+            .set_encodings(vec![Encoding::PLAIN, Encoding::RLE, Encoding::RLE_DICTIONARY])
+            .set_total_compressed_size(chunk.len().try_into()?)
+            .set_total_uncompressed_size(uncompressed_bytes.try_into()?)
+            .set_num_values(levels.len().try_into()?)
+            .set_dictionary_page_offset(Some(0))
+            .set_data_page_offset(dictionary_page.bytes_written.try_into()?)
+            .set_statistics(T::statistics(self.min, self.max, (levels.len() - self.indices.len()) as u64))
+            .build()?;
+        let description = ColumnCloseResult {
+            bytes_written: chunk.len() as u64,
+            rows_written: levels.len() as u64,
+            metadata,
+            bloom_filter: None,
+            column_index: None,
+            offset_index: None,
+        };
+        Ok((chunk, description))
+    }
+}
+
+/// Appends values as one run of the hybrid encoding `RLE`: repeated if all are equal, otherwise bit-packed.
+fn write_run<V: Copy + Eq>(values: &[V], bit_width: u32, number: impl Fn(V) -> u32, out: &mut Vec<u8>) {
+    let Some(first) = values.first() else { return };
+    if values.iter().all(|value| value == first) {
+        write_varint(values.len() << 1, out);
+        return out.extend_from_slice(&number(*first).to_le_bytes()[..bit_width.div_ceil(8) as usize]);
+    }
+    let group_count = values.len().div_ceil(8);
+    write_varint(group_count << 1 | 1, out);
+    let end = out.len() + group_count * bit_width as usize;
+    let (mut bits, mut bit_count) = (0_u64, 0);
+    for value in values {
+        bits |= u64::from(number(*value)) << bit_count;
+        bit_count += bit_width;
+        if bit_count >= 32 {
+            out.extend_from_slice(&bits.to_le_bytes()[..4]);
+            (bits, bit_count) = (bits >> 32, bit_count - 32);
+        }
+    }
+    out.extend_from_slice(&bits.to_le_bytes());
+    out.resize(end, 0);
+}
+
+fn write_varint(mut value: usize, out: &mut Vec<u8>) {
+    while value >= 0x80 {
+        out.push(value.to_le_bytes()[0] | 0x80);
+        value >>= 7;
+    }
+    out.push(value.to_le_bytes()[0]);
+}
+
+#[expect(clippy::cast_possible_truncation, reason = "rows and row groups are limited to megabytes")]
+fn to_u32(count: usize) -> u32 {
+    count as u32
+}
+
+#[cfg(test)]
+mod tests {
+    use parquet::file::reader::{FileReader, SerializedFileReader};
+    use parquet::record::Field;
+
+    use super::*;
+    use crate::Table;
+
+    /// Writes the numbers to a column of integers and one of texts, and reads them with the `parquet` crate.
+    fn check_round_trip(numbers: &[Option<i64>], has_dictionary: bool) {
+        let table = Table::new(serde_json::from_str(r#"{"n":"int","s":"string"}"#).unwrap(), Vec::new());
+        let text = |number: &Option<i64>| number.map(|number| format!("é{number}"));
+        let rows: Vec<_> =
+            numbers.iter().map(|n| serde_json::json!({"n": n, "s": text(n)}).to_string()).collect();
+        let (file, _) = table.unwrap().encode(rows.iter().map(String::as_bytes)).unwrap();
+        let reader = SerializedFileReader::new(Bytes::from(file)).unwrap();
+        let actual: Vec<_> =
+            reader.get_row_iter(None).unwrap().map(|row| row.unwrap().into_columns()).collect();
+        assert_eq!(actual.len(), numbers.len());
+        for (row, number) in actual.iter().zip(numbers) {
+            assert_eq!(row[0].1, number.map_or(Field::Null, Field::Long));
+            assert_eq!(row[1].1, text(number).map_or(Field::Null, Field::Str));
+        }
+        let chunks = reader.metadata().row_group(0).columns();
+        let (Some(Statistics::Int64(integers)), Some(Statistics::ByteArray(texts))) =
+            (chunks[0].statistics(), chunks[1].statistics())
+        else {
+            panic!("no statistics")
+        };
+        assert_eq!(integers.min_opt(), numbers.iter().flatten().min());
+        assert_eq!(integers.max_opt(), numbers.iter().flatten().max());
+        let bound = |bound: Option<&ByteArray>| bound.map(|bytes| bytes.as_utf8().unwrap().to_owned());
+        assert_eq!(bound(texts.min_opt()), numbers.iter().filter_map(text).min());
+        assert_eq!(bound(texts.max_opt()), numbers.iter().filter_map(text).max());
+        assert_eq!(texts.null_count_opt(), Some(numbers.iter().filter(|n| n.is_none()).count() as u64));
+        assert!(chunks.iter().all(|chunk| chunk.dictionary_page_offset().is_some() == has_dictionary));
+    }
+
+    #[test]
+    fn the_parquet_reader_reads_every_bit_width_and_run_length() {
+        for distinct in [1, 2, 3, 5, 9, 17, 33, 65, 129, 257, 513, 1025] {
+            for extra_rows in 1..10 {
+                let number = |row: i64| Some(row % distinct - 3);
+                check_round_trip(&(0..distinct + extra_rows).map(number).collect::<Vec<_>>(), true);
+            }
+        }
+    }
+
+    #[test]
+    fn pages_may_have_some_nulls_or_only_nulls() {
+        let number = |row: i64| (row % 7 != 0 && !(19_000..41_000).contains(&row)).then_some(-row % 70_000);
+        check_round_trip(&(0..125_001).map(number).collect::<Vec<_>>(), true);
+    }
+
+    #[test]
+    fn too_many_or_no_values_get_no_dictionary() {
+        check_round_trip(&(0..140_000).map(|row| Some(-row)).collect::<Vec<_>>(), false);
+        check_round_trip(&[None, None], false);
+    }
+
+    #[test]
+    fn the_upper_bound_of_a_long_text_is_short_and_greater() {
+        for text in ["a".repeat(65), format!("a{}", "é".repeat(40)), format!("a{}", "\u{10ffff}".repeat(20))]
+        {
+            let bound = upper_bound(&text);
+            assert!(bound > text && bound.len() <= MAX_BOUND_BYTES, "{text}: {bound}");
+        }
+        for text in ["a".repeat(64), "\u{10ffff}".repeat(20)] {
+            assert_eq!(upper_bound(&text), text);
+        }
+    }
+}
