@@ -37,6 +37,10 @@
 //! warehouses with `mode: merge`, and by Iceberg lakes with a `key`. You get a message if another step reads columns
 //! from them, since its task will fail, or if their topic has several partitions and no key.
 //!
+//! # Retention
+//! A lake with `retain` gets the task `expire.NAME`, which runs after the lake's check and its warehouses.
+//! Compaction is not part of the DAG: run `lake-sink --compact` daily.
+//!
 //! # On the workers
 //! Each worker needs the commands on its PATH, the document at `--document`, and the environment variables
 //! that the document names. The file contains no secrets, and importing it needs neither a database nor the

@@ -80,6 +80,7 @@ pub(crate) fn build(pipeline: &Pipeline, paths: &WorkerPaths) -> Vec<Step> {
         steps.extend(sink_steps(sink, paths).into_iter().map(with_upstream));
     }
     steps.extend(check_steps(pipeline, paths, &steps));
+    steps.extend(expiry_steps(pipeline, paths, &steps));
     steps
 }
 
@@ -207,6 +208,22 @@ fn check_steps(pipeline: &Pipeline, paths: &WorkerPaths, steps: &[Step]) -> Vec<
     checks
 }
 
+/// Returns a task for each lake with `retain`. It runs last, so that no row expires before a warehouse has it.
+fn expiry_steps(pipeline: &Pipeline, paths: &WorkerPaths, steps: &[Step]) -> Vec<Step> {
+    let expiry_step = |sink: &Sink| {
+        let Sink::Lake(lake @ pipeline::Lake { retain: Some(_), .. }) = sink else { return None };
+        let readers =
+            steps.iter().filter(|step| step.id != "check.lag" && step.upstream.contains(&lake.name));
+        let command = argv("lake-sink --expire --pipeline", [paths.document, "--step", &lake.name]);
+        Some(new_step(
+            &format!("expire.{}", lake.name),
+            vec![command],
+            readers.map(|step| step.id.clone()).collect(),
+        ))
+    };
+    pipeline.sinks.iter().filter_map(expiry_step).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -288,6 +305,17 @@ mod tests {
         let keys_step = find_step(&steps, "keys.P");
         let into = "nosql-put --messages --pipeline /p.yaml --step keys";
         assert!(keys_step.commands[0].ends_with(&argv("--state /s/keys.P.state --into", [into])));
+    }
+
+    #[test]
+    fn only_a_lake_with_a_retention_expires_and_after_its_readers() {
+        assert!(!steps_of(EXAMPLE).iter().any(|step| step.id == "expire.lake"));
+        let sinks = "sinks:\n  - {kind: lake, name: old, from: [P], url: \"file:/old\", retain: 30d}\n  \
+            - {kind: warehouse, name: wh, from: old, url: \"postgres://app@db/shop\", table: t}\n";
+        let steps = steps_of(&EXAMPLE.replace("sinks:\n", sinks));
+        let expiry = find_step(&steps, "expire.old");
+        assert_eq!(expiry.commands, [argv("lake-sink --expire --pipeline /p.yaml --step old", [])]);
+        assert_eq!(expiry.upstream, ["wh", "check.old"]);
     }
 
     #[test]
