@@ -1,6 +1,7 @@
 //! Chooses one type for each column from the sample.
 
 use std::net::Ipv4Addr;
+use std::ops::Range;
 
 use super::CsvOptions;
 use super::cell::{self, Class, DeclaredType, Kind, Mismatch};
@@ -35,6 +36,13 @@ const CODE_NAMES: [(&[&str], usize); 2] = [
         6,
     ),
 ];
+
+/// The words in the names of columns with dates.
+const DATE_NAMES: [&str; 11] =
+    ["date", "datetime", "timestamp", "ts", "day", "birthday", "created", "updated", "at", "datum", "fecha"];
+
+/// The serial numbers that spreadsheets give the days from 1927 to 2119.
+const SERIAL_DAYS: Range<u32> = 10_000..80_000;
 
 /// What the values of a column show about two conventions, such as decimal point and decimal comma.
 #[derive(Clone, Copy, Debug)]
@@ -89,7 +97,7 @@ pub(crate) struct Heading {
     pub(crate) is_unnamed: bool,
 }
 
-/// Returns the type of each column, and adds to `notes` why a column with mostly amounts or dates is text.
+/// Returns the type of each column, and adds to `notes` which columns of amounts or dates are not read as such.
 ///
 /// `expects_point` says whether the file's dialect is one in which a point is
 /// the decimal mark unless a value shows otherwise.
@@ -114,6 +122,14 @@ pub(crate) fn column_kinds(
         if let Some((line, expected)) = is_text.then(|| stray_text(rows, index)).flatten() {
             notes.push(format!(
                 "column {} is read as text, because line {line} is not {expected}",
+                heading.name
+            ));
+        }
+        if matches!(candidate, Candidate::Number { is_declared: false, .. })
+            && holds_serial_dates(&heading.name, rows, index)
+        {
+            notes.push(format!(
+                "column {0} is read as numbers, but may have dates that were saved without a date format; --column-type '{0}=number' confirms the numbers",
                 heading.name
             ));
         }
@@ -252,8 +268,23 @@ fn dates<'a>(values: &[(usize, &'a str)]) -> Option<Candidate<'a>> {
     Some(Candidate::Date { evidence, has_time: values.iter().any(|(_, value)| has_time(value)) })
 }
 
-/// Returns whether the name and the length of the values show postal codes, phone numbers or the like.
-fn holds_codes(name: &str, values: &[(usize, &str)]) -> bool {
+/// Returns whether the name and the values of a column of numbers show a spreadsheet's serial dates.
+fn holds_serial_dates(name: &str, rows: &[Row], index: usize) -> bool {
+    let is_serial = |cell: &str| {
+        cell.split(['.', ','])
+            .next()
+            .and_then(|days| days.parse().ok())
+            .is_some_and(|days| SERIAL_DAYS.contains(&days))
+    };
+    lowercase_words(name).split(|c: char| !c.is_alphabetic()).any(|word| DATE_NAMES.contains(&word))
+        && rows
+            .iter()
+            .map(|row| row.cell(index))
+            .all(|cell| cell::is_null(cell.as_bytes()) || is_serial(cell))
+}
+
+/// Returns a name in lower case, with a space between the words of `camelCase`.
+fn lowercase_words(name: &str) -> String {
     let mut spaced_name = String::new();
     for (previous, c) in std::iter::once(' ').chain(name.chars()).zip(name.chars()) {
         if previous.is_lowercase() && c.is_uppercase() {
@@ -261,8 +292,15 @@ fn holds_codes(name: &str, values: &[(usize, &str)]) -> bool {
         }
         spaced_name.extend(c.to_lowercase());
     }
-    let spaced_name =
-        spaced_name.replace("post code", "postcode").replace("post_code", "postcode").replace('é', "e");
+    spaced_name
+}
+
+/// Returns whether the name and the length of the values show postal codes, phone numbers or the like.
+fn holds_codes(name: &str, values: &[(usize, &str)]) -> bool {
+    let spaced_name = lowercase_words(name)
+        .replace("post code", "postcode")
+        .replace("post_code", "postcode")
+        .replace('é', "e");
     let is_suffix = |word: &&str| ["", "code", "number", "no", "nr", "num"].contains(word);
     let last_word = spaced_name.rsplit(|c: char| !c.is_alphabetic()).find(|word| !is_suffix(word));
     CODE_NAMES.iter().any(|(words, min_digits)| {

@@ -65,6 +65,14 @@ fn column(name: &str, separator: char, cells: &[&str]) -> String {
 const ANN_AND_BO: &str = "\n{\"id\":1,\"name\":\"Ann\"}\n{\"id\":2,\"name\":\"Bö\"}\n";
 
 #[test]
+fn serial_dates_stay_numbers_with_a_note() {
+    let has_note = |name, cells| column(name, ',', cells).contains("without a date format");
+    assert!(column("day", ',', &["46095"]).starts_with("46095 "));
+    assert!(has_note("orderDate", &["46095", "", "46096.25"]));
+    assert!(!has_note("day", &["46095", "7"]) && !has_note("salary", &["46095"]));
+}
+
+#[test]
 fn dialects_give_the_same_rows() {
     for text in [
         "id,name\n1,Ann\n2,Bö\n",
