@@ -68,6 +68,7 @@ def replay(path, table):
             seen.add(place)
         if op == "t":
             kept.clear()
+            begun = False
             continue
         if op == "c":
             assert key not in kept, f"line {number}: {key} is there already"

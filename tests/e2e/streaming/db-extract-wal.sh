@@ -178,12 +178,13 @@ slot_is_lost() { pg CHECKPOINT && [ "$(pg "SELECT wal_status FROM pg_replication
 within 30 slot_is_lost
 expect 2 pg_catch_up
 assert_stderr "wal_lost: "
-assert_stderr "pg_drop_replication_slot"
+assert_stderr "hint: --resnapshot"
+expect 0 pg_catch_up --resnapshot
 pg "SELECT pg_drop_replication_slot('orders')" >/dev/null
+pg "DELETE FROM orders WHERE id = (SELECT min(id) FROM orders)"
 expect 2 pg_catch_up
 assert_stderr "wal_lost: the slot is gone"
-rm pg.state
-expect 0 pg_catch_up
+expect 0 pg_catch_up --resnapshot
 expect 0 db-extract --url "$PG" --table orders
 cp "$OUT" table
 expect 0 python3 "$ROOT/tests/oracles/rows.py" replay pg.rows table
@@ -271,9 +272,11 @@ binlog_is_purged() {
 within 20 binlog_is_purged
 expect 2 my_catch_up
 assert_stderr "binlog_purged: "
-assert_stderr "remove the state"
-rm my.state
-expect 0 my_catch_up
+assert_stderr "hint: --resnapshot"
+expect 0 my_catch_up --resnapshot
+expect 0 db-extract "${MY_OPTIONS[@]:0:4}"
+cp "$OUT" table
+expect 0 python3 "$ROOT/tests/oracles/rows.py" replay my.rows table
 my "SET GLOBAL binlog_row_image = 'MINIMAL'"
 expect 2 my_catch_up
 assert_stderr "SET GLOBAL binlog_row_image = 'FULL'"

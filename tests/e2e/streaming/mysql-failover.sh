@@ -103,6 +103,8 @@ fail_over() {
   write "$replica" 400101 400150
   expect 2 follow app "$primary.ahead" --until now
   assert_stderr "binlog_purged: "
+  expect 0 follow app "$primary.ahead" --until now --resnapshot
+  assert_replays "$primary.ahead"
   expect 0 follow app "$primary.rows" --until now
   # This state stops between the transactions that the new primary has from the old one.
   expect 3 follow app "$primary.early" --until now --batch 1 --rate 4 --heartbeat 1ms --timeout 4s

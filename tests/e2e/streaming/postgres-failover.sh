@@ -43,7 +43,7 @@ assert_stderr "the server is a standby"
 proved "target_session_attrs selects the host that psql selects; a standby is named as the obstacle"
 
 # follow SLOT TABLE [URL]
-follow() { db-extract --url "${3:-$URL}" --table "$2" --mode cdc --slot "$1" --publication "$2" --state "$1.state" --out "$1.rows" --until now; }
+follow() { db-extract --url "${3:-$URL}" --table "$2" --mode cdc --slot "$1" --publication "$2" --state "$1.state" --out "$1.rows" --until now "${@:4}"; }
 follow_all() { follow current orders && follow behind orders && follow ahead late; }
 # This state begins with a URL that has only the primary.
 expect 0 follow current orders "postgres://postgres@$A/postgres"
@@ -122,4 +122,6 @@ expect 2 follow ahead late
 assert_stderr "wal_lost: .*lacks changes that were already delivered"
 expect 2 follow uncopied orders
 assert_stderr "wal_lost: .*no copy of the slot"
+expect 0 follow uncopied orders "$URL" --resnapshot
+expect 0 follow ahead late "$URL" --resnapshot
 proved "capture stops if the new primary lacks a delivered change, or the slot"

@@ -179,8 +179,7 @@ pub(crate) fn partition_truncated_warning(table: &str, partition: &str) -> Warni
 }
 
 /// The hint for `schema_changed` errors.
-pub const ACCEPT_SCHEMA_HINT: &str =
-    "continue with the current columns by --accept-schema, or remove the state to start over";
+pub const ACCEPT_SCHEMA_HINT: &str = "--accept-schema continues with the current columns; --resnapshot also brings the earlier rows of a copy up to date";
 
 /// The database-specific implementation behind [`ChangeStream`].
 pub(crate) trait ChangeSource: std::fmt::Debug {

@@ -554,7 +554,7 @@ impl BinlogSource {
         if self.transaction.is_uncommitted_alter {
             return Ok(());
         }
-        let restart_hint = "remove the state to start over with all rows";
+        let restart_hint = "--resnapshot reads all rows again";
         let statement =
             Statement::classify(text, TargetTable { default_schema, ..self.history_with_context().1.target });
         let (alteration, is_drop) = (statement.alteration(), statement == Statement::Drop);

@@ -293,5 +293,5 @@ impl From<mysql_async::Error> for Error {
 pub(crate) fn binlog_purged_error(reason: &str) -> Error {
     Error::invalid(format!("{reason}: later changes are lost"))
         .with_code("binlog_purged")
-        .with_hint("remove the state to start over with all rows; a longer binlog_expire_logs_seconds (expire_logs_days) prevents this")
+        .with_hint("--resnapshot reads all rows again; a longer binlog_expire_logs_seconds (expire_logs_days) prevents this")
 }

@@ -47,7 +47,7 @@ impl BinlogPosition {
     pub(super) fn request(&self, server_id: u32) -> Result<BinlogStreamRequest<'_>> {
         if !self.is_resumable() {
             let message = format!("{} is beyond 4 GiB, where MySQL cannot start a reader", self.to_text());
-            return Err(Error::invalid(message).with_hint("remove the state to start over with all rows"));
+            return Err(Error::invalid(message).with_hint("--resnapshot reads all rows again"));
         }
         Ok(BinlogStreamRequest::new(server_id).with_filename(self.file.as_bytes()).with_pos(self.offset))
     }

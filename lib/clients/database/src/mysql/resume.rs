@@ -102,14 +102,12 @@ impl ServerInfo {
         if matches!(connection.query_value("SELECT @@GLOBAL.read_only")?.as_deref(), Some("1" | "ON")) {
             return Err(Error::unavailable(reason).with_hint("wait until this replica has caught up"));
         }
-        Err(Error::invalid(reason)
-            .with_code("binlog_purged")
-            .with_hint("remove the state to start over with all rows"))
+        Err(Error::invalid(reason).with_code("binlog_purged").with_hint("--resnapshot reads all rows again"))
     }
 }
 
 const OTHER_SERVER_HINT: &str =
-    "remove the state to start over with all rows; with gtid_mode=ON, capture continues after a failover";
+    "--resnapshot reads all rows again; with gtid_mode=ON, capture continues after a failover";
 
 /// Lists the server's binlog files.
 pub(super) fn binlog_files(connection: &mut Connection) -> Result<Vec<String>> {

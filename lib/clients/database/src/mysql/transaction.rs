@@ -44,7 +44,7 @@ impl RollbackPoint {
     pub(super) fn roll_back(self, batch: &mut Batch) -> Result<()> {
         if self.has_emitted_changes {
             return Err(Error::invalid("a large transaction was rolled back after part of it was sent")
-                .with_hint("remove the state to start over with all rows"));
+                .with_hint("--resnapshot reads all rows again"));
         }
         batch.lines.truncate(self.line_bytes);
         batch.rows = self.rows;
@@ -75,12 +75,10 @@ impl Transaction {
     pub(super) fn handle_xa_prepare(&mut self, event: &[u8]) -> Result<()> {
         let in_one_phase = event.first() == Some(&1);
         if self.change_count > 0 && !in_one_phase {
-            return Err(Error::invalid(
-                "an XA transaction changed the table, and is not committed yet",
-            )
-            .with_hint(
-                "remove the state to start over with all rows; where this is common, use --mode incremental",
-            ));
+            return Err(Error::invalid("an XA transaction changed the table, and is not committed yet")
+                .with_hint(
+                    "--resnapshot reads all rows again; where this is common, use --mode incremental",
+                ));
         }
         self.open = false;
         Ok(())

@@ -309,8 +309,7 @@ impl SlotSource {
                     "{} was attached to the table, and the rows it already had are not in the log",
                     partition.name
                 );
-                self.warnings
-                    .push(Warning::new(message, "remove the state and the slot to start over with all rows"));
+                self.warnings.push(Warning::new(message, "--resnapshot reads all rows again"));
             }
         }
         if !self.detached_partitions.is_empty() {

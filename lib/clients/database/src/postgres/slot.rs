@@ -8,8 +8,7 @@ use crate::{Error, Result};
 /// The first `server_version_num` whose standbys can keep a copy of a slot.
 const MIN_VERSION_FOR_FAILOVER: i32 = 170_000;
 
-pub(super) const RESTART_HINT: &str =
-    "drop the slot (SELECT pg_drop_replication_slot(…)) and remove the state to start over with all rows";
+pub(super) const RESTART_HINT: &str = "--resnapshot creates the slot anew and reads all rows again";
 
 /// A row of `pg_replication_slots`.
 #[derive(Debug)]
@@ -88,7 +87,7 @@ impl Slot {
 
     pub(super) fn lost_in_failover_error(name: &str) -> Error {
         wal_lost(name, "the database has failed over, and the new primary has no copy of the slot").with_hint(
-            "remove the state to start over with all rows; from PostgreSQL 17, sync_replication_slots on the standby keeps a copy",
+            "--resnapshot reads all rows again; from PostgreSQL 17, sync_replication_slots on the standby keeps a copy",
         )
     }
 }
@@ -119,9 +118,9 @@ pub(super) fn check_server(connection: &Connection) -> Result<()> {
 }
 
 fn wal_lost(slot: &str, reason: &str) -> Error {
-    Error::invalid(format!("{reason} ({slot}): changes since are lost")).with_code("wal_lost").with_hint(format!(
-        "SELECT pg_drop_replication_slot('{slot}') if it is there, remove the state, and begin with all rows; a larger max_slot_wal_keep_size keeps more"
-    ))
+    Error::invalid(format!("{reason} ({slot}): changes since are lost"))
+        .with_code("wal_lost")
+        .with_hint(format!("{RESTART_HINT}; a larger max_slot_wal_keep_size keeps more"))
 }
 
 /// Converts an error from reading or advancing a slot, recognizing lost WAL.
