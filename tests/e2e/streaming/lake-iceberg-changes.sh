@@ -68,6 +68,11 @@ sql "TRUNCATE orders"
 synchronize
 proved "a truncate removes exactly the rows before it, although the partitions deliver it at different times"
 
+expect 2 kafka-relay --brokers "$KAFKA" --from topic:orders --until end --raw --state raw.state --roll-bytes 4KiB \
+  --into 'lake-sink --url file:merged --table-format iceberg --topic orders --key id --reject rejected'
+assert_stderr "older than the one before it"
+proved "lines from several partitions are refused, since their order is lost"
+
 cat >debezium <<'END'
 {"before":null,"after":{"id":1,"text":"long"},"source":{"lsn":1},"op":"r"}
 {"before":null,"after":{"id":2,"text":"b"},"source":{"lsn":2},"op":"c"}

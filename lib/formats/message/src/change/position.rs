@@ -35,6 +35,18 @@ impl Position {
         }
     }
 
+    /// Whether both positions have an offset, and no measure puts this one after `other`.
+    pub fn is_certainly_before(&self, other: &Self) -> bool {
+        self.compare(other).is_lt()
+            && self.offset.zip(other.offset).is_some_and(|(own, other)| own < other)
+            && self.time_us.zip(other.time_us).is_none_or(|(own, other)| own <= other)
+    }
+
+    /// Whether the position has a time. Those of db-extract's snapshots have none.
+    pub fn has_time(&self) -> bool {
+        self.time_us.is_some()
+    }
+
     /// Whether the position has a GTID, so that its offset may be that of another server's log.
     pub fn has_gtid(&self) -> bool {
         self.gtid.is_some()

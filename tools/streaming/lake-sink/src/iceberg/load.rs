@@ -193,6 +193,7 @@ impl<'a> IcebergLoader<'a> {
             may_widen: self.run.job.schema.is_none(),
             keeps_changes: self.keeps_changes,
             partition_count: matches!(row.identity, RowIdentity::Message(_)).then_some(state.partition_count),
+            is_batch: self.run.batch.is_some(),
         };
         match state.writer.as_mut().map(|writer| writer.write(partition, row, policy)) {
             Some(Ok(outcome)) => Ok(outcome),

@@ -6,6 +6,7 @@ use lake::iceberg::{RowChange, TableWriter};
 use lake::{InvalidRow, SourceTypes};
 use message::change::{Decoder, Event, Op, is_change};
 
+use super::log_order::{LogOrder, OutOfOrder};
 use super::truncates::{self, LastTruncate};
 use crate::row::Row;
 
@@ -30,6 +31,8 @@ pub(super) struct RowPolicy<'a> {
     pub(super) keeps_changes: bool,
     /// Whether inputs are the partitions of a Kafka topic, and how many are known.
     pub(super) partition_count: Option<usize>,
+    /// Whether the lines are a batch of `--into`, which never repeats the changes of an earlier run.
+    pub(super) is_batch: bool,
 }
 
 /// The writer of a topic's table.
@@ -38,6 +41,8 @@ pub(super) struct TopicWriter {
     pub(super) has_key: bool,
     decoder: Decoder,
     last_truncate: LastTruncate,
+    /// The order of the changes, if the input is lines.
+    log_order: Option<LogOrder>,
 }
 
 fn invalid(reason: impl Into<String>) -> Outcome {
@@ -49,7 +54,7 @@ impl TopicWriter {
         let properties: &BTreeMap<_, _> = &table.table().metadata().properties;
         let last_truncate = LastTruncate::parse(properties.get(truncates::PROPERTY));
         let has_key = table.key().next().is_some();
-        Self { table, has_key, decoder: Decoder::default(), last_truncate }
+        Self { table, has_key, decoder: Decoder::default(), last_truncate, log_order: None }
     }
 
     #[inline]
@@ -110,13 +115,20 @@ impl TopicWriter {
             Ok(None) => return Ok(invalid("no value")),
             Err(error) => return Ok(invalid(error.to_string())),
         };
+        let is_native = || message::change::read(row.value).is_some_and(|change| change.is_native);
+        if policy.partition_count.is_none() && is_native() {
+            match self.observe_order(partition, &event, policy) {
+                Ok(true) => {}
+                Ok(false) => return Ok(Outcome::Written),
+                Err(OutOfOrder) => return Ok(out_of_order()),
+            }
+        }
         let change = match event {
             Event::Row(change) => change,
             Event::Ignored => return Ok(Outcome::Deleted),
             Event::Tombstone { key } => return Ok(self.delete_by_message_key(&key)),
             Event::Truncate(truncate) => {
-                let is_native = message::change::read(row.value).is_some_and(|change| change.is_native);
-                return Ok(self.truncate(partition, &truncate, is_native, policy));
+                return Ok(self.truncate(partition, &truncate, is_native(), policy));
             }
         };
         if policy.partition_count.is_some() && self.last_truncate.supersedes(partition, &change.position) {
@@ -136,6 +148,25 @@ impl TopicWriter {
             Ok(()) => Ok(Outcome::Written),
             Err(error) => self.retry_wider(new_row, error, policy, |table| Ok(table.apply(upsert))),
         }
+    }
+
+    /// Checks the place of a line's event in the source's log. Returns whether the event has to be applied.
+    fn observe_order(&mut self, input: &str, event: &Event, policy: RowPolicy) -> Result<bool, OutOfOrder> {
+        let (name, properties) = (LogOrder::property_name(input), &self.table.table().metadata().properties);
+        let order = self
+            .log_order
+            .get_or_insert_with(|| LogOrder::parse(properties.get(&name).filter(|_| policy.is_batch)));
+        let should_apply = match event {
+            Event::Row(change) => order.observe_row(&change.position, change.is_snapshot).map(|()| true)?,
+            Event::Truncate(truncate) if !truncate.is_partition => {
+                order.observe_truncate(&truncate.position)?
+            }
+            _ => true,
+        };
+        if policy.is_batch {
+            self.table.set_property(&name, order.to_property());
+        }
+        Ok(should_apply)
     }
 
     fn delete(&mut self, row: &[u8]) -> Outcome {
@@ -181,6 +212,13 @@ impl TopicWriter {
             }
         }
         self.table.apply(RowChange::Truncate).map_or_else(Outcome::Invalid, |()| Outcome::Written)
+    }
+}
+
+fn out_of_order() -> Outcome {
+    Outcome::Refused {
+        reason: "this change is older than the one before it, as in lines from several partitions".to_owned(),
+        hint: "read the topic with --in topic:NAME, or with --messages from kafka-relay without --raw",
     }
 }
 
