@@ -31,6 +31,7 @@ mod error;
 mod expire;
 pub mod iceberg;
 mod identity;
+mod legacy_hash;
 mod log;
 mod maintenance;
 mod parse;

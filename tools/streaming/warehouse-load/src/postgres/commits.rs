@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use cli::{Answer, Context, Out};
-use lake::{Commit, Lake};
+use lake::{Commit, DataFile, Lake};
 use ndjson::Line;
 use sha2::{Digest, Sha256};
 use streaming_records::Load;
@@ -37,7 +37,7 @@ pub(crate) fn load(
             // its URL is unchanged.
             let should_compare = (recorded_load.source != url || !url.starts_with("s3://"))
                 && compared_sources.insert(recorded_load.source.clone());
-            let sha256 = should_compare.then(|| commit_sha256(lake, &commit)).flatten();
+            let sha256 = should_compare.then(|| commit_sha256(lake, &commit, &recorded_load)).flatten();
             require_same_rows(&commit, sha256.as_deref(), &recorded_load, &context)?;
             add_counts(total, &recorded_load);
         } else {
@@ -92,11 +92,19 @@ fn load_changes(
     Ok(Answer::Yes)
 }
 
-/// Returns the hash that `read_commit` computes for a commit; `None` if its files have expired.
-fn commit_sha256(lake: &Lake, commit: &Commit) -> Option<String> {
-    let mut hasher = Sha256::new();
-    for file in &commit.files {
-        hasher.update(lake.open_rows(&commit.topic, file).ok()?.sha256());
+/// Returns the hash that `read_commit` computes for a commit. If the ledger has another, returns the hash of
+/// the same rows in the encoding of earlier releases. Returns `None` if the files have expired.
+fn commit_sha256(lake: &Lake, commit: &Commit, recorded: &Load) -> Option<String> {
+    let hash_files = |hash_file: &dyn Fn(&DataFile) -> lake::Result<String>| {
+        let mut hasher = Sha256::new();
+        for file in &commit.files {
+            hasher.update(hash_file(file).ok()?);
+        }
+        Some(data_encoding::HEXLOWER.encode(&hasher.finalize()))
+    };
+    let sha256 = hash_files(&|file| Ok(lake.open_rows(&commit.topic, file)?.sha256().to_owned()))?;
+    if sha256 == recorded.sha256 {
+        return Some(sha256);
     }
-    Some(data_encoding::HEXLOWER.encode(&hasher.finalize()))
+    hash_files(&|file| lake.legacy_sha256(file)).or(Some(sha256))
 }
