@@ -46,6 +46,13 @@ impl Error {
             .with_hint(format!("there are: {table_list}"))
     }
 
+    /// A migration committed between the start of a snapshot and the lock on its table.
+    pub(crate) fn altered_during_start(table: &str) -> Self {
+        Self::unavailable(format!("{table} was altered or truncated as the read began"))
+            .with_code("locked")
+            .with_hint("no row was read: run the command again")
+    }
+
     pub(crate) fn no_such_column<'a>(
         table: &str,
         name: &str,

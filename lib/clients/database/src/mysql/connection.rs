@@ -157,6 +157,17 @@ impl Connection {
         Ok(self.wait_policy.wait(&self.runtime, conn.query(sql))??)
     }
 
+    /// Runs a query and returns the names of its columns.
+    pub(super) fn query_column_names(&mut self, sql: &str) -> Result<Vec<String>> {
+        let conn = self.conn.as_mut().ok_or_else(in_use_error)?;
+        let query = async {
+            let result = conn.query_iter(sql).await?;
+            let names = result.columns_ref().iter().map(|column| column.name_str().into_owned()).collect();
+            result.drop_result().await.map(|()| names)
+        };
+        Ok(self.wait_policy.wait(&self.runtime, query)??)
+    }
+
     /// Runs a query and returns its rows as text, with `None` for NULL.
     pub(crate) fn query_rows(&mut self, sql: &str) -> Result<Vec<Vec<Option<String>>>> {
         let rows = self.query_raw(sql)?;

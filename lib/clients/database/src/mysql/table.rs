@@ -1,5 +1,6 @@
 //! Reads a table with one streaming query, from a consistent snapshot.
 
+use fault::FaultKind;
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Row, Value};
 use streaming_records::SourceColumns;
@@ -88,6 +89,7 @@ impl Reader {
         mut options: ReadOptions,
     ) -> Result<Self> {
         let (schema, name) = resolve_name(&mut connection, server, &options.table)?;
+        lock_unchanged(&mut connection, &schema, &name)?;
         let table_columns = query_columns(&mut connection, &schema, &name)?;
         let find_column = |name: &String| {
             table_columns.iter().find(|column| column.name.eq_ignore_ascii_case(name)).ok_or_else(|| {
@@ -436,6 +438,27 @@ pub(crate) fn resolve_name(
         && find_columns(connection, schema, name)?.is_empty()
         && !find_columns(connection, &server.database, table)?.is_empty();
     Ok(if is_unqualified { unqualified } else { (schema.to_owned(), name.to_owned()) })
+}
+
+/// Takes a table's metadata lock until the transaction ends. Fails if its columns have changed since the
+/// transaction's snapshot, which is what `information_schema` shows in `MySQL`.
+fn lock_unchanged(connection: &mut Connection, schema: &str, table: &str) -> Result<()> {
+    let sql = format!("SELECT * FROM {}.{} LIMIT 0", quote_identifier(schema), quote_identifier(table));
+    let current_names = match connection.query_column_names(&sql) {
+        // The user may read only some columns, or the queries that follow explain the cause better.
+        Err(error) if error.kind == FaultKind::Invalid => return Ok(()),
+        result => result?,
+    };
+    let sql = format!(
+        "SELECT column_name FROM information_schema.columns
+        WHERE table_schema = {} AND table_name = {} AND extra NOT LIKE '%INVISIBLE%' ORDER BY ordinal_position",
+        quote_literal(schema),
+        quote_literal(table)
+    );
+    if connection.query_rows(&sql)?.into_iter().flatten().flatten().eq(current_names) {
+        return Ok(());
+    }
+    Err(Error::altered_during_start(table))
 }
 
 /// Returns the columns of a table. Fails if it does not exist.

@@ -86,6 +86,7 @@ impl Reader {
     /// Creates a reader on a connection that already has an open transaction. The last batch ends it.
     pub(crate) fn in_transaction(connection: Connection, mut options: ReadOptions) -> Result<Self> {
         let table = find_table(&connection, &options.table)?;
+        lock_unchanged(&connection, &table)?;
         let warnings = row_security_warnings(&connection, &table)?;
         let table_columns = query_columns(&connection, table.oid)?;
         let find_column = |name: &String| {
@@ -399,6 +400,27 @@ pub(crate) fn find_table(connection: &Connection, name: &str) -> Result<Table> {
     let available_tables: Vec<String> =
         connection.query_rows(sql, &[])?.iter().map(|row| row.get(0)).collect();
     Err(Error::no_such_table(name, &available_tables))
+}
+
+/// Locks a table against migrations until the transaction ends. Fails if one has committed since the
+/// transaction's snapshot, to which a rewritten or truncated table would look empty.
+fn lock_unchanged(connection: &Connection, table: &Table) -> Result<()> {
+    // Unlike LOCK TABLE, this works for every kind of relation and with privileges on single columns.
+    connection.query_text(&format!("SELECT FROM {} LIMIT 0", table.name))?;
+    // The catalog's tables show the snapshot, and its functions the present. The locked relations include
+    // partitions and the tables of a view.
+    let sql = "SELECT CASE WHEN pg_catalog.to_regclass($2)::oid IS DISTINCT FROM $1 THEN true ELSE EXISTS (
+            SELECT FROM pg_catalog.pg_locks l JOIN pg_catalog.pg_class c ON c.oid = l.relation
+            WHERE l.pid = pg_catalog.pg_backend_pid() AND c.relkind IN ('r','m') AND c.relfilenode <> 0
+                AND c.relfilenode <> pg_catalog.pg_relation_filenode(c.oid)
+        ) OR EXISTS (
+            SELECT FROM pg_catalog.pg_attribute WHERE attrelid = $1 AND attnum > 0 AND attname IS DISTINCT FROM
+                (pg_catalog.pg_identify_object_as_address('pg_class'::regclass, attrelid, attnum)).object_names[3]
+        ) END";
+    if connection.query_rows(sql, &[&table.oid, &table.name.as_str()])?.iter().any(|row| row.get(0)) {
+        return Err(Error::altered_during_start(&table.name));
+    }
+    Ok(())
 }
 
 /// Returns the table with this OID, whatever its name is now.
