@@ -3,6 +3,7 @@
     iceberg_tables.py pyiceberg rows TABLE [FILTER]   prints a table's rows; a TABLE is a directory, an s3:// URL,
                                                       glue:DATABASE.NAME or rest:NAMESPACE.NAME
     iceberg_tables.py pyiceberg files TABLE FILTER    prints the number of files that a scan has to read
+    iceberg_tables.py pyiceberg export TABLE          writes its rows to rows.parquet, and prints its JSON columns
     iceberg_tables.py pyiceberg describe TABLE        prints its fields, partitioning and snapshots as JSON
     iceberg_tables.py pyiceberg json                  prints the JSON lines of standard input in the same form as rows
     iceberg_tables.py spark serve                     runs the SQL of each line of standard input, and answers with
@@ -56,6 +57,12 @@ def pyiceberg(verb, table=None, row_filter="true"):
         print_rows(json.loads(line, parse_float=decimal.Decimal) for line in sys.stdin)
     elif verb == "rows":
         print_rows(load(table).scan(row_filter=row_filter).to_arrow().to_pylist())
+    elif verb == "export":
+        import pyarrow.parquet
+
+        table = load(table)
+        pyarrow.parquet.write_table(table.scan().to_arrow(), "rows.parquet")
+        print(json.dumps([field.name for field in table.schema().fields if field.doc == "JSON"]))
     elif verb == "files":
         print(len(load(table).scan(row_filter=row_filter).plan_files()))
     else:

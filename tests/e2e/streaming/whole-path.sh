@@ -12,11 +12,11 @@
 # A mismatch is reported with its seed and round number. KEEP=DIR keeps the round's files in DIR, and ONLY=ROUND
 # repeats that round. WAY='cdc kafka' selects the routes that have these words.
 # Weight: 1.25
-# Needs: need_databases, need_duckdb, need_kafka, need_redis, need_mongodb, need_mysql
+# Needs: need_databases, need_duckdb, need_kafka, need_redis, need_mongodb, need_mysql, need_pyiceberg
 # Shares: kafka
 . "$(dirname "$0")/../lib.sh"
-uses oracles databases kafka stores
-{ need_databases && need_duckdb && need_kafka && need_redis && need_mongodb && need_mysql; } || skip "a required server or oracle is missing"
+uses oracles databases iceberg kafka stores
+{ need_databases && need_duckdb && need_kafka && need_redis && need_mongodb && need_mysql && need_pyiceberg; } || skip "a required server or oracle is missing"
 export BAREPLANE_BIN=${BAREPLANE_BIN:-$CARGO_TARGET_DIR/debug}
 PATH=$BAREPLANE_BIN:$PATH
 if [ -z "${MINUTES:-}" ]; then [ -n "${SOAK:-}" ] && MINUTES=90 || MINUTES=0.6; fi
@@ -35,7 +35,7 @@ redis_up "$WORK"
 mongodb_up "$WORK"
 kafka_shared "$WORK/kafka" || fail "Kafka does not come up"
 options=(--postgres "$WORK/pg" --mariadb "$WORK/my" --mysql "$WORK/mysql" --kafka "$KAFKA" --redis "$(cat redis.port)" --mongo "$(cat mongo/port)"
-  --work "$KEEP" --minutes "$MINUTES" --seed "${SEED:-1}")
+  --pyiceberg "$PYICEBERG" --work "$KEEP" --minutes "$MINUTES" --seed "${SEED:-1}")
 for word in ${WAY:-}; do options+=(--way "$word"); done
 [ -z "${ONLY:-}" ] || options+=(--only "$ONLY")
 # The oracle needs DuckDB and pymongo in one Python.

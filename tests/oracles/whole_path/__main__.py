@@ -1,7 +1,7 @@
 """Sends generated tables from every source over every path to every sink, and compares source and sink value by value.
 
     whole_path --postgres DIR --mariadb DIR --mysql DIR --kafka HOST:PORT --redis PORT
-        --mongo PORT --work DIR [--seed N] [--minutes M | --rounds N] [--only ROUND]
+        --mongo PORT --pyiceberg PYTHON --work DIR [--seed N] [--minutes M | --rounds N] [--only ROUND]
         [--way WORD]…
 
 A route is a source, a mode, a path and a sink, such as `mariadb cdc kafka lake`; --way selects the routes with WORD.
@@ -76,7 +76,7 @@ def route_for_round(args, servers, number):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    for name in (*SERVERS, "kafka", "redis", "mongo"):
+    for name in (*SERVERS, "kafka", "redis", "mongo", "pyiceberg"):
         parser.add_argument(f"--{name}")
     parser.add_argument("--work", required=True, type=pathlib.Path)
     parser.add_argument("--seed", type=int, default=random.randrange(10**6))

@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from checker import Mismatch, RowChecker
 from columns import EDGE_TYPES
-from sinks import File, Lake, Strict, Warehouse
+from sinks import File, Iceberg, Lake, Strict, Warehouse
 from stores import Mongo, Redis
 from tables import Table
 from values import from_json_value
@@ -23,7 +23,7 @@ MODES = ["snapshot", "incremental", "cdc"]
 STORES = {"redis": Redis, "mongo": Mongo}
 # Types that each sink cannot store: MongoDB has no 38-digit numbers, and edge values need a column of their own type.
 EDGE_SQL_TYPES = [column_type.sql for types in EDGE_TYPES.values() for column_type in types]
-UNSUPPORTED_TYPES = {"mongo": ["numeric(38,10)", "decimal(38,10)", *EDGE_SQL_TYPES], "lake": EDGE_SQL_TYPES, "lakehouse": EDGE_SQL_TYPES}
+UNSUPPORTED_TYPES = {"mongo": ["numeric(38,10)", "decimal(38,10)", *EDGE_SQL_TYPES], "lake": EDGE_SQL_TYPES, "iceberg": EDGE_SQL_TYPES, "lakehouse": EDGE_SQL_TYPES}
 # warehouse-load rejects infinity, years BC and years after 9999, although its columns could hold them.
 UNSUPPORTED_TYPES["warehouse"] = ["timestamp(6)", "timestamptz(6)"]
 # The changes that a writer makes while changes are captured; those that are listed more often are more likely.
@@ -39,7 +39,7 @@ def all_routes(servers):
         # SQLite has no change log, so no CDC.
         for mode in MODES[: 2 if source == "sqlite" else 3]
         for path in ["pipe", "clean", *(["kafka"] if servers.kafka else [])]
-        for sink in ["lake", "warehouse", "lakehouse", "file", *(name for name in STORES if getattr(servers.args, name))]
+        for sink in ["lake", "iceberg", "warehouse", "lakehouse", "file", *(name for name in STORES if getattr(servers.args, name))]
     ] + [(source, "snapshot", "pipe", "strict") for source in servers.sources]
 
 
@@ -55,6 +55,8 @@ class Round:
         self.table = Table(rng, self.database, name, key, has_time_cursor, UNSUPPORTED_TYPES.get(self.sink_name, []))
         if self.sink_name in STORES:
             self.sink = STORES[self.sink_name](self.table, getattr(servers.args, self.sink_name), self.applies_changes)
+        elif self.sink_name == "iceberg":
+            self.sink = Iceberg(self.directory, self.table, rng, servers.args.pyiceberg)
         elif self.sink_name == "strict":
             self.sink = Strict(self.directory, self.table, servers.warehouse)
         elif self.sink_name in ("warehouse", "lakehouse"):
@@ -115,16 +117,20 @@ class Round:
         # Stored change records are replayed in their order, so they need one partition.
         key = f"--key {','.join(self.table.key)}" if self.table.key and (self.mode != "cdc" or self.applies_changes) else ""
         self.partitions, after = self.rng.choice([1, 3]) if key else 1, []
-        if self.rng.random() < 0.3:
+        # Iceberg needs to know the partition of each change.
+        needs_messages = self.sink_name == "iceberg" and self.mode == "cdc" and self.partitions > 1
+        if self.rng.random() < 0.3 and not needs_messages:
             last = f"{first}.copy"
             after = [["kafka-relay", "--from", f"topic:{first}", "--to", f"topic:{last}", "--group", first, "--eos", "--txn-id", last, "--until", "end", *brokers]]
         self.servers.create_topics([first, last], self.partitions)
         into = f"kafka-relay --raw {key} --to topic:{first} --eos --txn-id {first} {' '.join(brokers)}"
-        if self.sink_name in ("lake", "lakehouse") and first == last and self.rng.random() < 0.5:
+        if self.sink_name in ("lake", "iceberg", "lakehouse") and first == last and self.rng.random() < 0.5:
             return into, [*after, [*shlex.split(self.sink.command), "--in", f"topic:{last}", "--until", "end", *brokers]]
         # A key-value store may use message offsets as versions.
-        uses_offsets = self.sink_name in STORES and self.rng.random() < 0.5
-        command = f"{self.sink.command.removesuffix(' --newer-by rev')} --messages" if uses_offsets else self.sink.command
+        uses_offsets = needs_messages or self.sink_name in STORES and self.rng.random() < 0.5
+        command = self.sink.command
+        if uses_offsets:
+            command = command.removesuffix(" --newer-by rev").replace(f" --topic {first}", "") + " --messages"
         # A reader of offsets refuses a recreated topic.
         self.can_recreate_topics = not uses_offsets
         argv = ["kafka-relay", "--from", f"topic:{last}", "--until", "end", *brokers, "--state", "relay.state", *self.roll_args(), "--into", command]

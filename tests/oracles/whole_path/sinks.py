@@ -39,34 +39,59 @@ class Lake(Sink):
         subprocess.run(["lake-sink", "--check", "--url", f"file:{self.lake}"], check=True, capture_output=True)
         newest = max(pathlib.Path(self.lake, "_log").glob("[0-9]*.json"), key=lambda path: int(path.stem))
         types = json.loads(newest.read_text())["schemas"][self.name]
-        db = duckdb.connect()
-        files = f"read_parquet('{self.lake}/**/*.parquet', union_by_name = true, hive_partitioning = false, filename = true, file_row_number = true)"
-        parquet_types = dict(db.execute(f"SELECT column_name, column_type FROM (DESCRIBE SELECT * FROM {files})").fetchall())
-
-        def select_expression(name):
-            if parquet_types[name].startswith("TIMESTAMP"):
-                return f"epoch_us({quote_name(name)})"
-            return f"{quote_name(name)}::varchar" if parquet_types[name].startswith(("DECIMAL", "DATE")) else quote_name(name)
-
-        names = [name for name, _ in columns if name in parquet_types]
-        rows = db.execute(f"SELECT filename, file_row_number, {', '.join(map(select_expression, names))} FROM {files}").fetchall()
 
         def arrival_order(row):
             partition, first = re.search(r"-([^-/]+)-(\d+)-\d+\.parquet$", row[0]).groups()
             return partition, int(first), row[1]
 
-        def value(name, kind, cell):
-            if cell is None:
-                return None
-            if parquet_types[name].startswith("TIMESTAMP"):
-                return timestamp_from_micros(cell)
-            if parquet_types[name].startswith("DECIMAL"):
-                return from_json_value(kind, Decimal(cell))
-            return from_json_value(kind, parse_json(cell) if types[name] == "json" else cell)
+        return parquet_rows(f"{self.lake}/**/*.parquet", columns, [name for name in types if types[name] == "json"], arrival_order)
 
-        for row in sorted(rows, key=arrival_order):
-            cells = dict(zip(names, row[2:]))
-            yield tuple(value(name, kind, cells.get(name)) for name, kind in columns)
+
+class Iceberg(Sink):
+    """An Iceberg table in a directory, which PyIceberg reads. In half of the rounds it is also compacted."""
+
+    def __init__(self, directory, table, rng, python):
+        self.directory, self.path, self.python = directory, directory / "tables" / table.name, python
+        # A table has no order of arrival, so each key must have only its last row.
+        self.merges = bool(table.key)
+        sink = f"lake-sink --url file:{directory}/tables --table-format iceberg --topic {table.name}"
+        self.command = sink + f" --key {','.join(table.key)}" * self.merges
+        if table.has_time_cursor and table.columns["rev"].sql != "TEXT" and rng.random() < 0.5:
+            self.command += " --partition 'hour=hour(rev)'"
+        if rng.random() < 0.5:
+            self.after = [["sh", "-c", f"test ! -e {self.path}/metadata/version-hint.text || exec {sink} --compact --expire"]]
+
+    def rows(self, columns):
+        export = [self.python, pathlib.Path(__file__).parents[1] / "iceberg_tables.py", "pyiceberg", "export", self.path]
+        json_columns = json.loads(subprocess.run(export, cwd=self.directory, check=True, stdout=subprocess.PIPE).stdout)
+        return parquet_rows(self.directory / "rows.parquet", columns, json_columns, lambda row: row[1])
+
+
+def parquet_rows(pattern, columns, json_columns, order):
+    """Yields the rows of Parquet files, sorted by `order` of their file name and row number."""
+    db = duckdb.connect()
+    files = f"read_parquet('{pattern}', union_by_name = true, hive_partitioning = false, filename = true, file_row_number = true)"
+    parquet_types = dict(db.execute(f"SELECT column_name, column_type FROM (DESCRIBE SELECT * FROM {files})").fetchall())
+
+    def select_expression(name):
+        if parquet_types[name].startswith("TIMESTAMP"):
+            return f"epoch_us({quote_name(name)})"
+        return f"{quote_name(name)}::varchar" if parquet_types[name].startswith(("DECIMAL", "DATE")) else quote_name(name)
+
+    def value(name, kind, cell):
+        if cell is None:
+            return None
+        if parquet_types[name].startswith("TIMESTAMP"):
+            return timestamp_from_micros(cell)
+        if parquet_types[name].startswith("DECIMAL"):
+            return from_json_value(kind, Decimal(cell))
+        return from_json_value(kind, parse_json(cell) if name in json_columns else cell)
+
+    names = [name for name, _ in columns if name in parquet_types]
+    rows = db.execute(f"SELECT filename, file_row_number, {', '.join(map(select_expression, names))} FROM {files}").fetchall()
+    for row in sorted(rows, key=order):
+        cells = dict(zip(names, row[2:]))
+        yield tuple(value(name, kind, cells.get(name)) for name, kind in columns)
 
 
 class Warehouse(Sink):
