@@ -32,8 +32,13 @@ impl Diagnostics {
         Self { state: Mutex::default(), login }
     }
 
-    /// Returns whether an authentication failed only for want of a new token, and records that cause.
+    /// Returns whether an authentication failed only for want of a new token or a connection, and records that
+    /// cause.
     pub(crate) fn record_lapse(&self, rejection: &str) -> bool {
+        if is_interrupted_sasl_handshake(rejection) {
+            self.state().last_failure = Some(simplify_reason(rejection));
+            return true;
+        }
         let Some(login) = &self.login else { return false };
         if let Some(failure) = login.lapse() {
             self.state().last_failure = Some(failure.message);
@@ -126,6 +131,12 @@ impl Diagnostics {
 /// Whether the TLS handshake failed permanently, rather than because a stopping broker closed the connection.
 fn is_tls_rejection(message: &str) -> bool {
     message.contains("SSL handshake failed: error:") && !message.contains("unexpected eof")
+}
+
+/// Whether the connection failed before any credentials were sent. librdkafka calls that an authentication error.
+fn is_interrupted_sasl_handshake(message: &str) -> bool {
+    let cause = message.split_once("mechanism handshake failed: Local: ").map_or("", |(_, cause)| cause);
+    cause.starts_with("Broker transport failure") || cause.starts_with("Timed out")
 }
 
 /// Shortens a librdkafka message to its cause. For example, `…/bootstrap: Connect to ipv4#127.0.0.1:1 failed:
@@ -241,5 +252,21 @@ mod tests {
             "[thrd:x]: x/bootstrap: SASL authentication error: Invalid username or password",
         );
         assert_eq!(diagnostics.explain(Error::Timeout).code(), "auth");
+    }
+
+    #[test]
+    fn a_connection_that_fails_in_the_sasl_handshake_can_be_retried() {
+        for (cause, code) in [
+            ("Local: Broker transport failure", "network"),
+            ("Local: Timed out", "network"),
+            ("Broker: Unsupported SASL mechanism", "auth"),
+        ] {
+            let diagnostics = Diagnostics::default();
+            let reason =
+                format!("x: SASL PLAIN mechanism handshake failed: {cause}: broker's supported mechanisms: ");
+            diagnostics.record_error(Code::Authentication, &reason);
+            assert_eq!(diagnostics.explain(Error::Timeout).code(), code, "{cause}");
+            assert_eq!(diagnostics.auth_error().is_some(), code == "auth", "{cause}");
+        }
     }
 }
