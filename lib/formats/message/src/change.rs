@@ -22,7 +22,7 @@ use std::sync::LazyLock;
 use memchr::memmem::Finder;
 use ndjson::{FieldSelector, PathError, Value};
 
-pub use debezium::is_unavailable;
+pub use debezium::{decode_decimal, is_decimal, is_unavailable};
 pub use decoder::{Decoder, Event, InvalidChange, RowChange, Truncate};
 pub use position::Position;
 

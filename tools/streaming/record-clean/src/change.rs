@@ -24,6 +24,12 @@ pub(crate) fn is_unavailable(json: &str) -> bool {
         || json == "\"X19kZWJleml1bV91bmF2YWlsYWJsZV92YWx1ZQ==\""
 }
 
+/// Returns the column in `after.card`, `value.after.card` or `payload.after.card`.
+pub(crate) fn column_in(image: &str, path: &FieldPath) -> Option<FieldPath> {
+    let depth = path.names().position(|name| !matches!(name, "value" | "payload"))?;
+    path.skip(depth + 1).filter(|_| path.names().nth(depth) == Some(image))
+}
+
 /// Top-level field names of a Debezium or `row_change` envelope that table columns rarely have.
 const ENVELOPE_FIELDS: [&str; 6] = ["record", "op", "before", "after", "unchanged", "src"];
 
@@ -114,13 +120,37 @@ impl Change {
         Some(Self { format, layers, before, after, message_parts, parse_error })
     }
 
-    /// Rewrites the `schema` next to the envelope, if there is one.
-    pub(crate) fn rewrite_schema(&mut self, record: &mut Row, rewriter: &mut SchemaRewriter) {
+    /// Returns the `schema` next to the envelope, or that in the key of a tombstone.
+    pub(crate) fn schema<'a>(&'a self, record: &'a Row) -> Option<&'a str> {
         match self.format.envelope_path {
-            Some(["payload"]) => rewriter.rewrite(record),
-            Some([_, "payload"]) => rewriter.rewrite(&mut self.layers[0]),
+            Some(["payload"]) => record.field("schema"),
+            Some([_, "payload"]) => self.layers[0].field("schema"),
+            Some(_) => None,
+            None => self.message_parts.iter().find_map(MessagePart::schema),
+        }
+    }
+
+    /// Rewrites the `schema` next to the envelope, and those in the key and the headers.
+    pub(crate) fn rewrite_schemas(
+        &mut self,
+        record: &mut Row,
+        value_schema: &mut SchemaRewriter,
+        key_schema: &mut SchemaRewriter,
+    ) {
+        match self.format.envelope_path {
+            Some(["payload"]) => value_schema.rewrite(record),
+            Some([_, "payload"]) => value_schema.rewrite(&mut self.layers[0]),
             _ => {}
         }
+        self.message_parts.iter_mut().for_each(|part| part.rewrite_schema(key_schema));
+    }
+
+    /// Returns `after`, `before`, and the columns in the key and the headers.
+    pub(crate) fn rows(&mut self) -> impl Iterator<Item = &mut Row<'static>> {
+        self.after
+            .iter_mut()
+            .chain(&mut self.before)
+            .chain(self.message_parts.iter_mut().flat_map(MessagePart::rows))
     }
 
     /// Turns an update into the delete of its row.

@@ -2,17 +2,17 @@
 
 use jiff::civil::DateTime;
 use message::change::Op;
-use pipeline::clean::{FieldPath, Hash, Rule};
+use pipeline::clean::{Hash, Rule};
 use ring::hmac;
 
-use crate::change::{Change, ChangeFormat, KnownColumns};
-use crate::change_rules;
+use crate::change::{Change, ChangeFormat, KnownColumns, column_in};
 use crate::connect_schema::SchemaRewriter;
 use crate::hidden::HiddenFields;
 use crate::key_and_headers::MessagePart;
 use crate::mask_guard::{ColumnEvidence, MaskGuard};
 use crate::row::Row;
 use crate::step::{Step, Verdict, Violation};
+use crate::{change_rules, decimals};
 
 /// The compiled rules, with the state that they keep between records.
 #[derive(Debug)]
@@ -24,7 +24,8 @@ pub(crate) struct Cleaner {
     now: DateTime,
     pub(crate) hidden_fields: HiddenFields,
     known_columns: KnownColumns,
-    schema_rewriter: SchemaRewriter,
+    value_schema: SchemaRewriter,
+    key_schema: SchemaRewriter,
     /// True if the last record was a plain row. A tombstone is then treated as a plain row too.
     is_plain_stream: bool,
     /// The key of the last change message, before and after cleaning.
@@ -69,8 +70,10 @@ impl Cleaner {
             }
         }
         let mirror_steps = steps.iter().map(|step| mirror_step(step, &steps)).collect::<cli::Result<_>>()?;
+        let value_schema = SchemaRewriter::new(steps.iter().map(|step| &step.rule));
         Ok(Self {
-            schema_rewriter: SchemaRewriter::new(steps.iter().map(|step| &step.rule)),
+            key_schema: value_schema.clone(),
+            value_schema,
             steps,
             mirror_steps,
             now,
@@ -179,14 +182,23 @@ impl Cleaner {
 
     fn apply_steps(&mut self, record: &mut Row, mut change: Option<Change>) -> Result<Verdict, Violation> {
         let now = self.now;
-        for (step, mirror) in self.steps.iter_mut().zip(&mut self.mirror_steps) {
+        let is_tombstone = change.as_ref().is_some_and(|change| change.format.is_tombstone());
+        let schema = if is_tombstone { &mut self.key_schema } else { &mut self.value_schema };
+        schema.load(change.as_ref().and_then(|change| change.schema(record)));
+        for (index, (step, mirror)) in self.steps.iter_mut().zip(&mut self.mirror_steps).enumerate() {
             let verdict = match &mut change {
                 None => step.inspect(record, ColumnEvidence::Complete).and_then(|()| step.apply(record, now)),
                 Some(unwrapped) if self.known_columns.is_for_envelope(step, record, unwrapped) => {
                     self.has_used_envelope = true;
                     apply_to_envelope(step, mirror.as_mut(), record, &mut change, now)
                 }
-                Some(unwrapped) => change_rules::apply(step, unwrapped, now),
+                Some(unwrapped) => {
+                    let decoded = decimals::decode(step, unwrapped, schema.decimals_before(index));
+                    change_rules::apply(step, unwrapped, now).and_then(|verdict| {
+                        decimals::restore(unwrapped, &decoded, schema.decimals_before(index + 1))
+                            .map(|()| verdict)
+                    })
+                }
             };
             if verdict.map_err(|violation| Violation { rule: Some(step.rule.name()), ..violation })?
                 == Verdict::Filtered
@@ -195,7 +207,7 @@ impl Cleaner {
             }
         }
         if let Some(mut change) = change {
-            change.rewrite_schema(record, &mut self.schema_rewriter);
+            change.rewrite_schemas(record, &mut self.value_schema, &mut self.key_schema);
             change.write_back(record);
         }
         Ok(Verdict::Passed)
@@ -233,12 +245,6 @@ fn apply_to_envelope(
 
 fn hides_fields(step: &Step) -> bool {
     matches!(step.rule, Rule::Mask(_) | Rule::Hash(_) | Rule::Drop(_))
-}
-
-/// Returns the column in `after.card`, `value.after.card` or `payload.after.card`.
-fn column_in(image: &str, path: &FieldPath) -> Option<FieldPath> {
-    let depth = path.names().position(|name| !matches!(name, "value" | "payload"))?;
-    path.skip(depth + 1).filter(|_| path.names().nth(depth) == Some(image))
 }
 
 fn mirror_step(step: &Step, steps: &[Step]) -> cli::Result<Option<MirrorStep>> {

@@ -1,55 +1,99 @@
-//! Makes the `schema` of a Debezium record follow `rename` and `copy`. A reader needs it to decode a column, such as
-//! a decimal in Base64.
+//! Makes the Kafka Connect `schema` of a Debezium record follow the rules, and tells which columns are decimals in
+//! Base64. A reader decodes each column by that schema, so it must describe the cleaned values.
 
-use pipeline::clean::{FieldPath, Rule};
-use serde_json::Value;
+use pipeline::clean::{Cast, FieldPath, Rule};
+use serde_json::{Value, json};
 
+use crate::change::column_in;
 use crate::row::Row;
 
+/// The effect of one step on the top-level columns.
+#[derive(Clone, Debug)]
+enum Edit {
+    /// Pairs of a source and a target, which apply at once, so that two columns can swap their names.
+    Move { pairs: Vec<(String, String)>, keeps_sources: bool },
+    /// The new type of each column.
+    Retype { types: Vec<(String, Value)>, adds_columns: bool },
+}
+
 /// Rewrites schemas. It keeps the last result, since the schema repeats in each record.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct SchemaRewriter {
-    /// For each rule, its pairs of a source and a target among the top-level columns, and whether the sources stay.
-    moves: Vec<(Vec<(String, String)>, bool)>,
+    /// One edit for each step.
+    edits: Vec<Edit>,
     last_schema: String,
-    last_result: Option<String>,
+    /// The last schema after the rules; `None` if they do not change it.
+    rewritten: Option<String>,
+    /// The schemas of the decimal columns before each step, and after the last.
+    decimals: Vec<Vec<Value>>,
 }
 
 impl SchemaRewriter {
     pub(crate) fn new<'a>(rules: impl Iterator<Item = &'a Rule>) -> Self {
-        let mut moves = Vec::new();
-        for rule in rules {
-            let (Rule::Rename(names) | Rule::Copy(names)) = rule else { continue };
-            let is_copy = matches!(rule, Rule::Copy(_));
-            let is_column = |path: &FieldPath| path.nested_names().is_empty();
-            let pairs = names.iter().filter(|(left, right)| is_column(left) && is_column(right));
-            let pairs = pairs.map(|(left, right)| if is_copy { (right, left) } else { (left, right) });
-            let name = |path: &FieldPath| path.top_level_name().to_owned();
-            moves.push((pairs.map(|(source, target)| (name(source), name(target))).collect(), is_copy));
+        let edits = rules.map(Edit::of).collect();
+        Self { edits, last_schema: String::new(), rewritten: None, decimals: Vec::new() }
+    }
+
+    /// Takes the schema of the next record's envelope or key.
+    pub(crate) fn load(&mut self, schema: Option<&str>) {
+        let text = schema.unwrap_or_default();
+        if text == self.last_schema {
+            return;
         }
-        Self { moves, last_schema: String::new(), last_result: None }
+        text.clone_into(&mut self.last_schema);
+        let original: Value = serde_json::from_str(text).unwrap_or_default();
+        let mut schema = original.clone();
+        self.decimals = vec![decimal_columns(&mut schema)];
+        for edit in &self.edits {
+            let is_key = !has_row_images(&schema);
+            column_lists(&mut schema).into_iter().for_each(|columns| edit.apply(columns, is_key));
+            self.decimals.push(decimal_columns(&mut schema));
+        }
+        self.rewritten = (schema != original).then(|| schema.to_string());
+    }
+
+    /// Returns the schemas of the columns that are decimals before the step with this index.
+    pub(crate) fn decimals_before(&self, step_index: usize) -> &[Value] {
+        self.decimals.get(step_index).map_or(&[], Vec::as_slice)
     }
 
     /// Rewrites the `schema` field of the object that has a `payload`.
     pub(crate) fn rewrite(&mut self, wrapper: &mut Row) {
-        let Some(schema) = wrapper.field("schema").filter(|_| !self.moves.is_empty()) else { return };
-        if schema != self.last_schema {
-            self.last_result = self.moved(schema);
-            schema.clone_into(&mut self.last_schema);
-        }
-        if let Some(result) = &self.last_result {
-            wrapper.set_field("schema", result.clone());
+        self.load(wrapper.field("schema"));
+        if let Some(schema) = &self.rewritten {
+            wrapper.set_field("schema", schema.clone());
         }
     }
+}
 
-    /// Returns the schema after the rules; `None` if they name none of its columns.
-    fn moved(&self, schema: &str) -> Option<String> {
-        let (mut schema, mut has_changed): (Value, _) = (serde_json::from_str(schema).ok()?, false);
-        let images = schema.get_mut("fields")?.as_array_mut()?.iter_mut();
-        for image in images.filter(|image| image["field"] == "before" || image["field"] == "after") {
-            let columns = image.get_mut("fields")?.as_array_mut()?;
-            for (pairs, is_copy) in &self.moves {
-                // The pairs of one rule apply at once, so that two columns can swap their names.
+impl Edit {
+    fn of(rule: &Rule) -> Self {
+        let text = |path| Some((column_name(path)?, json!({"type": "string"})));
+        let types = match rule {
+            Rule::Rename(names) | Rule::Copy(names) => {
+                let keeps_sources = matches!(rule, Rule::Copy(_));
+                let pair = |(left, right)| {
+                    let (source, target) = if keeps_sources { (right, left) } else { (left, right) };
+                    Some((column_name(source)?, column_name(target)?))
+                };
+                return Self::Move { pairs: names.iter().filter_map(pair).collect(), keeps_sources };
+            }
+            Rule::Mask(ends) => ends.keys().filter_map(text).collect(),
+            Rule::Hash(hash) => hash.fields.iter().filter_map(text).collect(),
+            Rule::Format(templates) => templates.keys().filter_map(text).collect(),
+            Rule::Cast(casts) => casts
+                .iter()
+                .filter_map(|(path, cast)| Some((column_name(path)?, connect_type(cast)?)))
+                .collect(),
+            _ => Vec::new(),
+        };
+        Self::Retype { types, adds_columns: matches!(rule, Rule::Format(_)) }
+    }
+
+    fn apply(&self, columns: &mut Vec<Value>, is_key: bool) {
+        match self {
+            Self::Move { keeps_sources: true, .. } if is_key => {}
+            Self::Move { pairs, keeps_sources } => {
                 let moved_column = |(source, target): &(String, String)| {
                     let mut column = columns.iter().find(|column| column["field"] == **source)?.clone();
                     column["field"] = Value::from(&**target);
@@ -58,12 +102,77 @@ impl SchemaRewriter {
                 let moved: Vec<_> = pairs.iter().filter_map(moved_column).collect();
                 columns.retain(|column| {
                     let is_source = pairs.iter().any(|(source, _)| column["field"] == **source);
-                    (*is_copy || !is_source) && moved.iter().all(|new| new["field"] != column["field"])
+                    (*keeps_sources || !is_source) && moved.iter().all(|new| new["field"] != column["field"])
                 });
-                has_changed |= !moved.is_empty();
                 columns.extend(moved);
             }
+            Self::Retype { types, adds_columns } => {
+                for (name, new_type) in types {
+                    let mut new_column = new_type.clone();
+                    (new_column["field"], new_column["optional"]) = (Value::from(&**name), Value::from(true));
+                    match columns.iter_mut().find(|column| column["field"] == **name) {
+                        Some(column) if has_type(column, new_type) => {}
+                        Some(column) => *column = new_column,
+                        None if *adds_columns && !is_key => columns.push(new_column),
+                        None => {}
+                    }
+                }
+            }
         }
-        has_changed.then(|| schema.to_string())
     }
+}
+
+/// Returns the column that a path names as a whole, as `card` or `after.card`.
+fn column_name(path: &FieldPath) -> Option<String> {
+    let column = column_in("after", path).unwrap_or_else(|| path.clone());
+    column.nested_names().is_empty().then(|| column.top_level_name().to_owned())
+}
+
+/// Returns the type that a cast gives. Kafka Connect has none for a decimal without a scale.
+fn connect_type(cast: &Cast) -> Option<Value> {
+    Some(match cast {
+        Cast::Int => json!({"type": "int64"}),
+        Cast::Bool => json!({"type": "boolean"}),
+        Cast::Text => json!({"type": "string"}),
+        Cast::Timestamp(_) => {
+            json!({"type": "string", "name": "io.debezium.time.ZonedTimestamp", "version": 1})
+        }
+        Cast::Decimal(digits) => {
+            let (precision, scale) = (*digits)?;
+            let parameters =
+                json!({"scale": scale.to_string(), "connect.decimal.precision": precision.to_string()});
+            json!({"type": "bytes", "name": "org.apache.kafka.connect.data.Decimal", "version": 1, "parameters": parameters})
+        }
+    })
+}
+
+fn has_type(column: &Value, wanted: &Value) -> bool {
+    let mut parameters = wanted["parameters"].as_object().into_iter().flatten();
+    column["type"] == wanted["type"]
+        && column["name"] == wanted["name"]
+        && parameters.all(|(name, value)| column["parameters"][name] == *value)
+}
+
+fn is_row_image(field: &Value) -> bool {
+    (field["field"] == "before" || field["field"] == "after") && field["fields"].is_array()
+}
+
+fn has_row_images(schema: &Value) -> bool {
+    schema["fields"].as_array().is_some_and(|fields| fields.iter().any(is_row_image))
+}
+
+/// Returns the columns of `before` and of `after` in the schema of an envelope, or those in the schema of a key.
+fn column_lists(schema: &mut Value) -> Vec<&mut Vec<Value>> {
+    let is_envelope = has_row_images(schema);
+    let Some(fields) = schema.get_mut("fields").and_then(Value::as_array_mut) else { return Vec::new() };
+    if !is_envelope {
+        return vec![fields];
+    }
+    let images = fields.iter_mut().filter(|field| is_row_image(field));
+    images.filter_map(|image| image.get_mut("fields")?.as_array_mut()).collect()
+}
+
+fn decimal_columns(schema: &mut Value) -> Vec<Value> {
+    let columns = column_lists(schema).into_iter().next().into_iter().flatten();
+    columns.filter(|column| message::change::is_decimal(column)).map(|column| column.clone()).collect()
 }

@@ -3,6 +3,7 @@
 use serde_json::Value;
 use serde_json::value::RawValue;
 
+use crate::connect_schema::SchemaRewriter;
 use crate::nested_json;
 use crate::row::{Field, JsonKind, Row, json_kind, quoted, unquote};
 
@@ -83,6 +84,19 @@ impl MessagePart {
             PartContent::Values(occurrences) => {
                 occurrences.iter_mut().map(|occurrence| &mut occurrence.column).collect()
             }
+        }
+    }
+
+    /// Returns the Kafka Connect schema of a key that has one.
+    pub(crate) fn schema(&self) -> Option<&str> {
+        let PartContent::Object { wrapper: Some(wrapper), .. } = &self.content else { return None };
+        wrapper.field("schema")
+    }
+
+    /// Makes the schema of a key follow the rules.
+    pub(crate) fn rewrite_schema(&mut self, rewriter: &mut SchemaRewriter) {
+        if let PartContent::Object { wrapper: Some(wrapper), .. } = &mut self.content {
+            rewriter.rewrite(wrapper);
         }
     }
 

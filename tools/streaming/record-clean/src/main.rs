@@ -105,6 +105,7 @@ mod change;
 mod change_rules;
 mod cleaner;
 mod connect_schema;
+mod decimals;
 mod dedupe;
 mod expression;
 mod hidden;

@@ -96,6 +96,21 @@ pub(super) fn parse_key_encodings(schema: &str) -> HashMap<String, Encoding> {
     schema["fields"].as_array().into_iter().flatten().filter_map(column).collect()
 }
 
+/// Whether the Kafka Connect schema of a column is that of a decimal.
+pub fn is_decimal(column: &Json) -> bool {
+    matches!(parse_type(column).1, Encoding::Decimal(_) | Encoding::VariableDecimal)
+}
+
+/// Returns the number in an encoded value of a decimal column. Returns `None` for other JSON, such as a number.
+pub fn decode_decimal(column: &Json, json: &str) -> Option<String> {
+    let list = format!("[{json}]");
+    let [value @ (Value::Text(_) | Value::Object(_))] = ndjson::array_items(&list).ok()?[..] else {
+        return None;
+    };
+    let mut number = String::new();
+    parse_type(column).1.write(value, &mut number).map(|()| number)
+}
+
 fn parse_type(field: &Json) -> (String, Encoding) {
     let parameter = |name: &str| {
         let value = &field["parameters"][name];
@@ -147,10 +162,10 @@ impl Encoding {
     pub(super) fn write(&self, value: Value, out: &mut String) -> Option<()> {
         match (self, value) {
             // With `decimal.format=NUMERIC`, the converter has already written a decimal as a number. A time is text
-            // if a cleaning rule has converted it, which leaves the schema as it was.
+            // if a `jq` rule has converted it, which leaves the schema as it was.
             (Self::Plain, _)
             | (_, Value::Null)
-            | (Self::Decimal(_), Value::Number(_))
+            | (Self::Decimal(_) | Self::VariableDecimal, Value::Number(_))
             | (Self::Date | Self::Timestamp(_) | Self::Time(_), Value::Text(_)) => {
                 out.push_str(json_text(value));
             }

@@ -1,4 +1,5 @@
 //! Tests of the rules on change records, Kafka messages and tombstones.
+use message::change::{Decoder, Event};
 use serde_json::{Value, json};
 
 use crate::step::tests::{apply_rules, clean_line, cleaner};
@@ -263,4 +264,87 @@ fn errors_do_not_show_a_value_that_a_later_rule_hides() {
         assert!(!error.as_str().unwrap().contains(IBAN), "{error}");
         assert!(clean(rule, &json!({"konto": IBAN})).as_str().unwrap().contains(IBAN), "{rule}");
     }
+}
+
+/// 12.55 as Debezium writes a decimal of scale 2: the unscaled 1255 is 0x04e7.
+const ENCODED_AMOUNT: &str = "BOc=";
+
+fn decimal_column(name: &str) -> Value {
+    json!({"field": name, "type": "bytes", "name": "org.apache.kafka.connect.data.Decimal", "parameters": {"scale": "2"}})
+}
+
+fn with_schema(op: &str, before: &Value, after: &Value) -> Value {
+    let variable =
+        json!({"field": "rate", "type": "struct", "name": "io.debezium.data.VariableScaleDecimal"});
+    let columns = json!([{"field": "id", "type": "int32"}, decimal_column("amount"), variable]);
+    let images = ["before", "after"].map(|name| json!({"field": name, "type": "struct", "fields": columns}));
+    json!({"schema": {"type": "struct", "fields": images}, "payload": debezium(op, before, after)})
+}
+
+fn encoded_insert() -> Value {
+    let row = json!({"id": 7, "amount": ENCODED_AMOUNT, "rate": {"scale": 0, "value": ENCODED_AMOUNT}});
+    with_schema("c", &Value::Null, &row)
+}
+
+/// Returns the value and the type of a column as a sink reads them.
+fn read_by_sink(record: &Value, column: &str) -> (Value, String) {
+    let (line, mut decoder) = (record.to_string(), Decoder::default());
+    let Ok(Some(Event::Row(change))) = decoder.decode(line.as_bytes()) else { panic!("{line}") };
+    let row: Value = serde_json::from_str(&change.after.unwrap()).unwrap();
+    let (_, type_word) = decoder.column_types().iter().find(|(name, _)| name == column).unwrap();
+    (row[column].clone(), type_word.clone())
+}
+
+#[test]
+fn checks_read_an_encoded_decimal_as_a_number_and_leave_it_encoded() {
+    let record = encoded_insert();
+    for rule in [
+        "range: {amount: '12.5..12.6', rate: '1000..2000'}",
+        "one_of: {rate: [1255]}",
+        "jq: 'select(.amount < 100 and .rate < 2000)'",
+        "lower: [amount]",
+        "cast: {amount: decimal}",
+    ] {
+        assert_eq!(clean(&format!("[{rule}]"), &record), record, "{rule}");
+    }
+    for rules in ["[discard: {rate: [1255]}]", "[rename: {amount: sum}, jq: 'select(.sum > 100)']"] {
+        assert_eq!(clean(rules, &record), clean("[discard: {id: [7]}]", &record), "{rules}");
+    }
+}
+
+#[test]
+fn a_sink_reads_a_changed_column_by_its_new_type() {
+    for (rule, column, value, type_word) in [
+        ("mask: {amount: 2}", "amount", json!("***55"), "string"),
+        ("mask: {id: 0}", "id", json!("*"), "string"),
+        ("mask: {payload.after.amount: 0}", "amount", json!("****"), "string"),
+        ("cast: {amount: text}", "amount", json!("12.55"), "string"),
+        ("cast: {rate: int}", "rate", json!(1255), "int"),
+        ("cast: {amount: 'decimal(6,2)'}", "amount", json!(12.55), "decimal(6,2)"),
+        ("format: {label: '{amount} EUR'}", "label", json!("12.55 EUR"), "string"),
+        ("jq: '.amount = .amount * 2'", "amount", json!(25.1), "decimal"),
+        ("jq: '.rate = 2'", "rate", json!(2), "decimal"),
+    ] {
+        let cleaned = clean(&format!("[{rule}]"), &encoded_insert());
+        assert_eq!(read_by_sink(&cleaned, column), (value, type_word.to_owned()), "{rule}");
+    }
+}
+
+#[test]
+fn text_in_a_decimal_column_is_rejected_since_it_may_look_like_base64() {
+    let outcome = clean(r#"[jq: '.amount = "high"']"#, &encoded_insert());
+    assert!(outcome.as_str().is_some_and(|outcome| outcome.contains("cast the column to text")), "{outcome}");
+}
+
+#[test]
+fn a_hashed_decimal_key_is_the_same_text_in_the_row_and_in_its_tombstone() {
+    let key =
+        json!({"schema": {"fields": [decimal_column("amount")]}, "payload": {"amount": ENCODED_AMOUNT}});
+    let records = [encoded_insert(), Value::Null].map(|value| message(&key.to_string(), &value));
+    let cleaned = clean_all("[hash: {fields: [amount]}]", &records);
+    let (hash, type_word) = read_by_sink(&cleaned[0], "amount");
+    assert_eq!((hash.as_str().map(str::len), &*type_word), (Some(64), "string"));
+    let tombstone = cleaned[1].to_string();
+    let expected = Event::Tombstone { key: json!({"amount": hash}).to_string() };
+    assert_eq!(Decoder::default().decode(tombstone.as_bytes()), Ok(Some(expected)));
 }
