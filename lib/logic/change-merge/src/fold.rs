@@ -5,8 +5,8 @@ use std::hash::Hash;
 
 use message::change::{Position, json_text};
 
-use crate::version::{Age, Moved};
-use crate::{Line, NewRow, Stored, Version, Write};
+use crate::version::{Age, Copied};
+use crate::{Line, NewRow, State, Stored, Version, Write};
 
 /// A change to one row.
 #[derive(Debug)]
@@ -61,9 +61,9 @@ pub(crate) enum Outcome {
     Superseded,
     /// The row with the unchanged columns is not there.
     LacksBase,
-    /// The named column was copied to a new key before this change to it arrived.
-    MissedMove(String),
-    /// A row of a new snapshot is older than a live row, although all changes to that row would have followed it.
+    /// A later change omitted the named column, and was applied before this change to it arrived.
+    MissedValue(String),
+    /// The change is older than its key only because it comes from the log of another server.
     OtherLog,
 }
 
@@ -85,6 +85,7 @@ struct Entry<K> {
 pub(crate) struct Fold<'a, K> {
     entries: HashMap<K, Entry<K>>,
     floor: &'a Version,
+    latest: &'a Position,
     /// A snapshot that this run is the first to see, unless it is the target's first.
     new_snapshot: Option<&'a Position>,
     /// The keys that wait for a change with the outcome [`Outcome::LacksBase`].
@@ -94,7 +95,7 @@ pub(crate) struct Fold<'a, K> {
 impl<'a, K: Clone + Eq + Hash> Fold<'a, K> {
     pub(crate) fn new(
         stored: HashMap<K, Stored>,
-        floor: &'a Version,
+        state: &'a State,
         new_snapshot: Option<&'a Position>,
         blocked_keys: HashSet<K>,
     ) -> Self {
@@ -105,7 +106,7 @@ impl<'a, K: Clone + Eq + Hash> Fold<'a, K> {
             is_moved: false,
         };
         let entries = stored.into_iter().map(|(key, stored)| (key, entry(stored))).collect();
-        Self { entries, floor, new_snapshot, blocked_keys }
+        Self { entries, floor: &state.floor, latest: &state.latest, new_snapshot, blocked_keys }
     }
 
     pub(crate) fn apply(&mut self, change: &Change<K>) -> Outcome {
@@ -132,11 +133,10 @@ impl<'a, K: Clone + Eq + Hash> Fold<'a, K> {
         }
         if let Some(old_key) = change.old_key.as_ref().filter(|key| self.age(change, key) >= Age::Tie) {
             let entry = self.entry(old_key);
-            let moved = Moved { change: entry.version.change.clone(), columns: change.unchanged.clone() };
-            let is_moved = is_applied && !moved.columns.is_empty();
+            let copied = entry.copied_by(change).filter(|_| is_applied);
             entry.set(change, None);
-            entry.version.moved = is_moved.then(|| Box::new(moved));
-            entry.is_moved |= is_moved;
+            entry.is_moved |= copied.is_some();
+            entry.version.copied = copied;
         }
         if !is_applied {
             return if age == Age::Older { self.explain_older(change) } else { Outcome::Unchanged };
@@ -147,7 +147,10 @@ impl<'a, K: Clone + Eq + Hash> Fold<'a, K> {
             (Some(_), false) if change.old_key.is_none() => Outcome::Inserted,
             (Some(_), _) => Outcome::Updated,
         };
-        self.entry(&change.key).set(change, row);
+        let entry = self.entry(&change.key);
+        let copied = entry.copied_by(change).filter(|_| change.old_key.is_none());
+        entry.set(change, row);
+        entry.version.copied = copied;
         outcome
     }
 
@@ -202,29 +205,42 @@ impl<'a, K: Clone + Eq + Hash> Fold<'a, K> {
 
     /// Returns the outcome of a change that is older than its key, and may show that the target is wrong.
     fn explain_older(&self, change: &Change<K>) -> Outcome {
+        if change.position.is_rewound_from(self.latest) {
+            return Outcome::OtherLog;
+        }
         let Some(Entry { version, .. }) = self.entries.get(&change.key) else { return Outcome::Superseded };
         if change.kind == Kind::Snapshot {
+            // All changes to a live row would have followed the snapshot.
             let is_new = self.new_snapshot.is_some_and(|snapshot| snapshot.compare(&change.position).is_eq());
             return if is_new && self.has_row(&change.key) { Outcome::OtherLog } else { Outcome::Superseded };
         }
-        let missed_column = version.moved.as_ref().and_then(|moved| {
-            let is_unseen = moved.change.as_ref().is_none_or(|seen| seen.compare(&change.position).is_lt());
+        let missed_column = version.copied.as_ref().and_then(|copied| {
+            let is_unseen = copied.change.as_ref().is_none_or(|seen| seen.compare(&change.position).is_lt());
             let is_relevant = is_unseen && change.after.is_some() && change.age(self.floor) >= Age::Tie;
             let is_set = |name: &&String| change.old_key.is_some() || !change.unchanged.contains(name);
-            moved.columns.iter().find(is_set).filter(|_| is_relevant)
+            copied.columns.iter().find(is_set).filter(|_| is_relevant)
         });
-        missed_column.map_or(Outcome::Superseded, |name| Outcome::MissedMove(name.clone()))
+        missed_column.map_or(Outcome::Superseded, |name| Outcome::MissedValue(name.clone()))
     }
 }
 
 impl<K> Entry<K> {
+    /// Returns what a change takes from this row, if it omits columns.
+    fn copied_by(&self, change: &Change<K>) -> Option<Box<Copied>> {
+        let has_omitted_all =
+            |earlier: &&Copied| change.unchanged.iter().all(|name| earlier.columns.contains(name));
+        let source = self.version.copied.as_deref().filter(has_omitted_all);
+        let source = source.map_or(&self.version.change, |earlier| &earlier.change);
+        (!change.unchanged.is_empty())
+            .then(|| Box::new(Copied { change: source.clone(), columns: change.unchanged.clone() }))
+    }
+
     fn set(&mut self, change: &Change<K>, row: Option<NewRow<K>>) {
         match change.kind {
             Kind::Snapshot => self.version.snapshot = Some(change.position.clone()),
             Kind::Log { .. } => self.version.change = Some(change.position.clone()),
             Kind::Tombstone => {}
         }
-        self.version.moved = None;
         self.row = row.map_or(Row::Absent, Row::New);
         self.line = Some(change.line.clone());
     }

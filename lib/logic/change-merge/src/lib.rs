@@ -8,9 +8,9 @@
 //! arrive in any order, as they do from the partitions of a topic. That includes a key change, which arrives in
 //! the partition of the new key, and a truncate, which arrives in any.
 //!
-//! The order matters in one case: a key change that omits unchanged columns needs the old row as it was at that
+//! The order matters in one case: a change that omits unchanged columns needs the old row as it was at that
 //! moment. The merger then sorts what it has read, and waits a while for the old row. If it still cannot be sure
-//! of the values, it rejects the change.
+//! of the values, it rejects the change. So it does with one that arrives too late to set such a column.
 
 mod fold;
 mod merger;

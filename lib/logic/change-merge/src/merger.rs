@@ -143,12 +143,12 @@ impl<K: Clone + Eq + Hash> Merger<K> {
         self.tables.drain().for_each(|table| state.record_table(&table));
         let mut has_new_snapshot = false;
         let records = self.take_records();
-        for record in &records {
-            if let Record::Change(change) = record
-                && change.kind == Kind::Snapshot
-                && state.record_snapshot(&change.position)
-            {
+        let former_latest = state.latest.clone();
+        for change in records.iter().filter_map(Record::as_change) {
+            if change.kind == Kind::Snapshot && state.record_snapshot(&change.position) {
                 (self.new_snapshot, has_new_snapshot) = (Some(change.position.clone()), true);
+            } else if change.kind == (Kind::Log { is_unique: true }) {
+                state.latest.advance_to(&change.position);
             }
         }
         let mut run = Run::default();
@@ -167,8 +167,13 @@ impl<K: Clone + Eq + Hash> Merger<K> {
             }
         }
         self.apply_changes(target, run.changes, &state)?;
-        if has_new_snapshot && self.new_snapshot.as_ref().is_some_and(|new| !state.has_truncated_before(new))
-        {
+        let Some(snapshot) = self.new_snapshot.as_ref().filter(|_| has_new_snapshot) else { return Ok(()) };
+        if !former_latest.has_gtid() && snapshot.compare(&former_latest).is_lt() {
+            target.warn(
+                "the source's new snapshot is older than changes in the target, whose rows stay there",
+                "if it comes from another server, empty the target and send it again",
+            );
+        } else if !state.has_truncated_before(snapshot) {
             target.warn(
                 "the source has sent a new snapshot without a truncate: rows that it no longer has stay in the target",
                 "db-extract --resnapshot replaces all rows",
@@ -217,7 +222,7 @@ impl<K: Clone + Eq + Hash> Merger<K> {
         let outcomes = loop {
             let blocked_keys = self.deferred.iter().map(|change| change.key.clone()).collect();
             let stored = target.fetch(&keys, &base_keys)?;
-            let mut fold = Fold::new(stored, &state.floor, self.new_snapshot.as_ref(), blocked_keys);
+            let mut fold = Fold::new(stored, state, self.new_snapshot.as_ref(), blocked_keys);
             let outcomes: Vec<_> = changes.iter().map(|change| fold.apply(change)).collect();
             let writes = fold.into_writes();
             // A run that ends at a rejection must leave the evidence, so that the next one ends there too.
@@ -240,7 +245,7 @@ impl<K: Clone + Eq + Hash> Merger<K> {
                 Outcome::Deleted => counts.deleted += 1,
                 Outcome::Unchanged => counts.unchanged += 1,
                 Outcome::LacksBase => self.deferred.push(Change { attempts: change.attempts + 1, ..change }),
-                Outcome::Superseded | Outcome::MissedMove(_) | Outcome::OtherLog => counts.superseded += 1,
+                Outcome::Superseded | Outcome::MissedValue(_) | Outcome::OtherLog => counts.superseded += 1,
             }
         }
         Ok(())
@@ -254,6 +259,9 @@ impl<K: Clone + Eq + Hash> Merger<K> {
         state: &mut State,
     ) -> Result<(), T::Error> {
         let position = &truncate.position;
+        if position.is_rewound_from(&state.latest) {
+            return self.reject(target, line, other_log_error());
+        }
         match state.floor.age_of_change(position, position.has_offset()) {
             Age::Older => self.counts(line.input).superseded += 1,
             Age::Duplicate => self.counts(line.input).unchanged += 1,
@@ -291,17 +299,19 @@ impl<K> Record<K> {
 
 fn rejection(outcome: &Outcome) -> Option<RowError> {
     match outcome {
-        Outcome::MissedMove(column) => {
-            let reason = "the row has already moved to a new key, and took an older value along";
+        Outcome::MissedValue(column) => {
+            let reason = "a later change that omits this value came first, by another partition, and kept an older one";
             Some(RowError::field(column, "unchanged", format!("{reason}; {LONG_VALUES_ADVICE}")))
         }
-        Outcome::OtherLog => {
-            let reason = "this new snapshot is older than the target's row, so it comes from another server's log; \
-                empty the target first";
-            Some(RowError { rule: Some("version"), ..RowError::whole_row(reason) })
-        }
+        Outcome::OtherLog => Some(other_log_error()),
         _ => None,
     }
+}
+
+fn other_log_error() -> RowError {
+    let reason = "this is new, but has a lower position than the target, so it comes from another server's log; \
+        empty the target first";
+    RowError { rule: Some("version"), ..RowError::whole_row(reason) }
 }
 
 fn distinct<'a, K: Clone + Eq + Hash + 'a>(keys: impl Iterator<Item = &'a K>) -> Vec<K> {

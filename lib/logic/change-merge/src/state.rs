@@ -20,6 +20,8 @@ pub struct State {
     snapshots: Vec<Position>,
     /// The version that the last truncate gave to all keys.
     pub(crate) floor: Version,
+    /// The highest position of db-extract's changes. Those of Debezium are not in the order of their commits.
+    pub(crate) latest: Position,
 }
 
 /// The error for a stored state that cannot be used.
@@ -39,6 +41,8 @@ struct StoredState {
     tables: Vec<String>,
     snapshots: Vec<String>,
     truncated: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    latest: Option<String>,
 }
 
 impl State {
@@ -53,8 +57,11 @@ impl State {
         }
         let stored: StoredState = serde_json::from_value(json).map_err(|_| StateError::Damaged)?;
         let snapshots = stored.snapshots.iter().map(|text| text.parse()).collect();
-        match (snapshots, stored.truncated.parse()) {
-            (Ok(snapshots), Ok(floor)) => Ok(Self { tables: stored.tables, snapshots, floor }),
+        let latest = stored.latest.map_or(Ok(Position::default()), |text| text.parse());
+        match (snapshots, stored.truncated.parse(), latest) {
+            (Ok(snapshots), Ok(floor), Ok(latest)) => {
+                Ok(Self { tables: stored.tables, snapshots, floor, latest })
+            }
             _ => Err(StateError::Damaged),
         }
     }
@@ -66,8 +73,15 @@ impl State {
             tables: self.tables.clone(),
             snapshots: self.snapshots.iter().map(Position::to_string).collect(),
             truncated: self.floor.to_string(),
+            latest: self.latest.has_offset().then(|| self.latest.to_string()),
         };
         serde_json::to_string(&stored).unwrap_or_default()
+    }
+
+    /// Whether two states have the same tables, snapshots and truncate. Writers of different partitions differ
+    /// only in their latest change.
+    pub fn is_equivalent(&self, other: &Self) -> bool {
+        (&self.tables, &self.snapshots, &self.floor) == (&other.tables, &other.snapshots, &other.floor)
     }
 
     pub(crate) fn record_table(&mut self, table: &str) {
@@ -129,6 +143,8 @@ mod tests {
     fn a_stored_state_stays_readable_and_a_newer_one_is_refused() {
         let text = r#"{"version":1,"tables":["t"],"snapshots":["10.0///"],"truncated":"1a.2/5// 10.0///"}"#;
         assert_eq!(State::from_json(text).unwrap().to_json(), text);
+        let text = text.replace('}', r#","latest":"1b.1/6//"}"#);
+        assert_eq!(State::from_json(&text).unwrap().to_json(), text);
         assert_eq!(State::from_json(r#"{"version":2}"#), Err(StateError::Newer(2)));
         assert_eq!(State::from_json("{}"), Err(StateError::Damaged));
     }

@@ -168,6 +168,10 @@ fn history(statements: &[Statement], omits_long_values: bool) -> (Vec<Value>, BT
 fn through_partitions(records: &[Value], turns: &[usize]) -> Vec<Value> {
     let partition_of =
         |record: &Value| record["after"]["id"].as_u64().or(record["before"]["id"].as_u64()).unwrap_or(0) % 3;
+    interleave(records, &partition_of, turns)
+}
+
+fn interleave(records: &[Value], partition_of: &dyn Fn(&Value) -> u64, turns: &[usize]) -> Vec<Value> {
     let mut partitions = [0, 1, 2].map(|n| records.iter().filter(move |record| partition_of(record) == n));
     let mut arrived: Vec<_> = turns.iter().filter_map(|turn| partitions[*turn].next()).cloned().collect();
     arrived.extend(partitions.into_iter().flatten().cloned());
@@ -217,6 +221,19 @@ proptest! {
         let target = Memory::loaded(&arrived, batch_size);
         prop_assert!(target.rows() == table || !target.rejected.is_empty(), "{:?} from {}", target.rows(), json!(arrived));
     }
+
+    #[test]
+    fn unchanged_columns_from_a_topic_without_a_key_are_right_or_rejected(
+        statements in statements(), turns in turns(), batch_size in 1..9_usize,
+    ) {
+        let keeps_key = |&(kind, id, other_id, keeps_long): &Statement| (kind.max(8), id % 2, other_id, keeps_long);
+        let (records, table) = history(&statements.iter().map(keeps_key).collect::<Vec<_>>(), true);
+        let (snapshot, changes) = records.split_at(3);
+        let round_robin = |record: &Value| record["after"]["n"].as_u64().unwrap_or(0) % 3;
+        let arrived = [snapshot, &interleave(changes, &round_robin, &turns)].concat();
+        let target = Memory::loaded(&arrived, batch_size);
+        prop_assert!(target.rows() == table || !target.rejected.is_empty(), "{:?} from {}", target.rows(), json!(arrived));
+    }
 }
 
 fn row(id: u64, long: u64) -> Value {
@@ -247,6 +264,44 @@ fn a_second_snapshot_replaces_all_rows_only_after_a_truncate() {
 fn a_snapshot_from_a_server_with_a_shorter_log_is_rejected() {
     let target = Memory::loaded(&[record("r", 9, None, row(1, 1)), record("r", 2, None, row(1, 2))], 1);
     assert!(target.rejected[0].contains("another server's log"), "{:?}", target.rejected);
+}
+
+fn at(time: &str, mut record: Value) -> Value {
+    record["src"]["ts"] = json!(format!("2026-01-01T{time}:00Z"));
+    record
+}
+
+#[test]
+fn changes_from_a_server_with_a_shorter_log_are_rejected_instead_of_skipped() {
+    let old_log =
+        [at("08:00", record("c", 8, None, row(1, 1))), at("08:10", record("u", 9, None, row(1, 2)))];
+    for new in [
+        record("u", 2, None, row(1, 3)),
+        record("d", 2, Some(1), Value::Null),
+        record("t", 2, None, Value::Null),
+    ] {
+        let mut target = Memory::loaded(&old_log, 1);
+        assert!(target.load(&[at("08:20", record("c", 1, None, row(2, 1))), at("08:20", new)], 1).is_ok());
+        assert!(matches!(&target.rejected[..], [reason] if reason.contains("another server's log")));
+    }
+}
+
+#[test]
+fn a_long_statement_does_not_make_a_replay_look_like_another_server() {
+    // The time of a change in `MySQL` is the start of its statement.
+    let records =
+        [at("09:00", record("c", 8, None, row(1, 1))), at("08:00", record("u", 9, None, row(1, 2)))];
+    let target = Memory::loaded(&[&records[..], &records[..]].concat(), 1);
+    assert_eq!((target.rows()[&1].clone(), target.rejected), (row(1, 2), Vec::new()));
+}
+
+#[test]
+fn a_new_snapshot_that_is_older_than_the_target_is_named_although_they_share_no_key() {
+    let mut truncate = record("t", 5, None, Value::Null);
+    truncate["src"]["seq"] = Value::Null;
+    let old_log = [record("r", 1, None, row(1, 1)), record("u", 9, None, row(1, 2))];
+    let target = Memory::loaded(&[&old_log[..], &[truncate, record("r", 5, None, row(2, 1))]].concat(), 1);
+    assert_eq!(target.warnings, 1);
 }
 
 #[test]

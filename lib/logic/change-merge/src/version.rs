@@ -11,18 +11,18 @@ use message::change::Position;
 /// The two are kept apart because a change that follows a snapshot may have a lower position: its transaction was
 /// open when the snapshot started, or the source has failed over since.
 ///
-/// The text form is stored: `CHANGE SNAPSHOT[ MOVED COLUMNS]`, with `-` for a missing position.
+/// The text form is stored: `CHANGE SNAPSHOT[ COPIED COLUMNS]`, with `-` for a missing position.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Version {
     pub(crate) change: Option<Position>,
     pub(crate) snapshot: Option<Position>,
-    /// Set if the last change moved the row to another key and took columns along.
-    pub(crate) moved: Option<Box<Moved>>,
+    /// Set if the last change took columns from the old row, for this key or for a new one.
+    pub(crate) copied: Option<Box<Copied>>,
 }
 
-/// The columns that a key change copied, and the last change that the old row had then.
+/// The columns that a change omitted, and the last change that is known to have set one of them.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Moved {
+pub(crate) struct Copied {
     pub(crate) change: Option<Position>,
     pub(crate) columns: Vec<String>,
 }
@@ -67,7 +67,7 @@ impl Version {
     /// Returns the version of this key after a truncate has removed its row.
     #[must_use]
     pub fn truncated(&self, position: &Position) -> Self {
-        Self { change: Some(position.clone()), snapshot: self.snapshot.clone(), moved: None }
+        Self { change: Some(position.clone()), snapshot: self.snapshot.clone(), copied: None }
     }
 
     /// Raises this version so that it is at least `other`. If a truncate removes the result, it removes both.
@@ -106,8 +106,8 @@ impl fmt::Display for Optional<'_> {
 impl fmt::Display for Version {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", Optional(&self.change), Optional(&self.snapshot))?;
-        let Some(moved) = &self.moved else { return Ok(()) };
-        write!(f, " {} {}", Optional(&moved.change), serde_json::Value::from(&moved.columns[..]))
+        let Some(copied) = &self.copied else { return Ok(()) };
+        write!(f, " {} {}", Optional(&copied.change), serde_json::Value::from(&copied.columns[..]))
     }
 }
 
@@ -116,15 +116,15 @@ impl FromStr for Version {
 
     fn from_str(text: &str) -> Result<Self, ()> {
         let position = |text: &str| (text != "-").then(|| text.parse()).transpose();
-        let (change, snapshot, moved) = match text.splitn(4, ' ').collect::<Vec<_>>()[..] {
+        let (change, snapshot, copied) = match text.splitn(4, ' ').collect::<Vec<_>>()[..] {
             [change, snapshot] => (change, snapshot, None),
-            [change, snapshot, moved, columns] => {
+            [change, snapshot, copied, columns] => {
                 let columns = serde_json::from_str(columns).map_err(drop)?;
-                (change, snapshot, Some(Box::new(Moved { change: position(moved)?, columns })))
+                (change, snapshot, Some(Box::new(Copied { change: position(copied)?, columns })))
             }
             _ => return Err(()),
         };
-        Ok(Self { change: position(change)?, snapshot: position(snapshot)?, moved })
+        Ok(Self { change: position(change)?, snapshot: position(snapshot)?, copied })
     }
 }
 

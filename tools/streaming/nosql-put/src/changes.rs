@@ -141,7 +141,13 @@ impl<'a> StoreTarget<'a> {
             let item = Item::from_change(self.state_key.clone(), version, state.to_json(), None, None);
             if self.put(vec![item])? {
                 self.state = Some((state.clone(), version));
-            } else if self.read_state()? != *state {
+                break;
+            }
+            let expected = self.state.as_ref().map(|(stored, _)| stored.clone()).unwrap_or_default();
+            let found = self.read_state()?;
+            if found.is_equivalent(state) {
+                break;
+            } else if !found.is_equivalent(&expected) {
                 let reason = "locked: another run has applied a truncate or a snapshot to this table";
                 return Err(Error::unavailable(self.store.context(), reason));
             }

@@ -33,10 +33,12 @@
 //! db-extract --url postgres://app@db/shop --table orders --mode cdc --slot orders --state orders.state --into 'nosql-put --store redis --url redis://127.0.0.1 --table orders --pk id'
 //! ```
 //!
-//! Long values that an update omits are taken from the stored row. A change is a bad row if that is missing, or if
-//! it has no key. So is the truncate of a partition, since the record does not name the rows. A truncate reads all
-//! keys of the table; let only one run write to the table at a time. The key `%bareplane-state` holds the position
-//! of the last truncate, and looks like a deleted row. To follow another server, first remove all keys.
+//! Long values that an update omits are taken from the stored row. A change is a bad row if that is missing, if it
+//! sets such a value but arrives after that update, or if it has no key. So is the truncate of a partition, since the
+//! record does not name the rows. A truncate reads all keys of the table; let only one run write to the table at a
+//! time. The key `%bareplane-state` holds the positions of the last change and truncate, and looks like a deleted
+//! row. To follow another server, first remove all keys. Otherwise a new change of db-extract(1) with a lower position
+//! is a bad row, and one of Debezium is skipped.
 //!
 //! If `--pk` names a field of the record itself, such as `after.id`, records are stored as they are.
 //!

@@ -46,9 +46,10 @@
 //! db-extract --url postgres://app@db/shop --table orders --mode cdc --slot orders --state orders.state --into 'warehouse-load apply --url postgres://app@wh/shop --table orders --mode merge --key id'
 //! ```
 //!
-//! Long values that an update omits are taken from the table. A change is a bad row if their row is missing, or if
-//! it has no key. So is the truncate of a partition, since the record does not name the rows. To follow another
-//! server, first empty the table: its positions are then forgotten.
+//! Long values that an update omits are taken from the table. A change is a bad row if their row is missing, if it
+//! sets such a value but arrives after that update, or if it has no key. So is the truncate of a partition, since the
+//! record does not name the rows. To follow another server, first empty the table: its positions are then forgotten.
+//! Otherwise a new change of db-extract(1) with a lower position is a bad row, and one of Debezium is skipped.
 //!
 //! If the table has a column for each field of the record (`op`, `before`, `after`, …), records are stored as they
 //! are. A load has either rows or change records.

@@ -42,6 +42,19 @@ impl Position {
             && self.time_us.zip(other.time_us).is_none_or(|(own, other)| own <= other)
     }
 
+    /// Moves on to `other` if that is later in the log. The time never goes back.
+    pub fn advance_to(&mut self, other: &Self) {
+        if self.compare(other).is_le() {
+            *self = Self { time_us: self.time_us.max(other.time_us), ..other.clone() };
+        }
+    }
+
+    /// Whether this position is before `other` in the log, although its time is more than a minute later.
+    pub fn is_rewound_from(&self, other: &Self) -> bool {
+        let is_much_later = |(own, other): (i64, i64)| own.saturating_sub(other) > 60_000_000;
+        self.compare(other).is_lt() && self.time_us.zip(other.time_us).is_some_and(is_much_later)
+    }
+
     /// Whether the position has a time. Those of db-extract's snapshots have none.
     pub fn has_time(&self) -> bool {
         self.time_us.is_some()
