@@ -107,7 +107,8 @@ impl FieldSelector {
         let scan_result = Scanner::from_text(line).scan_from(matched_len, &self.root, slots);
         if scan_result.is_ok()
             && cache.record_miss()
-            && let Some(shape) = Scanner::from_text(line).learn_shape(&self.root)
+            && let Some(shape) =
+                Scanner::from_text(line).learn_shape(&self.root, cache.sample_line(line, &text[length..]))
         {
             cache.shape = Some(shape);
         }
@@ -188,6 +189,22 @@ mod tests {
         let mut slots = selector.empty_slots();
         selector.extract(br#"{"a.b":{"c/d":7}}"#, &mut slots).unwrap();
         assert_eq!(slots, [Value::Missing, Value::Number("7")]);
+    }
+
+    #[test]
+    fn a_value_that_only_seemed_constant_costs_one_cache_miss() {
+        let mut selector = FieldSelector::new();
+        let slot = selector.select("n").unwrap();
+        let versions = ["1", "1", "10", "2", "1.5", "1"];
+        let text = versions.iter().zip(0..).map(|(version, n)| format!("{{\"v\":{version},\"n\":{n}}}\n"));
+        let text = text.collect::<Vec<_>>().concat();
+        let (mut cache, mut slots, mut start) = (ShapeCache::default(), selector.empty_slots(), 0);
+        for (n, miss_count) in [1, 1, 2, 2, 2, 2].into_iter().enumerate() {
+            let (length, result) = selector.extract_first_line(&text[start..], &mut cache, &mut slots);
+            assert_eq!((result, slots[slot]), (Ok(()), Value::Number(&n.to_string())));
+            assert_eq!(cache.miss_count(), miss_count);
+            start += length + 1;
+        }
     }
 
     #[test]

@@ -260,11 +260,12 @@ impl<'a> Scanner<'a> {
         scan_rest().map_err(|ScanFailed| ScanError { column: self.pos + 1, kind: self.error_kind })
     }
 
-    /// Derives the shape of a line. Returns `None` if a selected field is an object or occurs twice.
-    pub(crate) fn learn_shape(mut self, root: &PathNode) -> Option<Shape> {
+    /// Derives the shape of a line. Unselected values that `other_line` has too become part of it. Returns
+    /// `None` if a selected field is an object or occurs twice.
+    pub(crate) fn learn_shape(mut self, root: &PathNode, other_line: &str) -> Option<Shape> {
         let mut shape = Shape::default();
         self.expect_object_start().ok()?;
-        let end = self.learn_object_shape(root, 1, 0, &mut shape)?;
+        let end = self.learn_object_shape(root, 1, 0, other_line, &mut shape)?;
         self.expect_end().ok()?;
         shape.suffix = Literal::new(&[&self.bytes[end..], b"\n"].concat());
         Some(shape)
@@ -277,6 +278,7 @@ impl<'a> Scanner<'a> {
         node: &PathNode,
         level: u32,
         mut prev_end: usize,
+        other_line: &str,
         shape: &mut Shape,
     ) -> Option<usize> {
         let mut visited_nodes: Vec<*const PathNode> = Vec::new();
@@ -304,13 +306,17 @@ impl<'a> Scanner<'a> {
                     return None;
                 }
                 self.pos += 1;
-                prev_end =
-                    self.learn_object_shape(child.unwrap_or(&UNSELECTED_NODE), level + 1, prev_end, shape)?;
+                let child = child.unwrap_or(&UNSELECTED_NODE);
+                prev_end = self.learn_object_shape(child, level + 1, prev_end, other_line, shape)?;
             } else {
-                let prefix = Literal::new(&self.bytes[prev_end..self.pos]);
-                shape.steps.push(ShapeStep { prefix, slot: slot.unwrap_or(usize::MAX), level });
+                let prefix = &self.bytes[prev_end..self.pos];
                 self.skip_value(level).ok()?;
-                prev_end = self.pos;
+                // The field includes the byte after its value, so that 1 differs from 10.
+                if slot.is_some() || !other_line.contains(self.text.get(start - 1..=self.pos)?) {
+                    let (prefix, slot) = (Literal::new(prefix), slot.unwrap_or(usize::MAX));
+                    shape.steps.push(ShapeStep { prefix, slot, level });
+                    prev_end = self.pos;
+                }
             }
             self.skip_whitespace();
             match self.peek()? {

@@ -1,7 +1,11 @@
 //! Caches the shape of a line: everything except its values.
 //!
 //! Producers usually write the same keys in the same order in every row. The bytes between the values are
-//! therefore recorded from one line, and only compared in the following lines.
+//! therefore recorded from one line, and only compared in the following lines. So are values that are not
+//! selected and seem constant, such as a host name or a version.
+
+/// The maximum length of the two lines that are compared for constant values, since that takes quadratic time.
+const MAX_SAMPLE_BYTES: usize = 4096;
 
 /// The cached shape of earlier lines, for
 /// [`FieldSelector::extract_first_line`](crate::FieldSelector::extract_first_line).
@@ -13,7 +17,7 @@ pub struct ShapeCache {
 }
 
 impl ShapeCache {
-    /// Returns the number of valid lines whose keys were not those of the cached shape.
+    /// Returns the number of valid lines that did not have the cached shape.
     pub fn miss_count(&self) -> u64 {
         self.miss_count
     }
@@ -23,6 +27,15 @@ impl ShapeCache {
     pub(crate) fn record_miss(&mut self) -> bool {
         self.miss_count += 1;
         self.miss_count.is_power_of_two()
+    }
+
+    /// Returns the last of the later lines, which shows whether a value of `line` is constant. Only the first shape
+    /// gets one: after a miss, no value counts as constant.
+    pub(crate) fn sample_line<'a>(&self, line: &str, later_lines: &'a str) -> &'a str {
+        if self.miss_count > 1 || line.len() > MAX_SAMPLE_BYTES {
+            return "";
+        }
+        later_lines.lines().next_back().filter(|last| last.len() <= MAX_SAMPLE_BYTES).unwrap_or_default()
     }
 }
 

@@ -174,6 +174,8 @@ fn similar_lines() -> impl Strategy<Value = String> {
         r#"{"meta":{"country":*},"x":*,"meta":{"a":{"b":*}}}"#,
         r#"{"meta":{"a":{"b":*,"b":*}},"x":{},"y":[],"ts":*} "#,
         r#" { "m\u0065ta" : {"country": *}, "a rather long name nobody wants to compare": * }"#,
+        r#"{"v":1,"ts":*,"host":"a","m":{"n":[1],"ok":true},"amount":*,"z":0}"#,
+        r#"{"v":10,"meta":{"a":"é","a":{"b":*,"c":1}},"v":1}"#,
         "*",
     ]);
     let values = prop::collection::vec((maybe_invalid_value(), any::<prop::sample::Index>(), 0..12), 12..40);
