@@ -125,7 +125,8 @@ impl Decimal {
 impl FromStr for Decimal {
     type Err = ParseDecimalError;
 
-    #[inline]
+    #[expect(clippy::inline_always, reason = "the result is too large to return in registers")]
+    #[inline(always)]
     fn from_str(text: &str) -> Result<Self, ParseDecimalError> {
         let (is_negative, unsigned_text) = match text.strip_prefix('-') {
             Some(unsigned_text) => (true, unsigned_text),

@@ -483,13 +483,14 @@ impl RowParser {
         timestamp_parser: &mut TimestampParser,
     ) -> Result<i64, RowError> {
         let time_us = match (values[field.slot], self.unit) {
-            (Value::Text(text), unit) => match text.as_plain_str() {
-                Some(text) => timestamp_parser.parse(text),
-                None => timestamp_parser.parse(&text.decode()),
+            (Value::Text(text), unit) => {
+                match text.as_plain_str().and_then(|text| timestamp_parser.parse(text)) {
+                    Some(time_us) => time_us,
+                    None => time::parse_text(&text.decode(), unit).ok_or_else(|| {
+                        RowError::field(field, "not a time of RFC 3339 such as 2026-01-31T12:00:00Z")
+                    })?,
+                }
             }
-            // A numeric timestamp may also be given as a string.
-            .or_else(|| time::parse_number(&text.decode(), unit?))
-            .ok_or_else(|| RowError::field(field, "not a time of RFC 3339 such as 2026-01-31T12:00:00Z"))?,
             (Value::Number(text), Some(unit)) => {
                 time::parse_number(text, unit).ok_or_else(|| RowError::field(field, "not a time"))?
             }

@@ -28,6 +28,11 @@ pub(crate) fn parse_number(text: &str, unit: Unit) -> Option<i64> {
     number.mul_truncated(micros_per_unit).and_then(|us| i64::try_from(us).ok())
 }
 
+/// Parses a time in a string, which may also hold a numeric timestamp.
+pub(crate) fn parse_text(text: &str, unit: Option<Unit>) -> Option<i64> {
+    values::time::parse_micros(text).or_else(|| parse_number(text, unit?))
+}
+
 /// Whether a time is within the years 1970 to 2199.
 pub(crate) fn is_in_range(time_us: i64) -> bool {
     (0..MAX_EVENT_TIME_US).contains(&time_us)
