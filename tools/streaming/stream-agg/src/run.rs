@@ -255,7 +255,8 @@ impl Aggregator<'_> {
         parse: &impl Fn(ParseTask) -> ParseTask,
     ) -> cli::Result<()> {
         let checkpoint_interval = Duration::from(args.checkpoint_every);
-        let max_in_flight = 2 * args.threads.get() as u64;
+        // Workers need a reserve for the time in which this thread handles a block row by row.
+        let max_in_flight = if args.threads.get() == 1 { 1 } else { 4 * args.threads.get() as u64 };
         let mut last_checkpoint_at = Instant::now();
         let mut spare_tasks = Vec::new();
         let mut has_more = true;
