@@ -70,6 +70,12 @@ database_dir() {
   [ "$(id -u)" != 0 ] || chown -R "$user" "$dir"
 }
 
+# show_database_log DIR: prints why a server could not be set up, and fails.
+show_database_log() {
+  tail -n 40 "$1/log" >&2
+  return 1
+}
+
 client_certificate() {
   openssl req -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj "/CN=$2" -keyout "$3.key" 2>/dev/null |
     openssl x509 -req -CA "$1/tls/ca.crt" -CAkey "$1/tls/ca.key" -days 2 -extfile <(echo extendedKeyUsage=clientAuth) -out "$3.crt" 2>/dev/null
@@ -80,7 +86,7 @@ postgres_up() {
   local dir=$1
   shift
   database_dir "$dir" "$(postgres_owner)"
-  postgres_run initdb -D "$dir/data" -A trust -U postgres -E UTF8 --locale=C.UTF-8 >"$dir/log" 2>&1
+  postgres_run initdb -D "$dir/data" -A trust -U postgres -E UTF8 --locale=C.UTF-8 >"$dir/log" 2>&1 || show_database_log "$dir"
   cat >"$dir/data/pg_hba.conf" <<'END'
 local all all trust
 local replication all trust
@@ -139,7 +145,9 @@ mariadb_up() {
   local dir=$1
   shift
   database_dir "$dir" mysql
-  as_user mysql mariadb-install-db --no-defaults --datadir="$dir/data" --auth-root-authentication-method=normal >"$dir/log" 2>&1
+  # A server that starts deletes the temporary tables in its tmpdir, so servers cannot share one.
+  as_user mysql mariadb-install-db --no-defaults --datadir="$dir/data" --tmpdir="$dir" \
+    --auth-root-authentication-method=normal >"$dir/log" 2>&1 || show_database_log "$dir"
   printf '%s\n' "$@" >"$dir/flags"
   mariadb_start "$dir"
   mariadb_do "$dir" -e "CREATE DATABASE shop CHARACTER SET utf8mb4; CREATE USER app@'127.0.0.1' IDENTIFIED BY 'app-secret';
@@ -149,19 +157,14 @@ mariadb_up() {
 mariadb_start() {
   local dir=$1 flags
   mapfile -t flags < <(grep . "$dir/flags")
-  as_user mysql mariadbd --no-defaults --datadir="$dir/data" --port="$(cat "$dir/port")" --bind-address=127.0.0.1 \
+  as_user mysql mariadbd --no-defaults --datadir="$dir/data" --tmpdir="$dir" --port="$(cat "$dir/port")" --bind-address=127.0.0.1 \
     --socket="$dir/s.sock" --pid-file="$dir/pid" --log-bin=bin --binlog-format=ROW --binlog-row-image=FULL \
     --binlog-row-metadata=FULL --server-id=1 --skip-name-resolve --innodb-flush-log-at-trx-commit=0 \
     --ssl-cert="$dir/tls/server.crt" --ssl-key="$dir/tls/server.key" --ssl-ca="$dir/tls/ca.crt" "${flags[@]}" >>"$dir/log" 2>&1 &
   mariadb_wait "$dir"
 }
 
-mariadb_wait() {
-  wait_for 60 mariadb_do "$1" -e 'SELECT 1' || {
-    tail -5 "$1/log" >&2
-    return 1
-  }
-}
+mariadb_wait() { wait_for 60 mariadb_do "$1" -e 'SELECT 1' || show_database_log "$1"; }
 
 mariadb_stop() {
   local pid
@@ -177,10 +180,10 @@ need_mysql_client() { need_forge MYSQL_CLIENT mysql-client=8.4.2; }
 
 # The mariadb_ functions stop and query this server too. It runs as the current user, since no other can read the cache.
 mysql_up() {
-  local dir=$1 mysqld=("$MYSQL/bin/mysqld" --no-defaults --datadir="$1/data" --user="$(id -un)")
+  local dir=$1 mysqld=("$MYSQL/bin/mysqld" --no-defaults --datadir="$1/data" --tmpdir="$1" --user="$(id -un)")
   mkdir -p "$dir"
   free_port >"$dir/port"
-  "${mysqld[@]}" --initialize-insecure >"$dir/log" 2>&1
+  "${mysqld[@]}" --initialize-insecure >"$dir/log" 2>&1 || show_database_log "$dir"
   "${mysqld[@]}" --port="$(cat "$dir/port")" --bind-address=127.0.0.1 --socket="$dir/s.sock" --pid-file="$dir/pid" --mysqlx=OFF \
     --log-bin=bin --server-id=1 --gtid-mode=ON --enforce-gtid-consistency --max-allowed-packet=4M "${@:2}" >>"$dir/log" 2>&1 &
   mariadb_wait "$dir"
