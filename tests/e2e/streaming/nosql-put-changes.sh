@@ -93,6 +93,16 @@ for name in redis cluster mongo dynamodb; do
   assert_rows /dev/null
   proved "$name follows changes from partitions, replays and late truncates, and refuses what it cannot apply"
 
+  use $name rewound
+  at() { jq -c --arg time "2026-01-01T$1:00Z" '.src.ts = $time'; }
+  expect 0 "${put[@]}" < <(change 8 c null '{"id":1,"doc":"old"}' | at 08:00)
+  expect 0 "${put[@]}" < <(change A u null '{"id":1}' | jq -c '.unchanged = ["doc"]' | at 08:01)
+  expect 2 "${put[@]}" < <(change 9 u null '{"id":1,"doc":"new"}' | at 08:01)
+  assert_stderr "doc: a later change that omits this value came first"
+  expect 2 "${put[@]}" < <(change 2 d '{"id":1}' null | at 09:00)
+  assert_stderr "another server's log"
+  proved "$name refuses a change that comes too late to be applied, and one from a shorter log"
+
   use $name ties
   quiet=(nosql-put "${put[@]:2}" --version-field at)
   balance() { printf '{"n":%s,"id":1,"at":"2026-03-02T10:00:00Z"}\n' "$@"; }
@@ -106,6 +116,17 @@ for name in redis cluster mongo dynamodb; do
   assert_stderr "1 in = .* 1 rejected"
   proved "$name: rows that tie with another, and rejected rows, are counted in a message"
 done
+
+# Every run stores its latest position under the same key.
+use redis shared
+pids=()
+for partition in 1 2; do
+  for n in $(seq 100); do "${put[@]}" < <(change "$n$partition" c null "{\"id\":$n$partition}"); done 2>"run$partition" &
+  pids+=($!)
+done
+for pid in "${pids[@]}"; do wait "$pid" || fail "$(tail -n 2 run1 run2)"; done
+[ "$(stored_rows | normalize | wc -l)" = 200 ] || fail "rows are missing"
+proved "two runs apply the changes of different keys to one table at once"
 
 use redis stored
 expect 0 "${put[@]::${#put[@]}-1}" after.id --version-field src.seq < <(change 1 c null '{"id":1}')
