@@ -1,6 +1,7 @@
 //! Makes the Kafka Connect `schema` of a Debezium record follow the rules, and tells which columns are decimals in
 //! Base64. A reader decodes each column by that schema, so it must describe the cleaned values.
 
+use message::change::ENVELOPE_FIELDS;
 use pipeline::clean::{Cast, FieldPath, Rule};
 use serde_json::{Value, json};
 
@@ -74,7 +75,7 @@ impl Edit {
                 let keeps_sources = matches!(rule, Rule::Copy(_));
                 let pair = |(left, right)| {
                     let (source, target) = if keeps_sources { (right, left) } else { (left, right) };
-                    Some((column_name(source)?, column_name(target)?))
+                    Some((whole_column(source)?, whole_column(target)?))
                 };
                 return Self::Move { pairs: names.iter().filter_map(pair).collect(), keeps_sources };
             }
@@ -87,7 +88,12 @@ impl Edit {
                 .collect(),
             _ => Vec::new(),
         };
-        Self::Retype { types, adds_columns: matches!(rule, Rule::Format(_)) }
+        // A template with fields of the envelope writes to the envelope.
+        let is_in_envelope = |path: &&FieldPath| {
+            ENVELOPE_FIELDS.contains(&path.top_level_name()) || column_in("after", path).is_some()
+        };
+        let adds_columns = matches!(rule, Rule::Format(_)) && !rule.fields().iter().any(is_in_envelope);
+        Self::Retype { types, adds_columns }
     }
 
     fn apply(&self, columns: &mut Vec<Value>, is_key: bool) {
@@ -124,8 +130,11 @@ impl Edit {
 
 /// Returns the column that a path names as a whole, as `card` or `after.card`.
 fn column_name(path: &FieldPath) -> Option<String> {
-    let column = column_in("after", path).unwrap_or_else(|| path.clone());
-    column.nested_names().is_empty().then(|| column.top_level_name().to_owned())
+    whole_column(column_in("after", path).as_ref().unwrap_or(path))
+}
+
+fn whole_column(path: &FieldPath) -> Option<String> {
+    path.nested_names().is_empty().then(|| path.top_level_name().to_owned())
 }
 
 /// Returns the type that a cast gives. Kafka Connect has none for a decimal without a scale.

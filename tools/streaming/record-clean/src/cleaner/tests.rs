@@ -331,6 +331,15 @@ fn a_sink_reads_a_changed_column_by_its_new_type() {
 }
 
 #[test]
+fn a_field_that_is_added_to_the_envelope_is_no_column() {
+    let record = encoded_insert();
+    for rule in ["format: {label: '{payload.after.id}'}", "copy: {label: payload.after.id}"] {
+        let cleaned = clean(&format!("[{rule}]"), &record);
+        assert!(cleaned.get("label").is_some() && cleaned["schema"] == record["schema"], "{cleaned}");
+    }
+}
+
+#[test]
 fn text_in_a_decimal_column_is_rejected_since_it_may_look_like_base64() {
     let outcome = clean(r#"[jq: '.amount = "high"']"#, &encoded_insert());
     assert!(outcome.as_str().is_some_and(|outcome| outcome.contains("cast the column to text")), "{outcome}");
