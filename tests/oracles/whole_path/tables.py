@@ -120,6 +120,8 @@ class Table:
 
     def delete(self):
         if keys := self.sample_keys():
+            # A new row with one of these keys must be a newer version of it.
+            self.rev += 1
             self.database.execute(f"DELETE FROM {self.name} WHERE {self.key_condition(keys)}")
             self.keys = [key for key in self.keys if key not in keys]
             self.free_keys += keys
