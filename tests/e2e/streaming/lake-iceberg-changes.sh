@@ -73,6 +73,14 @@ expect 2 kafka-relay --brokers "$KAFKA" --from topic:orders --until end --raw --
 assert_stderr "older than the one before it"
 proved "lines from several partitions are refused, since their order is lost"
 
+kafka_topic keyless 2
+send_change() { printf '{"record":"row_change","op":"%s","after":{"id":1,"v":"%s"},"src":{"lsn":"0/%s","seq":1}}\n' "${@:2}" | kcat -b "$KAFKA" -P -t keyless -p "$1"; }
+send_change 1 c old 8
+send_change 0 u new 9
+expect 2 lake-sink --url file:keyless --table-format iceberg --key id --brokers "$KAFKA" --in topic:keyless --until end
+assert_stderr "no message key"
+proved "changes without a key in several partitions are refused too"
+
 cat >debezium <<'END'
 {"before":null,"after":{"id":1,"text":"long"},"source":{"lsn":1},"op":"r"}
 {"before":null,"after":{"id":2,"text":"b"},"source":{"lsn":2},"op":"c"}

@@ -136,10 +136,10 @@
 //!
 //! Old rows become position deletes. To find them, each commit reads the key columns of the files whose range of
 //! the first key column has a changed value. A column that the source drops or renames keeps its old values.
-//! These end the run even with `--reject`: a truncated partition, Debezium's truncate in a topic with several
-//! partitions, and lines of db-extract that are not in the order of its log. So read a topic with several
-//! partitions by `--in topic:` or `--messages`, not by `kafka-relay --raw`. Equality deletes of other writers are
-//! refused.
+//! These end the run even with `--reject`: a truncated partition; in a topic with several partitions, Debezium's
+//! truncate and a change without a message key; and lines of db-extract that are not in the order of its log. So
+//! read a topic with several partitions by `--in topic:` or `--messages`, not by `kafka-relay --raw`. Equality
+//! deletes of other writers are refused.
 //!
 //! # Buckets
 //! Credentials, region and endpoint are found as by the AWS CLI, never in the URL, and sessions are renewed.

@@ -131,6 +131,13 @@ impl TopicWriter {
                 return Ok(self.truncate(partition, &truncate, is_native(), policy));
             }
         };
+        if policy.partition_count.is_some_and(|count| count > 1) && has_null_key(&line) {
+            return Ok(Outcome::Refused {
+                reason: "this change has no message key, so those of its row may be in several partitions, in any order"
+                    .to_owned(),
+                hint: "capture the table again, into a topic with one partition or by kafka-relay --key COLUMNS",
+            });
+        }
         if policy.partition_count.is_some() && self.last_truncate.supersedes(partition, &change.position) {
             return Ok(Outcome::Written);
         }
@@ -213,6 +220,15 @@ impl TopicWriter {
         }
         self.table.apply(RowChange::Truncate).map_or_else(Outcome::Invalid, |()| Outcome::Written)
     }
+}
+
+fn has_null_key(message: &[u8]) -> bool {
+    let mut is_null = false;
+    // Cannot fail: the message was decoded before.
+    let _ = ndjson::for_each_field(message, |name, value| {
+        is_null |= value == ndjson::Value::Null && name.as_plain_str() == Some("key");
+    });
+    is_null
 }
 
 fn out_of_order() -> Outcome {
