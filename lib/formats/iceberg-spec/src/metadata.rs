@@ -179,6 +179,23 @@ impl TableMetadata {
         self.snapshots.iter().rfind(|snapshot| snapshot.snapshot_id == snapshot_id)
     }
 
+    /// Returns the directory for new data and delete files, with a trailing slash.
+    pub fn data_directory(&self) -> String {
+        self.directory("data")
+    }
+
+    /// Returns the directory for new manifests and metadata files, with a trailing slash.
+    pub fn metadata_directory(&self) -> String {
+        self.directory("metadata")
+    }
+
+    fn directory(&self, kind: &str) -> String {
+        match self.properties.get(&format!("write.{kind}.path")) {
+            Some(path) => format!("{}/", path.trim_end_matches('/')),
+            None => format!("{}/{kind}/", self.location.trim_end_matches('/')),
+        }
+    }
+
     /// Returns the URIs of the earlier metadata files in the metadata log.
     pub fn previous_files(&self) -> impl Iterator<Item = &str> {
         self.metadata_log.iter().filter_map(|entry| entry["metadata-file"].as_str())

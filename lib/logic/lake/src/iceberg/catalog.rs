@@ -31,7 +31,8 @@ pub struct Catalog {
     pub(super) backend: Arc<dyn Backend>,
     pub(super) io: Arc<FileIo>,
     /// The directory in which new tables are placed; `None` lets a REST catalog decide.
-    location: Option<String>,
+    pub(super) location: Option<String>,
+    pub(super) namespace: String,
 }
 
 /// One version of a table, as its catalog has it.
@@ -47,6 +48,13 @@ pub(super) trait Backend: Send + Sync {
     fn list(&self) -> Result<Vec<String>>;
 
     fn load(&self, name: &str) -> Result<Option<Version>>;
+
+    /// Returns the directory of a new table. It is unique, since namespaces may share a URL, and a table keeps its
+    /// directory when it is renamed.
+    fn directory_name(&self, namespace: &str, name: &str, uuid: &str) -> String {
+        let namespace = namespace.replace(|c: char| !c.is_ascii_alphanumeric() && c != '.', "_");
+        format!("{}.{name}-{}", namespace.trim_start_matches(['_', '.']), uuid.replace('-', ""))
+    }
 
     /// Creates a table, unless it exists. The catalog may assign other field IDs.
     fn create(&self, name: &str, metadata: &TableMetadata) -> Result<()>;
@@ -88,7 +96,7 @@ impl Catalog {
                 io: Arc::clone(&io),
             }),
         };
-        Ok(Self { backend, io, location })
+        Ok(Self { backend, io, location, namespace: namespace.to_owned() })
     }
 
     /// Returns the name of a topic's table. Glue and Athena know only lowercase letters, digits and `_`.
@@ -134,10 +142,11 @@ impl Catalog {
     /// Fails if the definition is invalid, or the catalog refuses it.
     pub fn create_table(&self, topic: &str, definition: &TableDefinition) -> Result<Table> {
         let name = Self::table_name(topic);
-        let location = self.location.as_ref().map(|root| format!("{root}/{name}")).unwrap_or_default();
+        let uuid = uuid::Uuid::new_v4().to_string();
+        let directory = self.backend.directory_name(&self.namespace, &name, &uuid);
+        let location = self.location.as_ref().map(|root| format!("{root}/{directory}")).unwrap_or_default();
         let (schema, spec) = definition.initial_layout()?;
-        let mut metadata =
-            TableMetadata::new(uuid::Uuid::new_v4().to_string(), location, schema, spec, now_ms());
+        let mut metadata = TableMetadata::new(uuid, location, schema, spec, now_ms());
         metadata.properties.insert(super::table::TOPIC_PROPERTY.to_owned(), topic.to_owned());
         self.backend.create(&name, &metadata)?;
         self.topic_table(topic)?

@@ -9,7 +9,6 @@ use iceberg_spec::{
 };
 use process::Retry;
 
-use super::file_io::unique_name;
 use super::{Result, Table, corrupt, now_ms};
 
 /// A manifest with fewer files than this is small.
@@ -91,13 +90,13 @@ impl Table {
     /// Writes the manifests and the manifest list of a snapshot.
     fn write_snapshot(&self, snapshot_id: i64, transaction: &Transaction) -> Result<Snapshot> {
         let metadata = self.metadata().updated(&transaction.updates, "", now_ms());
-        let parent = metadata.current_snapshot();
+        let (parent, directory) = (metadata.current_snapshot(), metadata.metadata_directory());
         let mut snapshot = Snapshot {
             snapshot_id,
             parent_snapshot_id: parent.map(|parent| parent.snapshot_id),
             sequence_number: metadata.last_sequence_number + 1,
             timestamp_ms: metadata.last_updated_ms,
-            manifest_list: format!("{}/metadata/snap-{snapshot_id}-{}.avro", self.location(), unique_name()),
+            manifest_list: format!("{directory}snap-{snapshot_id}-{}.avro", self.file_name()),
             schema_id: Some(metadata.schema().schema_id),
             ..Snapshot::default()
         };
@@ -120,7 +119,7 @@ impl Table {
             let (spec, types) = partition_types(&metadata, spec_id)?;
             for entries in entries.chunks(2 * usize::try_from(FULL_MANIFEST_FILES).unwrap_or(1)) {
                 let content = iceberg_spec::write_manifest(entries, metadata.schema(), spec, &types)?;
-                let uri = format!("{}/metadata/manifest-{}.avro", self.location(), unique_name());
+                let uri = format!("{directory}manifest-{}.avro", self.file_name());
                 self.io().create(&uri, &content)?;
                 manifests.push(ManifestFile::new(uri, content.len(), entries, &types, &snapshot));
             }

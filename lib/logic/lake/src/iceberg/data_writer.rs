@@ -12,7 +12,7 @@ use parquet::file::statistics::Statistics;
 use parquet::file::writer::SerializedFileWriter;
 use parquet::schema::types::Type as Node;
 
-use super::file_io::unique_name;
+use super::file_name::Owner;
 use super::layout::{Layout, PartitionKey};
 use super::{FileIo, Result, Table};
 use crate::cell::Cell;
@@ -44,11 +44,11 @@ impl SpoolFile {
         Ok(())
     }
 
-    /// Stores the file under a new name in `directory`, which ends with a slash. The result lacks its partition.
-    pub(super) fn finish(&mut self, io: &FileIo, directory: &str, fields: &[Field]) -> Result<DataFile> {
+    /// Stores the file at `uri`, to which the extension is added. The result lacks its partition.
+    pub(super) fn finish(&mut self, io: &FileIo, uri: &str, fields: &[Field]) -> Result<DataFile> {
         let footer = self.writer.finish()?;
         let mut file = DataFile {
-            file_path: format!("{directory}{}.parquet", unique_name()),
+            file_path: format!("{uri}.parquet"),
             file_format: "PARQUET".to_owned(),
             record_count: footer.file_metadata().num_rows().cast_unsigned(),
             file_size_in_bytes: self.writer.bytes_written() as u64,
@@ -64,6 +64,7 @@ impl SpoolFile {
 pub(super) struct DataWriter {
     io: Arc<FileIo>,
     data_directory: String,
+    owner: Owner,
     layout: Arc<Layout>,
     target_bytes: u64,
     partitions: Vec<OpenPartition>,
@@ -96,7 +97,8 @@ impl DataWriter {
     pub(super) fn new(table: &Table, layout: &Arc<Layout>, target_bytes: u64) -> Self {
         Self {
             io: Arc::clone(table.io()),
-            data_directory: format!("{}/data/", table.location()),
+            data_directory: table.data_directory(),
+            owner: table.owner(),
             layout: Arc::clone(layout),
             target_bytes,
             partitions: Vec::new(),
@@ -194,10 +196,11 @@ impl DataWriter {
             std::mem::replace(&mut partition.buffer, RowGroupBuffer::new(&self.layout.parquet_schema));
         self.buffered_bytes -= rows.bytes;
         partition.file = None;
-        let directory = format!("{}{}", self.data_directory, self.layout.partition_directory(&partition.key));
+        let directory = self.layout.partition_directory(&partition.key);
+        let uri = format!("{}{directory}{}", self.data_directory, self.owner.file_name());
         let mut spool_file = lock(&spool_file);
         spool_file.write(&mut rows)?;
-        let file = spool_file.finish(&self.io, &directory, &self.layout.fields)?;
+        let file = spool_file.finish(&self.io, &uri, &self.layout.fields)?;
         self.written_bytes += file.file_size_in_bytes - std::mem::take(&mut partition.written_bytes);
         self.finished.push(DataFile {
             spec_id: self.layout.spec.spec_id,

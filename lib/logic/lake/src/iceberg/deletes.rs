@@ -131,7 +131,8 @@ pub(super) fn write_positions(
         }
         spool_file.write(&mut rows)?;
     }
-    let mut file = spool_file.finish(table.io(), &format!("{}/data/deletes-", table.location()), &fields)?;
+    let uri = format!("{}deletes-{}", table.data_directory(), table.file_name());
+    let mut file = spool_file.finish(table.io(), &uri, &fields)?;
     // Readers match by these bounds, which Parquet's statistics would truncate.
     file.lower_bounds.insert(PATH_ID, data.file_path.clone().into());
     file.upper_bounds.insert(PATH_ID, data.file_path.clone().into());

@@ -4,7 +4,8 @@ use std::collections::HashSet;
 
 use iceberg_spec::Snapshot;
 
-use super::file_io::{creation_time_ms, normalize};
+use super::file_io::normalize;
+use super::file_name::{FileName, last_part};
 use super::{Result, Table, unsupported};
 
 /// The age at which a file that no snapshot names is taken for the remains of a killed run. A younger one may
@@ -18,6 +19,8 @@ pub struct Expiration {
     pub snapshots: u64,
     /// The number of data, delete and metadata files.
     pub files: u64,
+    /// The number of old files that were kept, because an earlier release may have written them for another table.
+    pub unknown_files: u64,
 }
 
 impl Table {
@@ -59,25 +62,50 @@ impl Table {
                 self.collect_files(snapshot, &mut seen, &mut |uri| unused.push(uri))?;
             }
         }
-        let location = format!("{}/", normalize(self.location())?);
-        // A file outside the table's directory was imported, and is not the table's to remove.
-        unused.retain(|uri| uri.starts_with(&location));
+        let directories = self.directories()?;
+        // A file outside the table's directories was imported, and is not the table's to remove.
+        unused.retain(|uri| {
+            self.owner().has_written(uri) || directories.iter().any(|directory| uri.starts_with(directory))
+        });
         let versions = self.metadata().previous_files().chain([&*self.version.metadata_location]);
         // Unique names are compared without their directory, which a symbolic link may spell differently.
-        let known: HashSet<_> = seen.iter().map(String::as_str).chain(versions).map(file_name).collect();
-        for (path, _) in self.io().directory(&location)?.list_data_files()? {
-            let is_own_kind =
-                [".parquet", ".avro", ".metadata.json"].iter().any(|suffix| path.ends_with(suffix))
-                    && (path.starts_with("data/") || path.starts_with("metadata/"));
-            let is_old = creation_time_ms(file_name(&path))
-                .is_some_and(|created_ms| created_ms < now_ms - ORPHAN_AGE_MS);
-            if is_own_kind && is_old && !known.contains(file_name(&path)) {
-                unused.push(format!("{location}{path}"));
+        let known: HashSet<_> = seen.iter().map(String::as_str).chain(versions).map(last_part).collect();
+        let mut unknown_files = 0;
+        for directory in &directories {
+            for (path, bytes) in self.io().directory(directory)?.list_data_files()? {
+                let name = FileName::parse(&path).filter(|name| name.created_at_ms < now_ms - ORPHAN_AGE_MS);
+                let Some(name) = name.filter(|_| !known.contains(last_part(&path))) else { continue };
+                let uri = format!("{directory}{path}");
+                match name.owner {
+                    Some(owner) => unused.extend((owner == self.owner()).then_some(uri)),
+                    None if self.is_own_metadata(&uri, bytes) => unused.push(uri),
+                    None => unknown_files += 1,
+                }
             }
         }
         unused.iter().try_for_each(|uri| self.io().remove(uri))?;
         let old_versions = self.catalog.backend.remove_old_versions(&self.version, now_ms - ORPHAN_AGE_MS)?;
-        Ok(Expiration { snapshots: expired.len() as u64, files: unused.len() as u64 + old_versions })
+        let files = unused.len() as u64 + old_versions;
+        Ok(Expiration { snapshots: expired.len() as u64, files, unknown_files })
+    }
+
+    /// Returns the directories that hold the table's files, none of which is inside another.
+    fn directories(&self) -> Result<Vec<String>> {
+        let metadata = self.metadata();
+        let location = format!("{}/", metadata.location.trim_end_matches('/'));
+        let all = [location, metadata.data_directory(), metadata.metadata_directory()];
+        let mut directories = all.iter().map(|uri| normalize(uri)).collect::<Result<Vec<_>>>()?;
+        directories.sort();
+        directories.dedup_by(|inner, outer| inner.starts_with(&*outer));
+        Ok(directories)
+    }
+
+    /// Whether a file is this table's metadata. Earlier releases wrote the table's UUID as its second key.
+    fn is_own_metadata(&self, uri: &str, bytes: u64) -> bool {
+        let start = format!(r#"{{"format-version":2,"table-uuid":"{}""#, self.metadata().table_uuid);
+        let length = bytes.min(start.len() as u64);
+        uri.ends_with(".metadata.json")
+            && self.io().read_range(uri, 0..length).is_ok_and(|head| head == start.as_bytes())
     }
 
     /// Adds the URIs of a snapshot's files to `seen`, and passes the new ones to `on_new`.
@@ -105,8 +133,4 @@ impl Table {
         }
         Ok(())
     }
-}
-
-fn file_name(uri: &str) -> &str {
-    uri.rsplit('/').next().unwrap_or(uri)
 }

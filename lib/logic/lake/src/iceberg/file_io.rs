@@ -7,9 +7,8 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use fault::FailureReason;
-use uuid::Uuid;
 
-use super::{Result, corrupt, now_ms, unsupported};
+use super::{Result, corrupt, unsupported};
 use crate::error::io_error;
 use crate::store::CreateOutcome;
 use crate::{S3Options, Store};
@@ -114,19 +113,4 @@ pub(super) fn normalize(uri: &str) -> Result<String> {
         return Err(unsupported(format!("{uri} contains `..`")).into());
     }
     Ok(url)
-}
-
-/// Returns a UUID of version 7 for a file's name. It tells the file's age, which listings here do not.
-pub(super) fn unique_name() -> Uuid {
-    let mut random_bytes = [0; 10];
-    random_bytes.copy_from_slice(&Uuid::new_v4().as_bytes()[6..]);
-    uuid::Builder::from_unix_timestamp_millis(now_ms().cast_unsigned(), &random_bytes).into_uuid()
-}
-
-/// Returns the time at which [`unique_name`] made a file's name, in milliseconds since 1970.
-pub(super) fn creation_time_ms(file_name: &str) -> Option<i64> {
-    let stem = file_name.split('.').next()?;
-    let uuid = Uuid::try_parse(stem.get(stem.len().checked_sub(36)?..)?).ok()?;
-    let (seconds, nanos) = uuid.get_timestamp().filter(|_| uuid.get_version_num() == 7)?.to_unix();
-    i64::try_from(seconds * 1000 + u64::from(nanos / 1_000_000)).ok()
 }

@@ -9,7 +9,7 @@
 //! [`Table::expire`] removes old snapshots with their files.
 //!
 //! Every file has a unique name and is complete before a snapshot refers to it. What a crash leaves behind is
-//! invisible to readers, and `expire` removes it.
+//! invisible to readers, and `expire` removes it if its name has the table's mark.
 
 mod catalog;
 mod change_set;
@@ -22,6 +22,7 @@ mod deletes;
 mod evolution;
 mod expire;
 mod file_io;
+mod file_name;
 mod layout;
 mod merge;
 mod table;

@@ -12,6 +12,7 @@ use iceberg_spec::{
 use super::catalog::{Catalog, Version};
 use super::data_reader::DataReader;
 use super::deletes::DeleteIndex;
+use super::file_name::Owner;
 use super::{FileIo, Result, corrupt, unsupported};
 use crate::CommittedOffsets;
 
@@ -72,8 +73,28 @@ impl Table {
         &self.catalog.io
     }
 
-    pub(super) fn location(&self) -> &str {
-        self.metadata().location.trim_end_matches('/')
+    pub(super) fn owner(&self) -> Owner {
+        Owner::new(&self.metadata().table_uuid, &self.catalog.namespace, &self.name)
+    }
+
+    /// Returns the name for a new file, without an extension.
+    pub(super) fn file_name(&self) -> String {
+        self.owner().file_name()
+    }
+
+    /// Returns the directory for new data and delete files, with a trailing slash.
+    pub(super) fn data_directory(&self) -> String {
+        self.metadata().data_directory()
+    }
+
+    /// Returns a file's path below the lake's URL, or else below the table's name.
+    pub fn display_path(&self, uri: &str) -> String {
+        let below = |directory: &str| uri.strip_prefix(directory.trim_end_matches('/'))?.strip_prefix('/');
+        match (self.catalog.location.as_deref().and_then(below), below(&self.metadata().location)) {
+            (Some(path), _) => path.to_owned(),
+            (None, Some(path)) => format!("{}/{path}", self.name),
+            (None, None) => uri.to_owned(),
+        }
     }
 
     /// Returns the offsets that the table holds of each input: a topic's partition, or a named source.

@@ -205,6 +205,31 @@ fn expiry_removes_replaced_files_at_once_and_orphans_only_when_they_are_old() {
 }
 
 #[test]
+fn expiry_keeps_the_files_of_other_tables_and_those_whose_table_is_unknown() {
+    let lake = Fixture::new(r#"{"a":"int"}"#, &[], &[]);
+    lake.load("a", &[r#"{"a":1}"#]);
+    let (table, uuid) = (lake.table(), lake.table().metadata().table_uuid.clone());
+    let unmarked = || table.file_name().split_once('-').unwrap().1.to_owned();
+    let marked = |uuid, namespace, name| file_name::Owner::new(uuid, namespace, name).file_name();
+    let metadata = |uuid: &str| format!(r#"{{"format-version":2,"table-uuid":"{uuid}"}}"#);
+    let files = [
+        (format!("data/{}.parquet", table.file_name()), String::new(), false),
+        (format!("data/{}.parquet", marked("other", "", "t")), String::new(), true),
+        (format!("data/{}.parquet", marked(&uuid, "", "copy")), String::new(), true),
+        (format!("data/{}.parquet", unmarked()), String::new(), true),
+        (format!("metadata/manifest-{}.avro", unmarked()), String::new(), true),
+        (format!("metadata/00001-{}.metadata.json", unmarked()), metadata("other"), true),
+        (format!("metadata/00002-{}.metadata.json", unmarked()), metadata(&uuid), false),
+    ];
+    let directory = lake.directory.path().join("t");
+    files.iter().for_each(|(name, content, _)| std::fs::write(directory.join(name), content).unwrap());
+    assert_eq!(lake.table().expire(None, now_ms() + 4 * DAY_MS).unwrap().unknown_files, 3);
+    for (name, _, is_kept) in &files {
+        assert_eq!(directory.join(name).exists(), *is_kept, "{name}");
+    }
+}
+
+#[test]
 fn finds_the_latest_version_if_the_hint_lags_or_is_missing() {
     let lake = Fixture::new(r#"{"a":"int"}"#, &[], &[]);
     lake.load("a", &[r#"{"a":1}"#]);

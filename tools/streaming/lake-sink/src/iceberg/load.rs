@@ -298,7 +298,6 @@ impl<'a> IcebergLoader<'a> {
         let offsets = std::mem::take(&mut state.pending);
         let result = writer.table.commit(offsets.clone());
         self.run.is_fenced |= matches!(result, Err(lake::iceberg::Error::Fenced(_)));
-        let location = format!("{}/", writer.table.table().metadata().location.trim_end_matches('/'));
         let table_name = writer.table.table().name().to_owned();
         let Committed { sequence_number, files, deleted_rows, incomplete_rows, rewritten_files } =
             result.inspect_err(|_| state.abandon()).context(context)?;
@@ -309,10 +308,11 @@ impl<'a> IcebergLoader<'a> {
             .min();
         for file in files {
             self.run.out.emit(&LakeFile {
-                file: format!(
-                    "{table_name}/{}",
-                    file.file_path.strip_prefix(&location).unwrap_or(&file.file_path)
-                ),
+                file: state
+                    .writer
+                    .as_ref()
+                    .map(|writer| writer.table.table().display_path(&file.file_path))
+                    .unwrap_or_default(),
                 rows: file.record_count,
                 bytes: file.file_size_in_bytes,
                 topic: state.name.clone(),

@@ -3,7 +3,7 @@
 use std::time::UNIX_EPOCH;
 
 use cli::{Answer, Context, Error, Out};
-use lake::iceberg::{Catalog, Compaction, Table};
+use lake::iceberg::{self, Catalog, Compaction, Table};
 use process::StopSignal;
 use records::{Finding, Severity, Status};
 use streaming_records::LakeMaintenance;
@@ -24,15 +24,21 @@ pub(crate) fn maintain(
     out: &mut Out,
 ) -> cli::Result {
     let mut result = Ok(Answer::Yes);
-    for mut table in selected_tables(job, catalog, args)? {
-        let context = format!("maintaining {} in the lake {}", table.name(), job.location);
-        let mut record = LakeMaintenance {
-            topic: table.topic().unwrap_or(table.name()).to_owned(),
-            ..LakeMaintenance::default()
+    for (name, table) in selected_tables(job, catalog, args)? {
+        let context = format!("maintaining {name} in the lake {}", job.location);
+        let table_result = match table.context(&context) {
+            Ok(mut table) => {
+                let mut record = LakeMaintenance {
+                    topic: table.topic().unwrap_or(table.name()).to_owned(),
+                    ..LakeMaintenance::default()
+                };
+                let maintained = maintain_table(&mut table, job, args, stop, &mut record, &context);
+                out.emit(&record)?;
+                out.flush()?;
+                maintained
+            }
+            Err(error) => Err(error),
         };
-        let table_result = maintain_table(&mut table, job, args, stop, &mut record, &context);
-        out.emit(&record)?;
-        out.flush()?;
         if stop.is_requested() {
             return Err(Error::unavailable(context, stop.reason()));
         }
@@ -71,6 +77,13 @@ fn maintain_table(
             .expire(job.retain.map(|retain| retain.ms.try_into().unwrap_or(i64::MAX)), now_ms)
             .context(context)?;
         (record.expired_snapshots, record.purged_files) = (Some(expiration.snapshots), expiration.files);
+        if expiration.unknown_files > 0 {
+            cli::info(format!(
+                "{}: {} files of an earlier release are kept: they are not in this table, but may be in another",
+                table.name(),
+                expiration.unknown_files
+            ));
+        }
     }
     match conflicts {
         0 => Ok(()),
@@ -81,29 +94,35 @@ fn maintain_table(
     }
 }
 
-/// Prints a finding for each live file that is missing or damaged.
+/// Prints a finding for each live file that is missing or damaged, and for each table that cannot be read.
 pub(crate) fn check(job: &Job, catalog: &Catalog, args: &Args, out: &mut Out) -> cli::Result {
     let (mut findings, mut file_count) = (Vec::new(), 0);
-    for table in selected_tables(job, catalog, args)? {
-        let files =
-            table.check().context(format!("checking {} in the lake {}", table.name(), job.location))?;
+    for (name, table) in selected_tables(job, catalog, args)? {
+        let finding = |problem| Finding {
+            tool: "lake-sink".to_owned(),
+            target: name.clone(),
+            check: "file-damaged".to_owned(),
+            status: Status::Fail,
+            severity: Severity::High,
+            line: None,
+            current: Some(problem),
+            want: None,
+            file: None,
+            why: "a file of the current snapshot is missing, or is not the one that was committed".to_owned(),
+            fix: Some("restore it from a copy".to_owned()),
+            reference: None,
+        };
+        let files = match table.and_then(|table| table.check()) {
+            Err(error @ iceberg::Error::Storage(lake::Error::Corrupt { .. })) => {
+                findings.push(finding(error.to_string()));
+                continue;
+            }
+            files => files.context(format!("checking {name} in the lake {}", job.location))?,
+        };
         file_count += files.len();
         findings.extend(files.into_iter().filter_map(|(file, problem)| {
-            Some(Finding {
-                tool: "lake-sink".to_owned(),
-                target: table.name().to_owned(),
-                check: "file-damaged".to_owned(),
-                status: Status::Fail,
-                severity: Severity::High,
-                line: None,
-                current: Some(problem?),
-                want: Some(format!("{} rows in {} bytes", file.record_count, file.file_size_in_bytes)),
-                file: Some(file.file_path),
-                why: "a file of the current snapshot is missing, or is not the one that was committed"
-                    .to_owned(),
-                fix: Some("restore it from a copy".to_owned()),
-                reference: None,
-            })
+            let want = Some(format!("{} rows in {} bytes", file.record_count, file.file_size_in_bytes));
+            Some(Finding { want, file: Some(file.file_path), ..finding(problem?) })
         }));
     }
     cli::verbose(format!("{file_count} files; {} problems", findings.len()));
@@ -112,21 +131,25 @@ pub(crate) fn check(job: &Job, catalog: &Catalog, args: &Args, out: &mut Out) ->
 
 /// Returns the table of `--topic`, or those of the step, or all that lake-sink has created: a namespace may
 /// also hold the tables of other teams.
-fn selected_tables(job: &Job, catalog: &Catalog, args: &Args) -> cli::Result<Vec<Table>> {
+fn selected_tables(
+    job: &Job,
+    catalog: &Catalog,
+    args: &Args,
+) -> cli::Result<Vec<(String, iceberg::Result<Table>)>> {
     let context = format!("opening the lake {}", job.location);
     let topics = args.topic.as_ref().map_or(&job.topics[..], |topic| std::slice::from_ref(&topic.0));
     let mut tables = Vec::new();
     for topic in topics {
-        tables.extend(catalog.topic_table(topic).context(&context)?);
+        tables
+            .extend(catalog.topic_table(topic).transpose().map(|table| (Catalog::table_name(topic), table)));
     }
     if topics.is_empty() {
         for name in catalog.table_names().context(&context)? {
-            match catalog.table(&name).context(&context)? {
-                Some(table) if table.topic().is_some() => tables.push(table),
-                Some(_) => cli::info(format!(
+            match catalog.table(&name).transpose() {
+                Some(Ok(table)) if table.topic().is_none() => cli::info(format!(
                     "{name} is left out, since another program has created it; --topic {name} selects it"
                 )),
-                None => {}
+                table => tables.extend(table.map(|table| (name, table))),
             }
         }
     }

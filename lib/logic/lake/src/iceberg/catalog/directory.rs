@@ -98,6 +98,10 @@ impl Backend for Directory {
         Ok(Some(Version { metadata, metadata_location, token: number.into() }))
     }
 
+    fn directory_name(&self, _namespace: &str, name: &str, _uuid: &str) -> String {
+        name.to_owned()
+    }
+
     fn create(&self, name: &str, metadata: &TableMetadata) -> Result<()> {
         let is_catalog_version = |name: &String| name.ends_with(".metadata.json");
         if self.metadata_names(&metadata.location, "0")?.iter().any(is_catalog_version) {

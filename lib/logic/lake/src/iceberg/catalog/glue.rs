@@ -9,7 +9,8 @@ use iceberg_spec::{Field, TableMetadata, Type, Update};
 use serde_json::{Value, json};
 
 use super::{Backend, Version, encode_metadata, parse_metadata};
-use crate::iceberg::file_io::{FileIo, unique_name};
+use crate::iceberg::file_io::FileIo;
+use crate::iceberg::file_name::Owner;
 use crate::iceberg::{Error, Result, now_ms, unsupported};
 
 const NOT_FOUND: &str = "EntityNotFoundException";
@@ -38,9 +39,9 @@ impl Glue {
         }
     }
 
-    fn write_metadata(&self, number: u64, metadata: &TableMetadata) -> Result<String> {
-        let location = metadata.location.trim_end_matches('/');
-        let uri = format!("{location}/metadata/{number:05}-{}.metadata.json", unique_name());
+    fn write_metadata(&self, name: &str, number: u64, metadata: &TableMetadata) -> Result<String> {
+        let file_name = Owner::new(&metadata.table_uuid, &self.database, name).file_name();
+        let uri = format!("{}{number:05}-{file_name}.metadata.json", metadata.metadata_directory());
         self.io.create(&uri, &encode_metadata(&uri, metadata)?)?;
         Ok(uri)
     }
@@ -130,7 +131,7 @@ impl Backend for Glue {
         if self.call("GetDatabase", &json!({"Name": self.database}), NOT_FOUND)?.is_none() {
             self.call("CreateDatabase", &json!({"DatabaseInput": {"Name": self.database}}), ALREADY_EXISTS)?;
         }
-        let input = table_input(name, &Value::Null, metadata, &self.write_metadata(0, metadata)?);
+        let input = table_input(name, &Value::Null, metadata, &self.write_metadata(name, 0, metadata)?);
         let request = json!({"DatabaseName": self.database, "TableInput": input});
         self.call("CreateTable", &request, ALREADY_EXISTS).map(drop)
     }
@@ -144,7 +145,7 @@ impl Backend for Glue {
         let metadata = base.metadata.updated(updates, &base.metadata_location, now_ms());
         let file_name = base.metadata_location.rsplit('/').next().unwrap_or_default();
         let number = file_name.split('-').next().and_then(|digits| digits.parse::<u32>().ok()).unwrap_or(0);
-        let metadata_location = self.write_metadata(u64::from(number) + 1, &metadata)?;
+        let metadata_location = self.write_metadata(name, u64::from(number) + 1, &metadata)?;
         // Archived versions count against a quota of the account.
         let request = json!({
             "DatabaseName": self.database, "VersionId": base.token["VersionId"], "SkipArchive": true,
