@@ -8,6 +8,9 @@ use crate::{Error, Result};
 /// The name of the environment variable that holds the batch ID.
 pub const BATCH_ID_VARIABLE: &str = "BAREPLANE_BATCH";
 
+/// The name of the environment variable that lets a sink continue although its target lacks earlier batches.
+pub const ACCEPT_GAPS_VARIABLE: &str = "BAREPLANE_ACCEPT_GAPS";
+
 /// The ID of a batch: rows that a source redelivers unchanged until the command succeeds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BatchId {
@@ -28,6 +31,28 @@ impl BatchId {
             .parse()
             .map(Some)
             .map_err(|reason: String| Error::invalid(format!("reading {BATCH_ID_VARIABLE}"), reason))
+    }
+
+    /// Checks that a target whose last batch of this stream is `held_number`, or 0, has all earlier ones.
+    ///
+    /// # Errors
+    /// Fails if it lacks some, unless [`ACCEPT_GAPS_VARIABLE`] is set; that leaves a warning.
+    pub fn check_follows(&self, held_number: u64, context: &str) -> Result<()> {
+        if self.number <= held_number.saturating_add(1) {
+            return Ok(());
+        }
+        let reason = format!(
+            "the target lacks the batches {} to {} of its source: it is new, or was rolled back or emptied",
+            held_number + 1,
+            self.number - 1
+        );
+        if std::env::var_os(ACCEPT_GAPS_VARIABLE).is_none_or(|value| value.is_empty()) {
+            return Err(Error::invalid(context, reason).hint(format!(
+                "db-extract --resnapshot sends all rows again; kafka-relay does with a new --state; {ACCEPT_GAPS_VARIABLE}=1 continues without them"
+            )));
+        }
+        crate::warn(format!("{context}: {reason}"));
+        Ok(())
     }
 }
 
