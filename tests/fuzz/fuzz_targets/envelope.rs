@@ -5,6 +5,7 @@
 libfuzzer_sys::fuzz_target!(|data: &[u8]| {
     let _ = (message::read(data), message::read_kcat(data), message::change::read(data));
     let mut decoder = message::change::Decoder::default();
+    let _ = (decoder.decode_any(data), decoder.plain_row(data), message::change::changed_keys(data));
     data.split(|byte| *byte == b'\n').for_each(|line| drop(decoder.decode(line)));
     let parts = message::MessageRef { key: Some(data), value: Some(data), ..Default::default() };
     let header_name: Vec<u8> = data.iter().copied().filter(|byte| *byte != 0).collect();

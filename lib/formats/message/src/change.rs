@@ -2,7 +2,7 @@
 //!
 //! Either may be the value of a message, and a Debezium envelope may be the `payload` next to a `schema`.
 //! [`read`] recognizes a record and borrows its rows as they are written. A sink that applies changes uses
-//! [`Decoder`], which gives the same [`Event`] for either format.
+//! [`Decoder`], which gives the same [`Event`] for either format, and for Debezium's flattened changes.
 //!
 //! ```
 //! use message::change::{self, Op};
@@ -15,6 +15,7 @@
 
 mod debezium;
 mod decoder;
+mod flattened;
 mod position;
 
 use std::sync::LazyLock;
@@ -24,6 +25,7 @@ use ndjson::{FieldSelector, PathError, Value};
 
 pub use debezium::{decode_decimal, is_decimal, is_unavailable};
 pub use decoder::{Decoder, Event, InvalidChange, RowChange, Truncate};
+pub use flattened::{DELETED_FIELD, is_metadata_field};
 pub use position::Position;
 
 /// The top-level field names of the `row_change` and Debezium envelopes.
@@ -40,6 +42,10 @@ pub const ENVELOPE_FIELDS: [&str; 11] = [
     "ts_us",
     "ts_ns",
 ];
+
+/// The headers in which the insert and the delete of a key change name the other key.
+const OLD_KEY_HEADER: &str = "__debezium.oldkey";
+const NEW_KEY_HEADER: &str = "__debezium.newkey";
 
 /// The operation of a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -78,7 +84,7 @@ impl<'a> Change<'a> {
     }
 }
 
-/// Returns whether a line is a change record. Most lines that are not need no parsing.
+/// Returns whether a line is a change record in an envelope. Most lines that are not need no parsing.
 #[inline]
 pub fn is_change(line: &[u8]) -> bool {
     static OP_FINDER: LazyLock<Finder> = LazyLock::new(|| Finder::new(b"\"op\""));
@@ -93,6 +99,20 @@ pub fn read(line: &[u8]) -> Option<Change<'_>> {
     }
     ObjectFields::parse(as_object(top_level_fields.get("value"))?.as_bytes())?
         .parse_change(&["value"], &["value", "payload"])
+}
+
+/// Returns the old and the new message key of either half of a key change, as JSON without Kafka Connect's schema.
+pub fn changed_keys(line: &[u8]) -> Option<[String; 2]> {
+    let message = ObjectFields::parse(line)?;
+    let own_key = || message.get("key").text().map(std::borrow::Cow::into_owned);
+    let keys = match message.header(OLD_KEY_HEADER) {
+        Some(old_key) => [old_key, own_key()?],
+        None => [own_key()?, message.header(NEW_KEY_HEADER)?],
+    };
+    Some(keys.map(|key| {
+        let wrapper = ObjectFields::parse(key.as_bytes()).filter(ObjectFields::has_connect_schema);
+        wrapper.map_or(&*key, |wrapper| json_text(wrapper.get("payload"))).to_owned()
+    }))
 }
 
 /// The top-level fields of a JSON object, in order.
@@ -122,12 +142,26 @@ impl<'a> ObjectFields<'a> {
         json_text(self.get(name)).trim_matches('"').parse().ok()
     }
 
+    /// Returns a header of this message, if it is text.
+    fn header(&self, name: &str) -> Option<String> {
+        let headers: Vec<serde_json::Value> = serde_json::from_str(json_text(self.get("headers"))).ok()?;
+        Some(headers.iter().find(|header| header[0] == name)?[1].as_str()?.to_owned())
+    }
+
     fn is_record(&self, kind: &str) -> bool {
         self.get("record").text().as_deref() == Some(kind)
     }
 
     fn has_only(&self, names: &[&str]) -> bool {
         self.0.iter().all(|(name, _)| names.contains(name))
+    }
+
+    /// Whether this is the object in which Kafka Connect's `JsonConverter` puts a value next to its schema.
+    fn has_connect_schema(&self) -> bool {
+        let is_struct = |schema: Self| schema.get("type").text().as_deref() == Some("struct");
+        self.0.len() == 2
+            && matches!(self.get("payload"), Value::Object(_) | Value::Null)
+            && (self.get("schema") == Value::Null || self.object("schema").is_some_and(is_struct))
     }
 
     /// Parses this object, or its Debezium `payload`, as a change envelope.

@@ -15,6 +15,7 @@ pub(crate) struct Change<K> {
     pub(crate) key: K,
     /// The former key, if it differs.
     pub(crate) old_key: Option<K>,
+    pub(crate) old_key_removal: OldKeyRemoval,
     /// `None` for a delete.
     pub(crate) after: Option<String>,
     pub(crate) unchanged: Vec<String>,
@@ -22,6 +23,17 @@ pub(crate) struct Change<K> {
     pub(crate) line: Line,
     /// The number of flushes that did not find its old row.
     pub(crate) attempts: u32,
+}
+
+/// The record that deletes the old key of a key change.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum OldKeyRemoval {
+    /// The change itself.
+    Included,
+    /// A delete that was not found yet. No position in the log tells when it happened.
+    Unpaired,
+    /// The delete at this position, which was merged into the change.
+    Paired(Position),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,11 +54,25 @@ impl<K> Change<K> {
         self.old_key.as_ref().filter(|_| !self.unchanged.is_empty())
     }
 
-    fn age(&self, version: &Version) -> Age {
+    pub(crate) fn age(&self, version: &Version) -> Age {
+        self.age_at(&self.position, version)
+    }
+
+    fn age_at(&self, position: &Position, version: &Version) -> Age {
         match self.kind {
-            Kind::Snapshot => version.age_of_snapshot(&self.position),
-            Kind::Log { is_unique } => version.age_of_change(&self.position, is_unique),
-            Kind::Tombstone => Age::Newer,
+            Kind::Snapshot => version.age_of_snapshot(position),
+            Kind::Log { is_unique } => version.age_of_change(position, is_unique),
+            Kind::Tombstone => version.age_of_change(position, false),
+        }
+    }
+}
+
+impl<K: PartialEq> Change<K> {
+    /// Returns the position at which the change affects one of its keys.
+    fn position_of(&self, key: &K) -> &Position {
+        match &self.old_key_removal {
+            OldKeyRemoval::Paired(position) if *key != self.key => position,
+            _ => &self.position,
         }
     }
 }
@@ -131,12 +157,13 @@ impl<'a, K: Clone + Eq + Hash> Fold<'a, K> {
                 return Outcome::LacksBase;
             }
         }
-        if let Some(old_key) = change.old_key.as_ref().filter(|key| self.age(change, key) >= Age::Tie) {
+        let old_key = change.old_key.as_ref().filter(|_| change.old_key_removal != OldKeyRemoval::Unpaired);
+        if let Some(old_key) = old_key.filter(|key| self.age(change, key) >= Age::Tie) {
             let entry = self.entry(old_key);
             let copied = entry.copied_by(change).filter(|_| is_applied);
-            entry.set(change, None);
+            entry.set(change, old_key, None);
             entry.is_moved |= copied.is_some();
-            entry.version.copied = copied;
+            entry.version.copied = copied.filter(|_| change.old_key_removal == OldKeyRemoval::Included);
         }
         if !is_applied {
             return if age == Age::Older { self.explain_older(change) } else { Outcome::Unchanged };
@@ -149,7 +176,7 @@ impl<'a, K: Clone + Eq + Hash> Fold<'a, K> {
         };
         let entry = self.entry(&change.key);
         let copied = entry.copied_by(change).filter(|_| change.old_key.is_none());
-        entry.set(change, row);
+        entry.set(change, &change.key, row);
         entry.version.copied = copied;
         outcome
     }
@@ -166,7 +193,10 @@ impl<'a, K: Clone + Eq + Hash> Fold<'a, K> {
     }
 
     fn age(&self, change: &Change<K>, key: &K) -> Age {
-        let age = self.entries.get(key).map_or(Age::Newer, |entry| change.age(&entry.version));
+        let age = self
+            .entries
+            .get(key)
+            .map_or(Age::Newer, |entry| change.age_at(change.position_of(key), &entry.version));
         match change.age(self.floor) {
             Age::Tie => age,
             floor_age => age.min(floor_age),
@@ -186,7 +216,10 @@ impl<'a, K: Clone + Eq + Hash> Fold<'a, K> {
     fn complete_row(&self, change: &Change<K>, after: &str) -> Option<NewRow<K>> {
         let mut row = NewRow { json: after.to_owned(), base: None };
         let Some(base_key) = change.base_key() else { return Some(row) };
-        if self.blocked_keys.contains(base_key) || self.age(change, base_key) < Age::Tie {
+        if change.old_key_removal == OldKeyRemoval::Unpaired
+            || self.blocked_keys.contains(base_key)
+            || self.age(change, base_key) < Age::Tie
+        {
             return None;
         }
         match &self.entries.get(base_key)?.row {
@@ -224,7 +257,7 @@ impl<'a, K: Clone + Eq + Hash> Fold<'a, K> {
     }
 }
 
-impl<K> Entry<K> {
+impl<K: PartialEq> Entry<K> {
     /// Returns what a change takes from this row, if it omits columns.
     fn copied_by(&self, change: &Change<K>) -> Option<Box<Copied>> {
         let has_omitted_all =
@@ -235,11 +268,12 @@ impl<K> Entry<K> {
             .then(|| Box::new(Copied { change: source.clone(), columns: change.unchanged.clone() }))
     }
 
-    fn set(&mut self, change: &Change<K>, row: Option<NewRow<K>>) {
+    fn set(&mut self, change: &Change<K>, key: &K, row: Option<NewRow<K>>) {
+        let position = Some(change.position_of(key).clone());
         match change.kind {
-            Kind::Snapshot => self.version.snapshot = Some(change.position.clone()),
-            Kind::Log { .. } => self.version.change = Some(change.position.clone()),
-            Kind::Tombstone => {}
+            Kind::Snapshot => self.version.snapshot = position,
+            Kind::Tombstone if self.version.is_from_log() => {}
+            Kind::Log { .. } | Kind::Tombstone => self.version.change = position,
         }
         self.row = row.map_or(Row::Absent, Row::New);
         self.line = Some(change.line.clone());

@@ -14,6 +14,7 @@
 
 mod fold;
 mod merger;
+mod pair;
 mod sort;
 mod state;
 #[cfg(test)]
@@ -59,6 +60,12 @@ pub trait Target {
     /// Deletes the rows that have no version or one that [`Version::is_truncated_by`] `position`. Then stores the
     /// state.
     fn truncate(&mut self, position: &Position, state: &State) -> Result<(), Self::Error>;
+
+    /// Deletes all rows and versions, because the source starts again in another log. Returns false if the target
+    /// cannot, or if changes from the old log may still arrive by another partition.
+    fn reset(&mut self) -> Result<bool, Self::Error> {
+        Ok(false)
+    }
 
     /// Rejects a record that cannot be applied.
     fn reject(&mut self, line: &Line, error: RowError) -> Result<(), Self::Error>;

@@ -3,12 +3,12 @@
 use std::collections::HashSet;
 use std::hash::Hash;
 
-use message::change::{Position, RowChange, Truncate};
+use message::change::{Op, Position, RowChange, Truncate};
 use records::RowError;
 
-use crate::fold::{Change, Fold, Kind, Outcome};
+use crate::fold::{Change, Fold, Kind, OldKeyRemoval, Outcome};
 use crate::version::Age;
-use crate::{Counts, Line, State, Target, sort};
+use crate::{Counts, Line, State, Target, Version, pair, sort};
 
 /// The number of records and the size of their lines at which a batch is full.
 const MAX_RECORDS: usize = 50_000;
@@ -59,9 +59,15 @@ impl<K: Clone + Eq + Hash> Merger<K> {
             self.tables.insert(change.table.into_owned());
         }
         let is_unique = change.has_unique_position;
+        let old_key = old_key.filter(|old_key| *old_key != key);
+        let needs_delete = change.op == Op::Insert
+            && old_key.is_some()
+            && !change.unchanged.is_empty()
+            && !change.position.has_offset();
         let change = Change {
+            old_key_removal: if needs_delete { OldKeyRemoval::Unpaired } else { OldKeyRemoval::Included },
             kind: if change.is_snapshot { Kind::Snapshot } else { Kind::Log { is_unique } },
-            old_key: old_key.filter(|old_key| *old_key != key),
+            old_key,
             key,
             after: change.after.map(std::borrow::Cow::into_owned),
             unchanged: change.unchanged,
@@ -72,10 +78,20 @@ impl<K: Clone + Eq + Hash> Merger<K> {
         self.push(change);
     }
 
-    /// Adds a tombstone, which deletes the row of its key whatever its version.
+    /// Adds a tombstone, which deletes the row of its key unless a later message of its partition has written it.
     pub fn push_tombstone(&mut self, key: K, line: Line) {
-        let (kind, unchanged, position) = (Kind::Tombstone, Vec::new(), Position::default());
-        self.push(Change { kind, key, old_key: None, after: None, unchanged, position, line, attempts: 0 });
+        let (kind, unchanged, position) = (Kind::Tombstone, Vec::new(), Position::from_message(&line.text));
+        self.push(Change {
+            kind,
+            key,
+            old_key: None,
+            old_key_removal: OldKeyRemoval::Included,
+            after: None,
+            unchanged,
+            position,
+            line,
+            attempts: 0,
+        });
     }
 
     /// Adds a truncate.
@@ -99,11 +115,27 @@ impl<K: Clone + Eq + Hash> Merger<K> {
 
     /// Whether the caller should flush before it adds more.
     pub fn is_full(&self) -> bool {
+        self.has_reached(MAX_RECORDS, MAX_BYTES)
+    }
+
+    /// Like [`Self::is_full`], with the limits of a target for which a flush is costly.
+    pub fn has_reached(&self, max_records: usize, max_bytes: usize) -> bool {
         // A delete may be the first half of Debezium's key change, which must stay together.
         let ends_in_delete =
             matches!(self.pending.last(), Some(Record::Change(change)) if change.after.is_none());
         let factor = if ends_in_delete { 2 } else { 1 };
-        self.pending.len() >= MAX_RECORDS * factor || self.pending_bytes >= MAX_BYTES * factor
+        self.pending.len() >= max_records * factor || self.pending_bytes >= max_bytes * factor
+    }
+
+    /// Whether no record waits to be applied.
+    pub fn is_empty(&self) -> bool {
+        self.pending.is_empty() && self.deferred.is_empty()
+    }
+
+    /// Whether all waiting changes are later than `version`, so that no earlier version can matter to them.
+    pub fn is_after(&self, version: &Version) -> bool {
+        let mut changes = self.pending.iter().filter_map(Record::as_change).chain(&self.deferred);
+        changes.all(|change| change.age(version) == Age::Newer)
     }
 
     /// Whether changes are waiting for their old row after a flush.
@@ -140,6 +172,16 @@ impl<K: Clone + Eq + Hash> Merger<K> {
 
     fn apply_pending<T: Target<Key = K>>(&mut self, target: &mut T) -> Result<(), T::Error> {
         let mut state = target.read_state()?;
+        let is_restart = |record: &Record<K>| matches!(record, Record::Truncate(truncate, _) if state.is_from_other_log(&truncate.position));
+        if let Some(index) = self.pending.iter().position(is_restart)
+            && target.reset()?
+        {
+            state.reset();
+            let deferred = self.deferred.drain(..).map(Record::Change);
+            for record in deferred.chain(self.pending.drain(..index)).collect::<Vec<_>>() {
+                self.counts(record.line().input).superseded += 1;
+            }
+        }
         self.tables.drain().for_each(|table| state.record_table(&table));
         let mut has_new_snapshot = false;
         let records = self.take_records();
@@ -187,8 +229,11 @@ impl<K: Clone + Eq + Hash> Merger<K> {
         self.pending_bytes = 0;
         let deferred = self.deferred.drain(..).map(Record::Change);
         let records: Vec<_> = deferred.chain(self.pending.drain(..)).collect();
-        let moves: Vec<_> =
-            records.iter().filter_map(Record::as_change).filter(|c| c.moved_key().is_some()).collect();
+        let records = pair::merge_halves(records, |delete| self.counts(delete.input).deleted += 1);
+        let is_sortable_move = |change: &&Change<K>| {
+            change.moved_key().is_some() && change.old_key_removal == OldKeyRemoval::Included
+        };
+        let moves: Vec<_> = records.iter().filter_map(Record::as_change).filter(is_sortable_move).collect();
         if moves.is_empty() {
             return records;
         }
@@ -292,7 +337,13 @@ impl<K: Clone + Eq + Hash> Merger<K> {
 }
 
 impl<K> Record<K> {
-    fn as_change(&self) -> Option<&Change<K>> {
+    fn line(&self) -> &Line {
+        match self {
+            Self::Change(Change { line, .. }) | Self::Truncate(_, line) => line,
+        }
+    }
+
+    pub(crate) fn as_change(&self) -> Option<&Change<K>> {
         if let Self::Change(change) = self { Some(change) } else { None }
     }
 }

@@ -22,6 +22,8 @@ pub struct State {
     pub(crate) floor: Version,
     /// The highest position of db-extract's changes. Those of Debezium are not in the order of their commits.
     pub(crate) latest: Position,
+    /// The number of the last batch of each stream of `--into`, the most recent one last.
+    batches: Vec<(String, u64)>,
 }
 
 /// The error for a stored state that cannot be used.
@@ -43,6 +45,8 @@ struct StoredState {
     truncated: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     latest: Option<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    batches: Vec<(String, u64)>,
 }
 
 impl State {
@@ -60,7 +64,7 @@ impl State {
         let latest = stored.latest.map_or(Ok(Position::default()), |text| text.parse());
         match (snapshots, stored.truncated.parse(), latest) {
             (Ok(snapshots), Ok(floor), Ok(latest)) => {
-                Ok(Self { tables: stored.tables, snapshots, floor, latest })
+                Ok(Self { tables: stored.tables, snapshots, floor, latest, batches: stored.batches })
             }
             _ => Err(StateError::Damaged),
         }
@@ -74,6 +78,7 @@ impl State {
             snapshots: self.snapshots.iter().map(Position::to_string).collect(),
             truncated: self.floor.to_string(),
             latest: self.latest.has_offset().then(|| self.latest.to_string()),
+            batches: self.batches.clone(),
         };
         serde_json::to_string(&stored).unwrap_or_default()
     }
@@ -82,6 +87,40 @@ impl State {
     /// only in their latest change.
     pub fn is_equivalent(&self, other: &Self) -> bool {
         (&self.tables, &self.snapshots, &self.floor) == (&other.tables, &other.snapshots, &other.floor)
+    }
+
+    /// Returns the state of a target whose last truncate was at `position`, and which stored nothing else.
+    pub fn after_truncate(position: &Position) -> Self {
+        let mut state = Self::default();
+        state.record_truncate(position);
+        state
+    }
+
+    /// Returns the number of the last batch of a stream that was applied.
+    pub fn last_batch(&self, stream: &str) -> Option<u64> {
+        self.batches.iter().find(|(name, _)| name == stream).map(|(_, number)| *number)
+    }
+
+    /// Remembers that a batch was applied.
+    pub fn record_batch(&mut self, stream: &str, number: u64) {
+        self.batches.retain(|(name, _)| name != stream);
+        self.batches.drain(..self.batches.len().saturating_sub(MAX_REMEMBERED - 1));
+        self.batches.push((stream.to_owned(), number));
+    }
+
+    /// Whether a truncate announces a snapshot that is new, although the target has later positions.
+    pub(crate) fn is_from_other_log(&self, truncate: &Position) -> bool {
+        let is_earlier = |known: &Position| truncate.compare(known).is_lt();
+        let is_known = |known: &Position| truncate.compare(known).is_eq();
+        truncate.has_offset()
+            && !truncate.has_time()
+            && !self.snapshots.iter().chain(&self.floor.change).any(is_known)
+            && self.snapshots.iter().chain(&self.floor.change).chain([&self.latest]).any(is_earlier)
+    }
+
+    /// Forgets all positions.
+    pub(crate) fn reset(&mut self) {
+        *self = Self { batches: std::mem::take(&mut self.batches), ..Self::default() };
     }
 
     pub(crate) fn record_table(&mut self, table: &str) {

@@ -39,13 +39,14 @@ impl Memory {
             let text = record.to_string();
             let line = Line { input: 0, number: index as u64, text: text.as_bytes().into() };
             let key = |row: Option<&str>| serde_json::from_str::<Value>(row?).unwrap()["id"].as_u64();
-            match decoder.decode(text.as_bytes()).unwrap().unwrap() {
+            match decoder.decode_any(text.as_bytes()).unwrap().unwrap() {
                 Event::Row(change) => {
                     let (old_key, new_key) = (key(change.before.as_deref()), key(change.after.as_deref()));
                     merger.push_change(change, new_key.or(old_key).unwrap(), old_key, line);
                 }
                 Event::Truncate(truncate) => merger.push_truncate(truncate, line),
-                other => panic!("{other:?}"),
+                Event::Tombstone { key: text } => merger.push_tombstone(key(Some(&text)).unwrap(), line),
+                Event::Ignored => merger.counts(0).unchanged += 1,
             }
             if (index + 1) % batch_size == 0 {
                 merger.flush(self, false)?;
@@ -333,4 +334,65 @@ fn debeziums_key_change_keeps_the_long_value() {
     let mut target = Memory::loaded(&records, 9);
     assert!(target.load(&records, 9).is_ok());
     assert_eq!((target.rows(), target.rejected), (BTreeMap::from([(2, row(2, 7))]), Vec::new()));
+}
+
+#[test]
+fn debezium_continues_in_the_shorter_binlog_of_another_server() {
+    let change = |server_id: u64, pos: u64, second: u64| {
+        let source =
+            json!({"server_id": server_id, "file": "bin.000001", "pos": pos, "ts_ms": second * 1000});
+        json!({"op": "u", "after": row(1, second), "source": source})
+    };
+    for (server_id, second) in [(2, 101), (1, 900)] {
+        let target = Memory::loaded(&[change(1, 9000, 100), change(server_id, 4, second)], 1);
+        assert_eq!((target.rows(), target.rejected), (BTreeMap::from([(1, row(1, second))]), Vec::new()));
+    }
+}
+
+/// Returns the messages into which Debezium flattens these changes, in two partitions.
+fn flatten(records: &[Value]) -> Vec<Value> {
+    let mut messages = Vec::new();
+    let mut send = |id: &Value, header: Option<(&str, &Value)>, value: Value| {
+        let key = |id| json!({"id": id}).to_string();
+        let headers: Vec<_> = header.iter().map(|(name, id)| json!([name, key(*id)])).collect();
+        messages.push(json!({
+            "record": "message", "partition": id.as_u64().unwrap() % 2, "offset": messages.len(),
+            "key": key(id), "headers": headers, "value": value,
+        }));
+    };
+    for record in records {
+        let (old_id, id, mut after) =
+            (&record["before"]["id"], &record["after"]["id"], record["after"].clone());
+        if after.is_object() && after.get("long").is_none() {
+            after["long"] = "__debezium_unavailable_value".into();
+        }
+        if id.is_null() {
+            send(old_id, None, Value::Null);
+        } else if old_id.is_null() || old_id == id {
+            send(id, None, after);
+        } else {
+            send(old_id, Some(("__debezium.newkey", id)), Value::Null);
+            send(id, Some(("__debezium.oldkey", old_id)), after);
+        }
+    }
+    messages
+}
+
+proptest! {
+    #[test]
+    fn flattened_changes_give_the_source_in_any_order_of_the_partitions_and_in_a_replay(
+        statements in statements(),
+        mut turns in turns(),
+    ) {
+        let is_kept = |statement: &Statement| history(&[*statement], true).0.iter().all(|record| record["op"] != "t");
+        let (records, table) = history(&statements.into_iter().filter(is_kept).collect::<Vec<_>>(), true);
+        let messages = flatten(&records);
+        turns.push(0);
+        for messages in [interleave(&messages, &|message| message["partition"].as_u64().unwrap(), &turns), messages] {
+            let mut target = Memory::loaded(&messages, 1000);
+            prop_assert_eq!((&target.rows(), &target.rejected), (&table, &Vec::new()));
+            prop_assert!(target.load(&messages, 1000).is_ok());
+            prop_assert_eq!((&target.rows(), &target.rejected), (&table, &Vec::new()));
+        }
+    }
 }

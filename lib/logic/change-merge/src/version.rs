@@ -41,6 +41,12 @@ impl Version {
     /// Compares a change with this version. `is_unique` tells that no other change has its position.
     pub(crate) fn age_of_change(&self, position: &Position, is_unique: bool) -> Age {
         match self.change.as_ref().map(|change| position.compare(change)) {
+            // Debezium continues in the log of another server, or in one that was reset.
+            Some(Ordering::Less)
+                if !is_unique && self.change.iter().any(|own| position.is_rewound_from(own)) =>
+            {
+                Age::Newer
+            }
             Some(Ordering::Less) => Age::Older,
             Some(Ordering::Equal) if is_unique => Age::Duplicate,
             Some(Ordering::Equal) => Age::Tie,
@@ -50,12 +56,22 @@ impl Version {
 
     /// Compares a row of a snapshot with this version.
     pub(crate) fn age_of_snapshot(&self, position: &Position) -> Age {
-        let order = |other: &Option<Position>| other.as_ref().map(|other| position.compare(other));
+        let order = |other: &Option<Position>| {
+            other
+                .as_ref()
+                .filter(|other| !position.is_rewound_from(other))
+                .map(|other| position.compare(other))
+        };
         match (order(&self.snapshot), order(&self.change)) {
             (Some(Ordering::Equal), _) if position.has_offset() => Age::Duplicate,
             (Some(Ordering::Less), _) | (_, Some(Ordering::Less)) => Age::Older,
             _ => Age::Newer,
         }
+    }
+
+    /// Whether the version has a place in the source's log, and not only the offset of a message.
+    pub fn is_from_log(&self) -> bool {
+        self.change.iter().chain(&self.snapshot).any(|position| position.has_offset() || position.has_time())
     }
 
     /// Whether a truncate at `position` removes a row of this version.

@@ -13,7 +13,7 @@ use values::time::civil_from_days;
 use super::{ObjectFields, json_text};
 
 /// The default of `unavailable.value.placeholder`.
-const PLACEHOLDER: &str = "__debezium_unavailable_value";
+pub(super) const PLACEHOLDER: &str = "__debezium_unavailable_value";
 
 /// The placeholder as bytes in Base64 and in hexadecimal, as a name-based UUID, and as an hstore in JSON.
 const ENCODED_PLACEHOLDERS: [&str; 4] = [
@@ -31,7 +31,7 @@ const MAX_SCALE: u64 = 1 << 17;
 const INFINITE_TIMESTAMP: u64 = 9_223_372_036_825_200_000;
 
 /// The least magnitude of the day numbers that stand for its infinite dates.
-const INFINITE_DATE: u64 = 2_147_000_000;
+const INFINITE_DATE: u64 = 2_146_000_000;
 
 /// Whether a value is Debezium's placeholder for a long value that an update did not change.
 pub fn is_unavailable(value: Value) -> bool {
@@ -77,11 +77,12 @@ pub(super) enum Encoding {
     Array(Box<Encoding>),
 }
 
-/// Returns the name, type word and encoding of each column, from the Kafka Connect schema of an envelope.
-pub(super) fn parse_columns(schema: &str) -> Vec<(String, String, Encoding)> {
+/// Returns the name, type word and encoding of each column, from the Kafka Connect schema of an envelope or a row.
+pub(super) fn parse_columns(schema: &str, is_envelope: bool) -> Vec<(String, String, Encoding)> {
     let schema: Json = serde_json::from_str(schema).unwrap_or_default();
     let mut envelope_fields = schema["fields"].as_array().into_iter().flatten();
     let row = envelope_fields.find(|field| field["field"] == "after" || field["field"] == "before");
+    let row = if is_envelope { row } else { Some(&schema) };
     let column = |field: &Json| {
         let (type_word, encoding) = parse_type(field);
         Some((field["field"].as_str()?.to_owned(), type_word, encoding))

@@ -6,7 +6,7 @@ use std::collections::{HashMap, HashSet};
 use ndjson::Value;
 
 use super::debezium::{self, Encoding, is_unavailable};
-use super::{Change, ObjectFields, Op, Position, as_object, json_text};
+use super::{Change, ObjectFields, Op, Position, as_object, flattened, json_text};
 
 /// The meaning of a change record or a tombstone.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -15,7 +15,7 @@ pub enum Event<'a> {
     Row(RowChange<'a>),
     /// The removal of all rows of a table or a partition.
     Truncate(Truncate),
-    /// A message without a value, which deletes the row of its key. It has no position.
+    /// A message whose value is null, which deletes the row of its key. It has no position in the source's log.
     Tombstone {
         /// The message's key. Debezium's is a JSON object of the key columns, converted like a row.
         key: String,
@@ -91,26 +91,94 @@ pub struct Decoder {
     last_delete: Option<(String, Position)>,
     /// The topics and partitions whose last message was a delete.
     deleting_partitions: HashSet<String>,
+    /// Selects the metadata fields of flattened changes that stay in their rows.
+    kept_metadata: Vec<String>,
 }
 
 impl Decoder {
+    /// Keeps fields such as `__deleted` and `__lsn` in flattened changes, for a target with these columns. The name
+    /// `*` stands for all but `__deleted`.
+    pub fn keep_metadata(&mut self, columns: impl IntoIterator<Item = impl Into<String>>) {
+        self.kept_metadata = columns.into_iter().map(Into::into).collect();
+    }
+
     /// Decodes a line. Returns `None` if it is neither a change record nor a tombstone.
     ///
     /// # Errors
     /// Fails if a change record lacks its row, or a value contradicts the schema.
     pub fn decode<'a>(&mut self, line: &'a [u8]) -> Result<Option<Event<'a>>, InvalidChange> {
-        let Some(fields) = ObjectFields::parse(line) else { return Ok(None) };
+        self.decode_line(line, None)
+    }
+
+    /// Like [`Self::decode`], but a plain row is an insert, since it may be a flattened change. Returns `None` if the
+    /// line, or the value of its message, is not an object.
+    ///
+    /// # Errors
+    /// As [`Self::decode`].
+    pub fn decode_any<'a>(&mut self, line: &'a [u8]) -> Result<Option<Event<'a>>, InvalidChange> {
+        self.decode_line(line, Some(Op::Insert))
+    }
+
+    /// Returns the row in Kafka Connect's `{schema, payload}`, with its values converted; `None` for other JSON.
+    ///
+    /// # Errors
+    /// Fails if a value contradicts the schema.
+    pub fn plain_row(&mut self, value: &[u8]) -> Result<Option<String>, InvalidChange> {
+        let start = value.trim_ascii_start().strip_prefix(b"{").unwrap_or_default().trim_ascii_start();
+        if !start.starts_with(b"\"schema\"") && !start.starts_with(b"\"payload\"") {
+            return Ok(None);
+        }
+        let wrapper = ObjectFields::parse(value).filter(ObjectFields::has_connect_schema);
+        let Some((wrapper, row)) =
+            wrapper.and_then(|wrapper| as_object(wrapper.get("payload")).map(|row| (wrapper, row)))
+        else {
+            return Ok(None);
+        };
+        if super::read(value).is_some() {
+            return Ok(None);
+        }
+        let schema = as_object(wrapper.get("schema"));
+        self.read_schema(schema, false);
+        let (mut row, unchanged) = convert_row(row, None, schema.map(|_| &self.encodings), &|_| true)?;
+        for name in unchanged {
+            let separator = if row.len() > 2 { "," } else { "" };
+            let field = format!("{separator}{}:\"{}\"", serde_json::Value::from(name), debezium::PLACEHOLDER);
+            row.insert_str(row.len() - 1, &field);
+        }
+        Ok(Some(row))
+    }
+
+    fn decode_line<'a>(
+        &mut self,
+        line: &'a [u8],
+        plain_op: Option<Op>,
+    ) -> Result<Option<Event<'a>>, InvalidChange> {
+        let (Some(fields), Ok(json)) = (ObjectFields::parse(line), str::from_utf8(line)) else {
+            return Ok(None);
+        };
         if !fields.is_record("message") {
-            return self.decode_value(fields, None);
+            return self.decode_value(json, fields, None, plain_op);
         }
         let partition = [json_text(fields.get("topic")), json_text(fields.get("partition"))].concat();
         let follows_delete = self.deleting_partitions.remove(&partition);
-        if fields.get("value") == Value::Null {
-            let key = || self.convert_key(&fields.get("key").text().unwrap_or_default());
-            return Ok(Some(if follows_delete { Event::Ignored } else { Event::Tombstone { key: key()? } }));
-        }
-        let Some(value) = fields.object("value") else { return Ok(None) };
-        let event = self.decode_value(value, Some(&fields))?;
+        let value = fields.object("value");
+        // `JsonConverter` writes a flattened delete as the text `null`, or as a schema without a payload.
+        let is_null = fields.get("value") == Value::Null
+            || fields.get("value_text").text().as_deref() == Some("null")
+            || value
+                .as_ref()
+                .is_some_and(|value| value.has_connect_schema() && value.get("payload") == Value::Null);
+        let event = match value {
+            _ if is_null && follows_delete => return Ok(Some(Event::Ignored)),
+            _ if is_null => {
+                let key = self.convert_key(&fields.get("key").text().unwrap_or_default())?;
+                return Ok(Some(Event::Tombstone { key }));
+            }
+            Some(value) => {
+                self.decode_value(json_text(fields.get("value")), value, Some(&fields), plain_op)?
+            }
+            None => None,
+        };
         if matches!(&event, Some(Event::Row(change)) if change.op == Op::Delete) {
             self.deleting_partitions.insert(partition);
         }
@@ -125,16 +193,27 @@ impl Decoder {
 
     fn decode_value<'a>(
         &mut self,
+        json: &'a str,
         value: ObjectFields<'a>,
         message: Option<&ObjectFields<'a>>,
+        plain_op: Option<Op>,
     ) -> Result<Option<Event<'a>>, InvalidChange> {
+        let wrapped_row = as_object(value.get("payload")).filter(|_| value.has_connect_schema());
+        let has_payload = value.has_only(&["schema", "payload"]) && as_object(value.get("payload")).is_some();
         let (envelope, schema) = match value.object("payload") {
             Some(payload) if value.has_only(&["schema", "payload"]) => {
                 (payload, as_object(value.get("schema")))
             }
             _ => (value, None),
         };
-        let Some(change) = envelope.parse_envelope(&[]) else { return Ok(None) };
+        let Some(change) = envelope.parse_envelope(&[]) else {
+            // A plain row may have just the columns schema and payload.
+            let (row, schema, op) = match wrapped_row {
+                None if has_payload => (json, None, None),
+                row => (row.unwrap_or(json), schema, flattened::parse_op(&envelope)),
+            };
+            return op.or(plain_op).map(|op| self.decode_flattened(op, row, schema, message)).transpose();
+        };
         let source = envelope.object(if change.is_native { "src" } else { "source" });
         let source = source.unwrap_or(ObjectFields(Vec::new()));
         let mut position = if change.is_native {
@@ -180,41 +259,83 @@ impl Decoder {
             position,
         };
         if !change.is_native {
-            self.convert_debezium(&change, schema, message, &mut row_change)?;
+            self.convert_debezium(&change, schema, true, message, &mut row_change)?;
         } else if let Value::Array(names) = envelope.get("unchanged") {
             row_change.unchanged = serde_json::from_str(names).unwrap_or_default();
         }
         Ok(Some(Event::Row(row_change)))
     }
 
-    fn convert_debezium(
+    /// Decodes a flattened change. Its `__lsn` is of no use: a snapshot's rows may have a later one than the changes
+    /// that follow them.
+    fn decode_flattened<'a>(
         &mut self,
-        change: &Change,
+        op: Op,
+        row: &'a str,
         schema: Option<&str>,
         message: Option<&ObjectFields>,
-        out: &mut RowChange,
-    ) -> Result<(), InvalidChange> {
+    ) -> Result<Event<'a>, InvalidChange> {
+        let (before, after) = if op == Op::Delete { (Some(row), None) } else { (None, Some(row)) };
+        let mut row_change = RowChange {
+            op,
+            before: None,
+            after: None,
+            unchanged: Vec::new(),
+            is_snapshot: false,
+            has_unique_position: false,
+            table: Cow::Borrowed(""),
+            position: message
+                .map(|message| Position::default().or_message_offset(message))
+                .unwrap_or_default(),
+        };
+        let change = Change { op, is_native: false, path: &[], before, after };
+        self.convert_debezium(&change, schema, false, message, &mut row_change)?;
+        Ok(Event::Row(row_change))
+    }
+
+    fn read_schema(&mut self, schema: Option<&str>, is_envelope: bool) {
         if let Some(schema) = schema.filter(|schema| *schema != self.schema) {
-            let columns = debezium::parse_columns(schema).into_iter();
+            let columns = debezium::parse_columns(schema, is_envelope).into_iter();
             (self.column_types, self.encodings) = columns
                 .map(|(name, type_word, encoding)| ((name.clone(), type_word), (name, encoding)))
                 .unzip();
             schema.clone_into(&mut self.schema);
         }
+    }
+
+    fn convert_debezium(
+        &mut self,
+        change: &Change,
+        schema: Option<&str>,
+        is_envelope: bool,
+        message: Option<&ObjectFields>,
+        out: &mut RowChange,
+    ) -> Result<(), InvalidChange> {
+        self.read_schema(schema, is_envelope);
         let encodings = schema.map(|_| &self.encodings);
+        let is_column = |name: &str| {
+            let is_kept = |kept: &String| kept == name || kept == "*" && name != flattened::DELETED_FIELD;
+            is_envelope || !flattened::is_metadata_field(name) || self.kept_metadata.iter().any(is_kept)
+        };
         if let Some(before) = change.before {
-            out.before = Some(convert_row(before, None, encodings)?.0.into());
+            out.before = Some(convert_row(before, None, encodings, &is_column)?.0.into());
         }
         if let Some(after) = change.after.filter(|_| change.op != Op::Delete) {
-            let (after, unchanged) = convert_row(after, change.before, encodings)?;
+            let (after, unchanged) = convert_row(after, change.before, encodings, &is_column)?;
             (out.after, out.unchanged) = (Some(after.into()), unchanged);
         }
         let last_delete = self.last_delete.take();
         if change.op == Op::Delete {
             self.last_delete = out.before.as_ref().map(|row| (row.to_string(), out.position.clone()));
         } else if change.op == Op::Insert && !out.unchanged.is_empty() {
-            let old_key = message.and_then(old_key_header).map(|key| self.convert_key(&key)).transpose()?;
-            let deleted_row = last_delete.filter(|(_, position)| position.compare(&out.position).is_eq());
+            let old_key = message
+                .and_then(|message| message.header(super::OLD_KEY_HEADER))
+                .map(|key| self.convert_key(&key))
+                .transpose()?;
+            // Offsets of different partitions tie, but a message of a key change has the header.
+            let deleted_row = last_delete.filter(|(_, position)| {
+                position.compare(&out.position).is_eq() && !position.is_message_offset()
+            });
             out.before = old_key.or(deleted_row.map(|(row, _)| row)).map(Cow::Owned);
         }
         Ok(())
@@ -227,14 +348,8 @@ impl Decoder {
         let Some(fields) = fields else { return Ok(key.to_owned()) };
         let Some(payload) = as_object(fields.get("payload")) else { return Ok(key.to_owned()) };
         let own_encodings = as_object(fields.get("schema")).map(debezium::parse_key_encodings);
-        Ok(convert_row(payload, None, own_encodings.as_ref().or(Some(&self.encodings)))?.0)
+        Ok(convert_row(payload, None, own_encodings.as_ref().or(Some(&self.encodings)), &|_| true)?.0)
     }
-}
-
-/// Returns the header in which Debezium names the former key of a row.
-fn old_key_header(message: &ObjectFields) -> Option<String> {
-    let headers: Vec<serde_json::Value> = serde_json::from_str(json_text(message.get("headers"))).ok()?;
-    Some(headers.iter().find(|header| header[0] == "__debezium.oldkey")?[1].as_str()?.to_owned())
 }
 
 /// Converts the values of a Debezium row. A placeholder is replaced by the value in `old_row`; if that has none,
@@ -243,6 +358,7 @@ fn convert_row(
     row: &str,
     old_row: Option<&str>,
     encodings: Option<&HashMap<String, Encoding>>,
+    is_column: &dyn Fn(&str) -> bool,
 ) -> Result<(String, Vec<String>), InvalidChange> {
     let (mut out, mut unchanged, mut error) = (String::with_capacity(row.len()), Vec::new(), None);
     let mut old_fields = None;
@@ -250,6 +366,9 @@ fn convert_row(
     // Cannot fail: the row was scanned as part of its record.
     let _ = ndjson::for_each_field(row.as_bytes(), |raw_name, mut value| {
         let name = raw_name.decode();
+        if !is_column(&name) {
+            return;
+        }
         if is_unavailable(value) {
             let old_fields = old_fields.get_or_insert_with(|| ObjectFields::parse(old_row?.as_bytes()));
             value = old_fields.as_ref().map_or(Value::Missing, |fields| fields.get(&name));
@@ -336,6 +455,38 @@ mod tests {
         assert_eq!(decoder.decode(tombstone.as_bytes()), Ok(Some(Event::Ignored)));
         let key = r#"{"day":"1970-01-01"}"#.to_owned();
         assert_eq!(decoder.decode(tombstone.as_bytes()), Ok(Some(Event::Tombstone { key })));
+    }
+
+    #[test]
+    fn a_flattened_row_is_a_change_if_it_has_a_marker_or_a_placeholder() {
+        let mut decoder = Decoder::default();
+        let update = row(&mut decoder, r#"{"id":1,"doc":"__debezium_unavailable_value","__own":2}"#);
+        assert_eq!(
+            (update.after.as_deref(), update.unchanged),
+            (Some(r#"{"id":1,"__own":2}"#), vec!["doc".into()])
+        );
+        let delete = row(&mut decoder, r#"{"id":1,"__deleted":"true","__lsn":7}"#);
+        assert_eq!((delete.op, delete.before.as_deref()), (Op::Delete, Some(r#"{"id":1}"#)));
+        decoder.keep_metadata(["*"]);
+        let insert = row(&mut decoder, r#"{"id":1,"__deleted":"false","__lsn":7}"#);
+        assert_eq!(insert.after.as_deref(), Some(r#"{"id":1,"__lsn":7}"#));
+        assert_eq!(decoder.decode(br#"{"id":1}"#), Ok(None));
+        assert!(matches!(decoder.decode_any(br#"{"id":1}"#), Ok(Some(Event::Row(_)))));
+    }
+
+    #[test]
+    fn a_row_is_taken_out_of_kafka_connects_wrapper() {
+        let schema =
+            r#"{"type":"struct","fields":[{"type":"int32","name":"io.debezium.time.Date","field":"day"}]}"#;
+        let (mut decoder, wrap) =
+            (Decoder::default(), |row| format!(r#"{{"schema":{schema},"payload":{row}}}"#));
+        let plain = decoder.plain_row(wrap(r#"{"day":1}"#).as_bytes());
+        assert_eq!(plain, Ok(Some(r#"{"day":"1970-01-02"}"#.to_owned())));
+        assert_eq!(decoder.plain_row(br#"{"schema":"v2","payload":{"day":1}}"#), Ok(None));
+        let as_text = message("k", "[]", "\"null\"").replace("\"value\"", "\"value_text\"");
+        for delete in [message("k", "[]", &wrap("null")), as_text] {
+            assert_eq!(decoder.decode(delete.as_bytes()), Ok(Some(Event::Tombstone { key: "k".to_owned() })));
+        }
     }
 
     #[test]

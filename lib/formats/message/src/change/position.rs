@@ -6,6 +6,9 @@ use std::str::FromStr;
 
 use super::{ObjectFields, json_text};
 
+/// The start of the origin under which a Kafka offset stands in for a GTID.
+const PARTITION_ORIGIN: &str = "partition";
+
 /// The position of a change at its source, as far as the record tells it.
 ///
 /// The text form is stored by sinks: `OFFSET/TIME/ORIGIN/NUMBER`, with empty parts where they are unknown.
@@ -70,6 +73,17 @@ impl Position {
         self.offset.is_some()
     }
 
+    /// Whether this is only the offset of a Kafka message, which orders the changes of one partition.
+    pub fn is_message_offset(&self) -> bool {
+        self.gtid.as_ref().is_some_and(|(origin, _)| origin.starts_with(PARTITION_ORIGIN))
+    }
+
+    /// Returns the offset of the message in a line; the default if the line is no message.
+    pub fn from_message(line: &[u8]) -> Self {
+        let message = ObjectFields::parse(line).filter(|fields| fields.is_record("message"));
+        message.map(|message| Self::default().or_message_offset(&message)).unwrap_or_default()
+    }
+
     /// Reads the `src` of a `row_change`.
     pub(super) fn from_native(source: &ObjectFields) -> Self {
         let place =
@@ -89,10 +103,12 @@ impl Position {
             let micros = fields.integer("ts_us").or_else(|| fields.integer("ts_ms")?.checked_mul(1000));
             micros.and_then(|micros| i64::try_from(micros).ok()).filter(|micros| *micros > 0)
         };
+        // Without GTIDs, only the server's ID shows that a binlog position is from the log of another server.
+        let server = || Some((format!("server{}", source.integer("server_id").filter(|id| *id > 0)?), 0));
         Self {
             offset: place.map(|place| join(place, source.integer("row"))),
             time_us: time_us(source).or_else(|| time_us(envelope)),
-            gtid: source.get("gtid").text().and_then(|text| parse_gtid(&text)),
+            gtid: source.get("gtid").text().and_then(|text| parse_gtid(&text)).or_else(server),
         }
     }
 
@@ -101,7 +117,7 @@ impl Position {
         if self != Self::default() {
             return self;
         }
-        let origin = format!("partition{}", json_text(message.get("partition")));
+        let origin = format!("{PARTITION_ORIGIN}{}", json_text(message.get("partition")));
         Self { gtid: message.integer("offset").map(|offset| (origin, offset)), ..self }
     }
 }
