@@ -5,7 +5,7 @@ use pipeline::{Partition, PartitionSource};
 
 use super::layout::{Layout, column_type, new_field};
 use super::{Result, unsupported};
-use crate::Schema;
+use crate::{Schema, SourceTypes};
 
 /// The columns, key and partitioning of a new table.
 #[derive(Clone, Debug)]
@@ -16,6 +16,8 @@ pub struct TableDefinition<'a> {
     pub key: &'a [String],
     /// The partitioning. A level by topic is ignored, since each topic has its own table.
     pub partitioning: &'a [Partition],
+    /// The types that the source declares.
+    pub source_types: &'a SourceTypes,
 }
 
 impl TableDefinition<'_> {
@@ -121,6 +123,7 @@ pub(super) fn spec_for(metadata: &TableMetadata, partitioning: &[Partition]) -> 
 pub(super) fn widened(
     layout: &Layout,
     columns: &Schema,
+    _source_types: &SourceTypes,
     key_ids: &[i32],
     metadata: &TableMetadata,
     last_column_id: &mut i32,

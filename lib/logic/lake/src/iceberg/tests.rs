@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use super::data_reader::DataReader;
 use super::*;
 use crate::cell::Cell;
-use crate::{CommittedOffsets, Schema};
+use crate::{CommittedOffsets, Schema, SourceTypes};
 
 const TARGET_BYTES: u64 = 1 << 20;
 const DAY_MS: i64 = 86_400_000;
@@ -27,7 +27,12 @@ impl Fixture {
         catalog
             .create_table(
                 "t",
-                &TableDefinition { schema: &schema(columns), key: &key, partitioning: &partitioning },
+                &TableDefinition {
+                    schema: &schema(columns),
+                    key: &key,
+                    partitioning: &partitioning,
+                    source_types: &SourceTypes::default(),
+                },
             )
             .unwrap();
         Self { catalog, directory }
@@ -147,11 +152,14 @@ fn a_type_that_cannot_be_promoted_rewrites_stored_and_uncommitted_rows() {
     let lake = Fixture::new(r#"{"n":"int","x":"decimal(4,1)"}"#, &[], &[]);
     lake.load("a", &[r#"{"n":12,"x":1.5}"#]);
     let mut writer = lake.writer();
-    writer.widen(&schema(r#"{"x":"decimal(30,1)","new":"string"}"#)).unwrap().unwrap();
+    writer
+        .widen(&schema(r#"{"x":"decimal(30,1)","new":"string"}"#), &SourceTypes::default())
+        .unwrap()
+        .unwrap();
     writer.push(br#"{"n":13,"new":"s"}"#).unwrap().unwrap();
     assert_eq!(writer.commit(offsets("b", 1)).unwrap().rewritten_files, 0);
     writer.push(br#"{"n":14}"#).unwrap().unwrap();
-    writer.widen(&schema(r#"{"n":"decimal(22,2)"}"#)).unwrap().unwrap();
+    writer.widen(&schema(r#"{"n":"decimal(22,2)"}"#), &SourceTypes::default()).unwrap().unwrap();
     writer.push(br#"{"n":12.55}"#).unwrap().unwrap();
     assert_eq!(writer.commit(offsets("b", 2)).unwrap().rewritten_files, 2);
     assert_eq!(lake.rows(), ["1200d 15d Null", "1255d Null Null", "1300d Null s", "1400d Null Null"]);
@@ -164,7 +172,7 @@ fn a_writer_whose_column_was_replaced_does_not_commit() {
     let lake = Fixture::new(r#"{"n":"int"}"#, &[], &[]);
     let (mut stale, mut widening) = (lake.writer(), lake.writer());
     stale.push(br#"{"n":1}"#).unwrap().unwrap();
-    widening.widen(&schema(r#"{"n":"string"}"#)).unwrap().unwrap();
+    widening.widen(&schema(r#"{"n":"string"}"#), &SourceTypes::default()).unwrap().unwrap();
     widening.commit(offsets("a", 1)).unwrap();
     assert_eq!(stale.commit(offsets("b", 1)).unwrap_err().kind(), FaultKind::Unavailable);
 }

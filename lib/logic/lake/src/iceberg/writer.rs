@@ -271,7 +271,7 @@ impl TableWriter {
             schema = schema.with_type(&column.name, new_type);
         }
         let old_layout = Arc::clone(&self.layout);
-        Ok(self.widen(&schema)?.map(|()| !Arc::ptr_eq(&old_layout, &self.layout)))
+        Ok(self.widen(&schema, source)?.map(|()| !Arc::ptr_eq(&old_layout, &self.layout)))
     }
 
     /// Returns the range of a column's stored and uncommitted numbers.
@@ -302,12 +302,17 @@ impl TableWriter {
     ///
     /// # Errors
     /// Fails if a file cannot be written, or an uncommitted value does not fit its new type.
-    pub fn widen(&mut self, columns: &Schema) -> Result<std::result::Result<(), String>> {
+    pub fn widen(
+        &mut self,
+        columns: &Schema,
+        source: &SourceTypes,
+    ) -> Result<std::result::Result<(), String>> {
         let key_ids: Vec<_> = self.key_cells.iter().map(|index| self.layout.fields[*index].id).collect();
         let mut last_column_id = self.last_column_id;
         let schema = match evolution::widened(
             &self.layout,
             columns,
+            source,
             &key_ids,
             self.table.metadata(),
             &mut last_column_id,

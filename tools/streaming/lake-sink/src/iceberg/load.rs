@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use cli::{Context, Error};
 use lake::iceberg::{Catalog, Committed, Table, TableDefinition, TableWriter};
-use lake::{CommittedOffsets, InvalidRow, RowIdentity, Schema, SchemaSampler};
+use lake::{CommittedOffsets, InvalidRow, RowIdentity, Schema, SchemaSampler, SourceTypes};
 use message::change::{Decoder, Event, is_change};
 use pipeline::Partition;
 use streaming_records::LakeFile;
@@ -66,7 +66,7 @@ impl<'a> IcebergLoader<'a> {
         let job = self.run.job;
         let table = match (self.catalog.topic_table(topic).context(self.context(topic))?, &job.schema) {
             (None, Some(schema)) if !job.key.is_empty() || self.run.source_key.is_empty() => {
-                Some(self.create_table(topic, schema, &job.key)?)
+                Some(self.create_table(topic, schema, &job.key, &SourceTypes::default())?)
             }
             (table, _) => table,
         };
@@ -79,8 +79,14 @@ impl<'a> IcebergLoader<'a> {
         Ok(self.topics.len() - 1)
     }
 
-    fn create_table(&self, topic: &str, schema: &Schema, key: &[String]) -> cli::Result<Table> {
-        let definition = TableDefinition { schema, key, partitioning: &self.partitioning };
+    fn create_table(
+        &self,
+        topic: &str,
+        schema: &Schema,
+        key: &[String],
+        source_types: &SourceTypes,
+    ) -> cli::Result<Table> {
+        let definition = TableDefinition { schema, key, partitioning: &self.partitioning, source_types };
         self.catalog.create_table(topic, &definition).context(self.context(topic))
     }
 
@@ -98,14 +104,21 @@ impl<'a> IcebergLoader<'a> {
                     "--row-schema has narrower or other types than its table",
                 ));
             }
-            writer.widen(requested).context(&context)?.map_err(|reason| Error::invalid(&context, reason))?;
+            writer
+                .widen(requested, &SourceTypes::default())
+                .context(&context)?
+                .map_err(|reason| Error::invalid(&context, reason))?;
         }
         Ok(TopicWriter::new(writer))
     }
 
     /// Infers the columns of the sampled rows, and finds out whether they are change records. The schema is
     /// `None` if no row has a value.
-    fn infer_schema(&self, topic: &str, sample: &SampleRows) -> cli::Result<(Option<Schema>, bool)> {
+    fn infer_schema(
+        &self,
+        topic: &str,
+        sample: &SampleRows,
+    ) -> cli::Result<(Option<Schema>, SourceTypes, bool)> {
         let (mut decoder, mut has_changes, mut rows) = (Decoder::default(), false, Vec::new());
         for (_, row) in sample.iter() {
             if self.keeps_changes || !is_change(row.value) {
@@ -124,7 +137,7 @@ impl<'a> IcebergLoader<'a> {
             let _ = sampler.add_row(row);
         }
         if sampler.is_empty() {
-            return Ok((None, has_changes));
+            return Ok((None, source_types, has_changes));
         }
         let schema =
             sampler.provisional_schema().map_err(|reason| Error::invalid(self.context(topic), reason))?;
@@ -133,7 +146,7 @@ impl<'a> IcebergLoader<'a> {
         columns.retain(|column| {
             !empty_columns.contains(&column.name) || source_types.get(&column.name).is_some()
         });
-        Ok((Schema::new(columns).ok(), has_changes))
+        Ok((Schema::new(columns).ok(), source_types, has_changes))
     }
 
     /// Moves an input's position past a row. Returns false if the table or this run has the row already.
@@ -408,7 +421,7 @@ impl<'a> Loader<'a> for IcebergLoader<'a> {
         if sample.is_empty() {
             return Ok(());
         }
-        let (schema, has_changes) = self.infer_schema(topic, &sample)?;
+        let (schema, source_types, has_changes) = self.infer_schema(topic, &sample)?;
         let job = self.run.job;
         let key =
             if job.key.is_empty() && has_changes { self.run.source_key.clone() } else { job.key.clone() };
@@ -433,7 +446,7 @@ impl<'a> Loader<'a> for IcebergLoader<'a> {
             }
             return Ok(());
         };
-        let table = self.create_table(topic, schema, &key)?;
+        let table = self.create_table(topic, schema, &key, &source_types)?;
         // Another run may have created the table first, and written rows of the same input.
         if let Some(input) = table
             .offsets()
