@@ -10,7 +10,7 @@ libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
         assert_eq!(TableMetadata::from_json(json).expect("valid metadata").schema(), metadata.schema());
     }
     if let Ok(manifests) = iceberg_spec::read_manifest_list(bytes) {
-        let written = iceberg_spec::write_manifest_list(&manifests, &Snapshot::default()).expect("a file");
+        let written = iceberg_spec::write_manifest_list(&manifests, &Snapshot::default(), &[]).expect("a file");
         assert_eq!(iceberg_spec::read_manifest_list(&written).expect("manifests").len(), manifests.len());
     }
     let _ = iceberg_spec::read_manifest(bytes, &ManifestFile::default());

@@ -11,6 +11,11 @@ pub const BATCH_ID_VARIABLE: &str = "BAREPLANE_BATCH";
 /// The name of the environment variable that lets a sink continue although its target lacks earlier batches.
 pub const ACCEPT_GAPS_VARIABLE: &str = "BAREPLANE_ACCEPT_GAPS";
 
+/// Returns whether [`ACCEPT_GAPS_VARIABLE`] is set.
+pub fn accepts_gaps() -> bool {
+    std::env::var_os(ACCEPT_GAPS_VARIABLE).is_some_and(|value| !value.is_empty() && value != "0")
+}
+
 /// The ID of a batch: rows that a source redelivers unchanged until the command succeeds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BatchId {
@@ -46,7 +51,7 @@ impl BatchId {
             held_number + 1,
             self.number - 1
         );
-        if std::env::var_os(ACCEPT_GAPS_VARIABLE).is_none_or(|value| value.is_empty()) {
+        if !accepts_gaps() {
             return Err(Error::invalid(context, reason).hint(format!(
                 "db-extract --resnapshot sends all rows again; kafka-relay does with a new --state; {ACCEPT_GAPS_VARIABLE}=1 continues without them"
             )));

@@ -23,7 +23,7 @@ mod update;
 
 pub use literal::Literal;
 pub use manifest::{Content, DataFile, ManifestEntry, Status, read_manifest, write_manifest};
-pub use manifest_list::{ManifestFile, read_manifest_list, write_manifest_list};
+pub use manifest_list::{ManifestFile, read_header, read_manifest_list, write_manifest_list};
 pub use metadata::{MAIN_BRANCH, Snapshot, SnapshotRef, TableMetadata};
 pub use partition::{PartitionField, PartitionSpec, Transform};
 pub use retention::Expiry;

@@ -126,11 +126,23 @@ pub fn read_manifest_list(content: &[u8]) -> Result<Vec<ManifestFile>> {
     })
 }
 
+/// Returns a value that was given to [`write_manifest_list`] for the header.
+///
+/// # Errors
+/// Fails if the content is not an Avro container file.
+pub fn read_header(content: &[u8], key: &str) -> Result<Option<Vec<u8>>> {
+    Ok(apache_avro::Reader::new(content)?.user_metadata().get(key).cloned())
+}
+
 /// Encodes the manifest list of a snapshot, in format version 2. Every manifest must have its counts.
 ///
 /// # Errors
 /// Fails if Avro encoding fails.
-pub fn write_manifest_list(manifests: &[ManifestFile], snapshot: &Snapshot) -> Result<Vec<u8>> {
+pub fn write_manifest_list(
+    manifests: &[ManifestFile],
+    snapshot: &Snapshot,
+    extra_header: &[(&str, String)],
+) -> Result<Vec<u8>> {
     let summary_fields = [
         required_field(509, "contains_null", "boolean"),
         optional_field(518, "contains_nan", "boolean"),
@@ -162,7 +174,7 @@ pub fn write_manifest_list(manifests: &[ManifestFile], snapshot: &Snapshot) -> R
     ];
     avro::write(
         &record_type("manifest_file", fields),
-        &metadata,
+        &[&metadata, extra_header].concat(),
         manifests.iter().map(manifest_value).collect(),
     )
 }

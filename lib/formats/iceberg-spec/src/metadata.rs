@@ -96,6 +96,23 @@ pub struct SnapshotRef {
     pub(crate) max_ref_age_ms: Option<i64>,
 }
 
+/// Derives the lists that are optional in version 1 from its only `schema` and `partition-spec`.
+fn complete_version_1(json: &mut Value) {
+    if json["schemas"].is_null() && json["schema"].is_object() {
+        let schema_id = json["schema"]["schema-id"].as_i64().unwrap_or(0);
+        json["schema"]["schema-id"] = schema_id.into();
+        (json["schemas"], json["current-schema-id"]) = (json!([json["schema"]]), schema_id.into());
+    }
+    if json["partition-specs"].is_null() {
+        let mut fields = json["partition-spec"].as_array().cloned().unwrap_or_default();
+        for (field, id) in fields.iter_mut().filter_map(Value::as_object_mut).zip(1000..) {
+            field.entry("field-id").or_insert(id.into());
+        }
+        (json["partition-specs"], json["default-spec-id"]) =
+            (json!([{"spec-id": 0, "fields": fields}]), 0.into());
+    }
+}
+
 impl TableMetadata {
     /// Creates the metadata of an empty, unsorted table of format version 2, whose fields are not nested.
     pub fn new(
@@ -127,9 +144,12 @@ impl TableMetadata {
     ///
     /// # Errors
     /// Fails if the format version is above 3, or the current schema, spec or snapshot is missing.
-    pub fn from_json(json: Value) -> Result<Self> {
+    pub fn from_json(mut json: Value) -> Result<Self> {
         if let Some(version @ 4..) = json["format-version"].as_u64() {
             return Err(Error(format!("Iceberg format version {version} is not supported")));
+        }
+        if json["format-version"] == 1 {
+            complete_version_1(&mut json);
         }
         let mut metadata: Self = serde_json::from_value(json)?;
         // Java writes -1 for a table without snapshots.
@@ -177,6 +197,16 @@ impl TableMetadata {
     /// Returns the snapshot with this ID, unless it has expired.
     pub fn snapshot(&self, snapshot_id: i64) -> Option<&Snapshot> {
         self.snapshots.iter().rfind(|snapshot| snapshot.snapshot_id == snapshot_id)
+    }
+
+    /// Whether a snapshot is the head of a branch, or has a tag.
+    pub fn is_referenced(&self, snapshot: &Snapshot) -> bool {
+        self.refs.values().any(|reference| reference.snapshot_id == snapshot.snapshot_id)
+    }
+
+    /// Whether the table has a branch besides the main one.
+    pub fn has_other_branches(&self) -> bool {
+        self.refs.iter().any(|(name, reference)| name != MAIN_BRANCH && reference.kind == "branch")
     }
 
     /// Returns the directory for new data and delete files, with a trailing slash.

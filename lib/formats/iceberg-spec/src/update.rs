@@ -42,6 +42,9 @@ pub enum Update {
     SetProperties {
         updates: BTreeMap<String, String>,
     },
+    RemoveProperties {
+        removals: Vec<String>,
+    },
 }
 
 impl TableMetadata {
@@ -113,6 +116,7 @@ impl TableMetadata {
                 self.remove_snapshots(&snapshot_ids.into_iter().collect());
             }
             Update::SetProperties { updates } => self.properties.extend(updates),
+            Update::RemoveProperties { removals } => self.properties.retain(|key, _| !removals.contains(key)),
         }
     }
 

@@ -24,6 +24,8 @@ pub struct State {
     pub(crate) latest: Position,
     /// The number of the last batch of each stream of `--into`, the most recent one last.
     batches: Vec<(String, u64)>,
+    /// The truncates that announced a snapshot. That may have no rows.
+    announcements: Vec<Position>,
 }
 
 /// The error for a stored state that cannot be used.
@@ -47,6 +49,8 @@ struct StoredState {
     latest: Option<String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     batches: Vec<(String, u64)>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    announcements: Vec<String>,
 }
 
 impl State {
@@ -62,10 +66,16 @@ impl State {
         let stored: StoredState = serde_json::from_value(json).map_err(|_| StateError::Damaged)?;
         let snapshots = stored.snapshots.iter().map(|text| text.parse()).collect();
         let latest = stored.latest.map_or(Ok(Position::default()), |text| text.parse());
+        let announcements = stored.announcements.iter().filter_map(|text| text.parse().ok()).collect();
         match (snapshots, stored.truncated.parse(), latest) {
-            (Ok(snapshots), Ok(floor), Ok(latest)) => {
-                Ok(Self { tables: stored.tables, snapshots, floor, latest, batches: stored.batches })
-            }
+            (Ok(snapshots), Ok(floor), Ok(latest)) => Ok(Self {
+                tables: stored.tables,
+                snapshots,
+                floor,
+                latest,
+                batches: stored.batches,
+                announcements,
+            }),
             _ => Err(StateError::Damaged),
         }
     }
@@ -79,6 +89,7 @@ impl State {
             truncated: self.floor.to_string(),
             latest: self.latest.has_offset().then(|| self.latest.to_string()),
             batches: self.batches.clone(),
+            announcements: self.announcements.iter().map(Position::to_string).collect(),
         };
         serde_json::to_string(&stored).unwrap_or_default()
     }
@@ -114,7 +125,7 @@ impl State {
         let is_known = |known: &Position| truncate.compare(known).is_eq();
         truncate.has_offset()
             && !truncate.has_time()
-            && !self.snapshots.iter().chain(&self.floor.change).any(is_known)
+            && !self.snapshots.iter().chain(&self.floor.change).chain(&self.announcements).any(is_known)
             && self.snapshots.iter().chain(&self.floor.change).chain([&self.latest]).any(is_earlier)
     }
 
@@ -171,6 +182,10 @@ impl State {
             floor.raise_to(&Version { snapshot: Some(snapshot.clone()), ..Version::default() });
         }
         self.floor = floor;
+        if position.has_offset() && !position.has_time() {
+            self.announcements.drain(..self.announcements.len().saturating_sub(MAX_REMEMBERED - 1));
+            self.announcements.push(position.clone());
+        }
     }
 }
 

@@ -1,9 +1,10 @@
 //! The commands for a lake of Iceberg tables.
 
+mod continuity;
 pub(crate) mod convert;
+mod inference;
 mod key_moves;
 pub(crate) mod load;
-mod log_order;
 pub(crate) mod maintain;
+mod target;
 mod topic_writer;
-mod truncates;

@@ -327,7 +327,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             iceberg::maintain::maintain(&job, &catalog, args, &stop, out)
         }
         (OpenLake::Iceberg(catalog), input) => {
-            let mut loader = IcebergLoader::new(RunState::new(&job, args, &stop, out)?, catalog);
+            let mut loader = IcebergLoader::new(RunState::new(&job, args, &stop, out)?, catalog, args);
             let RowSource::Lake(url) = input else { return load(&mut loader, args, &stop) };
             let only_topic = args.topic.as_ref().map(|topic| &*topic.0);
             let result =

@@ -4,6 +4,7 @@ mod directory;
 mod glue;
 mod rest;
 
+use std::io::Read;
 use std::sync::Arc;
 
 use iceberg_spec::{TableMetadata, Update};
@@ -14,6 +15,9 @@ pub use rest::{RestLogin, RestOptions};
 use super::file_io::{FileIo, normalize};
 use super::{Result, Table, TableDefinition, corrupt, now_ms, unsupported};
 use crate::error::io_error;
+
+/// The maximum size of a table's metadata in a response, or unpacked. It has every snapshot.
+const MAX_METADATA_BYTES: u64 = 256 << 20;
 
 /// The kind of a catalog, and how to reach it.
 pub enum CatalogOptions {
@@ -48,6 +52,16 @@ pub(super) trait Backend: Send + Sync {
     fn list(&self) -> Result<Vec<String>>;
 
     fn load(&self, name: &str) -> Result<Option<Version>>;
+
+    /// Whether a version is known to be the current one, by a check that is cheaper than loading it.
+    fn is_current(&self, _name: &str, _version: &Version) -> Result<bool> {
+        Ok(false)
+    }
+
+    /// Whether the catalog's server writes and removes the metadata files.
+    fn manages_metadata(&self) -> bool {
+        false
+    }
 
     /// Returns the directory of a new table. It is unique, since namespaces may share a URL, and a table keeps its
     /// directory when it is renamed.
@@ -148,6 +162,7 @@ impl Catalog {
         let (schema, spec) = definition.initial_layout()?;
         let mut metadata = TableMetadata::new(uuid, location, schema, spec, now_ms());
         metadata.properties.insert(super::table::TOPIC_PROPERTY.to_owned(), topic.to_owned());
+        metadata.properties.extend(super::history::initial_properties());
         self.backend.create(&name, &metadata)?;
         self.topic_table(topic)?
             .ok_or_else(|| unsupported(format!("the name {name} is taken, but not by a table")).into())
@@ -179,12 +194,12 @@ fn absolute_uri(url: &str) -> Result<String> {
 }
 
 fn parse_metadata(uri: &str, content: &[u8]) -> Result<TableMetadata> {
+    let mut unpacked = Vec::new();
     if content.starts_with(b"\x1f\x8b") {
-        let reason = format!("{uri}: compressed metadata is not supported");
-        return Err(unsupported(reason)
-            .hint("set the table's write.metadata.compression-codec to none")
-            .into());
+        let mut decoder = flate2::read::MultiGzDecoder::new(content).take(MAX_METADATA_BYTES);
+        decoder.read_to_end(&mut unpacked).map_err(|error| corrupt(uri, error))?;
     }
+    let content = if unpacked.is_empty() { content } else { &unpacked };
     let json = serde_json::from_slice(content).map_err(|error| corrupt(uri, error))?;
     TableMetadata::from_json(json).map_err(|error| corrupt(uri, error))
 }

@@ -1,15 +1,34 @@
-//! Collapses the changes of one commit to the last state of each key.
+//! The new state of each key that the next commit changes.
 
 use std::collections::HashMap;
+use std::fmt::Write;
 
 use iceberg_spec::Literal;
 
 use crate::cell::Cell;
 
 /// The values of a row's key columns.
-pub(super) type Key = Vec<Literal>;
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Key(pub(super) Vec<Literal>);
 
-/// The new state of a row.
+impl Key {
+    /// Returns the text under which a deleted key is stored.
+    pub(super) fn to_text(&self, field_ids: &[i32]) -> String {
+        let mut text = String::new();
+        for (id, value) in field_ids.iter().zip(&self.0) {
+            let _ = match value {
+                Literal::Bool(flag) => write!(text, "{id}={flag};"),
+                Literal::Long(number) => write!(text, "{id}={number};"),
+                Literal::Decimal(unscaled) => write!(text, "{id}={unscaled};"),
+                Literal::Text(value) => write!(text, "{id}={};", serde_json::Value::from(&**value)),
+                Literal::Bytes(bytes) => write!(text, "{id}={};", serde_json::Value::from(&bytes[..])),
+            };
+        }
+        text
+    }
+}
+
+/// The new content of a row.
 pub(super) struct PendingRow {
     /// The cells; there are fewer than columns if some were added later.
     pub(super) cells: Vec<Cell<'static>>,
@@ -17,62 +36,72 @@ pub(super) struct PendingRow {
     pub(super) inherited: Option<(Vec<usize>, Key)>,
 }
 
-/// The last state of a key.
-#[derive(Default)]
+/// The new state of a key.
 pub(super) struct KeyState {
-    /// The last row with this key; `None` if that is the stored one. It is kept after a delete, because Debezium
-    /// sends a key change as a delete and then an insert that leaves out long values.
+    /// `None` if the key is deleted.
     pub(super) row: Option<PendingRow>,
-    pub(super) is_deleted: bool,
+    pub(super) version: Option<String>,
 }
+
+/// Tells by a row's version whether a truncate removes it.
+pub(super) type TruncateFilter = Box<dyn Fn(&str) -> bool>;
 
 /// The changes since the last commit.
 #[derive(Default)]
 pub(super) struct ChangeSet {
-    pub(super) rows: HashMap<Key, KeyState>,
-    /// Whether all stored rows are deleted.
-    pub(super) is_truncated: bool,
+    pub(super) keys: HashMap<Key, KeyState>,
+    /// The truncates, which apply to the stored rows.
+    pub(super) truncates: Vec<TruncateFilter>,
+    /// Whether all stored rows and versions are deleted.
+    pub(super) is_reset: bool,
     /// An estimate of the memory in use.
     pub(super) bytes: usize,
 }
 
 /// The memory that a key takes besides its text.
-const KEY_BYTES: usize = 200;
+const KEY_BYTES: usize = 300;
 
 impl ChangeSet {
-    pub(super) fn delete(&mut self, key: Key) {
-        self.bytes += KEY_BYTES;
-        self.rows.entry(key).or_default().is_deleted = true;
+    pub(super) fn is_empty(&self) -> bool {
+        self.keys.is_empty() && self.truncates.is_empty() && !self.is_reset
     }
 
-    pub(super) fn truncate(&mut self) {
-        *self = Self { is_truncated: true, ..Self::default() };
+    /// Whether a stored row of this version is removed by a truncate.
+    pub(super) fn is_truncated(&self, version: Option<&str>) -> bool {
+        self.is_reset || self.truncates.iter().any(|removes| version.is_none_or(removes))
     }
 
-    /// Inserts or replaces a row. Its `unchanged` cells keep the values of the row with `base_key`.
-    pub(super) fn upsert(
-        &mut self,
-        key: Key,
+    pub(super) fn truncate(&mut self, removes: TruncateFilter) {
+        for state in self.keys.values_mut().filter(|state| state.version.as_deref().is_none_or(&removes)) {
+            *state = KeyState { row: None, version: None };
+        }
+        self.truncates.push(removes);
+    }
+
+    /// Returns a row whose `omitted` cells have the values of the row that `base_key` has now.
+    pub(super) fn inherit(
+        &self,
         mut cells: Vec<Cell<'static>>,
-        base_key: Option<&Key>,
-        unchanged: Vec<usize>,
-    ) {
-        let base_key = base_key.unwrap_or(&key);
-        let inherited = match self.rows.get(base_key).and_then(|state| state.row.as_ref()) {
-            None => (!unchanged.is_empty()).then(|| (unchanged, base_key.clone())),
-            Some(base) => {
-                for index in &unchanged {
-                    cells[*index] = base.cells.get(*index).cloned().unwrap_or(Cell::Null);
-                }
-                let still_inherited = base.inherited.clone().map(|(mut indices, stored_key)| {
-                    indices.retain(|index| unchanged.contains(index));
-                    (indices, stored_key)
-                });
-                still_inherited.filter(|(indices, _)| !indices.is_empty())
-            }
+        base_key: Key,
+        omitted: Vec<usize>,
+    ) -> PendingRow {
+        let Some(base) = self.keys.get(&base_key).and_then(|state| state.row.as_ref()) else {
+            return PendingRow { cells, inherited: (!omitted.is_empty()).then_some((omitted, base_key)) };
         };
-        let text_bytes = |cell: &Cell| if let Cell::Text(text) = cell { text.len() } else { 0 };
-        self.bytes += KEY_BYTES + size_of_val(&*cells) + cells.iter().map(text_bytes).sum::<usize>();
-        self.rows.insert(key, KeyState { row: Some(PendingRow { cells, inherited }), is_deleted: false });
+        for index in &omitted {
+            cells[*index] = base.cells.get(*index).cloned().unwrap_or(Cell::Null);
+        }
+        let inherited = base.inherited.clone().and_then(|(mut indices, stored_key)| {
+            indices.retain(|index| omitted.contains(index));
+            (!indices.is_empty()).then_some((indices, stored_key))
+        });
+        PendingRow { cells, inherited }
+    }
+
+    pub(super) fn insert(&mut self, key: Key, state: KeyState) {
+        let cell_bytes =
+            |cell: &Cell| size_of::<Cell>() + if let Cell::Text(text) = cell { text.len() } else { 0 };
+        self.bytes += KEY_BYTES + state.row.iter().flat_map(|row| &row.cells).map(cell_bytes).sum::<usize>();
+        self.keys.insert(key, state);
     }
 }

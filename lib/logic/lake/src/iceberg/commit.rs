@@ -9,7 +9,9 @@ use iceberg_spec::{
 };
 use process::Retry;
 
-use super::{Result, Table, corrupt, now_ms};
+use super::key_index::VERSION_ID;
+use super::state::{HEADER_KEY, State};
+use super::{Result, Table, corrupt, history, now_ms};
 
 /// A manifest with fewer files than this is small.
 const FULL_MANIFEST_FILES: i64 = 1000;
@@ -27,6 +29,8 @@ pub(super) struct Transaction {
     pub(super) is_rewrite: bool,
     /// Changes to the schema, the partition spec or the properties.
     pub(super) updates: Vec<Update>,
+    /// The state of the new snapshot.
+    pub(super) state: State,
 }
 
 impl Table {
@@ -45,11 +49,11 @@ impl Table {
             }
             let Some(transaction) = plan(table)? else { return Ok(Vec::new()) };
             let snapshot = table.write_snapshot(snapshot_id, &transaction)?;
-            Ok(transaction
-                .updates
-                .into_iter()
-                .chain(table.metadata().updates_for_snapshot(snapshot))
-                .collect())
+            let (mut updates, metadata) = (transaction.updates, table.metadata());
+            updates.extend(transaction.state.updates(metadata, snapshot.sequence_number));
+            updates.extend(metadata.updates_for_snapshot(snapshot));
+            updates.extend(history::trimming_updates(metadata));
+            Ok(updates)
         })?;
         Ok(self.metadata().snapshot(snapshot_id).cloned())
     }
@@ -71,7 +75,8 @@ impl Table {
             }
             let error = match self.catalog.backend.commit(self.name(), &self.version, &updates) {
                 Ok(Some(version)) => {
-                    self.version = version;
+                    let previous = std::mem::replace(&mut self.version, version.into());
+                    self.remove_unlogged_versions(&previous.metadata);
                     return Ok(());
                 }
                 Ok(None) => {
@@ -106,11 +111,16 @@ impl Table {
             snapshot_id,
             sequence_number,
             file_sequence_number: sequence_number,
-            file: file.clone(),
+            file: without_version_metrics(file.clone()),
         };
         let mut entries: Vec<_> = transaction.added.iter().map(new_entry).collect();
-        let mut manifests = self.carry_over(&metadata, &transaction.removed, snapshot_id, &mut entries)?;
+        let (mut manifests, rewritten) =
+            self.carry_over(&metadata, &transaction.removed, snapshot_id, &mut entries)?;
         snapshot.summary = summary(&entries, transaction.is_rewrite, parent);
+        snapshot.summary.insert(HEADER_KEY.to_owned(), "1".to_owned());
+        if !transaction.removed.iter().chain(&rewritten).all(|uri| self.owner().has_written(uri)) {
+            snapshot.summary.insert(history::KEEPS_PARENT.to_owned(), "true".to_owned());
+        }
         let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for entry in entries {
             groups.entry((entry.file.spec_id, entry.file.content != Content::Data)).or_default().push(entry);
@@ -124,27 +134,29 @@ impl Table {
                 manifests.push(ManifestFile::new(uri, content.len(), entries, &types, &snapshot));
             }
         }
-        self.io()
-            .create(&snapshot.manifest_list, &iceberg_spec::write_manifest_list(&manifests, &snapshot)?)?;
+        let state =
+            serde_json::to_string(&transaction.state.values).map_err(|error| corrupt(self.name(), error))?;
+        let content = iceberg_spec::write_manifest_list(&manifests, &snapshot, &[(HEADER_KEY, state)])?;
+        self.io().create(&snapshot.manifest_list, &content)?;
         Ok(snapshot)
     }
 
-    /// Returns the current manifests that the next snapshot reuses, and appends the entries of the others. A
-    /// manifest is rewritten if one of its files is removed, or to merge it with other small ones.
+    /// Returns the current manifests that the next snapshot reuses and the URIs of the others, whose entries it
+    /// appends. A manifest is rewritten if one of its files is removed, or to merge it with other small ones.
     fn carry_over(
         &self,
         metadata: &TableMetadata,
         removed: &HashSet<String>,
         snapshot_id: i64,
         entries: &mut Vec<ManifestEntry>,
-    ) -> Result<Vec<ManifestFile>> {
+    ) -> Result<(Vec<ManifestFile>, Vec<String>)> {
         let mut current = self.current_manifests()?;
         current.retain(|manifest| manifest.live_file_count() != Some(0));
         let is_small = |manifest: &ManifestFile| manifest.live_file_count() < Some(FULL_MANIFEST_FILES);
         let should_merge =
             current.iter().filter(|manifest| is_small(manifest)).count() >= MAX_SMALL_MANIFESTS;
         let is_removed = |entry: &ManifestEntry| removed.contains(&entry.file.file_path);
-        let mut reused = Vec::new();
+        let (mut reused, mut rewritten) = (Vec::new(), Vec::new());
         for manifest in current {
             let is_merged = should_merge
                 && is_small(&manifest)
@@ -162,9 +174,21 @@ impl Table {
                     ManifestEntry { status: Status::Existing, ..entry.clone() }
                 }
             }));
+            rewritten.push(manifest.manifest_path);
         }
-        Ok(reused)
+        Ok((reused, rewritten))
     }
+}
+
+/// Removes the metrics of the one column that is in no schema.
+fn without_version_metrics(mut file: DataFile) -> DataFile {
+    for counts in [&mut file.column_sizes, &mut file.value_counts, &mut file.null_value_counts] {
+        counts.remove(&VERSION_ID);
+    }
+    for bounds in [&mut file.lower_bounds, &mut file.upper_bounds] {
+        bounds.remove(&VERSION_ID);
+    }
+    file
 }
 
 /// Returns a spec and the types of its fields. The source column of an old spec may have been dropped.

@@ -8,8 +8,10 @@ use iceberg_spec::{DataFile, ManifestEntry};
 use super::commit::Transaction;
 use super::data_writer::{DataWriter, discard};
 use super::deletes::DeleteIndex;
+use super::key_index::with_versions;
 use super::layout::Layout;
 use super::merge::Projection;
+use super::state::CHANGES;
 use super::{Result, Table};
 
 /// The size of the input after which the files so far are committed, so that an interruption loses little.
@@ -43,8 +45,11 @@ impl Table {
     /// Earlier partitions may have been committed.
     pub fn compact(&mut self, target_bytes: u64, should_stop: impl Fn() -> bool) -> Result<Compaction> {
         self.check_writable()?;
+        self.complete_rollback(target_bytes)?;
         let layout =
             Arc::new(Layout::new(self.metadata().schema().clone(), self.metadata().default_spec().clone())?);
+        let has_versions = self.state()?.values.contains_key(CHANGES);
+        let file_layout = if has_versions { with_versions(&layout)? } else { Arc::clone(&layout) };
         let files = self.live_files()?;
         let delete_index = DeleteIndex::new(&files.deletes)?;
         let has_deletes = |entry| delete_index.uris(entry).next().is_some();
@@ -57,8 +62,8 @@ impl Table {
         groups.retain(|_, entries| entries.len() > 1 || has_deletes(entries[0]));
         let (mut compaction, mut rewrites, mut input_bytes) = (Compaction::default(), Vec::new(), 0);
         for entries in groups.into_values() {
-            let mut output = DataWriter::new(self, &layout, target_bytes);
-            let projection = Projection { table: self, layout: &layout, replaced: &HashMap::new() };
+            let mut output = DataWriter::new(self, &file_layout, target_bytes);
+            let projection = Projection { table: self, layout: &file_layout, replaced: &HashMap::new() };
             for entry in &entries {
                 if should_stop() {
                     self.commit_rewrites(&layout, &rewrites, &mut compaction)?;
@@ -103,7 +108,8 @@ impl Table {
                 .iter()
                 .map(|rewrite| is_readable && rewrite.inputs.iter().all(is_unchanged))
                 .collect();
-            let mut transaction = Transaction { is_rewrite: true, ..Transaction::default() };
+            let mut transaction =
+                Transaction { is_rewrite: true, state: table.state()?, ..Transaction::default() };
             for (rewrite, _) in rewrites.iter().zip(&is_valid).filter(|(_, is_valid)| **is_valid) {
                 transaction.removed.extend(rewrite.inputs.iter().map(|(uri, _)| (*uri).to_owned()));
                 transaction.added.extend(rewrite.outputs.iter().cloned());

@@ -6,11 +6,14 @@ use iceberg_spec::Snapshot;
 
 use super::file_io::normalize;
 use super::file_name::{FileName, last_part};
-use super::{Result, Table, unsupported};
+use super::{Result, Table, deleted_keys, unsupported};
 
 /// The age at which a file that no snapshot names is taken for the remains of a killed run. A younger one may
 /// belong to a commit in progress.
 const ORPHAN_AGE_MS: i64 = 3 * 24 * 3_600_000;
+
+/// The default of `write.target-file-size-bytes`.
+const DEFAULT_FILE_BYTES: u64 = 512 << 20;
 
 /// What an expiry has removed.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -41,6 +44,8 @@ impl Table {
                 unsupported("the table has gc.enabled=false: other tables may share its files").into()
             );
         }
+        // The snapshots by which a rollback is recognized are about to go.
+        self.complete_rollback(DEFAULT_FILE_BYTES)?;
         let mut expired: Vec<Snapshot> = Vec::new();
         self.commit_updates(|table| {
             let expiry = table.metadata().expiry(max_age_ms, now_ms);
@@ -51,7 +56,9 @@ impl Table {
         expired.sort_by_key(|snapshot| snapshot.snapshot_id);
         expired.dedup_by_key(|snapshot| snapshot.snapshot_id);
         expired.retain(|snapshot| self.metadata().snapshot(snapshot.snapshot_id).is_none());
-        let mut retained = HashSet::new();
+        let deleted_keys = deleted_keys::list(&self.state()?.values)?;
+        let mut retained =
+            deleted_keys.iter().map(|file| normalize(&file.uri)).collect::<Result<HashSet<_>>>()?;
         for snapshot in &self.metadata().snapshots {
             self.collect_files(snapshot, &mut retained, &mut drop)?;
         }
@@ -124,6 +131,9 @@ impl Table {
             is_new
         };
         add(&snapshot.manifest_list);
+        for file in deleted_keys::list(&self.stored_state(snapshot)?.unwrap_or_default())? {
+            add(&file.uri);
+        }
         for manifest in self.manifests_of(snapshot)? {
             if add(&manifest.manifest_path) {
                 for entry in self.read_live_entries(&manifest)? {

@@ -1,9 +1,10 @@
 //! Applies a change set and changed column types to the stored files.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::sync::Arc;
 
-use iceberg_spec::{DataFile, Field, Literal, ManifestEntry};
+use fault::FailureReason;
+use iceberg_spec::{DataFile, Field, ManifestEntry};
 
 use super::change_set::{ChangeSet, Key};
 use super::commit::Transaction;
@@ -11,8 +12,10 @@ use super::convert::{convert, observe_number};
 use super::data_reader::DataReader;
 use super::data_writer::DataWriter;
 use super::deletes::{DeleteIndex, write_positions};
-use super::layout::{Layout, column_type, literal};
-use super::{Result, Table, unsupported};
+use super::key_index::{KeyIndex, KeySearch, Match, VERSION_ID, overlaps, read_versions};
+use super::layout::{Layout, column_type};
+use super::table::LiveFiles;
+use super::{Error, Result, Table, unsupported};
 use crate::cell::Cell;
 use crate::{ColumnType, NumberRange};
 
@@ -33,19 +36,21 @@ impl Projection<'_> {
         is_wanted: impl Fn(u64) -> bool,
         mut on_row: impl FnMut(u64, &[Cell<'static>]) -> Result<()>,
     ) -> Result<()> {
-        let fields = self
-            .layout
-            .fields
-            .iter()
-            .enumerate()
-            .map(|(index, field)| self.replaced.get(&index).unwrap_or(field));
-        let columns =
-            fields.map(|field| reader.column(field, self.table.metadata())).collect::<Result<Vec<_>>>()?;
+        let metadata = self.table.metadata();
+        let columns = self.layout.fields.iter().map(|field| reader.column(field, metadata));
+        let (mut columns, mut replaced) = (columns.collect::<Result<Vec<_>>>()?, Vec::new());
+        for (index, stored) in self.replaced {
+            // After a rollback, another engine may have written the new field already.
+            if columns[*index].is_none() {
+                columns[*index] = reader.column(stored, metadata)?;
+                replaced.push((index, stored));
+            }
+        }
         reader.for_each_row(&columns, is_group_wanted, |position, cells| {
             if !is_wanted(position) {
                 return Ok(());
             }
-            for (index, stored) in self.replaced {
+            for &(index, stored) in &replaced {
                 let to = self.layout.column_type(*index);
                 convert(&mut cells[*index], &stored.name, column_type(stored).unwrap_or(to), to)?;
             }
@@ -114,8 +119,6 @@ pub(super) struct Merged {
     pub(super) transaction: Transaction,
     /// The number of stored rows that were deleted or replaced.
     pub(super) deleted_rows: u64,
-    /// The number of updates whose unchanged values are in no stored row.
-    pub(super) incomplete_rows: u64,
     pub(super) rewritten_files: u64,
 }
 
@@ -123,143 +126,161 @@ pub(super) struct Merged {
 pub(super) struct Merge<'a> {
     pub(super) projection: Projection<'a>,
     pub(super) changes: &'a ChangeSet,
-    pub(super) key_cells: &'a [usize],
+    pub(super) key_fields: &'a [Field],
+    /// The rows of the changed keys in an earlier or the same version of the table.
+    pub(super) index: &'a KeyIndex,
     pub(super) target_bytes: u64,
+}
+
+/// The stored rows from which new ones take columns; `None` until they are read.
+type BaseRows<'a> = HashMap<&'a Key, Option<Vec<Cell<'static>>>>;
+
+fn conflict() -> Error {
+    FailureReason::unavailable("conflict", "another writer has changed the same rows").into()
 }
 
 impl Merge<'_> {
     pub(super) fn run(&self) -> Result<Merged> {
         let Projection { table, layout, replaced } = self.projection;
         let mut merged = Merged::default();
-        if self.changes.rows.is_empty() && !self.changes.is_truncated && replaced.is_empty() {
+        if self.changes.is_empty() && replaced.is_empty() {
             return Ok(merged);
         }
-        let mut rows: Vec<_> = self.changes.rows.iter().collect();
+        let rows = self
+            .changes
+            .keys
+            .iter()
+            .filter_map(|(key, state)| Some((key, state.row.as_ref()?, &state.version)));
+        let mut rows: Vec<_> = rows.collect();
         // Sorted files have narrow key ranges, by which later merges skip them.
-        rows.sort_unstable_by_key(|(key, _)| *key);
-        let new_rows = || {
-            let live = rows.iter().filter(|(_, state)| !state.is_deleted);
-            live.filter_map(|(key, state)| Some((*key, state.row.as_ref()?)))
-        };
-        let base_keys = new_rows().filter_map(|(key, row)| Some([&row.inherited.as_ref()?.1, key]));
-        let mut base_rows: HashMap<&Key, Option<Vec<Cell>>> =
-            base_keys.flatten().map(|key| (key, None)).collect();
-        let mut first_key_values: Vec<_> =
-            rows.iter().map(|(key, _)| *key).chain(base_rows.keys().copied()).map(|key| &key[0]).collect();
-        first_key_values.sort();
+        rows.sort_unstable_by_key(|(key, _, _)| *key);
+        let mut base_rows =
+            rows.iter().filter_map(|(_, row, _)| Some((&row.inherited.as_ref()?.1, None))).collect();
         let (mut output, files) = (DataWriter::new(table, layout, self.target_bytes), table.live_files()?);
-        let Transaction { added, removed, .. } = &mut merged.transaction;
-        if self.changes.is_truncated {
-            removed.extend(files.data.iter().chain(&files.deletes).map(|entry| entry.file.file_path.clone()));
+        if self.changes.is_reset {
+            let uris = files.data.iter().chain(&files.deletes).map(|entry| entry.file.file_path.clone());
+            merged.transaction.removed.extend(uris);
             let row_count =
                 |entries: &[ManifestEntry]| entries.iter().map(|entry| entry.file.record_count).sum::<u64>();
             merged.deleted_rows = row_count(&files.data).saturating_sub(row_count(&files.deletes));
         } else {
-            let delete_index = DeleteIndex::new(&files.deletes)?;
-            for entry in &files.data {
-                let (file, must_rewrite) = (&entry.file, self.projection.must_rewrite(&entry.file)?);
-                let may_match = self.may_contain(file, &first_key_values);
-                if !must_rewrite && !may_match {
-                    continue;
-                }
-                let mut deleted = delete_index.positions(table.io(), entry)?;
-                let matches = if may_match {
-                    self.find_changed_rows(file, &deleted, &mut base_rows)?
-                } else {
-                    Vec::new()
-                };
-                if !must_rewrite && matches.is_empty() {
-                    continue;
-                }
-                merged.deleted_rows += matches.len() as u64;
-                deleted.extend(matches);
-                deleted.sort_unstable();
-                // The new delete file repeats the old positions, so that a data file has only one.
-                removed.extend(
-                    delete_index.own_files(entry).iter().map(|deletes| deletes.file.file_path.clone()),
-                );
-                if must_rewrite {
-                    self.projection.copy(file, &deleted, &mut output)?;
-                    merged.rewritten_files += 1;
-                } else if (deleted.len() as u64) < file.record_count {
-                    added.push(write_positions(table, layout, file, &deleted)?);
-                    continue;
-                }
-                removed.insert(file.file_path.clone());
-            }
+            self.delete_rows(&files, &mut base_rows, &mut output, &mut merged)?;
         }
-        for (key, row) in new_rows() {
+        let has_versions = layout.fields.last().is_some_and(|field| field.id == VERSION_ID);
+        for (_, row, version) in rows {
             let mut cells: Vec<_> = row.cells.iter().map(borrowed).collect();
             cells.resize(layout.fields.len(), Cell::Null);
             if let Some((indices, base_key)) = &row.inherited {
-                // After a repeated key change, the values are under the new key.
-                match base_rows[base_key].as_ref().or(base_rows[key].as_ref()) {
-                    Some(base) => indices.iter().for_each(|index| cells[*index] = borrowed(&base[*index])),
-                    None => merged.incomplete_rows += 1,
-                }
+                let base = base_rows[base_key].as_ref().ok_or_else(conflict)?;
+                indices.iter().for_each(|index| cells[*index] = borrowed(&base[*index]));
+            }
+            if let Some((cell, version)) = cells.last_mut().zip(version.as_deref()).filter(|_| has_versions) {
+                *cell = Cell::Text(version.into());
             }
             push_complete(layout, &cells, &mut output)?;
         }
-        added.extend(output.finish()?);
+        merged.transaction.added.extend(output.finish()?);
         Ok(merged)
     }
 
-    /// Whether a file's bounds on the first key column include one of the ascending `values`.
-    fn may_contain(&self, file: &DataFile, values: &[&Literal]) -> bool {
-        let Some(field) = self.key_cells.first().map(|index| &self.projection.layout.fields[*index]) else {
-            return false;
-        };
-        let [lower, upper] = [&file.lower_bounds, &file.upper_bounds]
-            .map(|bounds| Literal::from_bytes(bounds.get(&field.id)?, &field.field_type));
-        let first_in_range =
-            values.partition_point(|value| lower.as_ref().is_some_and(|lower| *value < lower));
-        values.get(first_in_range).is_some_and(|value| upper.as_ref().is_none_or(|upper| *value <= upper))
+    /// Deletes the stored rows that were changed or truncated, and rewrites those with a replaced column.
+    fn delete_rows(
+        &self,
+        files: &LiveFiles,
+        base_rows: &mut BaseRows,
+        output: &mut DataWriter,
+        merged: &mut Merged,
+    ) -> Result<()> {
+        let Projection { table, layout, .. } = self.projection;
+        let Transaction { added, removed, .. } = &mut merged.transaction;
+        let delete_index = DeleteIndex::new(&files.deletes)?;
+        let is_new = |entry: &ManifestEntry| !self.index.files.contains_key(&entry.file.file_path);
+        let has_new_files = files.data.iter().any(is_new);
+        let search =
+            KeySearch::new(table, self.key_fields, self.index.keys.keys().take_while(|_| has_new_files));
+        for entry in &files.data {
+            let file = &entry.file;
+            let new_matches = if is_new(entry) { search.find(entry, &delete_index)? } else { Vec::new() };
+            let was_seen = |row: &Match| self.index.keys[&row.key].as_ref() == Some(&row.version);
+            if !new_matches.iter().all(|row| row.version.is_none() || was_seen(row)) {
+                return Err(conflict());
+            }
+            let matches = self.index.files.get(&file.file_path).unwrap_or(&new_matches);
+            let must_rewrite = self.projection.must_rewrite(file)?;
+            if !must_rewrite && matches.is_empty() && self.changes.truncates.is_empty() {
+                continue;
+            }
+            let mut deleted = delete_index.positions(table.io(), entry)?;
+            let live: Vec<_> =
+                matches.iter().filter(|row| deleted.binary_search(&row.position).is_err()).collect();
+            self.read_base_rows(file, &live, base_rows)?;
+            let former_count = deleted.len();
+            deleted.extend(
+                live.iter().filter(|row| self.changes.keys.contains_key(&row.key)).map(|row| row.position),
+            );
+            deleted.extend(self.truncated_rows(file)?);
+            deleted.sort_unstable();
+            deleted.dedup();
+            if !must_rewrite && deleted.len() == former_count {
+                continue;
+            }
+            merged.deleted_rows += (deleted.len() - former_count) as u64;
+            // The new delete file repeats the old positions, so that a data file has only one.
+            removed
+                .extend(delete_index.own_files(entry).iter().map(|deletes| deletes.file.file_path.clone()));
+            let has_rows_left = (deleted.len() as u64) < file.record_count;
+            if has_rows_left && !must_rewrite {
+                added.push(write_positions(table, layout, file, &deleted)?);
+                continue;
+            }
+            if has_rows_left {
+                self.projection.copy(file, &deleted, output)?;
+                merged.rewritten_files += 1;
+            }
+            removed.insert(file.file_path.clone());
+        }
+        if files.data.iter().all(|entry| removed.contains(&entry.file.file_path)) {
+            removed.extend(files.deletes.iter().map(|entry| entry.file.file_path.clone()));
+        }
+        Ok(())
     }
 
-    /// Returns the positions of a file's live rows whose key has changed, and loads those in `base_rows`.
-    fn find_changed_rows(
-        &self,
-        file: &DataFile,
-        deleted: &[u64],
-        base_rows: &mut HashMap<&Key, Option<Vec<Cell<'static>>>>,
-    ) -> Result<Vec<u64>> {
-        let Projection { table, layout, .. } = self.projection;
-        let reader = DataReader::open(table.io(), file)?;
-        let columns =
-            self.key_cells.iter().map(|index| reader.column(&layout.fields[*index], table.metadata()));
-        let (mut positions, mut base_keys, mut key) = (Vec::new(), HashMap::new(), Key::new());
-        reader.for_each_row(
-            &columns.collect::<Result<Vec<_>>>()?,
-            |_| true,
-            |position, cells| {
-                key.clear();
-                key.extend(cells.iter().filter_map(literal));
-                let (is_changed, is_base) =
-                    (self.changes.rows.contains_key(&key), base_rows.contains_key(&key));
-                if (is_changed || is_base) && deleted.binary_search(&position).is_err() {
-                    positions.extend(is_changed.then_some(position));
-                    base_keys.extend(is_base.then(|| (position, key.clone())));
-                }
-                Ok(())
-            },
-        )?;
-        if !base_keys.is_empty() {
-            let base_positions: HashSet<_> = base_keys.keys().copied().collect();
-            let has_base =
-                |group: std::ops::Range<u64>| base_positions.iter().any(|position| group.contains(position));
-            self.projection.read(
-                &reader,
-                has_base,
-                |position| base_positions.contains(&position),
-                |position, cells| {
-                    if let Some(base) = base_rows.get_mut(&base_keys[&position]) {
-                        *base = Some(cells.to_vec());
-                    }
-                    Ok(())
+    /// Returns the positions of a file's rows that a truncate removes.
+    fn truncated_rows(&self, file: &DataFile) -> Result<Vec<u64>> {
+        let mut positions = Vec::new();
+        if !self.changes.truncates.is_empty() {
+            read_versions(
+                &DataReader::open(self.projection.table.io(), file)?,
+                |_| true,
+                |position, version| {
+                    positions.extend(self.changes.is_truncated(version).then_some(position));
                 },
             )?;
         }
         Ok(positions)
+    }
+
+    /// Loads those of a file's rows that are in `base_rows`.
+    fn read_base_rows(&self, file: &DataFile, rows: &[&Match], base_rows: &mut BaseRows) -> Result<()> {
+        let mut rows: Vec<_> = rows.iter().filter(|row| base_rows.contains_key(&row.key)).collect();
+        if rows.is_empty() {
+            return Ok(());
+        }
+        rows.sort_unstable_by_key(|row| row.position);
+        let positions: Vec<_> = rows.iter().map(|row| row.position).collect();
+        let reader = DataReader::open(self.projection.table.io(), file)?;
+        let (is_wanted, mut rows) = (|position| positions.binary_search(&position).is_ok(), rows.into_iter());
+        self.projection.read(
+            &reader,
+            |group| overlaps(&positions, &group),
+            is_wanted,
+            |_, cells| {
+                if let Some(base) = rows.next().and_then(|row| base_rows.get_mut(&row.key)) {
+                    *base = Some(cells.to_vec());
+                }
+                Ok(())
+            },
+        )
     }
 }
 

@@ -1,8 +1,8 @@
 //! Apache Iceberg tables in a directory or an S3 bucket.
 //!
 //! A [`Catalog`] finds and creates [`Table`]s. A [`TableWriter`] appends rows or, for a table with a key,
-//! applies changes. Each of its commits is one snapshot, and stores the offsets of the input in the table's
-//! properties in the same step, which makes delivery exactly-once.
+//! applies changes. Each of its commits is one snapshot, and stores the offsets of the input in the
+//! same step, which makes delivery exactly-once. A rollback takes them back too.
 //!
 //! Changed rows become position deletes, which every engine reads; equality deletes would be cheaper to
 //! write, but `PyIceberg` cannot read them. [`Table::compact`] applies the deletes and merges small files, and
@@ -18,26 +18,31 @@ mod compact;
 mod convert;
 mod data_reader;
 mod data_writer;
+mod deleted_keys;
 mod deletes;
 mod evolution;
 mod expire;
 mod file_io;
 mod file_name;
+mod history;
+mod key_index;
 mod layout;
 mod merge;
+mod state;
 mod table;
 mod writer;
 
 use fault::{FailureReason, Fault, FaultKind};
 
 pub use catalog::{Catalog, CatalogOptions, RestLogin, RestOptions};
+pub use change_set::Key;
 pub use compact::Compaction;
 pub use evolution::TableDefinition;
 pub use expire::Expiration;
 pub use file_io::FileIo;
 pub use layout::column_type;
 pub use table::{ScanFile, Table};
-pub use writer::{Committed, RowChange, TableWriter};
+pub use writer::{ChangeState, Committed, KeyWrite, StoredKey, TableWriter};
 
 /// An error from reading or writing an Iceberg table.
 #[derive(Debug, thiserror::Error)]

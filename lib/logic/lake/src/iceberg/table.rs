@@ -13,21 +13,18 @@ use super::catalog::{Catalog, Version};
 use super::data_reader::DataReader;
 use super::deletes::DeleteIndex;
 use super::file_name::Owner;
-use super::{FileIo, Result, corrupt, unsupported};
+use super::state::{LOST_PREFIX, OFFSETS_PREFIX};
+use super::{FileIo, Result, TableWriter, corrupt, unsupported};
 use crate::CommittedOffsets;
 
 /// The property that names the topic for which a table was created.
 pub(super) const TOPIC_PROPERTY: &str = "bareplane.topic";
 
-/// The prefix of the properties that hold the committed offsets of each input. Unlike a snapshot's summary,
-/// they outlive the expiry of snapshots, whichever engine runs it.
-pub(super) const OFFSETS_PREFIX: &str = "bareplane.offsets.";
-
 /// An Iceberg table, at the version that was last loaded or committed.
 pub struct Table {
     pub(super) catalog: Catalog,
     name: String,
-    pub(super) version: Version,
+    pub(super) version: Arc<Version>,
     /// The live entries of the current snapshot's manifests, by URI. Manifests never change.
     manifest_cache: RefCell<HashMap<String, Arc<[ManifestEntry]>>>,
 }
@@ -51,7 +48,18 @@ pub struct ScanFile {
 
 impl Table {
     pub(super) fn new(catalog: Catalog, name: &str, version: Version) -> Self {
-        Self { catalog, name: name.to_owned(), version, manifest_cache: RefCell::default() }
+        Self { catalog, name: name.to_owned(), version: version.into(), manifest_cache: RefCell::default() }
+    }
+
+    /// Returns another handle of this version, which takes the cached manifests along.
+    pub(super) fn copy(&self) -> Self {
+        let manifest_cache = self.manifest_cache.take().into();
+        Self {
+            catalog: self.catalog.clone(),
+            name: self.name.clone(),
+            version: Arc::clone(&self.version),
+            manifest_cache,
+        }
     }
 
     /// Returns the table's name in its catalog.
@@ -100,20 +108,71 @@ impl Table {
     /// Returns the offsets that the table holds of each input: a topic's partition, or a named source.
     ///
     /// # Errors
-    /// Fails if one of the properties is corrupt.
+    /// Fails if the table's state is corrupt.
     pub fn offsets(&self) -> Result<BTreeMap<String, CommittedOffsets>> {
-        let properties = self.metadata().properties.iter();
-        let parse = |(key, json): (&String, &String)| {
-            let input = key.strip_prefix(OFFSETS_PREFIX)?.to_owned();
-            let offsets =
-                serde_json::from_str(json).map_err(|error| corrupt(&format!("the property {key}"), error));
-            Some(offsets.map(|offsets| (input, offsets)))
-        };
-        properties.filter_map(parse).collect()
+        self.state()?.offsets(OFFSETS_PREFIX)
+    }
+
+    /// Returns the offsets that inputs had before a rollback took rows of them away. If an input still has these
+    /// offsets, it is unknown which of its rows are left.
+    ///
+    /// # Errors
+    /// Fails if the table's state is corrupt.
+    pub fn lost_offsets(&self) -> Result<BTreeMap<String, CommittedOffsets>> {
+        self.state()?.offsets(LOST_PREFIX)
+    }
+
+    /// Whether the table has no data file.
+    ///
+    /// # Errors
+    /// Fails if the manifest list cannot be read.
+    pub fn is_empty(&self) -> Result<bool> {
+        Ok(self.current_manifests()?.iter().all(|manifest| manifest.live_file_count() == Some(0)))
+    }
+
+    /// Returns the columns by which the current snapshot is read. A rollback keeps the table's schema, so a column
+    /// whose type was changed in between has its values under its former field.
+    ///
+    /// # Errors
+    /// Fails if the table's state is corrupt.
+    pub fn readable_schema(&self) -> Result<iceberg_spec::Schema> {
+        let mut schema = self.metadata().schema().clone();
+        for former in self.state()?.rollback.into_iter().flat_map(|rollback| rollback.replaced_fields) {
+            if let Some(field) = schema.fields.iter_mut().find(|field| field.name == former.name) {
+                *field = former;
+            }
+        }
+        Ok(schema)
+    }
+
+    /// Completes a rollback: rewrites the files whose columns have got a new field ID since, and stores the state of
+    /// the current snapshot in the properties. Returns the number of those files.
+    ///
+    /// # Errors
+    /// Fails if a file cannot be read or written.
+    pub fn complete_rollback(&mut self, target_bytes: u64) -> Result<u64> {
+        let Some(rollback) = self.state()?.rollback else { return Ok(0) };
+        if !rollback.replaced_fields.is_empty() {
+            let rewritten_files =
+                TableWriter::restore_columns(self.copy(), &rollback.replaced_fields, target_bytes)?;
+            return self.refresh().map(|()| rewritten_files);
+        }
+        self.commit_updates(|table| {
+            let state = table.state()?;
+            let updates = state
+                .rollback
+                .as_ref()
+                .map(|rollback| state.updates(table.metadata(), rollback.sequence_number));
+            Ok(updates.unwrap_or_default())
+        })?;
+        Ok(0)
     }
 
     /// Loads the current version.
     pub(super) fn refresh(&mut self) -> Result<()> {
+        if self.catalog.backend.is_current(&self.name, &self.version)? {
+            return Ok(());
+        }
         let current = self.catalog.backend.load(&self.name)?;
         let Some(current) =
             current.filter(|current| current.metadata.table_uuid == self.metadata().table_uuid)
@@ -122,7 +181,7 @@ impl Table {
                 FailureReason::unavailable("conflict", "the table was dropped during this run").into()
             );
         };
-        self.version = current;
+        self.version = current.into();
         Ok(())
     }
 

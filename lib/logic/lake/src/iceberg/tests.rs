@@ -103,8 +103,28 @@ fn offsets(input: &str, to: u64) -> BTreeMap<String, CommittedOffsets> {
     [(input.to_owned(), CommittedOffsets { to, ..CommittedOffsets::default() })].into()
 }
 
-fn update<'a>(old_row: &'a str, row: &'a str, unchanged: &'a [String]) -> RowChange<'a> {
-    RowChange::Upsert { row: row.as_bytes(), old_row: Some(old_row.as_bytes()), unchanged, is_update: true }
+/// Writes a row, or deletes the one with the key `id`. `base` is the key of the row that has its note.
+fn write(writer: &mut TableWriter, id: u32, version: u32, row: Option<&str>, base: Option<u32>) {
+    let (key, version) = (key(writer, id), Some(version.to_string()));
+    let base = base.map(|id| (self::key(writer, id), vec!["note".to_owned()]));
+    writer.fetch(&[key.clone(), base.clone().map_or(key.clone(), |(key, _)| key)], |_| true).unwrap();
+    writer.write(vec![KeyWrite { key, version, row: row.map(str::to_owned), base }]).unwrap();
+    let state = ChangeState { text: String::new(), latest_version: String::new(), may_replace: |_, _| true };
+    writer.set_change_state(state);
+}
+
+fn key(writer: &TableWriter, id: u32) -> Key {
+    writer.parse_key([Some(&format!(r#"{{"id":{id}}}"#)), None]).unwrap()
+}
+
+/// Makes an earlier snapshot the current one, as `rollback_to_snapshot` does.
+fn roll_back(lake: &Fixture, index: usize) {
+    let plan = |table: &Table| {
+        let [_, set_branch] =
+            table.metadata().updates_for_snapshot(table.metadata().snapshots[index].clone());
+        Ok(vec![set_branch])
+    };
+    lake.table().commit_updates(plan).unwrap();
 }
 
 #[test]
@@ -131,20 +151,90 @@ fn an_update_moves_a_row_between_partitions_and_keys_with_its_unchanged_values()
             r#"{"id":3,"city":"Oslo"}"#,
         ],
     );
-    let (mut writer, note) = (lake.writer(), ["note".to_owned()]);
-    writer.apply(update(r#"{"id":1}"#, r#"{"id":7,"city":"Rome"}"#, &note)).unwrap();
-    writer.apply(update("{}", r#"{"id":7,"city":"Bern"}"#, &note)).unwrap();
+    let mut writer = lake.writer();
+    write(&mut writer, 7, 1, Some(r#"{"id":7,"city":"Rome"}"#), Some(1));
+    write(&mut writer, 7, 5, Some(r#"{"id":7,"city":"Bern"}"#), Some(7));
     writer.push(br#"{"id":1,"city":"Oslo","note":"new"}"#).unwrap().unwrap();
-    writer.apply(RowChange::Delete(br#"{"id":2,"gone":true}"#)).unwrap();
-    writer.apply(update("{}", r#"{"id":9,"city":"Oslo"}"#, &note)).unwrap();
-    assert_eq!(writer.apply(RowChange::Delete(b"{}")).unwrap_err().reason, "the key is missing or null");
-    let committed = writer.commit(offsets("b", 1)).unwrap();
-    assert_eq!((committed.deleted_rows, committed.incomplete_rows), (2, 1));
-    assert_eq!(lake.rows(), ["1 Oslo new", "3 Oslo Null", "7 Bern long", "9 Oslo Null"]);
-    writer.apply(RowChange::Truncate).unwrap();
+    write(&mut writer, 2, 3, None, None);
+    assert_eq!(writer.parse_key([Some("{}"), None]).unwrap_err().reason, "the key is missing or null");
+    assert_eq!(writer.commit(offsets("b", 1)).unwrap().deleted_rows, 2);
+    assert_eq!(lake.rows(), ["1 Oslo new", "3 Oslo Null", "7 Bern long"]);
+    writer.truncate(|version| version < "4");
     writer.push(br#"{"id":3,"city":"Rome"}"#).unwrap().unwrap();
-    assert_eq!(writer.commit(offsets("b", 2)).unwrap().deleted_rows, 4);
-    assert_eq!(lake.rows(), ["3 Rome Null"]);
+    assert_eq!(writer.commit(offsets("b", 2)).unwrap().deleted_rows, 2);
+    assert_eq!(lake.rows(), ["3 Rome Null", "7 Bern long"]);
+}
+
+#[test]
+fn versions_outlive_compaction_and_expiry_and_follow_a_rollback() {
+    let lake = Fixture::new(r#"{"id":"int"}"#, &["id"], &[]);
+    let versions = || {
+        let mut writer = lake.writer();
+        let keys = [1, 2, 3].map(|id| key(&writer, id));
+        let found = writer.fetch(&keys, |_| true).unwrap();
+        keys.map(|key| found.get(&key).map(|stored| (stored.version.clone().unwrap(), stored.has_row)))
+    };
+    let mut writer = lake.writer();
+    for (version, id, row) in
+        [(1, 1, Some(r#"{"id":1}"#)), (2, 2, Some(r#"{"id":2}"#)), (3, 3, None), (4, 9, None), (5, 1, None)]
+    {
+        write(&mut writer, id, version, row, None);
+        writer.commit(offsets("a", version.into())).unwrap();
+    }
+    let stored = |version: &str, has_row| Some((version.to_owned(), has_row));
+    assert_eq!(versions(), [stored("5", false), stored("2", true), stored("3", false)]);
+    roll_back(&lake, 3);
+    lake.table().compact(TARGET_BYTES, || false).unwrap();
+    lake.table().expire(Some(0), now_ms() + 9 * DAY_MS).unwrap();
+    assert_eq!(versions(), [stored("1", true), stored("2", true), stored("3", false)]);
+    assert_eq!(
+        (lake.table().offsets().unwrap(), lake.table().lost_offsets().unwrap()),
+        (offsets("a", 4), offsets("a", 5))
+    );
+}
+
+#[test]
+fn a_rollback_keeps_the_values_of_a_replaced_column_and_stops_a_running_writer() {
+    let lake = Fixture::new(r#"{"n":"int"}"#, &[], &[]);
+    lake.load("a", &[r#"{"n":12}"#]);
+    let mut writer = lake.writer();
+    writer.widen(&schema(r#"{"n":"decimal(22,1)"}"#), &SourceTypes::default()).unwrap().unwrap();
+    writer.commit(offsets("a", 2)).unwrap();
+    roll_back(&lake, 0);
+    assert_eq!(writer.commit(offsets("a", 3)).unwrap_err().kind(), FaultKind::Unavailable);
+    assert_eq!(lake.table().readable_schema().unwrap().fields[0].id, 1);
+    assert_eq!(lake.table().complete_rollback(TARGET_BYTES).unwrap(), 1);
+    assert_eq!((lake.rows(), lake.table().offsets().unwrap()), (vec!["120d".to_owned()], offsets("a", 1)));
+}
+
+#[test]
+fn appending_writers_of_one_input_both_commit() {
+    let lake = Fixture::new(r#"{"a":"int"}"#, &[], &[]);
+    let mut writers = [lake.writer(), lake.writer()];
+    for (index, to) in [(0, 3), (1, 5), (0, 4), (1, 6)] {
+        writers[index].set_appending();
+        writers[index].commit(offsets("x", to)).unwrap();
+    }
+    assert_eq!(lake.table().offsets().unwrap(), offsets("x", 10));
+}
+
+#[test]
+fn frequent_commits_keep_few_versions_and_snapshots_and_a_slow_writer_loses_nothing() {
+    let lake = Fixture::new(r#"{"a":"int"}"#, &[], &[]);
+    let updates = [("bareplane.history.recent-snapshots".to_owned(), "5".to_owned())].into();
+    let update = iceberg_spec::Update::SetProperties { updates };
+    lake.table().commit_updates(|_| Ok(vec![update.clone()])).unwrap();
+    let stale = lake.table();
+    for number in 0..30 {
+        lake.load(&number.to_string(), &[r#"{"a":1}"#]);
+    }
+    assert!(stale.catalog.backend.commit("t", &stale.version, &[update]).unwrap().is_none());
+    let files = std::fs::read_dir(lake.directory.path().join("t/metadata")).unwrap();
+    assert_eq!(files.filter(|file| file.as_ref().unwrap().path().extension().unwrap() == "json").count(), 11);
+    // The first snapshot, the six latest, and another if a new hour has begun.
+    assert!((7..=8).contains(&lake.table().metadata().snapshots.len()));
+    lake.table().expire(None, now_ms() + 4 * DAY_MS).unwrap();
+    assert_eq!(lake.rows().len(), 30);
 }
 
 #[test]
@@ -183,7 +273,7 @@ fn compaction_does_not_bring_back_a_row_that_was_deleted_meanwhile() {
     lake.load("a", &[r#"{"id":1,"p":1}"#, r#"{"id":2,"p":1}"#, r#"{"id":3,"p":2}"#]);
     lake.load("b", &[r#"{"id":4,"p":1}"#, r#"{"id":5,"p":2}"#]);
     let (mut stale, mut writer) = (lake.table(), lake.writer());
-    writer.apply(RowChange::Delete(br#"{"id":1}"#)).unwrap();
+    write(&mut writer, 1, 1, None, None);
     writer.commit(offsets("c", 1)).unwrap();
     let first = stale.compact(TARGET_BYTES, || false).unwrap();
     assert_eq!((first.removed_files, first.added_files.len(), first.conflicts), (2, 1, 1));

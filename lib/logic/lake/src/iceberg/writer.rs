@@ -1,46 +1,33 @@
 //! Collects the rows and changes of the next snapshot, and commits them with the offsets of their input.
 
+mod keyed;
+
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use fault::FailureReason;
 use iceberg_spec::{Content, DataFile, Field, Update};
-use ndjson::Value;
 use pipeline::Partition;
 use values::time::TimestampParser;
 
-use super::change_set::{ChangeSet, Key};
-use super::convert::{convert, into_owned, observe_number};
+pub use keyed::{ChangeState, KeyWrite, StoredKey};
+
+use super::change_set::ChangeSet;
+use super::convert::{convert, observe_number};
 use super::data_writer::{DataWriter, discard};
-use super::layout::{Layout, literal};
+use super::key_index::{KeyIndex, with_versions};
+use super::layout::Layout;
 use super::merge::{Merge, Merged, Projection};
-use super::table::OFFSETS_PREFIX;
-use super::{Error, Result, Table, corrupt, evolution, unsupported};
+use super::state::{CHANGES, DELETED_KEYS, LATEST_VERSION, LOST_PREFIX, OFFSETS_PREFIX, State};
+use super::{Error, Result, Table, corrupt, deleted_keys, evolution, unsupported};
 use crate::cell::Cell;
 use crate::{CommittedOffsets, InvalidRow, NumberRange, Schema, SourceTypes, Widening};
 
+/// The property with the field IDs of a key that the schema cannot have, because its columns may be null.
+const KEY_PROPERTY: &str = "bareplane.key";
+
 /// The size of the changes in memory at which a commit is due.
 const MAX_CHANGE_BYTES: usize = 128 << 20;
-
-/// A change to a table with a key. Rows are JSON objects.
-#[derive(Clone, Copy, Debug)]
-pub enum RowChange<'a> {
-    /// Inserts a row, or replaces the one with its key.
-    Upsert {
-        /// The new row.
-        row: &'a [u8],
-        /// The row from which the `unchanged` values come, if its key may be another.
-        old_row: Option<&'a [u8]>,
-        /// The columns that keep their values.
-        unchanged: &'a [String],
-        /// Whether `old_row` is deleted if it has another key.
-        is_update: bool,
-    },
-    /// Deletes the row with the key of this one.
-    Delete(&'a [u8]),
-    /// Deletes all rows.
-    Truncate,
-}
 
 /// What a commit has done.
 #[derive(Debug)]
@@ -51,8 +38,6 @@ pub struct Committed {
     pub files: Vec<DataFile>,
     /// The number of stored rows that were deleted or replaced.
     pub deleted_rows: u64,
-    /// The number of updates that left out values which no stored row has. Those values are null.
-    pub incomplete_rows: u64,
     /// The number of files that were rewritten, because a column got a type that Iceberg cannot promote to.
     pub rewritten_files: u64,
 }
@@ -60,8 +45,11 @@ pub struct Committed {
 /// Writes to one table. After an error it must not be used again.
 pub struct TableWriter {
     table: Table,
+    state: State,
     /// The offsets that the table must still have when this writer commits.
     offsets: BTreeMap<String, CommittedOffsets>,
+    /// Whether rows follow those that other writers have added to the same input in the meantime.
+    is_appending: bool,
     layout: Arc<Layout>,
     /// The table's schema and highest field ID, from which `layout` was derived.
     base_schema: iceberg_spec::Schema,
@@ -73,6 +61,8 @@ pub struct TableWriter {
     /// Appended files that were finished when the schema changed.
     staged: Vec<DataFile>,
     changes: ChangeSet,
+    index: KeyIndex,
+    change_state: Option<ChangeState>,
     properties: BTreeMap<String, String>,
     /// The numbers that were found in outgrown columns, so that a column is not read again for each bad row.
     held_numbers: HashMap<String, NumberRange>,
@@ -91,8 +81,10 @@ impl TableWriter {
         table.check_writable()?;
         let (metadata, schema) = (table.metadata(), table.metadata().schema());
         let layout = Arc::new(Layout::new(schema.clone(), evolution::spec_for(metadata, partitioning)?)?);
-        let table_key: Option<Vec<_>> =
-            schema.identifier_field_ids.iter().map(|id| Some(schema.field(*id)?.name.clone())).collect();
+        let names = |ids: &[i32]| {
+            ids.iter().map(|id| Some(schema.field(*id)?.name.clone())).collect::<Option<Vec<_>>>()
+        };
+        let table_key = names(&schema.identifier_field_ids);
         let table_key = table_key.ok_or_else(|| unsupported("the table's key is inside a nested column"))?;
         let is_same_key = key.len() == table_key.len() && key.iter().all(|name| table_key.contains(name));
         if !key.is_empty() && !table_key.is_empty() && !is_same_key {
@@ -103,21 +95,30 @@ impl TableWriter {
             ))
             .into());
         }
-        let key_ids = evolution::key_field_ids(schema, if key.is_empty() { &table_key } else { key })?;
+        let stored_ids =
+            metadata.properties.get(KEY_PROPERTY).and_then(|ids| serde_json::from_str::<Vec<_>>(ids).ok());
+        let stored_key = stored_ids.and_then(|ids| names(&ids)).unwrap_or_default();
+        let chosen =
+            [key, &table_key, &stored_key].into_iter().find(|key| !key.is_empty()).unwrap_or_default();
+        let key_ids = evolution::key_field_ids(schema, chosen)?;
+        let key_property = (table_key.is_empty() && chosen != stored_key)
+            .then(|| (KEY_PROPERTY.to_owned(), serde_json::Value::from(&key_ids[..]).to_string()));
+        let state = table.state()?;
         Ok(Self {
-            offsets: table.offsets()?,
+            offsets: state.offsets(OFFSETS_PREFIX)?,
+            state,
+            is_appending: false,
             base_schema: schema.clone(),
             base_last_column_id: metadata.last_column_id,
             last_column_id: metadata.last_column_id,
-            key_cells: key_ids
-                .iter()
-                .filter_map(|id| layout.fields.iter().position(|field| field.id == *id))
-                .collect(),
+            key_cells: cells_of(&layout, &key_ids),
             target_bytes,
             appended: DataWriter::new(&table, &layout, target_bytes),
             staged: Vec::new(),
             changes: ChangeSet::default(),
-            properties: BTreeMap::new(),
+            index: KeyIndex::default(),
+            change_state: None,
+            properties: key_property.into_iter().collect(),
             held_numbers: HashMap::new(),
             cells: Vec::new(),
             timestamps: TimestampParser::default(),
@@ -136,9 +137,9 @@ impl TableWriter {
         self.layout.columns.schema()
     }
 
-    /// Returns the names of the key columns; empty if rows are only appended.
-    pub fn key(&self) -> impl Iterator<Item = &str> {
-        self.key_cells.iter().map(|index| &*self.layout.fields[*index].name)
+    /// Lets each commit add its rows after those that other writers have added to the same input in the meantime.
+    pub fn set_appending(&mut self) {
+        self.is_appending = true;
     }
 
     /// Returns whether the rows have reached the target size or the memory limit, so that a commit is due.
@@ -155,12 +156,7 @@ impl TableWriter {
     #[inline]
     pub fn push(&mut self, row: &[u8]) -> Result<std::result::Result<(), InvalidRow>> {
         if !self.key_cells.is_empty() {
-            return Ok(self.apply(RowChange::Upsert {
-                row,
-                old_row: None,
-                unchanged: &[],
-                is_update: false,
-            }));
+            return Ok(self.upsert(row));
         }
         let mut cells: Vec<Cell> = std::mem::take(&mut self.cells);
         cells.resize(self.layout.fields.len(), Cell::Null);
@@ -173,75 +169,11 @@ impl TableWriter {
         outcome
     }
 
-    /// Applies a change. The table must have a key.
-    ///
-    /// # Errors
-    /// Returns the reason if a row is invalid or lacks its key. Nothing has changed then.
-    pub fn apply(&mut self, change: RowChange) -> std::result::Result<(), InvalidRow> {
-        if self.key_cells.is_empty() {
-            return Err(InvalidRow { field: None, reason: "a change needs a table with a key".to_owned() });
-        }
-        match change {
-            RowChange::Truncate => self.changes.truncate(),
-            RowChange::Delete(row) => self.changes.delete(self.parse_key(row)?),
-            RowChange::Upsert { row, old_row, unchanged, is_update } => {
-                let mut unchanged: Vec<_> =
-                    unchanged.iter().filter_map(|name| self.schema().position(name)).collect();
-                let mut cells = vec![Cell::Null; self.layout.fields.len()];
-                self.layout.parse_row(row, &mut cells, &unchanged, &mut self.timestamps)?;
-                let mut cells: Vec<_> = cells.into_iter().map(into_owned).collect();
-                let old_cells = old_row.map(|old_row| self.key_cells_of(old_row)).transpose()?;
-                // A long key that did not change is only in the old row.
-                for (index, old_cell) in self.key_cells.iter().zip(old_cells.iter().flatten()) {
-                    if unchanged.contains(index) {
-                        cells[*index] = into_owned(old_cell.clone());
-                    }
-                }
-                unchanged.retain(|index| !self.key_cells.contains(index));
-                let key = self.key_from(self.key_cells.iter().map(|index| &cells[*index]))?;
-                // An old row without the key tells that the key has not changed.
-                let old_key = old_cells.and_then(|old_cells| self.key_from(old_cells.iter()).ok());
-                let is_moved = is_update && old_key.as_ref().is_some_and(|old_key| *old_key != key);
-                self.changes.upsert(key, cells, old_key.as_ref(), unchanged);
-                if let Some(old_key) = old_key.filter(|_| is_moved) {
-                    self.changes.delete(old_key);
-                }
-            }
-        }
-        Ok(())
-    }
-
-    fn parse_key(&self, row: &[u8]) -> std::result::Result<Key, InvalidRow> {
-        self.key_from(self.key_cells_of(row)?.iter())
-    }
-
-    /// Parses the key columns of a row, and ignores its other fields.
-    fn key_cells_of<'a>(&self, row: &'a [u8]) -> std::result::Result<Vec<Cell<'a>>, InvalidRow> {
-        let mut values = vec![Value::Missing; self.key_cells.len()];
-        ndjson::for_each_field(row, |name, value| {
-            let name = name.decode();
-            if let Some(position) = self.key().position(|key_name| key_name == name) {
-                values[position] = value;
-            }
-        })?;
-        let parse = |(index, value): (&usize, Value<'a>)| {
-            Cell::from_json(value, self.layout.column_type(*index))
-                .map_err(|reason| InvalidRow { field: Some(self.layout.fields[*index].name.clone()), reason })
-        };
-        self.key_cells.iter().zip(values).map(parse).collect()
-    }
-
-    fn key_from<'a>(
-        &self,
-        cells: impl Iterator<Item = &'a Cell<'a>>,
-    ) -> std::result::Result<Key, InvalidRow> {
-        let value = |(name, cell): (&str, &Cell)| {
-            literal(cell).ok_or_else(|| InvalidRow {
-                field: Some(name.to_owned()),
-                reason: "the key is missing or null".to_owned(),
-            })
-        };
-        self.key().zip(cells).map(value).collect()
+    /// Whether [`Self::widen_for`] would try to change the type of a column.
+    pub fn would_retype(&self, row: &[u8], source: &SourceTypes) -> bool {
+        self.schema().widening(row, &[], source).is_some_and(|Widening { schema, outgrown }| {
+            !outgrown.is_empty() || !schema.columns().starts_with(self.schema().columns())
+        })
     }
 
     /// Adds and widens columns so that a row fits, preferring the types of its source. Returns whether the
@@ -286,7 +218,7 @@ impl TableWriter {
             let projection = Projection { table: &self.table, layout: &self.layout, replaced: &replaced };
             files.iter().try_for_each(|file| projection.observe_numbers(file, index, &mut range))?;
         }
-        for cell in self.changes.rows.values().filter_map(|state| state.row.as_ref()?.cells.get(index)) {
+        for cell in self.changes.keys.values().filter_map(|state| state.row.as_ref()?.cells.get(index)) {
             observe_number(cell, self.layout.column_type(index), &mut range);
         }
         Ok(range)
@@ -333,7 +265,7 @@ impl TableWriter {
         for (index, field) in &replaced {
             let (from, to) = (self.layout.column_type(*index), layout.column_type(*index));
             let mut cells =
-                self.changes.rows.values_mut().filter_map(|state| state.row.as_mut()?.cells.get_mut(*index));
+                self.changes.keys.values_mut().filter_map(|state| state.row.as_mut()?.cells.get_mut(*index));
             cells.try_for_each(|cell| convert(cell, &field.name, from, to))?;
         }
         (self.layout, self.last_column_id) = (layout, last_column_id);
@@ -347,79 +279,155 @@ impl TableWriter {
     /// Fails with [`Error::Fenced`] if another writer has committed rows of one of these inputs. After any
     /// error the commit may have succeeded all the same: the table's offsets tell.
     pub fn commit(&mut self, offsets: BTreeMap<String, CommittedOffsets>) -> Result<Committed> {
+        let committed = self.commit_replacing(&offsets, &replaced_fields(&self.base_schema, &self.layout))?;
+        self.offsets.extend(offsets);
+        Ok(committed)
+    }
+
+    /// Moves the values of former fields into the current fields of their names. Returns the number of rewritten files.
+    pub(super) fn restore_columns(table: Table, former_fields: &[Field], target_bytes: u64) -> Result<u64> {
+        let mut writer = Self::new(table, &[], &[], target_bytes)?;
+        let former =
+            iceberg_spec::Schema { fields: former_fields.to_vec(), ..iceberg_spec::Schema::default() };
+        let replaced = replaced_fields(&former, &writer.layout);
+        Ok(writer.commit_replacing(&BTreeMap::new(), &replaced)?.rewritten_files)
+    }
+
+    fn commit_replacing(
+        &mut self,
+        offsets: &BTreeMap<String, CommittedOffsets>,
+        replaced: &HashMap<usize, Field>,
+    ) -> Result<Committed> {
         self.staged.extend(self.appended.finish()?);
-        let encode = |(input, offsets): (&String, &CommittedOffsets)| {
-            let json = serde_json::to_string(offsets).map_err(|error| corrupt(input, error))?;
-            Ok((format!("{OFFSETS_PREFIX}{input}"), json))
-        };
-        let mut properties: BTreeMap<_, _> = offsets.iter().map(encode).collect::<Result<_>>()?;
-        properties.append(&mut self.properties);
-        let replaced = replaced_fields(&self.base_schema, &self.layout);
-        let is_evolved = self.layout.schema.fields != self.base_schema.fields;
+        let key_fields = self.key_fields();
+        if !self.changes.is_reset && !self.changes.keys.is_empty() {
+            self.refresh()?;
+            self.index.extend(&self.table, &key_fields, self.changes.keys.keys())?;
+        }
+        let has_versions = self.change_state.is_some() || self.state.values.contains_key(CHANGES);
+        let file_layout = if has_versions { with_versions(&self.layout)? } else { Arc::clone(&self.layout) };
         // From here on the files are never removed, because a commit may have named them.
         let staged = std::mem::take(&mut self.staged);
         let (mut outcome, mut files) = (Merged::default(), Vec::new());
-        let snapshot = self.table.commit_snapshot(|table| {
-            let (stored_offsets, metadata) = (table.offsets()?, table.metadata());
-            if let Some(input) =
-                offsets.keys().find(|input| stored_offsets.get(*input) != self.offsets.get(*input))
-            {
-                return Err(Error::Fenced(input.clone()));
-            }
-            let is_unchanged = metadata.schema().fields == self.base_schema.fields
-                && metadata.last_column_id == self.base_last_column_id;
-            let is_same_spec =
-                metadata.spec(self.layout.spec.spec_id).is_none_or(|spec| *spec == self.layout.spec);
-            if !is_same_spec
-                || !(is_unchanged || !is_evolved && is_readable_as(&self.layout.schema, metadata.schema()))
-            {
-                return Err(FailureReason::unavailable(
-                    "conflict",
-                    "another writer has changed the table's columns",
-                )
-                .into());
-            }
-            let projection = Projection { table, layout: &self.layout, replaced: &replaced };
-            outcome = Merge {
-                projection,
-                changes: &self.changes,
-                key_cells: &self.key_cells,
-                target_bytes: self.target_bytes,
-            }
-            .run()?;
+        let mut committing = self.table.copy();
+        let snapshot = committing.commit_snapshot(|table| {
+            let state = self.next_state(table, offsets)?;
+            let mut updates = self.schema_updates(table)?;
+            let projection = Projection { table, layout: &file_layout, replaced };
+            let (changes, index, target_bytes) = (&self.changes, &self.index, self.target_bytes);
+            outcome = Merge { projection, changes, key_fields: &key_fields, index, target_bytes }.run()?;
             let mut transaction = std::mem::take(&mut outcome.transaction);
             transaction.added.extend(staged.iter().cloned());
             files = transaction.added.iter().filter(|file| file.content == Content::Data).cloned().collect();
-            transaction.updates = evolution::updates_for(
-                is_evolved.then_some(&self.layout.schema),
-                &self.layout.spec,
-                metadata,
-                self.last_column_id,
+            updates.extend(
+                (!self.properties.is_empty())
+                    .then(|| Update::SetProperties { updates: self.properties.clone() }),
             );
-            transaction.updates.push(Update::SetProperties { updates: properties.clone() });
+            (transaction.updates, transaction.state) = (updates, state);
             Ok(Some(transaction))
         })?;
+        self.table = committing;
         let snapshot = snapshot.ok_or_else(|| {
             corrupt(self.table.name(), "the catalog accepted a snapshot, but does not list it")
         })?;
-        self.offsets.extend(offsets);
-        self.changes = ChangeSet::default();
+        self.state = self.table.state()?;
+        (self.changes, self.index, self.change_state, self.properties) = Default::default();
         (self.base_schema, self.base_last_column_id) = (self.layout.schema.clone(), self.last_column_id);
-        let Merged { deleted_rows, incomplete_rows, rewritten_files, .. } = outcome;
+        let Merged { deleted_rows, rewritten_files, .. } = outcome;
         Ok(Committed {
             sequence_number: snapshot.sequence_number.cast_unsigned(),
             files,
             deleted_rows,
-            incomplete_rows,
             rewritten_files,
         })
     }
+
+    /// Returns the updates that give a version of the table this writer's columns and partitioning.
+    fn schema_updates(&self, table: &Table) -> Result<Vec<Update>> {
+        let (metadata, schema) = (table.metadata(), &self.layout.schema);
+        let is_evolved = *schema != self.base_schema;
+        let is_unchanged = metadata.schema().fields == self.base_schema.fields
+            && metadata.last_column_id == self.base_last_column_id;
+        let is_same_spec =
+            metadata.spec(self.layout.spec.spec_id).is_none_or(|spec| *spec == self.layout.spec);
+        let is_same_key = metadata.schema().identifier_field_ids == self.base_schema.identifier_field_ids;
+        if !is_same_spec
+            || !is_same_key
+            || !(is_unchanged || !is_evolved && is_readable_as(schema, metadata.schema()))
+        {
+            return Err(conflict("another writer has changed the table's columns"));
+        }
+        Ok(evolution::updates_for(
+            is_evolved.then_some(schema),
+            &self.layout.spec,
+            metadata,
+            self.last_column_id,
+        ))
+    }
+
+    /// Returns the state of a version of the table after this commit.
+    fn next_state(&self, table: &Table, offsets: &BTreeMap<String, CommittedOffsets>) -> Result<State> {
+        let mut state = table.state()?;
+        if state.rollback.as_ref().is_some_and(|rollback| !rollback.replaced_fields.is_empty())
+            && !offsets.is_empty()
+        {
+            return Err(conflict(ROLLED_BACK));
+        }
+        let stored_offsets = state.offsets(OFFSETS_PREFIX)?;
+        let end = |offsets: Option<&CommittedOffsets>| offsets.map_or(0, |offsets| offsets.to);
+        for (input, new) in offsets {
+            let (stored, expected, mut new) =
+                (stored_offsets.get(input), self.offsets.get(input), new.clone());
+            if stored != expected && self.is_appending {
+                (new.to, new.identity.lines) = (end(stored) + new.to - end(expected), None);
+            } else if end(stored) < end(expected) {
+                return Err(conflict(ROLLED_BACK));
+            } else if stored != expected {
+                return Err(Error::Fenced(input.clone()));
+            }
+            state.values.insert(format!("{OFFSETS_PREFIX}{input}"), to_json(&new)?);
+            state.values.remove(&format!("{LOST_PREFIX}{input}"));
+        }
+        let Some(changes) = &self.change_state else { return Ok(state) };
+        let (base, stored) =
+            (self.change_state(), state.values.insert(CHANGES.to_owned(), changes.text.clone()));
+        if stored.as_deref() != base && !stored.is_some_and(|stored| (changes.may_replace)(base, &stored)) {
+            return Err(conflict("another writer has applied a truncate or a snapshot"));
+        }
+        let field_ids: Vec<_> = self.key_fields().iter().map(|field| field.id).collect();
+        let deleted = self.changes.keys.iter().filter(|(_, state)| state.row.is_none());
+        let deleted = deleted.filter_map(|(key, state)| {
+            state.version.as_deref().map(|version| (key.to_text(&field_ids), version))
+        });
+        let deleted: Vec<_> = deleted.collect();
+        let mut files = if self.changes.is_reset { Vec::new() } else { deleted_keys::list(&state.values)? };
+        if !deleted.is_empty() {
+            deleted_keys::append(table, &mut files, &deleted, &changes.latest_version)?;
+        }
+        state.values.insert(LATEST_VERSION.to_owned(), changes.latest_version.clone());
+        state.values.insert(DELETED_KEYS.to_owned(), to_json(&files)?);
+        Ok(state)
+    }
+}
+
+const ROLLED_BACK: &str = "the table was rolled back during this run";
+
+fn conflict(reason: &str) -> Error {
+    FailureReason::unavailable("conflict", reason).into()
+}
+
+fn to_json(value: &impl serde::Serialize) -> Result<String> {
+    serde_json::to_string(value).map_err(|error| corrupt("the table's state", error))
 }
 
 impl Drop for TableWriter {
     fn drop(&mut self) {
         discard(self.table.io(), &self.staged);
     }
+}
+
+fn cells_of(layout: &Layout, field_ids: &[i32]) -> Vec<usize> {
+    field_ids.iter().filter_map(|id| layout.fields.iter().position(|field| field.id == *id)).collect()
 }
 
 /// Returns the fields of `old` whose columns have another field ID in `layout`, by their cell.

@@ -4,15 +4,21 @@ use std::collections::BTreeMap;
 
 use cli::{Context, Error};
 use lake::iceberg::{Catalog, Committed, Table, TableDefinition, TableWriter};
-use lake::{CommittedOffsets, InvalidRow, RowIdentity, Schema, SchemaSampler, SourceTypes};
-use message::change::{Decoder, Event, is_change};
+use lake::{CommittedOffsets, InvalidRow, RowIdentity, Schema, SourceTypes};
+use message::change::{Decoder, is_change};
 use pipeline::Partition;
 use streaming_records::LakeFile;
 
+use super::continuity::Continuity;
+use super::inference::{Inferred, declared_schema, infer};
 use super::key_moves::{KeyMoves, Release};
-use super::topic_writer::{Outcome, RowPolicy, TopicWriter, needs_key, with_record_types};
+use super::topic_writer::{NEW_TABLE_HINT, Outcome, RowPolicy, TopicWriter, invalid, needs_key};
+use crate::Args;
 use crate::loader::{CommitTrigger, Loader, RunState};
-use crate::row::{Row, SampleRows};
+use crate::row::{Row, RowOrigin, SampleRows};
+
+/// The number of times in a row that a commit is put off, because a change waits for its old row.
+const MAX_POSTPONEMENTS: u32 = 3;
 
 /// Routes rows to the writers of their topics' tables, and commits them.
 pub(crate) struct IcebergLoader<'a> {
@@ -22,6 +28,8 @@ pub(crate) struct IcebergLoader<'a> {
     topics: Vec<TopicState>,
     pub(super) partitioning: Vec<Partition>,
     pub(super) keeps_changes: bool,
+    is_appending: bool,
+    input_name: String,
 }
 
 #[derive(Default)]
@@ -34,7 +42,11 @@ struct TopicState {
     committed: BTreeMap<String, CommittedOffsets>,
     /// The offsets of the inputs that have uncommitted rows.
     pending: BTreeMap<String, CommittedOffsets>,
+    /// The uncommitted records that were accepted, and those that change no row.
     pending_rows: u64,
+    skipped_rows: u64,
+    postponements: u32,
+    continuity: Continuity,
     partition_count: usize,
     key_moves: KeyMoves,
 }
@@ -42,14 +54,22 @@ struct TopicState {
 impl TopicState {
     /// Drops the uncommitted rows after a failure, so that no later commit claims their offsets.
     fn abandon(&mut self) {
-        (self.writer, self.pending, self.pending_rows) = (None, BTreeMap::new(), 0);
+        (self.writer, self.pending, self.pending_rows, self.skipped_rows) = Default::default();
     }
 }
 
 impl<'a> IcebergLoader<'a> {
-    pub(crate) fn new(run: RunState<'a>, catalog: Catalog) -> Self {
+    pub(crate) fn new(run: RunState<'a>, catalog: Catalog, args: &Args) -> Self {
         let (partitioning, keeps_changes) = (run.job.partition_dirs.clone(), run.job.keeps_changes);
-        Self { run, catalog, topics: Vec::new(), partitioning, keeps_changes }
+        Self {
+            run,
+            catalog,
+            topics: Vec::new(),
+            partitioning,
+            keeps_changes,
+            is_appending: args.append,
+            input_name: args.input.to_string(),
+        }
     }
 
     fn context(&self, topic: &str) -> String {
@@ -70,9 +90,14 @@ impl<'a> IcebergLoader<'a> {
             }
             (table, _) => table,
         };
-        if let Some(table) = table {
+        if let Some(mut table) = table {
+            complete_rollback(&mut table, job.roll.size.bytes).context(self.context(topic))?;
             state.committed = table.offsets().context(self.context(topic))?;
-            state.partition_count = state.committed.len();
+            state.continuity = Continuity::new(&table, &state.committed).context(self.context(topic))?;
+            let is_partition = |input: &str| job.topic.is_none() && input.parse::<u32>().is_ok();
+            state.continuity.check_offsets(&state.committed, is_partition, &self.context(topic))?;
+            state.partition_count =
+                state.committed.keys().filter(|input| input.parse::<u32>().is_ok()).count();
             state.writer = Some(self.open_writer(topic, table)?);
         }
         self.topics.push(state);
@@ -109,44 +134,10 @@ impl<'a> IcebergLoader<'a> {
                 .context(&context)?
                 .map_err(|reason| Error::invalid(&context, reason))?;
         }
+        if self.is_appending && cli::BatchId::current()?.is_none() {
+            writer.set_appending();
+        }
         Ok(TopicWriter::new(writer))
-    }
-
-    /// Infers the columns of the sampled rows, and finds out whether they are change records. The schema is
-    /// `None` if no row has a value.
-    fn infer_schema(
-        &self,
-        topic: &str,
-        sample: &SampleRows,
-    ) -> cli::Result<(Option<Schema>, SourceTypes, bool)> {
-        let (mut decoder, mut has_changes, mut rows) = (Decoder::default(), false, Vec::new());
-        for (_, row) in sample.iter() {
-            if self.keeps_changes || !is_change(row.value) {
-                rows.push(row.value.into());
-                continue;
-            }
-            has_changes = true;
-            if let Ok(Some(Event::Row(change))) = decoder.decode(row.value) {
-                rows.extend(change.after.map(|after| std::borrow::Cow::Owned(after.as_bytes().to_vec())));
-            }
-        }
-        let source_types = with_record_types(self.run.source_types(topic), &decoder);
-        let mut sampler = SchemaSampler::with_source_types(source_types.clone());
-        for row in &rows {
-            // An invalid row is reported when it is written.
-            let _ = sampler.add_row(row);
-        }
-        if sampler.is_empty() {
-            return Ok((None, source_types, has_changes));
-        }
-        let schema =
-            sampler.provisional_schema().map_err(|reason| Error::invalid(self.context(topic), reason))?;
-        // A column's type cannot change cheaply, so one without values and a declared type is added later.
-        let (mut columns, empty_columns) = (schema.columns().to_vec(), schema.empty_columns());
-        columns.retain(|column| {
-            !empty_columns.contains(&column.name) || source_types.get(&column.name).is_some()
-        });
-        Ok((Schema::new(columns).ok(), source_types, has_changes))
     }
 
     /// Moves an input's position past a row. Returns false if the table or this run has the row already.
@@ -165,8 +156,6 @@ impl<'a> IcebergLoader<'a> {
             if let Some(id) = self.run.topic_ids.get(&state.name) {
                 offsets.identity.topic_id = Some(id.clone());
             }
-            state.partition_count =
-                state.partition_count.max(partition.parse().map_or(1, |number: usize| number + 1));
             state.pending.insert(partition.to_owned(), offsets);
         }
         let Some(offsets) = state.pending.get_mut(partition) else { return Ok(false) };
@@ -197,18 +186,35 @@ impl<'a> IcebergLoader<'a> {
             .is_some_and(|offsets| row.offset < offsets.to)
     }
 
+    #[cold]
+    fn check_continuity(&mut self, index: usize, partition: &str, row: &Row) -> cli::Result<()> {
+        let context = self.context(&self.topics[index].name);
+        let (state, is_from_database) = (&mut self.topics[index], !self.run.source_key.is_empty());
+        let has_key = state
+            .writer
+            .as_ref()
+            .map_or(is_from_database || !self.run.job.key.is_empty(), |writer| writer.has_key);
+        let kinds = [has_key && !self.keeps_changes, is_from_database];
+        state.continuity.check_row((partition, state.committed.get(partition)), row, kinds, &context)
+    }
+
     /// Writes a row to its table, which must exist.
     #[inline]
     fn apply(&mut self, index: usize, topic: &str, partition: &str, row: &Row) -> cli::Result<Outcome> {
         let state = &mut self.topics[index];
+        if matches!(row.identity, RowIdentity::Message(_)) {
+            state.partition_count =
+                state.partition_count.max(partition.parse().map_or(1, |number: usize| number + 1));
+        }
         let policy = RowPolicy {
             source_types: self.run.source_types(topic),
             may_widen: self.run.job.schema.is_none(),
             keeps_changes: self.keeps_changes,
-            partition_count: matches!(row.identity, RowIdentity::Message(_)).then_some(state.partition_count),
-            is_batch: self.run.batch.is_some(),
+            source_key: &self.run.source_key,
+            has_own_key: !self.run.job.key.is_empty(),
+            is_partitioned: matches!(row.identity, RowIdentity::Message(_)) && state.partition_count > 1,
         };
-        match state.writer.as_mut().map(|writer| writer.write(partition, row, policy)) {
+        match state.writer.as_mut().map(|writer| writer.write(row, policy)) {
             Some(Ok(outcome)) => Ok(outcome),
             Some(Err(error)) => {
                 state.abandon();
@@ -235,16 +241,16 @@ impl<'a> IcebergLoader<'a> {
             let (partition, row) = (&first.partition, first.as_row());
             let settled =
                 self.apply(index, topic, partition, &row).and_then(|outcome| match (twin, outcome) {
-                    (Some(twin), Outcome::Written) => {
+                    (Some(twin), Outcome::Accepted) => {
                         // No commit may come between the two copies.
                         self.advance(index, partition, &row)?;
                         self.topics[index].pending_rows += 1;
-                        self.settle(index, topic, &twin.partition, &twin.as_row(), Outcome::Written)
+                        self.settle(index, topic, &twin.partition, &twin.as_row(), Outcome::Skipped)
                     }
                     (twin, outcome) => {
                         self.settle(index, topic, partition, &row, outcome)?;
                         twin.map_or(Ok(()), |twin| {
-                            self.settle(index, topic, &twin.partition, &twin.as_row(), Outcome::Written)
+                            self.settle(index, topic, &twin.partition, &twin.as_row(), Outcome::Skipped)
                         })
                     }
                 });
@@ -264,9 +270,10 @@ impl<'a> IcebergLoader<'a> {
         row: &Row,
         outcome: Outcome,
     ) -> cli::Result<()> {
+        let is_skipped = matches!(outcome, Outcome::Skipped);
         let may_commit = match outcome {
-            Outcome::Written => true,
-            Outcome::Deleted => self.topics[index].pending_rows.is_multiple_of(1 << 16),
+            Outcome::Accepted => true,
+            Outcome::Deleted | Outcome::Skipped => self.topics[index].pending_rows.is_multiple_of(1 << 16),
             Outcome::Invalid(error) => return self.reject_row(topic, partition, row, 0, error),
             Outcome::Refused { reason, hint } => {
                 return Err(Error::invalid(row.location(topic, partition), reason).hint(hint));
@@ -274,9 +281,37 @@ impl<'a> IcebergLoader<'a> {
         };
         self.advance(index, partition, row)?;
         let state = &mut self.topics[index];
-        state.pending_rows += 1;
-        let is_full = state.writer.as_ref().is_some_and(|writer| writer.table.is_full());
-        if may_commit && is_full && self.run.batch.is_none() { self.commit(index) } else { Ok(()) }
+        *if is_skipped { &mut state.skipped_rows } else { &mut state.pending_rows } += 1;
+        let is_full = state.writer.as_ref().is_some_and(TopicWriter::is_full);
+        if may_commit && is_full && self.run.batch.is_none() {
+            self.commit(index, CommitTrigger::Early)
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Merges the waiting changes, and rejects those that cannot be applied. Returns whether some still wait.
+    fn merge_changes(&mut self, index: usize, is_last: bool) -> cli::Result<bool> {
+        let (topic, context) = (self.topics[index].name.clone(), self.context(&self.topics[index].name));
+        let state = &mut self.topics[index];
+        let Some(writer) = &mut state.writer else { return Ok(false) };
+        let has_waiting = writer.merge(is_last).context(context);
+        for (line, error) in std::mem::take(&mut writer.target.rejected) {
+            let origin = RowOrigin::Line { bytes: &line.text, name: &self.input_name };
+            let row = Row {
+                offset: 0,
+                number: line.number,
+                origin,
+                identity: RowIdentity::Line(None),
+                value: &line.text,
+            };
+            if error.field.is_none() {
+                return Err(Error::invalid(row.location(&topic, ""), error.message).hint(NEW_TABLE_HINT));
+            }
+            state.pending_rows = state.pending_rows.saturating_sub(1);
+            self.run.reject(&topic, "", &row, 0, InvalidRow { field: error.field, reason: error.message })?;
+        }
+        has_waiting
     }
 
     /// Returns the offsets that a topic's table holds.
@@ -293,10 +328,17 @@ impl<'a> IcebergLoader<'a> {
         self.finish_sampling(topic)?;
         let index = self.topic_index(topic)?;
         self.topics[index].pending = offsets;
-        self.commit(index)
+        self.commit(index, CommitTrigger::End)
     }
 
-    fn commit(&mut self, index: usize) -> cli::Result<()> {
+    fn commit(&mut self, index: usize, trigger: CommitTrigger) -> cli::Result<()> {
+        let is_last = trigger == CommitTrigger::End || self.topics[index].postponements >= MAX_POSTPONEMENTS;
+        // The offsets are past the changes already, so they cannot be committed without them.
+        if self.merge_changes(index, is_last).inspect_err(|_| self.topics[index].abandon())? {
+            self.topics[index].postponements += 1;
+            return Ok(());
+        }
+        self.topics[index].postponements = 0;
         let context = format!("committing {} to the lake {}", self.topics[index].name, self.run.job.location);
         let state = &mut self.topics[index];
         state.pending.retain(|input, offsets| {
@@ -304,17 +346,19 @@ impl<'a> IcebergLoader<'a> {
         });
         let Some(writer) = state.writer.as_mut().filter(|_| !state.pending.is_empty()) else {
             // Without a table, the changes so far have deleted nothing. Their offsets go with its first commit.
-            self.run.counts.rows_written += std::mem::take(&mut state.pending_rows);
+            self.run.counts.duplicate_rows += std::mem::take(&mut state.skipped_rows);
             return Ok(());
         };
         self.run.sync_rejects()?;
         let offsets = std::mem::take(&mut state.pending);
-        let result = writer.table.commit(offsets.clone());
+        let result = writer.commit(offsets.clone());
         self.run.is_fenced |= matches!(result, Err(lake::iceberg::Error::Fenced(_)));
-        let table_name = writer.table.table().name().to_owned();
-        let Committed { sequence_number, files, deleted_rows, incomplete_rows, rewritten_files } =
+        let table_name = writer.target.table.table().name().to_owned();
+        let (Committed { sequence_number, files, deleted_rows, rewritten_files }, unapplied_rows) =
             result.inspect_err(|_| state.abandon()).context(context)?;
-        self.run.counts.rows_written += std::mem::take(&mut state.pending_rows);
+        self.run.counts.rows_written +=
+            std::mem::take(&mut state.pending_rows).saturating_sub(unapplied_rows);
+        self.run.counts.duplicate_rows += std::mem::take(&mut state.skipped_rows) + unapplied_rows;
         let first_offset = offsets
             .iter()
             .map(|(input, new)| state.committed.get(input).map_or(new.from, |old| old.to))
@@ -324,7 +368,7 @@ impl<'a> IcebergLoader<'a> {
                 file: state
                     .writer
                     .as_ref()
-                    .map(|writer| writer.table.table().display_path(&file.file_path))
+                    .map(|writer| writer.target.table.table().display_path(&file.file_path))
                     .unwrap_or_default(),
                 rows: file.record_count,
                 bytes: file.file_size_in_bytes,
@@ -341,17 +385,23 @@ impl<'a> IcebergLoader<'a> {
         }
         if rewritten_files > 0 {
             cli::info(format!(
-                "{table_name}: a column has a new type; {rewritten_files} earlier files were rewritten"
+                "{table_name}: a column has a new type; {rewritten_files} earlier files were rewritten. After a rollback to an earlier snapshot, run lake-sink --compact before other engines use the table"
             ));
-        }
-        if incomplete_rows > 0 {
-            cli::warn(format!(
-                "{table_name}: {incomplete_rows} updates left out unchanged values, but the table lacks their old row; the values are null"
-            ));
-            self.run.is_incomplete = true;
         }
         self.run.out.flush()
     }
+}
+
+/// Gives a table that was rolled back the values of the columns whose type has changed since.
+fn complete_rollback(table: &mut Table, target_bytes: u64) -> lake::iceberg::Result<()> {
+    let rewritten_files = table.complete_rollback(target_bytes)?;
+    if rewritten_files > 0 {
+        cli::info(format!(
+            "{}: after a rollback, {rewritten_files} files were rewritten to its present types",
+            table.name()
+        ));
+    }
+    Ok(())
 }
 
 impl<'a> Loader<'a> for IcebergLoader<'a> {
@@ -364,6 +414,16 @@ impl<'a> Loader<'a> for IcebergLoader<'a> {
         let state = &mut self.topics[index];
         state.partition_count = state.partition_count.max(partition_count);
         Ok(())
+    }
+
+    fn check_layout(&mut self, topic: &str, partition: &str) -> cli::Result<()> {
+        let index = self.topic_index(topic)?;
+        let TopicState { continuity, committed, .. } = &self.topics[index];
+        continuity.check_offsets(
+            committed,
+            |input| input == partition && !self.is_appending,
+            &self.context(topic),
+        )
     }
 
     fn committed_offsets(&self, topic: &str, partition: &str) -> Option<&CommittedOffsets> {
@@ -384,6 +444,9 @@ impl<'a> Loader<'a> for IcebergLoader<'a> {
             self.advance(index, partition, &row)?;
             self.run.counts.duplicate_rows += 1;
             return Ok(());
+        }
+        if !self.topics[index].continuity.is_settled() {
+            self.check_continuity(index, partition, &row)?;
         }
         let state = &mut self.topics[index];
         let Some(writer) = &mut state.writer else {
@@ -421,26 +484,32 @@ impl<'a> Loader<'a> for IcebergLoader<'a> {
         if sample.is_empty() {
             return Ok(());
         }
-        let (schema, source_types, has_changes) = self.infer_schema(topic, &sample)?;
         let job = self.run.job;
-        let key =
-            if job.key.is_empty() && has_changes { self.run.source_key.clone() } else { job.key.clone() };
-        if let Some((partition, row)) =
-            sample.iter().find(|(_, row)| has_changes && key.is_empty() && is_change(row.value))
-        {
+        let first_change = sample.iter().find(|(_, row)| !self.keeps_changes && is_change(row.value));
+        let key = if job.key.is_empty() && first_change.is_some() {
+            self.run.source_key.clone()
+        } else {
+            job.key.clone()
+        };
+        if let Some((partition, row)) = first_change.filter(|_| key.is_empty()) {
             return self.settle(index, topic, partition, &row, needs_key());
         }
+        let applies_changes = !key.is_empty() && !self.keeps_changes;
+        let inferred = infer(&sample, self.run.source_types(topic), &self.partitioning, applies_changes);
+        let Inferred { schema, source_types } =
+            inferred.map_err(|reason| Error::invalid(self.context(topic), reason))?;
+        // The table must exist to remember the batch.
+        let schema =
+            schema.or_else(|| declared_schema(&source_types, &key).filter(|_| first_change.is_some()));
         let Some(schema) = job.schema.as_ref().or(schema.as_ref()) else {
             for (partition, row) in sample.iter() {
-                let reason = ndjson::for_each_field(row.value, |_, _| ()).err().map_or_else(
-                    || "a row without values, and no earlier row had any".to_owned(),
-                    |error| error.to_string(),
-                );
-                let is_no_op = !key.is_empty() && (row.value.is_empty() || is_change(row.value));
-                let outcome = if is_no_op {
-                    Outcome::Written
-                } else {
-                    Outcome::Invalid(InvalidRow { field: None, reason })
+                let outcome = match Decoder::default().decode(&row.origin.bytes()) {
+                    Ok(Some(_)) if applies_changes => Outcome::Skipped,
+                    Err(error) => invalid(error),
+                    _ => match ndjson::for_each_field(row.value, |_, _| ()) {
+                        Ok(()) => invalid("a row without values, and no earlier row had any"),
+                        Err(error) => invalid(error),
+                    },
                 };
                 self.settle(index, topic, partition, &row, outcome)?;
             }
@@ -452,7 +521,7 @@ impl<'a> Loader<'a> for IcebergLoader<'a> {
             .offsets()
             .context(self.context(topic))?
             .into_keys()
-            .find(|input| sample.iter().any(|(partition, _)| partition == input))
+            .find(|input| !self.is_appending && sample.iter().any(|(partition, _)| partition == input))
         {
             self.run.is_fenced = true;
             return Err(lake::iceberg::Error::Fenced(input)).context(self.context(topic));
@@ -472,10 +541,10 @@ impl<'a> Loader<'a> for IcebergLoader<'a> {
                 .finish_sampling(&topic)
                 .and_then(|()| self.release_waiting(index, &topic, trigger == CommitTrigger::End));
             self.commit_on_invalid(written)?;
-            self.commit(index)?;
+            self.commit(index, trigger)?;
         }
         self.run.oldest_row_at = None;
-        if self.topics.iter().any(|state| !state.key_moves.is_empty()) {
+        if self.topics.iter().any(|state| !state.key_moves.is_empty() || state.postponements > 0) {
             self.run.note_pending_row();
         }
         Ok(())

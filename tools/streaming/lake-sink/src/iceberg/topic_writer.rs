@@ -1,226 +1,330 @@
 //! Turns one topic's rows and change records into changes of its table.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use lake::iceberg::{RowChange, TableWriter};
-use lake::{InvalidRow, SourceTypes};
-use message::change::{Decoder, Event, Op, is_change};
+use change_merge::{Line, Merger, NewRow};
+use lake::iceberg::{Committed, Key, Result, TableWriter};
+use lake::{CommittedOffsets, InvalidRow, SourceTypes};
+use message::change::{Decoder, Event, Position, RowChange, Truncate, is_change};
 
-use super::log_order::{LogOrder, OutOfOrder};
-use super::truncates::{self, LastTruncate};
+use super::target::{TableTarget, parse_version};
 use crate::row::Row;
+
+/// The size of the lines at which changes are merged. Each merge reads the keys of the table's files.
+const MAX_WAITING_BYTES: usize = 128 << 20;
+
+/// The property with the key that the source had at the last commit.
+const SOURCE_KEY: &str = "bareplane.source-key";
 
 /// What became of a row.
 pub(super) enum Outcome {
-    Written,
+    /// It is written, or waits in the merger, which may still skip or reject it.
+    Accepted,
     /// A delete. Debezium's next record may need the deleted row, so no commit should follow.
     Deleted,
+    /// A record that changes no row.
+    Skipped,
     Invalid(InvalidRow),
     /// A change record that no `--reject` may pass over, since the table would then differ from its source.
     Refused {
         reason: String,
-        hint: &'static str,
+        hint: String,
     },
 }
 
 /// The settings of a run that decide how rows are written.
 #[derive(Clone, Copy)]
+#[expect(clippy::struct_excessive_bools, reason = "independent settings")]
 pub(super) struct RowPolicy<'a> {
     pub(super) source_types: &'a SourceTypes,
+    /// The key that the source declares, and whether `--key` overrides it.
+    pub(super) source_key: &'a [String],
+    pub(super) has_own_key: bool,
     pub(super) may_widen: bool,
     pub(super) keeps_changes: bool,
-    /// Whether inputs are the partitions of a Kafka topic, and how many are known.
-    pub(super) partition_count: Option<usize>,
-    /// Whether the lines are a batch of `--into`, which never repeats the changes of an earlier run.
-    pub(super) is_batch: bool,
+    /// Whether the input is a topic with several partitions.
+    pub(super) is_partitioned: bool,
 }
 
 /// The writer of a topic's table.
 pub(super) struct TopicWriter {
-    pub(super) table: TableWriter,
+    pub(super) target: TableTarget,
     pub(super) has_key: bool,
     decoder: Decoder,
-    last_truncate: LastTruncate,
-    /// The order of the changes, if the input is lines.
-    log_order: Option<LogOrder>,
+    merger: Merger<Key>,
+    /// Whether the table has the columns of Kafka Connect's wrapper, as earlier releases created them.
+    stores_wrapper: bool,
+    has_compared_keys: bool,
 }
 
-fn invalid(reason: impl Into<String>) -> Outcome {
-    Outcome::Invalid(InvalidRow { field: None, reason: reason.into() })
+type Checked<T> = std::result::Result<T, InvalidRow>;
+
+pub(super) fn invalid(reason: impl std::fmt::Display) -> Outcome {
+    Outcome::Invalid(InvalidRow { field: None, reason: reason.to_string() })
+}
+
+/// Returns a decoder that keeps the fields which `add.fields` has added to flattened changes, and these columns.
+pub(super) fn new_decoder<'a>(columns: impl Iterator<Item = &'a str>) -> Decoder {
+    let mut decoder = Decoder::default();
+    decoder.keep_metadata(columns.filter(|name| name.starts_with("__")).chain(["*"]));
+    decoder
 }
 
 impl TopicWriter {
     pub(super) fn new(table: TableWriter) -> Self {
-        let properties: &BTreeMap<_, _> = &table.table().metadata().properties;
-        let last_truncate = LastTruncate::parse(properties.get(truncates::PROPERTY));
+        let names = || table.schema().columns().iter().map(|column| &*column.name);
         let has_key = table.key().next().is_some();
-        Self { table, has_key, decoder: Decoder::default(), last_truncate, log_order: None }
+        Self {
+            has_key,
+            decoder: new_decoder(names()),
+            merger: Merger::default(),
+            stores_wrapper: names().any(|name| name == "payload")
+                && names().all(|name| name == "schema" || name == "payload"),
+            has_compared_keys: false,
+            target: TableTarget::new(table),
+        }
+    }
+
+    /// Whether a commit is due.
+    #[inline]
+    pub(super) fn is_full(&self) -> bool {
+        self.target.table.is_full() || self.merger.has_reached(usize::MAX / 2, MAX_WAITING_BYTES)
+    }
+
+    /// Merges the waiting changes into the next commit. Returns whether some still wait for their old row, which
+    /// `is_last` rejects.
+    pub(super) fn merge(&mut self, is_last: bool) -> Result<bool> {
+        if !self.merger.is_empty() {
+            self.target.table.refresh()?;
+            let mut deletions = self.target.table.latest_deleted()?;
+            deletions
+                .retain(|latest| !parse_version(latest).is_ok_and(|latest| self.merger.is_after(&latest)));
+            self.target.relevant_deletions = deletions;
+            self.merger.flush(&mut self.target, is_last)?;
+        }
+        Ok(self.merger.has_deferred())
+    }
+
+    /// Commits the merged changes. Also returns the number of accepted records that changed nothing.
+    pub(super) fn commit(&mut self, offsets: BTreeMap<String, CommittedOffsets>) -> Result<(Committed, u64)> {
+        let committed = self.target.table.commit(offsets)?;
+        self.target.after_commit();
+        let counts = std::mem::take(self.merger.counts(0));
+        Ok((committed, counts.unchanged + counts.superseded))
     }
 
     #[inline]
-    pub(super) fn write(
-        &mut self,
-        partition: &str,
-        row: &Row,
-        policy: RowPolicy,
-    ) -> lake::iceberg::Result<Outcome> {
-        if !policy.keeps_changes && (row.value.is_empty() || is_change(row.value)) {
-            if self.has_key {
-                return self.write_change(partition, row, policy);
+    pub(super) fn write(&mut self, row: &Row, policy: RowPolicy) -> Result<Outcome> {
+        if self.has_key && !policy.keeps_changes {
+            let outcome = self.write_keyed(row, policy)?;
+            if self.merger.has_reached(usize::MAX / 2, MAX_WAITING_BYTES * 2) {
+                self.merge(false)?;
             }
-            if !row.value.is_empty() {
-                return Ok(needs_key());
-            }
+            return Ok(outcome);
         }
-        if row.value.is_empty() {
+        if !policy.keeps_changes && is_change(row.value) {
+            return Ok(needs_key());
+        }
+        self.write_plain(row.value, policy)
+    }
+
+    #[inline]
+    fn write_plain(&mut self, value: &[u8], policy: RowPolicy) -> Result<Outcome> {
+        if value.is_empty() {
             return Ok(invalid("no value"));
         }
-        match self.table.push(row.value)? {
-            Ok(()) => Ok(Outcome::Written),
-            Err(error) => self.retry_wider(row.value, error, policy, |table| table.push(row.value)),
-        }
+        let unwrapped = match self.decoder.plain_row(if self.stores_wrapper { &[] } else { value }) {
+            Ok(unwrapped) => unwrapped,
+            Err(error) => return Ok(invalid(error)),
+        };
+        let row = unwrapped.as_ref().map_or(value, String::as_bytes);
+        let checked = match self.target.table.push(row)? {
+            Ok(()) => return Ok(Outcome::Accepted),
+            Err(error) => self.retry(row, error, policy, false, &TableWriter::push)?,
+        };
+        Ok(checked.map_or_else(Outcome::Invalid, |_| Outcome::Accepted))
     }
 
-    /// Widens the table for a row that does not fit, and writes it again.
+    /// Widens the table for a row that does not fit, and passes it to `write` again. Returns the row that was accepted.
     #[cold]
-    fn retry_wider(
+    fn retry<'r>(
         &mut self,
-        row: &[u8],
+        row: &'r [u8],
         mut error: InvalidRow,
         policy: RowPolicy,
-        write: impl Fn(&mut TableWriter) -> lake::iceberg::Result<Result<(), InvalidRow>>,
-    ) -> lake::iceberg::Result<Outcome> {
-        let source_types = with_record_types(policy.source_types, &self.decoder);
-        if policy.may_widen {
-            match self.table.widen_for(row, &source_types)? {
-                Ok(true) => {
-                    return Ok(write(&mut self.table)?.map_or_else(Outcome::Invalid, |()| Outcome::Written));
-                }
-                Ok(false) => {}
-                Err(reason) => error.reason = format!("{}; {reason}", error.reason),
-            }
+        _is_change: bool,
+        write: &impl Fn(&mut TableWriter, &[u8]) -> Result<Checked<()>>,
+    ) -> Result<Checked<Cow<'r, [u8]>>> {
+        match self.widen_for(row, policy)? {
+            Ok(true) => return Ok(write(&mut self.target.table, row)?.map(|()| row.into())),
+            Ok(false) => {}
+            Err(reason) => error.reason = format!("{}; {reason}", error.reason),
         }
-        Ok(Outcome::Invalid(error))
+        Ok(Err(error))
     }
 
-    fn write_change(
-        &mut self,
-        partition: &str,
-        row: &Row,
-        policy: RowPolicy,
-    ) -> lake::iceberg::Result<Outcome> {
-        let line = row.origin.bytes();
-        let event = match self.decoder.decode(&line) {
-            Ok(Some(event)) => event,
-            Ok(None) => return Ok(invalid("no value")),
-            Err(error) => return Ok(invalid(error.to_string())),
-        };
-        let is_native = || message::change::read(row.value).is_some_and(|change| change.is_native);
-        if policy.partition_count.is_none() && is_native() {
-            match self.observe_order(partition, &event, policy) {
-                Ok(true) => {}
-                Ok(false) => return Ok(Outcome::Written),
-                Err(OutOfOrder) => return Ok(out_of_order()),
-            }
+    fn widen_for(&mut self, row: &[u8], policy: RowPolicy) -> Result<std::result::Result<bool, String>> {
+        if !policy.may_widen {
+            return Ok(Ok(false));
         }
-        let change = match event {
-            Event::Row(change) => change,
-            Event::Ignored => return Ok(Outcome::Deleted),
-            Event::Tombstone { key } => return Ok(self.delete_by_message_key(&key)),
-            Event::Truncate(truncate) => {
-                return Ok(self.truncate(partition, &truncate, is_native(), policy));
-            }
+        let source_types = with_record_types(policy.source_types, &self.decoder);
+        // The waiting changes were checked against the present types, and a new one must hold their values too.
+        if self.target.table.would_retype(row, &source_types) {
+            self.merge(false)?;
+        }
+        self.target.table.widen_for(row, &source_types)
+    }
+
+    fn write_keyed(&mut self, row: &Row, policy: RowPolicy) -> Result<Outcome> {
+        let text = row.origin.bytes();
+        // A plain row must not overtake the waiting changes.
+        let decoded =
+            if self.merger.is_empty() { self.decoder.decode(&text) } else { self.decoder.decode_any(&text) };
+        let event = match decoded {
+            Ok(Some(event)) => event,
+            Ok(None) => return self.write_plain(row.value, policy),
+            Err(error) => return Ok(invalid(error)),
         };
-        if policy.partition_count.is_some_and(|count| count > 1) && has_null_key(&line) {
-            return Ok(Outcome::Refused {
-                reason: "this change has no message key, so those of its row may be in several partitions, in any order"
-                    .to_owned(),
-                hint: "capture the table again, into a topic with one partition or by kafka-relay --key COLUMNS",
+        if !std::mem::replace(&mut self.has_compared_keys, true)
+            && let Some(refusal) = self.follow_source_key(policy)?
+        {
+            return Ok(refusal);
+        }
+        self.target.is_ordered = !policy.is_partitioned;
+        let line = Line { input: 0, number: row.number, text: (*text).into() };
+        match event {
+            Event::Row(change) => self.push_change(change, line, policy),
+            Event::Truncate(truncate) => self.push_truncate(truncate, line, policy),
+            Event::Ignored => Ok(Outcome::Skipped),
+            Event::Tombstone { key } => Ok(match self.parse_message_key(&key) {
+                Ok(key) => {
+                    self.merger.push_tombstone(key, line);
+                    Outcome::Deleted
+                }
+                Err(error) => Outcome::Invalid(error),
+            }),
+        }
+    }
+
+    /// Gives the table the new key of its source, if it had the old one. Returns the refusal if it cannot.
+    fn follow_source_key(&mut self, policy: RowPolicy) -> Result<Option<Outcome>> {
+        let (table, source_key) = (&mut self.target.table, policy.source_key);
+        let key: Vec<_> = table.key().map(str::to_owned).collect();
+        let is_same =
+            |other: &[String]| key.len() == other.len() && key.iter().all(|name| other.contains(name));
+        let former = table.table().metadata().properties.get(SOURCE_KEY);
+        let former = former.and_then(|json| serde_json::from_str::<Vec<String>>(json).ok());
+        // Earlier releases did not store it.
+        let was_following =
+            former.as_deref().map_or(key.iter().any(|name| source_key.contains(name)), is_same);
+        if source_key.is_empty() {
+            return Ok(None);
+        }
+        if former.as_deref() != Some(source_key) {
+            table.set_property(SOURCE_KEY, serde_json::Value::from(source_key).to_string());
+        }
+        if is_same(source_key) || policy.has_own_key || !was_following {
+            return Ok(None);
+        }
+        let (name, new_key) = (table.table().name().to_owned(), source_key.join(", "));
+        Ok(match table.change_key(source_key)? {
+            Ok(()) => {
+                cli::info(format!("{name}: the key is now ({new_key}), as in the source"));
+                None
+            }
+            Err(reason) => Some(Outcome::Refused {
+                reason: format!(
+                    "schema_changed: the key of the source is now ({new_key}), and the table cannot follow: {reason}"
+                ),
+                hint: NEW_TABLE_HINT.to_owned(),
+            }),
+        })
+    }
+
+    fn push_change(&mut self, mut change: RowChange, line: Line, policy: RowPolicy) -> Result<Outcome> {
+        if !change.position.has_offset() {
+            if policy.is_partitioned && has_null_key(&line.text) && is_change(&line.text) {
+                return Ok(Outcome::Refused {
+                    reason: "this change has no message key and no position in the log, so its order among those of its row is unknown".to_owned(),
+                    hint: "capture the table again, into a topic with one partition or by kafka-relay --key COLUMNS".to_owned(),
+                });
+            }
+            // The order of arrival is more reliable than a clock.
+            change.position = Position::from_message(&line.text);
+        }
+        if let Some(after) = change.after.take() {
+            let after = self.with_key(after, &mut change);
+            let unchanged = &change.unchanged;
+            let check = |table: &mut TableWriter, row: &[u8]| Ok(table.check_row(row, unchanged));
+            change.after = Some(match self.target.table.check_row(after.as_bytes(), unchanged) {
+                Ok(()) => after,
+                Err(error) => match self.retry(after.as_bytes(), error, policy, true, &check)? {
+                    Ok(row) => String::from_utf8_lossy(&row).into_owned().into(),
+                    Err(error) => return Ok(Outcome::Invalid(error)),
+                },
             });
         }
-        if policy.partition_count.is_some() && self.last_truncate.supersedes(partition, &change.position) {
-            return Ok(Outcome::Written);
-        }
-        let old_row = change.before.as_deref().map(str::as_bytes);
-        let Some(new_row) = change.after.as_deref().map(str::as_bytes) else {
-            return Ok(self.delete(old_row.unwrap_or_default()));
+        let (before, after, table) = (change.before.as_deref(), change.after.as_deref(), &self.target.table);
+        let old_key = before.and(after).map(|_| table.parse_key([before, after])).transpose();
+        let (key, old_key) = match table.parse_key([after, before]).and_then(|key| Ok((key, old_key?))) {
+            Ok(keys) => keys,
+            Err(error) => return Ok(Outcome::Invalid(error)),
         };
-        let upsert = RowChange::Upsert {
-            row: new_row,
-            old_row,
-            unchanged: &change.unchanged,
-            is_update: change.op == Op::Update,
-        };
-        match self.table.apply(upsert) {
-            Ok(()) => Ok(Outcome::Written),
-            Err(error) => self.retry_wider(new_row, error, policy, |table| Ok(table.apply(upsert))),
+        let outcome = if after.is_some() { Outcome::Accepted } else { Outcome::Deleted };
+        self.merger.push_change(change, key, old_key, line);
+        Ok(outcome)
+    }
+
+    /// Adds a long key that did not change to the new row, from the old one.
+    fn with_key<'r>(&self, after: Cow<'r, str>, change: &mut RowChange) -> Cow<'r, str> {
+        let is_key = |name: &mut String| self.target.table.key().any(|key| key == name);
+        let omitted: Vec<_> = change.unchanged.extract_if(.., is_key).collect();
+        if omitted.is_empty() {
+            return after;
         }
+        let mut row = NewRow::<()> { json: after.into_owned(), base: None };
+        row.copy_columns(change.before.as_deref().unwrap_or_default(), &omitted);
+        row.json.into()
     }
 
-    /// Checks the place of a line's event in the source's log. Returns whether the event has to be applied.
-    fn observe_order(&mut self, input: &str, event: &Event, policy: RowPolicy) -> Result<bool, OutOfOrder> {
-        let (name, properties) = (LogOrder::property_name(input), &self.table.table().metadata().properties);
-        let order = self
-            .log_order
-            .get_or_insert_with(|| LogOrder::parse(properties.get(&name).filter(|_| policy.is_batch)));
-        let should_apply = match event {
-            Event::Row(change) => order.observe_row(&change.position, change.is_snapshot).map(|()| true)?,
-            Event::Truncate(truncate) if !truncate.is_partition => {
-                order.observe_truncate(&truncate.position)?
-            }
-            _ => true,
-        };
-        if policy.is_batch {
-            self.table.set_property(&name, order.to_property());
-        }
-        Ok(should_apply)
+    /// Parses a tombstone's key, which is an object of the key columns, or the value of the only one.
+    fn parse_message_key(&self, key: &str) -> Checked<Key> {
+        let parse = |row: &str| self.target.table.parse_key([Some(row), None]);
+        let names: Vec<_> = self.target.table.key().map(serde_json::Value::from).collect();
+        let ([name], false) = (&names[..], key.starts_with('{')) else { return parse(key) };
+        parse(&format!("{{{name}:{}}}", serde_json::Value::from(key)))
+            .or_else(|_| parse(&format!("{{{name}:{key}}}")))
     }
 
-    fn delete(&mut self, row: &[u8]) -> Outcome {
-        self.table.apply(RowChange::Delete(row)).map_or_else(Outcome::Invalid, |()| Outcome::Deleted)
-    }
-
-    /// Deletes the row of a tombstone, whose key is an object of the key columns, or the value of the only one.
-    fn delete_by_message_key(&mut self, key: &str) -> Outcome {
-        let names: Vec<_> = self.table.key().map(serde_json::Value::from).collect();
-        let ([name], false) = (&names[..], key.starts_with('{')) else { return self.delete(key.as_bytes()) };
-        match self.delete(format!("{{{name}:{}}}", serde_json::Value::from(key)).as_bytes()) {
-            Outcome::Invalid(_) => self.delete(format!("{{{name}:{key}}}").as_bytes()),
-            outcome => outcome,
-        }
-    }
-
-    fn truncate(
-        &mut self,
-        partition: &str,
-        truncate: &message::change::Truncate,
-        is_native: bool,
-        policy: RowPolicy,
-    ) -> Outcome {
-        let refuse =
-            |reason| Outcome::Refused { reason, hint: "capture the table again, into another topic" };
+    fn push_truncate(&mut self, mut truncate: Truncate, line: Line, policy: RowPolicy) -> Result<Outcome> {
+        let refuse = |reason| Ok(Outcome::Refused { reason, hint: NEW_TABLE_HINT.to_owned() });
         if truncate.is_partition {
             return refuse(format!(
                 "the partition {} was truncated, and the record does not name its rows",
                 truncate.table
             ));
         }
-        if let Some(partition_count) = policy.partition_count {
-            if partition_count > 1 && !is_native {
-                return refuse(
-                    "Debezium's truncate is in only one of several partitions, so its order is unknown"
-                        .to_owned(),
-                );
-            }
-            let is_new = self.last_truncate.observe(partition, &truncate.position);
-            self.table.set_property(truncates::PROPERTY, self.last_truncate.to_property());
-            if !is_new {
-                return Outcome::Written;
-            }
+        // The merger compares a new snapshot with what it has applied.
+        self.merge(false)?;
+        // kafka-relay sends a truncate to every partition, so its first copy precedes all later changes.
+        let has_copies = message::change::read(&line.text).is_some_and(|change| change.is_native);
+        let position = &truncate.position;
+        if policy.is_partitioned
+            && !has_copies
+            && (!position.has_offset() || self.target.may_lose_rows(position)?)
+        {
+            return refuse("this truncate is in only one of several partitions, and the table's rows have no position to compare with it".to_owned());
         }
-        self.table.apply(RowChange::Truncate).map_or_else(Outcome::Invalid, |()| Outcome::Written)
+        if !position.has_offset() && !policy.is_partitioned {
+            truncate.position = Position::default();
+        }
+        self.merger.push_truncate(truncate, line);
+        Ok(Outcome::Accepted)
     }
 }
+
+pub(super) const NEW_TABLE_HINT: &str = "drop the table or use another --topic, and send all rows again: db-extract --resnapshot, or a new snapshot of Debezium";
 
 fn has_null_key(message: &[u8]) -> bool {
     let mut is_null = false;
@@ -231,17 +335,10 @@ fn has_null_key(message: &[u8]) -> bool {
     is_null
 }
 
-fn out_of_order() -> Outcome {
-    Outcome::Refused {
-        reason: "this change is older than the one before it, as in lines from several partitions".to_owned(),
-        hint: "read the topic with --in topic:NAME, or with --messages from kafka-relay without --raw",
-    }
-}
-
 pub(super) fn needs_key() -> Outcome {
     Outcome::Refused {
         reason: "this is a change record, but the table has no key".to_owned(),
-        hint: "--key COLUMNS applies changes; --keep-changes stores them as rows",
+        hint: "--key COLUMNS applies changes; --keep-changes stores them as rows".to_owned(),
     }
 }
 

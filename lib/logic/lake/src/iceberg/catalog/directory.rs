@@ -1,6 +1,7 @@
 //! Tables without a catalog, in the layout of Iceberg's Hadoop tables: `metadata/vN.metadata.json`.
 //!
-//! A commit creates the next number, only if it is free. `version-hint.text` follows, and may lag.
+//! A commit creates the next number, only if it is free. `version-hint.text` follows, and may lag. Old versions are
+//! removed oldest first, so a number is free for the first time only if the version before it is still there.
 
 use std::sync::Arc;
 
@@ -46,14 +47,42 @@ impl Directory {
         Ok(latest)
     }
 
-    fn write_version(&self, name: &str, number: u64, metadata: TableMetadata) -> Result<Option<Version>> {
+    fn write_version(
+        &self,
+        name: &str,
+        base: Option<&Version>,
+        metadata: TableMetadata,
+    ) -> Result<Option<Version>> {
+        let number = base.map_or(1, |base| number_of(base) + 1);
         let metadata_location = self.metadata_uri(name, number);
-        if !self.io.create(&metadata_location, &encode_metadata(&metadata_location, &metadata)?)? {
+        let content = encode_metadata(&metadata_location, &metadata)?;
+        if !self.io.create(&metadata_location, &content)? {
+            return Ok(None);
+        }
+        let is_reused = match base {
+            Some(base) => !self.is_stored(base)?,
+            None => self.version_numbers(&metadata.location)?.iter().any(|other| *other > number),
+        };
+        if is_reused {
+            // If this was a commit all the same, the caller finds its snapshot in a later version.
+            if base.is_some() || self.latest_from(name, number)?.is_some_and(|(latest, _)| latest == number) {
+                self.io.remove(&metadata_location)?;
+            }
             return Ok(None);
         }
         self.io.replace(&hint_uri(&metadata.location), number.to_string().as_bytes())?;
-        Ok(Some(Version { metadata, metadata_location, token: number.into() }))
+        Ok(Some(Version { metadata, metadata_location, token: token(number, &content) }))
     }
+
+    /// Whether a version's file still exists, with the same content.
+    fn is_stored(&self, version: &Version) -> Result<bool> {
+        let content = self.io.find(&version.metadata_location)?;
+        Ok(content.is_some_and(|content| token(number_of(version), &content) == version.token))
+    }
+}
+
+fn token(number: u64, content: &[u8]) -> serde_json::Value {
+    [number, twox_hash::XxHash64::oneshot(0, content)].into()
 }
 
 fn hint_uri(location: &str) -> String {
@@ -61,7 +90,7 @@ fn hint_uri(location: &str) -> String {
 }
 
 fn number_of(version: &Version) -> u64 {
-    version.token.as_u64().unwrap_or_default()
+    version.token[0].as_u64().unwrap_or_default()
 }
 
 /// Returns whether two URIs name one directory, if need be through symbolic links.
@@ -95,7 +124,12 @@ impl Backend for Directory {
                 .hint("Iceberg stores absolute paths: use it at that location")
                 .into());
         }
-        Ok(Some(Version { metadata, metadata_location, token: number.into() }))
+        Ok(Some(Version { metadata, metadata_location, token: token(number, &content) }))
+    }
+
+    fn is_current(&self, name: &str, version: &Version) -> Result<bool> {
+        Ok(self.io.find(&self.metadata_uri(name, number_of(version) + 1))?.is_none()
+            && self.is_stored(version)?)
     }
 
     fn directory_name(&self, _namespace: &str, name: &str, _uuid: &str) -> String {
@@ -108,12 +142,12 @@ impl Backend for Directory {
             let reason = format!("{} is a table of a catalog", metadata.location);
             return Err(unsupported(reason).hint("name the catalog with --catalog").into());
         }
-        self.write_version(name, 1, metadata.clone()).map(drop)
+        self.write_version(name, None, metadata.clone()).map(drop)
     }
 
     fn commit(&self, name: &str, base: &Version, updates: &[Update]) -> Result<Option<Version>> {
         let metadata = base.metadata.updated(updates, &base.metadata_location, now_ms());
-        self.write_version(name, number_of(base) + 1, metadata)
+        self.write_version(name, Some(base), metadata)
     }
 
     fn repair(&self, version: &Version) -> Result<()> {
@@ -136,8 +170,8 @@ impl Backend for Directory {
         let oldest_logged =
             number_of(version).saturating_sub(version.metadata.previous_files().count() as u64);
         let mut removed = 0;
-        // Oldest first, so that the versions stay consecutive. A number must stay taken for as long as a
-        // writer could still try to commit it.
+        // Oldest first, so that the versions stay consecutive. For writers of other engines, a number must
+        // stay taken for as long as they could still try to commit it.
         for number in self.version_numbers(location)?.into_iter().take_while(|number| *number < oldest_logged)
         {
             let uri = format!("{location}/metadata/v{number}.metadata.json");

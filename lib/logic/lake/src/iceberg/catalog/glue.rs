@@ -122,6 +122,12 @@ impl Backend for Glue {
         Ok(Some(Version { metadata, metadata_location: uri.to_owned(), token: table }))
     }
 
+    fn is_current(&self, name: &str, version: &Version) -> Result<bool> {
+        let response =
+            self.call("GetTable", &json!({"DatabaseName": self.database, "Name": name}), NOT_FOUND)?;
+        Ok(response.is_some_and(|response| response["Table"] == version.token))
+    }
+
     fn create(&self, name: &str, metadata: &TableMetadata) -> Result<()> {
         if metadata.location.is_empty() {
             return Err(unsupported("a new table in Glue needs a location")

@@ -10,11 +10,8 @@ use iceberg_spec::{TableMetadata, Update};
 use percent_encoding::percent_decode_str;
 use serde_json::{Value, json};
 
-use super::{Backend, Version};
+use super::{Backend, MAX_METADATA_BYTES, Version};
 use crate::iceberg::{Error, Result, corrupt, unsupported};
-
-/// The maximum size of a response. It holds the table's metadata, with every snapshot.
-const MAX_RESPONSE_BYTES: u64 = 256 << 20;
 
 /// The connection settings of a REST catalog.
 pub struct RestOptions {
@@ -130,7 +127,7 @@ impl Rest {
         let response = self.client.send(request, Instant::now() + self.options.request_timeout)?;
         let (status, retry_after) = (response.status(), response.retry_after());
         if (200..300).contains(&status) {
-            return response.json(MAX_RESPONSE_BYTES);
+            return response.json(MAX_METADATA_BYTES);
         }
         let body: Value = response.json(1 << 20).unwrap_or_default();
         let message = body["error"]["message"].as_str().or(body["error"].as_str()).unwrap_or_default();
@@ -205,6 +202,10 @@ impl Backend for Rest {
 
     fn load(&self, name: &str) -> Result<Option<Version>> {
         self.get(&self.table_path(name))?.map(|response| parse_version(name, response)).transpose()
+    }
+
+    fn manages_metadata(&self) -> bool {
+        true
     }
 
     fn create(&self, name: &str, metadata: &TableMetadata) -> Result<()> {

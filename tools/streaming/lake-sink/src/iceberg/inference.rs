@@ -1,0 +1,66 @@
+//! Derives the columns and the key of a new table from its first rows.
+
+use std::borrow::Cow;
+
+use lake::{Column, Schema, SchemaSampler, SourceTypes};
+use message::change::Event;
+use pipeline::Partition;
+
+use super::topic_writer::{new_decoder, with_record_types};
+use crate::row::SampleRows;
+
+/// The definition that a sample suggests.
+pub(super) struct Inferred {
+    /// `None` if no row has a value.
+    pub(super) schema: Option<Schema>,
+    pub(super) source_types: SourceTypes,
+}
+
+/// Infers the columns of rows. With `applies_changes`, those of a change record are inside it.
+pub(super) fn infer(
+    sample: &SampleRows,
+    source_types: &SourceTypes,
+    _partitioning: &[Partition],
+    applies_changes: bool,
+) -> Result<Inferred, String> {
+    let (mut decoder, mut rows) = (new_decoder(std::iter::empty()), Vec::new());
+    for (_, row) in sample.iter() {
+        let line = row.origin.bytes();
+        // An invalid row is reported when it is written.
+        match decoder.decode(if applies_changes { &line } else { &[] }) {
+            Ok(Some(Event::Row(change))) => {
+                rows.extend(change.after.map(|after| after.into_owned().into_bytes().into()));
+            }
+            Ok(None) => {
+                let or_value = |unwrapped: Option<String>| {
+                    unwrapped.map_or(Cow::Borrowed(row.value), |row| row.into_bytes().into())
+                };
+                rows.extend(decoder.plain_row(row.value).ok().map(or_value));
+            }
+            _ => {}
+        }
+    }
+    let source_types = with_record_types(source_types, &decoder);
+    let mut sampler = SchemaSampler::with_source_types(source_types.clone());
+    for row in &rows {
+        let _ = sampler.add_row(row);
+    }
+    if sampler.is_empty() {
+        return Ok(Inferred { schema: None, source_types });
+    }
+    let schema = sampler.provisional_schema()?;
+    // A column's type cannot change cheaply, so one without values and a declared type is added later.
+    let (mut columns, empty_columns) = (schema.columns().to_vec(), schema.empty_columns());
+    columns
+        .retain(|column| !empty_columns.contains(&column.name) || source_types.get(&column.name).is_some());
+    Ok(Inferred { schema: Schema::new(columns).ok(), source_types })
+}
+
+/// Returns the columns that a database declares, for a table whose first changes have no row.
+pub(super) fn declared_schema(source_types: &SourceTypes, key: &[String]) -> Option<Schema> {
+    let names = crate::job::declared_columns().ok()?.columns.into_iter().map(|(name, _)| name);
+    let columns = names.filter_map(|name| Some(Column { data_type: source_types.get(&name)?, name }));
+    Schema::new(columns.collect())
+        .ok()
+        .filter(|schema| !key.is_empty() && key.iter().all(|name| schema.position(name).is_some()))
+}
