@@ -69,7 +69,8 @@ impl CredentialsProvider {
         Self::new(credentials.clone(), Box::new(move || Ok(credentials.clone())))
     }
 
-    fn new(credentials: Credentials, load: Load) -> Self {
+    /// Creates a provider that starts with `credentials`, and calls `load` for later ones.
+    pub fn new(credentials: Credentials, load: Load) -> Self {
         let renew_at = renewal_time(&credentials, SystemTime::now());
         let state = Mutex::new(CacheState { credentials, renew_at, failure: None });
         Self { load, state, is_instance_role: false }

@@ -104,13 +104,33 @@ impl AwsArgs {
         self.tries
     }
 
+    /// Like [`Self::connection`], with the credentials and the region that another service has handed out.
+    ///
+    /// # Errors
+    /// Fails if the AWS settings are invalid.
+    pub fn delegated_connection(
+        &self,
+        api: Api,
+        credentials: &Arc<CredentialsProvider>,
+        region: Option<&str>,
+    ) -> Result<AwsConnection> {
+        let mut options =
+            self.options_in(&self.open_session(DefaultRegion::Assumed, Some(credentials))?, api)?;
+        options.region = self.region.as_deref().or(region).map_or(options.region, str::to_owned);
+        Ok(AwsConnection { options, max_attempts: self.tries })
+    }
+
     fn options(&self, api: Api, default_region: DefaultRegion) -> Result<Options> {
         let session = if let Some(session) = self.session.get() {
             session
         } else {
-            let session = Arc::new(self.open_session(default_region)?);
+            let session = Arc::new(self.open_session(default_region, None)?);
             self.session.get_or_init(|| session)
         };
+        self.options_in(session, api)
+    }
+
+    fn options_in(&self, session: &Session, api: Api) -> Result<Options> {
         let endpoint = match &self.endpoint {
             Some(endpoint) => Some(endpoint.as_str()),
             None => session.config.endpoint(api).context("looking for the endpoint")?,
@@ -118,7 +138,11 @@ impl AwsArgs {
         Ok(Options { endpoint: endpoint.map(str::to_owned), ..session.options.clone() })
     }
 
-    fn open_session(&self, default_region: DefaultRegion) -> Result<Session> {
+    fn open_session(
+        &self,
+        default_region: DefaultRegion,
+        credentials: Option<&Arc<CredentialsProvider>>,
+    ) -> Result<Session> {
         const REGION_CONTEXT: &str = "looking for the region";
         let variables = std::env::vars_os()
             .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
@@ -129,8 +153,11 @@ impl AwsArgs {
             Some(region) => Some(region.clone()),
             None => config.region().context(REGION_CONTEXT)?.map(str::to_owned),
         };
-        let credentials = CredentialsProvider::discover(&config, region.as_deref(), &http, request_timeout);
-        let credentials = Arc::new(credentials.context("looking for credentials")?);
+        let discover = || {
+            CredentialsProvider::discover(&config, region.as_deref(), &http, request_timeout).map(Arc::new)
+        };
+        let credentials =
+            credentials.cloned().map_or_else(discover, Ok).context("looking for credentials")?;
         let is_required = default_region == DefaultRegion::Required || credentials.is_instance_role();
         if region.is_none() && is_required {
             region = aws::instance_region(&config, request_timeout).context(REGION_CONTEXT)?;

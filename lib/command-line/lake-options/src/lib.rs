@@ -10,7 +10,7 @@ use std::time::Duration;
 use aws_options::{AwsArgs, AwsConnection};
 use cli::{Context, Error};
 use fault::{FailureReason, SecretRef};
-use lake::iceberg::{Catalog, CatalogOptions, FileIo, RestLogin, RestOptions};
+use lake::iceberg::{Catalog, CatalogOptions, FileIo, RestLogin, RestOptions, S3Grant};
 use lake::{Lake, S3Options, Store};
 use pipeline::{Pipeline, Sink, TableFormat};
 use process::{Retry, StopSignal};
@@ -185,7 +185,7 @@ impl Access<'_> {
     pub fn open_parquet(&self, url: &str, allow_damaged: bool) -> cli::Result<Lake> {
         let context = format!("opening the lake {url}");
         let options =
-            url.starts_with("s3://").then(|| s3_options(self.aws, self.spool_dir.clone(), self.stop));
+            url.starts_with("s3://").then(|| s3_options(self.aws, None, self.spool_dir.clone(), self.stop));
         let store = Store::from_url(url, options.transpose()?).context(&context)?;
         if allow_damaged { Lake::open_skipping_corrupt(store) } else { Lake::open(store) }.context(context)
     }
@@ -220,8 +220,8 @@ impl Access<'_> {
             }
         };
         let (aws, spool_dir, stop) = (self.aws.clone(), self.spool_dir.clone(), Arc::clone(self.stop));
-        let io = FileIo::new(self.spool_dir.clone(), move || {
-            s3_options(&aws, spool_dir.clone(), &stop).map_err(|error| FailureReason {
+        let io = FileIo::new(self.spool_dir.clone(), move |grant| {
+            s3_options(&aws, grant, spool_dir.clone(), &stop).map_err(|error| FailureReason {
                 hint: error.hint_text().map(str::to_owned),
                 ..FailureReason::new("auth", error.kind(), error.to_string())
             })
@@ -236,7 +236,20 @@ impl Access<'_> {
     }
 }
 
-fn s3_options(aws: &AwsArgs, spool_dir: PathBuf, stop: &Arc<StopSignal>) -> cli::Result<S3Options> {
-    let AwsConnection { options, max_attempts } = aws.connection(aws::S3)?;
+fn s3_options(
+    aws: &AwsArgs,
+    grant: Option<&S3Grant>,
+    spool_dir: PathBuf,
+    stop: &Arc<StopSignal>,
+) -> cli::Result<S3Options> {
+    let AwsConnection { mut options, max_attempts } = match grant {
+        Some(grant) => aws.delegated_connection(aws::S3, &grant.credentials, grant.region.as_deref())?,
+        None => aws.connection(aws::S3)?,
+    };
+    // The user's endpoint wins, since the catalog may know the server by a name of its own network.
+    if let Some(grant) = grant.filter(|_| options.endpoint.is_none()) {
+        options.endpoint.clone_from(&grant.endpoint);
+        options.variant.is_path_style = options.variant.is_path_style.or(grant.is_path_style);
+    }
     Ok(S3Options { aws: options, spool_dir, max_attempts, stop: Arc::clone(stop) })
 }

@@ -102,7 +102,9 @@ impl Catalog {
                     location.clone().ok_or_else(|| unsupported("a lake without a catalog needs a URL"))?;
                 Arc::new(directory::Directory { root, io: Arc::clone(&io) })
             }
-            CatalogOptions::Rest(options) => Arc::new(rest::Rest::connect(*options, namespace)?),
+            CatalogOptions::Rest(options) => {
+                Arc::new(rest::Rest::connect(*options, namespace, Arc::clone(&io))?)
+            }
             CatalogOptions::Glue(service, retry) => Arc::new(glue::Glue {
                 service: *service,
                 retry,

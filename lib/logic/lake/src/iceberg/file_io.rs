@@ -1,6 +1,7 @@
 //! Access to files by the absolute URIs that Iceberg's metadata holds.
 
-use std::collections::HashMap;
+use std::collections::hash_map::Entry;
+use std::collections::{BTreeMap, HashMap};
 use std::fs::File;
 use std::ops::Range;
 use std::path::PathBuf;
@@ -13,30 +14,66 @@ use crate::error::io_error;
 use crate::store::CreateOutcome;
 use crate::{S3Options, Store};
 
-type S3Lookup = Box<dyn Fn() -> std::result::Result<S3Options, FailureReason> + Send + Sync>;
+type S3Lookup = Box<dyn Fn(Option<&S3Grant>) -> std::result::Result<S3Options, FailureReason> + Send + Sync>;
+
+/// The access to files in S3 that a catalog has handed out.
+#[derive(Clone, Debug)]
+pub struct S3Grant {
+    /// The credentials, which renew themselves.
+    pub credentials: Arc<aws::CredentialsProvider>,
+    /// The bucket's region.
+    pub region: Option<String>,
+    /// The URL of a server other than Amazon's.
+    pub endpoint: Option<String>,
+    /// Whether the bucket is named in the path instead of the host name.
+    pub is_path_style: Option<bool>,
+}
 
 /// Reads and writes `file:` and `s3:` URIs.
 pub struct FileIo {
     s3_lookup: S3Lookup,
     spool_dir: PathBuf,
-    /// The stores of the file system and of each bucket, by the URL of their root.
-    stores: Mutex<HashMap<String, Arc<Store>>>,
+    /// The grants, by the prefix of their URIs.
+    grants: Mutex<BTreeMap<String, S3Grant>>,
+    /// The stores of the file system and of each bucket, by the URL of their root and the prefix of their grant.
+    stores: Mutex<HashMap<[String; 2], Arc<Store>>>,
 }
 
 impl FileIo {
     /// Creates the access. `s3_lookup` is called only if a URI names a bucket.
     pub fn new(
         spool_dir: PathBuf,
-        s3_lookup: impl Fn() -> std::result::Result<S3Options, FailureReason> + Send + Sync + 'static,
+        s3_lookup: impl Fn(Option<&S3Grant>) -> std::result::Result<S3Options, FailureReason>
+        + Send
+        + Sync
+        + 'static,
     ) -> Self {
-        Self { s3_lookup: Box::new(s3_lookup), spool_dir, stores: Mutex::default() }
+        Self { s3_lookup: Box::new(s3_lookup), spool_dir, grants: Mutex::default(), stores: Mutex::default() }
+    }
+
+    /// Adds a grant for the URIs under `prefix`, unless there is one.
+    pub(super) fn grant(&self, prefix: String, grant: impl FnOnce() -> S3Grant) {
+        self.grants.lock().unwrap_or_else(PoisonError::into_inner).entry(prefix).or_insert_with(grant);
+    }
+
+    /// Returns the grant with the longest prefix of a URL.
+    fn find_grant(&self, url: &str) -> Option<(String, S3Grant)> {
+        let grants = self.grants.lock().unwrap_or_else(PoisonError::into_inner);
+        grants
+            .iter()
+            .rfind(|(prefix, _)| url.starts_with(*prefix))
+            .map(|(prefix, grant)| (prefix.clone(), grant.clone()))
+    }
+
+    fn open_store(&self, url: &str, grant: Option<&S3Grant>) -> Result<Store> {
+        let options = url.starts_with("s3:").then(|| (self.s3_lookup)(grant)).transpose()?;
+        Ok(Store::from_url(url, options)?)
     }
 
     /// Returns a store whose root is the directory `uri`.
     pub(super) fn directory(&self, uri: &str) -> Result<Store> {
         let url = normalize(uri)?;
-        let options = url.starts_with("s3:").then(&self.s3_lookup).transpose()?;
-        Ok(Store::from_url(&url, options)?)
+        self.open_store(&url, self.find_grant(&url).map(|(_, grant)| grant).as_ref())
     }
 
     fn resolve(&self, uri: &str) -> Result<(Arc<Store>, String)> {
@@ -45,11 +82,13 @@ impl FileIo {
         let root_length =
             url[authority_start..].find('/').map_or(url.len(), |slash| authority_start + slash + 1);
         let (root, name) = url.split_at(root_length);
+        let (prefix, grant) = self.find_grant(&url).unzip();
         let mut stores = self.stores.lock().unwrap_or_else(PoisonError::into_inner);
-        if !stores.contains_key(root) {
-            stores.insert(root.to_owned(), Arc::new(self.directory(root)?));
-        }
-        Ok((Arc::clone(&stores[root]), name.to_owned()))
+        let store = match stores.entry([root.to_owned(), prefix.unwrap_or_default()]) {
+            Entry::Occupied(entry) => entry.into_mut(),
+            Entry::Vacant(entry) => entry.insert(Arc::new(self.open_store(root, grant.as_ref())?)),
+        };
+        Ok((Arc::clone(store), name.to_owned()))
     }
 
     pub(super) fn find(&self, uri: &str) -> Result<Option<Vec<u8>>> {

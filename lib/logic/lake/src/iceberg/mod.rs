@@ -39,7 +39,7 @@ pub use change_set::Key;
 pub use compact::Compaction;
 pub use evolution::TableDefinition;
 pub use expire::Expiration;
-pub use file_io::FileIo;
+pub use file_io::{FileIo, S3Grant};
 pub use layout::column_type;
 pub use table::{ScanFile, Table};
 pub use writer::{ChangeState, Committed, KeyWrite, StoredKey, TableWriter};

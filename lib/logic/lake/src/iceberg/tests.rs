@@ -19,7 +19,7 @@ struct Fixture {
 impl Fixture {
     fn new(columns: &str, key: &[&str], partitioning: &[&str]) -> Self {
         let directory = tempfile::tempdir().unwrap();
-        let io = FileIo::new(directory.path().to_owned(), || Err(unsupported("no S3")));
+        let io = FileIo::new(directory.path().to_owned(), |_| Err(unsupported("no S3")));
         let url = format!("file:{}", directory.path().display());
         let catalog = Catalog::open(CatalogOptions::Directory, "", Some(&url), io).unwrap();
         let key: Vec<_> = key.iter().map(ToString::to_string).collect();
