@@ -17,32 +17,15 @@ ICEBERG_SPARK_WHEEL=pyspark==4.1.3
 
 need_pyiceberg() { need_wheel PYICEBERG 'pyiceberg[pyarrow,glue,pyiceberg-core,sql-sqlite]==0.12.0' pyiceberg; }
 
-# iceberg_jars DIR GROUP:ARTIFACT:VERSION[:CLASSIFIER]…: fetches the jars with their dependencies, once.
-iceberg_jars() {
-  local dir=$1 coordinates group artifact version classifier
-  [ ! -e "$dir/complete" ] || return 0
-  need java=default-jre-headless mvn=maven && mkdir -p "$dir" || return 1
-  say "fetching ${dir##*/} from Maven Central into $dir"
-  {
-    echo '<project><modelVersion>4.0.0</modelVersion><groupId>bareplane</groupId><artifactId>iceberg</artifactId><version>1</version><dependencies>'
-    for coordinates in "${@:2}"; do
-      IFS=: read -r group artifact version classifier <<<"$coordinates"
-      echo "<dependency><groupId>$group</groupId><artifactId>$artifact</artifactId><version>$version</version><classifier>$classifier</classifier></dependency>"
-    done
-    echo '</dependencies></project>'
-  } >"$dir/pom.xml"
-  quietly mvn -q -B -f "$dir/pom.xml" dependency:copy-dependencies -DincludeScope=runtime -DoutputDirectory="$dir" && touch "$dir/complete"
-}
-
 need_iceberg_spark() {
   ICEBERG_RUNTIME=$ORACLES_CACHE/iceberg-spark-$ICEBERG_VERSION
   need_wheel ICEBERG_SPARK "$ICEBERG_SPARK_WHEEL" pyspark &&
-    iceberg_jars "$ICEBERG_RUNTIME" "org.apache.iceberg:iceberg-spark-runtime-${ICEBERG_SPARK_VERSION}_2.13:$ICEBERG_VERSION"
+    maven_jars "$ICEBERG_RUNTIME" "org.apache.iceberg:iceberg-spark-runtime-${ICEBERG_SPARK_VERSION}_2.13:$ICEBERG_VERSION"
 }
 
 need_iceberg_catalog() {
   ICEBERG_CATALOG=$ORACLES_CACHE/iceberg-catalog-$ICEBERG_VERSION
-  iceberg_jars "$ICEBERG_CATALOG" org.apache.iceberg:iceberg-{open-api:$ICEBERG_VERSION:test-fixtures,core:$ICEBERG_VERSION{,:tests},aws:$ICEBERG_VERSION} \
+  maven_jars "$ICEBERG_CATALOG" org.apache.iceberg:iceberg-{open-api:$ICEBERG_VERSION:test-fixtures,core:$ICEBERG_VERSION{,:tests},aws:$ICEBERG_VERSION} \
     org.apache.hadoop:hadoop-client-{api,runtime}:3.4.3 org.xerial:sqlite-jdbc:3.53.2.1 org.slf4j:slf4j-simple:2.0.17 \
     org.eclipse.jetty{.ee10:jetty-ee10-servlet,.compression:jetty-compression-{server,gzip}}:12.1.12
 }

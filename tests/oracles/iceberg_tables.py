@@ -45,7 +45,7 @@ def load(name):
     from pyiceberg.table import StaticTable
 
     endpoint = os.environ.get("AWS_ENDPOINT_URL")
-    properties = {"s3.endpoint": endpoint, "s3.region": "us-east-1", "s3.resolve-region": "false", "glue.endpoint": endpoint} if endpoint else {}
+    properties = {"s3.endpoint": endpoint, "s3.region": "us-east-1", "s3.resolve-region": "false", "glue.endpoint": os.environ.get("AWS_ENDPOINT_URL_GLUE", endpoint)} if endpoint else {}
     kind, _, table = name.partition(":")
     if kind in ("glue", "rest"):
         return load_catalog(kind, type=kind, uri=os.environ.get("CATALOG", ""), **properties).load_table(table)

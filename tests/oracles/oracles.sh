@@ -105,6 +105,23 @@ maven_copy() {
   for archive in "${@:2}"; do mvn -q -B dependency:copy -Dartifact="$archive" -DoutputDirectory="$dir" || return 1; done
 }
 
+# maven_jars DIR GROUP:ARTIFACT:VERSION[:CLASSIFIER]…: fetches the jars with their dependencies, once.
+maven_jars() {
+  local dir=$1 coordinates group artifact version classifier
+  [ ! -e "$dir/complete" ] || return 0
+  need java=default-jre-headless mvn=maven && mkdir -p "$dir" || return 1
+  say "fetching ${dir##*/} from Maven Central into $dir"
+  {
+    echo '<project><modelVersion>4.0.0</modelVersion><groupId>bareplane</groupId><artifactId>jars</artifactId><version>1</version><dependencies>'
+    for coordinates in "${@:2}"; do
+      IFS=: read -r group artifact version classifier <<<"$coordinates"
+      echo "<dependency><groupId>$group</groupId><artifactId>$artifact</artifactId><version>$version</version><classifier>$classifier</classifier></dependency>"
+    done
+    echo '</dependencies></project>'
+  } >"$dir/pom.xml"
+  quietly mvn -q -B -f "$dir/pom.xml" dependency:copy-dependencies -DincludeScope=runtime -DoutputDirectory="$dir" && touch "$dir/complete"
+}
+
 # The Groovy version that Jenkins uses; GROOVY is its jar.
 need_groovy() {
   GROOVY=$ORACLES_CACHE/groovy-2.4.21.jar

@@ -1,5 +1,6 @@
 # shellcheck shell=bash
-# A stand-in for S3 on loopback (moto), and a proxy that injects faults:
+# A stand-in for S3 together with other AWS services on loopback (moto), S3 clients, and a proxy that injects faults.
+# A test that needs only S3 starts the real server of seaweedfs.sh instead; the clients and the proxy work with both.
 #
 #   need_moto              installs it into the cache; MOTO is its Python
 #   s3_up DIR              starts it; sets S3 to its URL, and the AWS_ variables to match
@@ -11,7 +12,7 @@
 #
 # moto keeps its objects in memory, and honours If-None-Match as Amazon does.
 
-need_moto() { need_wheel MOTO 'moto[server,s3]==5.2.5' moto; }
+need_moto() { need_wheel MOTO 'moto[server,s3]==5.2.5' moto && BOTO=$MOTO; }
 
 # s3_wait URL: waits up to 30 seconds for any HTTP response.
 s3_wait() {
@@ -23,21 +24,27 @@ s3_wait() {
 
 s3_up() { s3_start "$1" && s3_wait "$S3"; }
 
-s3_start() {
-  local port
-  port=$(free_port)
-  S3=http://127.0.0.1:$port
+# Sets S3 to a URL with an unused port, and the AWS_ variables to match.
+s3_environment() {
+  S3=http://127.0.0.1:$(free_port)
   export AWS_ACCESS_KEY_ID=key AWS_SECRET_ACCESS_KEY=secret-of-the-tests AWS_REGION=us-east-1 AWS_DEFAULT_REGION=us-east-1 AWS_ENDPOINT_URL=$S3
   # Keep the user's configuration files and the instance metadata service from supplying credentials.
   export AWS_EC2_METADATA_DISABLED=true AWS_CONFIG_FILE=/dev/null AWS_SHARED_CREDENTIALS_FILE=/dev/null
-  "$MOTO" -m moto.server -H 127.0.0.1 -p "$port" >"$1/s3.log" 2>&1 &
+}
+
+s3_start() {
+  s3_environment
+  "$MOTO" -m moto.server -H 127.0.0.1 -p "${S3##*:}" >"$1/s3.log" 2>&1 &
   echo $! >"$1/s3.pid"
 }
 
-s3_bucket() { curl -sf -o /dev/null -X PUT "$S3/$1"; }
+s3_bucket() {
+  curl -sf -o /dev/null -X PUT "$S3/$1" --aws-sigv4 aws:amz:us-east-1:s3 --user "$AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY" \
+    -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD'
+}
 
 s3_get() {
-  "$MOTO" - "$S3" "$1" "$2" <<'END'
+  "$BOTO" - "$S3" "$1" "$2" <<'END'
 import os, sys, boto3
 url, bucket, folder = sys.argv[1:]
 s3 = boto3.client("s3", endpoint_url=url)
@@ -50,7 +57,7 @@ END
 }
 
 s3_remove() {
-  "$MOTO" -c 'import boto3, sys; boto3.client("s3", endpoint_url=sys.argv[1]).delete_object(Bucket=sys.argv[2], Key=sys.argv[3])' "$S3" "$1" "$2"
+  "$BOTO" -c 'import boto3, sys; boto3.client("s3", endpoint_url=sys.argv[1]).delete_object(Bucket=sys.argv[2], Key=sys.argv[3])' "$S3" "$1" "$2"
 }
 
 s3_faults() {

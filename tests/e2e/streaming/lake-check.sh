@@ -1,17 +1,16 @@
 #!/bin/bash
-# lake-sink --check finds damage in a local lake and in S3 (moto). The output of `lake-query ddl` parses as Hive SQL and
+# lake-sink --check finds damage in a local lake and in S3 (SeaweedFS). The output of `lake-query ddl` parses as Hive SQL and
 # covers every partition directory.
 # Weight: 1
-# Needs: need_moto, need_sqlglot
+# Needs: need_seaweedfs, need_sqlglot
 . "$(dirname "$0")/../lib.sh"
-uses oracles s3
-need_moto || skip "moto is missing"
+uses oracles s3 seaweedfs
+need_seaweedfs || skip "SeaweedFS is missing"
 need_sqlglot || skip "sqlglot is missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
 trap 'status=$?; s3_down "$WORK"; end_test $status' EXIT
-s3_up "$WORK"
-s3_bucket lake
+seaweedfs_up "$WORK"
 
 row() { printf '{"ts":"2026-01-%02dT00:00:00Z","name":"%s","n":%d}\n' "$1" "$2" "$1"; }
 for day in 1 2 3; do for name in "it's" 'a/b=c' 'x`y' 'back\\\\slash' é ''; do row "$day" "$name"; done; done >rows

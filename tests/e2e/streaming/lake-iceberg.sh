@@ -1,11 +1,11 @@
 #!/bin/bash
 # PyIceberg and lake-query read exactly the rows that lake-sink wrote to Iceberg tables: with every type, after schema
-# changes, kills, compaction and expiry, in a directory and in S3 with Glue (moto), and after a conversion.
+# changes, kills, compaction and expiry, in a directory and in S3 (SeaweedFS) with Glue (moto), and after a conversion.
 # Weight: 1
-# Needs: need_pyiceberg, need_moto
+# Needs: need_pyiceberg, need_moto, need_seaweedfs
 . "$(dirname "$0")/../lib.sh"
-uses oracles iceberg s3
-{ need_pyiceberg && need_moto; } || skip "PyIceberg or moto is missing"
+uses oracles iceberg s3 seaweedfs
+{ need_pyiceberg && need_moto && need_seaweedfs; } || skip "PyIceberg, moto or SeaweedFS is missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
 sink() { lake-sink --table-format iceberg "$@"; }
@@ -82,16 +82,18 @@ expect 0 pyiceberg describe new/rows
 assert_records '.[0].partitioning == ["day"]'
 proved "a converted lake keeps its rows, partitioning and offsets"
 
-s3_up "$WORK"
-trap 'status=$?; [ -z "${glue:-}" ] || end_job "$glue" 5; s3_down "$WORK"; end_test $status' EXIT
-s3_bucket lake
+mkdir moto
+s3_up "$WORK/moto"
+moto=$S3
+seaweedfs_up "$WORK"
+trap 'status=$?; [ -z "${glue:-}" ] || end_job "$glue" 5; s3_down "$WORK"; s3_down "$WORK/moto"; end_test $status' EXIT
 s3_faults "$WORK" mixed
 for _ in 1 2 3 4 5; do ! ROLL=24KiB load --url s3://lake/plain --endpoint "$S3_FAULTS" --request-timeout 1s >"$OUT" 2>"$ERR" || break; done
 assert_table rows s3://lake/plain/rows --lake s3://lake/plain
 proved "in S3, with lost responses and broken connections, each row is there once"
 
 port=$(free_port)
-job python3 "$ROOT/tests/oracles/glue_versions.py" "$port" "$S3" 2>glue.log
+job python3 "$ROOT/tests/oracles/glue_versions.py" "$port" "$moto" 2>glue.log
 glue=$JOB
 within 10 is_listening "$port"
 export AWS_ENDPOINT_URL_GLUE=http://127.0.0.1:$port

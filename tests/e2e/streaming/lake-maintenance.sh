@@ -1,18 +1,17 @@
 #!/bin/bash
-# lake-sink --compact and --expire, in a folder and in S3 (moto): killed at each step, and beside a writer, a rival
+# lake-sink --compact and --expire, in a folder and in S3 (SeaweedFS): killed at each step, and beside a writer, a rival
 # and queries. DuckDB reads the folders without any option, and lake-query follows the log.
 # Weight: 1
-# Needs: need_duckdb, need_moto
+# Needs: need_duckdb, need_seaweedfs
 . "$(dirname "$0")/../lib.sh"
-uses oracles s3
+uses oracles s3 seaweedfs
 need_duckdb || skip "DuckDB is missing"
-need_moto || skip "moto is missing"
+need_seaweedfs || skip "SeaweedFS is missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
 export TMPDIR=$WORK
 trap 'status=$?; s3_down "$WORK"; end_test $status' EXIT
-s3_up "$WORK"
-s3_bucket lake
+seaweedfs_up "$WORK"
 
 assert_intact() {
   expect 0 lake-sink -v --check --url "$1"

@@ -1,19 +1,18 @@
 #!/bin/bash
-# lake-query returns the same results as DuckDB on the same lake, locally and in S3 (moto). It reads only committed
+# lake-query returns the same results as DuckDB on the same lake, locally and in S3 (SeaweedFS). It reads only committed
 # files, and respects its memory and time limits.
 # Weight: 0.75
-# Needs: need_duckdb, need_moto
+# Needs: need_duckdb, need_seaweedfs
 . "$(dirname "$0")/../lib.sh"
-uses oracles s3
+uses oracles s3 seaweedfs
 need_duckdb || skip "DuckDB is missing"
-need_moto || skip "moto is missing"
+need_seaweedfs || skip "SeaweedFS is missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
 # An interrupted query may leave spill files behind.
 export TMPDIR=$WORK
 trap 'status=$?; s3_down "$WORK"; end_test $status' EXIT
-s3_up "$WORK"
-s3_bucket lake
+seaweedfs_up "$WORK"
 "$DUCKDB" "$ROOT/tests/oracles/lake.py" make rows 16000
 python3 -c 'for n in range(1000): print("{\"user\":\"user%d\",\"Region\":\"%s\"}" % (n, "NSEW"[n % 4]))' >users
 

@@ -1,12 +1,12 @@
 #!/bin/bash
 # lake-sink is killed at random moments, and at every step of a commit. The lake still has each row once, locally and in
-# S3 (moto).
+# S3 (SeaweedFS).
 # Weight: 1
-# Needs: need strace=strace, need_duckdb, need_moto
+# Needs: need strace=strace, need_duckdb, need_seaweedfs
 . "$(dirname "$0")/../lib.sh"
-uses oracles s3
+uses oracles s3 seaweedfs
 need_duckdb || skip "DuckDB is missing"
-need_moto || skip "moto is missing"
+need_seaweedfs || skip "SeaweedFS is missing"
 requires strace
 PATH=$BAREPLANE_BIN:$PATH
 ROUNDS=10
@@ -106,9 +106,8 @@ grep -q "topic=rows/$written_file\"" "$OUT" || fail "$written_file was not commi
 expect 0 verify_lake cut cut.reject
 proved "an interrupted commit is redone with the same files"
 
-s3_up "$WORK"
+seaweedfs_up "$WORK"
 trap 'status=$?; s3_down "$WORK"; end_test $status' EXIT
-s3_bucket lake
 started=$(date +%s%3N)
 expect 0 sink s3once s3://lake/s3once
 run_ms=$(($(date +%s%3N) - started))

@@ -1,12 +1,12 @@
 #!/bin/bash
-# lake-sink against an S3 (moto behind a proxy) that stalls, truncates or loses responses, or refuses requests, and on a
+# lake-sink against an S3 (SeaweedFS behind a proxy) that stalls, truncates or loses responses, or refuses requests, and on a
 # full local disk.
 # Weight: 0.5
-# Needs: need_duckdb, need_moto
+# Needs: need_duckdb, need_seaweedfs
 . "$(dirname "$0")/../lib.sh"
-uses oracles s3
+uses oracles s3 seaweedfs
 need_duckdb || skip "DuckDB is missing"
-need_moto || skip "moto is missing"
+need_seaweedfs || skip "SeaweedFS is missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
 trap 'status=$?; s3_down "$WORK"; umount "$WORK/small" 2>/dev/null || true; end_test $status' EXIT
@@ -19,8 +19,7 @@ for n in range(300_000): print("{\"id\":%d,\"x\":\"%0128x\"}" % (n, random.getra
 sink() { lake-sink --topic rows --partition 'dt=day(ts)' --row-schema rows.schema --spool "$WORK" --in rows "$@"; }
 download_bucket() { rm -rf got && mkdir got && s3_get lake got; }
 
-s3_up "$WORK"
-s3_bucket lake
+seaweedfs_up "$WORK"
 s3_faults "$WORK" mixed
 expect 0 sink --url s3://lake/mixed --endpoint "$S3_FAULTS" --roll-bytes 64KiB --reject mixed.reject --attempt 1s
 download_bucket

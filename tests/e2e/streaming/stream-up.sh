@@ -1,11 +1,11 @@
 #!/bin/bash
 # A small run of the example pipeline under Airflow and Spark, on real Kafka, PostgreSQL, MariaDB and Redis, and S3
-# (moto). One database is down at the start.
+# (SeaweedFS). One database is down at the start.
 # Weight: 1.25
-# Needs: need_kafka, need_databases, need_moto, need_redis, need_duckdb, need_spark, need_airflow
+# Needs: need_kafka, need_databases, need_seaweedfs, need_redis, need_duckdb, need_spark, need_airflow
 . "$(dirname "$0")/../lib.sh"
-uses oracles kafka databases s3 stores spark airflow
-{ need_kafka && need_databases && need_moto && need_redis && need_duckdb && need_spark && need_airflow; } || skip "a required server or oracle is missing"
+uses oracles kafka databases s3 seaweedfs stores spark airflow
+{ need_kafka && need_databases && need_seaweedfs && need_redis && need_duckdb && need_spark && need_airflow; } || skip "a required server or oracle is missing"
 cd "$WORK"
 expect 2 "$ROOT/scripts/stream-up" --keep "$WORK/shop"
 assert_stderr "who cannot get in there"

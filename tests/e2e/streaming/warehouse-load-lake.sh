@@ -1,18 +1,17 @@
 #!/bin/bash
-# warehouse-load loads each commit of a lake once into a real PostgreSQL: from a directory and from S3 (moto), by
+# warehouse-load loads each commit of a lake once into a real PostgreSQL: from a directory and from S3 (SeaweedFS), by
 # options and by a pipeline document, and across kills.
 # Weight: 0.75
-# Needs: need_databases, need_moto
+# Needs: need_databases, need_seaweedfs
 . "$(dirname "$0")/../lib.sh"
-uses oracles s3 databases
+uses oracles s3 seaweedfs databases
 need_databases || skip "PostgreSQL is missing"
-need_moto || skip "moto is missing"
+need_seaweedfs || skip "SeaweedFS is missing"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
 trap 'status=$?; postgres_down "$WORK/pg"; s3_down "$WORK"; end_test $status' EXIT
 postgres_up "$WORK/pg"
-s3_up "$WORK"
-s3_bucket lake
+seaweedfs_up "$WORK"
 URL=postgres://app@127.0.0.1:$(cat pg/port)/postgres
 (umask 077 && echo app-secret >pw)
 pg() { postgres_do "$WORK/pg" -At "$@"; }
