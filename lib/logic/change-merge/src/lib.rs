@@ -13,6 +13,7 @@
 //! of the values, it rejects the change. So it does with one that arrives too late to set such a column.
 
 mod fold;
+mod key;
 mod merger;
 mod pair;
 mod sort;
@@ -27,6 +28,7 @@ use std::hash::Hash;
 use message::change::Position;
 use records::RowError;
 
+pub use key::{KeyError, KeyFit, KeyGuard, KeyLookup, row_identity};
 pub use merger::Merger;
 pub use state::{State, StateError};
 pub use version::Version;
