@@ -3,6 +3,8 @@
 //! [`IntoArgs::open`] resumes the spool of an earlier run, and [`finish`] drains it. A batch that a command
 //! has not acknowledged stays on disk for the next run.
 
+mod gaps;
+
 use std::path::Path;
 use std::sync::Arc;
 
@@ -12,6 +14,8 @@ use fault::{Fault, FaultKind};
 use process::StopSignal;
 use serde::Serialize;
 use units::{Size, Span};
+
+pub use gaps::{accepts_gaps, previous_batch};
 
 /// The commands that receive the rows, and the batch limits. The source must have a `--state` option.
 #[derive(Clone, Debug, clap::Args)]
@@ -31,6 +35,15 @@ impl IntoArgs {
     /// Returns whether `--into` was given.
     pub fn is_enabled(&self) -> bool {
         !self.commands.is_empty()
+    }
+
+    /// With `accepts_gaps`, lets the commands continue although their target lacks earlier batches.
+    #[must_use]
+    pub fn accepting_gaps(mut self, accepts_gaps: bool) -> Self {
+        for command in self.commands.iter_mut().filter(|_| accepts_gaps) {
+            command.set_variable(cli::ACCEPT_GAPS_VARIABLE, "1");
+        }
+        self
     }
 
     /// Opens the spool with the batches that earlier runs left, or returns `None` without `--into`. `source`

@@ -31,6 +31,10 @@ pub(crate) struct Ledger {
     /// For each command, in order, the number of the first batch that it has not acknowledged.
     #[serde(rename = "taken")]
     pub(crate) first_unacked: Vec<u64>,
+    /// For each command, the number of the last batch that reached the end of its pipeline, or 0. It is empty after
+    /// an earlier release has written the state.
+    #[serde(default, rename = "reached")]
+    pub(crate) last_reached: Vec<u64>,
     /// The pending batches, oldest first.
     pub(crate) batches: Vec<Batch>,
     /// The durable part of the open batch, if the source has asked for it to be synced.
@@ -47,6 +51,7 @@ impl Ledger {
             stream: format!("{:016x}", RandomState::new().build_hasher().finish()),
             next_number: 1,
             first_unacked: Vec::new(),
+            last_reached: Vec::new(),
             batches: Vec::new(),
             open_batch: None,
         });
@@ -69,6 +74,8 @@ impl Ledger {
             return Err(Error::InvalidState(message));
         }
         // A new command gets only future batches.
+        ledger.last_reached.resize(ledger.first_unacked.len(), 0);
+        ledger.last_reached.resize(command_count, ledger.next_number.saturating_sub(1));
         ledger.first_unacked.resize(command_count, ledger.next_number);
         Ok(ledger)
     }

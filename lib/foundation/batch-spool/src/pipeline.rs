@@ -2,6 +2,8 @@
 
 use std::str::FromStr;
 
+use crate::shell::Variables;
+
 /// The commands that write only to the standard output that they inherit. Others might open `/dev/stdout` again,
 /// which truncates a file but not a pipe.
 const PLAIN_WRITERS: [&str; 2] = ["log-parse", "kube-enrich"];
@@ -13,9 +15,16 @@ pub struct Pipeline {
     pub(crate) upstream: Option<String>,
     /// The last command.
     pub(crate) last: String,
+    /// The environment variables that it gets with every batch.
+    pub(crate) variables: Variables,
 }
 
 impl Pipeline {
+    /// Sets an environment variable for this run, also for the batches of earlier ones.
+    pub fn set_variable(&mut self, name: &str, value: &str) {
+        self.variables.insert(name.to_owned(), value.to_owned());
+    }
+
     /// Whether the command before the last one can be given a file as its standard output.
     pub(crate) fn can_write_to_file(&self) -> bool {
         let Some(Ok(Self { last: writer, .. })) = self.upstream.as_deref().map(str::parse) else {
@@ -46,7 +55,7 @@ impl FromStr for Pipeline {
         if last.is_empty() || upstream.is_some_and(str::is_empty) {
             return Err("a command is missing".to_owned());
         }
-        Ok(Self { upstream: upstream.map(str::to_owned), last: last.to_owned() })
+        Ok(Self { upstream: upstream.map(str::to_owned), last: last.to_owned(), variables: Variables::new() })
     }
 }
 

@@ -52,13 +52,14 @@ impl Shell {
     ///
     /// `spare_file` keeps the file for intermediate output between batches: overwriting its pages costs less than
     /// allocating new ones.
+    /// Returns whether any rows reached the last command.
     pub(crate) fn deliver(
         &self,
         pipeline: &Pipeline,
         variables: &Variables,
         batch: File,
         spare_file: &mut Option<File>,
-    ) -> Result<()> {
+    ) -> Result<bool> {
         let rows = match &pipeline.upstream {
             Some(script) => {
                 self.run_upstream(script, pipeline.can_write_to_file(), variables, &batch, spare_file.take())?
@@ -67,14 +68,14 @@ impl Shell {
         };
         if rows.metadata().context("reading a batch")?.len() == 0 {
             // The upstream commands filtered out every row, so the last command is not started.
-            return Ok(());
+            return Ok(false);
         }
         let mut child = self.spawn(&pipeline.last, variables, &rows, Stdio::inherit())?;
         let status = self.wait(&mut child)?;
         check_exit(status, &rows, "it")?;
         // After other commands, a background process may still be reading the file.
         *spare_file = (pipeline.can_write_to_file() && pipeline.name() == "efk-ship").then_some(rows);
-        Ok(())
+        Ok(true)
     }
 
     /// Runs the commands before the last one on a batch, and returns a file with their complete output.

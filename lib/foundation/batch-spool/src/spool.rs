@@ -16,6 +16,10 @@ use crate::ledger::Ledger;
 use crate::shell::{Shell, Variables};
 use crate::{Error, Pipeline, Result};
 
+/// The environment variable with the number of the last batch that the command got, or 0 if none is known. The
+/// commands before it may have filtered out all rows of later ones.
+pub const PREVIOUS_BATCH_VARIABLE: &str = "BAREPLANE_PREVIOUS_BATCH";
+
 /// The maximum number of pending batches. It limits how far a source runs ahead of its commands.
 const MAX_PENDING_BATCHES: usize = 16;
 
@@ -194,6 +198,14 @@ impl Spool {
         Ok(self.is_at_mark && is_due)
     }
 
+    /// Seals the open batch if it ends at a mark, so that the next rows start another one.
+    ///
+    /// # Errors
+    /// Fails if the batch or the state file cannot be written.
+    pub fn seal_if_marked(&mut self, state: &impl Serialize) -> Result<()> {
+        if self.is_at_mark && self.first_mark_at.is_some() { self.seal(state) } else { Ok(()) }
+    }
+
     /// Like [`Spool::mark`], but always makes the rows and `state` durable, although the batch may stay open.
     /// A source calls this before it acknowledges rows to their sender.
     ///
@@ -241,8 +253,7 @@ impl Spool {
     /// # Errors
     /// Fails if the batch or the state file cannot be written.
     pub fn finish(mut self, state: &impl Serialize) -> Result<DeliverySummary> {
-        let seal_result =
-            if self.is_at_mark && self.first_mark_at.is_some() { self.seal(state) } else { Ok(()) };
+        let seal_result = self.seal_if_marked(state);
         if let Some(open_batch) = self.open_batch.take() {
             open_batch.discard();
         }
@@ -299,7 +310,7 @@ impl SharedState {
         while let Some(batch) = self.next_batch(command_index) {
             let delivery_result = self
                 .deliver(command_index, command, &batch, &mut spare_file)
-                .and_then(|()| self.acknowledge(command_index, batch.number));
+                .and_then(|has_reached| self.acknowledge(command_index, batch.number, has_reached));
             if let Err(error) = delivery_result {
                 // A command that was terminated because of a stop request has not failed.
                 if !self.shell.stop.is_requested() {
@@ -337,18 +348,24 @@ impl SharedState {
         command: &Pipeline,
         batch: &Batch,
         spare_file: &mut Option<File>,
-    ) -> Result<()> {
+    ) -> Result<bool> {
         if batch.number < self.first_batch_number {
             batch.verify(&self.state_path)?;
         }
         let batch_id = format!("{}.{}-{}", self.lock_queue().ledger.stream, command_index + 1, batch.number);
         let mut variables = batch.variables.clone();
+        variables.extend(command.variables.clone());
+        let previous_number = self.lock_queue().ledger.last_reached[command_index];
+        variables.insert(PREVIOUS_BATCH_VARIABLE.to_owned(), previous_number.to_string());
         variables.insert(self.batch_id_variable.to_owned(), batch_id);
         self.shell.deliver(command, &variables, batch.open(&self.state_path)?, spare_file)
     }
 
-    fn acknowledge(&self, command_index: usize, number: u64) -> Result<()> {
+    fn acknowledge(&self, command_index: usize, number: u64, has_reached: bool) -> Result<()> {
         let mut queue = self.lock_queue();
+        if has_reached {
+            queue.ledger.last_reached[command_index] = number;
+        }
         queue.ledger.first_unacked[command_index] = number + 1;
         let delivered_batches = queue.ledger.drain_acknowledged();
         queue.ledger.write(&self.state_path, &queue.source_state)?;
