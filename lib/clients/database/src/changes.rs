@@ -20,6 +20,8 @@ pub struct CdcOptions {
     pub resume_from: Option<LogPosition>,
     /// The columns at the resume position, each as `NAME TYPE`.
     pub columns: Vec<String>,
+    /// The key at the resume position; `None` if the state lacks it.
+    pub key: Option<Vec<String>>,
     /// Whether earlier runs have delivered rows. A snapshot then starts with a truncate record.
     pub has_delivered_rows: bool,
     /// Whether to continue after a schema change.
@@ -95,6 +97,19 @@ pub fn describe_schema_change(before: &[String], after: &[String]) -> Option<Str
     }
 }
 
+/// Returns whether two keys have the same columns, in any order.
+pub fn is_same_key(left: &[String], right: &[String]) -> bool {
+    left.len() == right.len() && left.iter().all(|name| right.contains(name))
+}
+
+/// Describes how a key differs from a stored one, or returns `None` if it does not or none is stored.
+pub fn describe_key_change(before: Option<&[String]>, after: &[String]) -> Option<String> {
+    let list =
+        |key: &[String]| if key.is_empty() { "none".to_owned() } else { format!("({})", key.join(", ")) };
+    let before = before.filter(|before| !is_same_key(before, after))?;
+    Some(format!("the key was {}, and is {}", list(before), list(after)))
+}
+
 impl CdcOptions {
     /// Returns whether the snapshot is complete, so that there is a position to resume from.
     pub(crate) fn is_resuming(&self) -> bool {
@@ -115,6 +130,15 @@ impl CdcOptions {
             }
             None => Ok(()),
         }
+    }
+
+    /// Records the key of the next changes. Fails if it is not the stored one, unless schema changes are accepted.
+    pub(crate) fn set_key(&mut self, key: &[String]) -> Result<()> {
+        if let Some(message) = describe_key_change(self.key.as_deref(), key).filter(|_| !self.accept_schema) {
+            return Err(Error::invalid(message).with_code("schema_changed").with_hint(ACCEPT_KEY_HINT));
+        }
+        self.key = Some(key.to_vec());
+        Ok(())
     }
 
     /// Fails if a gap in the log rules out CDC; otherwise returns the warnings to report.
@@ -181,10 +205,15 @@ pub(crate) fn partition_truncated_warning(table: &str, partition: &str) -> Warni
 /// The hint for `schema_changed` errors.
 pub const ACCEPT_SCHEMA_HINT: &str = "--accept-schema continues with the current columns; --resnapshot also brings the earlier rows of a copy up to date";
 
+/// The hint for `schema_changed` errors about the key.
+pub const ACCEPT_KEY_HINT: &str =
+    "--accept-schema continues; first give each copy the new key, or make it again and use --resnapshot";
+
 /// The database-specific implementation behind [`ChangeStream`].
 pub(crate) trait ChangeSource: std::fmt::Debug {
     fn columns(&self) -> &[String];
     fn source_columns(&self) -> &SourceColumns;
+    fn key(&self) -> Option<&[String]>;
     fn needs_snapshot(&self) -> bool;
     fn next_batch(&mut self, batch: &mut Batch) -> Result<PollStatus>;
     fn confirm(&mut self, position: &LogPosition) -> Result<()>;
@@ -220,13 +249,18 @@ impl ChangeStream {
         self.0.source_columns()
     }
 
+    /// Returns the key at the stream's position. After a state without one, it is `None` until the log shows it.
+    pub fn key(&self) -> Option<&[String]> {
+        self.0.key()
+    }
+
     /// Returns whether the next batch starts a snapshot. The caller must then discard its stored position first.
     pub fn needs_snapshot(&self) -> bool {
         self.0.needs_snapshot()
     }
 
     /// Replaces the contents of `batch` with the next changes. A batch that has a log position ends on a
-    /// transaction boundary.
+    /// transaction boundary. A transaction with another key starts a new batch.
     ///
     /// # Errors
     /// Fails on a database error.

@@ -39,7 +39,10 @@ mod tls;
 mod url;
 mod wait;
 
-pub use changes::{ACCEPT_SCHEMA_HINT, CdcOptions, ChangeStream, PollStatus, describe_schema_change};
+pub use changes::{
+    ACCEPT_KEY_HINT, ACCEPT_SCHEMA_HINT, CdcOptions, ChangeStream, PollStatus, describe_key_change,
+    describe_schema_change, is_same_key,
+};
 pub use error::{Error, Result};
 #[doc(hidden)]
 pub use mysql::columns_after_statement;

@@ -14,6 +14,9 @@ pub struct Checkpoint {
     pub of: String,
     /// The columns, each with its type.
     pub columns: Vec<String>,
+    /// The columns that identify a row; empty if there are none, and absent if they are not known yet.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key: Option<Vec<String>>,
     /// Number of rows emitted since this state was created.
     pub rows: u64,
     /// Number of bytes emitted, including line feeds. A consumer that appends the rows to a file truncates it

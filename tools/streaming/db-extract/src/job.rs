@@ -79,6 +79,7 @@ impl Job {
             server_id: spec.server_id.unwrap_or_default(),
             resume_from: None,
             columns: Vec::new(),
+            key: None,
             has_delivered_rows: false,
             accept_schema: args.accept_schema,
             accept_gaps: spec.accept_gaps,

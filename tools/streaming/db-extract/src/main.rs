@@ -93,9 +93,12 @@
 //!
 //! Each change is a `row_change` record with the row `before` and `after`. `op` is r (existing row), c
 //! (created), u (updated), d (deleted) or t (all rows truncated). `before` has only what the log has: in
-//! PostgreSQL, that is the key, and only if it changed, unless the table has REPLICA IDENTITY FULL. Long
-//! values that an update did not change are missing in `after`, and their columns are listed in `unchanged`;
-//! they are not null.
+//! PostgreSQL, that is the key, and only if it changed, unless the table has REPLICA IDENTITY FULL. With an
+//! identity other than the primary key, every update has its columns. Long values that an update did not change
+//! are missing in `after`, and their columns are listed in `unchanged`; they are not null.
+//!
+//! No record gives two rows the same key. If the key is DEFERRABLE, each transaction is held in memory. If it may
+//! have violated the key, you get its net effect: deletes, then updates, then inserts.
 //!
 //! If the log does not contain all changes, the run is refused with `log_gaps`, and a hint names the setting
 //! to change. For example, in `MariaDB`, and in `MySQL` before 9.6, the log lacks rows changed by foreign
@@ -127,7 +130,12 @@
 //! - `BAREPLANE_BATCH` contains the name of the batch. lake-sink, warehouse-load and `kafka-relay --eos` use
 //!   it to store each row once; nosql-put uses its keys. Other commands may get a batch twice after a crash,
 //!   and can compare the name.
-//! - `BAREPLANE_COLUMNS` contains the types of the columns and the key: see Types.
+//! - `BAREPLANE_COLUMNS` contains the types of the columns and the key: see Types. A transaction with another
+//!   key starts another batch.
+//! - `BAREPLANE_PREVIOUS_BATCH` contains the number of the last batch that the command got, or 0. A batch whose
+//!   rows are all filtered out does not start the last command.
+//! - With `--resnapshot` or `--accept-gaps`, `BAREPLANE_ACCEPT_GAPS` is 1. A sink then takes a batch although its
+//!   table lacks earlier ones.
 //! - Each batch is a separate run of the command. To keep windows open between batches, use
 //!   `stream-agg --checkpoint`.
 //! - With several `--into`, each command gets all rows. If one fails, the others continue. Always give them
@@ -157,7 +165,8 @@
 //!
 //! # Values
 //! Numbers keep all their digits, also beyond 2^53, so use a JSON parser that keeps them. NaN and Infinity
-//! are text. Bytes are Base64. Text that is not UTF-8 is `{"b64":"…"}`. Times with a zone are RFC 3339 in
+//! are text. So is a number or a JSON document that parsers refuse, such as 1e400.
+//! Bytes are Base64. Text that is not UTF-8 is `{"b64":"…"}`. Times with a zone are RFC 3339 in
 //! UTC; times without one stay without. Zero dates, infinity and BC dates are as the database writes them.
 //! JSON columns and arrays are JSON. All other types, such as ranges, composites and intervals, are text.
 //!
@@ -178,9 +187,12 @@
 //! `decimal(38,18)`, and a column without a type is `json`.
 //!
 //! # Changed columns
-//! If the columns of the table change, the run ends with status 2 and `schema_changed`, before the first
+//! If the columns or the key of the table change, the run ends with status 2 and `schema_changed`, before the first
 //! changed row. `--accept-schema` continues. Each change has the columns, names and labels of its own moment.
 //! What a migration does to existing rows is not in the log: `--resnapshot` reads them again.
+//!
+//! The key is the primary key, or else a unique index without nulls. For change capture from PostgreSQL, the replica
+//! identity comes first. If that is FULL, the log does not show the key, so waiting changes get the current one.
 //!
 //! In `MariaDB` and `MySQL`, set `binlog_row_metadata` to FULL. Otherwise the log has no definitions, and
 //! db-extract follows the one in its state through each ALTER TABLE. If a column is changed twice before the

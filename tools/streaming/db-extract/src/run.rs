@@ -79,7 +79,10 @@ pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) ->
     let checkpoint = if args.resnapshot { without_position(checkpoint) } else { checkpoint };
     let out_file = args.out.as_deref().map(|path| ResumableFile::open(path, checkpoint.bytes)).transpose()?;
     let into_spool = match &state {
-        Some(state) => args.into.open(&state.path, &state.lock, &checkpoint, &stop)?,
+        Some(state) => {
+            let into = args.into.clone().accepting_gaps(args.resnapshot || job.capture.accept_gaps);
+            into.open(&state.path, &state.lock, &checkpoint, &stop)?
+        }
         None => None,
     };
     if checkpoint.done {
@@ -163,15 +166,18 @@ pub(crate) fn with_hint<T>(context: &str, result: database::Result<T>) -> cli::R
     result.context(context).map_err(|error| if let Some(hint) = hint { error.hint(hint) } else { error })
 }
 
-/// Fails if the columns differ from those in the checkpoint, unless `accept` is set.
-fn check_schema(before: &Checkpoint, current: &[String], accept: bool) -> cli::Result<()> {
-    let should_compare = !before.columns.is_empty() && !accept;
-    let Some(reason) = database::describe_schema_change(&before.columns, current).filter(|_| should_compare)
-    else {
-        return Ok(());
+/// Fails if the columns or the key differ from those in the checkpoint, unless `accept` is set.
+fn check_schema(before: &Checkpoint, reader: &Reader, accept: bool) -> cli::Result<()> {
+    let column_change = database::describe_schema_change(&before.columns, reader.columns());
+    let key_change = database::describe_key_change(before.key.as_deref(), &reader.source_columns().key);
+    let (reason, hint) = match (column_change, key_change) {
+        _ if accept || before.columns.is_empty() => return Ok(()),
+        (None, None) => return Ok(()),
+        (Some(columns), None) => (columns, database::ACCEPT_SCHEMA_HINT),
+        (Some(columns), Some(key)) => (format!("{columns}; {key}"), database::ACCEPT_KEY_HINT),
+        (None, Some(key)) => (key, database::ACCEPT_KEY_HINT),
     };
-    let reason = format!("schema_changed: {reason}");
-    Err(Error::invalid("continuing from the state", reason).hint(database::ACCEPT_SCHEMA_HINT))
+    Err(Error::invalid("continuing from the state", format!("schema_changed: {reason}")).hint(hint))
 }
 
 const SPOOL_CONTEXT: &str = "keeping rows for --into";
@@ -207,7 +213,7 @@ impl Extractor<'_> {
             &context,
             open_reader(job, &self.checkpoint, self.state.is_some(), wait_policy(&self.stop)),
         )?;
-        check_schema(&self.checkpoint, reader.columns(), self.args.accept_schema)?;
+        check_schema(&self.checkpoint, &reader, self.args.accept_schema)?;
         if self.state.is_some() && !reader.is_ordered() {
             let reason = "no unique columns: an interrupted read could not continue";
             return Err(Error::invalid(context, reason)
@@ -217,6 +223,7 @@ impl Extractor<'_> {
             self.check_table(job, &mut reader)?;
         }
         self.checkpoint.columns = reader.columns().to_vec();
+        self.checkpoint.key = Some(reader.source_columns().key.clone());
         self.describe_rows(reader.source_columns())?;
         self.counts.null_cursor_column = with_hint(&context, reader.find_null_cursor_column())?;
         let read_result = self.read_batches(job, &mut reader);
@@ -255,11 +262,18 @@ impl Extractor<'_> {
         Ok(())
     }
 
-    /// Tells the commands of `--into` the columns of the next rows.
+    /// Tells the commands of `--into` the columns of the next rows. Another key starts another batch.
     fn describe_rows(&mut self, columns: &SourceColumns) -> cli::Result<()> {
         if let Some(spool) =
             self.into_spool.as_mut().filter(|_| self.source_columns.as_ref() != Some(columns))
         {
+            if self
+                .source_columns
+                .as_ref()
+                .is_some_and(|last| !database::is_same_key(&last.key, &columns.key))
+            {
+                spool.seal_if_marked(&self.checkpoint).context(SPOOL_CONTEXT)?;
+            }
             columns::set_variable(spool, columns)?;
             self.source_columns = Some(columns.clone());
         }
@@ -335,6 +349,7 @@ impl Extractor<'_> {
         let cdc_options = CdcOptions {
             resume_from: self.checkpoint.log.clone(),
             columns: self.checkpoint.columns.clone(),
+            key: self.checkpoint.key.clone(),
             has_delivered_rows: self.checkpoint.rows > 0,
             ..job.capture.clone()
         };
@@ -366,6 +381,7 @@ impl Extractor<'_> {
             let is_saved = if let Some(position) = batch.log_position.take() {
                 self.checkpoint.log = Some(position);
                 self.checkpoint.columns = changes.columns().to_vec();
+                self.checkpoint.key = changes.key().map(<[_]>::to_vec);
                 let is_saved = self.save_checkpoint()?;
                 self.wait_for_acks()?;
                 is_saved

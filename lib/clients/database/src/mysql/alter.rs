@@ -13,9 +13,33 @@ pub(crate) enum Alteration {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ColumnEdit {
-    Add { name: String, placement: Option<Placement>, if_not_exists: bool },
-    Drop { name: String, if_exists: bool },
-    Change { old_name: String, name: String, placement: Option<Placement>, keeps_type: bool },
+    Add {
+        name: String,
+        placement: Option<Placement>,
+        if_not_exists: bool,
+    },
+    Drop {
+        name: String,
+        if_exists: bool,
+    },
+    Change {
+        old_name: String,
+        name: String,
+        placement: Option<Placement>,
+        keeps_type: bool,
+    },
+    /// The primary key is added or dropped.
+    PrimaryKey,
+}
+
+impl Alteration {
+    pub(super) fn has_key_edit(&self) -> bool {
+        matches!(self, Self::Columns(edits) if edits.contains(&ColumnEdit::PrimaryKey))
+    }
+
+    pub(super) fn may_change_key(&self) -> bool {
+        *self == Self::Unknown || self.has_key_edit()
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,7 +62,7 @@ const OTHER_OBJECTS: [&str; 10] = [
     "PARTITION",
 ];
 
-/// Parses the tokens after the table's name. Returns `None` if the columns stay as they are.
+/// Parses the tokens after the table's name. Returns `None` if the columns and the primary key stay as they are.
 pub(super) fn parse(tokens: &[Token]) -> Option<Alteration> {
     let mut tokens = Clause(tokens.strip_suffix(&[Token::Symbol(';')]).unwrap_or(tokens));
     if tokens.eat(&["WAIT"]) {
@@ -50,6 +74,9 @@ pub(super) fn parse(tokens: &[Token]) -> Option<Alteration> {
         if Clause(clause).parse(&mut edits).is_none() {
             return Some(Alteration::Unknown);
         }
+    }
+    if tokens.0.iter().any(|token| token.is_keyword("PRIMARY")) {
+        edits.push(ColumnEdit::PrimaryKey);
     }
     (!edits.is_empty()).then_some(Alteration::Columns(edits))
 }

@@ -155,7 +155,10 @@ impl BinlogSource {
             source.start_with(&catalog)?;
         } else if let Ok(layout) = Layout::new(&Definition::new(&catalog), &source.options.columns, 0) {
             // Until the first table map, only truncate records can come.
-            let key = table::unique_key(&mut source.connection, &source.schema, &source.table)?;
+            let key = match source.cdc.key.clone() {
+                Some(key) => key,
+                None => table::unique_key(&mut source.connection, &source.schema, &source.table)?,
+            };
             source.source_columns = column_types::describe(layout.columns().map(Column::sink_column), &key);
         }
         Ok(source)
@@ -174,25 +177,22 @@ impl BinlogSource {
         }
         self.history.start_at(catalog);
         self.cdc.columns.clear();
-        self.set_layout(
-            Layout::new(&Definition::new(catalog), &self.options.columns, catalog.len())?,
-            Vec::new(),
-        )?;
+        self.cdc.key = None;
+        let layout = Layout::new(&Definition::new(catalog), &self.options.columns, catalog.len())?;
+        let key = layout.selected_key(&table::unique_key(&mut self.connection, &self.schema, &self.table)?);
+        self.set_layout(layout, Some(key))?;
         let gap = gaps::label_gap(&mut self.connection, &self.layout.columns().collect::<Vec<_>>())?;
         self.warnings.extend(self.cdc.check_gaps(gap.into_iter().collect())?);
         Ok(())
     }
 
-    /// Switches to the columns of the rows that follow. Without a `logged_key`, the catalog's key applies.
-    fn set_layout(&mut self, layout: Layout, logged_key: Vec<String>) -> Result<()> {
+    /// Switches to the columns of the rows that follow. Without a `new_key`, the key stays.
+    fn set_layout(&mut self, layout: Layout, new_key: Option<Vec<String>>) -> Result<()> {
         let columns: Vec<_> = layout.columns().map(Column::signature).collect();
         self.cdc.check_schema(&columns)?;
-        let key = if logged_key.is_empty() {
-            table::unique_key(&mut self.connection, &self.schema, &self.table)?
-        } else {
-            logged_key
-        };
-        self.source_columns = column_types::describe(layout.columns().map(Column::sink_column), &key);
+        new_key.map_or(Ok(()), |key| self.cdc.set_key(&key))?;
+        let key = self.cdc.key.as_deref().unwrap_or_default();
+        self.source_columns = column_types::describe(layout.columns().map(Column::sink_column), key);
         self.cdc.columns.clone_from(&columns);
         (self.columns, self.layout) = (columns, layout);
         Ok(())
@@ -376,7 +376,9 @@ impl BinlogSource {
                 batch.rows >= u64::from(self.options.batch_rows) && !self.transaction.is_open();
             let reached_end = !self.transaction.is_open()
                 && self.end_position.as_ref().is_some_and(|end| self.position.has_reached(end));
-            if is_full || has_enough_rows || reached_end || status == PollStatus::Idle {
+            let is_at_new_key =
+                self.transaction.may_change_key && batch.rows > 0 && !self.transaction.is_open();
+            if is_full || has_enough_rows || is_at_new_key || reached_end || status == PollStatus::Idle {
                 if reached_end {
                     status = PollStatus::End;
                 }
@@ -389,6 +391,7 @@ impl BinlogSource {
             // At the end of the log, the catalog applies. If this fails, the next table map tries again.
             let (history, mut context) = self.history_with_context();
             drop(history.complete(&mut context));
+            self.cdc.key.get_or_insert_with(|| self.source_columns.key.clone());
         }
         let is_checkpointed = self.last_checkpoint.0 == self.position
             && (self.last_checkpoint.1 == self.file_identity || self.file_identity.is_none());
@@ -616,6 +619,7 @@ impl BinlogSource {
             Statement::Alter(_) | Statement::Other => {}
         }
         if let Some(alteration) = alteration {
+            self.transaction.may_change_key = alteration.may_change_key();
             self.history.apply(&alteration);
             self.table_map = None;
         }
@@ -627,11 +631,13 @@ impl BinlogSource {
 
     /// Switches to the definition that the table had when the event was logged.
     fn handle_table_map(&mut self, event: &Event, map: &TableMapEvent) -> Result<()> {
-        let selection = self.options.columns.clone();
+        let (selection, last_key) = (self.options.columns.clone(), self.cdc.key.clone());
         let (history, mut context) = self.history_with_context();
         let (definition, key) = history.resolve(map, &mut context)?;
         let layout =
             Layout::new(definition, &selection, usize::try_from(map.columns_count()).unwrap_or_default())?;
+        let key =
+            history.resolve_key(&key, last_key.as_deref(), |key| layout.selected_key(key), &mut context)?;
         self.set_layout(layout, key)?;
         self.table_map = Some(table_map::for_decoding(event, map).map_err(unreadable_event_error)?);
         Ok(())
@@ -703,6 +709,10 @@ impl ChangeSource for BinlogSource {
 
     fn source_columns(&self) -> &SourceColumns {
         &self.source_columns
+    }
+
+    fn key(&self) -> Option<&[String]> {
+        self.cdc.key.as_deref()
     }
 
     fn needs_snapshot(&self) -> bool {

@@ -79,7 +79,7 @@ impl Definition {
                     let column = entry.1.take().filter(|_| *keeps_type);
                     *entry = (name.clone(), column.map(|column| Column { name: name.clone(), ..column }));
                 }
-                ColumnEdit::Add { .. } => {}
+                ColumnEdit::Add { .. } | ColumnEdit::PrimaryKey => {}
             }
         }
         let mut altered = Self(entries.into_iter().flatten().collect());

@@ -17,12 +17,13 @@ use super::statement::TargetTable;
 use super::table;
 use super::table_map::{self, Collations, LoggedTable};
 use super::value::Column;
-use crate::{Error, Result};
+use crate::{Error, Result, is_same_key};
 
 /// The name of the hidden columns in which `MariaDB` keeps the hash of a long unique key, without their number.
 const HASH_COLUMN_PREFIX: &str = "DB_ROW_HASH_";
 
 #[derive(Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(super) struct History {
     is_mariadb: bool,
     /// The definition at the stream's position; `None` if not even the names are known.
@@ -31,6 +32,8 @@ pub(super) struct History {
     was_dropped: bool,
     /// Whether the catalog was already consulted for this definition.
     has_looked_ahead: bool,
+    /// Whether a statement has changed the primary key since it was last resolved.
+    was_key_altered: bool,
     lookahead: Option<Lookahead>,
     collations: Collations,
 }
@@ -70,6 +73,7 @@ impl History {
         self.was_dropped = self.is_absent();
         self.definition = self.definition.take().and_then(|definition| definition.altered(alteration));
         self.has_looked_ahead = false;
+        self.was_key_altered |= alteration.has_key_edit();
     }
 
     /// Completes the definition from the catalog, as far as that is possible.
@@ -77,11 +81,7 @@ impl History {
         if self.has_looked_ahead || self.definition.as_ref().is_some_and(Definition::is_complete) {
             return Ok(());
         }
-        // One scan serves all statements up to its end, so that many migrations take linear time.
-        let lookahead = match self.lookahead.take() {
-            Some(lookahead) if !context.position.has_reached(&lookahead.end) => lookahead,
-            _ => Lookahead::read(context.connection, context.target, context.position)?,
-        };
+        let lookahead = self.take_lookahead(context)?;
         let later = lookahead.alterations_after(context.position);
         if later.is_empty() && !lookahead.catalog.is_empty() {
             self.start_at(&lookahead.catalog);
@@ -92,6 +92,51 @@ impl History {
         self.has_looked_ahead = !lookahead.catalog.is_empty() || !later.is_empty();
         self.lookahead = Some(lookahead);
         Ok(())
+    }
+
+    /// One scan serves all statements up to its end, so that many migrations take linear time.
+    fn take_lookahead(&mut self, context: &mut Context) -> Result<Lookahead> {
+        match self.lookahead.take() {
+            Some(lookahead) if !context.position.has_reached(&lookahead.end) => Ok(lookahead),
+            _ => Lookahead::read(context.connection, context.target, context.position),
+        }
+    }
+
+    /// Returns the key for the rows after a table map, or `None` if it is still the `last` one. `logged` is the table
+    /// map's primary key, which is empty without `binlog_row_metadata=FULL`. `describe` returns a key as records have it.
+    pub(super) fn resolve_key(
+        &mut self,
+        logged: &[String],
+        last: Option<&[String]>,
+        describe: impl Fn(&[String]) -> Vec<String>,
+        context: &mut Context,
+    ) -> Result<Option<Vec<String>>> {
+        let was_altered = std::mem::take(&mut self.was_key_altered);
+        let is_last = |key: &[String]| last.is_some_and(|last| is_same_key(last, &describe(key)));
+        if !logged.is_empty() && is_last(logged) {
+            return Ok(None);
+        }
+        let catalog = table::unique_key(context.connection, context.target.schema, context.target.table)?;
+        if logged.is_empty() && is_last(&catalog) && !was_altered {
+            return Ok(None);
+        }
+        let lookahead = self.take_lookahead(context)?;
+        let later = lookahead.alterations_after(context.position);
+        let is_catalog_valid = !later.iter().any(|alteration| alteration.may_change_key())
+            && catalog.iter().all(|name| self.has_column(name));
+        self.lookahead = Some(lookahead);
+        Ok(match logged {
+            // The log may name another of several unique indexes than the catalog's query.
+            _ if is_catalog_valid && is_last(&catalog) => None,
+            [_, ..] => Some(describe(logged)),
+            [] if is_catalog_valid => Some(describe(&catalog)),
+            // Neither the log nor the catalog has the key between two statements that change it.
+            [] => was_altered.then(Vec::new),
+        })
+    }
+
+    fn has_column(&self, name: &str) -> bool {
+        self.definition.iter().flat_map(|definition| &definition.0).any(|(column, _)| column == name)
     }
 
     /// Returns the definition for the rows after a table map, and the primary key if the log has it.

@@ -5,7 +5,7 @@ use mysql_async::binlog::row::BinlogRow;
 use super::definition::Definition;
 use super::history::unknown_definition_error;
 use super::value::{self, Charset, Column, ValueType};
-use crate::{Error, Result, json};
+use crate::{Error, Result, column_types, json};
 
 /// The selected columns of a table, and their places in a binlog row.
 #[derive(Debug, Default)]
@@ -46,6 +46,11 @@ impl Layout {
 
     pub(super) fn columns(&self) -> impl Iterator<Item = &Column> {
         self.fields.iter().map(|(_, _, column)| column)
+    }
+
+    /// Returns a key, or an empty one unless all its columns are selected.
+    pub(super) fn selected_key(&self, key: &[String]) -> Vec<String> {
+        column_types::describe(self.columns().map(Column::sink_column), key).key
     }
 
     pub(super) fn write_row(&self, row: Option<&BinlogRow>, out: &mut Vec<u8>) -> Result<()> {

@@ -6,6 +6,7 @@ use super::position::BinlogPosition;
 use crate::{Batch, Error, Result};
 
 #[derive(Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(super) struct Transaction {
     /// The GTID, as records show it.
     pub(super) gtid: Option<String>,
@@ -17,6 +18,8 @@ pub(super) struct Transaction {
     pub(super) is_explicit: bool,
     /// Whether the transaction only announces or withdraws an ALTER.
     pub(super) is_uncommitted_alter: bool,
+    /// Whether the table may have another key after this transaction.
+    pub(super) may_change_key: bool,
     /// The position before the transaction's first event.
     pub(super) start_position: BinlogPosition,
     pub(super) payload: compression::PayloadTracker,

@@ -14,6 +14,7 @@ use streaming_records::{LogPosition, SourceColumns};
 use tokio_postgres::RowStream;
 
 use super::connection::{Connection, READ_COMMITTED, SNAPSHOT, quote_literal};
+use super::deferred_key::{self, Change};
 use super::identity::{IdentifiedTable, identify_table};
 use super::pgoutput::{self, Message, OldTuple, Relation, Snapshot, Tuple};
 use super::publication::{self, Coverage, Partition, partition_map, truncates_whole_table};
@@ -24,7 +25,7 @@ use super::{membership, timeline};
 use crate::changes::{self, CdcOptions, ChangeSource, Gap, PollStatus};
 use crate::reader::RowSource;
 use crate::url::{Server, TargetSession};
-use crate::{Batch, Error, ReadOptions, Result, Warning, json, time};
+use crate::{Batch, Error, ReadOptions, Result, Warning, is_same_key, json, time};
 
 /// A batch of this size ends at the next transaction boundary.
 const SOFT_MAX_BATCH_BYTES: usize = 8 << 20;
@@ -95,6 +96,20 @@ struct Transaction {
     is_open: bool,
     /// The end LSN of the last complete transaction.
     end_lsn: Option<u64>,
+    /// The state before the transaction, if the batch has earlier ones.
+    start: Option<TransactionStart>,
+    /// Set if the transaction has another key than the earlier ones of the batch.
+    needs_new_batch: bool,
+    /// The changes that wait for the commit, because they may violate a deferrable key.
+    held_changes: Vec<Change>,
+}
+
+/// The size of a batch and the last transaction in it.
+#[derive(Debug)]
+struct TransactionStart {
+    bytes: usize,
+    rows: u64,
+    last_transaction: Option<String>,
 }
 
 impl SlotSource {
@@ -148,10 +163,11 @@ impl SlotSource {
         }
         let warnings = warning.into_iter().chain(cdc.check_gaps(gaps)?).collect();
         let relations = Relations::new(&connection, table.oid, table_columns, &options.columns)?;
-        let (columns, source_columns) = relations.describe_catalog(&unpublished_columns);
+        let (columns, mut source_columns) = relations.describe_catalog(&unpublished_columns);
         if !cdc.is_resuming() {
-            cdc.columns.clone_from(&columns);
+            (cdc.columns, cdc.key) = (columns.clone(), Some(source_columns.key.clone()));
         }
+        source_columns.key = cdc.key.clone().unwrap_or(source_columns.key);
         let position = cdc.resume_from.clone().unwrap_or_default();
         let mut source = Self {
             database: server.database.clone(),
@@ -403,6 +419,9 @@ impl SlotSource {
         }
         let connection = self.connection.as_ref().ok_or_else(unexpected_response)?;
         let flush_lsn = current_flush_lsn(connection)?;
+        if self.relations.refresh_key(connection, self.table.oid)? {
+            self.current_oid = None;
+        }
         let stream = connection.stream_and_commit(&slot::peek_query(
             &self.cdc,
             None,
@@ -415,6 +434,7 @@ impl SlotSource {
             return Ok(status);
         }
         // The server decoded everything up to `flush_lsn` and found no change to this table.
+        self.cdc.key.get_or_insert_with(|| self.source_columns.key.clone());
         let is_due = self.idle_since.elapsed() >= self.cdc.heartbeat;
         let reached_end = self.cdc.until_now && flush_lsn >= self.end_lsn;
         self.emit_detached(flush_lsn, batch);
@@ -453,6 +473,7 @@ impl SlotSource {
     }
 
     fn read_changes(&mut self, mut stream: Pin<Box<RowStream>>, batch: &mut Batch) -> Result<PollStatus> {
+        self.transaction.start = None;
         loop {
             let connection = self.connection.as_ref().ok_or_else(unexpected_response)?;
             let Some(row) = connection.wait(stream.next())? else {
@@ -461,6 +482,14 @@ impl SlotSource {
             };
             let row = row.map_err(|error| map_slot_error(error, &self.cdc.slot))?;
             self.handle_message(row.get(0), batch)?;
+            // The next peek repeats the transaction.
+            if let Some(start) = self.transaction.start.take_if(|_| self.transaction.needs_new_batch) {
+                batch.lines.truncate(start.bytes);
+                (batch.rows, self.position.transactions) = (start.rows, start.last_transaction);
+                batch.log_position = Some(self.checkpoint_at(self.emitted_lsn));
+                self.phase = Phase::Peek;
+                return Ok(PollStatus::More);
+            }
             let batch_bytes = batch.lines.len();
             if batch_bytes >= HARD_MAX_BATCH_BYTES
                 || batch_bytes >= SOFT_MAX_BATCH_BYTES && !self.transaction.is_open
@@ -493,6 +522,11 @@ impl SlotSource {
                 };
                 // The slot repeats transactions until they are confirmed.
                 let is_repeat = commit_lsn < self.emitted_lsn;
+                let start = (batch.rows > 0).then(|| TransactionStart {
+                    bytes: batch.lines.len(),
+                    rows: batch.rows,
+                    last_transaction: self.position.transactions.clone(),
+                });
                 if !is_repeat {
                     self.position.transactions = Some(timeline::transaction_id(commit_lsn, commit_time_us));
                 }
@@ -502,10 +536,12 @@ impl SlotSource {
                     committed_at: time::rfc3339(commit_time_us.saturating_add(time::POSTGRES_EPOCH_US)),
                     should_skip: is_repeat || self.snapshot.as_ref().is_some_and(is_in_snapshot),
                     is_open: true,
+                    start,
                     ..Transaction::default()
                 };
             }
             Message::Commit { end_lsn } => {
+                self.write_held_changes(batch);
                 self.transaction.is_open = false;
                 self.emitted_lsn = self.emitted_lsn.max(end_lsn);
                 self.transaction.end_lsn = Some(self.emitted_lsn);
@@ -546,6 +582,56 @@ impl SlotSource {
         Ok(())
     }
 
+    /// Switches to the columns and the key of a relation, unless its transaction must start a new batch.
+    fn switch_relation(&mut self, oid: u32, batch: &mut Batch) -> Result<()> {
+        let writer =
+            self.relations.writers.get(&oid).ok_or_else(|| Error::invalid("a change of an unknown table"))?;
+        let (signatures, mut columns) = (writer.signatures.clone(), writer.source_columns.clone());
+        // A partition may have a key of its own, which does not identify a row of the table.
+        let has_own_key = oid != self.table.oid && self.relations.lacks_key();
+        if has_own_key || !writer.has_known_key {
+            columns.key = self.cdc.key.clone().unwrap_or_default();
+        }
+        let (has_known_key, has_deferred_key) = (writer.has_known_key, writer.has_deferred_key);
+        let has_new_key = !is_same_key(&columns.key, &self.source_columns.key);
+        if has_new_key && self.transaction.start.is_some() {
+            self.transaction.needs_new_batch = true;
+            return Ok(());
+        }
+        // The server checks the key before it alters a table.
+        if has_new_key || !has_deferred_key || signatures != self.columns {
+            self.write_held_changes(batch);
+        }
+        if signatures != self.columns {
+            self.cdc.check_schema(&signatures)?;
+            (self.cdc.columns, self.columns) = (signatures.clone(), signatures);
+        }
+        if has_known_key {
+            self.cdc.set_key(&columns.key)?;
+        }
+        (self.current_oid, self.source_columns) = (Some(oid), columns);
+        Ok(())
+    }
+
+    fn write_held_changes(&mut self, batch: &mut Batch) {
+        for change in deferred_key::reorder(std::mem::take(&mut self.transaction.held_changes)) {
+            let [before, after] =
+                [&change.before, &change.after].map(|row| row.as_ref().map_or(&b"null"[..], |row| &row.json));
+            let op = [change.op()];
+            for part in [
+                b"{\"record\":\"row_change\",\"op\":\"",
+                &op[..],
+                b"\",\"before\":",
+                before,
+                b",\"after\":",
+                after,
+            ] {
+                batch.lines.extend_from_slice(part);
+            }
+            self.finish_change(None, batch);
+        }
+    }
+
     fn write_change(
         &mut self,
         oid: u32,
@@ -557,28 +643,35 @@ impl SlotSource {
         if self.transaction.should_skip || !self.is_target(oid) {
             return Ok(());
         }
-        let writer =
-            self.relations.writers.get(&oid).ok_or_else(|| Error::invalid("a change of an unknown table"))?;
         // Columns are checked here, because the slot also sends those of transactions that are skipped.
-        if self.current_oid != Some(oid) && writer.signatures != self.columns {
-            self.cdc.check_schema(&writer.signatures)?;
-            self.cdc.columns.clone_from(&writer.signatures);
-            self.columns.clone_from(&writer.signatures);
+        if self.current_oid != Some(oid) {
+            self.switch_relation(oid, batch)?;
         }
-        if self.current_oid.replace(oid) != Some(oid) {
-            self.source_columns.clone_from(&writer.source_columns);
+        let Some(writer) = self.relations.writers.get(&oid).filter(|_| !self.transaction.needs_new_batch)
+        else {
+            return Ok(());
+        };
+        let old_row = if let Some(OldTuple::Full(tuple)) = old { Some(tuple) } else { None };
+        if writer.has_deferred_key {
+            let [before, after] =
+                [old_row, new].map(|tuple| tuple.map(|tuple| writer.keyed_row(tuple, old_row)));
+            self.transaction.held_changes.push(Change { before, after });
+            return Ok(());
         }
         let out = &mut batch.lines;
         out.extend_from_slice(b"{\"record\":\"row_change\",\"op\":\"");
         out.push(op);
         out.extend_from_slice(b"\",\"before\":");
-        match old {
-            None => out.extend_from_slice(b"null"),
-            Some(OldTuple::Key(tuple)) => writer.write(tuple, true, None, out),
-            Some(OldTuple::Full(tuple)) => writer.write(tuple, false, None, out),
+        match (old, new) {
+            (Some(OldTuple::Key(tuple)), _) => writer.write(tuple, true, None, out),
+            (Some(OldTuple::Full(tuple)), _) => writer.write(tuple, false, None, out),
+            // The primary key may have changed, so a reader needs the columns that have not.
+            (None, Some(tuple)) if op == b'u' && writer.has_other_identity => {
+                writer.write(tuple, true, None, out);
+            }
+            (None, _) => out.extend_from_slice(b"null"),
         }
         out.extend_from_slice(b",\"after\":");
-        let old_row = if let Some(OldTuple::Full(tuple)) = old { Some(tuple) } else { None };
         match new {
             None => out.extend_from_slice(b"null"),
             Some(tuple) => writer.write(tuple, false, old_row, out),
@@ -617,6 +710,9 @@ impl SlotSource {
         } else {
             oids.iter().filter_map(partition_name).collect()
         };
+        if !partition_names.is_empty() {
+            self.write_held_changes(batch);
+        }
         for partition in partition_names {
             let prefix = b"{\"record\":\"row_change\",\"op\":\"t\",\"before\":null,\"after\":null";
             batch.lines.extend_from_slice(prefix);
@@ -669,6 +765,10 @@ impl ChangeSource for SlotSource {
 
     fn source_columns(&self) -> &SourceColumns {
         &self.source_columns
+    }
+
+    fn key(&self) -> Option<&[String]> {
+        self.cdc.key.as_deref()
     }
 
     fn needs_snapshot(&self) -> bool {

@@ -60,6 +60,7 @@ fn server_error(error: &DbError) -> Error {
         }
         SqlState::UNDEFINED_TABLE => Error::invalid(message).with_code("no_such_table"),
         SqlState::UNDEFINED_COLUMN => Error::invalid(message).with_code("no_such_column"),
+        SqlState::UNIQUE_VIOLATION => Error::invalid(message).with_code("duplicate_key"),
         SqlState::LOCK_NOT_AVAILABLE | SqlState::OBJECT_IN_USE => {
             Error::unavailable(message).with_code("locked")
         }

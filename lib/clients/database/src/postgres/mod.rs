@@ -3,6 +3,7 @@
 mod changes;
 mod connect;
 mod connection;
+mod deferred_key;
 mod error;
 mod identity;
 mod load;

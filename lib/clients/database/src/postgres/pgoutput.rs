@@ -33,6 +33,8 @@ pub(crate) struct Relation {
     pub(crate) oid: u32,
     pub(crate) schema: String,
     pub(crate) name: String,
+    /// Whether the replica identity is FULL, so that the log has whole old rows but does not show the key.
+    pub(crate) has_full_identity: bool,
     pub(crate) columns: Vec<RelationColumn>,
 }
 
@@ -124,7 +126,7 @@ impl<'a> Decoder<'a> {
 
     fn relation(&mut self) -> Option<Relation> {
         let (oid, schema, name) = (self.read_u32()?, self.read_cstring()?, self.read_cstring()?);
-        self.read_u8()?;
+        let has_full_identity = self.read_u8()? == b'f';
         let read_column = |decoder: &mut Self| {
             let is_key = decoder.read_u8()? & 1 == 1;
             let (name, oid, modifier) =
@@ -133,7 +135,7 @@ impl<'a> Decoder<'a> {
         };
         let column_count = self.read_u16()?;
         let columns = (0..column_count).map(|_| read_column(self)).collect::<Option<_>>()?;
-        Some(Relation { oid, schema, name, columns })
+        Some(Relation { oid, schema, name, has_full_identity, columns })
     }
 
     fn old_tuple(&mut self, tag: u8) -> Option<OldTuple<'a>> {

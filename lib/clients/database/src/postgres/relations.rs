@@ -9,7 +9,7 @@ use super::pgoutput::{Relation, RelationColumn};
 use super::row_writer::RowWriter;
 use super::table::{self, Column};
 use super::value::TypeCatalog;
-use crate::{Result, column_types, json};
+use crate::{Result, column_types, is_same_key, json};
 
 #[derive(Debug)]
 pub(super) struct Relations {
@@ -17,7 +17,7 @@ pub(super) struct Relations {
     selection: Vec<String>,
     /// The table's columns when the run started. The log may describe older or newer ones.
     pub(super) catalog_columns: Vec<Column>,
-    catalog_key: Vec<String>,
+    catalog_key: CatalogKey,
     pub(super) types: TypeCatalog,
     pub(super) writers: HashMap<u32, RowWriter>,
 }
@@ -31,7 +31,7 @@ impl Relations {
     ) -> Result<Self> {
         Ok(Self {
             selection: selection.to_vec(),
-            catalog_key: table::unique_key(connection, table, &columns, true)?,
+            catalog_key: CatalogKey::query(connection, table, &columns)?,
             catalog_columns: columns,
             types: connection.load_types()?,
             writers: HashMap::new(),
@@ -51,7 +51,10 @@ impl Relations {
             columns.clone().map(|column| format!("{} {}", column.name, column.sql_type)).collect();
         let sink_columns =
             columns.map(|column| (&column.name, Some(self.types.sink_type(column.oid, column.modifier))));
-        (signatures, column_types::describe(sink_columns, &self.catalog_key))
+        (
+            signatures,
+            column_types::describe(sink_columns, self.catalog_key.columns.as_deref().unwrap_or_default()),
+        )
     }
 
     /// Applies a relation message. Returns whether the relation differs from the last one with its OID.
@@ -66,7 +69,7 @@ impl Relations {
         let sink_columns = selected
             .iter()
             .map(|column| (&column.name, Some(self.types.sink_type(column.oid, column.modifier))));
-        let source_columns = column_types::describe(sink_columns, &self.key(&relation));
+        let source_columns = column_types::describe(sink_columns, &[]);
         let columns = relation.columns.iter().map(|column| {
             self.is_selected(&column.name).then(|| {
                 let mut prefix = Vec::new();
@@ -76,25 +79,27 @@ impl Relations {
             })
         });
         let columns = columns.collect();
-        self.writers.insert(relation.oid, RowWriter { relation, columns, signatures, source_columns });
+        let mut writer = RowWriter { relation, columns, signatures, source_columns, ..RowWriter::default() };
+        self.catalog_key.apply_to(&mut writer);
+        self.writers.insert(writer.relation.oid, writer);
         Ok(true)
     }
 
-    /// Returns the columns of the replica identity. If it has all columns or none, the catalog's key applies.
-    fn key(&self, relation: &Relation) -> Vec<String> {
-        let identity: Vec<_> = relation
-            .columns
-            .iter()
-            .filter(|column| column.is_key)
-            .map(|column| column.name.clone())
-            .collect();
-        let is_catalog_key = identity.len() == self.catalog_key.len()
-            && identity.iter().all(|name| self.catalog_key.contains(name));
-        if is_catalog_key || identity.is_empty() || identity.len() == relation.columns.len() {
-            self.catalog_key.clone()
-        } else {
-            identity
+    /// Returns whether the table exists, and has no key.
+    pub(super) fn lacks_key(&self) -> bool {
+        self.catalog_key.columns.as_ref().is_some_and(Vec::is_empty)
+    }
+
+    /// Reads the key from the catalog again, since the log does not show it for every relation. Returns whether it
+    /// has changed.
+    pub(super) fn refresh_key(&mut self, connection: &Connection, table: u32) -> Result<bool> {
+        let catalog_key = CatalogKey::query(connection, table, &table::query_columns(connection, table)?)?;
+        if catalog_key == self.catalog_key {
+            return Ok(false);
         }
+        self.catalog_key = catalog_key;
+        self.writers.values_mut().for_each(|writer| self.catalog_key.apply_to(writer));
+        Ok(true)
     }
 
     /// Returns each column as `NAME TYPE`. The log has the OIDs of types, so the server is queried for the name of
@@ -119,5 +124,52 @@ impl Relations {
             signatures.push(format!("{} {sql_type}", logged.name));
         }
         Ok(signatures)
+    }
+}
+
+/// The table's key as the catalog has it now.
+#[derive(Debug, PartialEq, Eq)]
+struct CatalogKey {
+    /// The replica identity, or else the primary key or another unique index. `None` if the table was dropped.
+    columns: Option<Vec<String>>,
+    /// The columns of the primary key, or else of another unique index.
+    primary_columns: Vec<String>,
+    is_deferrable: bool,
+}
+
+impl CatalogKey {
+    fn query(connection: &Connection, table: u32, columns: &[Column]) -> Result<Self> {
+        let key = table::unique_key(connection, table, columns, true)?;
+        let sql = "SELECT ARRAY(SELECT attname::text FROM pg_catalog.pg_attribute
+                WHERE attrelid = conrelid AND attnum = ANY (conkey))
+            FROM pg_catalog.pg_constraint WHERE conrelid = $1 AND contype IN ('p', 'u') AND condeferrable";
+        let deferrable_keys = connection.query_rows(sql, &[&table])?;
+        Ok(Self {
+            is_deferrable: deferrable_keys.iter().any(|row| is_same_key(&row.get::<_, Vec<String>>(0), &key)),
+            primary_columns: table::unique_key(connection, table, columns, false)?,
+            columns: (!columns.is_empty()).then_some(key),
+        })
+    }
+
+    /// Sets the key of a relation: its replica identity, or the catalog's key if that has all columns or none.
+    fn apply_to(&self, writer: &mut RowWriter) {
+        let Relation { columns, has_full_identity, .. } = &writer.relation;
+        let identity = columns.iter().filter(|column| column.is_key && !has_full_identity);
+        let identity: Vec<_> = identity.map(|column| column.name.clone()).collect();
+        writer.has_other_identity = !identity.is_empty()
+            && !self.primary_columns.is_empty()
+            && !is_same_key(&identity, &self.primary_columns);
+        // The catalog's key may have a column that was added or renamed later.
+        let existed =
+            |key: &&Vec<String>| key.iter().all(|name| columns.iter().any(|column| column.name == *name));
+        let key = match self.columns.as_ref().filter(existed) {
+            Some(key) if identity.is_empty() || is_same_key(key, &identity) => Some(key.clone()),
+            _ => (!identity.is_empty()).then_some(identity),
+        };
+        writer.has_known_key = key.is_some();
+        let is_selected = |name: &String| writer.source_columns.type_of(name).is_some();
+        writer.source_columns.key = key.filter(|key| key.iter().all(is_selected)).unwrap_or_default();
+        writer.has_deferred_key =
+            self.is_deferrable && *has_full_identity && !writer.source_columns.key.is_empty();
     }
 }

@@ -2,12 +2,13 @@
 
 use streaming_records::SourceColumns;
 
+use super::deferred_key::Row;
 use super::pgoutput::{Relation, Tuple, Value};
 use super::value::{self, JsonType};
 use crate::json;
 
 /// Writes the tuples of one relation as JSON objects.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct RowWriter {
     pub(super) relation: Relation,
     /// The JSON key prefix and value type of each column; `None` for a column that is not selected.
@@ -15,9 +16,31 @@ pub(super) struct RowWriter {
     /// The selected columns, each as `NAME TYPE`.
     pub(super) signatures: Vec<String>,
     pub(super) source_columns: SourceColumns,
+    /// Whether the key in `source_columns` is that of the relation's moment, as far as the catalog can tell.
+    pub(super) has_known_key: bool,
+    /// Whether two rows may have the same key inside a transaction.
+    pub(super) has_deferred_key: bool,
+    /// Whether the replica identity is an index other than the primary key.
+    pub(super) has_other_identity: bool,
 }
 
 impl RowWriter {
+    /// Returns a row with its key. Unchanged TOAST values are taken from `before`.
+    pub(super) fn keyed_row(&self, tuple: &Tuple, before: Option<&Tuple>) -> Row {
+        let (mut key, mut json) = (Vec::new(), Vec::new());
+        self.write(tuple, false, before, &mut json);
+        for (index, (value, column)) in tuple.iter().zip(&self.relation.columns).enumerate() {
+            let old_value =
+                before.and_then(|before| before.get(index)).filter(|_| *value == Value::Unchanged);
+            if let Value::Text(text) = old_value.unwrap_or(value)
+                && self.source_columns.key.contains(&column.name)
+            {
+                key.extend(text.iter().chain(&[0]));
+            }
+        }
+        Row { key, json }
+    }
+
     /// Writes a row, or only its key columns. Unchanged TOAST values are taken from `before` if it has them.
     pub(super) fn write(&self, tuple: &Tuple, key_only: bool, before: Option<&Tuple>, out: &mut Vec<u8>) {
         out.push(b'{');

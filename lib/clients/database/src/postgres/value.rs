@@ -100,9 +100,12 @@ pub(crate) fn write(json_type: &JsonType, text: &[u8], out: &mut Vec<u8>) {
     match json_type {
         JsonType::Bool => out.extend_from_slice(if text == b"t" { b"true" } else { b"false" }),
         JsonType::Number => match text {
-            [b'0'..=b'9', ..] | [b'-', b'0'..=b'9', ..] => out.extend_from_slice(text),
+            [b'0'..=b'9', ..] | [b'-', b'0'..=b'9', ..] if text.len() < 300 || is_readable(text) => {
+                out.extend_from_slice(text);
+            }
             _ => json::write_text_or_bytes(text, out),
         },
+        JsonType::Json if !is_readable(text) => json::write_text_or_bytes(text, out),
         // Valid JSON has raw line breaks only between tokens, so spaces can replace them.
         JsonType::Json => {
             let newline_to_space = |byte: &u8| if matches!(byte, b'\n' | b'\r') { b' ' } else { *byte };
@@ -119,6 +122,11 @@ pub(crate) fn write(json_type: &JsonType, text: &[u8], out: &mut Vec<u8>) {
         }
         JsonType::Text => json::write_text_or_bytes(text, out),
     }
+}
+
+/// Whether readers of JSON take a value. The server also allows numbers beyond 1.8e308, and lone surrogates.
+fn is_readable(json: &[u8]) -> bool {
+    ndjson::for_each_field(&[b"{\"\":", json, b"}"].concat(), |_, _| ()).is_ok()
 }
 
 /// Writes a `bytea` in hex format, such as `\x00ff`, as base64.
