@@ -52,7 +52,24 @@
 //! Otherwise a new change of db-extract(1) with a lower position is a bad row, and one of Debezium is skipped.
 //!
 //! If the table has a column for each field of the record (`op`, `before`, `after`, …), records are stored as they
-//! are. A load has either rows or change records.
+//! are. A load has either rows or change records in an envelope.
+//!
+//! Debezium's flattened changes may be among plain rows: `__deleted` or a tombstone deletes a row, and a placeholder
+//! keeps its value. A table with the column `__deleted` keeps the marked rows. In Kafka messages, the offset orders
+//! the rows of a key. Rows are taken out of Kafka Connect's `{schema, payload}`, also with `--mode append`.
+//!
+//! # Keys
+//! `--key` is compared with the key of the source: that in `BAREPLANE_COLUMNS`, or of Debezium's messages. If they
+//! differ, the load continues until two rows of the source have the same `--key`, and then ends with
+//! `schema_changed`. Give the table the source's key, and repeat the load with it. Plain rows are checked only if
+//! `--key` is a part of the source's; to keep the last row of each on purpose, set `BAREPLANE_COLUMNS` to empty.
+//!
+//! If a change of db-extract(1) names its row by a replica identity other than `--key`, the row is looked up by those
+//! columns. An index on them helps.
+//!
+//! Rows that exchange the values of another unique index are deleted and inserted again, which triggers see. That is
+//! not done if a foreign key with an action on delete refers to the table. The changes of both rows must be in
+//! one load, as they are with `db-extract --into`.
 //!
 //! # Repeated loads
 //! Each load has a name: `--load-id`, or the SHA-256 of its rows, or in `db-extract --into` the name of the
@@ -62,6 +79,18 @@
 //!
 //! The load is committed only if the number of rows in the table is correct. If, for example, a trigger drops
 //! rows, nothing is loaded, and the status is 1.
+//!
+//! # Replaced tables
+//! If the table was dropped, truncated or replaced by an empty one, its loads are removed from the ledger, with a
+//! message, and those of a lake are repeated. A dump and restore, `VACUUM FULL` or `DELETE` of plain rows changes
+//! nothing. Redshift does not show how a table was emptied, so there `DELETE` of all rows counts too.
+//!
+//! In PostgreSQL, a table that was replaced by one with fewer rows than were inserted, or without the last changes,
+//! is also noticed. With `--mode merge`, its loads are repeated. With `--mode append`, the run ends with
+//! `table_replaced`.
+//!
+//! Under `--into`, change records are refused if the table lacks earlier batches, until `db-extract --resnapshot`
+//! sends all rows again. `BAREPLANE_ACCEPT_GAPS=1` continues without them, and skips changes that need a missing row.
 //!
 //! # Lakes
 //! `--lake URL --topic P` loads the files that lake-sink(1) has committed. Each commit is a separate load,
@@ -110,6 +139,11 @@
 //! have no zone. Lists go to array columns. Text that contains a JSON object or list is stored as such in a
 //! JSON column.
 //!
+//! Dates and times may be `infinity`, BC, or after the year 9999. In change records, and with `BAREPLANE_COLUMNS`, a
+//! value that PostgreSQL cannot hold gets a substitute, with a message. A zero or invalid date is null, or `-infinity`
+//! if the column needs a value. A time outside the day, or an infinite number in a column with limits, is null. Zero
+//! bytes, and bytes that are not UTF-8, are U+FFFD.
+//!
 //! # Following the source
 //! In PostgreSQL, the table follows a source that declares its types: `db-extract --into`, through
 //! `BAREPLANE_COLUMNS`, or Debezium's envelope with a schema. A new field becomes a column. If a value does not
@@ -123,8 +157,8 @@
 //! # Exit status
 //! 0 loaded, or loaded before; 1 changes pending (`plan`), the number of rows is wrong, or more rows were
 //! rejected than `--max-reject` allows; 2 invalid argument, document or table, a bad row without `--reject`,
-//! or one of `auth`, `no_such_table`, `no_such_column`, `schema_changed`, `load_changed`, `load_errors`; 3
-//! interrupted, or the database is unavailable (`network`, `throttled`, `locked`, `deadline`): try again.
+//! or one of `auth`, `no_such_table`, `no_such_column`, `schema_changed`, `load_changed`, `load_errors`,
+//! `duplicate_key`, `table_replaced`; 3 interrupted, or the database is unavailable (`network`, `throttled`, `locked`, `deadline`): try again.
 
 // `config::LoadConfig` merges the arguments with the pipeline document. `postgres` validates rows and sends
 // them with COPY; `redshift` has the cluster copy a lake's files from S3. Both record each load in a ledger

@@ -6,20 +6,27 @@
 mod sql;
 mod table;
 
-use change_merge::{Counts, Merger};
+use change_merge::{Counts, KeyError, KeyGuard, Merger};
 use cli::{Context, Error};
 use lake::{Commit, Lake};
-use message::change::{Decoder, Event, json_text};
+use message::change::{DELETED_FIELD, Decoder, Event, Op, RowChange, json_text};
 use ndjson::{Line, Value};
 use records::RowError;
 use streaming_records::Load;
 
-pub(crate) use self::sql::{Check, Layout, STAGING_TABLE, Statement, TableColumn, assertion};
+pub(crate) use self::sql::{
+    Check, Layout, Notation, OtherIndexes, STAGING_TABLE, Statement, TableColumn, assertion,
+};
 use self::table::Table;
 use crate::lake_source::{commit_load_id, read_commit};
 
 /// The number of rows after which a lake's commits are recorded as loaded, if no change waits for a later one.
 const ROWS_PER_GROUP: u64 = 200_000;
+
+/// The number and size of the changes that are written together if the table has another unique index. A part of
+/// them may violate it, if they come from several partitions or the source has deferred its check.
+const MAX_HELD_RECORDS: usize = 1_000_000;
+const MAX_HELD_BYTES: usize = 256 << 20;
 
 /// The rows of a query, with all values as text.
 pub(crate) type QueryRows = Vec<Vec<Option<String>>>;
@@ -53,6 +60,22 @@ pub(crate) trait Database {
 
     /// Writes a bad record to the reject file, or fails.
     fn reject(&mut self, number: u64, line: &[u8], length: u64, error: RowError) -> cli::Result<()>;
+
+    /// Runs after the last write.
+    fn finish(&mut self) -> cli::Result<()> {
+        Ok(())
+    }
+}
+
+/// Converts the error for rows that the table's key cannot tell apart.
+pub(crate) fn key_error(context: String, error: &KeyError) -> Error {
+    Error::invalid(context, error).hint(match error.source_key.join(",") {
+        key if key.is_empty() => "make these columns unique at the source; then db-extract --resnapshot".to_owned(),
+        key => format!(
+            "make these columns the table's primary key, and use --key {key}; or drop the table, and use that option \
+             with db-extract --resnapshot"
+        ),
+    })
 }
 
 /// Returns whether a line is a change record that is to be applied. It is stored as it is if the table has a
@@ -75,7 +98,7 @@ pub(crate) fn has_changes(
     };
     // The names of the columns spare most lakes the reading of a file.
     let columns = commit.schemas.get(&commit.topic).into_iter().flat_map(lake::Schema::columns);
-    if !columns.clone().any(|column| ["op", "payload"].contains(&&*column.name))
+    if !columns.clone().any(|column| ["op", "payload", DELETED_FIELD, "__op"].contains(&&*column.name))
         || columns.clone().all(|column| is_column(&column.name))
     {
         return Ok(false);
@@ -89,7 +112,12 @@ pub(crate) fn has_changes(
 pub(crate) struct ChangeLoader<D> {
     table: Table<D>,
     decoder: Decoder,
+    guard: KeyGuard<String>,
     merger: Merger<String>,
+    /// Whether a change in an envelope was read. Until then, a plain row may be a flattened change.
+    has_envelopes: bool,
+    /// Whether the pending changes should be written together.
+    holds_changes: bool,
     /// False during a plan, which only validates the records.
     should_apply: bool,
     /// The index of the current input, and the number of its lines.
@@ -105,8 +133,19 @@ impl<D: Database> ChangeLoader<D> {
             let reason = "these are change records: applying them needs the key of the table";
             return Err(Error::invalid(&layout.context, reason).hint("--mode merge --key COLUMN"));
         }
-        let (decoder, merger) = Default::default();
-        Ok(Self { table: Table::new(database), decoder, merger, should_apply, input: 0, rows: 0 })
+        let mut decoder = Decoder::default();
+        decoder.keep_metadata(layout.columns.iter().map(|column| &column.name));
+        Ok(Self {
+            guard: KeyGuard::new(layout.key_columns.clone(), layout.source_key.clone()),
+            table: Table::new(database),
+            decoder,
+            merger: Merger::default(),
+            has_envelopes: false,
+            holds_changes: false,
+            should_apply,
+            input: 0,
+            rows: 0,
+        })
     }
 
     pub(crate) fn push_line(&mut self, line: &Line) -> Result<(), Failure> {
@@ -115,59 +154,107 @@ impl<D: Database> ChangeLoader<D> {
             self.merger.counts(self.input).rejected += 1;
             self.table.database.reject(line.number, line.bytes, line.length_bytes, error)?;
         }
-        if self.merger.is_full() { self.merger.flush(&mut self.table, false) } else { Ok(()) }
+        let is_full = if self.holds_changes {
+            self.merger.has_reached(MAX_HELD_RECORDS, MAX_HELD_BYTES)
+        } else {
+            self.merger.is_full()
+        };
+        if is_full || self.guard.is_full() { self.flush(false) } else { Ok(()) }
     }
 
-    fn push_record(&mut self, line: &Line) -> cli::Result<Result<(), RowError>> {
-        let event = match self.decoder.decode(line.bytes) {
-            _ if line.is_too_long() => return Ok(Err(RowError::whole_row("longer than 16 MiB"))),
-            Ok(Some(event)) => event,
-            Ok(None) => return Ok(Err(RowError::whole_row("not a change record, unlike the first line"))),
-            Err(error) => return Ok(Err(RowError::whole_row(error.to_string()))),
+    fn flush(&mut self, is_last: bool) -> Result<(), Failure> {
+        self.guard.drain(&mut self.merger, &mut self.table)?;
+        self.merger.flush(&mut self.table, is_last)?;
+        self.holds_changes = false;
+        if is_last && self.table.has_written() {
+            self.table.database.finish()?;
+        }
+        Ok(())
+    }
+
+    fn push_record(&mut self, line: &Line) -> Result<Result<(), RowError>, Failure> {
+        if line.is_too_long() {
+            return Ok(Err(RowError::whole_row("longer than 16 MiB")));
+        }
+        self.has_envelopes = self.has_envelopes || message::change::is_change(line.bytes);
+        let event = if self.has_envelopes {
+            self.decoder.decode(line.bytes)
+        } else {
+            self.decoder.decode_any(line.bytes)
         };
         let source = change_merge::Line { input: self.input, number: line.number, text: line.bytes.into() };
-        let (database, types) = (&mut self.table.database, self.decoder.column_types());
-        let keys = match &event {
-            Event::Row(change) => {
-                let (before, after) = (change.before.as_deref(), change.after.as_deref());
-                row_key(database.layout(), [after, before]).and_then(|key| match before.and(after) {
-                    Some(_) => Ok((row_key(database.layout(), [before, after])?, key)),
-                    None => Ok((key.clone(), key)),
-                })
+        match event {
+            Err(error) => return Ok(Err(RowError::whole_row(error.to_string()))),
+            Ok(None) => return Ok(Err(RowError::whole_row("not a change record, unlike the first line"))),
+            Ok(Some(Event::Row(change))) => return Ok(self.push_change(change, source)?),
+            Ok(Some(Event::Tombstone { key })) => {
+                let key = match message_key(self.table.database.layout(), &key) {
+                    Ok(key) => key,
+                    Err(error) => return Ok(Err(error)),
+                };
+                if let Err(error) = self.table.database.check_row(&key, self.decoder.column_types())? {
+                    return Ok(Err(error));
+                }
+                if self.should_apply {
+                    self.guard.push_tombstone(&mut self.merger, key, source);
+                }
             }
-            Event::Tombstone { key } => message_key(database.layout(), key).map(|key| (key.clone(), key)),
-            Event::Truncate(_) | Event::Ignored => Ok(Default::default()),
-        };
-        let (old_key, key) = match keys {
-            Ok(keys) => keys,
-            Err(error) => return Ok(Err(error)),
-        };
-        let row = match &event {
-            Event::Row(change) => {
-                change.after.as_deref().map(|after| with_key(after, &key, &change.unchanged))
+            Ok(Some(_)) if !self.should_apply => {}
+            Ok(Some(Event::Truncate(truncate))) => {
+                self.guard.push_truncate(&mut self.merger, &mut self.table, truncate, source)?;
             }
-            _ => None,
+            Ok(Some(Event::Ignored)) => self.merger.counts(self.input).unchanged += 1,
+        }
+        Ok(Ok(()))
+    }
+
+    fn push_change(
+        &mut self,
+        mut change: RowChange,
+        line: change_merge::Line,
+    ) -> cli::Result<Result<(), RowError>> {
+        let layout = self.table.database.layout();
+        // A table with this column keeps the rows that a flattened change marks as deleted.
+        if !self.has_envelopes && change.op == Op::Delete && layout.column_index(DELETED_FIELD).is_some() {
+            (change.op, change.after) = (Op::Update, change.before.take());
+        }
+        self.holds_changes |= !change.is_snapshot && layout.other_indexes != OtherIndexes::None;
+        let (before, after) = (change.before.as_deref(), change.after.as_deref());
+        let lookup_columns = self.guard.lookup_columns(&change);
+        let is_found_by_lookup = after.is_none()
+            && !lookup_columns.is_empty()
+            && lookup_columns
+                .iter()
+                .all(|name| layout.columns.is_empty() || layout.column_index(name).is_some());
+        let (keys, rows) = if is_found_by_lookup {
+            ([None, None], Vec::new())
+        } else {
+            let keys = row_key(layout, [after, before]).and_then(|key| match before.and(after) {
+                Some(_) => Ok((key, row_key(layout, [before, after])?)),
+                None => Ok((key.clone(), key)),
+            });
+            let (key, old_key) = match keys {
+                Ok(keys) => keys,
+                Err(error) => return Ok(Err(error)),
+            };
+            let row = after.map(|after| with_key(after, &key, &change.unchanged));
+            let old_row = (row.is_none() || old_key != key).then(|| old_key.clone().into());
+            ([Some(key), Some(old_key)], row.into_iter().chain(old_row).collect())
         };
-        let old_row =
-            Some(&*old_key).filter(|old_key| !old_key.is_empty() && (row.is_none() || **old_key != key));
-        for row in row.as_deref().into_iter().chain(old_row) {
-            if let Err(error) = database.check_row(row, types)? {
+        for row in rows {
+            if let Err(error) = self.table.database.check_row(&row, self.decoder.column_types())? {
                 return Ok(Err(error));
             }
         }
-        match event {
-            _ if !self.should_apply => {}
-            Event::Row(change) => self.merger.push_change(change, key, Some(old_key), source),
-            Event::Tombstone { .. } => self.merger.push_tombstone(key, source),
-            Event::Truncate(truncate) => self.merger.push_truncate(truncate, source),
-            Event::Ignored => self.merger.counts(self.input).unchanged += 1,
+        if self.should_apply {
+            self.guard.push_change(&mut self.merger, change, keys, line);
         }
         Ok(Ok(()))
     }
 
     /// Applies all that is pending, and returns the counts of the only input.
     pub(crate) fn finish(&mut self) -> Result<Load, Failure> {
-        self.merger.flush(&mut self.table, true)?;
+        self.flush(true)?;
         Ok(to_load(self.rows, *self.merger.counts(self.input)))
     }
 
@@ -186,14 +273,14 @@ impl<D: Database> ChangeLoader<D> {
             let sha256 = read_commit(lake, commit, &context, &mut |line| self.push_line(line))?;
             inputs.push((commit_load_id(commit), sha256, self.rows));
             group_rows += self.rows;
-            if group_rows >= ROWS_PER_GROUP {
-                self.merger.flush(&mut self.table, false)?;
+            if group_rows >= if self.holds_changes { MAX_HELD_RECORDS as u64 } else { ROWS_PER_GROUP } {
+                self.flush(false)?;
                 if !self.merger.has_deferred() {
                     break;
                 }
             }
         }
-        self.merger.flush(&mut self.table, true)?;
+        self.flush(true)?;
         let target = self.table.database.layout().table_name();
         let load = |(index, (load_id, sha256, rows))| Load {
             target: target.clone(),

@@ -27,6 +27,8 @@ pub(crate) struct Statement {
     pub(crate) sql: String,
     /// Set if the statement is an assertion.
     pub(crate) check: Option<Check>,
+    /// The statement to run instead, if this one violates a unique index.
+    pub(crate) fallback: Option<String>,
 }
 
 /// The condition of an assertion.
@@ -40,7 +42,7 @@ pub(crate) enum Check {
 
 impl From<String> for Statement {
     fn from(sql: String) -> Self {
-        Self { sql, check: None }
+        Self { sql, check: None, fallback: None }
     }
 }
 
@@ -50,6 +52,26 @@ pub(crate) struct TableColumn {
     pub(crate) name: String,
     /// Whether it is `GENERATED ALWAYS AS IDENTITY`.
     pub(crate) is_identity: bool,
+    pub(crate) notation: Notation,
+}
+
+/// The way in which a record writes the values of a column.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Notation {
+    /// A number or a boolean.
+    Bare,
+    Timestamp,
+    Text,
+}
+
+/// The unique indexes of a table besides that of its key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum OtherIndexes {
+    None,
+    /// Rows may be deleted and inserted again, so that they can exchange their values.
+    Replaceable,
+    /// Deleting a row would affect the rows that refer to it.
+    Referenced,
 }
 
 /// The target table and the table of versions.
@@ -63,6 +85,9 @@ pub(crate) struct Layout {
     /// Empty while the table does not exist.
     pub(crate) columns: Vec<TableColumn>,
     pub(crate) key_columns: Vec<String>,
+    /// The key that the source declares, if it declares its columns.
+    pub(crate) source_key: Option<Vec<String>>,
+    pub(crate) other_indexes: OtherIndexes,
     /// Whether a field also goes to a column whose name differs in case.
     pub(crate) ignores_case: bool,
     /// Formats a string literal.
@@ -109,7 +134,7 @@ impl Layout {
         values.chain(base_key).chain(texts).collect()
     }
 
-    fn key_indices(&self) -> impl Iterator<Item = usize> {
+    pub(crate) fn key_indices(&self) -> impl Iterator<Item = usize> {
         self.key_columns.iter().filter_map(|name| self.column_index(name))
     }
 
@@ -162,6 +187,18 @@ impl Layout {
         )
     }
 
+    /// Selects the rows that equal a staged one in the columns `indices`: its `key`, and their key columns as text.
+    pub(super) fn select_keys(&self, indices: &[usize]) -> String {
+        let value = |index| format!("CAST(t.{} AS VARCHAR)", self.column(index));
+        let equality = |index: &usize| format!("t.{} = {STAGING_TABLE}.c{index}", self.column(*index));
+        format!(
+            "SELECT {STAGING_TABLE}.\"key\", {} FROM {STAGING_TABLE} JOIN {} AS t ON {}",
+            self.key_indices().map(value).collect::<Vec<_>>().join(", "),
+            self.target(),
+            indices.iter().map(equality).collect::<Vec<_>>().join(" AND ")
+        )
+    }
+
     /// Selects key, version and action of the keys that follow `after`.
     pub(super) fn select_version_page(&self, after: &str, limit: usize) -> String {
         format!(
@@ -177,7 +214,7 @@ impl Layout {
         let condition = format!("COALESCE(MAX(\"version\"), '') = {}", (self.literal)(text));
         let from = format!("{} WHERE {}", self.versions(), self.is_state());
         let sql = assertion(&condition, "CAST(COUNT(*) AS VARCHAR) || ' rows'", &from);
-        Statement { sql, check: Some(Check::SameState) }
+        Statement { check: Some(Check::SameState), ..sql.into() }
     }
 
     pub(super) fn write_state(&self, text: &str) -> [Statement; 2] {
@@ -229,11 +266,13 @@ impl Layout {
             "DELETE FROM {target} USING {STAGING_TABLE} WHERE {} AND {has_key}",
             has_action(DELETE)
         ));
+        let mut leading: Vec<_> = statements.drain(..).map(Statement::from).collect();
         let assignments = self.assignments(flag_sets);
         if !assignments.is_empty() {
             let condition = format!("{} AND {has_key}", has_action(UPSERT));
-            statements
-                .push(format!("UPDATE {target} SET {assignments} FROM {STAGING_TABLE} WHERE {condition}"));
+            let sql = format!("UPDATE {target} SET {assignments} FROM {STAGING_TABLE} WHERE {condition}");
+            let fallback = (self.other_indexes == OtherIndexes::Replaceable).then(|| self.replace_rows());
+            leading.push(Statement { sql, check: None, fallback });
         }
         if flag_sets.len() > MAX_INSERTS {
             statements.push(
@@ -257,7 +296,35 @@ impl Layout {
             "{target} AS t WHERE EXISTS (SELECT 1 FROM {STAGING_TABLE} WHERE {})",
             self.has_staged_key("t")
         );
-        statements.into_iter().map(Statement::from).chain([check_count(upsert_count, &staged_keys)]).collect()
+        let statements = statements.into_iter().map(Statement::from);
+        leading.into_iter().chain(statements).chain([check_count(upsert_count, &staged_keys)]).collect()
+    }
+
+    /// Updates rows by deleting and inserting them, since `PostgreSQL` checks a unique index after each row. The
+    /// sort makes it delete all before it inserts one. Foreign keys are checked at the end of the statement.
+    fn replace_rows(&self) -> String {
+        let value = |index: usize| {
+            let old_value = format!("o.{}", self.column(index));
+            if self.columns[index].is_identity {
+                return old_value;
+            }
+            format!(
+                "CASE WHEN {} THEN {old_value} ELSE {STAGING_TABLE}.c{index} END",
+                has_flag(index, MISSING)
+            )
+        };
+        let list =
+            |item: &dyn Fn(usize) -> String| (0..self.columns.len()).map(item).collect::<Vec<_>>().join(", ");
+        format!(
+            "WITH o AS (DELETE FROM {0} AS t USING {STAGING_TABLE} WHERE {STAGING_TABLE}.\"action\" = '{UPSERT}' AND {1} \
+             RETURNING t.*) INSERT INTO {0} ({2}) OVERRIDING SYSTEM VALUE SELECT {3} FROM o JOIN {STAGING_TABLE} ON {4} \
+             ORDER BY pg_catalog.random()",
+            self.target(),
+            self.has_staged_key("t"),
+            list(&|index| self.column(index)),
+            list(&value),
+            self.has_staged_key("o")
+        )
     }
 
     pub(super) fn plan(&self) -> Vec<String> {
@@ -334,7 +401,7 @@ fn has_flag(index: usize, flag: u8) -> String {
 
 fn check_count(count: usize, from: &str) -> Statement {
     let sql = assertion(&format!("COUNT(*) = {count}"), "CAST(COUNT(*) AS VARCHAR) || ' rows'", from);
-    Statement { sql, check: Some(Check::Counts) }
+    Statement { check: Some(Check::Counts), ..sql.into() }
 }
 
 /// Builds a statement that fails unless `condition` holds, with the value of `message` in its error.
@@ -349,7 +416,8 @@ mod tests {
     #[test]
     fn quotes_hostile_names() {
         let name = "a\"); EVIL x; --".to_owned();
-        let column = |name: &str| TableColumn { name: name.to_owned(), is_identity: false };
+        let column =
+            |name: &str| TableColumn { name: name.to_owned(), is_identity: false, notation: Notation::Text };
         let layout = Layout {
             context: String::new(),
             schema: name.clone(),
@@ -357,12 +425,18 @@ mod tests {
             ledger: name.clone(),
             columns: vec![column(&name), column(&name.repeat(2))],
             key_columns: vec![name],
+            source_key: None,
+            other_indexes: OtherIndexes::Replaceable,
             ignores_case: false,
             literal: |_| "NULL".to_owned(),
         };
         let flag_sets = BTreeSet::from(["vb".to_owned(), "vm".to_owned()]);
         let statements = [layout.write(&flag_sets, 2), layout.truncate(true)].concat();
-        for sql in statements.into_iter().map(|statement| statement.sql).chain([layout.select_versions()]) {
+        for sql in statements.into_iter().map(|statement| statement.sql).chain([
+            layout.select_versions(),
+            layout.select_keys(&[1]),
+            layout.replace_rows(),
+        ]) {
             assert!(!sql.split('"').step_by(2).collect::<String>().contains("EVIL"), "{sql}");
         }
     }

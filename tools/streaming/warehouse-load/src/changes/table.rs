@@ -5,14 +5,15 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use change_merge::{Line, State, StateError, Stored, Target, Version, Write};
+use batch_options::accepts_gaps;
+use change_merge::{KeyError, KeyLookup, Line, State, StateError, Stored, Target, Version, Write};
 use cli::Error;
 use message::change::{Position, json_text};
 use records::RowError;
 use serde_json::{Value, json};
 
-use super::sql::{COPIED, DELETE, GIVEN, Layout, MISSING, Statement, UPSERT};
-use super::{Database, Failure};
+use super::sql::{COPIED, DELETE, GIVEN, Layout, MISSING, Notation, Statement, UPSERT};
+use super::{Database, Failure, key_error, row_key};
 
 /// The number of versions that a truncate reads at a time.
 const PAGE_ROWS: usize = 20_000;
@@ -25,15 +26,27 @@ pub(super) struct Table<D> {
     revision: u64,
     /// At least the version of any key. A truncate that removes it need not read the versions.
     latest: Version,
+    has_written: bool,
 }
 
 impl<D: Database> Table<D> {
     pub(super) fn new(database: D) -> Self {
-        Self { database, state_text: String::new(), revision: 0, latest: Version::default() }
+        Self {
+            database,
+            state_text: String::new(),
+            revision: 0,
+            latest: Version::default(),
+            has_written: false,
+        }
     }
 
     fn layout(&self) -> &Layout {
         self.database.layout()
+    }
+
+    /// Whether this run has written to the table.
+    pub(super) fn has_written(&self) -> bool {
+        self.has_written
     }
 
     fn unreadable(&self, error: StateError) -> Failure {
@@ -65,7 +78,7 @@ impl<D: Database> Table<D> {
         let statements =
             [vec![layout.check_state(&self.state_text)], statements, layout.write_state(&text).to_vec()];
         self.database.execute(staged, &statements.concat())?;
-        self.state_text = text;
+        (self.state_text, self.has_written) = (text, true);
         Ok(())
     }
 
@@ -171,6 +184,53 @@ impl<D: Database> Target for Table<D> {
 
     fn warn(&mut self, message: &str, hint: &str) {
         cli::warn_with_hint(message, hint);
+    }
+}
+
+impl<D: Database> KeyLookup for Table<D> {
+    fn find_keys(
+        &mut self,
+        columns: &[String],
+        identities: &[(&str, Option<&String>)],
+    ) -> Result<Vec<(String, String)>, Failure> {
+        let indices: Option<Vec<_>> = columns.iter().map(|name| self.layout().column_index(name)).collect();
+        let Some(indices) = indices.filter(|_| !self.layout().columns.is_empty()) else {
+            let assumed =
+                |(identity, key): &(&str, Option<&String>)| Some(((*identity).to_owned(), (*key)?.clone()));
+            return Ok(identities.iter().filter_map(assumed).collect());
+        };
+        let stage = |(identity, _): &(&str, _)| StagedRow::new(self.layout(), identity).finish();
+        let staged: Vec<_> = identities.iter().map(stage).collect();
+        let rows = self.database.query(Some(&staged), self.layout().select_keys(&indices))?;
+        let layout = self.layout();
+        let field = |(index, text): (usize, &Option<String>)| {
+            let (column, text) = (&layout.columns[index], text.as_deref()?);
+            let value = match column.notation {
+                Notation::Bare => text.to_owned(),
+                Notation::Timestamp => {
+                    Value::from(text.replacen(' ', "T", 1).replace("+00", "Z")).to_string()
+                }
+                Notation::Text => Value::from(text).to_string(),
+            };
+            Some(format!("{}:{value}", Value::from(&*column.name)))
+        };
+        let found = |row: Vec<Option<String>>| {
+            let (identity, values) = row.split_first()?;
+            let fields = layout.key_indices().zip(values).map(field).collect::<Option<Vec<_>>>()?;
+            let key = row_key(layout, [Some(&format!("{{{}}}", fields.join(","))), None]).ok()?;
+            Some((self.unprefixed(identity.as_deref()?).to_owned(), key))
+        };
+        Ok(rows.into_iter().filter_map(found).collect())
+    }
+
+    fn refuse(&mut self, line: &Line, error: KeyError) -> Result<(), Failure> {
+        let context = format!("{}: line {}", self.layout().context, line.number);
+        // No key would take this batch, and the new snapshot waits behind it.
+        if error.source_key.is_empty() && accepts_gaps() && !error.is_in_snapshot {
+            cli::warn(format!("{context}: {error}"));
+            return Ok(());
+        }
+        Err(key_error(context, &error).into())
     }
 }
 

@@ -1,12 +1,14 @@
 //! Runs the statements that apply changes in `PostgreSQL`, inside the transaction of their load.
 
+use batch_options::accepts_gaps;
 use database::load::{Column, ValueType, quote_identifier, quote_literal};
 use records::RowError;
 
 use super::loader::{Loader, with_db_context};
 use super::row::RowEncoder;
+use super::sample::Sample;
 use super::sql::Statements;
-use crate::changes::{Database, Failure, Layout, QueryRows, STAGING_TABLE, Statement, TableColumn};
+use crate::changes::{Database, Failure, Layout, Notation, QueryRows, STAGING_TABLE, Statement, TableColumn};
 
 /// The buffer size at which COPY data is sent.
 const COPY_CHUNK_BYTES: usize = 256 << 10;
@@ -20,6 +22,7 @@ pub(super) struct ChangeDatabase<'a, 'b> {
     /// Whether the staging table exists, with the types that the columns have now.
     has_staging: bool,
     should_apply: bool,
+    has_warned_of_gap: bool,
 }
 
 impl<'a, 'b> ChangeDatabase<'a, 'b> {
@@ -32,12 +35,21 @@ impl<'a, 'b> ChangeDatabase<'a, 'b> {
             ledger: loader.ledger.to_owned(),
             columns: Vec::new(),
             key_columns: loader.key_columns.to_vec(),
+            source_key: loader.source_key.clone(),
+            other_indexes: loader.other_indexes()?,
             ignores_case: false,
             literal: quote_literal,
         };
         let validator = RowEncoder::new(Vec::new(), Vec::new(), &[]);
-        let mut database =
-            Self { loader, layout, columns: Vec::new(), validator, has_staging: false, should_apply };
+        let mut database = Self {
+            loader,
+            layout,
+            columns: Vec::new(),
+            validator,
+            has_staging: false,
+            should_apply,
+            has_warned_of_gap: false,
+        };
         database.read_columns();
         if should_apply && !database.layout.key_columns.is_empty() {
             database.create_versions()?;
@@ -53,11 +65,21 @@ impl<'a, 'b> ChangeDatabase<'a, 'b> {
     fn read_columns(&mut self) {
         let (generated, columns): (Vec<_>, Vec<_>) =
             self.loader.target.columns.iter().cloned().partition(|column| column.is_generated);
-        let table_column =
-            |column: &Column| TableColumn { name: column.name.clone(), is_identity: column.is_identity };
+        let table_column = |column: &Column| TableColumn {
+            name: column.name.clone(),
+            is_identity: column.is_identity,
+            notation: match column.value_type {
+                ValueType::Bool | ValueType::Int(_) | ValueType::Real(_) | ValueType::Decimal(_) => {
+                    Notation::Bare
+                }
+                ValueType::Timestamp(_) | ValueType::TimestampTz(_) => Notation::Timestamp,
+                _ => Notation::Text,
+            },
+        };
         self.layout.columns = columns.iter().map(table_column).collect();
         let generated = generated.into_iter().map(|column| column.name).collect();
-        self.validator = RowEncoder::new(columns.clone(), generated, &self.layout.key_columns);
+        self.validator = RowEncoder::new(columns.clone(), generated, &self.layout.key_columns)
+            .with_substitutes(Vec::new());
         (self.columns, self.has_staging) = (columns, false);
     }
 
@@ -99,11 +121,16 @@ impl<'a, 'b> ChangeDatabase<'a, 'b> {
                 "CREATE TEMP TABLE {STAGING_TABLE} ON COMMIT DROP AS SELECT {items} FROM {target} AS t WITH NO DATA"
             ))?;
         }
+        let is_required = |column: &Column| column.not_null || self.layout.key_columns.contains(&column.name);
+        let required =
+            staging_columns.iter().filter(|(_, like)| like.is_some_and(|n| is_required(&self.columns[n])));
+        let required = required.map(|(name, _)| name.clone()).collect();
         let column = |(name, like): (String, Option<usize>)| match like {
             Some(index) => Column { name, not_null: false, ..self.columns[index].clone() },
             None => super::columns::new_column(&name, "text".to_owned(), ValueType::Text(None)),
         };
-        let mut encoder = RowEncoder::new(staging_columns.into_iter().map(column).collect(), Vec::new(), &[]);
+        let mut encoder = RowEncoder::new(staging_columns.into_iter().map(column).collect(), Vec::new(), &[])
+            .with_substitutes(required);
         let (context, session) = (&self.layout.context, &self.loader.session);
         let mut copy = with_db_context(context, session.copy(&format!("COPY {STAGING_TABLE} FROM STDIN")))?;
         let mut buffer = Vec::new();
@@ -121,7 +148,9 @@ impl<'a, 'b> ChangeDatabase<'a, 'b> {
     }
 
     fn validate(&mut self, row: &str) -> Result<(), RowError> {
-        self.validator.write(row.as_bytes(), &mut Vec::new())
+        let result = self.validator.write(row.as_bytes(), &mut Vec::new());
+        self.loader.follower.substitutions.append(&mut self.validator.substitutions);
+        result
     }
 }
 
@@ -144,11 +173,22 @@ impl Database for ChangeDatabase<'_, '_> {
 
     fn execute(&mut self, staged_rows: Option<&[String]>, statements: &[Statement]) -> Result<(), Failure> {
         staged_rows.map_or(Ok(()), |rows| self.stage(rows))?;
-        for Statement { sql, check } in statements {
-            match self.loader.session.execute(sql) {
+        for Statement { sql, check, fallback } in statements {
+            let result = match fallback {
+                Some(fallback) => self.loader.retry_on_duplicate(
+                    || self.loader.session.execute(sql),
+                    || self.loader.session.execute(fallback),
+                ),
+                None => self.loader.session.execute(sql),
+            };
+            match result {
                 // The lock on the table keeps the state as it is, so only a count can be wrong.
                 Err(error) if check.is_some() && error.message.contains(" rows") => {
                     return Err(Failure::CountsDiffer);
+                }
+                Err(error) if error.code == Some("duplicate_key") => {
+                    let hint = "the source has both rows, or a later change to one is not in this load; drop that index";
+                    return Err(cli::Error::invalid(&self.layout.context, error).hint(hint).into());
                 }
                 result => with_db_context(&self.layout.context, result)?,
             };
@@ -164,6 +204,22 @@ impl Database for ChangeDatabase<'_, '_> {
     fn reject(&mut self, number: u64, line: &[u8], length: u64, error: RowError) -> cli::Result<()> {
         let line = ndjson::Line { bytes: line, number, offset: 0, length_bytes: length };
         let is_enabled = self.loader.reject_args.is_enabled();
+        // The row of such a change is in the gap.
+        if !is_enabled && error.rule == Some("unchanged") && accepts_gaps() {
+            if !std::mem::replace(&mut self.has_warned_of_gap, true) {
+                cli::warn(format!(
+                    "{}: changes are left out, first in line {number}: {}",
+                    self.layout.context, error.message
+                ));
+            }
+            return Ok(());
+        }
         super::copier::reject(&self.layout.context, is_enabled, &mut self.loader.rejects, &line, error)
+    }
+
+    fn finish(&mut self) -> cli::Result<()> {
+        let staged_key =
+            self.layout.key_indices().map(|index| format!("c{index}")).collect::<Vec<_>>().join(", ");
+        Sample::store(self.loader, self.has_staging.then_some(&*staged_key))
     }
 }

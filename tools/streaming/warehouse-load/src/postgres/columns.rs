@@ -1,6 +1,6 @@
 //! Creates the target table, and adds and widens its columns, by the types that the source declares.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
 use database::load::{Column, Session, Target, ValueType, quote_identifier};
 use ndjson::Value;
@@ -51,11 +51,19 @@ pub(super) struct Follower {
     added: HashMap<String, bool>,
     /// The statements that were run, or would be in a plan.
     pub(super) statements: Vec<String>,
+    /// The columns that got a substitute for a value, each with the reason.
+    pub(super) substitutions: BTreeSet<(String, &'static str)>,
 }
 
 impl Follower {
     pub(super) fn new(extent: Extent, declared: Option<Vec<(String, String)>>) -> Self {
-        Self { extent, declared, added: HashMap::new(), statements: Vec::new() }
+        Self {
+            extent,
+            declared,
+            added: HashMap::new(),
+            statements: Vec::new(),
+            substitutions: BTreeSet::new(),
+        }
     }
 
     /// Returns the changes after which the table takes a row. `record_types` are those of a Debezium schema.

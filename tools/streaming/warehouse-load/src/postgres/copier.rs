@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use cli::{Error, RejectWriter};
 use database::load::{CopyIn, Session, Target};
-use message::change::PlainRowGuard;
+use message::change::{Decoder, PlainRowGuard};
 use ndjson::Line;
 use process::StopSignal;
 use records::RowError;
@@ -19,6 +19,7 @@ use super::sql::Statements;
 const COPY_CHUNK_BYTES: usize = 256 << 10;
 
 /// Encodes the rows of one load and sends them with COPY.
+#[expect(clippy::struct_excessive_bools, reason = "independent settings")]
 pub(super) struct RowCopier<'a> {
     session: &'a Session,
     target: &'a mut Target,
@@ -46,6 +47,12 @@ pub(super) struct RowCopier<'a> {
     line_map: LineMap,
     /// The table's columns, to tell a change record from a bad row.
     plain_fields: PlainRowGuard,
+    /// Whether the rows come from a database, whose values get substitutes where they must.
+    is_from_database: bool,
+    /// Takes rows out of Kafka Connect's wrapper; `None` if the table has a column for its payload.
+    decoder: Option<Decoder>,
+    /// Whether the table has a column for the type of a record, and so stores messages as they are.
+    stores_records: bool,
 }
 
 /// The row counts and statements of a completed COPY, from which the load is verified and merged.
@@ -67,6 +74,9 @@ impl<'a> RowCopier<'a> {
             // A staging table is needed for a merge, and for rows that may turn out to be loaded already.
             is_staged: !loader.key_columns.is_empty() || identity.id.is_none(),
             plain_fields: loader.target.columns.iter().map(|column| column.name.as_str()).collect(),
+            is_from_database: loader.source_key.is_some(),
+            decoder: (!loader.takes_field("schema") || !loader.takes_field("payload")).then(Decoder::default),
+            stores_records: loader.takes_field("record"),
             session: &loader.session,
             target: &mut loader.target,
             follower: &mut loader.follower,
@@ -96,15 +106,22 @@ impl<'a> RowCopier<'a> {
             let row = Line { bytes: text, length_bytes: text.len() as u64, ..*line };
             return self.reject(&row, RowError::whole_row(reason));
         }
+        let value = super::lines::message_value(line.bytes).filter(|_| !self.stores_records);
+        let value = value.map_or(line.bytes, str::as_bytes);
+        let payload = match self.decoder.as_mut().map_or(Ok(None), |decoder| decoder.plain_row(value)) {
+            Ok(payload) => payload,
+            Err(error) => return self.reject(line, RowError::whole_row(error.to_string())),
+        };
+        let row = &Line { bytes: payload.as_ref().map_or(value, String::as_bytes), ..*line };
         if self.encoder.is_none() {
-            self.fit_table(line.bytes)?;
-            if let Err(error) = self.start_copy(line.bytes)? {
+            self.fit_table(row.bytes)?;
+            if let Err(error) = self.start_copy(row.bytes)? {
                 return self.reject(line, error);
             }
         }
-        let mut result = self.write_row(line)?;
-        if result.is_err() && self.fit_table(line.bytes)? {
-            result = self.write_row(line)?;
+        let mut result = self.write_row(row)?;
+        if result.is_err() && self.fit_table(row.bytes)? {
+            result = self.write_row(row)?;
         }
         result.or_else(|error| self.reject(line, error))
     }
@@ -112,10 +129,11 @@ impl<'a> RowCopier<'a> {
     /// Adds or widens the columns that a row needs, if the source declares types. Returns whether it did.
     fn fit_table(&mut self, row: &[u8]) -> cli::Result<bool> {
         // The fields of a change record must not become columns.
-        if self.follower.declared.is_none() || message::change::read(row).is_some() {
+        let types = self.decoder.as_ref().map(Decoder::column_types).unwrap_or_default();
+        if self.follower.declared.is_none() && types.is_empty() || message::change::read(row).is_some() {
             return Ok(false);
         }
-        let changes = self.follower.fit(self.target, self.key_columns, row, &[]);
+        let changes = self.follower.fit(self.target, self.key_columns, row, types);
         if changes.is_empty() {
             return Ok(false);
         }
@@ -211,7 +229,9 @@ impl<'a> RowCopier<'a> {
         }
         let generated_columns = self.target.columns.iter().filter(|column| column.is_generated);
         let generated_columns = generated_columns.map(|column| column.name.clone()).collect();
-        self.encoder = Some(RowEncoder::new(sql.columns().to_vec(), generated_columns, self.key_columns));
+        let encoder = RowEncoder::new(sql.columns().to_vec(), generated_columns, self.key_columns);
+        self.encoder =
+            Some(if self.is_from_database { encoder.with_substitutes(Vec::new()) } else { encoder });
         self.sql = Some(sql);
         Ok(Ok(()))
     }
@@ -262,6 +282,9 @@ impl<'a> RowCopier<'a> {
     pub(super) fn finish(mut self) -> cli::Result<CopySummary> {
         self.finish_copy()?;
         let skipped_fields = self.encoder.as_ref().map(RowEncoder::skipped_fields).unwrap_or_default();
+        if let Some(encoder) = &mut self.encoder {
+            self.follower.substitutions.append(&mut encoder.substitutions);
+        }
         Ok(CopySummary {
             skipped_fields,
             sql: self.take_statements(),

@@ -1,7 +1,9 @@
 //! Runs one load in one transaction: copies the rows, merges them, verifies the counts and writes the ledger.
 
-use cli::{Answer, Context, Error, RejectArgs, RejectWriter};
-use database::load::{Session, Target};
+use batch_options::accepts_gaps;
+use change_merge::{KeyError, KeyFit};
+use cli::{Answer, BatchId, Context, Error, RejectArgs, RejectWriter};
+use database::load::{Session, Target, quote_literal};
 use lake::{Commit, Lake};
 use ndjson::Line;
 use process::StopSignal;
@@ -13,11 +15,12 @@ use super::columns::Follower;
 use super::copier::CopySummary;
 use super::input::content_load_id;
 use super::lines::{self, Content};
+use super::loss::Loss;
 use super::row::NOT_NULL_MESSAGE;
 use super::sql::Statements;
-use crate::changes::{ChangeLoader, Failure};
+use crate::changes::{ChangeLoader, Failure, OtherIndexes, key_error};
 use crate::lake_source::{commit_load_id, with_deleted};
-use crate::ledger::{LEDGER_VERSION, unsupported_version};
+use crate::ledger::{LEDGER_VERSION, unsupported_version, warn_forgotten};
 
 /// The ID of a load and the source of its rows.
 #[derive(Clone, Debug)]
@@ -34,6 +37,12 @@ pub(crate) struct Loader<'a> {
     pub(crate) target: Target,
     pub(super) follower: Follower,
     pub(crate) key_columns: &'a [String],
+    /// The key that the source declares, if it declares its columns.
+    pub(crate) source_key: Option<Vec<String>>,
+    /// The batch whose name the load has.
+    pub(crate) batch: Option<BatchId>,
+    /// Set while the ledger's loads are not in the table. The next commit removes them.
+    pub(super) loss: Option<Loss>,
     pub(crate) ledger: &'a str,
     pub(crate) rejects: Option<RejectWriter>,
     pub(crate) reject_args: &'a RejectArgs,
@@ -49,6 +58,13 @@ pub(crate) fn with_db_context<T>(context: &str, result: database::Result<T>) -> 
 /// A function that passes each row of a source to a callback, and returns the source's SHA-256.
 pub(crate) type ReadRows<'f> =
     dyn FnMut(&mut dyn FnMut(&Line) -> Result<(), Failure>) -> Result<String, Failure> + 'f;
+
+fn parse_counts<const N: usize>(rows: &[Vec<Option<String>>]) -> [u64; N] {
+    let row = rows.first().map(Vec::as_slice).unwrap_or_default();
+    std::array::from_fn(|index| {
+        row.get(index).and_then(Option::as_ref).and_then(|text| text.parse().ok()).unwrap_or_default()
+    })
+}
 
 impl Loader<'_> {
     /// Checks that the key columns exist and have a unique index.
@@ -80,6 +96,71 @@ impl Loader<'_> {
 
     pub(crate) fn has_column(&self, name: &str) -> bool {
         self.target.columns.iter().any(|column| column.name == name)
+    }
+
+    /// Whether a field is a column of the table, or of the source that it follows.
+    pub(crate) fn takes_field(&self, name: &str) -> bool {
+        self.has_column(name) || self.follower.declared.iter().flatten().any(|(column, _)| column == name)
+    }
+
+    /// Looks for unique indexes besides that of the key.
+    pub(crate) fn other_indexes(&self) -> cli::Result<OtherIndexes> {
+        let oid = format!("pg_catalog.to_regclass({})", quote_literal(&self.qualified(&self.target.table)));
+        let has_others =
+            format!("(SELECT count(*) FROM pg_catalog.pg_index WHERE indrelid = {oid} AND indisunique) > 1");
+        let is_referenced = format!(
+            "EXISTS (SELECT FROM pg_catalog.pg_constraint WHERE confrelid = {oid} AND confdeltype <> 'a')"
+        );
+        Ok(match () {
+            () if !self.holds(&has_others)? => OtherIndexes::None,
+            () if self.holds(&is_referenced)? => OtherIndexes::Referenced,
+            () => OtherIndexes::Replaceable,
+        })
+    }
+
+    /// Runs `attempt`. If it violates a unique index, reverts it and runs `fallback`.
+    pub(super) fn retry_on_duplicate<T>(
+        &self,
+        attempt: impl FnOnce() -> database::Result<T>,
+        fallback: impl FnOnce() -> database::Result<T>,
+    ) -> database::Result<T> {
+        self.session.execute("SAVEPOINT attempt")?;
+        let result = match attempt() {
+            Err(error) if error.code == Some("duplicate_key") => {
+                self.session.execute("ROLLBACK TO attempt")?;
+                fallback()?
+            }
+            result => result?,
+        };
+        self.session.execute("RELEASE attempt")?;
+        Ok(result)
+    }
+
+    /// Finds out, without a lock, whether the ledger describes this table.
+    pub(crate) fn check_ledger(&mut self) -> cli::Result<()> {
+        let context = "reading the ledger";
+        with_db_context(context, self.session.begin())?;
+        self.update_loss()?;
+        with_db_context(context, self.session.roll_back())
+    }
+
+    /// Fails if the table has lost only some appended rows, since no load can be repeated then.
+    fn update_loss(&mut self) -> cli::Result<()> {
+        self.loss = self.find_loss()?;
+        if self.loss != Some(Loss::Some) || !self.key_columns.is_empty() {
+            return Ok(());
+        }
+        let (table, variable) = (self.table_name(), cli::ACCEPT_GAPS_VARIABLE);
+        let reason =
+            "table_replaced: it was replaced or restored, and has fewer rows than the ledger's loads";
+        if !accepts_gaps() {
+            return Err(Error::invalid(format!("looking at {table}"), reason).hint(format!(
+                "TRUNCATE {table} lets all loads be repeated; {variable}=1 continues without the rows"
+            )));
+        }
+        cli::verbose(format!("{table}: {reason}"));
+        self.loss = None;
+        Ok(())
     }
 
     pub(crate) fn table_name(&self) -> String {
@@ -127,7 +208,7 @@ impl Loader<'_> {
     /// Looks up a load in the ledger, and returns it with the source that was recorded.
     pub(crate) fn read_ledger_entry(&self, id: &str) -> cli::Result<Option<Load>> {
         let context = "reading the ledger";
-        if self.target.columns.is_empty() || self.ledger_columns()?.is_empty() {
+        if self.loss.is_some() || self.ledger_columns()?.is_empty() {
             return Ok(None);
         }
         let rows =
@@ -246,14 +327,11 @@ impl Loader<'_> {
         self.execute(context, &self.sql(Vec::new()).lock_table())?;
         // One of them may have changed the columns.
         match self.session.describe_table(&self.table_name()) {
-            Err(error) if error.code == Some("no_such_table") && self.target.columns.is_empty() => {
-                if !self.ledger_columns()?.is_empty() {
-                    self.execute(context, &self.sql(Vec::new()).delete_ledger_entries())?;
-                }
-            }
+            Err(error) if error.code == Some("no_such_table") && self.target.columns.is_empty() => {}
             result => self.target = with_db_context(context, result)?,
         }
-        Ok(())
+        self.update_loss()?;
+        if self.loss.is_some() { self.forget_loads() } else { Ok(()) }
     }
 
     /// Returns the error of a failure, or rolls back if only the counts differ.
@@ -268,7 +346,7 @@ impl Loader<'_> {
     }
 
     /// Moves copied rows into the table. Returns their counts, and false if those differ and all was rolled back.
-    fn merge_rows(&mut self, context: &str, summary: CopySummary) -> cli::Result<(Load, bool)> {
+    pub(super) fn merge_rows(&mut self, context: &str, summary: CopySummary) -> cli::Result<(Load, bool)> {
         let CopySummary { sql, is_staged, rows, sent_rows, copied_rows, rejected, skipped_fields } = summary;
         let mut load = Load { rows, rejected, computed: skipped_fields, ..Load::default() };
         if let Some(sql) = &sql {
@@ -307,6 +385,12 @@ impl Loader<'_> {
             self.execute(context, &ledger_sql.insert_ledger_entry(load))?;
         }
         with_db_context(context, self.session.commit())?;
+        if self.loss.take().is_some() {
+            warn_forgotten(&self.table_name());
+        }
+        for (column, reason) in std::mem::take(&mut self.follower.substitutions) {
+            cli::warn(format!("{context}: {column}: {reason}"));
+        }
         self.follower
             .statements
             .drain(..)
@@ -328,6 +412,13 @@ impl Loader<'_> {
             return Ok(());
         }
         self.execute(context, &Statements::analyze_staging())?;
+        let source_key = self.source_key.as_deref().unwrap_or_default();
+        if KeyFit::new(self.key_columns, source_key) == KeyFit::Narrower
+            && let Some(condition) = sql.has_collision(source_key)
+            && self.holds(&condition)?
+        {
+            return Err(key_error(context.to_owned(), &KeyError::collision(self.key_columns, source_key)));
+        }
         let duplicate_count = sql
             .count_partial_duplicates()
             .map(|query| self.query_counts::<1>(context, &query))
@@ -346,7 +437,17 @@ impl Loader<'_> {
         let staged_rows = copied.saturating_sub(load.superseded + incomplete_rows);
         let existing_keys =
             sql.count_existing_keys().map(|query| self.query_counts::<1>(context, &query)).transpose()?;
-        let [mut inserted, mut updated] = self.query_counts(context, &sql.merge())?;
+        let merge = |replaced_rows| Ok((replaced_rows, self.session.query(&sql.merge())?));
+        let result = if self.other_indexes()? == OtherIndexes::Replaceable {
+            self.retry_on_duplicate(
+                || merge(0),
+                || merge(self.session.execute(&sql.replace_rows(&self.target))?),
+            )
+        } else {
+            merge(0)
+        };
+        let (replaced_rows, counts) = with_db_context(context, result)?;
+        let [mut inserted, mut updated] = parse_counts(&counts);
         let [missing_keys] = self.query_counts(context, &sql.count_missing_keys())?;
         let rows_in_table = staged_rows.saturating_sub(missing_keys);
         if let Some([existing_keys]) = existing_keys {
@@ -354,6 +455,7 @@ impl Loader<'_> {
             inserted = rows_in_table.saturating_sub(existing_keys).min(affected_rows);
             updated = affected_rows - inserted;
         }
+        updated += replaced_rows;
         (load.inserted, load.updated) = (inserted, updated);
         load.unchanged = rows_in_table.saturating_sub(inserted + updated);
         Ok(())
@@ -387,11 +489,7 @@ impl Loader<'_> {
 
     /// Runs a query that returns one row of `N` counts.
     fn query_counts<const N: usize>(&self, context: &str, query: &str) -> cli::Result<[u64; N]> {
-        let rows = with_db_context(context, self.session.query(query))?;
-        let row = rows.first().map(Vec::as_slice).unwrap_or_default();
-        Ok(std::array::from_fn(|index| {
-            row.get(index).and_then(Option::as_ref).and_then(|text| text.parse().ok()).unwrap_or_default()
-        }))
+        Ok(parse_counts(&with_db_context(context, self.session.query(query))?))
     }
 
     fn execute(&self, context: &str, statement: &str) -> cli::Result<u64> {

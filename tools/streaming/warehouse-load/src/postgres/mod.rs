@@ -7,8 +7,11 @@ mod copier;
 mod input;
 mod lines;
 mod loader;
+mod loss;
 mod row;
+mod sample;
 mod sql;
+mod substitute;
 
 use std::sync::Arc;
 
@@ -38,6 +41,7 @@ pub(crate) fn load(
     let context = format!("reading {} in {url}", config.table);
     let session = with_db_context(&context, Session::open(url, password, &wait_policy(stop)))?;
     let mut declared = declared_columns()?;
+    let source_key = declared.as_ref().map(|declared| declared.key.clone());
     let mut opened_rows = None;
     let target = match session.describe_table(&config.table) {
         Err(error) if error.code == Some("no_such_table") && !args.fixed_columns => {
@@ -57,11 +61,14 @@ pub(crate) fn load(
         () if args.reject_args.is_enabled() => Extent::Add,
         () => Extent::AddAndWiden,
     };
-    let loader = Loader {
+    let mut loader = Loader {
         session,
         target,
         follower: Follower::new(extent, declared.map(|declared| declared.columns)),
         key_columns: &config.key_columns,
+        source_key,
+        batch: None,
+        loss: None,
         ledger: &args.ledger,
         rejects: if should_apply { args.reject_args.open()? } else { None },
         reject_args: &args.reject_args,
@@ -71,15 +78,17 @@ pub(crate) fn load(
     if should_apply {
         loader.upgrade_ledger()?;
     }
+    loader.check_ledger()?;
     match &config.source {
         RowSource::Input(input) => {
             // A parent command such as `db-extract --into` resends the entire batch until this command
             // succeeds.
             let batch = if *input == Input::Stdin { BatchId::current()? } else { None };
-            let is_batch = batch.is_some() && args.load_id.is_none();
-            let load_id = args.load_id.clone().or_else(|| batch.map(|batch| format!("batch:{batch}")));
+            loader.batch = batch.filter(|_| args.load_id.is_none());
+            let load_id =
+                args.load_id.clone().or_else(|| loader.batch.as_ref().map(|batch| format!("batch:{batch}")));
             let source = InputSource { input, options: &args.row_input, stop, opened_rows };
-            let (answer, load) = load_input(loader, source, load_id, is_batch, should_apply, out)?;
+            let (answer, load) = load_input(loader, source, load_id, should_apply, out)?;
             *total = load;
             Ok(answer)
         }
@@ -147,7 +156,6 @@ fn load_input(
     mut loader: Loader,
     mut source: InputSource,
     id: Option<String>,
-    is_batch: bool,
     should_apply: bool,
     out: &mut Out,
 ) -> cli::Result<(Answer, Load)> {
@@ -163,7 +171,9 @@ fn load_input(
     let (answer, load) = if let Some(load) = recorded_load {
         let sha256 = match source.hash_file(&context)? {
             // A repeated batch is not compared: upstream commands may turn it into different rows.
-            None if !is_batch => Some(files::sha256_hex_reader(source.rows()?).context(&context)?),
+            None if loader.batch.is_none() => {
+                Some(files::sha256_hex_reader(source.rows()?).context(&context)?)
+            }
             sha256 => sha256,
         };
         if let Some(actual_sha256) = sha256.filter(|actual_sha256| *actual_sha256 != load.sha256) {

@@ -1,12 +1,16 @@
 //! Validates JSON rows against a table's columns, and encodes them in the text format of COPY.
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 
 use data_encoding::BASE64;
 use database::load::{Column, ValueType};
 use ndjson::Value;
 use records::RowError;
+use serde::de::IgnoredAny;
 use values::{number, time};
+
+use super::substitute::{self, has_nul_escape};
 
 /// Encodes JSON rows for the columns of one table.
 #[derive(Debug)]
@@ -30,6 +34,10 @@ pub(crate) struct RowEncoder {
     /// field order.
     field_columns: Vec<usize>,
     values: Vec<Value<'static>>,
+    /// For rows of a source database, the columns for which null is no substitute; `None` for other rows.
+    required_columns: Option<Vec<String>>,
+    /// The columns that got a substitute, each with the reason.
+    pub(super) substitutions: BTreeSet<(String, &'static str)>,
 }
 
 /// The representation of null in the text format of COPY.
@@ -51,7 +59,15 @@ impl RowEncoder {
             ever_present: all_false,
             field_columns: Vec::new(),
             values: Vec::new(),
+            required_columns: None,
+            substitutions: BTreeSet::new(),
         }
+    }
+
+    /// Stores the nearest value or null for one that only the source's database can hold. Null is not stored in a
+    /// key, a `NOT NULL` column, or one of `required_columns`.
+    pub(crate) fn with_substitutes(self, required_columns: Vec<String>) -> Self {
+        Self { required_columns: Some(required_columns), ..self }
     }
 
     /// Replaces the columns by the same ones with other types, and new ones at the end.
@@ -168,7 +184,17 @@ impl RowEncoder {
                 out.extend_from_slice(COPY_NULL);
                 continue;
             }
-            write_value(column, *value, out).map_err(|reason| field_error("type", reason))?;
+            let start = out.len();
+            if let Err(reason) = write_value(column, *value, out) {
+                out.truncate(start);
+                let substituted = self.required_columns.as_ref().and_then(|required| {
+                    let is_required =
+                        column.not_null || self.is_key[index] || required.contains(&column.name);
+                    write_substitute(column, *value, is_required, out)
+                });
+                let reason = substituted.ok_or_else(|| field_error("type", reason))?;
+                self.substitutions.insert((column.name.clone(), reason));
+            }
         }
         if self.is_merge {
             self.ever_present
@@ -184,9 +210,26 @@ impl RowEncoder {
 /// The error message for a null in a `NOT NULL` column.
 pub(super) const NOT_NULL_MESSAGE: &str = "the column does not allow nulls";
 
-/// Whether a column's type takes a value.
+/// Whether a column's type takes a value of a source database, or its substitute.
 pub(super) fn fits(column: &Column, value: Value) -> bool {
-    value == Value::Null || write_value(column, value, &mut Vec::new()).is_ok()
+    value == Value::Null
+        || write_value(column, value, &mut Vec::new()).is_ok()
+        || write_substitute(column, value, column.not_null, &mut Vec::new()).is_some()
+}
+
+/// Writes the substitute of a value, and returns the reason. Returns `None` if there is none that fits.
+fn write_substitute(
+    column: &Column,
+    value: Value,
+    is_required: bool,
+    out: &mut Vec<u8>,
+) -> Option<&'static str> {
+    let substitute = substitute::find(column, value, is_required)?;
+    match ndjson::array_items(&format!("[{}]", substitute.json)).ok()?.pop()? {
+        Value::Null => out.extend_from_slice(COPY_NULL),
+        value => write_value(column, value, out).ok()?,
+    }
+    Some(substitute.reason)
 }
 
 /// Writes a non-null value, or an array of values.
@@ -275,7 +318,8 @@ fn write_scalar(column: &Column, value: Value, out: &mut Vec<u8>) -> Result<(), 
         ) => {
             let text = text.decode();
             return match (column.value_type, &*text) {
-                (ValueType::Real(_), "NaN" | "Infinity" | "-Infinity") | (ValueType::Decimal(_), "NaN") => {
+                (ValueType::Real(_) | ValueType::Decimal(None), "NaN" | "Infinity" | "-Infinity")
+                | (ValueType::Decimal(_), "NaN") => {
                     out.extend_from_slice(text.as_bytes());
                     Ok(())
                 }
@@ -338,16 +382,24 @@ fn write_scalar(column: &Column, value: Value, out: &mut Vec<u8>) -> Result<(), 
         }
         (ValueType::Date, Value::Text(text)) => {
             let text = text.decode();
-            if time::parse_days(&text).is_none() {
+            let is_ordinary = time::parse_days(&text).is_some() && !substitute::is_invalid_date(&text);
+            if !is_ordinary
+                && !is_infinite(&text)
+                && in_four_digit_year(&text).and_then(|text| time::parse_days(&text)).is_none()
+            {
                 return Err("not a day such as 2026-01-31".to_owned());
             }
-            out.extend_from_slice(text.as_bytes());
+            out.extend_from_slice(text.trim_start_matches('+').as_bytes());
+        }
+        (ValueType::Bytes, Value::Object(_)) => {
+            let bytes =
+                substitute::undecoded_text(value).ok_or_else(|| type_mismatch(column, value.type_name()))?;
+            write_bytes(&bytes, out);
         }
         (ValueType::Bytes, Value::Text(text)) => {
             let bytes =
                 BASE64.decode(text.decode().as_bytes()).map_err(|_| "not bytes in base64".to_owned())?;
-            out.extend_from_slice(b"\\\\x");
-            out.extend_from_slice(data_encoding::HEXLOWER.encode(&bytes).as_bytes());
+            write_bytes(&bytes, out);
         }
         (ValueType::Uuid, Value::Text(text)) => {
             let text = text.decode();
@@ -363,6 +415,24 @@ fn write_scalar(column: &Column, value: Value, out: &mut Vec<u8>) -> Result<(), 
     Ok(())
 }
 
+fn write_bytes(bytes: &[u8], out: &mut Vec<u8>) {
+    out.extend_from_slice(b"\\\\x");
+    out.extend_from_slice(data_encoding::HEXLOWER.encode(bytes).as_bytes());
+}
+
+fn is_infinite(text: &str) -> bool {
+    matches!(text, "infinity" | "-infinity")
+}
+
+/// Moves a date or time before the year 1 or after 9999 to a year with the same calendar, for validation. Returns
+/// `None` for other years.
+fn in_four_digit_year(text: &str) -> Option<String> {
+    let (text, is_bc) = text.strip_suffix(" BC").map_or((text, false), |text| (text, true));
+    let (year, rest) = text.split_once('-')?;
+    let year = year.parse::<i32>().ok().filter(|year| *year > if is_bc { 0 } else { 9999 })?;
+    Some(format!("{}-{rest}", 2000 + if is_bc { 1 - year } else { year }.rem_euclid(400)))
+}
+
 fn type_mismatch(column: &Column, kind: &str) -> String {
     format!("the column has {}, this is {kind}", column.sql_type)
 }
@@ -375,7 +445,7 @@ fn precision_loss(column: &Column) -> String {
 /// Whether `text` is a number in JSON syntax.
 fn is_number(text: &str) -> bool {
     text.starts_with(|first: char| first == '-' || first.is_ascii_digit())
-        && serde_json::from_str::<serde_json::Number>(text).is_ok()
+        && serde_json::from_str::<IgnoredAny>(text).is_ok()
 }
 
 fn write_int(text: &str, bytes: u8, out: &mut Vec<u8>) -> Result<(), String> {
@@ -425,7 +495,7 @@ fn write_time_of_day(
     let (time, zone) = text.split_at(end);
     let is_time =
         time.contains(':') && time.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b':' | b'.' | b' '));
-    if !is_time {
+    if !is_time || substitute::is_duration(text) {
         return Err("not a time of the day such as 08:59:59".to_owned());
     }
     if !zone.is_empty() && !has_zone {
@@ -475,9 +545,12 @@ fn fits_numeric(text: &str, precision: i64, scale: i64) -> bool {
 /// Writes a timestamp if no fractional digit is lost. A column without a time zone accepts only UTC, because
 /// the server would ignore the offset.
 fn write_timestamp(column: &Column, text: &str, digits: u8, out: &mut Vec<u8>) -> Result<(), String> {
-    if matches!(text, "infinity" | "-infinity") {
-        out.extend_from_slice(text.as_bytes());
-        return Ok(());
+    if is_infinite(text) {
+        return escape(text, out);
+    }
+    if let Some(moved) = in_four_digit_year(text) {
+        write_timestamp(column, &moved, digits, &mut Vec::new())?;
+        return escape(text.trim_start_matches('+'), out);
     }
     if time::has_submicrosecond_digits(text) {
         return Err("finer than a microsecond".to_owned());
@@ -485,8 +558,9 @@ fn write_timestamp(column: &Column, text: &str, digits: u8, out: &mut Vec<u8>) -
     if digits < 6 && time::fraction_digits(text) > usize::from(digits) {
         return Err(precision_loss(column));
     }
-    let micros =
-        time::parse_micros(text).ok_or_else(|| "not a time such as 2026-01-31T12:00:00Z".to_owned())?;
+    let micros = time::parse_micros(text)
+        .filter(|_| !text.starts_with("0000"))
+        .ok_or_else(|| "not a time such as 2026-01-31T12:00:00Z".to_owned())?;
     if matches!(column.value_type, ValueType::Timestamp(_)) && !time::is_utc(text) {
         return Err("the column has no time zone, and this value is not UTC".to_owned());
     }
@@ -494,18 +568,6 @@ fn write_timestamp(column: &Column, text: &str, digits: u8, out: &mut Vec<u8>) -
     time::write_rfc3339(micros, &mut rfc3339_text);
     out.extend_from_slice(rfc3339_text.as_bytes());
     Ok(())
-}
-
-/// Whether a JSON value contains the escape `\u0000`, with a backslash that is not itself escaped.
-fn has_nul_escape(value: Value) -> bool {
-    let json_text = match value {
-        Value::Array(json_text) | Value::Object(json_text) => json_text,
-        Value::Text(json_text) => json_text.quoted(),
-        _ => return false,
-    };
-    let is_escape =
-        |index: usize| json_text[..index].bytes().rev().take_while(|byte| *byte == b'\\').count() % 2 == 0;
-    json_text.match_indices("\\u0000").any(|(index, _)| is_escape(index))
 }
 
 fn write_json(value: Value, out: &mut Vec<u8>) -> Result<(), String> {
@@ -528,6 +590,8 @@ fn write_json(value: Value, out: &mut Vec<u8>) -> Result<(), String> {
 /// Whether `text` is a valid JSON object or array.
 fn is_container(text: &str) -> bool {
     match text.trim_start().as_bytes().first() {
+        // Unlike the scanner of rows, this takes numbers of any size.
+        Some(b'{' | b'[') if !text.contains("\\u") => serde_json::from_str::<IgnoredAny>(text).is_ok(),
         Some(b'{') => ndjson::for_each_field(text.as_bytes(), |_, _| ()).is_ok(),
         Some(b'[') => ndjson::array_items(text).is_ok(),
         _ => false,

@@ -73,11 +73,6 @@ impl Statements {
         format!("ALTER TABLE {STAGING_TABLE} {action}")
     }
 
-    /// Deletes the ledger's entries of an earlier table of this name.
-    pub(crate) fn delete_ledger_entries(&self) -> String {
-        format!("DELETE FROM {} WHERE target = {}", self.ledger, quote_literal(&self.table_name))
-    }
-
     pub(crate) fn columns(&self) -> &[Column] {
         &self.columns
     }
@@ -358,6 +353,52 @@ impl Statements {
             self.target,
             self.overriding_clause(),
         )
+    }
+
+    /// Updates the rows of `table` that differ from their staged row by deleting and inserting them, so that they can
+    /// exchange the values of a unique index. The sort makes the server delete all before it inserts one.
+    pub(crate) fn replace_rows(&self, table: &Target) -> String {
+        let is_updated = |column: &Column| {
+            !column.is_identity && self.loaded_columns().any(|loaded| loaded.name == column.name)
+        };
+        let columns = || table.columns.iter().filter(|column| !column.is_generated);
+        let list = |item: &dyn Fn(&Column) -> Option<String>| {
+            columns().filter_map(item).collect::<Vec<_>>().join(", ")
+        };
+        let row = |alias| list(&|column| is_updated(column).then(|| comparable_expression(alias, column)));
+        format!(
+            "WITH o AS (DELETE FROM {0} t USING {STAGING_TABLE} s WHERE {1} AND ROW({2}) IS DISTINCT FROM ROW({3}) RETURNING t.*) \
+             INSERT INTO {0} ({4}) OVERRIDING SYSTEM VALUE SELECT {5} FROM o JOIN {STAGING_TABLE} s ON {6} ORDER BY pg_catalog.random()",
+            self.target,
+            self.join_condition("s", "t"),
+            row("t"),
+            row("s"),
+            list(&|column| Some(quote_identifier(&column.name))),
+            list(&|column| Some(format!(
+                "{}.{}",
+                if is_updated(column) { "s" } else { "o" },
+                quote_identifier(&column.name)
+            ))),
+            self.join_condition("s", "o")
+        )
+    }
+
+    /// Returns the condition that a staged row has the key of another row, staged or stored, with another `source_key`.
+    /// `None` if the rows lack a column of that.
+    pub(crate) fn has_collision(&self, source_key: &[String]) -> Option<String> {
+        let is_loaded = |name: &String| self.loaded_columns().any(|column| column.name == *name);
+        let names = || source_key.iter().map(|name| quote_identifier(name));
+        let differs = names().map(|name| format!("s.{name} <> t.{name}")).collect::<Vec<_>>().join(" OR ");
+        source_key.iter().all(is_loaded).then(|| {
+            format!(
+                "EXISTS (SELECT FROM {STAGING_TABLE} GROUP BY {} HAVING count(DISTINCT ROW({})) > 1) \
+                 OR EXISTS (SELECT FROM {STAGING_TABLE} s JOIN {} t ON {} WHERE {differs})",
+                self.key_list(),
+                names().collect::<Vec<_>>().join(", "),
+                self.target,
+                self.join_condition("s", "t")
+            )
+        })
     }
 
     /// Counts the staged rows whose key is not in the target table.

@@ -14,7 +14,8 @@ use super::api::{DataApiClient, StatementOutcome};
 use super::columns::{Column, ColumnMapping, map_columns};
 use super::sql::{self, Statements};
 use crate::changes::{
-    Check, Database, Failure, Layout, QueryRows, STAGING_TABLE, Statement, TableColumn, assertion,
+    Check, Database, Failure, Layout, Notation, OtherIndexes, QueryRows, STAGING_TABLE, Statement,
+    TableColumn, assertion,
 };
 
 /// The temporary table into which COPY writes, before values are converted.
@@ -41,8 +42,15 @@ impl<'a> ChangeDatabase<'a> {
         let context = format!("loading {url} into {}", sql.table_name());
         let columns: Vec<_> =
             columns.iter().filter_map(|column| Some((column, file_type(column)?))).collect();
-        let table_column =
-            |(column, _): &(&Column, _)| TableColumn { name: column.name.clone(), is_identity: false };
+        let table_column = |(column, file_type): &(&Column, _)| TableColumn {
+            name: column.name.clone(),
+            is_identity: false,
+            notation: match file_type {
+                ColumnType::Text | ColumnType::Date | ColumnType::Json => Notation::Text,
+                ColumnType::Timestamp => Notation::Timestamp,
+                _ => Notation::Bare,
+            },
+        };
         let layout = Layout {
             context: context.clone(),
             schema: sql.schema.clone(),
@@ -50,6 +58,8 @@ impl<'a> ChangeDatabase<'a> {
             ledger: sql.ledger.clone(),
             columns: columns.iter().map(table_column).collect(),
             key_columns: sql.key_columns.clone(),
+            source_key: None,
+            other_indexes: OtherIndexes::None,
             ignores_case: true,
             literal: sql::literal,
         };
@@ -132,7 +142,7 @@ impl<'a> ChangeDatabase<'a> {
         vec![
             format!("CREATE TEMP TABLE {RAW_TABLE} ({definitions})").into(),
             self.sql.copy(&format!("{}/{manifest}", self.url.trim_end_matches('/'))).into(),
-            Statement { sql: count_check, check: Some(Check::Counts) },
+            Statement { check: Some(Check::Counts), ..count_check.into() },
             format!("CREATE TEMP TABLE {STAGING_TABLE} AS SELECT {values} FROM {RAW_TABLE}").into(),
         ]
     }

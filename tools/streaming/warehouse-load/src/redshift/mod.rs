@@ -25,7 +25,7 @@ use crate::LoadArgs;
 use crate::changes::{ChangeLoader, Failure, has_changes};
 use crate::config::{LoadConfig, RowSource};
 use crate::lake_source::{add_counts, commit_load_id, open, select_topic, with_deleted};
-use crate::ledger::{LEDGER_VERSION, unsupported_version};
+use crate::ledger::{LEDGER_VERSION, unsupported_version, warn_forgotten};
 
 pub(crate) use self::endpoint::Endpoint;
 
@@ -83,8 +83,18 @@ pub(crate) fn load(
             );
         sql.has_version_column = is_upgraded || ledger_columns.iter().any(|name| name == sql::VERSION_COLUMN);
     }
-    let recorded_loads =
+    let mut recorded_loads =
         if ledger_columns.is_empty() { BTreeMap::new() } else { read_ledger(&mut api, &sql, None)? };
+    if has_lost_rows(&mut api, &sql, &recorded_loads, &context)? {
+        recorded_loads.clear();
+        if should_apply {
+            if let StatementOutcome::Failed(failure) = api.execute(&context, &sql.forget_loads())? {
+                return Err(failure.to_error(&context));
+            }
+            recorded_loads = read_ledger(&mut api, &sql, None)?;
+            warn_forgotten(&sql.table_name());
+        }
+    }
     let lake = open(url, &args.aws, stop)?;
     if should_apply && ledger_columns.is_empty() {
         let context = "creating the ledger";
@@ -94,6 +104,31 @@ pub(crate) fn load(
     }
     let mut loader = Loader { api, sql, columns, lake: &lake, url };
     loader.load_commits(topic, recorded_loads, should_apply, out, total)
+}
+
+/// Returns whether the table is empty, although its loads have left rows in it.
+fn has_lost_rows(
+    api: &mut DataApiClient,
+    sql: &Statements,
+    loads: &BTreeMap<String, Load>,
+    context: &str,
+) -> cli::Result<bool> {
+    if loads.values().all(|load| load.inserted + load.updated == 0) {
+        return Ok(false);
+    }
+    match api.query(context, sql.select_any_row()) {
+        Ok(rows) if rows.is_empty() => {}
+        Err(error) if error.status() == 3 => return Err(error),
+        // A user who only appends may lack the privilege to read.
+        _ => return Ok(false),
+    }
+    let versions = format!("{}_keys", sql.ledger);
+    if api.query(context, sql.select_table(&versions))?.is_empty() {
+        return Ok(true);
+    }
+    // Changes may have deleted all rows.
+    let actions = api.query(context, sql.select_version_actions(&versions))?.concat();
+    Ok(actions.is_empty() || actions.iter().flatten().any(|action| action == "u"))
 }
 
 /// Reads the table's loads from the ledger, by load ID: all of them, or only `id`.

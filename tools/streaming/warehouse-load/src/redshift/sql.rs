@@ -116,6 +116,29 @@ impl Statements {
         format!("SELECT 1 FROM svv_columns WHERE table_schema = {schema} AND table_name = {name} LIMIT 1")
     }
 
+    /// Selects a row if the target table has one.
+    pub(crate) fn select_any_row(&self) -> String {
+        format!("SELECT 1 FROM {} LIMIT 1", self.quoted_target())
+    }
+
+    /// Selects the kinds of rows that the table of versions has for the target table.
+    pub(crate) fn select_version_actions(&self, versions: &str) -> String {
+        let (schema, versions) = (quote_identifier(&self.schema), quote_identifier(versions));
+        format!(
+            "SELECT DISTINCT \"action\" FROM {schema}.{versions} WHERE \"target\" = {}",
+            literal(&self.table_name())
+        )
+    }
+
+    /// Removes the table's loads from the ledger, unless another run has loaded rows meanwhile.
+    pub(crate) fn forget_loads(&self) -> [String; 2] {
+        let (ledger, name, target) =
+            (self.quoted_ledger(), literal(&self.table_name()), self.quoted_target());
+        let delete =
+            format!("DELETE FROM {ledger} WHERE \"target\" = {name} AND NOT EXISTS (SELECT 1 FROM {target})");
+        [format!("LOCK TABLE {ledger}"), delete]
+    }
+
     /// Records loads of change records that are applied, unless another run has recorded them.
     pub(crate) fn record_loads(&self, loads: &[Load]) -> Vec<String> {
         let ledger = self.quoted_ledger();

@@ -1,0 +1,164 @@
+//! Finds out whether the table still has the loads of its ledger.
+//!
+//! The ledger knows a table only by its name. But the catalog shows whether the table was created, renamed, truncated
+//! or rewritten after its last load: its rows there then come from a later transaction than all of the ledger's. Only
+//! then is the content examined, since a dump and restore or a `VACUUM FULL` keeps all rows.
+
+use batch_options::previous_batch;
+use database::load::{quote_identifier, quote_literal};
+
+use super::loader::{Loader, with_db_context};
+use super::sample::Sample;
+
+/// The way in which a table has lost rows that were loaded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Loss {
+    /// The table is missing or empty.
+    All,
+    /// The table has rows, but was restored from an earlier time or replaced.
+    Some,
+}
+
+const CONTEXT: &str = "comparing the table with its ledger";
+
+impl Loader<'_> {
+    /// Returns the quoted name of a table in the target's schema.
+    pub(super) fn qualified(&self, name: &str) -> String {
+        format!("{}.{}", quote_identifier(&self.target.schema), quote_identifier(name))
+    }
+
+    /// Evaluates an SQL condition.
+    pub(super) fn holds(&self, condition: &str) -> cli::Result<bool> {
+        Ok(!with_db_context(CONTEXT, self.session.query(&format!("SELECT 1 WHERE {condition}")))?.is_empty())
+    }
+
+    fn has_table(&self, quoted_name: &str) -> cli::Result<bool> {
+        self.holds(&format!("pg_catalog.to_regclass({}) IS NOT NULL", quote_literal(quoted_name)))
+    }
+
+    fn own_rows(&self, table: &str) -> String {
+        format!("{} l WHERE target = {}", self.qualified(table), quote_literal(&self.table_name()))
+    }
+
+    pub(super) fn versions_name(&self) -> String {
+        format!("{}_keys", self.ledger)
+    }
+
+    pub(super) fn has_rows(&self) -> cli::Result<bool> {
+        let table = self.qualified(&self.target.table);
+        Ok(!self.target.columns.is_empty() && self.holds(&format!("EXISTS (SELECT FROM {table})"))?)
+    }
+
+    /// Returns whether this user may read a table, and sees all its rows.
+    fn can_read(&self, quoted_name: &str) -> cli::Result<bool> {
+        let table = format!("pg_catalog.to_regclass({})::oid", quote_literal(quoted_name));
+        self.holds(&format!(
+            "pg_catalog.has_table_privilege({table}, 'SELECT') AND NOT pg_catalog.row_security_active({table})"
+        ))
+    }
+
+    /// Returns the condition that one of the catalog rows of `from` was written after the last load.
+    fn is_after_loads(&self, from: &str) -> String {
+        let age = format!("SELECT min(pg_catalog.age(c.xmin)) FROM {from} AND pg_catalog.age(c.xmin) >= 0");
+        let loads = self.own_rows(self.ledger);
+        format!(
+            "({age}) IS NOT NULL AND NOT EXISTS (SELECT FROM {loads} AND pg_catalog.age(l.xmin) <= ({age}))"
+        )
+    }
+
+    /// Returns the condition that a table was created or renamed after the last load. Both write its row type.
+    fn is_new(&self, quoted_name: &str) -> String {
+        self.is_after_loads(&format!(
+            "pg_catalog.pg_type c WHERE typrelid = {}::regclass",
+            quote_literal(quoted_name)
+        ))
+    }
+
+    /// Compares the table with the ledger and the versions of its keys. Needs an open transaction.
+    pub(super) fn find_loss(&self) -> cli::Result<Option<Loss>> {
+        let (table, ledger) = (self.qualified(&self.target.table), self.qualified(self.ledger));
+        let (loads, versions) = (self.own_rows(self.ledger), self.own_rows(&self.versions_name()));
+        if !self.has_table(&ledger)? || !self.holds(&format!("EXISTS (SELECT FROM {loads})"))? {
+            return Ok(None);
+        }
+        let follows_changes = self.can_read(&self.qualified(&self.versions_name()))?
+            && self.holds(&format!(
+                "EXISTS (SELECT FROM {versions} AND key = {})",
+                quote_literal(&self.table_name())
+            ))?;
+        let expected_rows = if follows_changes {
+            format!("SELECT count(*) FROM {versions} AND action = 'u'")
+        } else {
+            format!("SELECT sum(inserted) FROM {loads}")
+        };
+        let had_rows = if follows_changes {
+            format!("EXISTS (SELECT FROM {versions} AND action = 'u')")
+        } else {
+            format!("EXISTS (SELECT FROM {loads} AND inserted + updated + unchanged > 0)")
+        };
+        let loss_of_all = || Ok(self.holds(&had_rows)?.then_some(Loss::All));
+        if self.target.columns.is_empty() {
+            return loss_of_all();
+        }
+        let oid = format!("{}::regclass", quote_literal(&table));
+        let was_altered = self.holds(&self.is_after_loads(&format!(
+            "pg_catalog.pg_class c WHERE oid IN (SELECT {oid} UNION SELECT relid FROM pg_catalog.pg_partition_tree({oid}))"
+        )))?;
+        // Plain rows that were deleted stay loaded: the table may be a queue, or keep them for a limited time.
+        if !was_altered && !follows_changes || !self.can_read(&table)? {
+            return Ok(None);
+        }
+        if !self.has_rows()? {
+            return loss_of_all();
+        }
+        if !was_altered {
+            return Ok(None);
+        }
+        // pg_upgrade creates the catalog rows of all tables again.
+        let was_replaced =
+            self.holds(&format!("{} AND NOT ({})", self.is_new(&table), self.is_new(&ledger)))?;
+        let lacks_rows =
+            was_replaced && self.holds(&format!("(SELECT count(*) FROM {table}) < ({expected_rows})"))?;
+        Ok((lacks_rows || follows_changes && Sample::differs(self)?).then_some(Loss::Some))
+    }
+
+    /// Deletes the table's loads from the ledger, and the versions of its keys.
+    pub(super) fn forget_loads(&self) -> cli::Result<()> {
+        for table in [self.ledger, &self.versions_name()] {
+            let rows = self.own_rows(table);
+            if self.can_read(&self.qualified(table))?
+                && self.holds(&format!("EXISTS (SELECT FROM {rows})"))?
+            {
+                with_db_context(CONTEXT, self.session.execute(&format!("DELETE FROM {rows}")))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the number of the last batch of this run's stream, if the table lacks the one before this run's. A
+    /// table that has rows, but no batch of the stream, was filled in another way.
+    pub(super) fn find_gap(&self) -> cli::Result<Option<u64>> {
+        let Some(batch) = self.batch.as_ref().filter(|batch| previous_batch(batch) > 0) else {
+            return Ok(None);
+        };
+        if self.loss.is_some() {
+            return Ok(Some(0));
+        }
+        let prefix = format!("batch:{}-", batch.stream);
+        if self.read_ledger_entry(&format!("{prefix}{}", previous_batch(batch)))?.is_some() {
+            return Ok(None);
+        }
+        let query = format!(
+            "SELECT max(substring(load_id FROM '[0-9]+$')::numeric) FROM {} AND starts_with(load_id, {})",
+            self.own_rows(self.ledger),
+            quote_literal(&prefix)
+        );
+        let has_ledger = self.has_table(&self.qualified(self.ledger))?;
+        let rows =
+            if has_ledger { with_db_context(CONTEXT, self.session.query(&query))? } else { Vec::new() };
+        Ok(match rows.concat().pop().flatten().and_then(|number| number.parse().ok()) {
+            Some(number) => Some(number).filter(|number| *number < previous_batch(batch)),
+            None => (!self.has_rows()?).then_some(0),
+        })
+    }
+}
