@@ -6,67 +6,64 @@
 
 use std::collections::HashMap;
 
-use change_merge::{Line, Merger, State, Stored, Target, Version, Write};
-use cli::Error;
-use message::change::{Event, Position};
+use batch_options::{accepts_gaps, previous_batch};
+use change_merge::{KeyError, KeyLookup, Line, State, Stored, Target, Version, Write};
+use cli::{BatchId, Error};
+use message::change::Position;
 use records::RowError;
 
+use crate::flattened::Partitions;
 use crate::item::{Item, ItemParser, Key, RowKey};
+use crate::numbers::NumberQuoter;
 use crate::rejects::Rejects;
+use crate::source_key;
 use crate::store::{Found, PutOutcomes, ScanCursor, Store};
 
 /// The number of writes in a row that may lose against another writer.
 const MAX_CONFLICTS: u32 = 100;
 
-/// Adds a decoded record to the merger, if its keys and its row are valid for the store.
-pub(crate) fn push(
-    merger: &mut Merger<RowKey>,
-    event: Event,
-    line: Line,
+/// Checks that the key and the row of a change are valid for the store. Returns the row if numbers had to be quoted.
+pub(crate) fn validate(
+    key: &RowKey,
+    row: Option<&str>,
     parser: &ItemParser,
     store: &dyn Store,
-) -> Result<(), RowError> {
-    let validate = |key: &RowKey, row: Option<&str>| {
-        if key.pk.text() == Key::State.text() {
-            return Err(RowError::field(parser.pk_path(), "key", "this key is reserved"));
-        }
-        store.validate(&Item::from_change(key.clone(), 0, String::new(), row, None))
-    };
-    match event {
-        Event::Row(change) => {
-            let (before, after) = (change.before.as_deref(), change.after.as_deref());
-            let key = parser.parse_change_key([after, before])?;
-            let old_key = parser.parse_change_key([before, after])?;
-            validate(&key, after)?;
-            if old_key != key {
-                validate(&old_key, None)?;
-            }
-            merger.push_change(change, key, Some(old_key), line);
-        }
-        Event::Tombstone { key } => {
-            let mut key = parser.parse_message_key(key.as_bytes())?;
-            if let Key::Ambiguous(text) = key.pk {
-                key.pk = Key::Number(text);
-            }
-            validate(&key, None)?;
-            merger.push_tombstone(key, line);
-        }
-        Event::Truncate(truncate) => merger.push_truncate(truncate, line),
-        Event::Ignored => merger.counts(0).unchanged += 1,
+    quoter: &mut NumberQuoter,
+) -> Result<Option<String>, RowError> {
+    if key.pk.text() == Key::State.text() {
+        return Err(RowError::field(parser.pk_path(), "key", "this key is reserved"));
     }
-    Ok(())
+    let mut item = Item::from_change(key.clone(), 0, String::new(), row, None);
+    quoter.validate(store, &mut item)?;
+    let new_row = item.row.filter(|new_row| Some(new_row.len()) != row.map(str::len));
+    Ok(new_row.and_then(|row| String::from_utf8(row.into()).ok()))
+}
+
+/// Parses the key of a tombstone.
+pub(crate) fn tombstone_key(key: &str, parser: &ItemParser) -> Result<RowKey, RowError> {
+    let mut key = parser.parse_message_key(key.as_bytes())?;
+    if let Key::Ambiguous(text) = key.pk {
+        key.pk = Key::Number(text);
+    }
+    Ok(key)
 }
 
 /// Returns whether change records were ever applied to the store's table.
-pub(crate) fn has_state(store: &mut dyn Store, parser: &ItemParser) -> bool {
-    // A user who writes only plain rows may lack the permission to read. Any other error recurs at the next write.
-    store.fetch(&[parser.state_key()], false).is_ok_and(|found| found.iter().any(Option::is_some))
+pub(crate) fn has_state(store: &mut dyn Store, parser: &ItemParser) -> cli::Result<bool> {
+    match store.fetch(&[parser.state_key()], false) {
+        Ok(found) => Ok(found.iter().any(Option::is_some)),
+        Err(error) if error.status() == 3 => Err(error),
+        // A user who writes only plain rows may lack the permission to read.
+        Err(_) => Ok(false),
+    }
 }
 
 /// A store as the target of one flush.
 pub(crate) struct StoreTarget<'a> {
     store: &'a mut dyn Store,
     rejects: &'a mut Rejects,
+    parser: &'a ItemParser,
+    partitions: &'a Partitions,
     state_key: RowKey,
     /// The stored state and its item's version.
     state: Option<(State, u64)>,
@@ -78,16 +75,57 @@ pub(crate) struct StoreTarget<'a> {
 }
 
 impl<'a> StoreTarget<'a> {
-    pub(crate) fn new(store: &'a mut dyn Store, rejects: &'a mut Rejects, parser: &ItemParser) -> Self {
+    pub(crate) fn new(
+        store: &'a mut dyn Store,
+        rejects: &'a mut Rejects,
+        parser: &'a ItemParser,
+        partitions: &'a Partitions,
+    ) -> Self {
         let state_key = parser.state_key();
         Self {
             store,
             rejects,
+            parser,
+            partitions,
             state_key,
             state: None,
             found: HashMap::new(),
             conflict_count: 0,
             refused_count: 0,
+        }
+    }
+
+    /// Fails if the store lacks batches before this one. A table that has rows or a state, but no batch of the
+    /// stream, was filled by an earlier release or in another way.
+    pub(crate) fn check_batch(&mut self, batch: &BatchId) -> cli::Result<()> {
+        let held_number = match self.read_state()?.last_batch(&batch.stream) {
+            Some(number) => number,
+            None if previous_batch(batch) == 0 || self.state.is_some() => return Ok(()),
+            None => match source_key::any_row(self.store, self.parser) {
+                Ok(None) => 0,
+                Err(error) if error.status() == 3 => return Err(error),
+                // The user may lack the permission to list keys.
+                _ => return Ok(()),
+            },
+        };
+        if held_number >= previous_batch(batch) {
+            return Ok(());
+        }
+        batch.check_follows(held_number, self.store.context())
+    }
+
+    /// Stores that a batch was applied. Unless it `is_checked`, it must not hide a gap before it.
+    pub(crate) fn record_batch(&mut self, batch: &BatchId, is_checked: bool) -> cli::Result<()> {
+        loop {
+            let mut state = self.read_state()?;
+            let held_number = state.last_batch(&batch.stream).unwrap_or(0);
+            if held_number >= batch.number || !is_checked && held_number < previous_batch(batch) {
+                return Ok(());
+            }
+            state.record_batch(&batch.stream, batch.number);
+            if self.try_write_state(&state)? {
+                return Ok(());
+            }
         }
     }
 
@@ -135,14 +173,19 @@ impl<'a> StoreTarget<'a> {
         Ok(!has_conflict)
     }
 
+    /// Replaces the state that was read. Returns false if another writer was faster.
+    fn try_write_state(&mut self, state: &State) -> cli::Result<bool> {
+        let version = self.state.as_ref().map_or(0, |(_, version)| *version) + 1;
+        let is_written =
+            self.put(vec![Item::from_change(self.state_key.clone(), version, state.to_json(), None, None)])?;
+        if is_written {
+            self.state = Some((state.clone(), version));
+        }
+        Ok(is_written)
+    }
+
     fn write_state(&mut self, state: &State) -> cli::Result<()> {
-        while self.state.as_ref().is_none_or(|(stored, _)| stored != state) {
-            let version = self.state.as_ref().map_or(0, |(_, version)| *version) + 1;
-            let item = Item::from_change(self.state_key.clone(), version, state.to_json(), None, None);
-            if self.put(vec![item])? {
-                self.state = Some((state.clone(), version));
-                break;
-            }
+        while self.state.as_ref().is_none_or(|(stored, _)| stored != state) && !self.try_write_state(state)? {
             let expected = self.state.as_ref().map(|(stored, _)| stored.clone()).unwrap_or_default();
             let found = self.read_state()?;
             if found.is_equivalent(state) {
@@ -198,11 +241,13 @@ impl Target for StoreTarget<'_> {
         let other_keys: Vec<_> = keys.iter().filter(|key| !self.found.contains_key(key)).cloned().collect();
         self.read(&other_keys, false)?;
         let stored = |(key, found): (&RowKey, &Found)| {
-            if found.version.is_none() {
+            let Some(item_version) = found.version else {
                 let reason = format!("foreign: {} was not written by nosql-put", key.pk.text());
                 return Err(Error::invalid(self.store.context(), reason));
-            }
-            Ok((key.clone(), Stored { version: self.version(found)?, has_row: !found.is_deleted }))
+            };
+            let plain_version = found.position.is_none().then(|| self.partitions.version(key, item_version));
+            let version = plain_version.flatten().map_or_else(|| self.version(found), Ok)?;
+            Ok((key.clone(), Stored { version, has_row: !found.is_deleted }))
         };
         self.found.iter().map(stored).collect()
     }
@@ -221,6 +266,8 @@ impl Target for StoreTarget<'_> {
             let item = Item::from_change(key, next_version, version.to_string(), row, Some(&line));
             if is_moved { &mut moved_items } else { &mut first_items }.push(item);
         }
+        // After a crash, a row that is found by its key at the source must not be under two keys.
+        first_items.sort_by_key(|item| item.row.is_some());
         Ok(self.put(first_items)? && self.put(moved_items)?)
     }
 
@@ -237,10 +284,42 @@ impl Target for StoreTarget<'_> {
     }
 
     fn reject(&mut self, line: &Line, error: RowError) -> cli::Result<()> {
+        // The row of such a change is in the gap.
+        if self.rejects.writer.is_none() && error.rule == Some("unchanged") && accepts_gaps() {
+            if self.rejects.count == 0 {
+                let context = &self.rejects.context;
+                cli::warn(format!(
+                    "{context}: changes are left out, first in line {}: {}",
+                    line.number, error.message
+                ));
+            }
+            self.rejects.count += 1;
+            return Ok(());
+        }
         self.rejects.reject(line.number, &line.text, line.text.len() as u64, error)
     }
 
     fn warn(&mut self, message: &str, hint: &str) {
         cli::warn_with_hint(message, hint);
+    }
+}
+
+impl KeyLookup for StoreTarget<'_> {
+    fn find_keys(
+        &mut self,
+        columns: &[String],
+        identities: &[(&str, Option<&RowKey>)],
+    ) -> cli::Result<Vec<(String, RowKey)>> {
+        source_key::find_keys(self.store, self.parser, columns, identities)
+    }
+
+    fn refuse(&mut self, line: &Line, error: KeyError) -> cli::Result<()> {
+        let context = format!("{} line {}", self.rejects.context, line.number);
+        // No key would take this batch, and the new snapshot waits behind it.
+        if error.source_key.is_empty() && accepts_gaps() && !error.is_in_snapshot {
+            cli::warn(format!("{context}: {error}"));
+            return Ok(());
+        }
+        Err(source_key::key_error(context, &error))
     }
 }

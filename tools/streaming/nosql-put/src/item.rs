@@ -1,8 +1,9 @@
 //! Parses rows and Kafka messages into versioned key-value items.
 
 use std::borrow::Cow;
+use std::cell::RefCell;
 
-use message::change::{ENVELOPE_FIELDS, PlainRowGuard, UnexpectedChangeRecord};
+use message::change::{Decoder, ENVELOPE_FIELDS, PlainRowGuard, UnexpectedChangeRecord, json_text};
 use ndjson::{FieldNameChecker, FieldSelector, Value};
 use records::RowError;
 use serde_json::value::RawValue;
@@ -42,6 +43,10 @@ impl Item {
             message: line.map(|line| Box::from(&*line.text)),
             position: Some(position),
         }
+    }
+
+    pub(crate) fn key(&self) -> RowKey {
+        RowKey { pk: self.pk.clone(), sk: self.sk.clone() }
     }
 
     /// Returns the input line from which the item was parsed.
@@ -95,6 +100,8 @@ pub(crate) struct ItemParser {
     /// `None` if the message's offset is the version.
     version: Option<(String, usize)>,
     plain_fields: PlainRowGuard,
+    /// Takes rows out of Kafka Connect's wrapper; `None` if the key names fields of the wrapper.
+    decoder: Option<RefCell<Decoder>>,
 }
 
 impl ItemParser {
@@ -110,7 +117,8 @@ impl ItemParser {
         let pk = register(pk)?;
         let sk = sk.map(&mut register).transpose()?;
         let version = version.map(&mut register).transpose()?;
-        Ok(Self { field_selector, pk, sk, version, plain_fields })
+        let parser = Self { field_selector, pk, sk, version, plain_fields, decoder: None };
+        Ok(Self { decoder: (!parser.is_keyed_by_envelope()).then(RefCell::default), ..parser })
     }
 
     /// Returns the required fields with the options that name them, for the warning about missing fields.
@@ -149,6 +157,20 @@ impl ItemParser {
         })
     }
 
+    /// Returns the columns that the key is taken from.
+    pub(crate) fn key_columns(&self) -> Vec<String> {
+        let paths = std::iter::once(&self.pk).chain(&self.sk);
+        paths.filter_map(|(path, _)| ndjson::path_segments(path).ok()?.into_iter().next()).collect()
+    }
+
+    pub(crate) fn has_sk(&self) -> bool {
+        self.sk.is_some()
+    }
+
+    pub(crate) fn has_version_field(&self) -> bool {
+        self.version.is_some()
+    }
+
     pub(crate) fn pk_path(&self) -> &str {
         &self.pk.0
     }
@@ -170,8 +192,8 @@ impl ItemParser {
                 }
             }
         }
-        let pk = parse_key(&self.pk.0, values[self.pk.1])?;
-        let sk = self.sk.as_ref().map(|(name, index)| parse_key(name, values[*index])).transpose()?;
+        let pk = parse_source_key(&self.pk.0, values[self.pk.1])?;
+        let sk = self.sk.as_ref().map(|(name, index)| parse_source_key(name, values[*index])).transpose()?;
         Ok(RowKey { pk, sk })
     }
 
@@ -195,6 +217,15 @@ impl ItemParser {
             None => self.parse_tombstone(line, message.key.as_deref().unwrap_or_default(), offset),
         };
         Ok(Item { message: Some(text.into()), ..item? })
+    }
+
+    /// Parses a message that deletes the row of `key`, which is the message's key without its schema.
+    pub(crate) fn parse_deletion(&self, line: u64, text: &[u8], key: &str) -> Option<Result<Item, RowError>> {
+        let offset = u64::try_from(message::read(text).ok()?.offset?).ok()?;
+        Some(
+            self.parse_tombstone(line, key.as_bytes(), offset)
+                .map(|item| Item { message: Some(text.into()), ..item }),
+        )
     }
 
     /// Parses a tombstone. It has no row, so the key fields come from the message's key.
@@ -233,6 +264,9 @@ impl ItemParser {
     }
 
     fn parse_item(&self, line_number: u64, row: &[u8], offset: Option<u64>) -> Result<Item, RowError> {
+        let payload = self.decoder.as_ref().map_or(Ok(None), |decoder| decoder.borrow_mut().plain_row(row));
+        let payload = payload.map_err(|error| RowError::whole_row(error.to_string()))?;
+        let row = payload.as_ref().map_or(row, String::as_bytes);
         let mut field_values = self.field_selector.empty_slots();
         self.field_selector
             .extract(row, &mut field_values)
@@ -261,6 +295,15 @@ fn parse_key(name: &str, value: Value) -> Result<Key, RowError> {
             "key",
             format!("a key is a text or a number, this is {}", other.type_name()),
         )),
+    }
+}
+
+/// Parses a key column of a source table, which may also be a boolean, empty, or text that is not UTF-8.
+fn parse_source_key(name: &str, value: Value) -> Result<Key, RowError> {
+    match value {
+        Value::Text(text) => Ok(Key::Text(text.decode().into_owned())),
+        Value::Bool(_) | Value::Object(_) | Value::Array(_) => Ok(Key::Text(json_text(value).to_owned())),
+        value => parse_key(name, value),
     }
 }
 

@@ -1,16 +1,19 @@
 //! The main loop: reads lines, batches their items for the store, and passes change records to the merger.
 
-use change_merge::Merger;
-use cli::{Context, Error, RejectWriter};
-use message::change::{Decoder, Event, UnexpectedChangeRecord};
+use change_merge::{KeyError, KeyFit, KeyGuard, Merger, row_identity};
+use cli::{BatchId, Context, Error, RejectWriter};
+use message::change::{Decoder, Event, RowChange, UnexpectedChangeRecord, changed_keys};
 use ndjson::{Line, LineReader};
 use process::Linger;
 use records::RowError;
 use row_options::{InvalidRow, Rows};
 
 use crate::changes::{self, StoreTarget};
+use crate::flattened::{Partitions, has_marker, versioned_item};
 use crate::item::{Item, ItemParser, RowKey};
+use crate::numbers::NumberQuoter;
 use crate::rejects::Rejects;
+use crate::source_key;
 use crate::store::{PutOutcomes, Store};
 
 /// The maximum length of an input line.
@@ -83,7 +86,25 @@ pub(crate) fn require_change(
     }
 }
 
+/// The facts that a parent command such as `db-extract --into` passes with its rows.
+#[derive(Debug, Default)]
+pub(crate) struct Source {
+    pub(crate) batch: Option<BatchId>,
+    /// The key of the source table, if the source declares its columns.
+    pub(crate) key: Option<Vec<String>>,
+}
+
+/// The meaning of a line that may be a change.
+enum Decoded<'a> {
+    /// It is none, and was parsed already.
+    Plain,
+    /// It has a version of its own, or is invalid.
+    Item(Result<Item, RowError>),
+    Change(Event<'a>),
+}
+
 /// Loads the rows of one input into a store.
+#[expect(clippy::struct_excessive_bools, reason = "independent facts about the input")]
 pub(crate) struct Loader<'a> {
     parser: ItemParser,
     has_message_input: bool,
@@ -95,10 +116,19 @@ pub(crate) struct Loader<'a> {
     batch_bytes: usize,
     linger: Linger,
     counts: Counts,
+    source: Source,
+    /// Whether a change has shown that the store has the batches before this one.
+    is_batch_checked: bool,
     decoder: Decoder,
+    quoter: NumberQuoter,
+    guard: KeyGuard<RowKey>,
     merger: Merger<RowKey>,
-    /// Whether the table follows change records; `None` until a change record or a tombstone arrives.
+    partitions: Partitions,
+    /// The columns by which deletes last named a row, instead of its key.
+    searchable_columns: Vec<String>,
+    /// Whether the table follows change records; `None` until that matters.
     follows_changes: Option<bool>,
+    has_flattened_changes: bool,
     /// Whether the last line went to the merger. The lines of one kind are flushed before those of the other.
     is_merging: bool,
     /// The number of changes that the merger counts as applied, although the server refused their rows.
@@ -111,8 +141,12 @@ impl<'a> Loader<'a> {
         has_message_input: bool,
         store: &'a mut dyn Store,
         rejects: Rejects,
+        source: Source,
     ) -> Self {
+        let mut decoder = Decoder::default();
+        decoder.keep_metadata(["*"]);
         Self {
+            guard: KeyGuard::new(parser.key_columns(), source.key.clone()),
             is_keyed_by_envelope: parser.is_keyed_by_envelope(),
             parser,
             has_message_input,
@@ -122,9 +156,15 @@ impl<'a> Loader<'a> {
             batch_bytes: 0,
             linger: Linger::default(),
             counts: Counts::default(),
-            decoder: Decoder::default(),
+            source,
+            is_batch_checked: false,
+            decoder,
+            quoter: NumberQuoter::default(),
             merger: Merger::default(),
+            partitions: Partitions::default(),
+            searchable_columns: Vec::new(),
             follows_changes: None,
+            has_flattened_changes: false,
             is_merging: false,
             refused_changes: 0,
         }
@@ -158,7 +198,8 @@ impl<'a> Loader<'a> {
             cli::warn_missing_fields(lines.name_checker());
         }
         self.flush(true)?;
-        self.rejects.writer.as_mut().map_or(Ok(()), RejectWriter::sync)
+        self.rejects.writer.as_mut().map_or(Ok(()), RejectWriter::sync)?;
+        self.record_batch()
     }
 
     pub(crate) fn into_counts(mut self) -> Counts {
@@ -182,15 +223,28 @@ impl<'a> Loader<'a> {
             let row = Line { bytes: text, length_bytes: text.len() as u64, ..*line };
             return self.reject(&row, RowError::whole_row(reason));
         }
-        let item = if self.has_message_input {
+        let mut item = if self.has_message_input {
             self.parser.parse_message(line.number, line.bytes)
         } else {
             self.parser.parse_row(line.number, line.bytes)
         };
-        if !item.as_ref().is_ok_and(|item| item.row.is_some()) && self.try_change(line)? {
-            return Ok(());
+        let is_plain =
+            item.as_ref().is_ok_and(|item| item.row.as_deref().is_some_and(|row| !has_marker(row)));
+        if !self.is_keyed_by_envelope && (!is_plain || self.merges_plain_rows()?) {
+            match self.decode(line)? {
+                Decoded::Plain => {}
+                Decoded::Item(other) => item = other,
+                Decoded::Change(event) => return self.merge(event, line),
+            }
         }
-        match item.and_then(|item| self.store.validate(&item).map(|()| item)) {
+        let validate = |mut item: Item| {
+            let result = match self.source.key {
+                Some(_) => self.quoter.validate(self.store, &mut item),
+                None => self.store.validate(&item),
+            };
+            result.map(|()| item)
+        };
+        match item.and_then(validate) {
             Ok(item) => {
                 self.set_merging(false)?;
                 self.batch.push(item);
@@ -208,34 +262,176 @@ impl<'a> Loader<'a> {
         if self.store.is_batch_full(self.batch.len(), self.batch_bytes) { self.send_batch() } else { Ok(()) }
     }
 
-    /// Handles a line if it is a change record to apply, or a tombstone among such records.
-    fn try_change(&mut self, line: &Line) -> cli::Result<bool> {
-        if self.is_keyed_by_envelope {
-            return Ok(false);
+    fn follows_changes(&mut self) -> cli::Result<bool> {
+        if self.follows_changes.is_none() {
+            self.flush(false)?;
+            self.follows_changes = Some(changes::has_state(self.store, &self.parser)?);
         }
-        let event = match self.decoder.decode(line.bytes) {
+        Ok(self.follows_changes == Some(true))
+    }
+
+    /// Whether a plain row counts as a flattened change. The versions of a table that follows changes are no offsets.
+    fn merges_plain_rows(&mut self) -> cli::Result<bool> {
+        let is_candidate =
+            !self.parser.has_version_field() && (self.has_message_input || self.has_flattened_changes);
+        Ok(is_candidate && self.follows_changes()?)
+    }
+
+    /// Decides what a line is that may be a change.
+    fn decode<'l>(&mut self, line: &Line<'l>) -> cli::Result<Decoded<'l>> {
+        let is_envelope = message::change::is_change(line.bytes);
+        let takes_any = !is_envelope && self.merges_plain_rows()?;
+        let event = match if takes_any {
+            self.decoder.decode_any(line.bytes)
+        } else {
+            self.decoder.decode(line.bytes)
+        } {
             Ok(Some(event)) => event,
-            Ok(None) => return Ok(false),
-            Err(error) => return self.reject(line, RowError::whole_row(error.to_string())).map(|()| true),
+            Ok(None) => return Ok(Decoded::Plain),
+            Err(error) => return Ok(Decoded::Item(Err(RowError::whole_row(error.to_string())))),
         };
-        if matches!(event, Event::Tombstone { .. }) {
-            if self.follows_changes.is_none() {
-                self.flush(false)?;
-                self.follows_changes = Some(changes::has_state(self.store, &self.parser));
+        // The other half of a key change may need the row.
+        let starts_changes =
+            |parser: &ItemParser| !parser.has_version_field() && changed_keys(line.bytes).is_some();
+        Ok(match event {
+            Event::Row(change) if !is_envelope && self.parser.has_version_field() => {
+                if change.after.is_none() || !change.unchanged.is_empty() {
+                    self.flush(false)?;
+                }
+                Decoded::Item(versioned_item(change, line, &self.parser, self.store)?)
             }
-            if self.follows_changes == Some(false) {
-                return Ok(false);
+            Event::Tombstone { key } if !self.follows_changes()? && !starts_changes(&self.parser) => {
+                let item = self
+                    .parser
+                    .parse_deletion(line.number, line.bytes, &key)
+                    .filter(|_| self.has_message_input);
+                item.map_or(Decoded::Plain, Decoded::Item)
             }
+            event => {
+                self.has_flattened_changes |= !is_envelope && matches!(event, Event::Row(_));
+                Decoded::Change(event)
+            }
+        })
+    }
+
+    /// Passes a change to the merger.
+    fn merge(&mut self, event: Event, line: &Line) -> cli::Result<()> {
+        if event == Event::Ignored {
+            self.merger.counts(0).unchanged += 1;
+            return Ok(());
         }
         self.follows_changes = Some(true);
         self.set_merging(true)?;
+        let starts_anew = match &event {
+            Event::Truncate(truncate) => !truncate.is_partition,
+            // A snapshot of db-extract is one batch, and has no time.
+            Event::Row(change) => change.is_snapshot && !change.position.has_time(),
+            _ => false,
+        };
+        if !std::mem::replace(&mut self.is_batch_checked, true)
+            && let Some(batch) = self.source.batch.clone().filter(|_| !starts_anew)
+        {
+            self.with_target(|target, _, _| target.check_batch(&batch))?;
+        }
         let source = change_merge::Line { input: 0, number: line.number, text: line.bytes.into() };
-        match changes::push(&mut self.merger, event, source, &self.parser, self.store) {
-            Err(error) => self.reject(line, error)?,
-            Ok(()) if self.merger.is_full() => self.flush(false)?,
-            Ok(()) => {}
+        let result = match event {
+            Event::Row(change) => self.push_change(change, source)?,
+            Event::Tombstone { key } => changes::tombstone_key(&key, &self.parser).and_then(|key| {
+                changes::validate(&key, None, &self.parser, self.store, &mut self.quoter)?;
+                self.partitions.record(&key, line.bytes);
+                self.guard.push_tombstone(&mut self.merger, key, source);
+                Ok(())
+            }),
+            Event::Truncate(truncate) => Ok(self.with_target(|target, guard, merger| {
+                guard.push_truncate(merger, target, truncate, source)
+            })?),
+            Event::Ignored => Ok(()),
+        };
+        match result {
+            Err(error) => self.reject(line, error),
+            Ok(()) if self.merger.is_full() || self.guard.is_full() => self.flush(false),
+            Ok(()) => Ok(()),
+        }
+    }
+
+    fn push_change(
+        &mut self,
+        mut change: RowChange,
+        line: change_merge::Line,
+    ) -> cli::Result<Result<(), RowError>> {
+        let lookup_columns = self.guard.lookup_columns(&change);
+        if change.after.is_none() && !lookup_columns.is_empty() && self.has_columns(lookup_columns)? {
+            self.guard.push_change(&mut self.merger, change, [None, None], line);
+            return Ok(Ok(()));
+        }
+        let mut parse_keys = || {
+            let (before, after) = (change.before.as_deref(), change.after.as_deref());
+            let key = self.parser.parse_change_key([after, before])?;
+            let old_key = self.parser.parse_change_key([before, after])?;
+            let row = changes::validate(&key, after, &self.parser, self.store, &mut self.quoter)?;
+            if old_key != key {
+                changes::validate(&old_key, None, &self.parser, self.store, &mut self.quoter)?;
+            }
+            Ok((key, old_key, row))
+        };
+        Ok(parse_keys().map(|(key, old_key, row)| {
+            change.after = row.map(Into::into).or(change.after.take());
+            if self.has_message_input && change.position.is_message_offset() {
+                self.partitions.record(&key, &line.text);
+            }
+            self.guard.push_change(&mut self.merger, change, [Some(key), Some(old_key)], line);
+        }))
+    }
+
+    /// Returns whether the stored rows can be found by these columns.
+    fn has_columns(&mut self, columns: Vec<String>) -> cli::Result<bool> {
+        if self.searchable_columns != columns {
+            self.flush(false)?;
+            if source_key::any_row(self.store, &self.parser)?
+                .is_some_and(|row| row_identity(&row, &columns).is_none())
+            {
+                return Ok(false);
+            }
+            self.searchable_columns = columns;
         }
         Ok(true)
+    }
+
+    fn with_target<T>(
+        &mut self,
+        action: impl FnOnce(&mut StoreTarget, &mut KeyGuard<RowKey>, &mut Merger<RowKey>) -> cli::Result<T>,
+    ) -> cli::Result<T> {
+        let mut target = StoreTarget::new(self.store, &mut self.rejects, &self.parser, &self.partitions);
+        let result = action(&mut target, &mut self.guard, &mut self.merger);
+        self.refused_changes += target.refused_count;
+        result
+    }
+
+    /// Stores the number of this run's batch, if the table follows changes.
+    fn record_batch(&mut self) -> cli::Result<()> {
+        let Some(batch) = self.source.batch.take().filter(|_| !self.is_keyed_by_envelope) else {
+            return Ok(());
+        };
+        let is_checked = self.is_batch_checked;
+        if self.follows_changes()? {
+            self.with_target(|target, _, _| target.record_batch(&batch, is_checked))?;
+        }
+        Ok(())
+    }
+
+    /// Fails if the source's key has further columns, by which a pending row differs from another one of its key.
+    fn check_collisions(&mut self) -> cli::Result<()> {
+        let Some(source_key) = self.source.key.as_ref() else { return Ok(()) };
+        let key = self.parser.key_columns();
+        if KeyFit::new(&key, source_key) != KeyFit::Narrower {
+            return Ok(());
+        }
+        self.store.flush(&mut self.counts.outcomes)?;
+        let Some(item) = source_key::find_collision(self.store, source_key, &self.batch)? else {
+            return Ok(());
+        };
+        let context = format!("{} line {}", self.rejects.context, item.line_number);
+        Err(source_key::key_error(context, &KeyError::collision(&key, source_key)))
     }
 
     fn set_merging(&mut self, is_merging: bool) -> cli::Result<()> {
@@ -250,6 +446,7 @@ impl<'a> Loader<'a> {
         self.batch_bytes = 0;
         self.linger.reset();
         if !self.batch.is_empty() {
+            self.check_collisions()?;
             let items = std::mem::replace(&mut self.batch, Vec::with_capacity(self.store.batch_size()));
             self.store.put(items, &mut self.counts.outcomes)?;
         }
@@ -261,9 +458,13 @@ impl<'a> Loader<'a> {
         self.send_batch()?;
         self.store.flush(&mut self.counts.outcomes)?;
         self.drain_rejected()?;
-        let mut target = StoreTarget::new(self.store, &mut self.rejects, &self.parser);
-        let result = self.merger.flush(&mut target, is_last);
-        self.refused_changes += target.refused_count;
+        let result = self.with_target(|target, guard, merger| {
+            guard.drain(merger, target)?;
+            merger.flush(target, is_last)
+        });
+        if self.merger.is_empty() {
+            self.partitions.clear();
+        }
         self.linger.reset();
         result
     }
@@ -326,8 +527,13 @@ mod tests {
     fn large_rows_make_smaller_batches() {
         let mut store = BatchSizeRecorder::default();
         let rejects = Rejects { context: String::new(), writer: None, count: 0 };
-        let mut loader =
-            Loader::new(ItemParser::new("id", None, Some("v")).unwrap(), false, &mut store, rejects);
+        let mut loader = Loader::new(
+            ItemParser::new("id", None, Some("v")).unwrap(),
+            false,
+            &mut store,
+            rejects,
+            Source::default(),
+        );
         let row = format!(r#"{{"id":1,"v":1,"x":"{}"}}"#, "x".repeat(1 << 20));
         for number in 1..=9 {
             let (bytes, length_bytes) = (row.as_bytes(), row.len() as u64);

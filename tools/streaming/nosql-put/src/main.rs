@@ -40,7 +40,24 @@
 //! row. To follow another server, first remove all keys. Otherwise a new change of db-extract(1) with a lower position
 //! is a bad row, and one of Debezium is skipped.
 //!
+//! Under `--into`, changes are refused if the store lacks earlier batches, until `db-extract --resnapshot` sends all
+//! rows again. `BAREPLANE_ACCEPT_GAPS=1` continues without them, and skips changes that need a missing row. A number
+//! that is too long for the store is stored as text, with a message; so it is in plain rows with `BAREPLANE_COLUMNS`.
+//!
+//! Debezium's flattened changes may be among plain rows: `__deleted` or a tombstone deletes a row, and a placeholder
+//! keeps its value. `--version-field` or the offset orders them. Rows are taken out of Kafka Connect's
+//! `{schema, payload}`.
+//!
 //! If `--pk` names a field of the record itself, such as `after.id`, records are stored as they are.
+//!
+//! # Keys
+//! `--pk` and `--sk` are compared with the key of the source: that in `BAREPLANE_COLUMNS`, or of Debezium's messages. If
+//! they differ, the run continues until two rows of the source have the same key here, and then ends with
+//! `schema_changed`. Fill a new table under the source's key. Plain rows are checked only if the key is a part of the
+//! source's; to keep the newest row of each on purpose, set `BAREPLANE_COLUMNS` to empty.
+//!
+//! If a change of db-extract(1) names its row by a replica identity other than the key, a batch with a delete or a key
+//! change reads the whole table to find it.
 //!
 //! # Connecting
 //! A URL may contain a password only if it comes from `--url env:NAME` or `file:PATH`. `--ca-file`,
@@ -148,11 +165,14 @@ mod changes;
 mod config;
 mod connect;
 mod dynamo;
+mod flattened;
 mod item;
 mod loader;
 mod mongo;
+mod numbers;
 mod redis;
 mod rejects;
+mod source_key;
 mod store;
 
 use std::process::ExitCode;
@@ -160,15 +180,16 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use clap::{Parser, ValueEnum};
-use cli::{Context, Input, Out};
+use cli::{BatchId, Context, Input, Out};
 use ndjson::LineReader;
 use pipeline::{SecretRef, Span};
 use process::StopSignal;
+use streaming_records::SourceColumns;
 
 use crate::config::SinkConfig;
 use crate::dynamo::Dynamo;
 use crate::item::ItemParser;
-use crate::loader::{Loader, MAX_LINE_BYTES};
+use crate::loader::{Loader, MAX_LINE_BYTES, Source};
 use crate::rejects::Rejects;
 use crate::store::Store;
 
@@ -254,13 +275,21 @@ fn run(args: &Args, _: &mut Out) -> cli::Result {
     let first_line = if has_versions { None } else { loader::require_change(&mut lines, &context)? };
     let mut store = open_store(&config, args, &stop)?;
     let rejects = Rejects { context, writer: args.rejects.open()?, count: 0 };
-    let mut loader = Loader::new(parser, args.messages, &mut *store, rejects);
+    let mut loader = Loader::new(parser, args.messages, &mut *store, rejects, read_source(args)?);
     let load_result = loader.load_all(first_line, lines);
     let counts = loader.into_counts();
     let counts = if load_result.is_err() { counts.confirmed_only() } else { counts };
     counts.log(args.rejects.is_enabled());
     let metrics_result = args.metrics.write(&counts.metrics());
     load_result.and(metrics_result).map(|()| args.rejects.answer(counts.rejected_rows))
+}
+
+fn read_source(args: &Args) -> cli::Result<Source> {
+    let text = std::env::var(SourceColumns::VARIABLE).ok().filter(|text| !text.is_empty());
+    let columns = text.map(|text| SourceColumns::parse(&text)).transpose();
+    let columns = columns.invalid(format!("reading {}", SourceColumns::VARIABLE))?;
+    let batch = if args.input == Input::Stdin { BatchId::current()? } else { None };
+    Ok(Source { batch, key: columns.map(|columns| columns.key) })
 }
 
 fn open_store(config: &SinkConfig, args: &Args, stop: &Arc<StopSignal>) -> cli::Result<Box<dyn Store>> {
