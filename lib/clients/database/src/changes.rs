@@ -102,11 +102,12 @@ pub fn is_same_key(left: &[String], right: &[String]) -> bool {
     left.len() == right.len() && left.iter().all(|name| right.contains(name))
 }
 
-/// Describes how a key differs from a stored one, or returns `None` if it does not or none is stored.
+/// Describes how a key differs from a stored one. Returns `None` if it does not, or if there was no key: no copy relies on
+/// one then.
 pub fn describe_key_change(before: Option<&[String]>, after: &[String]) -> Option<String> {
     let list =
         |key: &[String]| if key.is_empty() { "none".to_owned() } else { format!("({})", key.join(", ")) };
-    let before = before.filter(|before| !is_same_key(before, after))?;
+    let before = before.filter(|before| !before.is_empty() && !is_same_key(before, after))?;
     Some(format!("the key was {}, and is {}", list(before), list(after)))
 }
 

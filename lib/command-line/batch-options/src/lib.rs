@@ -3,8 +3,6 @@
 //! [`IntoArgs::open`] resumes the spool of an earlier run, and [`finish`] drains it. A batch that a command
 //! has not acknowledged stays on disk for the next run.
 
-mod gaps;
-
 use std::path::Path;
 use std::sync::Arc;
 
@@ -14,8 +12,6 @@ use fault::{Fault, FaultKind};
 use process::StopSignal;
 use serde::Serialize;
 use units::{Size, Span};
-
-pub use gaps::{accepts_gaps, previous_batch};
 
 /// The commands that receive the rows, and the batch limits. The source must have a `--state` option.
 #[derive(Clone, Debug, clap::Args)]

@@ -38,18 +38,25 @@ impl BatchId {
             .map_err(|reason: String| Error::invalid(format!("reading {BATCH_ID_VARIABLE}"), reason))
     }
 
+    /// Returns the number of the batch that this command got before, or 0. The commands before it in its pipeline may
+    /// have filtered out all rows of later ones.
+    pub fn previous_number(&self) -> u64 {
+        let number = std::env::var("BAREPLANE_PREVIOUS_BATCH").ok().and_then(|text| text.parse().ok());
+        number.unwrap_or(u64::MAX).min(self.number.saturating_sub(1))
+    }
+
     /// Checks that a target whose last batch of this stream is `held_number`, or 0, has all earlier ones.
     ///
     /// # Errors
     /// Fails if it lacks some, unless [`ACCEPT_GAPS_VARIABLE`] is set; that leaves a warning.
     pub fn check_follows(&self, held_number: u64, context: &str) -> Result<()> {
-        if self.number <= held_number.saturating_add(1) {
+        if held_number >= self.previous_number() {
             return Ok(());
         }
         let reason = format!(
             "the target lacks the batches {} to {} of its source: it is new, or was rolled back or emptied",
             held_number + 1,
-            self.number - 1
+            self.previous_number()
         );
         if !accepts_gaps() {
             return Err(Error::invalid(context, reason).hint(format!(

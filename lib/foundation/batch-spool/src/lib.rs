@@ -24,4 +24,4 @@ pub use batch::Batch;
 pub use error::{Error, Result};
 pub use ledger::{pending_batches, pending_counts};
 pub use pipeline::Pipeline;
-pub use spool::{CommandFailure, DeliverySummary, PREVIOUS_BATCH_VARIABLE, Spool, SpoolSettings};
+pub use spool::{CommandFailure, DeliverySummary, Spool, SpoolSettings};

@@ -18,7 +18,7 @@ use crate::{Error, Pipeline, Result};
 
 /// The environment variable with the number of the last batch that the command got, or 0 if none is known. The
 /// commands before it may have filtered out all rows of later ones.
-pub const PREVIOUS_BATCH_VARIABLE: &str = "BAREPLANE_PREVIOUS_BATCH";
+const PREVIOUS_BATCH_VARIABLE: &str = "BAREPLANE_PREVIOUS_BATCH";
 
 /// The maximum number of pending batches. It limits how far a source runs ahead of its commands.
 const MAX_PENDING_BATCHES: usize = 16;

@@ -6,9 +6,8 @@
 
 use std::collections::HashMap;
 
-use batch_options::{accepts_gaps, previous_batch};
 use change_merge::{KeyError, KeyLookup, Line, State, Stored, Target, Version, Write};
-use cli::{BatchId, Error};
+use cli::{BatchId, Error, accepts_gaps};
 use message::change::Position;
 use records::RowError;
 
@@ -100,7 +99,7 @@ impl<'a> StoreTarget<'a> {
     pub(crate) fn check_batch(&mut self, batch: &BatchId) -> cli::Result<()> {
         let held_number = match self.read_state()?.last_batch(&batch.stream) {
             Some(number) => number,
-            None if previous_batch(batch) == 0 || self.state.is_some() => return Ok(()),
+            None if batch.previous_number() == 0 || self.state.is_some() => return Ok(()),
             None => match source_key::any_row(self.store, self.parser) {
                 Ok(None) => 0,
                 Err(error) if error.status() == 3 => return Err(error),
@@ -108,9 +107,6 @@ impl<'a> StoreTarget<'a> {
                 _ => return Ok(()),
             },
         };
-        if held_number >= previous_batch(batch) {
-            return Ok(());
-        }
         batch.check_follows(held_number, self.store.context())
     }
 
@@ -119,7 +115,7 @@ impl<'a> StoreTarget<'a> {
         loop {
             let mut state = self.read_state()?;
             let held_number = state.last_batch(&batch.stream).unwrap_or(0);
-            if held_number >= batch.number || !is_checked && held_number < previous_batch(batch) {
+            if held_number >= batch.number || !is_checked && held_number < batch.previous_number() {
                 return Ok(());
             }
             state.record_batch(&batch.stream, batch.number);

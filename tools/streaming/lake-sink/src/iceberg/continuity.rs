@@ -93,7 +93,7 @@ impl Continuity {
             {
                 batch.check_follows(0, context)
             }
-            (None, Some(batch)) if is_from_database && batch.number > 1 => {
+            (None, Some(batch)) if is_from_database && batch.previous_number() > 0 => {
                 let message = format!(
                     "{context}: the table is new, and gets only the rows from batch {} on",
                     batch.number

@@ -5,7 +5,6 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use batch_options::accepts_gaps;
 use change_merge::{KeyError, KeyLookup, Line, State, StateError, Stored, Target, Version, Write};
 use cli::Error;
 use message::change::{Position, json_text};
@@ -226,7 +225,7 @@ impl<D: Database> KeyLookup for Table<D> {
     fn refuse(&mut self, line: &Line, error: KeyError) -> Result<(), Failure> {
         let context = format!("{}: line {}", self.layout().context, line.number);
         // No key would take this batch, and the new snapshot waits behind it.
-        if error.source_key.is_empty() && accepts_gaps() && !error.is_in_snapshot {
+        if error.source_key.is_empty() && cli::accepts_gaps() && !error.is_in_snapshot {
             cli::warn(format!("{context}: {error}"));
             return Ok(());
         }

@@ -1,6 +1,5 @@
 //! Runs the statements that apply changes in `PostgreSQL`, inside the transaction of their load.
 
-use batch_options::accepts_gaps;
 use database::load::{Column, ValueType, quote_identifier, quote_literal};
 use records::RowError;
 
@@ -205,7 +204,7 @@ impl Database for ChangeDatabase<'_, '_> {
         let line = ndjson::Line { bytes: line, number, offset: 0, length_bytes: length };
         let is_enabled = self.loader.reject_args.is_enabled();
         // The row of such a change is in the gap.
-        if !is_enabled && error.rule == Some("unchanged") && accepts_gaps() {
+        if !is_enabled && error.rule == Some("unchanged") && cli::accepts_gaps() {
             if !std::mem::replace(&mut self.has_warned_of_gap, true) {
                 cli::warn(format!(
                     "{}: changes are left out, first in line {number}: {}",

@@ -1,6 +1,5 @@
 //! Runs one load in one transaction: copies the rows, merges them, verifies the counts and writes the ledger.
 
-use batch_options::accepts_gaps;
 use change_merge::{KeyError, KeyFit};
 use cli::{Answer, BatchId, Context, Error, RejectArgs, RejectWriter};
 use database::load::{Session, Target, quote_literal};
@@ -153,7 +152,7 @@ impl Loader<'_> {
         let (table, variable) = (self.table_name(), cli::ACCEPT_GAPS_VARIABLE);
         let reason =
             "table_replaced: it was replaced or restored, and has fewer rows than the ledger's loads";
-        if !accepts_gaps() {
+        if !cli::accepts_gaps() {
             return Err(Error::invalid(format!("looking at {table}"), reason).hint(format!(
                 "TRUNCATE {table} lets all loads be repeated; {variable}=1 continues without the rows"
             )));

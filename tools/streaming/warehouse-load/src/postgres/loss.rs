@@ -4,7 +4,6 @@
 //! or rewritten after its last load: its rows there then come from a later transaction than all of the ledger's. Only
 //! then is the content examined, since a dump and restore or a `VACUUM FULL` keeps all rows.
 
-use batch_options::previous_batch;
 use database::load::{quote_identifier, quote_literal};
 
 use super::loader::{Loader, with_db_context};
@@ -138,14 +137,14 @@ impl Loader<'_> {
     /// Returns the number of the last batch of this run's stream, if the table lacks the one before this run's. A
     /// table that has rows, but no batch of the stream, was filled in another way.
     pub(super) fn find_gap(&self) -> cli::Result<Option<u64>> {
-        let Some(batch) = self.batch.as_ref().filter(|batch| previous_batch(batch) > 0) else {
+        let Some(batch) = self.batch.as_ref().filter(|batch| batch.previous_number() > 0) else {
             return Ok(None);
         };
         if self.loss.is_some() {
             return Ok(Some(0));
         }
         let prefix = format!("batch:{}-", batch.stream);
-        if self.read_ledger_entry(&format!("{prefix}{}", previous_batch(batch)))?.is_some() {
+        if self.read_ledger_entry(&format!("{prefix}{}", batch.previous_number()))?.is_some() {
             return Ok(None);
         }
         let query = format!(
@@ -157,7 +156,7 @@ impl Loader<'_> {
         let rows =
             if has_ledger { with_db_context(CONTEXT, self.session.query(&query))? } else { Vec::new() };
         Ok(match rows.concat().pop().flatten().and_then(|number| number.parse().ok()) {
-            Some(number) => Some(number).filter(|number| *number < previous_batch(batch)),
+            Some(number) => Some(number).filter(|number| *number < batch.previous_number()),
             None => (!self.has_rows()?).then_some(0),
         })
     }
