@@ -178,3 +178,52 @@ EDGE_TYPES = {
     ],
     "sqlite": [],
 }
+
+def long_text(rng):
+    """Generates hexadecimal digits; often so many that PostgreSQL stores them out of line (TOAST)."""
+    return rng.randbytes(rng.choice([2, 2500])).hex()
+
+
+# An update that leaves a long value alone does not write it to PostgreSQL's log.
+LONG_TYPES = [
+    Type("varchar", "text", "varchar", lambda rng: "x" + long_text(rng), "some text"),
+    Type("bytea", "bytes", "bytea", long_text, "00ff"),
+    Type("jsonb", "json", "jsonb", lambda rng: json.dumps({"a": long_text(rng)}), '{"a": 1}'),
+    Type("int[]", "json", "int[]", lambda rng: str({rng.randrange(2**31) for _ in range(rng.choice([1, 700]))}), "{1}"),
+]
+# More types, and values that are no number or no day of the calendar. Only the differential test uses them.
+SPECIAL_TYPES = {
+    "postgres": [
+        Type("integer", "number", "integer", integers(-(2**31), 2**31 - 1), "1"),
+        Type("numeric(9,3)", "number", "numeric(9,3)", one_of("NaN", "999999.999", "-0.001"), "123456.125"),
+        Type("float8", "double", "float8", one_of("NaN", "Infinity", "-Infinity", "0.25"), "1e-300"),
+        Type("pg_catalog.date", "time", "date", one_of("infinity", "-infinity", "0001-01-01", "0044-03-15 BC", "5874897-12-31"), "2026-01-01"),
+        Type("timestamp(3)", "time", "timestamp(3)", one_of("infinity", "-infinity", "1969-12-31 23:59:59.999"), "2026-01-01 00:00:00"),
+        Type("timestamptz(0)", "time", "timestamptz(0)", one_of("infinity", "-infinity", "1969-12-31 23:59:59+00"), "2026-01-01 00:00:00+00"),
+        Type("time(3)", "text", "time(3)", one_of("00:00:00", "24:00:00", "23:59:59.999"), "12:00:00"),
+        Type("bigint[]", "json", "bigint[]", one_of("{}", "{NULL}", "{-9223372036854775808,9223372036854775807}"), "{1}"),
+        Type("boolean[]", "json", "boolean[]", one_of("{}", "{t,NULL,f}"), "{t}"),
+        Type("numeric(5,2)[]", "json", "numeric(5,2)[]", one_of("{}", "{999.99,NULL,-0.01}"), "{1.25}"),
+        Type("uuid[]", "json", "uuid[]", one_of("{}", f"{{{UUID},NULL}}"), f"{{{UUID}}}"),
+        Type("smallint[][]", "json", "smallint[][]", one_of("{}", "{1}", "{{1,2},{3,NULL}}"), "{{1}}"),
+        Type("varbit", "text", "varbit", one_of("", "0", "0010", "1" * 70), "101"),
+        Type("cidr", "text", "cidr", one_of("0.0.0.0/0", "2001:db8::/32"), "10.0.0.0/8"),
+        Type("macaddr", "text", "macaddr", one_of("00:00:00:00:00:00", "ff:ff:ff:ff:ff:ff"), "08:00:2b:01:02:03"),
+        Type("xml", "text", "xml", one_of("<a/>", "<a b='&amp;'>é</a>", "text"), "<a/>"),
+        Type("point", "text", "point", one_of("(0,0)", "(-1.5,1e+300)"), "(1,2)"),
+        Type("tsvector", "text", "tsvector", one_of("", "a:1 b:2"), "a"),
+        *2 * LONG_TYPES,
+    ],
+    "mariadb": [
+        Type("smallint unsigned", "number", "int", integers(0, 2**16 - 1), "1"),
+        Type("int", "number", "int", integers(-(2**31), 2**31 - 1), "1"),
+        Type("int unsigned", "number", "bigint", integers(0, 2**32 - 1), "1"),
+        Type("date NULL", "time", "date", one_of("0000-00-00", "2026-00-00", "9999-12-31"), "2026-01-01"),
+        Type("datetime", "time", "timestamp", one_of("0000-00-00 00:00:00", "9999-12-31 23:59:59"), "2026-01-01 00:00:00"),
+        Type("timestamp NULL", "time", "timestamptz", one_of("0000-00-00 00:00:00", "1970-01-01 00:00:01", "2038-01-19 03:14:07"), "2026-01-01 00:00:00"),
+        Type("time", "time", "interval", one_of("-838:59:59", "838:59:59", "-00:00:01"), "12:00:00"),
+        Type("varbinary(40)", "bytes", "bytea", random_bytes, "00ff"),
+        Type("binary(4)", "bytes", "bytea", one_of("00000000", "61000000", "ffffffff"), "00ff00ff"),
+        Type("tinytext CHARACTER SET latin1", "text", "text", one_of("", "é", "ß€"), "some text"),
+    ],
+}

@@ -5,6 +5,8 @@ import subprocess
 
 from values import from_client_text, parse_json
 
+BINARY_TYPES = ("blob", "varbinary(40)", "binary(4)")
+
 
 def quote_name(name, quote='"'):
     """Quotes an SQL identifier."""
@@ -25,7 +27,7 @@ class Postgres:
 
     def __init__(self, directory, database="postgres"):
         port = pathlib.Path(directory, "port").read_text().strip()
-        self.url = f"postgres://postgres@127.0.0.1:{port}/{database}"
+        self.port, self.url = port, f"postgres://postgres@127.0.0.1:{port}/{database}"
         self.client = ["psql", "-XqAt", "-v", "ON_ERROR_STOP=1", "-h", str(directory), "-p", port, "-U", "postgres", database]
         self.extract_args = ["--url", self.url]
 
@@ -61,7 +63,7 @@ class Mariadb:
 
     def __init__(self, directory):
         port = pathlib.Path(directory, "port").read_text().strip()
-        password = pathlib.Path(directory, "password")
+        self.port, password = port, pathlib.Path(directory, "password")
         if not password.exists():
             password.write_text("app-secret\n")
         self.client = ["mariadb", "--no-defaults", f"--socket={directory}/s.sock", "-u", "root", "-N", "-B", "--default-character-set=utf8mb4", "shop"]
@@ -76,14 +78,15 @@ class Mariadb:
     def literal(self, sql_type, text):
         if text is None:
             return "NULL"
-        if sql_type == "blob":
+        if sql_type in BINARY_TYPES:
             return f"x'{text}'"
         return f"CONVERT(x'{text.encode().hex()}' USING utf8mb4)" if text else "''"
 
     def rows(self, table, columns):
         def text(name, sql_type):
             name = self.quote_name(name)
-            inner = {"blob": name, "float": f"CAST(CAST({name} AS double) AS char)"}.get(sql_type, f"CONVERT(CAST({name} AS char) USING utf8mb4)")
+            inner = f"CAST({name} AS double)" if sql_type == "float" else name
+            inner = name if sql_type in BINARY_TYPES else f"CONVERT(CAST({inner} AS char) USING utf8mb4)"
             return f"HEX({inner})"
 
         output = self.execute(f"SELECT {', '.join(text(name, sql_type) for name, sql_type, _ in columns)} FROM {table}")
@@ -129,6 +132,23 @@ class Sqlite:
         for row in connection.execute(f"SELECT {', '.join(quote_name(name) for name, _, _ in columns)} FROM {table}"):
             yield tuple(from_client_text(kind, text(value)) for (_, _, kind), value in zip(columns, row))
         connection.close()
+
+
+class RedisClient:
+    def __init__(self, port):
+        self.url, self.client = f"redis://127.0.0.1:{port}", ["redis-cli", "-e", "-p", port]
+
+    def execute(self, *words):
+        return run_client([*self.client, *words], "")
+
+    def for_each_key(self, pattern, lua):
+        """Evaluates a Lua expression for each `key` that matches the pattern, and returns the results as lines."""
+        script = f"local all = {{}} for _, key in ipairs(redis.call('KEYS', ARGV[1])) do all[#all + 1] = {lua} end return all"
+        return filter(None, self.execute("EVAL", script, "0", pattern).split("\n"))
+
+    def rows(self, table):
+        """The rows that nosql-put has stored, as JSON objects."""
+        return [row for line in self.for_each_key(f"{table}:*", "redis.call('GET', key)") if (row := parse_json(line).get("row"))]
 
 
 def text(value):

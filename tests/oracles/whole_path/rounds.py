@@ -1,4 +1,5 @@
 """One round of the test: a table, an extraction mode, a path and a sink."""
+import collections
 import functools
 import shlex
 import time
@@ -67,7 +68,7 @@ class Round:
         # Only the commands of db-extract's --into learn the new types.
         if self.path == "kafka" or self.sink_name == "lakehouse":
             self.table.before_migration = self.sink.migrate
-        self.count, self.partitions, self.can_recreate_topics = 0, 1, False
+        self.counts, self.partitions, self.can_recreate_topics = collections.Counter(), 1, False
 
     @property
     def columns(self):
@@ -182,7 +183,7 @@ class Round:
                     self.run_all(commands)
                     writer.result()
             expected = self.check_with_retries(commands, functools.partial(self.check_snapshot, expected, table_states))
-            self.count += len(expected)
+            self.counts["rows"] += len(expected)
             for _ in range(self.rng.randrange(4)):
                 self.table.change(self.change_kinds())
 
@@ -216,7 +217,7 @@ class Round:
                 self.change_while_stopped()
         self.run_all(commands)
         self.check_with_retries(commands, self.check_sink)
-        self.count += len(self.table.rows())
+        self.counts["rows"] += len(self.table.rows())
 
     def change_while_stopped(self):
         """Leaves changes in the log, with a migration or a new table between them."""

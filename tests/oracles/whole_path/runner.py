@@ -15,12 +15,12 @@ class CommandFailed(RuntimeError):
 
 
 class Runner:
-    def __init__(self, directory, seed):
-        self.directory, self.rng = directory, random.Random(f"{seed} kills")
+    def __init__(self, directory, seed, log_name="log"):
+        self.directory, self.log_path, self.rng = directory, directory / log_name, random.Random(f"{seed} kills")
         self.kills = {}
 
     def start(self, argv):
-        self.log = open(self.directory / "log", "ab")
+        self.log = open(self.log_path, "ab")
         self.log.write(f"$ {' '.join(argv)}\n".encode())
         self.log.flush()
         self.log_offset = self.log.tell()
@@ -40,10 +40,13 @@ class Runner:
             self.log.close()
 
     def output_tail(self):
-        text = (self.directory / "log").read_bytes()[self.log_offset :].decode(errors="replace")
+        text = self.log_path.read_bytes()[self.log_offset :].decode(errors="replace")
         return text[-2000:]
 
-    def run_and_kill(self, argv, max_delay):
+    def run(self, argv):
+        return self.wait(self.start(argv))
+
+    def run_and_kill(self, argv, max_delay, other_statuses=()):
         """Runs the command, and kills a random one of its processes within `max_delay` seconds."""
         process = self.start(argv)
         time.sleep(self.rng.random() * max_delay)
@@ -53,7 +56,7 @@ class Runner:
             if kill(pid):
                 self.kills[name] = self.kills.get(name, 0) + 1
         status = self.wait(process)
-        if status not in (0, 3, -signal.SIGKILL, 128 + signal.SIGKILL):
+        if status not in (0, 3, -signal.SIGKILL, 128 + signal.SIGKILL, *other_statuses):
             raise CommandFailed(f"status {status} of {argv}: {self.output_tail()}")
         return status
 
@@ -61,7 +64,7 @@ class Runner:
         """Runs the command, retrying on status 3: survivors of a killed run may hold the state lock for a while."""
         deadline = time.monotonic() + TIMEOUT_SECONDS
         while True:
-            status = self.wait(self.start(argv))
+            status = self.run(argv)
             if status == 0:
                 return
             if status != 3 or time.monotonic() > deadline:

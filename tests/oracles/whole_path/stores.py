@@ -1,14 +1,10 @@
 """Key-value sinks, read through their own clients. Each keeps the newest row of a key."""
-import subprocess
-
 import bson
 import pymongo
 from checker import Mismatch
+from databases import RedisClient
 from sinks import Sink
-from values import Decimal, from_json_value, parse_json
-
-# Lua script that returns the values of all keys that match a pattern.
-SCAN = "local all = {} for _, key in ipairs(redis.call('KEYS', ARGV[1])) do all[#all + 1] = redis.call('GET', key) end return all"
+from values import Decimal, from_json_value
 
 
 class Store(Sink):
@@ -28,17 +24,15 @@ def field(row, name):
 
 class Redis(Store):
     def __init__(self, table, port, has_changes):
-        self.client = ["redis-cli", "-p", port]
+        self.client = RedisClient(port)
         super().__init__(table, f"--store redis --url redis://127.0.0.1:{port}", has_changes)
 
     def rows(self, columns):
-        output = subprocess.run([*self.client, "EVAL", SCAN, "0", f"{self.table}:*"], capture_output=True, encoding="utf-8", check=True).stdout
-        for line in filter(None, output.split("\n")):
-            if row := parse_json(line).get("row"):
-                yield tuple(from_json_value(kind, field(row, name)) for name, kind in columns)
+        for row in self.client.rows(self.table):
+            yield tuple(from_json_value(kind, field(row, name)) for name, kind in columns)
 
     def clean_up(self):
-        subprocess.run([*self.client, "FLUSHALL"], capture_output=True, check=True)
+        self.client.execute("FLUSHALL")
 
 
 class Mongo(Store):

@@ -31,8 +31,8 @@ class Table:
         name_type = Type({"postgres": "varchar(40)", "mariadb": "varchar(40) COLLATE utf8mb4_bin", "sqlite": "TEXT"}[database.types], "text", "varchar(40)", strings(40), "a")
         self.has_time_cursor = has_time_cursor
         rev_type = rng.choice(TIME_CURSOR_TYPES[database.types]) if has_time_cursor else NUMBER
-        fixed = {"rev": rev_type, "id": NUMBER} | ({"name": name_type} if "name" in key else {})
-        candidates = [column_type for column_type in TYPES[database.types] + EDGE_TYPES[database.types] if column_type.sql not in excluded_types]
+        fixed = {"rev": rev_type} | self.key_columns(name_type)
+        candidates = [column_type for column_type in self.column_types() if column_type.sql not in excluded_types]
         chosen = rng.sample(candidates, min(len(candidates), rng.randint(2, 8)))
         column_names = rng.sample(UNUSUAL_COLUMN_NAMES, len(chosen)) if rng.random() < 0.5 else [f"c{i}" for i in range(len(chosen))]
         # The record-clean rules refer to the first value column as c0.
@@ -43,15 +43,22 @@ class Table:
         self.keys, self.free_keys, self.next = [], [], 1
         # Called with a column's name and new type before a migration adds or widens it.
         self.before_migration = lambda name, column_type: None
-        self.added_columns = 0
+        self.added_columns, self.dropped_columns = 0, {}
         self.create()
+
+    def key_columns(self, name_type):
+        return {"id": NUMBER} | ({"name": name_type} if "name" in self.key else {})
+
+    def column_types(self):
+        return TYPES[self.database.types] + EDGE_TYPES[self.database.types]
+
+    def constraints(self):
+        return [f"PRIMARY KEY ({', '.join(self.key)})"] if self.key else []
 
     def create(self):
         quote_name = self.database.quote_name
         definitions = [f"{quote_name(name)} {column_type.sql}{'' if name in self.value_columns else ' NOT NULL'}" for name, column_type in self.columns.items()]
-        if self.key:
-            definitions.append(f"PRIMARY KEY ({', '.join(self.key)})")
-        self.database.execute(f"CREATE TABLE {self.name} ({', '.join(definitions)})")
+        self.database.execute(f"CREATE TABLE {self.name} ({', '.join(definitions + self.constraints())})")
         self.insert(1, is_first_row=True)
 
     @property
@@ -169,7 +176,7 @@ class Table:
         if len(self.value_columns) > 2:
             name = self.value_columns.pop(1)
             self.database.execute(f"ALTER TABLE {self.name} DROP {self.database.quote_name(name)}")
-            del self.columns[name]
+            self.dropped_columns[name] = self.columns.pop(name)
 
     def change(self, kinds):
         """Makes one random change out of `kinds`, which are names of methods."""

@@ -2,11 +2,13 @@
 import base64
 import datetime
 import json
+import re
 import struct
 from decimal import Decimal, InvalidOperation
 
 NON_FINITE = {"NaN": "NaN", "Infinity": "Infinity", "-Infinity": "-Infinity"}
 EPOCH = datetime.datetime(1970, 1, 1)
+MICROS_PER_DAY = 86_400_000_000
 
 
 class TypeMismatch(ValueError):
@@ -26,14 +28,29 @@ def real(struct_format, text):
 
 
 def normalize_timestamp(text):
-    """Strips the UTC suffix and the trailing zeros of the fraction."""
+    """Strips the UTC suffix and the trailing zeros of the fraction, and writes ISO 8601's signed years as PostgreSQL does."""
+    if signed := re.fullmatch(r"([+-]\d{4,}|0000(?!-00))(-\d\d-\d\d.*)", text):
+        year = int(signed[1])
+        text = f"{year:04}{signed[2]}" if year > 0 else f"{1 - year:04}{signed[2]} BC"
     text, era = text.removesuffix(" BC"), " BC" * text.endswith(" BC")
     text = text.replace("T", " ").removesuffix("Z").removesuffix("+00")
     return (text.rstrip("0").removesuffix(".") if "." in text else text) + era
 
 
 def timestamp_from_micros(micros):
-    return normalize_timestamp((EPOCH + datetime.timedelta(microseconds=micros)).isoformat(" "))
+    # Python has only the years 1 to 9999, but the calendar repeats every 400 years.
+    cycles, micros = divmod(micros, 146097 * MICROS_PER_DAY)
+    time = EPOCH + datetime.timedelta(microseconds=micros)
+    return normalize_timestamp(f"{time.year + 400 * cycles:+05}{time.isoformat(' ')[4:]}")
+
+
+def date_from_days(days):
+    return timestamp_from_micros(days * MICROS_PER_DAY).replace(" 00:00:00", "")
+
+
+def is_zero_date(value, column_type):
+    """Whether a value is one of MariaDB's dates without a month or day."""
+    return column_type.kind == "time" and value is not None and "-00" in value[4:10]
 
 
 def parse_json(text):
