@@ -15,8 +15,8 @@ from runner import TIMEOUT_SECONDS
 from values import is_zero_date
 
 KAFKA_ADMIN = pathlib.Path(__file__).parents[2] / "servers/kafka_admin.py"
-# Types that Debezium leaves out, rounds, or writes in a form of its own that no schema explains.
-NOT_IN_DEBEZIUM = {"interval", "point", "tsvector", "smallint[][]", "varbit"}
+# Types that Debezium leaves out, rounds, overflows, or writes in a form that no schema explains.
+NOT_IN_DEBEZIUM = {"postgres": {"interval", "point", "tsvector", "smallint[][]", "varbit", "timestamp(6)"}, "mariadb": {"json"}}
 # Without a schema, Debezium's dates, times, bits and JSON cannot be told from numbers and text.
 PLAIN_TYPES = {
     "smallint", "int", "integer", "bigint", "tinyint", "int unsigned", "boolean", "double", "double precision", "text", "longtext",
@@ -158,7 +158,7 @@ class Debezium(Topic):
         return f"Debezium {form} {'with' if self.declares_types else 'without'} schemas, {self.partitions} partitions, {self.reader}"
 
     def is_supported(self, column_type):
-        return column_type.sql not in NOT_IN_DEBEZIUM if self.declares_types else column_type.sql in PLAIN_TYPES
+        return column_type.sql not in NOT_IN_DEBEZIUM[self.database.name] if self.declares_types else column_type.sql in PLAIN_TYPES
 
     def stored(self, value, column_type):
         is_lost = value == "NaN" if column_type.kind == "number" else is_zero_date(value, column_type)
