@@ -196,6 +196,8 @@ class Round:
             # A key change that omits long values needs the old row, whose partition may be ahead or behind.
             self.feed.partitions > 1 and self.database.name == "postgres" and self.identities_in_log != {"FULL"}
             and Refusal("long value in another partition", "unchanged|long value|omit", "replica identity", self.restore_identity),
+            # Debezium's truncate is in one partition, so only positions tell which rows of the others came before it.
+            self.target.has_lost_positions and self.feed.partitions > 1 and Refusal("truncate without positions", "truncate", "snapshot", self.start_over),
             self.target.key != self.table.key and Refusal("changed key", "key", "new table|--resnapshot", self.start_over),
         ]
         return [refusal for refusal in refusals if refusal]

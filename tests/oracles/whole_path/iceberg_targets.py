@@ -103,7 +103,9 @@ class Iceberg(Target):
 
     def roll_back(self):
         table = self.open(self.name)
-        earlier = list(ancestors_of(table.current_snapshot(), table.metadata))[1:]
+        # In the middle of `rewrite` the table is empty, as if its owner had deleted the rows.
+        earlier = [snapshot for snapshot in ancestors_of(table.current_snapshot(), table.metadata) if not snapshot.summary["rewrite"]]
+        earlier = [snapshot for snapshot in earlier if snapshot != table.current_snapshot()]
         # The number of snapshots depends on timing, so draw the same random number in any case.
         fraction = self.rng.random()
         if earlier:
@@ -181,7 +183,8 @@ class IcebergInCatalog(Iceberg):
         """Has another engine write the same rows again, as its compaction or an update does."""
         table = self.open(self.name)
         with warnings.catch_warnings(action="ignore"):
-            table.overwrite(table.scan().to_arrow().cast(table.schema().as_arrow()))
+            table.overwrite(table.scan().to_arrow().cast(table.schema().as_arrow()), snapshot_properties={"rewrite": "true"})
+        self.has_lost_positions = True
 
     def clean_up(self):
         for name in (self.name, self.neighbour, *self.renamed):

@@ -13,6 +13,9 @@ NEIGHBOUR_COLUMNS = [("id", "number"), ("seat", "number")]
 
 
 class Target:
+    # Whether another program has written the rows without the positions of their last changes.
+    has_lost_positions = False
+
     def __init__(self, servers, runner, rng, table, name, partitions):
         self.servers, self.runner, self.rng, self.table, self.partitions = servers, runner, rng, table, partitions
         self.name, self.key, self.neighbour = name, table.key, f"{name}_2"
