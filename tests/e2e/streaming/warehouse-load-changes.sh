@@ -1,6 +1,6 @@
 #!/bin/bash
-# warehouse-load applies the change records of db-extract and Debezium to a real PostgreSQL: from lines, from batches and
-# from a lake. Its table follows the columns of the source.
+# warehouse-load applies the change records of db-extract to a real PostgreSQL: from lines, from batches and from a lake.
+# Its table follows the columns of the source. differential.sh feeds it from a real Debezium.
 # Weight: 0.5
 # Needs: need_postgres
 . "$(dirname "$0")/../lib.sh"
@@ -17,26 +17,24 @@ create() { sql "CREATE TABLE $1(id int PRIMARY KEY, amount numeric(8,2), day dat
 normalize() { jq -Sc '.amount += 0' | sort; }
 assert_rows() { diff <(sql "SELECT to_jsonb(t) - 'loaded' FROM $1 t" | normalize) <(normalize <"$2") || fail "$1 differs from its source"; }
 
-for form in native debezium; do
-  python3 "$ROOT/tests/oracles/changes.py" $form 1 300 $form rows
-  create $form
-  expect 1 warehouse-load plan --url "$url" --mode merge --key id --table $form --in $form
-  [ "$(sql "SELECT count(*) FROM $form")" = 0 ] || fail "plan wrote rows"
-  expect 0 merge $form --in $form
-  assert_records '.[0] | .deleted > 0 and .rows == .inserted + .updated + .deleted + .unchanged + .superseded'
-  assert_rows $form rows
-  cp "$OUT" first
-  expect 0 merge $form --in $form
-  assert_records ".[0] | .already and .deleted == $(jq .deleted first)"
-  # Each part is a new load, which ends before the deletes of some of its rows.
-  for count in 20 70 150; do
-    expect 0 merge $form < <(head -$count $form)
-    assert_rows $form rows
-  done
-  sql "TRUNCATE $form"
-  expect 0 merge $form --in $form --load-id again
-  assert_rows $form rows
+python3 "$ROOT/tests/oracles/changes.py" native 1 300 native rows
+create native
+expect 1 warehouse-load plan --url "$url" --mode merge --key id --table native --in native
+[ "$(sql "SELECT count(*) FROM native")" = 0 ] || fail "plan wrote rows"
+expect 0 merge native --in native
+assert_records '.[0] | .deleted > 0 and .rows == .inserted + .updated + .deleted + .unchanged + .superseded'
+assert_rows native rows
+cp "$OUT" first
+expect 0 merge native --in native
+assert_records ".[0] | .already and .deleted == $(jq .deleted first)"
+# Each part is a new load, which ends before the deletes of some of its rows.
+for count in 20 70 150; do
+  expect 0 merge native < <(head -$count native)
+  assert_rows native rows
 done
+sql "TRUNCATE native"
+expect 0 merge native --in native --load-id again
+assert_rows native rows
 proved "changes from three partitions give the source's rows, replays change nothing, and an emptied table is filled again"
 
 create from_lake
