@@ -1,5 +1,7 @@
 //! Single values: partition values and column bounds.
 
+use apache_avro::Uuid;
+
 use crate::Type;
 
 /// A value that is not null. Only values of one variant can be compared.
@@ -7,11 +9,11 @@ use crate::Type;
 pub enum Literal {
     /// A boolean.
     Bool(bool),
-    /// An integer, a date or a timestamp.
+    /// An integer, a date, a time or a timestamp.
     Long(i64),
     /// The unscaled value of a decimal.
     Decimal(i128),
-    /// A string.
+    /// A string, or a UUID in lower case, which sorts like its bytes.
     Text(String),
     /// A value of any other type, in its binary form.
     Bytes(Vec<u8>),
@@ -28,6 +30,7 @@ impl Literal {
                 let sign_bits = value.leading_zeros().max(value.leading_ones()) as usize;
                 value.to_be_bytes()[(sign_bits - 1) / 8..].to_vec()
             }
+            (Self::Text(text), Type::Uuid) => Uuid::try_parse(text).unwrap_or_default().as_bytes().to_vec(),
             (Self::Text(text), _) => text.clone().into_bytes(),
             (Self::Bytes(bytes), _) => bytes.clone(),
         }
@@ -46,6 +49,7 @@ impl Literal {
             }
             Type::Decimal { .. } => Self::unscaled(bytes).map(Self::Decimal),
             Type::String => String::from_utf8(bytes.to_vec()).ok().map(Self::Text),
+            Type::Uuid => Uuid::from_slice(bytes).ok().map(|uuid| Self::Text(uuid.to_string())),
             _ => None,
         }
     }

@@ -6,7 +6,7 @@ use apache_avro::types::Value;
 use serde_json::{Value as Json, json};
 
 use crate::avro::{self, Record, list_type, map_type, optional_field, record_type, required_field};
-use crate::{Error, Literal, ManifestFile, PartitionSpec, Result, Schema, Type};
+use crate::{Error, Literal, ManifestFile, PartitionSpec, Result, Schema, TableMetadata, Transform, Type};
 
 /// What a file holds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -54,6 +54,17 @@ pub struct DataFile {
     pub equality_ids: Vec<i32>,
     pub sort_order_id: Option<i32>,
     pub referenced_data_file: Option<String>,
+}
+
+impl DataFile {
+    /// Returns the value that all rows have in a column by which the file is partitioned; `None` if there is no
+    /// such partition field, or its value is null. A file from a Hive table does not store that column.
+    pub fn identity_value(&self, field_id: i32, metadata: &TableMetadata) -> Option<&Literal> {
+        let mut partition = metadata.spec(self.spec_id)?.fields.iter().zip(&self.partition);
+        let identity = partition
+            .find(|(field, _)| field.source_id == field_id && field.transform == Transform::Identity);
+        identity?.1.as_ref()
+    }
 }
 
 /// A file in a manifest, with inherited values filled in.
@@ -134,7 +145,7 @@ fn read_partition_value(value: Value) -> Result<Option<Literal>> {
         }
         Value::String(text) => Literal::Text(text),
         Value::Bytes(bytes) | Value::Fixed(_, bytes) => Literal::Bytes(bytes),
-        Value::Uuid(uuid) => Literal::Bytes(uuid.as_bytes().to_vec()),
+        Value::Uuid(uuid) => Literal::Text(uuid.to_string()),
         Value::Float(value) => Literal::Bytes(value.to_le_bytes().to_vec()),
         Value::Double(value) => Literal::Bytes(value.to_le_bytes().to_vec()),
         _ => return Err(invalid()),
@@ -249,6 +260,12 @@ fn avro_type(value_type: &Type, field_id: i32) -> Json {
             "type": "fixed", "name": format!("decimal_{field_id}"), "size": Type::decimal_bytes(*precision),
             "logicalType": "decimal", "precision": precision, "scale": scale,
         }),
+        Type::Time => json!({"type": "long", "logicalType": "time-micros"}),
+        Type::Uuid => {
+            json!({"type": "fixed", "name": format!("uuid_{field_id}"), "size": 16, "logicalType": "uuid"})
+        }
+        Type::Fixed(length) => json!({"type": "fixed", "name": format!("fixed_{field_id}"), "size": length}),
+        Type::Binary => "bytes".into(),
         same_name => same_name.to_string().into(),
     }
 }
@@ -257,12 +274,21 @@ fn partition_value(value: &Literal, value_type: &Type) -> Result<Value> {
     match (value, value_type) {
         (Literal::Bool(flag), Type::Boolean) => Some(Value::Boolean(*flag)),
         (Literal::Long(value), Type::Int | Type::Date) => i32::try_from(*value).ok().map(Value::Int),
-        (Literal::Long(value), Type::Long | Type::Timestamp | Type::Timestamptz) => Some(Value::Long(*value)),
+        (Literal::Long(value), Type::Long | Type::Time | Type::Timestamp | Type::Timestamptz) => {
+            Some(Value::Long(*value))
+        }
         (Literal::Decimal(value), Type::Decimal { precision, .. }) => {
             let length = Type::decimal_bytes(*precision);
             Some(Value::Fixed(length, value.to_be_bytes()[16 - length..].to_vec()))
         }
         (Literal::Text(text), Type::String) => Some(Value::String(text.clone())),
+        (Literal::Text(_) | Literal::Bytes(_), Type::Uuid) => {
+            apache_avro::Uuid::from_slice(&value.to_bytes(value_type)).ok().map(Value::Uuid)
+        }
+        (Literal::Bytes(bytes), Type::Fixed(length)) if bytes.len() == usize::from(*length) => {
+            Some(Value::Fixed(bytes.len(), bytes.clone()))
+        }
+        (Literal::Bytes(bytes), Type::Binary) => Some(Value::Bytes(bytes.clone())),
         _ => None,
     }
     .ok_or_else(|| Error(format!("a partition value is not a {value_type}")))
@@ -281,7 +307,7 @@ fn avro_name(name: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{PartitionField, Transform};
+    use crate::PartitionField;
 
     #[test]
     fn entries_round_trip_and_new_files_inherit_their_sequence_number() {

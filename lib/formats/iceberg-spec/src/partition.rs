@@ -41,13 +41,14 @@ impl PartitionField {
     /// Fails if the source column is missing, or the transform is unknown or does not apply to its type.
     pub fn result_type(&self, schema: &Schema) -> Result<Type> {
         use Type::{Date, Decimal, Int, Long, Timestamp, Timestamptz};
-        let Some(source) = schema.field(self.source_id) else {
-            return Err(Error(format!("the partition field {} has no top-level source column", self.name)));
+        let Some(source) = schema.path_to(self.source_id).and_then(|mut path| path.pop()) else {
+            return Err(Error(format!("the partition field {} has no source column", self.name)));
         };
         match (&self.transform, &source.field_type) {
+            (_, nested) if nested.is_nested() => None,
             (_, Type::Float | Type::Double | Type::Other(_)) | (Transform::Bucket(_), Type::Boolean) => None,
             (Transform::Identity | Transform::Void, _)
-            | (Transform::Truncate(_), Int | Long | Decimal { .. } | Type::String) => {
+            | (Transform::Truncate(_), Int | Long | Decimal { .. } | Type::String | Type::Binary) => {
                 Some(source.field_type.clone())
             }
             (Transform::Day, Date | Timestamp | Timestamptz) => Some(Date),
@@ -107,7 +108,8 @@ impl Transform {
             (Self::Identity, value) => Some(value),
             (Self::Bucket(count), value) => {
                 // An int hashes like a long, so that promoting it keeps its buckets.
-                let hash = murmur3(&value.to_bytes(&Type::Long));
+                let hashed_type = if *source_type == Type::Uuid { source_type } else { &Type::Long };
+                let hash = murmur3(&value.to_bytes(hashed_type));
                 Some(Literal::Long(((hash & (u32::MAX >> 1)) % count).into()))
             }
             (Self::Truncate(width), Literal::Long(value)) => {
@@ -118,6 +120,10 @@ impl Transform {
             }
             (Self::Truncate(length), Literal::Text(text)) => {
                 Some(Literal::Text(text.chars().take(*length as usize).collect()))
+            }
+            (Self::Truncate(length), Literal::Bytes(mut bytes)) => {
+                bytes.truncate(*length as usize);
+                Some(Literal::Bytes(bytes))
             }
             (Self::Year, Literal::Long(value)) => Some(Literal::Long(months(to_days(value)).div_euclid(12))),
             (Self::Month, Literal::Long(value)) => Some(Literal::Long(months(to_days(value)))),
@@ -198,6 +204,11 @@ mod tests {
         ] {
             assert_eq!(murmur3(&value.to_bytes(&Type::Long)).cast_signed(), hash, "{value:?}");
         }
+        let uuid = Literal::Text("f79c3e09-677c-4bbd-a479-3f349cb785e7".to_owned());
+        assert_eq!(
+            Transform::Bucket(1000).apply(uuid, &Type::Uuid),
+            Some(Literal::Long(1_488_055_340 % 1000))
+        );
     }
 
     #[test]

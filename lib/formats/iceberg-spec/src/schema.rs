@@ -3,7 +3,7 @@
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 /// The type of a field.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,11 +34,25 @@ pub enum Type {
     Timestamptz,
     /// UTF-8 text.
     String,
-    /// A nested or other type, in its JSON form.
+    /// Microseconds since midnight.
+    Time,
+    /// A universally unique identifier.
+    Uuid,
+    /// This number of bytes.
+    Fixed(u16),
+    /// Any number of bytes.
+    Binary,
+    /// Named members.
+    Struct(Vec<Field>),
+    /// Any number of values of the field `element`.
+    List(Box<Field>),
+    /// Any number of pairs of the fields `key` and `value`.
+    Map(Box<[Field; 2]>),
+    /// A type of a later format version, in its JSON form.
     Other(Value),
 }
 
-const TYPE_NAMES: [(&str, Type); 9] = [
+const TYPE_NAMES: [(&str, Type); 12] = [
     ("boolean", Type::Boolean),
     ("int", Type::Int),
     ("long", Type::Long),
@@ -48,9 +62,37 @@ const TYPE_NAMES: [(&str, Type); 9] = [
     ("timestamp", Type::Timestamp),
     ("timestamptz", Type::Timestamptz),
     ("string", Type::String),
+    ("time", Type::Time),
+    ("uuid", Type::Uuid),
+    ("binary", Type::Binary),
 ];
 
 impl Type {
+    /// Whether this is a struct, a list or a map.
+    pub fn is_nested(&self) -> bool {
+        matches!(self, Self::Struct(_) | Self::List(_) | Self::Map(_))
+    }
+
+    /// Returns the fields directly inside a nested type.
+    pub fn children(&self) -> &[Field] {
+        match self {
+            Self::Struct(members) => members,
+            Self::List(element) => std::slice::from_ref(element),
+            Self::Map(pair) => &**pair,
+            _ => &[],
+        }
+    }
+
+    /// Returns the fields directly inside a nested type.
+    pub fn children_mut(&mut self) -> &mut [Field] {
+        match self {
+            Self::Struct(members) => members,
+            Self::List(element) => std::slice::from_mut(element),
+            Self::Map(pair) => &mut **pair,
+            _ => &mut [],
+        }
+    }
+
     /// Whether files with this type can be read as `wider` without being rewritten.
     pub fn is_promotable_to(&self, wider: &Self) -> bool {
         match (self, wider) {
@@ -59,6 +101,17 @@ impl Type {
                 Self::Decimal { precision, scale },
                 Self::Decimal { precision: wider_precision, scale: wider_scale },
             ) => scale == wider_scale && precision <= wider_precision,
+            (Self::Struct(_), Self::Struct(_))
+            | (Self::List(_), Self::List(_))
+            | (Self::Map(_), Self::Map(_)) => {
+                let (old, new) = (self.children(), wider.children());
+                let is_kept = |old: &Field| {
+                    new.iter().any(|new| new.id == old.id && old.field_type.is_promotable_to(&new.field_type))
+                };
+                let is_satisfied =
+                    |new: &Field| !new.required || old.iter().any(|old| old.id == new.id && old.required);
+                old.iter().all(is_kept) && new.iter().all(is_satisfied)
+            }
             _ => self == wider,
         }
     }
@@ -74,13 +127,36 @@ impl Type {
         let (precision, scale) = (precision.trim().parse().ok()?, scale.trim().parse().ok()?);
         ((1..=38).contains(&precision) && scale <= precision).then_some(Self::Decimal { precision, scale })
     }
+
+    fn parse_fixed(name: &str) -> Option<Self> {
+        let length = name.strip_prefix("fixed[")?.strip_suffix(']')?.trim().parse().ok();
+        length.filter(|length| *length > 0).map(Self::Fixed)
+    }
+
+    fn parse_nested(json: &Value) -> Option<Self> {
+        let child = |name: &str| {
+            let id = json[format!("{name}-id")].as_i64()?.try_into().ok()?;
+            let required = name == "key" || json[format!("{name}-required")].as_bool()?;
+            Some(Field { required, ..Field::new(id, name, json.get(name)?.clone().into()) })
+        };
+        match json["type"].as_str()? {
+            "struct" => Vec::deserialize(&json["fields"]).ok().map(Self::Struct),
+            "list" => Some(Self::List(Box::new(child("element")?))),
+            "map" => Some(Self::Map(Box::new([child("key")?, child("value")?]))),
+            _ => None,
+        }
+    }
 }
 
 impl From<Value> for Type {
     fn from(json: Value) -> Self {
         let name = json.as_str().unwrap_or_default();
         let named = TYPE_NAMES.into_iter().find(|(other, _)| *other == name).map(|(_, named)| named);
-        named.or_else(|| Self::parse_decimal(name)).unwrap_or(Self::Other(json))
+        named
+            .or_else(|| Self::parse_decimal(name))
+            .or_else(|| Self::parse_fixed(name))
+            .or_else(|| Self::parse_nested(&json))
+            .unwrap_or(Self::Other(json))
     }
 }
 
@@ -88,6 +164,15 @@ impl From<Type> for Value {
     fn from(field_type: Type) -> Self {
         match field_type {
             Type::Other(json) => json,
+            Type::Struct(members) => json!({"type": "struct", "fields": members}),
+            Type::List(element) => json!({
+                "type": "list", "element-id": element.id, "element": element.field_type,
+                "element-required": element.required,
+            }),
+            Type::Map(pair) => json!({
+                "type": "map", "key-id": pair[0].id, "key": pair[0].field_type,
+                "value-id": pair[1].id, "value": pair[1].field_type, "value-required": pair[1].required,
+            }),
             primitive => primitive.to_string().into(),
         }
     }
@@ -97,13 +182,17 @@ impl fmt::Display for Type {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Decimal { precision, scale } => write!(f, "decimal({precision}, {scale})"),
+            Self::Fixed(length) => write!(f, "fixed[{length}]"),
+            Self::Struct(_) => f.write_str("struct"),
+            Self::List(_) => f.write_str("list"),
+            Self::Map(_) => f.write_str("map"),
             Self::Other(json) => f.write_str(json.as_str().or(json["type"].as_str()).unwrap_or("unknown")),
             _ => f.write_str(TYPE_NAMES.iter().find(|(_, named)| named == self).map_or("", |(name, _)| name)),
         }
     }
 }
 
-/// A top-level column. Data files refer to it by its ID, never by its name.
+/// A column, or a part of a nested one. Data files refer to it by its ID, never by its name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Field {
     /// The ID, which is never reused within a table.
@@ -154,12 +243,32 @@ impl Schema {
     pub fn field_named(&self, name: &str) -> Option<&Field> {
         self.fields.iter().find(|field| field.name == name)
     }
+
+    /// Returns the fields from a top-level one down through structs to the one with this ID.
+    pub fn path_to(&self, id: i32) -> Option<Vec<&Field>> {
+        path_to(&self.fields, id)
+    }
+
+    /// Returns the highest field ID at any depth.
+    pub fn highest_field_id(&self) -> i32 {
+        highest_id(&self.fields)
+    }
+}
+
+fn path_to(fields: &[Field], id: i32) -> Option<Vec<&Field>> {
+    fields.iter().find_map(|field| match &field.field_type {
+        _ if field.id == id => Some(vec![field]),
+        Type::Struct(members) => Some([vec![field], path_to(members, id)?].concat()),
+        _ => None,
+    })
+}
+
+fn highest_id(fields: &[Field]) -> i32 {
+    fields.iter().map(|field| field.id.max(highest_id(field.field_type.children()))).max().unwrap_or(0)
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     #[test]
@@ -168,10 +277,15 @@ mod tests {
         let json = json!({"type": "struct", "schema-id": 1, "fields": [
             {"id": 1, "name": "a", "required": true, "type": "decimal(9, 2)", "write-default": "1.00"},
             {"id": 2, "name": "b", "required": false, "type": list},
+            {"id": 4, "name": "c", "required": false, "type": {
+                "type": "map", "key-id": 5, "key": "fixed[3]", "value-id": 6, "value-required": false,
+                "value": {"type": "struct", "fields": [{"id": 7, "name": "d", "required": true, "type": "variant"}]},
+            }},
         ]});
         let schema: Schema = serde_json::from_value(json.clone()).unwrap();
         assert_eq!(schema.fields[0].field_type, Type::Decimal { precision: 9, scale: 2 });
         assert_eq!(schema.fields[1].field_type.to_string(), "list");
+        assert_eq!(schema.highest_field_id(), 7);
         assert_eq!(serde_json::to_value(&schema).unwrap(), json);
     }
 
@@ -181,6 +295,15 @@ mod tests {
         assert!(decimal(9, 2).is_promotable_to(&decimal(20, 2)));
         assert!(!decimal(9, 2).is_promotable_to(&decimal(20, 3)));
         assert!(!Type::Long.is_promotable_to(&decimal(38, 0)));
+    }
+
+    #[test]
+    fn a_struct_may_gain_optional_members_but_lose_none() {
+        let (first, second) = (Field::new(2, "a", Type::Int), Field::new(3, "b", Type::Uuid));
+        let old = Type::Struct(vec![first.clone()]);
+        assert!(old.is_promotable_to(&Type::Struct(vec![second.clone(), Field::new(2, "c", Type::Long)])));
+        assert!(!old.is_promotable_to(&Type::Struct(vec![second.clone()])));
+        assert!(!old.is_promotable_to(&Type::Struct(vec![first, Field { required: true, ..second }])));
     }
 
     #[test]
