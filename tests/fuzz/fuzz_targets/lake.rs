@@ -1,5 +1,5 @@
-//! Fuzzes lake commits and Parquet encoding: a commit round-trips, and the rows that a schema was inferred
-//! from fit it.
+//! Fuzzes lake commits, nested types and Parquet encoding: a commit round-trips, and the rows that a schema was
+//! inferred from fit it.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
@@ -8,6 +8,11 @@ libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
         assert_eq!(lake::Commit::parse(&commit_json, 1).as_ref(), Ok(&commit));
     }
     let rows = || bytes.split(|byte| *byte == b'\n');
+    if let Some(declared) = rows().next().and_then(|line| serde_json::from_slice(line).ok()) {
+        let mut source_types = lake::SourceTypes::default();
+        source_types.declare_logical("a", &declared);
+        rows().for_each(|row| source_types.observe_row(row));
+    }
     let mut sample = lake::SchemaSampler::default();
     let sampled_rows: Vec<_> = rows().take(2).filter(|row| sample.add_row(row).is_ok()).collect();
     let Ok(schema) = sample.schema() else { return };

@@ -4,8 +4,8 @@ use std::io::Write;
 use std::ops::Range;
 
 use bytes::Bytes;
-use parquet::basic::Type as Physical;
-use parquet::column::writer::ColumnCloseResult;
+use parquet::basic::{ConvertedType, Type as Physical};
+use parquet::column::writer::{ColumnCloseResult, ColumnWriter};
 use parquet::data_type::{
     BoolType, ByteArray, ByteArrayType, DoubleType, FixedLenByteArray, FixedLenByteArrayType, FloatType,
     Int32Type, Int64Type,
@@ -28,8 +28,10 @@ pub(crate) struct RowGroupBuffer {
 #[derive(Debug)]
 struct ColumnBuffer {
     values: ColumnValues,
-    /// Parquet definition levels: 1 for a value, 0 for a null.
+    /// Parquet definition levels. In a top-level column, they are 1 for a value and 0 for a null.
     definition_levels: Vec<i16>,
+    /// Parquet repetition levels; `None` for a top-level column.
+    repetition_levels: Option<Vec<i16>>,
     /// Whether an earlier row group had too many different values for a dictionary.
     has_many_values: bool,
 }
@@ -43,24 +45,53 @@ enum ColumnValues {
     Double(Vec<f64>),
     Int128(Vec<i128>),
     Text { text: String, ends: Vec<usize> },
+    Bytes { bytes: Vec<u8>, ends: Vec<usize> },
 }
 
 impl RowGroupBuffer {
-    /// Creates a buffer for a Parquet schema without nested fields.
+    /// Creates a buffer for each primitive column of a Parquet schema.
     pub(crate) fn new(parquet_schema: &Node) -> Self {
-        let column = |field: &Node| ColumnBuffer {
-            values: ColumnValues::for_field(field),
-            definition_levels: Vec::new(),
-            has_many_values: false,
-        };
-        Self {
-            columns: parquet_schema.get_fields().iter().map(|field| column(field)).collect(),
-            rows: 0,
-            bytes: 0,
+        let mut buffer = Self { columns: Vec::new(), rows: 0, bytes: 0 };
+        buffer.add_columns(parquet_schema, false);
+        buffer
+    }
+
+    fn add_columns(&mut self, group: &Node, is_nested: bool) {
+        for field in group.get_fields() {
+            if field.is_group() {
+                self.add_columns(field, true);
+                continue;
+            }
+            self.columns.push(ColumnBuffer {
+                values: ColumnValues::for_field(field),
+                definition_levels: Vec::new(),
+                repetition_levels: is_nested.then(Vec::new),
+                has_many_values: false,
+            });
         }
     }
 
-    /// Appends a row with one cell for each column.
+    /// Appends an entry with its definition and repetition level to one column. The caller counts the rows.
+    pub(crate) fn push_cell(&mut self, column: usize, (definition, repetition): (i16, i16), cell: &Cell) {
+        let column = &mut self.columns[column];
+        column.definition_levels.push(definition);
+        if let Some(levels) = &mut column.repetition_levels {
+            levels.push(repetition);
+        }
+        self.bytes += 4 + column.values.push(cell);
+    }
+
+    /// Appends an entry like [`Self::push_cell`], to a column of bytes.
+    pub(crate) fn push_bytes(&mut self, column: usize, levels: (i16, i16), value: &[u8]) {
+        self.push_cell(column, levels, &Cell::Null);
+        if let ColumnValues::Bytes { bytes, ends } = &mut self.columns[column].values {
+            bytes.extend_from_slice(value);
+            ends.push(bytes.len());
+            self.bytes += 8 + value.len();
+        }
+    }
+
+    /// Appends a row with one cell for each column. The schema must have neither groups nor bytes.
     #[inline]
     pub(crate) fn push(&mut self, cells: &[Cell]) {
         let push_cell = |(column, cell): (&mut ColumnBuffer, &Cell)| {
@@ -82,6 +113,7 @@ impl RowGroupBuffer {
                 column.write(writer)?;
             }
             column.definition_levels.clear();
+            column.repetition_levels.iter_mut().for_each(Vec::clear);
             column.values.clear();
         }
         group.close()?;
@@ -91,14 +123,14 @@ impl RowGroupBuffer {
 }
 
 impl ColumnBuffer {
-    /// Encodes a column of integers or texts whose values repeat.
+    /// Encodes a top-level column of integers or texts whose values repeat.
     fn encode_with_dictionary(
         &mut self,
         descriptor: ColumnDescPtr,
     ) -> Result<Option<(Bytes, ColumnCloseResult)>> {
         let levels = &self.definition_levels;
         let chunk = match &self.values {
-            _ if self.has_many_values => None,
+            _ if self.has_many_values || self.repetition_levels.is_some() => None,
             ColumnValues::Int64(values) if !values.is_sorted_by(|earlier, later| earlier < later) => {
                 Dictionary::new(values.iter().copied())
                     .map(|dictionary| dictionary.encode(descriptor, levels))
@@ -113,13 +145,21 @@ impl ColumnBuffer {
     }
 
     fn write(&mut self, mut writer: SerializedColumnWriter) -> Result<()> {
-        let levels = Some(&*self.definition_levels);
+        let (levels, repetitions) = (Some(&*self.definition_levels), self.repetition_levels.as_deref());
         match &mut self.values {
-            ColumnValues::Bool(values) => writer.typed::<BoolType>().write_batch(values, levels, None),
-            ColumnValues::Int64(values) => writer.typed::<Int64Type>().write_batch(values, levels, None),
-            ColumnValues::Int32(values) => writer.typed::<Int32Type>().write_batch(values, levels, None),
-            ColumnValues::Float(values) => writer.typed::<FloatType>().write_batch(values, levels, None),
-            ColumnValues::Double(values) => writer.typed::<DoubleType>().write_batch(values, levels, None),
+            ColumnValues::Bool(values) => writer.typed::<BoolType>().write_batch(values, levels, repetitions),
+            ColumnValues::Int64(values) => {
+                writer.typed::<Int64Type>().write_batch(values, levels, repetitions)
+            }
+            ColumnValues::Int32(values) => {
+                writer.typed::<Int32Type>().write_batch(values, levels, repetitions)
+            }
+            ColumnValues::Float(values) => {
+                writer.typed::<FloatType>().write_batch(values, levels, repetitions)
+            }
+            ColumnValues::Double(values) => {
+                writer.typed::<DoubleType>().write_batch(values, levels, repetitions)
+            }
             ColumnValues::Int128(values) => {
                 let writer = writer.typed::<FixedLenByteArrayType>();
                 let length = usize::try_from(writer.get_descriptor().type_length()).unwrap_or(16);
@@ -127,12 +167,29 @@ impl ColumnBuffer {
                 let to_fixed_bytes =
                     |end: usize| FixedLenByteArray::from(ByteArray::from(buffer.slice(end - length..end)));
                 let values: Vec<_> = (16..=buffer.len()).step_by(16).map(to_fixed_bytes).collect();
-                writer.write_batch(&values, levels, None)
+                writer.write_batch(&values, levels, repetitions)
             }
             ColumnValues::Text { text, ends } => {
                 let buffer = Bytes::from(std::mem::take(text));
                 let values: Vec<_> = ranges(ends).map(|range| ByteArray::from(buffer.slice(range))).collect();
-                writer.typed::<ByteArrayType>().write_batch(&values, levels, None)
+                writer.typed::<ByteArrayType>().write_batch(&values, levels, repetitions)
+            }
+            ColumnValues::Bytes { bytes, ends } => {
+                let buffer = Bytes::from(std::mem::take(bytes));
+                let values = ranges(ends).map(|range| ByteArray::from(buffer.slice(range)));
+                if let ColumnWriter::FixedLenByteArrayColumnWriter(writer) = writer.untyped() {
+                    writer.write_batch(
+                        &values.map(FixedLenByteArray::from).collect::<Vec<_>>(),
+                        levels,
+                        repetitions,
+                    )
+                } else {
+                    writer.typed::<ByteArrayType>().write_batch(
+                        &values.collect::<Vec<_>>(),
+                        levels,
+                        repetitions,
+                    )
+                }
             }
         }?;
         Ok(writer.close()?)
@@ -147,14 +204,18 @@ fn ranges(ends: &[usize]) -> impl ExactSizeIterator<Item = Range<usize>> {
 
 impl ColumnValues {
     fn for_field(field: &Node) -> Self {
+        let annotation = field.get_basic_info().converted_type();
         match field.get_physical_type() {
             Physical::BOOLEAN => Self::Bool(Vec::new()),
             Physical::INT32 => Self::Int32(Vec::new()),
             Physical::INT64 | Physical::INT96 => Self::Int64(Vec::new()),
             Physical::FLOAT => Self::Float(Vec::new()),
             Physical::DOUBLE => Self::Double(Vec::new()),
-            Physical::FIXED_LEN_BYTE_ARRAY => Self::Int128(Vec::new()),
-            Physical::BYTE_ARRAY => Self::Text { text: String::new(), ends: Vec::new() },
+            _ if annotation == ConvertedType::DECIMAL => Self::Int128(Vec::new()),
+            _ if annotation == ConvertedType::UTF8 => Self::Text { text: String::new(), ends: Vec::new() },
+            Physical::BYTE_ARRAY | Physical::FIXED_LEN_BYTE_ARRAY => {
+                Self::Bytes { bytes: Vec::new(), ends: Vec::new() }
+            }
         }
     }
 
@@ -217,6 +278,10 @@ impl ColumnValues {
             Self::Int128(values) => values.clear(),
             Self::Text { text, ends } => {
                 text.clear();
+                ends.clear();
+            }
+            Self::Bytes { bytes, ends } => {
+                bytes.clear();
                 ends.clear();
             }
         }

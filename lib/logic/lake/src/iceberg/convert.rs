@@ -35,6 +35,7 @@ pub(super) fn observe_number(cell: &Cell, column_type: ColumnType, range: &mut N
 pub(super) fn convert(cell: &mut Cell<'static>, name: &str, from: ColumnType, to: ColumnType) -> Result<()> {
     let text = match (&*cell, from) {
         (Cell::Null, _) => return Ok(()),
+        _ if from == to => return Ok(()),
         (Cell::Bool(flag), _) => flag.to_string(),
         (Cell::Int(value), ColumnType::Timestamp | ColumnType::Date) => {
             let is_date = from == ColumnType::Date;

@@ -127,7 +127,7 @@ impl DataWriter {
         }
         let buffer = &mut self.partitions[self.last_index].buffer;
         let bytes_before = buffer.bytes;
-        buffer.push(cells);
+        self.layout.push_row(cells, buffer)?;
         self.buffered_bytes += buffer.bytes - bytes_before;
         if self.buffered_bytes > MAX_BUFFERED_BYTES { self.spill() } else { Ok(()) }
     }
@@ -242,12 +242,17 @@ pub(super) fn discard(io: &FileIo, files: &[DataFile]) {
 fn add_metrics(file: &mut DataFile, footer: &ParquetMetaData, fields: &[Field]) {
     let groups = footer.row_groups();
     file.split_offsets = groups.iter().map(|group| group.column(0).byte_range().0.cast_signed()).collect();
-    for (index, field) in fields.iter().enumerate() {
+    let columns = footer.file_metadata().schema_descr().columns();
+    for (index, (field, column)) in primitive_fields(fields).into_iter().zip(columns).enumerate() {
         let chunks = || groups.iter().map(|group| group.column(index));
         file.column_sizes.insert(
             field.id,
             chunks().map(parquet::file::metadata::ColumnChunkMetaData::compressed_size).sum(),
         );
+        // Inside a list or a map, Parquet counts an empty one as a null, and no filter uses the bounds.
+        if column.max_rep_level() > 0 {
+            continue;
+        }
         file.value_counts.insert(field.id, file.record_count.cast_signed());
         let null_counts = chunks().map(|chunk| chunk.statistics()?.null_count_opt());
         if let Some(nulls) = null_counts.sum::<Option<u64>>() {
@@ -267,6 +272,19 @@ fn add_metrics(file: &mut DataFile, footer: &ParquetMetaData, fields: &[Field]) 
     }
 }
 
+/// Returns the fields of a file's columns, in their order.
+fn primitive_fields(fields: &[Field]) -> Vec<&Field> {
+    let mut primitives = Vec::new();
+    for field in fields {
+        if field.field_type.is_nested() {
+            primitives.extend(primitive_fields(field.field_type.children()));
+        } else {
+            primitives.push(field);
+        }
+    }
+    primitives
+}
+
 /// Returns the bounds of a column chunk. Floating-point columns get none, since NaN has no place in the order.
 fn value_range(statistics: &Statistics, field_type: &Type) -> Option<(Literal, Literal)> {
     let parse = |bytes: &[u8]| match (statistics, field_type) {
@@ -276,6 +294,8 @@ fn value_range(statistics: &Statistics, field_type: &Type) -> Option<(Literal, L
                 _ => None,
             }
         }
+        (_, Type::Time) => Literal::from_bytes(bytes, &Type::Long),
+        (_, Type::Fixed(_) | Type::Binary) => Some(Literal::Bytes(bytes.to_vec())),
         _ => Literal::from_bytes(bytes, field_type),
     };
     parse(statistics.min_bytes_opt()?).zip(parse(statistics.max_bytes_opt()?))

@@ -3,12 +3,16 @@
 use std::sync::Arc;
 
 use iceberg_spec::{Field, Literal, PartitionSpec, Transform, Type};
+use ndjson::Value;
 use parquet::basic::{LogicalType, Repetition, TimeUnit, Type as Physical};
 use parquet::schema::types::Type as Node;
+use typed_json::parse;
 use values::time::TimestampParser;
 
-use super::{Result, unsupported};
+use super::primitive::{has_text_form, parse_json, parse_text, to_cell};
+use super::{Result, shred, unsupported};
 use crate::cell::Cell;
+use crate::columns::RowGroupBuffer;
 use crate::{Column, ColumnType, InvalidRow, Schema};
 
 /// The comment that marks a string column whose values are JSON.
@@ -17,7 +21,7 @@ const JSON_DOC: &str = "JSON";
 /// The values of a file's partition fields; `None` stands for null.
 pub(super) type PartitionKey = Vec<Option<Literal>>;
 
-/// Returns the type that a field's values have in rows; `None` for nested, binary and other rare types.
+/// Returns the type that a field's values have in rows; `None` if it has a type of a later format version.
 pub fn column_type(field: &Field) -> Option<ColumnType> {
     Some(match field.field_type {
         Type::Boolean => ColumnType::Bool,
@@ -27,7 +31,14 @@ pub fn column_type(field: &Field) -> Option<ColumnType> {
         Type::Date => ColumnType::Date,
         Type::Timestamp | Type::Timestamptz => ColumnType::Timestamp,
         Type::String if field.doc.as_deref() == Some(JSON_DOC) => ColumnType::Json,
-        Type::String => ColumnType::Text,
+        Type::String | Type::Time | Type::Uuid | Type::Fixed(_) | Type::Binary => ColumnType::Text,
+        Type::Struct(_) | Type::List(_) | Type::Map(_) => {
+            // Parquet cannot store a struct without members.
+            let children = field.field_type.children();
+            let is_supported =
+                !children.is_empty() && children.iter().all(|child| column_type(child).is_some());
+            is_supported.then_some(ColumnType::Json)?
+        }
         Type::Other(_) => return None,
     })
 }
@@ -57,10 +68,18 @@ pub(super) struct Layout {
     pub(super) columns: crate::Table,
     pub(super) parquet_schema: Arc<Node>,
     pub(super) partition_types: Vec<Type>,
-    /// The cell from which each partition field is derived.
-    partition_sources: Vec<usize>,
+    partition_sources: Vec<PartitionSource>,
     /// The cells whose field allows fewer values than its column type.
     constrained_cells: Vec<usize>,
+    /// Whether each cell is the value of one Parquet column as it is.
+    is_flat: bool,
+}
+
+/// The field from which a partition field is derived.
+struct PartitionSource {
+    cell: usize,
+    /// The struct members down to the field; empty if it is the cell's own.
+    members: Vec<Field>,
 }
 
 impl Layout {
@@ -81,14 +100,25 @@ impl Layout {
             .iter()
             .map(|field| field.result_type(&schema))
             .collect::<iceberg_spec::Result<_>>()?;
-        let cell_of = |id: i32| fields.iter().position(|field| field.id == id);
-        let is_constrained =
-            |field: &Field| field.required || matches!(field.field_type, Type::Int | Type::Float);
+        let partition_source = |source_id: i32| {
+            let path = schema.path_to(source_id)?;
+            let cell = fields.iter().position(|field| field.id == path[0].id)?;
+            Some(PartitionSource { cell, members: path[1..].iter().copied().cloned().collect() })
+        };
+        let partition_sources: Option<_> =
+            spec.fields.iter().map(|field| partition_source(field.source_id)).collect();
+        let is_converted = |field: &Field| field.field_type.is_nested() || has_text_form(&field.field_type);
+        let is_constrained = |field: &Field| {
+            field.required || is_converted(field) || matches!(field.field_type, Type::Int | Type::Float)
+        };
         Ok(Self {
             columns: crate::Table::new(Schema::new(columns).map_err(unsupported)?, Vec::new())?,
             parquet_schema: parquet_schema(&fields)?,
             partition_types,
-            partition_sources: spec.fields.iter().filter_map(|field| cell_of(field.source_id)).collect(),
+            partition_sources: partition_sources.ok_or_else(|| {
+                unsupported("the table is partitioned by a column that cannot be written here")
+            })?,
+            is_flat: !fields.iter().any(is_converted),
             constrained_cells: (0..fields.len()).filter(|index| is_constrained(&fields[*index])).collect(),
             fields,
             schema,
@@ -120,29 +150,49 @@ impl Layout {
         self.columns.parse_row(line, cells, timestamps)?;
         for index in self.constrained_cells.iter().filter(|index| !omitted.contains(index)) {
             let field = &self.fields[*index];
-            let reason = match (&cells[*index], &field.field_type) {
-                (Cell::Null, _) if field.required => "missing or null, but the table requires a value",
-                (Cell::Int(value), Type::Int) if i32::try_from(*value).is_err() => {
-                    "not a whole number of 32 bits"
-                }
-                (Cell::Double(value), Type::Float)
-                    if !values::number::fits_float(&format!("{value:?}"), true) =>
-                {
-                    "more digits than a float can store"
-                }
-                _ => continue,
-            };
-            return Err(InvalidRow { field: Some(field.name.clone()), reason: reason.to_owned() });
+            constrain(&mut cells[*index], field)
+                .map_err(|reason| InvalidRow { field: Some(field.name.clone()), reason })?;
         }
         Ok(())
+    }
+
+    /// Parses the value of one cell, such as a key's, to what [`Self::parse_row`] would give. It may be null.
+    pub(super) fn parse_cell<'a>(
+        &self,
+        index: usize,
+        value: Value<'a>,
+    ) -> std::result::Result<Cell<'a>, String> {
+        let (mut cell, field) = (Cell::from_json(value, self.column_type(index))?, &self.fields[index]);
+        if cell != Cell::Null && has_text_form(&field.field_type) {
+            constrain(&mut cell, field)?;
+        }
+        Ok(cell)
+    }
+
+    /// Appends a row to a buffer for `parquet_schema`.
+    #[inline]
+    pub(super) fn push_row(&self, cells: &[Cell], buffer: &mut RowGroupBuffer) -> Result<()> {
+        if self.is_flat {
+            buffer.push(cells);
+            return Ok(());
+        }
+        shred::push_row(&self.fields, cells, buffer)
+            .map_err(|error| unsupported(format!("a stored row does not fit the table: {error}")).into())
     }
 
     /// Replaces the content of `key` with a row's partition.
     #[inline]
     pub(super) fn partition_key(&self, cells: &[Cell], key: &mut PartitionKey) {
         key.clear();
-        key.extend(self.spec.fields.iter().zip(&self.partition_sources).map(|(field, index)| {
-            field.transform.apply(literal(&cells[*index])?, &self.fields[*index].field_type)
+        key.extend(self.spec.fields.iter().zip(&self.partition_sources).map(|(field, source)| {
+            let source_type = &source.members.last().unwrap_or(&self.fields[source.cell]).field_type;
+            let value = match &cells[source.cell] {
+                Cell::Text(json) if !source.members.is_empty() => {
+                    partition_input(&member_cell(json, &source.members)?, source_type)
+                }
+                cell => partition_input(cell, source_type),
+            };
+            field.transform.apply(value?, source_type)
         }));
     }
 
@@ -173,12 +223,55 @@ impl Layout {
                     (Some(Literal::Decimal(value)), _) => value.to_string(),
                     (Some(Literal::Bool(flag)), _) => flag.to_string(),
                     (Some(Literal::Text(text)), _) => text.clone(),
-                    (Some(Literal::Bytes(_)) | None, _) => "null".to_owned(),
+                    (Some(Literal::Bytes(bytes)), _) => {
+                        bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+                    }
+                    (None, _) => "null".to_owned(),
                 };
                 format!("{}={}/", safe(&field.name), safe(&text))
             },
         );
         levels.collect()
+    }
+}
+
+/// Checks what a field demands beyond its column type, and gives equal values the same text.
+#[inline]
+fn constrain(cell: &mut Cell, field: &Field) -> std::result::Result<(), String> {
+    let reason = match (&*cell, &field.field_type) {
+        (Cell::Null, _) if field.required => "missing or null, but the table requires a value",
+        (Cell::Int(value), Type::Int) if i32::try_from(*value).is_err() => "not a whole number of 32 bits",
+        (Cell::Double(value), Type::Float) if !values::number::fits_float(&format!("{value:?}"), true) => {
+            "more digits than a float can store"
+        }
+        (Cell::Text(json), nested) if nested.is_nested() => {
+            return parse::document(json.as_bytes(), |value| shred::validate(field, value))
+                .map_err(|error| error.to_string());
+        }
+        (Cell::Text(text), field_type) if has_text_form(field_type) => {
+            *cell = to_cell(parse_text(text, field_type)?, field_type).unwrap_or(Cell::Null);
+            return Ok(());
+        }
+        _ => return Ok(()),
+    };
+    Err(reason.to_owned())
+}
+
+/// Returns the cell of the last of `members` in a struct's JSON; `None` if it is missing.
+fn member_cell<'a>(json: &'a str, members: &[Field]) -> Option<Cell<'a>> {
+    let value = members.iter().try_fold(Value::Object(json), |object, member| {
+        Some(parse::fields(object).ok()?.into_iter().rfind(|(name, _)| *name == member.name)?.1)
+    });
+    let mut cell = parse_json(value?, members.last()?).ok()?;
+    constrain(&mut cell, members.last()?).ok().map(|()| cell)
+}
+
+/// Returns a cell's value as partition transforms take it.
+#[inline]
+fn partition_input(cell: &Cell, field_type: &Type) -> Option<Literal> {
+    match (cell, field_type) {
+        (Cell::Text(text), Type::Time | Type::Fixed(_) | Type::Binary) => parse_text(text, field_type).ok(),
+        _ => literal(cell),
     }
 }
 
@@ -203,39 +296,62 @@ fn unsupported_column(field: &Field, action: &str) -> fault::FailureReason {
 
 /// Returns the Parquet schema of these fields, with their IDs (Appendix A of the specification).
 pub(super) fn parquet_schema(fields: &[Field]) -> Result<Arc<Node>> {
-    let parquet_field = |field: &Field| {
-        let timestamp = |is_utc| Some(LogicalType::timestamp(is_utc, TimeUnit::MICROS));
-        let (physical_type, logical_type) = match field.field_type {
-            Type::Boolean => (Physical::BOOLEAN, None),
-            Type::Int => (Physical::INT32, None),
-            Type::Long => (Physical::INT64, None),
-            Type::Float => (Physical::FLOAT, None),
-            Type::Double => (Physical::DOUBLE, None),
-            Type::Decimal { precision, scale } => {
-                let physical_type = match precision {
-                    ..=9 => Physical::INT32,
-                    10..=18 => Physical::INT64,
-                    _ => Physical::FIXED_LEN_BYTE_ARRAY,
-                };
-                (physical_type, Some(LogicalType::decimal(scale.into(), precision.into())))
-            }
-            Type::Date => (Physical::INT32, Some(LogicalType::Date)),
-            Type::Timestamp => (Physical::INT64, timestamp(false)),
-            Type::Timestamptz => (Physical::INT64, timestamp(true)),
-            Type::String | Type::Other(_) => (Physical::BYTE_ARRAY, Some(LogicalType::String)),
-        };
-        let mut builder = Node::primitive_type_builder(&field.name, physical_type)
-            .with_id(Some(field.id))
-            .with_repetition(if field.required { Repetition::REQUIRED } else { Repetition::OPTIONAL })
-            .with_logical_type(logical_type);
-        if let Type::Decimal { precision, scale } = field.field_type {
+    Ok(Arc::new(Node::group_type_builder("table").with_fields(parquet_fields(fields)?).build()?))
+}
+
+fn parquet_fields(fields: &[Field]) -> Result<Vec<Arc<Node>>> {
+    fields.iter().map(|field| parquet_field(field).map(Arc::new)).collect()
+}
+
+fn parquet_field(field: &Field) -> Result<Node> {
+    let repetition = if field.required { Repetition::REQUIRED } else { Repetition::OPTIONAL };
+    let group = || Node::group_type_builder(&field.name).with_id(Some(field.id)).with_repetition(repetition);
+    let repeated = |name: &str, logical_type: LogicalType| -> Result<Node> {
+        let entry = Node::group_type_builder(name).with_repetition(Repetition::REPEATED);
+        let entry = entry.with_fields(parquet_fields(field.field_type.children())?).build()?;
+        Ok(group().with_logical_type(Some(logical_type)).with_fields(vec![Arc::new(entry)]).build()?)
+    };
+    let timestamp = |is_utc| Some(LogicalType::timestamp(is_utc, TimeUnit::MICROS));
+    let (physical_type, logical_type) = match field.field_type {
+        Type::Struct(ref members) => return Ok(group().with_fields(parquet_fields(members)?).build()?),
+        Type::List(_) => return repeated("list", LogicalType::List),
+        Type::Map(_) => return repeated("key_value", LogicalType::Map),
+        Type::Boolean => (Physical::BOOLEAN, None),
+        Type::Int => (Physical::INT32, None),
+        Type::Long => (Physical::INT64, None),
+        Type::Float => (Physical::FLOAT, None),
+        Type::Double => (Physical::DOUBLE, None),
+        Type::Decimal { precision, scale } => {
+            let physical_type = match precision {
+                ..=9 => Physical::INT32,
+                10..=18 => Physical::INT64,
+                _ => Physical::FIXED_LEN_BYTE_ARRAY,
+            };
+            (physical_type, Some(LogicalType::decimal(scale.into(), precision.into())))
+        }
+        Type::Date => (Physical::INT32, Some(LogicalType::Date)),
+        Type::Time => (Physical::INT64, Some(LogicalType::time(false, TimeUnit::MICROS))),
+        Type::Timestamp => (Physical::INT64, timestamp(false)),
+        Type::Timestamptz => (Physical::INT64, timestamp(true)),
+        Type::Uuid => (Physical::FIXED_LEN_BYTE_ARRAY, Some(LogicalType::Uuid)),
+        Type::Fixed(_) => (Physical::FIXED_LEN_BYTE_ARRAY, None),
+        Type::Binary => (Physical::BYTE_ARRAY, None),
+        Type::String | Type::Other(_) => (Physical::BYTE_ARRAY, Some(LogicalType::String)),
+    };
+    let mut builder = Node::primitive_type_builder(&field.name, physical_type)
+        .with_id(Some(field.id))
+        .with_repetition(repetition)
+        .with_logical_type(logical_type);
+    match field.field_type {
+        Type::Decimal { precision, scale } => {
             builder = builder.with_precision(precision.into()).with_scale(scale.into());
             if physical_type == Physical::FIXED_LEN_BYTE_ARRAY {
                 builder = builder.with_length(i32::try_from(Type::decimal_bytes(precision)).unwrap_or(16));
             }
         }
-        Ok(Arc::new(builder.build()?))
-    };
-    let fields = fields.iter().map(parquet_field).collect::<Result<_>>()?;
-    Ok(Arc::new(Node::group_type_builder("table").with_fields(fields).build()?))
+        Type::Uuid => builder = builder.with_length(16),
+        Type::Fixed(length) => builder = builder.with_length(length.into()),
+        _ => {}
+    }
+    Ok(builder.build()?)
 }

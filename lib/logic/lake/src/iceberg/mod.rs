@@ -11,8 +11,10 @@
 //! Every file has a unique name and is complete before a snapshot refers to it. What a crash leaves behind is
 //! invisible to readers, and `expire` removes it if its name has the table's mark.
 
+mod assemble;
 mod catalog;
 mod change_set;
+mod column_decoder;
 mod commit;
 mod compact;
 mod convert;
@@ -25,9 +27,13 @@ mod expire;
 mod file_io;
 mod file_name;
 mod history;
+mod hive;
 mod key_index;
 mod layout;
+pub(crate) mod logical_type;
 mod merge;
+mod primitive;
+mod shred;
 mod state;
 mod table;
 mod writer;
