@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use cli::{Answer, Context, Error, Out};
+use iceberg_spec::Type;
 use lake::iceberg::{ScanFile, Table, column_type};
 use lake::{ColumnType, Lake, Topic};
 use process::StopSignal;
@@ -143,7 +144,13 @@ fn topic_record(lake: &Lake, topic: Topic) -> lake::Result<LakeTable> {
 fn iceberg_record(table: &Table, files: &[ScanFile]) -> LakeTable {
     let column = |field: &iceberg_spec::Field| LakeColumn {
         name: field.name.clone(),
-        data_type: column_type(field).map_or_else(|| field.field_type.to_string(), |known| known.to_string()),
+        data_type: match (&field.field_type, column_type(field)) {
+            (Type::Time | Type::Uuid | Type::Fixed(_) | Type::Binary, _) | (_, None) => {
+                field.field_type.to_string()
+            }
+            (nested, _) if nested.is_nested() => nested.to_string(),
+            (_, Some(known)) => known.to_string(),
+        },
     };
     LakeTable {
         table: table.name().to_owned(),

@@ -4,11 +4,11 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use datafusion::arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef, TimeUnit};
+use datafusion::arrow::datatypes::{DataType, FieldRef, Schema, SchemaRef};
 use datafusion::catalog::{Session, TableProvider};
 use datafusion::common::stats::Precision;
 use datafusion::common::tree_node::{Transformed, TransformedResult, TreeNode};
-use datafusion::common::{ColumnStatistics, Result, ScalarValue, Statistics, exec_err};
+use datafusion::common::{ColumnStatistics, Result, ScalarValue, Statistics};
 use datafusion::datasource::TableType;
 use datafusion::datasource::listing::PartitionedFile;
 use datafusion::datasource::physical_plan::parquet::ParquetRowSelection;
@@ -16,23 +16,23 @@ use datafusion::datasource::physical_plan::{FileGroup, FileScanConfigBuilder, Pa
 use datafusion::datasource::source::DataSourceExec;
 use datafusion::execution::object_store::ObjectStoreUrl;
 use datafusion::logical_expr::Expr;
-use datafusion::parquet::arrow::PARQUET_FIELD_ID_META_KEY;
 use datafusion::parquet::arrow::arrow_reader::RowSelection;
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::{CastExpr, Column, Literal as LiteralExpr};
 use datafusion::physical_expr_adapter::{PhysicalExprAdapter, PhysicalExprAdapterFactory};
 use datafusion::physical_plan::ExecutionPlan;
-use iceberg_spec::{Literal, Transform, Type};
-use lake::iceberg::{ScanFile, Table, column_type};
+use iceberg_spec::{Literal, NameMapping, TableMetadata, Type};
+use lake::iceberg::{ScanFile, Table};
 
+use crate::iceberg_types::{Conversion, find_field, table_field};
 use crate::store::LakeObjectStore;
-use crate::table_provider::arrow_field;
 
 /// The current snapshot of an Iceberg table.
 #[derive(Debug)]
 pub(crate) struct IcebergTable {
     schema: SchemaRef,
     columns: Arc<[TableColumn]>,
+    mapping: Arc<NameMapping>,
     files: Vec<PartitionedFile>,
     row_count: usize,
     store_url: ObjectStoreUrl,
@@ -43,10 +43,7 @@ pub(crate) struct IcebergTable {
 struct TableColumn {
     field: FieldRef,
     id: i32,
-    /// Its names in files without field IDs.
-    mapped_names: Vec<String>,
-    /// Whether a file without the column could stand for other values than null.
-    may_be_implicit: bool,
+    field_type: Type,
 }
 
 impl IcebergTable {
@@ -58,10 +55,10 @@ impl IcebergTable {
         store_url: ObjectStoreUrl,
     ) -> Self {
         let metadata = table.metadata();
-        let (mut fields, mut columns) = (Vec::new(), Vec::new());
+        let mut columns = Vec::new();
         for field in &metadata.schema().fields {
             let has_default = field.other.get("initial-default").is_some_and(|value| !value.is_null());
-            let Some(column_type) = column_type(field).filter(|_| !has_default) else {
+            let Some(column) = table_field(field).filter(|_| !has_default) else {
                 let kind = if has_default {
                     "a default value".to_owned()
                 } else {
@@ -74,28 +71,15 @@ impl IcebergTable {
                 ));
                 continue;
             };
-            let mut column = arrow_field(&field.name, column_type);
-            match field.field_type {
-                Type::Timestamp => column.set_data_type(DataType::Timestamp(TimeUnit::Microsecond, None)),
-                Type::Float => column.set_data_type(DataType::Float32),
-                _ => {}
-            }
-            let mut partition_fields = metadata.partition_specs.iter().flat_map(|spec| &spec.fields);
             columns.push(TableColumn {
                 field: Arc::new(column),
                 id: field.id,
-                mapped_names: metadata.mapped_names(field.id),
-                may_be_implicit: partition_fields
-                    .any(|source| source.source_id == field.id && source.transform == Transform::Identity),
+                field_type: field.field_type.clone(),
             });
-            fields.push(field);
         }
         let partitioned_file = |scan: &ScanFile| {
             let path = store.add_iceberg_file(&scan.file.file_path, scan.file.file_size_in_bytes);
-            let column_statistics = fields
-                .iter()
-                .zip(&columns)
-                .map(|(field, column)| column_statistics(scan, field, column.field.data_type()));
+            let column_statistics = columns.iter().map(|column| column_statistics(scan, column, metadata));
             let statistics = Statistics {
                 num_rows: Precision::Inexact(live_row_count(scan)),
                 total_byte_size: Precision::Absent,
@@ -112,6 +96,7 @@ impl IcebergTable {
             files: files.iter().map(partitioned_file).collect(),
             row_count: files.iter().map(live_row_count).sum(),
             columns: columns.into(),
+            mapping: Arc::new(NameMapping::new(metadata)),
             store_url,
         }
     }
@@ -134,25 +119,46 @@ fn live_rows(scan: &ScanFile) -> ParquetRowSelection {
 }
 
 /// Returns a file's bounds for a column. They may be wider than its values, which is safe for skipping.
-fn column_statistics(scan: &ScanFile, field: &iceberg_spec::Field, data_type: &DataType) -> ColumnStatistics {
-    let bound = |bytes: Option<&Vec<u8>>| {
-        Some(match (Literal::from_bytes(bytes?, &field.field_type)?, data_type) {
-            (Literal::Bool(flag), _) => ScalarValue::Boolean(Some(flag)),
-            (Literal::Long(days), DataType::Date32) => ScalarValue::Date32(Some(days.try_into().ok()?)),
-            (Literal::Long(micros), DataType::Timestamp(_, zone)) => {
-                ScalarValue::TimestampMicrosecond(Some(micros), zone.clone())
-            }
-            (Literal::Long(value), _) => ScalarValue::Int64(Some(value)),
-            (Literal::Decimal(value), DataType::Decimal128(precision, scale)) => {
-                ScalarValue::Decimal128(Some(value), *precision, *scale)
-            }
-            (Literal::Text(text), _) => ScalarValue::Utf8View(Some(text)),
-            _ => return None,
-        })
-    };
-    let [min_value, max_value] = [&scan.file.lower_bounds, &scan.file.upper_bounds]
-        .map(|bounds| bound(bounds.get(&field.id)).map_or(Precision::Absent, Precision::Exact));
+fn column_statistics(scan: &ScanFile, column: &TableColumn, metadata: &TableMetadata) -> ColumnStatistics {
+    let to_scalar = |value| scalar(value, column).map_or(Precision::Absent, Precision::Exact);
+    // DataFusion takes a column with one value and no nulls as a constant. That supplies the partition columns
+    // which a file from a Hive table does not store.
+    if let Some(value) = scan.file.identity_value(column.id, metadata) {
+        let value = to_scalar(value.clone());
+        let (min_value, max_value, null_count) = (value.clone(), value, Precision::Exact(0));
+        return ColumnStatistics { min_value, max_value, null_count, ..ColumnStatistics::new_unknown() };
+    }
+    let [min_value, max_value] = [&scan.file.lower_bounds, &scan.file.upper_bounds].map(|bounds| {
+        let bound = bounds.get(&column.id).and_then(|bytes| Literal::from_bytes(bytes, &column.field_type));
+        bound.map_or(Precision::Absent, to_scalar)
+    });
     ColumnStatistics { min_value, max_value, ..ColumnStatistics::new_unknown() }
+}
+
+fn scalar(value: Literal, column: &TableColumn) -> Option<ScalarValue> {
+    Some(match (value, column.field.data_type()) {
+        (Literal::Bool(flag), _) => ScalarValue::Boolean(Some(flag)),
+        (Literal::Long(days), DataType::Date32) => ScalarValue::Date32(Some(days.try_into().ok()?)),
+        (Literal::Long(micros), DataType::Time64(_)) => ScalarValue::Time64Microsecond(Some(micros)),
+        (Literal::Long(micros), DataType::Timestamp(_, zone)) => {
+            ScalarValue::TimestampMicrosecond(Some(micros), zone.clone())
+        }
+        (Literal::Long(value), _) => ScalarValue::Int64(Some(value)),
+        (Literal::Decimal(value), DataType::Decimal128(precision, scale)) => {
+            ScalarValue::Decimal128(Some(value), *precision, *scale)
+        }
+        (Literal::Decimal(_), _) => return None,
+        (Literal::Text(text), _) => ScalarValue::Utf8View(Some(text)),
+        (Literal::Bytes(bytes), DataType::Binary) => ScalarValue::Binary(Some(bytes)),
+        (Literal::Bytes(bytes), float @ (DataType::Float32 | DataType::Float64)) => {
+            let value = bytes[..].try_into().map(|bytes| f32::from_le_bytes(bytes).into());
+            let value = value.or(bytes[..].try_into().map(f64::from_le_bytes)).ok()?;
+            ScalarValue::Float64(Some(value)).cast_to(float).ok()?
+        }
+        (Literal::Bytes(bytes), _) => {
+            return scalar(Literal::from_bytes(&bytes, &column.field_type)?, column);
+        }
+    })
 }
 
 #[async_trait]
@@ -181,6 +187,7 @@ impl TableProvider for IcebergTable {
             )
             .with_expr_adapter(Some(Arc::new(FieldIdAdapter {
                 columns: Arc::clone(&self.columns),
+                mapping: Arc::clone(&self.mapping),
                 file_schema: self.schema(),
             })))
             .with_projection_indices(projection.map(<[usize]>::to_vec))?
@@ -195,12 +202,17 @@ impl TableProvider for IcebergTable {
 #[derive(Debug)]
 struct FieldIdAdapter {
     columns: Arc<[TableColumn]>,
+    mapping: Arc<NameMapping>,
     file_schema: SchemaRef,
 }
 
 impl PhysicalExprAdapterFactory for FieldIdAdapter {
     fn create(&self, _: SchemaRef, file_schema: SchemaRef) -> Result<Arc<dyn PhysicalExprAdapter>> {
-        Ok(Arc::new(Self { columns: Arc::clone(&self.columns), file_schema }))
+        Ok(Arc::new(Self {
+            columns: Arc::clone(&self.columns),
+            mapping: Arc::clone(&self.mapping),
+            file_schema,
+        }))
     }
 }
 
@@ -219,18 +231,19 @@ impl PhysicalExprAdapter for FieldIdAdapter {
 
 impl FieldIdAdapter {
     fn file_column(&self, column: &TableColumn) -> Result<Arc<dyn PhysicalExpr>> {
-        let id_of = |field: &Field| field.metadata().get(PARQUET_FIELD_ID_META_KEY)?.parse::<i32>().ok();
-        let is_match = |field: &FieldRef| {
-            id_of(field).map_or_else(|| column.mapped_names.contains(field.name()), |id| id == column.id)
-        };
         let fields = self.file_schema.fields();
-        let Some(index) = fields.iter().position(is_match) else {
-            if column.may_be_implicit && fields.iter().all(|field| id_of(field).is_none()) {
-                return exec_err!("an imported file lacks its partition column {}", column.field.name());
-            }
+        let Some(index) = find_field(fields, column.id, &self.mapping) else {
             return Ok(Arc::new(LiteralExpr::new(ScalarValue::try_new_null(column.field.data_type())?)));
         };
         let file_column = Arc::new(Column::new(fields[index].name(), index));
+        if column.field_type.is_nested() || column.field_type == Type::Uuid {
+            return Ok(Arc::new(Conversion {
+                input: file_column,
+                field_type: column.field_type.clone(),
+                target: Arc::clone(&column.field),
+                mapping: Arc::clone(&self.mapping),
+            }));
+        }
         if fields[index].data_type() == column.field.data_type() {
             return Ok(file_column);
         }

@@ -64,16 +64,19 @@
 //! # Iceberg
 //! `--lake URL` also finds the Iceberg tables in a folder, and `--catalog` those of Glue or a REST catalog,
 //! whichever engine has written them. A query reads the current snapshot, without its deleted rows. A partition
-//! is no column: a condition on any column skips the files that cannot match. Nested and binary columns are left
-//! out, with a warning. Equality deletes and deletion vectors are refused.
+//! is no column: a condition on any column skips the files that cannot match. A struct's member is `address.city`,
+//! a list's first element `tags[1]`, and a map's value `prices['EUR']`. A UUID is text in lower case. Columns of
+//! the types that format version 3 adds are left out, with a warning. Equality deletes and deletion vectors are
+//! refused.
 //!
 //! ```sh
 //! lake-query --catalog glue --namespace shop --sql "SELECT count(*) FROM orders WHERE ts >= '2026-01-01'"
 //! ```
 //!
 //! # Rows
-//! Numbers keep all their digits. Times are RFC 3339 in UTC. Nested values and JSON columns are JSON. NaN is
-//! null. If two columns have the same name, the second one gets a number. In CSV, null is an empty field, and
+//! Numbers keep all their digits. Times are RFC 3339 in UTC. Nested values and JSON columns are JSON, and bytes
+//! are Base64. NaN is null.
+//! If two columns have the same name, the second one gets a number. In CSV, null is an empty field, and
 //! an empty text is `""`.
 //!
 //! # Athena
@@ -116,6 +119,7 @@ mod athena;
 mod catalog;
 mod engine;
 mod iceberg_table;
+mod iceberg_types;
 mod interner;
 mod lake_args;
 mod output;

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use datafusion::arrow::array::{Array, AsArray, RecordBatch};
+use datafusion::arrow::array::{Array, AsArray, RecordBatch, StructArray};
 use datafusion::arrow::datatypes::{
     DataType, Date32Type, Decimal128Type, Decimal256Type, DecimalType, Float32Type, Float64Type, Int8Type,
     Int16Type, Int32Type, Int64Type, Schema, TimeUnit, TimestampMicrosecondType, TimestampMillisecondType,
@@ -98,19 +98,22 @@ pub(crate) fn for_each(
     for index in 0..batch.num_rows() {
         row.clear();
         for (column, is_json) in batch.columns().iter().zip(&is_json) {
-            row.push(|out| {
-                let start = out.len();
-                match write_value(column, index, out) {
-                    CellKind::Text if *is_json && is_valid_json(&out[start..]) => CellKind::Raw,
-                    cell_kind => cell_kind,
-                }
-            });
+            row.push(|out| write_field(column, *is_json, index, out));
         }
         if !on_row(row)? {
             return Ok(false);
         }
     }
     Ok(true)
+}
+
+/// Appends a value like [`write_value`]. The text of a JSON column is raw.
+fn write_field(array: &dyn Array, is_json: bool, index: usize, out: &mut String) -> CellKind {
+    let start = out.len();
+    match write_value(array, index, out) {
+        CellKind::Text if is_json && is_valid_json(&out[start..]) => CellKind::Raw,
+        cell_kind => cell_kind,
+    }
 }
 
 /// Whether `text` is valid JSON. SQL functions may have changed the values of a JSON column.
@@ -158,6 +161,9 @@ fn write_value(array: &dyn Array, index: usize, out: &mut String) -> CellKind {
         DataType::Utf8 => write_text(array.as_string::<i32>().value(index), out),
         DataType::LargeUtf8 => write_text(array.as_string::<i64>().value(index), out),
         DataType::Utf8View => write_text(array.as_string_view().value(index), out),
+        DataType::Binary => write_bytes(array.as_binary::<i32>().value(index), out),
+        DataType::LargeBinary => write_bytes(array.as_binary::<i64>().value(index), out),
+        DataType::BinaryView => write_bytes(array.as_binary_view().value(index), out),
         DataType::Date32 => {
             let start = out.len();
             time::write_rfc3339(
@@ -190,17 +196,8 @@ fn write_value(array: &dyn Array, index: usize, out: &mut String) -> CellKind {
         }
         DataType::List(_) => write_list(&array.as_list::<i32>().value(index), out),
         DataType::LargeList(_) => write_list(&array.as_list::<i64>().value(index), out),
-        DataType::Struct(fields) => {
-            let struct_array = array.as_struct();
-            for (position, (field, column)) in fields.iter().zip(struct_array.columns()).enumerate() {
-                out.push(if position == 0 { '{' } else { ',' });
-                write_json_string(field.name(), out);
-                out.push(':');
-                write_nested(column, index, out);
-            }
-            out.push('}');
-            CellKind::Raw
-        }
+        DataType::Struct(_) => write_struct(array.as_struct(), index, out),
+        DataType::Map(..) => write_map(&array.as_map().value(index), out),
         _ => {
             let start = out.len();
             let formatter = ArrayFormatter::try_new(array, &FormatOptions::default());
@@ -216,6 +213,11 @@ fn write_value(array: &dyn Array, index: usize, out: &mut String) -> CellKind {
 
 fn write_text(text: &str, out: &mut String) -> CellKind {
     out.push_str(text);
+    CellKind::Text
+}
+
+fn write_bytes(bytes: &[u8], out: &mut String) -> CellKind {
+    data_encoding::BASE64.encode_append(bytes, out);
     CellKind::Text
 }
 
@@ -248,16 +250,44 @@ fn write_list(values: &dyn Array, out: &mut String) -> CellKind {
         if index > 0 {
             out.push(',');
         }
-        write_nested(values, index, out);
+        write_nested(values, false, index, out);
     }
     out.push(']');
     CellKind::Raw
 }
 
-/// Writes an element of a list or a field of a struct as JSON.
-fn write_nested(values: &dyn Array, index: usize, out: &mut String) {
+fn write_struct(array: &StructArray, index: usize, out: &mut String) -> CellKind {
+    for (position, (field, column)) in array.fields().iter().zip(array.columns()).enumerate() {
+        out.push(if position == 0 { '{' } else { ',' });
+        write_json_string(field.name(), out);
+        out.push(':');
+        write_nested(column, field.metadata().contains_key(JSON_METADATA_KEY), index, out);
+    }
+    out.push('}');
+    CellKind::Raw
+}
+
+/// Writes the entries of a map as an object, whose keys are strings.
+fn write_map(entries: &StructArray, out: &mut String) -> CellKind {
+    out.push('{');
+    for index in 0..entries.len() {
+        if index > 0 {
+            out.push(',');
+        }
+        let mut key = String::new();
+        write_value(entries.column(0), index, &mut key);
+        write_json_string(&key, out);
+        out.push(':');
+        write_nested(entries.column(1), false, index, out);
+    }
+    out.push('}');
+    CellKind::Raw
+}
+
+/// Writes a part of a nested value as JSON.
+fn write_nested(values: &dyn Array, is_json: bool, index: usize, out: &mut String) {
     let start = out.len();
-    match write_value(values, index, out) {
+    match write_field(values, is_json, index, out) {
         CellKind::Null => out.push_str("null"),
         CellKind::Raw => {}
         CellKind::Text => {
@@ -278,7 +308,7 @@ mod tests {
 
     use datafusion::arrow::array::{
         ArrayRef, Date64Array, Decimal128Array, Float64Array, Int64Array, ListArray, StringArray,
-        StructArray, TimestampNanosecondArray, UInt64Array,
+        TimestampNanosecondArray, UInt64Array,
     };
     use datafusion::arrow::datatypes::Field;
 
