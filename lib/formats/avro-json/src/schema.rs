@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use serde_json::Value as Json;
-use typed_json::{ColumnType, Columns};
+use typed_json::{ColumnType, Columns, Expansion};
 
 use crate::MAX_DEPTH;
 
@@ -77,9 +77,17 @@ pub(crate) enum BytesMeaning {
 pub(crate) enum StringMeaning {
     Plain,
     Json,
+    Uuid,
     Timestamp,
     /// ISO 8601 with a `Z`, although the column has no zone.
-    Zoneless(ColumnType),
+    Zoneless(Temporal),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Temporal {
+    Date,
+    Time,
+    Timestamp,
 }
 
 #[derive(Clone, Debug)]
@@ -141,7 +149,9 @@ impl Schema {
             Some(Type::Record(row)) if is_envelope => row,
             _ => root,
         };
-        row.fields.iter().map(|field| (field.name.clone(), self.column_type(field.type_id))).collect()
+        let column =
+            |field: &Field| (field.name.clone(), self.column_type(field.type_id, &mut Expansion::default()));
+        row.fields.iter().map(column).collect()
     }
 
     /// Returns the other branch of a union with null, or else the type itself.
@@ -152,11 +162,14 @@ impl Schema {
         others.next().filter(|_| others.next().is_none()).unwrap_or(&self.types[id])
     }
 
-    fn column_type(&self, id: TypeId) -> ColumnType {
+    fn column_type(&self, id: TypeId, expansion: &mut Expansion<*const Record>) -> ColumnType {
         match self.without_null(id) {
             Type::Boolean => ColumnType::Bool,
             Type::Integer { meaning: IntegerMeaning::Plain, .. } => ColumnType::Int,
-            Type::Integer { meaning: IntegerMeaning::Date, .. } => ColumnType::Date,
+            Type::Integer { meaning: IntegerMeaning::Date, .. }
+            | Type::String(StringMeaning::Zoneless(Temporal::Date)) => ColumnType::Date,
+            Type::Integer { meaning: IntegerMeaning::Timestamp { is_utc: false, .. }, .. }
+            | Type::String(StringMeaning::Zoneless(Temporal::Timestamp)) => ColumnType::LocalTimestamp,
             Type::Integer { meaning: IntegerMeaning::Timestamp { .. }, .. }
             | Type::String(StringMeaning::Timestamp) => ColumnType::Timestamp,
             Type::Float | Type::Double => ColumnType::Double,
@@ -166,11 +179,21 @@ impl Schema {
             Type::Bytes { meaning: BytesMeaning::BigDecimal, .. } | Type::VariableDecimal => {
                 ColumnType::UnboundedDecimal
             }
-            Type::String(StringMeaning::Zoneless(column_type)) => *column_type,
+            Type::Bytes { meaning: BytesMeaning::Uuid, .. } | Type::String(StringMeaning::Uuid) => {
+                ColumnType::Uuid
+            }
             Type::Integer { .. }
             | Type::Bytes { .. }
-            | Type::String(StringMeaning::Plain)
+            | Type::String(StringMeaning::Plain | StringMeaning::Zoneless(Temporal::Time))
             | Type::Enum(_) => ColumnType::Text,
+            Type::Array(items) => ColumnType::List(Box::new(self.column_type(*items, expansion))),
+            Type::Map(values) => {
+                ColumnType::Map(Box::new([ColumnType::Text, self.column_type(*values, expansion)]))
+            }
+            Type::Record(record) => expansion.expand(record, |expansion| {
+                let member = |field: &Field| (field.name.clone(), self.column_type(field.type_id, expansion));
+                record.fields.iter().map(member).collect()
+            }),
             _ => ColumnType::Json,
         }
     }
@@ -339,10 +362,11 @@ fn bytes_meaning(json: &Json, size: Option<usize>) -> BytesMeaning {
 fn string_meaning(json: &Json) -> StringMeaning {
     match logical_type(json) {
         "Json" => StringMeaning::Json,
+        "uuid" | "Uuid" => StringMeaning::Uuid,
         "ZonedTimestamp" => StringMeaning::Timestamp,
-        "IsoDate" => StringMeaning::Zoneless(ColumnType::Date),
-        "IsoTime" => StringMeaning::Zoneless(ColumnType::Text),
-        "IsoTimestamp" => StringMeaning::Zoneless(ColumnType::Timestamp),
+        "IsoDate" => StringMeaning::Zoneless(Temporal::Date),
+        "IsoTime" => StringMeaning::Zoneless(Temporal::Time),
+        "IsoTimestamp" => StringMeaning::Zoneless(Temporal::Timestamp),
         _ => StringMeaning::Plain,
     }
 }

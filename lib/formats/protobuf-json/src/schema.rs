@@ -2,9 +2,9 @@
 
 use std::collections::HashMap;
 
-use prost_reflect::{FileDescriptor, Kind, MessageDescriptor};
+use prost_reflect::{FieldDescriptor, FileDescriptor, Kind, MessageDescriptor};
 use protox::file::{File, FileResolver, GoogleFileResolver};
-use typed_json::{ColumnType, Columns};
+use typed_json::{ColumnType, Columns, Expansion};
 
 use crate::builtin;
 use crate::well_known::WellKnown;
@@ -118,28 +118,39 @@ impl MessageType {
             Some(Kind::Message(row)) if is_envelope => row,
             _ => self.0.clone(),
         };
-        let column = |field: prost_reflect::FieldDescriptor| {
-            (
-                field.name().to_owned(),
-                if field.is_list() { ColumnType::Json } else { column_type(&field.kind()) },
-            )
-        };
-        row.fields().map(column).collect()
+        row.fields().map(|field| column(&field, &mut Expansion::default())).collect()
     }
 }
 
-fn column_type(kind: &Kind) -> ColumnType {
+fn column(field: &FieldDescriptor, expansion: &mut Expansion<MessageDescriptor>) -> (String, ColumnType) {
+    let value_type = column_type(&field.kind(), expansion);
+    (
+        field.name().to_owned(),
+        if field.is_list() { ColumnType::List(Box::new(value_type)) } else { value_type },
+    )
+}
+
+fn column_type(kind: &Kind, expansion: &mut Expansion<MessageDescriptor>) -> ColumnType {
     match kind {
         Kind::Bool => ColumnType::Bool,
         Kind::Float | Kind::Double => ColumnType::Double,
         Kind::Uint64 | Kind::Fixed64 => ColumnType::UNSIGNED_64,
         Kind::String | Kind::Bytes | Kind::Enum(_) => ColumnType::Text,
         Kind::Message(message) => match (WellKnown::of(message), message.get_field(1)) {
-            (Some(WellKnown::Wrapper), Some(value)) => column_type(&value.kind()),
+            (Some(WellKnown::Wrapper), Some(value)) if value.kind().as_message().is_none() => {
+                column_type(&value.kind(), expansion)
+            }
             (Some(WellKnown::Timestamp), _) => ColumnType::Timestamp,
             (Some(WellKnown::Date), _) => ColumnType::Date,
             (Some(WellKnown::Decimal), _) => ColumnType::UnboundedDecimal,
             (Some(WellKnown::Duration | WellKnown::TimeOfDay), _) => ColumnType::Text,
+            (None, _) if message.is_map_entry() => {
+                let pair = [message.map_entry_key_field(), message.map_entry_value_field()];
+                ColumnType::Map(Box::new(pair.map(|field| column_type(&field.kind(), expansion))))
+            }
+            (None, _) => expansion.expand(message.clone(), |expansion| {
+                message.fields().map(|field| column(&field, expansion)).collect()
+            }),
             _ => ColumnType::Json,
         },
         _ => ColumnType::Int,

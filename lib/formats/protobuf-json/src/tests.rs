@@ -65,6 +65,15 @@ fn well_known_types_are_plain_values() {
     assert_eq!(decode(&order, &encode(&order, json).unwrap()), json);
     let types: Vec<String> = order.columns().iter().map(|(_, column_type)| column_type.to_string()).collect();
     assert_eq!(types.join(" "), "json json timestamp string int json date decimal string string");
+    let logical_types: Vec<_> = order
+        .columns()
+        .iter()
+        .filter_map(|(_, column_type)| Some(column_type.logical_type()?.to_string()))
+        .collect();
+    assert_eq!(
+        logical_types,
+        [r#"{"map":["int","string"]}"#, r#"{"struct":{"ids":{"list":"decimal(20,0)"}}}"#]
+    );
 }
 
 #[test]

@@ -9,6 +9,8 @@ pub mod write;
 
 use std::fmt;
 
+use serde_json::{Map, Value, json};
+
 /// The number of nanoseconds in a second.
 pub const NANOS_PER_SECOND: i128 = 1_000_000_000;
 
@@ -18,8 +20,9 @@ pub const NANOS_PER_DAY: i128 = 86_400 * NANOS_PER_SECOND;
 /// The maximum number of digits of a decimal, which keeps the conversion between bases fast.
 pub const MAX_DECIMAL_DIGITS: usize = 4096;
 
-/// The type of a column. It is displayed as in `lake-sink --row-schema`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// The type of a column. It is displayed as in `lake-sink --row-schema`, which has no words for the types from
+/// `Uuid` on: see [`ColumnType::logical_type`].
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ColumnType {
     /// `true` or `false`.
     Bool,
@@ -39,6 +42,16 @@ pub enum ColumnType {
     Date,
     /// Any JSON value.
     Json,
+    /// A universally unique identifier.
+    Uuid,
+    /// A date with a time of day, without a zone.
+    LocalTimestamp,
+    /// A list of values of this type.
+    List(Box<ColumnType>),
+    /// A map with these types of keys and values.
+    Map(Box<[ColumnType; 2]>),
+    /// Named members.
+    Struct(Columns),
 }
 
 impl ColumnType {
@@ -52,6 +65,55 @@ impl ColumnType {
             _ => Self::UnboundedDecimal,
         }
     }
+
+    /// Returns the type as `logical_types` of `BAREPLANE_COLUMNS` has it, unless its displayed word says the same.
+    pub fn logical_type(&self) -> Option<Value> {
+        let to_json = |inner: &Self| inner.logical_type().unwrap_or_else(|| inner.to_string().into());
+        Some(match self {
+            Self::Uuid => "uuid".into(),
+            Self::LocalTimestamp => "local-timestamp".into(),
+            Self::List(element) => json!({"list": to_json(element)}),
+            Self::Map(pair) => json!({"map": [to_json(&pair[0]), to_json(&pair[1])]}),
+            Self::Struct(members) => {
+                let members = members.iter().map(|(name, member)| (name.clone(), to_json(member)));
+                json!({"struct": members.collect::<Map<_, _>>()})
+            }
+            _ => return None,
+        })
+    }
+}
+
+/// Limits how far the named types of a schema, which may contain themselves, are expanded into one column's type.
+#[derive(Debug)]
+pub struct Expansion<Id> {
+    ancestors: Vec<Id>,
+    struct_count: usize,
+}
+
+impl<Id> Default for Expansion<Id> {
+    fn default() -> Self {
+        Self { ancestors: Vec::new(), struct_count: 0 }
+    }
+}
+
+impl<Id: PartialEq> Expansion<Id> {
+    const MAX_DEPTH: usize = 16;
+    const MAX_STRUCTS: usize = 256;
+
+    /// Returns the struct of `members` for the named type `id`, or JSON if that is recursive or too large.
+    pub fn expand(&mut self, id: Id, members: impl FnOnce(&mut Self) -> Columns) -> ColumnType {
+        if self.ancestors.contains(&id)
+            || self.ancestors.len() == Self::MAX_DEPTH
+            || self.struct_count == Self::MAX_STRUCTS
+        {
+            return ColumnType::Json;
+        }
+        self.struct_count += 1;
+        self.ancestors.push(id);
+        let members = members(self);
+        self.ancestors.pop();
+        ColumnType::Struct(members)
+    }
 }
 
 impl fmt::Display for ColumnType {
@@ -62,10 +124,10 @@ impl fmt::Display for ColumnType {
             Self::Double => "double",
             Self::Decimal(precision, scale) => return write!(f, "decimal({precision},{scale})"),
             Self::UnboundedDecimal => "decimal",
-            Self::Text => "string",
-            Self::Timestamp => "timestamp",
+            Self::Text | Self::Uuid => "string",
+            Self::Timestamp | Self::LocalTimestamp => "timestamp",
             Self::Date => "date",
-            Self::Json => "json",
+            Self::Json | Self::List(_) | Self::Map(_) | Self::Struct(_) => "json",
         })
     }
 }

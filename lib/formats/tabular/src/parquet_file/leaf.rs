@@ -71,6 +71,8 @@ impl Meaning {
                 ColumnType::decimal(primitive.get_precision().into(), scale.into())
             }
             (Self::Date, _) => ColumnType::Date,
+            (Self::Uuid, _) => ColumnType::Uuid,
+            (Self::Timestamp { is_utc: false, .. }, _) => ColumnType::LocalTimestamp,
             (Self::Timestamp { .. }, _) | (_, PhysicalType::INT96) => ColumnType::Timestamp,
             (Self::Json, _) => ColumnType::Json,
             (Self::Unsigned, PhysicalType::INT64) => ColumnType::UNSIGNED_64,

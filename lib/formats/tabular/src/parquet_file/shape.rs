@@ -138,14 +138,23 @@ impl Node {
         if root.leaves.is_empty() { Err(Error::new("the Parquet file has no columns")) } else { Ok(root) }
     }
 
-    /// Returns the members of the root with their types.
+    /// Returns the members of a struct with their types.
     pub(super) fn columns(&self) -> Columns {
         let Shape::Struct(members) = &self.shape else { return Vec::new() };
-        let column = |member: &Member| match member.node.shape {
-            Shape::Primitive(column_type) => (member.name.clone(), column_type),
-            _ => (member.name.clone(), ColumnType::Json),
-        };
-        members.iter().map(column).collect()
+        members.iter().map(|member| (member.name.clone(), member.node.column_type())).collect()
+    }
+
+    fn column_type(&self) -> ColumnType {
+        match &self.shape {
+            Shape::Primitive(column_type) => column_type.clone(),
+            Shape::Struct(_) => ColumnType::Struct(self.columns()),
+            Shape::Repeated { entry, .. } => match &**entry {
+                Entry::Element(element) => ColumnType::List(Box::new(element.column_type())),
+                Entry::Pair(key, value) => {
+                    ColumnType::Map(Box::new([key.column_type(), value.column_type()]))
+                }
+            },
+        }
     }
 
     /// Appends the next value. Returns `None` if the columns contradict each other or their types.
