@@ -23,9 +23,10 @@ lite "CREATE TABLE kinds(id INTEGER PRIMARY KEY, a NUMERIC, b BOOLEAN, c DATETIM
 pg "CREATE DOMAIN price AS numeric(7,2); CREATE TABLE kinds(id bigint PRIMARY KEY, a numeric, b bool, c timestamptz, d bytea, e price, f real, g int[], h date, i numeric(2,-3))"
 my "CREATE TABLE kinds(id int PRIMARY KEY, a decimal(65,2), b bit(1), c datetime(3), d blob, e bigint unsigned, f float, g json, h date, i time)"
 declare -A OWN_TYPES=([lite]='{b: "bool"}' [pg]='{b: "bool", e: "decimal(7,2)", i: "decimal(5,0)"}' [my]='{b: "int", e: "decimal(20,0)", i: "string"}')
+declare -A LOGICAL=([lite]='{}' [pg]='{logical_types: {g: {list: "int"}}}' [my]='{logical_types: {c: "local-timestamp"}}')
 for kind in lite pg my; do
   expect 0 extract --table kinds --describe
-  assert_records '. == [{key: ["id"], columns: ({id: "int", a: "decimal", c: "timestamp", d: "string", f: "double", g: "json", h: "date"} + '"${OWN_TYPES[$kind]})}]"
+  assert_records '. == [{key: ["id"], columns: ({id: "int", a: "decimal", c: "timestamp", d: "string", f: "double", g: "json", h: "date"} + '"${OWN_TYPES[$kind]})} + ${LOGICAL[$kind]}]"
   expect 0 extract --table kinds --columns a --describe
   assert_records '. == [{columns: {a: "decimal"}, key: []}]'
 done

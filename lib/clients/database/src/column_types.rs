@@ -1,9 +1,37 @@
 //! Builds the description of a table's columns that sinks read.
 
+use serde_json::{Value, json};
 use streaming_records::SourceColumns;
 
 /// The largest precision of a decimal in Parquet readers and warehouses.
 const MAX_DECIMAL_DIGITS: i32 = 38;
+
+/// The type in which a sink can store a column, as [`SourceColumns`] names it.
+pub(crate) struct SinkType {
+    name: String,
+    logical_type: Option<Value>,
+}
+
+impl SinkType {
+    pub(crate) fn uuid() -> Self {
+        Self { name: "string".to_owned(), logical_type: Some("uuid".into()) }
+    }
+
+    pub(crate) fn local_timestamp() -> Self {
+        Self { name: "timestamp".to_owned(), logical_type: Some("local-timestamp".into()) }
+    }
+
+    pub(crate) fn list(element: Self) -> Self {
+        let element = element.logical_type.unwrap_or(element.name.into());
+        Self { name: "json".to_owned(), logical_type: Some(json!({"list": element})) }
+    }
+}
+
+impl From<String> for SinkType {
+    fn from(name: String) -> Self {
+        Self { name, logical_type: None }
+    }
+}
 
 /// Returns the type that holds an SQL `decimal(precision, scale)`. PostgreSQL allows a scale below zero or above
 /// the precision.
@@ -31,15 +59,16 @@ pub(crate) fn declared_decimal(sql_type: &str) -> String {
 
 /// Describes the selected columns, each with its type if it has one. The key counts only if all of it is selected.
 pub(crate) fn describe<'a>(
-    columns: impl IntoIterator<Item = (&'a String, Option<String>)>,
+    columns: impl IntoIterator<Item = (&'a String, Option<impl Into<SinkType>>)>,
     key: &[String],
 ) -> SourceColumns {
     let columns: Vec<_> = columns.into_iter().collect();
     let has_key = key.iter().all(|name| columns.iter().any(|(column, _)| *column == name));
-    SourceColumns {
-        columns: columns.into_iter().filter_map(|(name, kind)| Some((name.clone(), kind?))).collect(),
-        key: if has_key { key.to_vec() } else { Vec::new() },
-    }
+    let columns = columns.into_iter().filter_map(|(column, sink_type)| {
+        let SinkType { name, logical_type } = sink_type?.into();
+        Some((column.clone(), name, logical_type))
+    });
+    SourceColumns { key: if has_key { key.to_vec() } else { Vec::new() }, ..SourceColumns::new(columns) }
 }
 
 #[cfg(test)]

@@ -83,8 +83,10 @@ impl Rows {
     /// after the first read. JSON has none, and CSV none for its numbers.
     pub fn columns(&self) -> Option<SourceColumns> {
         let columns =
-            self.reader.columns().iter().map(|(name, column_type)| (name.clone(), column_type.to_string()));
-        self.is_converted().then(|| SourceColumns { columns: columns.collect(), key: Vec::new() })
+            self.reader.columns().iter().map(|(name, column_type)| {
+                (name.clone(), column_type.to_string(), column_type.logical_type())
+            });
+        self.is_converted().then(|| SourceColumns::new(columns))
     }
 
     /// Returns whether the input is in another format than JSON. This is known after the first read.

@@ -39,6 +39,9 @@ pub const NEEDS_REGISTRY: &str = "not JSON but a value of a schema registry; use
 
 /// Returns the columns of the value that was decoded last; for Debezium's envelope, those of its rows.
 pub fn columns(decoder: &Decoder) -> Option<SourceColumns> {
-    let columns = decoder.columns()?.into_iter().map(|(name, column_type)| (name, column_type.to_string()));
-    Some(SourceColumns { columns: columns.collect(), key: Vec::new() })
+    let columns = decoder
+        .columns()?
+        .into_iter()
+        .map(|(name, column_type)| (name, column_type.to_string(), column_type.logical_type()));
+    Some(SourceColumns::new(columns))
 }

@@ -17,11 +17,26 @@ pub struct SourceColumns {
     /// The columns that identify a row; empty if the rows do not contain a key.
     #[serde(default)]
     pub key: Vec<String>,
+    /// Finer types of some columns, for a sink that has them. Such a type is `"uuid"`, `"local-timestamp"` for a
+    /// timestamp without a zone, `{"list":TYPE}`, `{"map":[KEY,VALUE]}` or `{"struct":{NAME:TYPE}}`, whose inner
+    /// types may also be those of `columns`.
+    #[serde(default, skip_serializing_if = "Map::is_empty")]
+    pub logical_types: Map<String, Value>,
 }
 
 impl SourceColumns {
     /// The environment variable that holds the columns as JSON.
     pub const VARIABLE: &'static str = "BAREPLANE_COLUMNS";
+
+    /// Describes columns without a key, each by its name, its type and perhaps a logical type.
+    pub fn new(columns: impl IntoIterator<Item = (String, String, Option<Value>)>) -> Self {
+        let mut described = Self::default();
+        for (name, column_type, logical_type) in columns {
+            described.logical_types.extend(logical_type.map(|logical_type| (name.clone(), logical_type)));
+            described.columns.push((name, column_type));
+        }
+        described
+    }
 
     /// Parses the value of [`Self::VARIABLE`].
     ///

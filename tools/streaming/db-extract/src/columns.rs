@@ -1,5 +1,7 @@
 //! Passes the table's column types on: to the commands of `--into`, and by `--describe`.
 
+use std::collections::HashSet;
+
 use batch_spool::Spool;
 use cli::{Answer, Context, Out};
 use database::{ReadOptions, Reader, WaitPolicy};
@@ -36,6 +38,8 @@ fn to_variable(columns: &SourceColumns) -> serde_json::Result<(String, usize)> {
             return Ok((value, kept.columns.len()));
         }
         kept.columns.truncate(kept.columns.len() * MAX_VARIABLE_BYTES / value.len());
+        let names: HashSet<_> = kept.columns.iter().map(|(name, _)| name).collect();
+        kept.logical_types.retain(|name, _| names.contains(name));
     }
 }
 
@@ -71,7 +75,7 @@ mod tests {
     fn the_widest_table_keeps_its_key_and_its_first_columns() {
         let columns =
             (0..4096).map(|number| (format!("{number:ü>60}"), "decimal(38,10)".to_owned())).collect();
-        let wide = SourceColumns { columns, key: vec!["id".into()] };
+        let wide = SourceColumns { columns, key: vec!["id".into()], ..SourceColumns::default() };
         let (value, count) = to_variable(&wide).unwrap();
         assert!((90 << 10..=MAX_VARIABLE_BYTES).contains(&value.len()), "{} bytes", value.len());
         let parsed = SourceColumns::parse(&value).unwrap();

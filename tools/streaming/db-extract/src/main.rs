@@ -183,6 +183,9 @@
 //! {"id":"int","amount":"decimal(8,2)","reason":"string"}
 //! ```
 //!
+//! Arrays, UUIDs and timestamps without a zone are also in `logical_types`, which Iceberg tables use, as in
+//! `{"tags":{"list":"string"},"id":"uuid","at":"local-timestamp"}`.
+//!
 //! The second form is for `lake-sink --row-schema`. There, a decimal without a limit of at most 38 digits is
 //! `decimal(38,18)`, and a column without a type is `json`.
 //!

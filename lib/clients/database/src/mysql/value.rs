@@ -8,7 +8,8 @@ use mysql_async::binlog::jsonb::{JsonContainer, JsonDom, JsonNumber, JsonScalar}
 use mysql_async::binlog::value::BinlogValue;
 use mysql_async::consts::ColumnType;
 
-use crate::{Error, Result, column_types, json, time};
+use crate::column_types::{self, SinkType};
+use crate::{Error, Result, json, time};
 
 /// A column type, as far as it determines the JSON encoding.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -103,7 +104,7 @@ impl Column {
     }
 
     /// Returns the name, and the type in which a sink can store the values.
-    pub(crate) fn sink_column(&self) -> (&String, Option<String>) {
+    pub(crate) fn sink_column(&self) -> (&String, Option<SinkType>) {
         let sink_type = match self.value_type {
             ValueType::Decimal => &column_types::declared_decimal(&self.sql_type),
             ValueType::Int { bits: 64, unsigned: true } => "decimal(20,0)",
@@ -111,11 +112,13 @@ impl Column {
             ValueType::Int { .. } | ValueType::Bit | ValueType::Year => "int",
             ValueType::Float | ValueType::Double => "double",
             ValueType::Date => "date",
-            ValueType::DateTime(_) | ValueType::Timestamp(_) => "timestamp",
+            ValueType::DateTime(_) => return (&self.name, Some(SinkType::local_timestamp())),
+            _ if self.sql_type == "uuid" => return (&self.name, Some(SinkType::uuid())),
+            ValueType::Timestamp(_) => "timestamp",
             ValueType::Json => "json",
             _ => "string",
         };
-        (&self.name, Some(sink_type.to_owned()))
+        (&self.name, Some(sink_type.to_owned().into()))
     }
 }
 

@@ -2,7 +2,8 @@
 
 use std::collections::HashMap;
 
-use crate::{column_types, json};
+use crate::column_types::{self, SinkType};
+use crate::json;
 
 /// The JSON encoding of a PostgreSQL type.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,7 +59,7 @@ impl TypeCatalog {
     }
 
     /// Returns the type in which a sink can store the values.
-    pub(super) fn sink_type(&self, oid: u32, modifier: i32) -> String {
+    pub(super) fn sink_type(&self, oid: u32, modifier: i32) -> SinkType {
         if let Some((base, modifier)) = self.base_types.get(&oid).filter(|(base, _)| *base != oid) {
             return self.sink_type(*base, *modifier);
         }
@@ -70,13 +71,19 @@ impl TypeCatalog {
             (1700, _) => "decimal",
             (700 | 701, _) => "double",
             (1082, _) => "date",
+            (1114, _) => return SinkType::local_timestamp(),
+            (2950, _) => return SinkType::uuid(),
+            // The values of `int2vector` and `oidvector` are not written as arrays.
+            (22 | 30, _) | (_, JsonType::Json) => "json",
+            (_, JsonType::Array(_)) => {
+                return SinkType::list(self.sink_type(self.element_types[&oid], modifier));
+            }
             (_, JsonType::Number) => "int",
             (_, JsonType::Bool) => "bool",
             (_, JsonType::Time) => "timestamp",
-            (_, JsonType::Json | JsonType::Array(_)) => "json",
             (_, JsonType::Bytes | JsonType::Text) => "string",
         };
-        sink_type.to_owned()
+        sink_type.to_owned().into()
     }
 
     pub(crate) fn json_type(&self, oid: u32) -> JsonType {

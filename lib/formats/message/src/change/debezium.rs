@@ -7,7 +7,7 @@ use std::fmt::Write;
 
 use data_encoding::BASE64;
 use ndjson::Value;
-use serde_json::Value as Json;
+use serde_json::{Value as Json, json};
 use values::time::civil_from_days;
 
 use super::{ObjectFields, json_text};
@@ -80,14 +80,48 @@ pub(super) enum Encoding {
 /// Returns the name, type word and encoding of each column, from the Kafka Connect schema of an envelope or a row.
 pub(super) fn parse_columns(schema: &str, is_envelope: bool) -> Vec<(String, String, Encoding)> {
     let schema: Json = serde_json::from_str(schema).unwrap_or_default();
-    let mut envelope_fields = schema["fields"].as_array().into_iter().flatten();
-    let row = envelope_fields.find(|field| field["field"] == "after" || field["field"] == "before");
-    let row = if is_envelope { row } else { Some(&schema) };
     let column = |field: &Json| {
         let (type_word, encoding) = parse_type(field);
         Some((field["field"].as_str()?.to_owned(), type_word, encoding))
     };
-    row.and_then(|row| row["fields"].as_array()).into_iter().flatten().filter_map(column).collect()
+    row_fields(&schema, is_envelope).filter_map(column).collect()
+}
+
+/// Returns the columns that have an entry in `logical_types` of `BAREPLANE_COLUMNS`, each with that entry.
+pub(super) fn parse_logical_types(schema: &str, is_envelope: bool) -> Vec<(String, Json)> {
+    let schema: Json = serde_json::from_str(schema).unwrap_or_default();
+    let column = |field: &Json| Some((field["field"].as_str()?.to_owned(), logical_type(field)?));
+    row_fields(&schema, is_envelope).filter_map(column).collect()
+}
+
+fn row_fields(schema: &Json, is_envelope: bool) -> impl Iterator<Item = &Json> {
+    let mut envelope_fields = schema["fields"].as_array().into_iter().flatten();
+    let row = envelope_fields.find(|field| field["field"] == "after" || field["field"] == "before");
+    let row = if is_envelope { row } else { Some(schema) };
+    row.and_then(|row| row["fields"].as_array()).into_iter().flatten()
+}
+
+fn logical_type(field: &Json) -> Option<Json> {
+    let inner = |field: &Json| logical_type(field).unwrap_or_else(|| parse_type(field).0.into());
+    // The values inside a struct or a map are not converted.
+    let plain = |field: &Json| parse_type(field).1.is_plain().then(|| inner(field));
+    let member = |member: &Json| Some((member["field"].as_str()?.to_owned(), plain(member)?));
+    let name = field["name"].as_str().unwrap_or_default();
+    Some(match (name.strip_prefix("io.debezium.").unwrap_or_default(), field["type"].as_str()?) {
+        ("data.Uuid", _) => "uuid".into(),
+        ("time.Timestamp" | "time.MicroTimestamp" | "time.NanoTimestamp" | "time.IsoTimestamp", _) => {
+            "local-timestamp".into()
+        }
+        (_, "array") => json!({"list": inner(&field["items"])}),
+        // With other keys, the converter writes a list of pairs.
+        (_, "map") if field["keys"]["type"] == "string" => {
+            json!({"map": ["string", plain(&field["values"])?]})
+        }
+        (_, "struct") if parse_type(field).1.is_plain() => {
+            json!({"struct": field["fields"].as_array()?.iter().map(member).collect::<Option<serde_json::Map<_, _>>>()?})
+        }
+        _ => return None,
+    })
 }
 
 /// Returns the encoding of each column, from the Kafka Connect schema of a message key.
@@ -159,6 +193,13 @@ fn parse_type(field: &Json) -> (String, Encoding) {
 }
 
 impl Encoding {
+    fn is_plain(&self) -> bool {
+        match self {
+            Self::Array(items) => items.is_plain(),
+            other => *other == Self::Plain,
+        }
+    }
+
     /// Appends a value in db-extract's form. Returns `None` if the value is not of this encoding.
     pub(super) fn write(&self, value: Value, out: &mut String) -> Option<()> {
         match (self, value) {

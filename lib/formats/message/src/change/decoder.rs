@@ -85,6 +85,7 @@ pub struct Decoder {
     /// The last schema, which usually repeats in each record, and what was read from it.
     schema: String,
     column_types: Vec<(String, String)>,
+    logical_types: Vec<(String, serde_json::Value)>,
     encodings: HashMap<String, Encoding>,
     last_table: String,
     /// The old row and the position of Debezium's last delete, which may be the first half of a key change.
@@ -189,6 +190,11 @@ impl Decoder {
     /// `double`, `decimal(P,S)`, `decimal`, `string`, `timestamp`, `date` and `json`.
     pub fn column_types(&self) -> &[(String, String)] {
         &self.column_types
+    }
+
+    /// Returns the finer types of some of those columns, as `logical_types` of `BAREPLANE_COLUMNS` has them.
+    pub fn logical_types(&self) -> &[(String, serde_json::Value)] {
+        &self.logical_types
     }
 
     fn decode_value<'a>(
@@ -299,6 +305,7 @@ impl Decoder {
             (self.column_types, self.encodings) = columns
                 .map(|(name, type_word, encoding)| ((name.clone(), type_word), (name, encoding)))
                 .unzip();
+            self.logical_types = debezium::parse_logical_types(schema, is_envelope);
             schema.clone_into(&mut self.schema);
         }
     }

@@ -60,7 +60,7 @@ fn copy_rows(loader: &mut IcebergLoader, lake: &Lake, topic: &Topic, context: &s
     let empty_columns = topic.schema.empty_columns();
     let columns = topic.schema.columns().iter().filter(|column| !empty_columns.contains(&column.name));
     let columns = columns.map(|column| (column.name.clone(), column.data_type.to_string())).collect();
-    loader.run().declare_columns(&topic.name, &SourceColumns { columns, key: Vec::new() });
+    loader.run().declare_columns(&topic.name, &SourceColumns { columns, ..SourceColumns::default() });
     let (mut offset, mut line) = (0, Vec::new());
     for file in &topic.files {
         let (mut rows, first_offset) = (lake.open_rows(&topic.name, file).context(context)?, offset);
