@@ -114,7 +114,7 @@ fn complete_version_1(json: &mut Value) {
 }
 
 impl TableMetadata {
-    /// Creates the metadata of an empty, unsorted table of format version 2, whose fields are not nested.
+    /// Creates the metadata of an empty, unsorted table of format version 2.
     pub fn new(
         table_uuid: String,
         location: String,
@@ -129,7 +129,7 @@ impl TableMetadata {
             table_uuid,
             location,
             last_updated_ms: now_ms,
-            last_column_id: schema.fields.iter().map(|field| field.id).max().unwrap_or(0),
+            last_column_id: schema.highest_field_id(),
             current_schema_id: schema.schema_id,
             schemas: vec![schema],
             last_partition_id: spec.fields.iter().map(|field| field.field_id).max().unwrap_or(999),
@@ -229,14 +229,5 @@ impl TableMetadata {
     /// Returns the URIs of the earlier metadata files in the metadata log.
     pub fn previous_files(&self) -> impl Iterator<Item = &str> {
         self.metadata_log.iter().filter_map(|entry| entry["metadata-file"].as_str())
-    }
-
-    /// Returns the names that a field has in files without field IDs, by the table's name mapping.
-    pub fn mapped_names(&self, field_id: i32) -> Vec<String> {
-        let mapping = self.properties.get("schema.name-mapping.default");
-        let mapping: Vec<Value> =
-            mapping.and_then(|json| serde_json::from_str(json).ok()).unwrap_or_default();
-        let entry = mapping.into_iter().find(|entry| entry["field-id"] == field_id);
-        entry.and_then(|mut entry| serde_json::from_value(entry["names"].take()).ok()).unwrap_or_default()
     }
 }

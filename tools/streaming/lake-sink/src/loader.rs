@@ -137,6 +137,7 @@ impl<'a> RunState<'a> {
     pub(crate) fn declare_columns(&mut self, topic: &str, source: &SourceColumns) {
         let types = self.source_types.entry(topic.to_owned()).or_default();
         source.columns.iter().for_each(|(column, type_name)| types.declare(column, type_name));
+        source.logical_types.iter().for_each(|(column, declared)| types.declare_logical(column, declared));
         types.adapt_to(&self.job.partition_dirs);
         if !source.key.is_empty() {
             self.source_key.clone_from(&source.key);

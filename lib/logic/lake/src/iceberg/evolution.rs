@@ -1,11 +1,16 @@
 //! Derives a table's schema and partition spec, and their later versions.
 
+use std::collections::HashMap;
+
 use iceberg_spec::{Field, PartitionField, PartitionSpec, TableMetadata, Transform, Type, Update};
+use ndjson::Value;
 use pipeline::{Partition, PartitionSource};
 
 use super::layout::{Layout, column_type, new_field};
-use super::{Result, unsupported};
-use crate::{Schema, SourceTypes};
+use super::logical_type::{self, assign_ids};
+use super::table::TOPIC_PROPERTY;
+use super::{Result, shred, unsupported};
+use crate::{Column, Schema, SourceTypes};
 
 /// The columns, key and partitioning of a new table.
 #[derive(Clone, Debug)]
@@ -16,14 +21,20 @@ pub struct TableDefinition<'a> {
     pub key: &'a [String],
     /// The partitioning. A level by topic is ignored, since each topic has its own table.
     pub partitioning: &'a [Partition],
-    /// The types that the source declares.
+    /// The types that the source declares, after [`SourceTypes::observe_row`] for the first rows.
     pub source_types: &'a SourceTypes,
 }
 
 impl TableDefinition<'_> {
     pub(super) fn initial_layout(&self) -> Result<(iceberg_spec::Schema, PartitionSpec)> {
-        let fields = (1..).zip(self.schema.columns()).map(|(id, column)| new_field(id, column)).collect();
+        let field = |column: &Column| {
+            let field = declared_field(column, self.source_types);
+            let is_json_key = field.field_type.is_nested() && self.key.contains(&column.name);
+            if is_json_key { new_field(0, column) } else { field }
+        };
+        let fields = self.schema.columns().iter().map(field).collect();
         let mut schema = iceberg_spec::Schema { fields, ..iceberg_spec::Schema::default() };
+        assign_ids(&mut schema.fields, true, &mut 0);
         schema.identifier_field_ids = key_field_ids(&schema, self.key)?;
         for field in &mut schema.fields {
             field.required = schema.identifier_field_ids.contains(&field.id);
@@ -32,6 +43,13 @@ impl TableDefinition<'_> {
         (1000..).zip(&mut fields).for_each(|(id, field)| field.field_id = id);
         Ok((schema, PartitionSpec { spec_id: 0, fields }))
     }
+}
+
+/// Returns the field for a new column, without IDs. It has the source's logical type if the values agree with that.
+fn declared_field(column: &Column, source_types: &SourceTypes) -> Field {
+    let declared = source_types.logical_field(&column.name);
+    let declared = declared.filter(|field| column_type(field) == Some(column.data_type));
+    declared.cloned().unwrap_or_else(|| new_field(0, column))
 }
 
 fn find_field<'a>(schema: &'a iceberg_spec::Schema, name: &str, purpose: &str) -> Result<&'a Field> {
@@ -45,7 +63,10 @@ fn find_field<'a>(schema: &'a iceberg_spec::Schema, name: &str, purpose: &str) -
 
 pub(super) fn key_field_ids(schema: &iceberg_spec::Schema, key: &[String]) -> Result<Vec<i32>> {
     let field_id = |name: &String| match find_field(schema, name, "key")? {
-        Field { field_type: field_type @ (Type::Float | Type::Double | Type::Other(_)), .. } => {
+        Field { field_type, .. }
+            if field_type.is_nested()
+                || matches!(field_type, Type::Float | Type::Double | Type::Other(_)) =>
+        {
             Err(unsupported(format!("the column {name} is a {field_type}, which cannot be a key")).into())
         }
         field => Ok(field.id),
@@ -118,12 +139,13 @@ pub(super) fn spec_for(metadata: &TableMetadata, partitioning: &[Partition]) -> 
     Ok(PartitionSpec { spec_id, fields })
 }
 
-/// Returns the layout that also holds `columns`. A column whose type Iceberg cannot promote gets a new field
-/// ID, and its old files must be rewritten. Returns the reason if a column cannot change.
+/// Returns the schema that also holds `columns`, and the nested values of `row`. A column whose type Iceberg cannot
+/// promote gets a new field ID, and its old files must be rewritten. Returns the reason if a column cannot change.
 pub(super) fn widened(
     layout: &Layout,
     columns: &Schema,
-    _source_types: &SourceTypes,
+    source_types: &SourceTypes,
+    row: &[u8],
     key_ids: &[i32],
     metadata: &TableMetadata,
     last_column_id: &mut i32,
@@ -131,27 +153,43 @@ pub(super) fn widened(
     let mut schema = layout.schema.clone();
     let partition_fields =
         || metadata.partition_specs.iter().chain([&layout.spec]).flat_map(|spec| &spec.fields);
+    let is_key_or_partition = |id: i32| {
+        let is_source = |source_id| layout.schema.path_to(source_id).is_some_and(|path| path[0].id == id);
+        key_ids.contains(&id) || partition_fields().any(|partition| is_source(partition.source_id))
+    };
+    let (mut fitting_types, mut values) = (source_types.clone(), HashMap::new());
+    fitting_types.observe_row(row);
+    // An invalid row is reported when it is written.
+    let _ = ndjson::for_each_field(row, |name, value| _ = values.insert(name.decode(), value));
     for column in columns.columns() {
         let name = &column.name;
         let Some(field) = schema.fields.iter_mut().find(|field| field.name == *name) else {
             if partition_fields().any(|field| field.name == *name) {
                 return Err(format!("the new column {name} has the name of a partition field"));
             }
-            *last_column_id += 1;
-            schema.fields.push(new_field(*last_column_id, column));
+            let field = declared_field(column, &fitting_types);
+            let value = values.get(&**name).copied().unwrap_or_default();
+            let mut fields = [logical_type::widened(&field, value, None)
+                .filter(|_| field.field_type.is_nested())
+                .unwrap_or(field)];
+            assign_ids(&mut fields, true, last_column_id);
+            schema.fields.extend(fields);
             continue;
         };
         let current_type = column_type(field)
             .ok_or_else(|| format!("{name} is a {}, which cannot be written here", field.field_type))?;
         let wider = new_field(*last_column_id + 1, column);
         if current_type == column.data_type {
+            let may_replace =
+                metadata.properties.contains_key(TOPIC_PROPERTY) && !is_key_or_partition(field.id);
+            if let Some(value) = values.get(&**name) {
+                fit_value(field, column, *value, source_types, may_replace, last_column_id);
+            }
             continue;
         }
         if field.field_type != wider.field_type && field.field_type.is_promotable_to(&wider.field_type) {
             field.field_type = wider.field_type;
-        } else if key_ids.contains(&field.id)
-            || partition_fields().any(|partition| partition.source_id == field.id)
-        {
+        } else if is_key_or_partition(field.id) {
             return Err(format!(
                 "{name} is a key or partition column, so it cannot become {}",
                 column.data_type
@@ -169,6 +207,40 @@ pub(super) fn widened(
         }
     }
     Ok(schema)
+}
+
+/// Changes a nested or UUID column for a value that does not fit: a struct gains members, and a number digits. If
+/// that does not suffice, the column follows its source to JSON or to text. An array in PostgreSQL, for example, may
+/// have any number of dimensions in each row.
+fn fit_value(
+    field: &mut Field,
+    column: &Column,
+    value: Value,
+    source_types: &SourceTypes,
+    may_replace: bool,
+    last_column_id: &mut i32,
+) {
+    let is_nested = field.field_type.is_nested();
+    if !is_nested && field.field_type != Type::Uuid || shred::validate(field, value).is_ok() {
+        return;
+    }
+    let is_from_source = source_types.get(&column.name) == Some(column.data_type)
+        && match value {
+            Value::Array(_) | Value::Object(_) => is_nested,
+            Value::Null => false,
+            _ => !source_types.has_logical_type(&column.name),
+        };
+    let plain = || is_from_source.then(|| Field { required: field.required, ..new_field(0, column) });
+    let Some(wider) =
+        logical_type::widened(field, value, source_types.logical_field(&column.name)).or_else(plain)
+    else {
+        return;
+    };
+    let is_promotable = field.field_type.is_promotable_to(&wider.field_type);
+    if is_promotable || may_replace {
+        *field = wider;
+        assign_ids(std::slice::from_mut(field), !is_promotable, last_column_id);
+    }
 }
 
 /// Returns the updates that make a schema, if there is a new one, and a spec the table's current ones.

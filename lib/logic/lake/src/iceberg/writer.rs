@@ -186,9 +186,10 @@ impl TableWriter {
         row: &[u8],
         source: &SourceTypes,
     ) -> Result<std::result::Result<bool, String>> {
-        let Some(Widening { mut schema, outgrown }) = self.schema().widening(row, &[], source) else {
-            return Ok(Ok(false));
-        };
+        // A nested value may need other members, although its column stays JSON.
+        let unchanged = || Widening { schema: self.schema().clone(), outgrown: Vec::new() };
+        let Widening { mut schema, outgrown } =
+            self.schema().widening(row, &[], source).unwrap_or_else(unchanged);
         for column in &outgrown {
             let known =
                 self.held_numbers.get(&column.name).copied().filter(|held| column.type_for(*held).is_none());
@@ -203,7 +204,7 @@ impl TableWriter {
             schema = schema.with_type(&column.name, new_type);
         }
         let old_layout = Arc::clone(&self.layout);
-        Ok(self.widen(&schema, source)?.map(|()| !Arc::ptr_eq(&old_layout, &self.layout)))
+        Ok(self.widen_with(&schema, source, row)?.map(|()| !Arc::ptr_eq(&old_layout, &self.layout)))
     }
 
     /// Returns the range of a column's stored and uncommitted numbers.
@@ -239,12 +240,22 @@ impl TableWriter {
         columns: &Schema,
         source: &SourceTypes,
     ) -> Result<std::result::Result<(), String>> {
+        self.widen_with(columns, source, b"{}")
+    }
+
+    fn widen_with(
+        &mut self,
+        columns: &Schema,
+        source: &SourceTypes,
+        row: &[u8],
+    ) -> Result<std::result::Result<(), String>> {
         let key_ids: Vec<_> = self.key_cells.iter().map(|index| self.layout.fields[*index].id).collect();
         let mut last_column_id = self.last_column_id;
         let schema = match evolution::widened(
             &self.layout,
             columns,
             source,
+            row,
             &key_ids,
             self.table.metadata(),
             &mut last_column_id,

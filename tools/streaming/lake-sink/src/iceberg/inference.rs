@@ -40,10 +40,11 @@ pub(super) fn infer(
             _ => {}
         }
     }
-    let source_types = with_record_types(source_types, &decoder);
+    let mut source_types = with_record_types(source_types, &decoder);
     let mut sampler = SchemaSampler::with_source_types(source_types.clone());
     for row in &rows {
         let _ = sampler.add_row(row);
+        source_types.observe_row(row);
     }
     if sampler.is_empty() {
         return Ok(Inferred { schema: None, source_types });

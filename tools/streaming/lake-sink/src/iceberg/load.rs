@@ -515,6 +515,7 @@ impl<'a> Loader<'a> for IcebergLoader<'a> {
             }
             return Ok(());
         };
+        let source_types = if job.schema.is_some() { SourceTypes::default() } else { source_types };
         let table = self.create_table(topic, schema, &key, &source_types)?;
         // Another run may have created the table first, and written rows of the same input.
         if let Some(input) = table

@@ -346,5 +346,6 @@ pub(super) fn needs_key() -> Outcome {
 pub(super) fn with_record_types(source_types: &SourceTypes, decoder: &Decoder) -> SourceTypes {
     let mut types = source_types.clone();
     decoder.column_types().iter().for_each(|(column, type_name)| types.declare(column, type_name));
+    decoder.logical_types().iter().for_each(|(column, declared)| types.declare_logical(column, declared));
     types
 }

@@ -5,12 +5,13 @@ use std::sync::Arc;
 
 use aws::ApiError;
 use fault::{FailureReason, Fault};
-use iceberg_spec::{Field, TableMetadata, Type, Update};
+use iceberg_spec::{Field, TableMetadata, Update};
 use serde_json::{Value, json};
 
 use super::{Backend, Version, encode_metadata, parse_metadata};
 use crate::iceberg::file_io::FileIo;
 use crate::iceberg::file_name::Owner;
+use crate::iceberg::hive::hive_type;
 use crate::iceberg::{Error, Result, now_ms, unsupported};
 
 const NOT_FOUND: &str = "EntityNotFoundException";
@@ -80,15 +81,6 @@ fn table_input(name: &str, existing: &Value, metadata: &TableMetadata, metadata_
     input["StorageDescriptor"]["Location"] = metadata.location.clone().into();
     input["StorageDescriptor"]["Columns"] = metadata.schema().fields.iter().map(column).collect();
     input
-}
-
-fn hive_type(field_type: &Type) -> Option<String> {
-    match field_type {
-        Type::Long => Some("bigint".to_owned()),
-        Type::Timestamptz => Some("timestamp".to_owned()),
-        Type::Other(_) => None,
-        same_name => Some(same_name.to_string().replace(' ', "")),
-    }
 }
 
 impl Backend for Glue {

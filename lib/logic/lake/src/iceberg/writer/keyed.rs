@@ -163,7 +163,7 @@ impl TableWriter {
             })?;
         }
         let parse = |(index, value): (&usize, Value)| {
-            let cell = Cell::from_json(value, self.layout.column_type(*index));
+            let cell = self.layout.parse_cell(*index, value);
             let invalid =
                 |reason| InvalidRow { field: Some(self.layout.fields[*index].name.clone()), reason };
             literal(&cell.map_err(invalid)?).ok_or_else(|| invalid("the key is missing or null".to_owned()))
