@@ -4,8 +4,8 @@
 //! [`PartitionWriter`] takes the rows of one topic partition in offset order and commits them. Data files are
 //! named after their offset range, are created only if the name is free, and become visible through a single
 //! log entry. Each entry records the offsets that the lake holds, so the next writer knows where to resume.
-//! Files that a crash left between publishing and committing are reused or removed before any others are
-//! published.
+//! Files that a crash left between publishing and committing are reused or removed by the next
+//! commit.
 //!
 //! A [`Topic`] is the reader's view: a table with its columns, its partition directories and exactly the
 //! committed files.
@@ -35,6 +35,7 @@ mod legacy_hash;
 mod log;
 mod maintenance;
 mod parse;
+mod publish;
 mod retype;
 mod rows;
 mod schema;

@@ -167,9 +167,17 @@ pub(crate) struct Intent {
     pub(crate) partition_levels: Vec<String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) empty_columns: Vec<String>,
+    /// The files of earlier attempts at the same offset. They are removed once that offset is committed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) superseded: Vec<String>,
 }
 
 impl Intent {
+    /// Returns all files that may exist, of this attempt and of earlier ones.
+    pub(crate) fn into_files(self) -> Vec<String> {
+        [self.files, self.superseded].concat()
+    }
+
     fn parse(content: &[u8]) -> std::result::Result<Self, String> {
         let intent: Self = serde_json::from_slice(content).map_err(|error| error.to_string())?;
         if intent.to <= intent.from {
@@ -179,7 +187,7 @@ impl Intent {
         let is_unsafe = |file: &&String| {
             file.starts_with('_') || file.split('/').any(|component| matches!(component, "" | "." | ".."))
         };
-        match intent.files.iter().find(is_unsafe) {
+        match intent.files.iter().chain(&intent.superseded).find(is_unsafe) {
             Some(file) => Err(format!("`{file}` is not a data file")),
             None => Ok(intent),
         }
@@ -193,10 +201,7 @@ impl Lake {
     /// Fails if the store cannot be read or the latest log entry is corrupt.
     pub fn open(store: Store) -> Result<Self> {
         let mut lake = Self { store, latest_commit: None };
-        lake.latest_commit = match lake.store.latest_entry_number()? {
-            0 => None,
-            newest => Some(lake.read_entry(newest)?),
-        };
+        lake.refresh()?;
         Ok(lake)
     }
 
@@ -217,6 +222,18 @@ impl Lake {
             }
         }
         Ok(lake)
+    }
+
+    /// Continues from the entries that other writers have added since the log was read.
+    ///
+    /// # Errors
+    /// Fails if the store cannot be read or the latest log entry is corrupt.
+    pub fn refresh(&mut self) -> Result<()> {
+        let newest = self.store.latest_entry_number()?;
+        if newest > self.entry_count() {
+            self.latest_commit = Some(self.read_entry(newest)?);
+        }
+        Ok(())
     }
 
     /// Returns the numbers of all log entries, in ascending order.
@@ -339,13 +356,29 @@ impl Lake {
     /// Returns the intent of a commit that was interrupted between publishing its files and writing its log
     /// entry.
     pub(crate) fn pending_intent(&self, topic: &str, partition: &str) -> Result<Option<Intent>> {
+        let committed_end = self.committed_offsets(topic, partition).map(|committed| committed.to);
+        let intent = self.last_intent(topic, partition)?;
+        Ok(intent.filter(|intent| committed_end.is_none_or(|end| intent.from == end)))
+    }
+
+    /// Returns the intent of a partition's last commit, finished or not.
+    pub(crate) fn last_intent(&self, topic: &str, partition: &str) -> Result<Option<Intent>> {
         let name = intent_path(&format!("{topic}-{partition}"));
         let Some(content) = self.store.read_file(&name)? else { return Ok(None) };
         check_version(&name, &content, FIRST_VERSION)?;
-        let intent = Intent::parse(&content).map_err(|reason| Error::Corrupt { name, reason })?;
-        let end_offset =
-            self.committed_offsets(topic, partition).map_or(intent.from, |committed| committed.to);
-        Ok((intent.from == end_offset).then_some(intent))
+        Intent::parse(&content).map(Some).map_err(|reason| Error::Corrupt { name, reason })
+    }
+
+    /// Removes those of `files` that the log does not list. Their first offset must be committed already, so that
+    /// no writer can commit them any more.
+    pub(crate) fn remove_unlisted(&self, files: &[String]) -> Result<()> {
+        if files.is_empty() {
+            return Ok(());
+        }
+        let numbers: Vec<u64> = (1..=self.store.latest_entry_number()?).collect();
+        let snapshot = Snapshot::new(&self.read_entries(&numbers)?);
+        let mut unlisted = files.iter().filter(|name| snapshot.state(name) != Some(FileState::Live));
+        unlisted.try_for_each(|name| self.store.remove(name))
     }
 
     /// Returns the files of all pending intents: they may exist, but no log entry lists them.
@@ -356,7 +389,7 @@ impl Lake {
             let Some((topic, partition)) = writer_id.and_then(|writer_id| writer_id.rsplit_once('-')) else {
                 continue;
             };
-            files.extend(self.pending_intent(topic, partition)?.into_iter().flat_map(|intent| intent.files));
+            files.extend(self.pending_intent(topic, partition)?.into_iter().flat_map(Intent::into_files));
         }
         Ok(files)
     }
@@ -483,6 +516,9 @@ impl CommitRequest {
             files: self.files.clone(),
             ..Commit::following(latest, topic)
         };
+        if commit.folders.get(topic).is_some_and(|levels| *levels != self.partition_levels) {
+            return Err(Error::SchemaConflict(topic.clone()));
+        }
         // The writer of another partition may have widened the schema.
         let earlier_schema = commit.schema(topic).unwrap_or_else(|| self.schema.clone());
         let schema =

@@ -90,7 +90,12 @@ impl Snapshot {
 
     /// Returns the state of a file, or `None` if the log has never listed it.
     pub(crate) fn state(&self, name: &str) -> Option<FileState> {
-        self.indices.get(name).map(|index| self.files[*index].state)
+        self.logged(name).map(|logged| logged.state)
+    }
+
+    /// Returns a file that the log lists, in any state.
+    pub(crate) fn logged(&self, name: &str) -> Option<&LoggedFile> {
+        self.indices.get(name).map(|index| &self.files[*index])
     }
 
     /// Returns the files that hold a topic's rows now.
@@ -134,7 +139,7 @@ impl Lake {
     }
 
     /// Reads entries in order, with concurrent requests if the store benefits from them.
-    fn read_entries(&self, numbers: &[u64]) -> Result<Vec<Commit>> {
+    pub(crate) fn read_entries(&self, numbers: &[u64]) -> Result<Vec<Commit>> {
         let next_index = AtomicUsize::new(0);
         let worker = || {
             let mut entries = Vec::new();

@@ -14,12 +14,11 @@ use crate::cell::Cell;
 use crate::columns::RowGroupBuffer;
 use crate::error::io_error;
 use crate::identity::{InputIdentity, RowIdentity};
-use crate::log::{Commit, CommitRequest, DataFile, Intent, Lake};
-use crate::snapshot::{FileState, Snapshot};
-use crate::store::CreateOutcome;
+use crate::log::{Commit, CommitRequest, Intent, Lake};
+use crate::publish::FinishedFile;
 use crate::table::Table;
 use crate::widen::NumberRange;
-use crate::{Error, Result, retype};
+use crate::{Result, retype};
 
 /// Limits on the data that a [`PartitionWriter`] buffers before it must commit.
 #[derive(Clone, Copy, Debug)]
@@ -101,6 +100,8 @@ pub struct PartitionWriter {
     rejected_rows: u64,
     /// The intent of a commit that a crash interrupted. The commit is replayed with the same rows.
     pending_intent: Option<Intent>,
+    /// Whether each commit goes behind the rows that the partition has by then.
+    is_appending: bool,
     /// The name of the batch to which all rows belong.
     batch: Option<String>,
     /// The first `MAX_HASHED_BYTES` of the last row.
@@ -132,15 +133,6 @@ struct OpenFile {
     buffer: RowGroupBuffer,
     /// The file on disk, or `None` while a background thread writes a row group to it.
     file: Option<SpoolFile>,
-}
-
-/// A complete spool file that waits to be published.
-#[derive(Debug)]
-struct FinishedFile {
-    directory: String,
-    path: PathBuf,
-    rows: u64,
-    bytes: u64,
 }
 
 /// A spool file to which row groups are appended.
@@ -179,6 +171,12 @@ impl PartitionWriter {
         let writer_id = format!("{topic}-{partition}");
         let (spool, lock) = lake.store.lock_spool(&writer_id)?;
         let pending_intent = lake.pending_intent(topic, partition)?;
+        if let Some(committed) = lake.committed_offsets(topic, partition)
+            && pending_intent.is_none()
+            && let Some(intent) = lake.last_intent(topic, partition)?.filter(|last| last.from < committed.to)
+        {
+            lake.remove_unlisted(&intent.superseded)?;
+        }
         let is_new_partition = pending_intent.is_none()
             && lake.committed_offsets(topic, partition).is_none()
             && !options.should_hash_last_row;
@@ -200,6 +198,7 @@ impl PartitionWriter {
             next_offset: uncommitted_offset,
             rejected_rows: 0,
             pending_intent,
+            is_appending: false,
             batch: None,
             last_row: Vec::new(),
             identity: lake
@@ -222,10 +221,17 @@ impl PartitionWriter {
     /// Starts a batch: all following rows are committed together, once, under `name`. Files that a crash left
     /// of the batch are replaced with its current content.
     pub fn begin_batch(&mut self, name: &str) {
-        let files = self.pending_intent.take().map(|pending| pending.files).unwrap_or_default();
+        let files = self.pending_intent.take().map(Intent::into_files).unwrap_or_default();
         self.pending_intent =
             Some(Intent { from: self.uncommitted_offset, to: u64::MAX, files, ..Intent::default() });
         self.batch = Some(name.to_owned());
+    }
+
+    /// Starts to append: the first row has `offset`, but each commit goes behind the rows that the partition has by
+    /// then. Files that a crash left are removed.
+    pub fn begin_append(&mut self, offset: u64) {
+        (self.is_appending, self.is_new_partition, self.pending_intent) = (true, false, None);
+        (self.first_offset, self.uncommitted_offset, self.next_offset) = (offset, offset, offset);
     }
 
     /// Switches to a wider schema for the following rows. Earlier rows stay in files of their own.
@@ -260,6 +266,15 @@ impl PartitionWriter {
     pub fn identify(&mut self, offset: u64, row: RowIdentity) {
         if offset + 1 == self.next_offset {
             self.identity.observe(row, offset == self.first_offset);
+        }
+    }
+
+    /// Records the line from which the last row was derived. A later run recognizes the input by that line.
+    #[inline]
+    pub fn set_last_line(&mut self, line: &[u8]) {
+        if self.options.should_hash_last_row {
+            self.last_row.clear();
+            self.last_row.extend_from_slice(&line[..line.len().min(MAX_HASHED_BYTES)]);
         }
     }
 
@@ -373,10 +388,7 @@ impl PartitionWriter {
             (self.is_new_partition, self.first_offset, self.uncommitted_offset) = (false, offset, offset);
         }
         self.next_offset = self.next_offset.max(offset + 1);
-        if self.options.should_hash_last_row {
-            self.last_row.clear();
-            self.last_row.extend_from_slice(&line[..line.len().min(MAX_HASHED_BYTES)]);
-        }
+        self.set_last_line(line);
     }
 
     /// Buffers a row for the file of its partition directory.
@@ -459,90 +471,33 @@ impl PartitionWriter {
 
     fn commit_rows(&mut self, lake: &mut Lake) -> Result<Commit> {
         self.finish_open_files()?;
-        let (from, to) = (self.uncommitted_offset, self.next_offset);
-        let mut files: Vec<DataFile> = Vec::new();
-        let mut spool_paths = Vec::new();
-        for FinishedFile { directory, path, rows, bytes } in std::mem::take(&mut self.finished_files) {
-            let name = format!("{directory}{}-{}-{from}-{}", self.topic, self.partition, to - 1);
-            // A directory has several files if the schema was widened during the commit.
-            let earlier_files = files.iter().filter(|file: &&DataFile| file.file.starts_with(&name)).count();
-            let file = if earlier_files == 0 {
-                format!("{name}.parquet")
-            } else {
-                format!("{name}.{}.parquet", earlier_files + 1)
-            };
-            files.push(DataFile { file, rows, bytes });
-            spool_paths.push(path);
-        }
-        let partition_levels: Vec<_> = self.table.partitioning.iter().map(ToString::to_string).collect();
-        let names: Vec<_> = files.iter().map(|file| file.file.clone()).collect();
-        let interrupted_files =
-            self.pending_intent.take().map(|interrupted_files| interrupted_files.files).unwrap_or_default();
-        // Remove files of the interrupted commit that this one does not recreate, because their rows are no
-        // longer available.
-        for leftover in interrupted_files.iter().filter(|leftover| !names.contains(leftover)) {
-            lake.store.remove(leftover)?;
-        }
-        let writer_id = format!("{}-{}", self.topic, self.partition);
-        let schema = self.table.schema.clone();
-        let mut intent = Intent {
-            from,
-            to,
-            files: names,
-            empty_columns: schema.empty_columns(),
-            schema,
-            partition_levels: partition_levels.clone(),
-        };
-        if !files.is_empty() {
-            lake.write_intent(&writer_id, &intent)?;
-        }
-        let mut created_files = Vec::new();
-        for (file, spool_path) in files.iter().zip(&spool_paths) {
-            match lake.store.publish(spool_path, &file.file)? {
-                CreateOutcome::Created => created_files.push(file.file.clone()),
-                CreateOutcome::AlreadyExists if lake.store.has_same_content(&file.file, spool_path)? => {
-                    fs::remove_file(spool_path).map_err(io_error(spool_path))?;
-                }
-                CreateOutcome::AlreadyExists if interrupted_files.contains(&file.file) => {
-                    lake.store.remove(&file.file)?;
-                    lake.store.publish(spool_path, &file.file)?;
-                }
-                CreateOutcome::AlreadyExists => {
-                    // Drop the other writer's file from the intent, or the next run would replace it as a
-                    // leftover.
-                    intent.files = created_files;
-                    lake.write_intent(&writer_id, &intent)?;
-                    return Err(Error::FileExists(file.file.clone()));
-                }
-            }
-        }
-        let commit = lake.commit(&CommitRequest {
+        let finished = std::mem::take(&mut self.finished_files);
+        let request = CommitRequest {
             topic: self.topic.clone(),
             partition: self.partition.clone(),
-            from,
-            to,
+            from: self.uncommitted_offset,
+            to: self.next_offset,
             last_sha256: self.options.should_hash_last_row.then(|| row_hash(&self.last_row)),
             batch: self.batch.clone(),
             identity: self.identity.clone(),
             has_retyped_files: std::mem::take(&mut self.has_retyped_files),
             rejected: self.rejected_rows,
-            files,
+            files: Vec::new(),
             schema: self.table.schema.clone(),
-            partition_levels,
-        });
-        if let Err(Error::Fenced { .. }) = &commit {
-            // No writer will commit a file that starts at this offset any more, so files that the log does
-            // not list are orphans.
-            let snapshot = Snapshot::new(&lake.read_all_commits()?);
-            for name in created_files {
-                if snapshot.state(&name) != Some(FileState::Live) {
-                    lake.store.remove(&name)?;
-                }
-            }
+            partition_levels: self.table.partitioning.iter().map(ToString::to_string).collect(),
+        };
+        let commit = if self.is_appending {
+            lake.append_files(&request, &finished)
+        } else {
+            let interrupted = self.pending_intent.take().unwrap_or_default().into_files();
+            lake.commit_files(request, &finished, &interrupted)
+        };
+        for file in finished {
+            let _ = fs::remove_file(file.path);
         }
         let commit = commit?;
         (self.uncommitted_offset, self.rejected_rows, self.buffered_bytes, self.written_bytes) =
-            (to, 0, 0, 0);
+            (self.next_offset, 0, 0, 0);
         Ok(commit)
     }
 }
@@ -585,7 +540,7 @@ impl OpenFile {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Schema, Store};
+    use crate::{Error, Schema, Store};
 
     const ROW: &[u8] = br#"{"a":1}"#;
 
@@ -622,6 +577,62 @@ mod tests {
         let commit = writer.commit(&mut lake, next_offset).unwrap().unwrap();
         assert_eq!((commit.from, commit.to, commit.files), (0, 5, Vec::new()));
         assert!(matches!(writer.push(7, ROW).unwrap(), PushOutcome::Accepted));
+    }
+
+    fn stored_rows(directory: &tempfile::TempDir) -> Vec<String> {
+        let lake = lake(directory);
+        assert_eq!(lake.check().unwrap().inconsistencies, []);
+        let (mut line, mut lines) = (Vec::new(), Vec::new());
+        for file in &lake.topics().unwrap()[0].files {
+            let mut rows = lake.open_rows("P", file).unwrap();
+            while rows.read_row(&mut line).unwrap() {
+                lines.push(String::from_utf8(line.clone()).unwrap());
+            }
+        }
+        lines
+    }
+
+    fn commit_rows(lake: &mut Lake, rows: &[&str], is_appending: bool) -> Result<Option<Commit>> {
+        let mut writer = open_writer(lake);
+        if is_appending {
+            writer.begin_append(0);
+        }
+        for (offset, row) in (0..).zip(rows) {
+            assert!(matches!(writer.push(offset, row.as_bytes()).unwrap(), PushOutcome::Accepted));
+        }
+        writer.commit(lake, rows.len() as u64)
+    }
+
+    #[test]
+    fn a_writer_with_an_old_view_of_the_log_leaves_committed_files_alone() {
+        for late_rows in [&[r#"{"a":2}"#][..], &[r#"{"a":2}"#, r#"{"a":3}"#]] {
+            let directory = tempfile::tempdir().unwrap();
+            let (mut fenced, mut appending) = (lake(&directory), lake(&directory));
+            commit_rows(&mut lake(&directory), &[r#"{"a":1}"#], false).unwrap();
+            let mut writer = open_writer(&fenced);
+            writer.push(0, late_rows[0].as_bytes()).unwrap();
+            assert!(matches!(writer.commit(&mut fenced, 1), Err(Error::Fenced { .. })));
+            drop(writer);
+            assert_eq!(stored_rows(&directory), [r#"{"a":1}"#]);
+            commit_rows(&mut appending, late_rows, true).unwrap();
+            assert_eq!(stored_rows(&directory), [&[r#"{"a":1}"#], late_rows].concat());
+        }
+    }
+
+    #[test]
+    fn the_file_of_an_interrupted_commit_is_removed_and_not_overwritten() {
+        for is_appending in [false, true] {
+            let directory = tempfile::tempdir().unwrap();
+            commit_rows(&mut lake(&directory), &[r#"{"a":1}"#], false).unwrap();
+            fs::remove_file(directory.path().join("_log/00000000000000000001.json")).unwrap();
+            let commit = commit_rows(&mut lake(&directory), &[r#"{"a":2}"#], is_appending).unwrap().unwrap();
+            assert_eq!(commit.files[0].file, "P-0-0-0.2.parquet");
+            assert_eq!(stored_rows(&directory), [r#"{"a":2}"#]);
+            // As after a kill between the commit and the removal.
+            fs::write(directory.path().join("P-0-0-0.parquet"), "left over").unwrap();
+            drop(open_writer(&lake(&directory)));
+            assert_eq!(stored_rows(&directory), [r#"{"a":2}"#]);
+        }
     }
 
     #[test]
