@@ -6,6 +6,7 @@ use parquet::file::metadata::{ParquetMetaData, ParquetMetaDataReader};
 
 use crate::log::{Commit, DataFile, Lake};
 use crate::maintenance::parse_compacted_name;
+use crate::neighbours::Neighbours;
 use crate::snapshot::{FileState, Snapshot};
 use crate::{Error, Result};
 
@@ -71,6 +72,7 @@ impl Lake {
         report.commits = commits.len() as u64;
         report.inconsistencies.extend(check_continuity(&commits));
         let mut stored_sizes: BTreeMap<String, u64> = self.store.list_data_files()?.into_iter().collect();
+        let neighbours = Neighbours::find(stored_sizes.keys());
         let mut committed_files = BTreeSet::new();
         let snapshot = Snapshot::new(&commits);
         for logged in &snapshot.files {
@@ -102,7 +104,7 @@ impl Lake {
             report.inconsistencies.extend(inconsistency);
         }
         let pending_files = self.pending_files()?;
-        for (name, bytes) in stored_sizes {
+        for (name, bytes) in stored_sizes.into_iter().filter(|(name, _)| !neighbours.contains(name)) {
             let is_compacted = parse_compacted_name(&name).is_some();
             let check = if is_compacted { "file-compacting" } else { "file-unknown" };
             let inconsistency = Inconsistency::new(check, &*name).with_current(format!("{bytes} bytes"));

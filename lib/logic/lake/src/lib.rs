@@ -34,6 +34,7 @@ mod identity;
 mod legacy_hash;
 mod log;
 mod maintenance;
+mod neighbours;
 mod parse;
 mod publish;
 mod retype;

@@ -5,10 +5,11 @@
 //! after the generation that it is written for. Once that generation is taken, a file that the log does not
 //! list can never be committed, and is removed.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use crate::log::{Commit, Lake, Rewrite};
+use crate::log::{Commit, Lake, Rewrite, parent_directory};
+use crate::neighbours::Neighbours;
 use crate::snapshot::{FileState, Snapshot};
 use crate::table::Table;
 use crate::{Error, Result};
@@ -78,15 +79,30 @@ impl<'a> Maintenance<'a> {
         }
     }
 
+    /// Removes the topic's replaced and expired files, and compacted files that were never committed. The latter are
+    /// in directories where the log has files of the topic; another lake may use the same names elsewhere.
     fn remove_leftovers(&mut self) -> Result<()> {
-        let stored: BTreeSet<_> =
-            self.lake.store.list_data_files()?.into_iter().map(|(name, _)| name).collect();
+        let stored: BTreeMap<_, _> = self.lake.store.list_data_files()?.into_iter().collect();
+        let neighbours = Neighbours::find(stored.keys());
+        let topic_files = self.snapshot.files.iter().filter(|logged| logged.topic == self.topic);
+        let directories: BTreeSet<_> =
+            topic_files.map(|logged| parent_directory(&logged.file.file)).collect();
         let mut leftovers = Vec::new();
         let mut may_be_committed = false;
-        for name in &stored {
-            match (self.snapshot.state(name), parse_compacted_name(name)) {
-                (Some(FileState::Replaced { .. } | FileState::Expired), _) => leftovers.push(name),
-                (None, Some((topic, generation))) if topic == self.topic => {
+        for (name, bytes) in &stored {
+            match (self.snapshot.logged(name), parse_compacted_name(name)) {
+                (Some(logged), _)
+                    if logged.state != FileState::Live
+                        && logged.topic == self.topic
+                        && logged.file.bytes == *bytes =>
+                {
+                    leftovers.push(name);
+                }
+                (None, Some((topic, generation)))
+                    if topic == self.topic
+                        && directories.contains(parent_directory(name))
+                        && !neighbours.contains(name) =>
+                {
                     may_be_committed |= generation > self.lake.generation();
                     leftovers.push(name);
                 }
@@ -98,7 +114,7 @@ impl<'a> Maintenance<'a> {
         }
         // If a committed file is lost, a leftover may have the only copy of its rows.
         if let Some(lost) =
-            self.snapshot.live_files(self.topic).find(|live| !stored.contains(&live.file.file))
+            self.snapshot.live_files(self.topic).find(|live| !stored.contains_key(&live.file.file))
         {
             let name = lost.file.file.clone();
             let is_live = self.lake.file_state(&name)? == Some(FileState::Live);
@@ -120,7 +136,8 @@ fn read_topic(lake: &mut Lake, topic: &str) -> Result<(Snapshot, Table)> {
 
 /// Returns the topic and generation in the name of a compacted file: `TOPIC-GENERATION-HASH.compacted.parquet`.
 pub(crate) fn parse_compacted_name(path: &str) -> Option<(&str, u64)> {
-    let (name, _hash) = path.rsplit('/').next()?.strip_suffix(COMPACTED_SUFFIX)?.rsplit_once('-')?;
+    let (name, hash) = path.rsplit('/').next()?.strip_suffix(COMPACTED_SUFFIX)?.rsplit_once('-')?;
     let (topic, generation) = name.rsplit_once('-')?;
-    Some((topic, generation.parse().ok()?))
+    let is_hash = hash.len() == 16 && hash.bytes().all(|byte| byte.is_ascii_hexdigit());
+    Some((topic, generation.parse().ok().filter(|_| is_hash)?))
 }
