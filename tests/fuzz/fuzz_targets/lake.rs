@@ -19,6 +19,16 @@ libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     let table = lake::Table::new(schema.clone(), Vec::new()).expect("the inferred schema is valid");
     let (_, count) = table.encode(sampled_rows.iter().copied()).expect("a file");
     assert_eq!(count, sampled_rows.len() as u64);
+    let mut tolerance = lake::Tolerance { may_convert: true, ..lake::Tolerance::default() };
+    for column in schema.columns() {
+        tolerance.database_types.declare(&column.name, &column.data_type.to_string());
+    }
+    for row in rows() {
+        let target = (&schema, &lake::SourceTypes::default(), &[][..]);
+        if let Ok(Some(fitted)) = tolerance.fit(row, target, true, |_| Ok::<_, ()>(false)) {
+            assert!(ndjson::for_each_field(&fitted.row, |_, _| ()).is_ok());
+        }
+    }
     let first_column = &schema.columns()[0].name;
     for partition in
         [format!("f={first_column}"), format!("f=day({first_column})"), format!("f=hour({first_column})")]

@@ -147,6 +147,27 @@ pub fn parse_days(text: &str) -> Option<i32> {
     is_valid.then(|| days_from_civil(year, month, day)).and_then(|days| i32::try_from(days).ok())
 }
 
+/// Parses a date or a timestamp of any year to microseconds since the Unix epoch. The year may have up to nine digits,
+/// and either a sign as in ISO 8601, or ` BC` at the end of the text as in PostgreSQL.
+pub fn parse_micros_of_any_year(text: &str) -> Option<i128> {
+    // The calendar repeats every 400 years.
+    const DAYS_PER_ERA: i128 = 146_097;
+    let (text, is_bc) = text.strip_suffix(" BC").map_or((text, false), |text| (text, true));
+    let unsigned = text.strip_prefix(['+', '-']).filter(|_| !is_bc).unwrap_or(text);
+    let digit_count = unsigned.bytes().take_while(u8::is_ascii_digit).count();
+    let (year, rest) = text.split_at(text.len() - unsigned.len() + digit_count);
+    let year: i128 = year.parse().ok().filter(|_| (4..=9).contains(&digit_count))?;
+    let year = if is_bc { 1 - year } else { year };
+    let micros = parse_micros(&format!("{:04}{rest}", year.rem_euclid(400)))?;
+    Some(i128::from(micros) + year.div_euclid(400) * DAYS_PER_ERA * i128::from(MICROS_PER_DAY))
+}
+
+/// Parses a date of any year to days since the Unix epoch; see [`parse_micros_of_any_year`].
+pub fn parse_days_of_any_year(text: &str) -> Option<i32> {
+    let micros = parse_micros_of_any_year(text).filter(|_| !text.contains(':'))?;
+    i32::try_from(micros / i128::from(MICROS_PER_DAY)).ok()
+}
+
 /// Parses a time zone suffix to minutes east of UTC.
 #[inline]
 fn parse_offset(zone: &[u8]) -> Option<i64> {
@@ -183,7 +204,8 @@ pub fn write_rfc3339(time_us: i64, out: &mut String) {
     let (year, month, day) = civil_from_days(days);
     let (seconds, micros) = (micros_of_day / 1_000_000, micros_of_day % 1_000_000);
     let (hour, minute, second) = (seconds / 3600, seconds / 60 % 60, seconds % 60);
-    let _ = write!(out, "{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}");
+    let width = if year < 0 { 5 } else { 4 };
+    let _ = write!(out, "{year:0width$}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}");
     let _ = match micros {
         0 => Ok(()),
         micros if micros % 1000 == 0 => write!(out, ".{:03}", micros / 1000),
@@ -327,6 +349,19 @@ mod tests {
         assert_eq!(parse_days("2026-03-01"), Some(20_513));
         for invalid_date in ["2026-02-29", "2026-1-01", "2026/01/01", "2026-01-01T", "", "é026-01-1"] {
             assert_eq!(parse_days(invalid_date), None, "{invalid_date}");
+        }
+    }
+
+    #[test]
+    fn parses_the_first_and_last_days_of_postgresql() {
+        // Julian day 0, and PostgreSQL's `date '5874897-12-31' - date '1970-01-01'`.
+        assert_eq!(parse_days_of_any_year("4714-11-24 BC"), Some(-2_440_588));
+        assert_eq!(parse_days_of_any_year("-4713-11-24"), Some(-2_440_588));
+        assert_eq!(parse_days_of_any_year("5874897-12-31"), Some(2_145_042_905));
+        assert_eq!(parse_micros_of_any_year("+10000-01-01T00:00:00Z"), Some(253_402_300_800_000_000));
+        assert_eq!(parse_micros_of_any_year("0001-12-31T23:59:59Z BC"), Some(-62_135_596_801_000_000));
+        for invalid in ["10100-02-29", "123-01-01", "-0044-03-15 BC", "2026-01-01T00:00", "", "-", "é"] {
+            assert_eq!(parse_days_of_any_year(invalid), None, "{invalid}");
         }
     }
 

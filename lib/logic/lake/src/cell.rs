@@ -76,13 +76,26 @@ impl<'a> Cell<'a> {
                     .ok_or_else(|| format!("does not fit into {column_type}"))
             }
             (ColumnType::Text, Value::Text(text)) => Ok(Self::Text(text.decode())),
-            (ColumnType::Timestamp, Value::Text(text)) => match text.as_plain_str() {
-                Some(text) => parse_timestamp_us(text).map(Self::Int),
-                None => parse_timestamp_us(&text.decode()).map(Self::Int),
-            },
-            (ColumnType::Date, Value::Text(text)) => time::parse_days(&text.decode())
-                .map(|days| Self::Int(i64::from(days)))
-                .ok_or_else(|| "not a day such as 2026-01-31".to_owned()),
+            (ColumnType::Timestamp, Value::Text(text)) => {
+                let text = text.decode();
+                if time::has_submicrosecond_digits(&text) && time::parse_micros_of_any_year(&text).is_some() {
+                    return Err("finer than a microsecond".to_owned());
+                }
+                time::parse_micros(&text)
+                    .or_else(|| time::parse_micros_of_any_year(&text)?.try_into().ok())
+                    .map(Self::Int)
+                    .ok_or_else(|| "not a time such as 2026-01-31T12:00:00Z".to_owned())
+            }
+            (ColumnType::Date, Value::Text(text)) => {
+                let text = text.decode();
+                time::parse_days(&text)
+                    .or_else(|| time::parse_days_of_any_year(&text))
+                    .map(i64::from)
+                    // Readers and partitions turn a date into its first microsecond.
+                    .filter(|days| days.checked_mul(time::MICROS_PER_DAY).is_some())
+                    .map(Self::Int)
+                    .ok_or_else(|| "not a day such as 2026-01-31".to_owned())
+            }
             (ColumnType::Json, value) => Ok(Self::Text(Cow::Borrowed(match value {
                 Value::Number(text) | Value::Array(text) | Value::Object(text) => text,
                 Value::Text(text) => text.quoted(),
@@ -109,14 +122,6 @@ fn parse_int(text: &str) -> Result<i64, String> {
         let integer = decimal::parse_unscaled(text, 38, 0).and_then(|integer| i64::try_from(integer).ok());
         integer.ok_or_else(|| "not a whole number of 64 bits".to_owned())
     })
-}
-
-/// Parses a timestamp into microseconds. Fails if precision would be lost.
-pub(crate) fn parse_timestamp_us(text: &str) -> Result<i64, String> {
-    if time::has_submicrosecond_digits(text) {
-        return Err("finer than a microsecond".to_owned());
-    }
-    time::parse_micros(text).ok_or_else(|| "not a time such as 2026-01-31T12:00:00Z".to_owned())
 }
 
 #[cfg(test)]
@@ -152,6 +157,8 @@ mod tests {
             (r#""1970-01-01T00:00:01.0000010Z""#, "timestamp", "Int(1000001)"),
             (r#""1970-01-01 01:00:00+0100""#, "timestamp", "Int(0)"),
             (r#""1970-01-02""#, "date", "Int(1)"),
+            (r#""4714-11-24 BC""#, "date", "Int(-2440588)"),
+            (r#""10000-01-01T00:00:00Z""#, "timestamp", "Int(253402300800000000)"),
             ("[1, 2]", "json", r#"Text("[1, 2]")"#),
             (r#""x""#, "json", r#"Text("\"x\"")"#),
             ("true", "bool", "Bool(true)"),

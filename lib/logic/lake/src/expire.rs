@@ -84,12 +84,14 @@ impl Maintenance<'_> {
 /// Returns the end of the day or hour that a directory such as `dt=2026-01-31` or `h=2026-01-31-23` stands
 /// for; `None` for the directory of nulls.
 fn period_end_ms(directory: &str) -> Option<i64> {
-    let (day, hour) = directory.split_once('=')?.1.split_at_checked(10)?;
-    let length_ms = match hour {
-        "" => DAY_MS,
-        _ => (i64::from(hour.strip_prefix('-')?.parse::<u8>().ok()?) + 1) * HOUR_MS,
+    let period = directory.split_once('=')?.1;
+    let (days, length_ms) = if let Some(days) = time::parse_days_of_any_year(period) {
+        (days, DAY_MS)
+    } else {
+        let (day, hour) = period.rsplit_once('-')?;
+        (time::parse_days_of_any_year(day)?, (i64::from(hour.parse::<u8>().ok()?) + 1) * HOUR_MS)
     };
-    Some(i64::from(time::parse_days(day)?) * DAY_MS + length_ms)
+    Some(i64::from(days) * DAY_MS + length_ms)
 }
 
 #[cfg(test)]
@@ -100,6 +102,7 @@ mod tests {
     fn a_directory_is_as_old_as_its_last_moment() {
         assert_eq!(period_end_ms("dt=1970-01-02"), Some(2 * DAY_MS));
         assert_eq!(period_end_ms("h=1970-01-02-05"), Some(DAY_MS + 6 * HOUR_MS));
+        assert_eq!(period_end_ms("h=10000-01-01-00"), Some(253_402_300_800_000 + HOUR_MS));
         assert_eq!(period_end_ms("dt=__HIVE_DEFAULT_PARTITION__"), None);
     }
 }

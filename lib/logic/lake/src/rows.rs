@@ -108,19 +108,34 @@ pub(crate) fn number_text(field: &Field) -> Option<String> {
     }
 }
 
+fn non_finite_text(number: f64) -> &'static str {
+    match number {
+        f64::INFINITY => "Infinity",
+        f64::NEG_INFINITY => "-Infinity",
+        _ => "NaN",
+    }
+}
+
 fn unscaled(number: &Decimal) -> i128 {
     let is_negative = number.data().first().is_some_and(|byte| *byte >= 0x80);
     number.data().iter().fold(-i128::from(is_negative), |value, byte| (value << 8) | i128::from(*byte))
 }
 
 fn time_text(micros: i64) -> String {
-    let mut text = String::new();
-    time::write_rfc3339(micros, &mut text);
-    text
+    let mut time_of_day = String::new();
+    time::write_rfc3339(micros.rem_euclid(time::MICROS_PER_DAY), &mut time_of_day);
+    with_date(micros.div_euclid(time::MICROS_PER_DAY), &time_of_day["1970-01-01".len()..])
 }
 
 fn date_text(days: i64) -> String {
-    time_text(days * time::MICROS_PER_DAY).split('T').next().unwrap_or_default().to_owned()
+    with_date(days, "")
+}
+
+/// Formats a date and what follows it. Years before 1 are written as db-extract does.
+fn with_date(days: i64, time_of_day: &str) -> String {
+    let (year, month, day) = time::civil_from_days(days);
+    let (year, era) = if year < 1 { (1 - year, " BC") } else { (year, "") };
+    format!("{year:04}-{month:02}-{day:02}{time_of_day}{era}")
 }
 
 /// Converts a field to its column's type. An older file may hold the type that the column had before it was
@@ -133,6 +148,9 @@ pub(crate) fn to_cell(field: &Field, column_type: ColumnType) -> Option<Cell<'_>
             Cell::Int(*number)
         }
         (ColumnType::Date, Field::Date(days)) => Cell::Int((*days).into()),
+        (ColumnType::Timestamp, Field::Date(days)) => {
+            Cell::Int(i64::from(*days).saturating_mul(time::MICROS_PER_DAY))
+        }
         (ColumnType::Double, Field::Double(number)) => Cell::Double(*number),
         // Parsing the digits rounds correctly, which dividing by a power of ten does not.
         (ColumnType::Double, _) => Cell::Double(number_text(field)?.parse().ok()?),
@@ -146,6 +164,11 @@ pub(crate) fn to_cell(field: &Field, column_type: ColumnType) -> Option<Cell<'_>
         }
         (ColumnType::Text | ColumnType::Json, Field::Str(text)) => Cell::Text(text.into()),
         (ColumnType::Text, Field::Date(days)) => Cell::Text(date_text((*days).into()).into()),
+        (ColumnType::Text, Field::TimestampMicros(micros)) => Cell::Text(time_text(*micros).into()),
+        (ColumnType::Text, Field::Bool(flag)) => Cell::Text(flag.to_string().into()),
+        (ColumnType::Text, Field::Double(number)) if !number.is_finite() => {
+            Cell::Text(non_finite_text(*number).into())
+        }
         (ColumnType::Text, _) => Cell::Text(number_text(field)?.into()),
         _ => return None,
     })
@@ -164,10 +187,7 @@ fn write_json_value(column_type: Option<ColumnType>, field: &Field, line: &mut V
         (Cell::Bool(flag), _) => line.extend_from_slice(if flag { b"true" } else { b"false" }),
         (Cell::Int(micros), ColumnType::Timestamp) => write_json_string(&time_text(micros), line),
         (Cell::Int(days), ColumnType::Date) => write_json_string(&date_text(days), line),
-        (Cell::Double(number), _) if number.is_nan() => write_json_string("NaN", line),
-        (Cell::Double(number), _) if number.is_infinite() => {
-            write_json_string(if number > 0.0 { "Infinity" } else { "-Infinity" }, line);
-        }
+        (Cell::Double(number), _) if !number.is_finite() => write_json_string(non_finite_text(number), line),
         (Cell::Double(number), _) => line.extend_from_slice(format!("{number:?}").as_bytes()),
         (Cell::Int(_) | Cell::Decimal(_), _) => line.extend_from_slice(number_text(field)?.as_bytes()),
         (Cell::Text(text), ColumnType::Json) => line.extend_from_slice(text.as_bytes()),

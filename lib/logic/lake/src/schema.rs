@@ -4,14 +4,15 @@ use std::fmt;
 use std::str::FromStr;
 
 use ndjson::Value;
+use pipeline::{Partition, PartitionSource};
 use serde::de::Error as _;
 use serde::ser::SerializeMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use values::{number, time};
 
 use crate::cell::Cell;
-use crate::decimal;
 use crate::source_types::SourceTypes;
+use crate::{decimal, fit};
 
 /// The most decimal places of a number that counts as exact if its source declares no type.
 pub(crate) const MAX_INFERRED_SCALE: u8 = 12;
@@ -71,6 +72,16 @@ impl ColumnType {
         let (Value::Number(text), (integer_digits, scale)) = (value, self.digits()?) else { return None };
         let (value_integer_digits, value_scale) = decimal::count_digits(&number::canonical(text));
         Self::decimal_for_digits(integer_digits.max(value_integer_digits), scale.max(value_scale))
+    }
+
+    /// Returns the type that a column of this type takes if the user or the source asks for `requested`.
+    pub(crate) fn changed_to(self, requested: Self) -> Option<Self> {
+        match (self, requested) {
+            (Self::Bool | Self::Double | Self::Timestamp, Self::Text) | (Self::Date, Self::Timestamp) => {
+                Some(requested)
+            }
+            _ => self.common_type(requested),
+        }
     }
 
     /// Returns a type that holds the values of both types. Text absorbs the types that have a canonical text
@@ -234,8 +245,9 @@ impl Schema {
                     empty_columns.retain(|name| *name != other_column.name);
                 }
                 Some(index) => {
+                    let (own_type, other_type) = (columns[index].data_type, other_column.data_type);
                     columns[index].data_type =
-                        columns[index].data_type.common_type(other_column.data_type)?;
+                        own_type.changed_to(other_type).or_else(|| other_type.changed_to(own_type))?;
                 }
                 None => {
                     empty_columns.extend(is_other_empty.then(|| other_column.name.clone()));
@@ -282,6 +294,8 @@ impl<'de> Deserialize<'de> for Schema {
 pub struct SchemaSampler {
     columns: Vec<(String, FieldStats)>,
     source_types: SourceTypes,
+    /// The fields of `day` and `hour` levels.
+    time_fields: Vec<String>,
 }
 
 /// Statistics on the sampled values of one field.
@@ -291,6 +305,8 @@ pub(crate) struct FieldStats {
     declared: Option<ColumnType>,
     /// Whether a value does not fit that type.
     has_misfit: bool,
+    /// Whether a value is a date or a time of any precision.
+    has_time: bool,
     /// The kinds of values seen, as a bit set of `KIND_BOOL`, `KIND_INT` and the other flags below.
     kinds: u8,
     /// The most digits seen before the point; `scale` is the most seen after it.
@@ -312,7 +328,17 @@ const KIND_NESTED: u8 = 128;
 impl SchemaSampler {
     /// Creates a sampler that prefers the source's types to inferred ones.
     pub fn with_source_types(source_types: SourceTypes) -> Self {
-        Self { columns: Vec::new(), source_types }
+        Self { source_types, ..Self::default() }
+    }
+
+    /// Makes the fields of `day` and `hour` levels times, even if some of their values do not fit.
+    #[must_use]
+    pub fn partitioned_by(self, partitioning: &[Partition]) -> Self {
+        let time_field = |level: &Partition| match &level.source {
+            PartitionSource::Day(field) | PartitionSource::Hour(field) => Some(field.clone()),
+            PartitionSource::Topic | PartitionSource::Field(_) => None,
+        };
+        Self { time_fields: partitioning.iter().filter_map(time_field).collect(), ..self }
     }
 
     /// Adds a row to the sample.
@@ -354,7 +380,12 @@ impl SchemaSampler {
     pub fn schema(&self) -> Result<Schema, String> {
         let column = |(name, stats): &(String, FieldStats)| Column {
             name: name.clone(),
-            data_type: stats.column_type(),
+            data_type: match stats.declared {
+                Some(declared) if stats.has_misfit && stats.has_time && self.time_fields.contains(name) => {
+                    declared
+                }
+                _ => stats.column_type(),
+            },
         };
         Schema::new(self.columns.iter().map(column).collect())
     }
@@ -392,7 +423,13 @@ impl FieldStats {
     }
 
     pub(crate) fn observe(&mut self, value: &Value) {
-        self.has_misfit |= self.declared.is_some_and(|declared| Cell::from_json(*value, declared).is_err());
+        if let Some(declared) = self.declared.filter(|declared| Cell::from_json(*value, *declared).is_err()) {
+            // Such a value has a substitute, and says nothing against the type.
+            if fit::substitute(*value, declared, false).is_some() {
+                return;
+            }
+            self.has_misfit = true;
+        }
         self.kinds |= match value {
             Value::Missing | Value::Null => 0,
             Value::Bool(_) => KIND_BOOL,
@@ -400,9 +437,11 @@ impl FieldStats {
             Value::Number(text) => self.observe_number(text),
             Value::Text(text) => {
                 let text = text.decode();
+                let is_time = time::parse_micros(&text).is_some();
+                self.has_time |= is_time;
                 if time::parse_days(&text).is_some() {
                     KIND_DATE
-                } else if crate::cell::parse_timestamp_us(&text).is_ok() && text.as_bytes()[10] == b'T' {
+                } else if is_time && !time::has_submicrosecond_digits(&text) {
                     KIND_TIMESTAMP
                 } else {
                     KIND_TEXT
@@ -532,7 +571,7 @@ mod tests {
         assert_eq!(infer(&[r#"{"a":"2026-01-01"}"#, r#"{"a":"x"}"#]), r#"{"a":"string"}"#);
         assert_eq!(infer(&[r#"{"a":"1"}"#, r#"{"a":1}"#]), r#"{"a":"json"}"#);
         assert_eq!(infer(&[r#"{"a":"2026-01-01T00:00:00.0000001"}"#]), r#"{"a":"string"}"#);
-        assert_eq!(infer(&[r#"{"a":"2026-01-01 00:00:00"}"#]), r#"{"a":"string"}"#);
+        assert_eq!(infer(&[r#"{"a":"2026-01-01 00:00:00"}"#]), r#"{"a":"timestamp"}"#);
     }
 
     #[test]

@@ -133,9 +133,12 @@ fn write_partition_value(level: &PartitionSource, cell: &Cell, column_type: Colu
         (Cell::Text(text), _) if text.is_empty() => out.push_str(NULL_PARTITION),
         (Cell::Text(text), _) => escape(text, out),
         (Cell::Bool(flag), _) => out.push_str(if *flag { "true" } else { "false" }),
-        (Cell::Int(days), ColumnType::Date) => write_date(days * time::MICROS_PER_DAY, false, out),
+        (Cell::Int(days), ColumnType::Date) => write_date(*days, out),
         (Cell::Int(micros), ColumnType::Timestamp) => {
-            write_date(*micros, matches!(level, PartitionSource::Hour(_)), out);
+            write_date(micros.div_euclid(time::MICROS_PER_DAY), out);
+            if matches!(level, PartitionSource::Hour(_)) {
+                let _ = write!(out, "-{:02}", micros.rem_euclid(time::MICROS_PER_DAY) / 3_600_000_000);
+            }
         }
         (Cell::Decimal(value), ColumnType::Decimal { scale, .. }) => {
             out.push_str(&decimal::format_unscaled(*value, scale));
@@ -146,15 +149,11 @@ fn write_partition_value(level: &PartitionSource, cell: &Cell, column_type: Colu
     }
 }
 
-/// Writes a timestamp's date, followed by its hour if `with_hour` is set.
-fn write_date(micros: i64, with_hour: bool, out: &mut String) {
-    let mut timestamp = String::new();
-    time::write_rfc3339(micros, &mut timestamp);
-    let (day, time_of_day) = timestamp.split_once('T').unwrap_or((&timestamp, ""));
-    out.push_str(day);
-    if with_hour {
-        let _ = write!(out, "-{}", &time_of_day[..2]);
-    }
+/// Writes the date that is `days` after the Unix epoch. A year before 0 has a sign, as in ISO 8601.
+fn write_date(days: i64, out: &mut String) {
+    let (year, month, day) = time::civil_from_days(days);
+    let width = if year < 0 { 5 } else { 4 };
+    let _ = write!(out, "{year:0width$}-{month:02}-{day:02}");
 }
 
 fn source_column(level: &Partition, schema: &Schema) -> Result<Option<usize>> {

@@ -105,7 +105,7 @@ impl NumberRange {
     }
 }
 
-fn fits(value: Value, column_type: ColumnType) -> bool {
+pub(crate) fn fits(value: Value, column_type: ColumnType) -> bool {
     Cell::from_json(value, column_type).is_ok()
 }
 
@@ -156,7 +156,7 @@ impl Schema {
             if fits(value, current) {
                 return;
             }
-            let wider = declared.and_then(|declared| current.common_type(declared));
+            let wider = declared.and_then(|declared| current.changed_to(declared));
             let wider =
                 wider.into_iter().chain(current.widened_for(&value)).find(|wider| fits(value, *wider));
             let range = current.digits().and_then(|_| NumberRange::from_value(value, declared));
