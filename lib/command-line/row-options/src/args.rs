@@ -126,6 +126,7 @@ impl RowInputArgs {
             header_line: self.header_line.map(NonZeroUsize::get),
             column_names: self.column_names.clone(),
             column_types: self.column_type.clone(),
+            target_types: Vec::new(),
             decimal_mark: self.decimal_mark.map(|mark| match mark {
                 DecimalMarkArg::Point => DecimalMark::Point,
                 DecimalMarkArg::Comma => DecimalMark::Comma,

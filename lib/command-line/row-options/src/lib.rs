@@ -14,8 +14,8 @@
 //!     return reject(line.number, row.text, row.reason);   // as for a line that is not JSON
 //! }
 //!
-//! // In a sink, after the first `lines.fill()`:
-//! let declared_columns: Option<SourceColumns> = lines.input().columns();
+//! // A sink passes its table's columns to `Rows::with_target`, and after the first `lines.fill()`:
+//! let declared_columns: Option<SourceColumns> = lines.input().columns_for(&table_columns);
 //! ```
 //!
 //! [`Rows`] has `has_buffered_data`, `is_ready`, `is_ready_within` and `as_fd` for commands that must not block.

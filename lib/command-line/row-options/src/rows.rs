@@ -71,6 +71,17 @@ impl Rows {
         self
     }
 
+    /// Reads the cells of a CSV file as the types of the table that receives them, unless `--column-type` names others.
+    /// `target` has its columns, with the type names of [`SourceColumns`]. Call it before the first read.
+    #[must_use]
+    pub fn with_target(mut self, target: &[(String, String)]) -> Self {
+        let parse = |(name, type_name): &(String, String)| {
+            Some((name.clone(), type_name.split('(').next()?.parse().ok()?))
+        };
+        self.reader.set_target_types(target.iter().filter_map(parse).collect());
+        self
+    }
+
     /// Detects the format now, as the first read would. This may wait for input.
     ///
     /// # Errors
@@ -87,6 +98,29 @@ impl Rows {
                 (name.clone(), column_type.to_string(), column_type.logical_type())
             });
         self.is_converted().then(|| SourceColumns::new(columns))
+    }
+
+    /// Returns those of [`Rows::columns`] that may add to or change a table with the columns `target`. A guess counts
+    /// only for a new column that has values, and only `--column-type` turns a column into text.
+    pub fn columns_for(&self, target: &[(String, String)]) -> Option<SourceColumns> {
+        let mut source = self.columns()?;
+        source.columns.retain(|(name, type_name)| {
+            let target_type =
+                target.iter().find(|(column, _)| column == name).map(|(_, target_type)| target_type);
+            match target_type {
+                _ if self.reader.is_guessed(name) => {
+                    target_type.is_none() && !self.reader.is_empty_column(name)
+                }
+                Some(target_type) => self.reader.is_csv() || type_name != "string" || target_type == "string",
+                None => true,
+            }
+        });
+        Some(source)
+    }
+
+    /// Returns whether the input is CSV or TSV. This is known after the first read.
+    pub fn is_csv(&self) -> bool {
+        self.reader.is_csv()
     }
 
     /// Returns whether the input is in another format than JSON. This is known after the first read.

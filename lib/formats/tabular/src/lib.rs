@@ -6,8 +6,8 @@
 //! - A column has one type. Numbers keep their digits, and codes such as `01067` stay text.
 //! - It does not guess: a file whose numbers or dates can be read in two ways is an [`Error`] that names the
 //!   option which settles it.
-//! - No row is dropped silently. One that cannot be converted becomes an [`InvalidRow`], and titles, units and
-//!   totals are named in [`RowReader::take_notes`].
+//! - No row is dropped silently. One that cannot be converted becomes an [`InvalidRow`], and titles, units,
+//!   comments and totals are named in [`RowReader::take_notes`].
 //! - A row keeps its line number, and the same bytes give the same lines, unless a pipe pauses for two seconds
 //!   within its first MiB.
 

@@ -11,7 +11,7 @@ use crate::csv::{CsvConverter, Origin};
 use crate::detect::{self, Text};
 use crate::parquet_file::ParquetConverter;
 use crate::source::{Replay, Source};
-use crate::{Error, Format, Options};
+use crate::{DeclaredType, Error, Format, Options};
 
 /// A reader that yields the rows of its source as JSON lines.
 ///
@@ -64,6 +64,26 @@ impl<S: Source> RowReader<S> {
     /// Keeps the values of cells out of all messages.
     pub fn hide_values(&mut self) {
         self.options.csv.hides_values = true;
+    }
+
+    /// Reads the cells of a CSV file as the types that the receiving table has. Call it before the first read.
+    pub fn set_target_types(&mut self, types: Vec<(String, DeclaredType)>) {
+        self.options.csv.target_types = types;
+    }
+
+    /// Returns whether a column's type in [`RowReader::columns`] is only a guess from the cells of a CSV file.
+    pub fn is_guessed(&self, column: &str) -> bool {
+        self.is_csv() && self.options.csv.declared_type(column).is_none()
+    }
+
+    /// Returns whether a column of a CSV file has no value in the sample.
+    pub fn is_empty_column(&self, column: &str) -> bool {
+        matches!(&self.state, State::Csv(_, converter) if converter.empty_columns.iter().any(|name| name == column))
+    }
+
+    /// Returns whether the input is CSV or TSV, which is known after the first read.
+    pub fn is_csv(&self) -> bool {
+        matches!(self.state, State::Csv(..))
     }
 
     /// Returns the columns whose type the file declares or its sample shows. They are known after the first

@@ -22,6 +22,35 @@ const TOTAL_LABELS: [&str; 9] =
 /// # Errors
 /// Fails if the table starts with a row of data.
 pub(crate) fn find(rows: &[Row]) -> Result<usize, Error> {
+    let comment_count = count_leading_comments(rows);
+    Ok(comment_count + find_below_comments(&rows[comment_count..])?)
+}
+
+/// Counts the first rows that start with `#` and are not the header, which may start with it too.
+fn count_leading_comments(rows: &[Row]) -> usize {
+    let count = rows.iter().take_while(|row| row.starts_with_hash).count();
+    let (Some(last), Some(next)) = (rows[..count].last(), rows.get(count)) else { return 0 };
+    let below: Vec<&Row> =
+        rows[count + 1..].iter().filter(|row| !row.starts_with_hash).take(COMPARED_ROWS).collect();
+    let is_typed = |index: usize| {
+        let mut cells = below.iter().map(|row| row.cell(index)).filter(|cell| !cell.is_empty()).peekable();
+        cells.peek().is_some() && cells.all(|cell| Class::of(cell) != Class::Text)
+    };
+    let is_name = |value: &str| Class::of(value) == Class::Text && !super::cell::is_null(value.as_bytes());
+    // Units under a header leave out the columns of text.
+    let has_names = next.values().count() >= last.values().count().min(next.cells.len())
+        && next.values().all(|(_, value)| is_name(value));
+    let is_prose = last.has_comment_mark && last.has_leading_space && !next.has_leading_space;
+    if has_names && (is_prose || next.values().any(|(index, _)| is_typed(index))) {
+        count
+    } else if last.cells.len() == next.cells.len() && rows[..count].iter().all(|row| row.has_comment_mark) {
+        count - 1
+    } else {
+        0
+    }
+}
+
+fn find_below_comments(rows: &[Row]) -> Result<usize, Error> {
     let median = |measure: fn(&Row) -> usize| {
         let mut measures: Vec<usize> = rows.iter().take(4 * MAX_TITLE_ROWS).map(measure).collect();
         measures.sort_unstable();

@@ -118,7 +118,7 @@ pub(crate) fn column_kinds(
         .collect();
     for (index, (candidate, heading)) in candidates.iter().zip(headings).enumerate() {
         let is_text = matches!(candidate, Candidate::Final(Kind::Text))
-            && options.declared_type(&heading.name).is_none();
+            && options.declared_type(&heading.name).or(options.target_type(&heading.name)).is_none();
         if let Some((line, expected)) = is_text.then(|| stray_text(rows, index)).flatten() {
             notes.push(format!(
                 "column {} is read as text, because line {line} is not {expected}",
@@ -221,9 +221,29 @@ fn candidate<'a>(heading: &Heading, index: usize, rows: &'a [Row], options: &Csv
     if heading.is_unnamed && cells.clone().all(|(_, cell)| cell.is_empty()) {
         return Candidate::Final(Kind::Unused);
     }
-    let mut values: Vec<(usize, &str)> =
+    let values: Vec<(usize, &str)> =
         cells.filter(|(_, cell)| !cell::is_null(cell.as_bytes()) && !cell::is_formula_error(cell)).collect();
     let declared_type = options.declared_type(&heading.name);
+    let guess = candidate_as(declared_type, heading, values.clone(), options);
+    let target_type = options.target_type(&heading.name).filter(|_| declared_type.is_none());
+    // A guess that suits the target stays, so that the file which created a table is read the same way again.
+    let is_suitable = match (target_type, guess) {
+        (None, _)
+        | (Some(DeclaredType::Number), Candidate::Number { .. })
+        | (Some(DeclaredType::Date), Candidate::Date { .. }) => true,
+        (Some(DeclaredType::Json), _) => !values.iter().all(|(_, value)| value.starts_with(['{', '['])),
+        _ => false,
+    };
+    if is_suitable { guess } else { candidate_as(target_type, heading, values, options) }
+}
+
+/// Returns the candidate for a column of the given type, or guesses one.
+fn candidate_as<'a>(
+    declared_type: Option<DeclaredType>,
+    heading: &Heading,
+    mut values: Vec<(usize, &'a str)>,
+    options: &CsvOptions,
+) -> Candidate<'a> {
     let candidate = match declared_type {
         Some(DeclaredType::Text) => None,
         Some(DeclaredType::Bool) => Some(Candidate::Final(Kind::Bool)),

@@ -4,6 +4,7 @@
 //! row that contradicts them is an [`crate::InvalidRow`]: it never changes what earlier rows meant.
 
 mod cell;
+mod comment;
 mod date;
 mod encoding;
 mod header;
@@ -22,6 +23,7 @@ pub use date::DateOrder;
 pub use number::DecimalMark;
 use typed_json::Columns;
 
+use self::comment::Comments;
 use self::encoding::Transcoder;
 use self::infer::Heading;
 use self::sample::{Row, Sample};
@@ -56,6 +58,9 @@ pub struct CsvOptions {
     pub column_names: Vec<String>,
     /// Types by the name of the column. `*` stands for all others.
     pub column_types: Vec<(String, DeclaredType)>,
+    /// The types of the columns that the table which receives the rows has already. They replace the guesses, but not
+    /// `column_types`.
+    pub target_types: Vec<(String, DeclaredType)>,
     /// The decimal mark of all numbers.
     pub decimal_mark: Option<DecimalMark>,
     /// The order of day and month in all dates.
@@ -70,9 +75,13 @@ impl CsvOptions {
     /// The quote of a file without quoting: a byte that UTF-8 does not have.
     pub const NO_QUOTE: u8 = 0xff;
 
-    fn declared_type(&self, column: &str) -> Option<DeclaredType> {
+    pub(crate) fn declared_type(&self, column: &str) -> Option<DeclaredType> {
         let find = |wanted: &str| self.column_types.iter().rfind(|(name, _)| name == wanted);
         find(column).or_else(|| find("*")).map(|(_, declared_type)| *declared_type)
+    }
+
+    fn target_type(&self, column: &str) -> Option<DeclaredType> {
+        self.target_types.iter().find(|(name, _)| name == column).map(|(_, target_type)| *target_type)
     }
 }
 
@@ -101,6 +110,8 @@ pub(crate) struct CsvConverter {
     may_have_record: bool,
     /// The lines before the first record, which become empty lines.
     skipped_lines: usize,
+    /// The columns without a value in the sample.
+    pub(crate) empty_columns: Vec<String>,
     fields: Vec<Field>,
     writer: RowWriter,
     chunk: Vec<u8>,
@@ -144,7 +155,7 @@ impl CsvConverter {
             b'\t' => !origin.is_utf16 && !transcoder.is_legacy(),
             _ => true,
         };
-        let (layout, position) = examine(sample, dialect, expects_point, options, notes)?;
+        let (layout, position, empty_columns) = examine(sample, dialect, expects_point, options, notes)?;
         let column =
             |(heading, kind): (&Heading, &cell::Kind)| Some((heading.name.clone(), kind.column_type()?));
         let columns = layout.headings.iter().zip(&layout.kinds).filter_map(column).collect();
@@ -155,6 +166,7 @@ impl CsvConverter {
             is_eof: origin.is_complete,
             may_have_record: true,
             skipped_lines: layout.first_line - 1,
+            empty_columns,
             fields: Vec::new(),
             writer: RowWriter::new(layout),
             chunk: vec![0; CHUNK_BYTES],
@@ -191,6 +203,7 @@ impl CsvConverter {
         self.may_have_record = false;
         if self.is_eof {
             notes.extend(self.writer.finish(out));
+            notes.extend(self.writer.comments.note());
         }
         Ok(!self.is_eof)
     }
@@ -215,18 +228,20 @@ impl CsvConverter {
     }
 }
 
-/// Finds the header and the types of the columns. Also returns the position of the first row of data.
+/// Finds the header and the types of the columns. Also returns the position of the first row of data, and the
+/// columns without a value.
 fn examine(
     sample: Sample,
     dialect: Dialect,
     expects_point: bool,
     options: &CsvOptions,
     notes: &mut Vec<String>,
-) -> Result<(Layout, usize), Error> {
+) -> Result<(Layout, usize, Vec<String>), Error> {
     let mut rows: Vec<Row> = sample.rows(dialect).collect();
     let has_header = options.column_names.is_empty() || options.header_line.is_some();
     let (mut position, mut first_line, mut header_text) = (sample.start, sample.first_line, Vec::new());
     let mut headings = header::headings(&options.column_names);
+    let mut has_leading_comment = false;
     if let Some(line) = options.header_line.filter(|line| rows.first().is_none_or(|row| row.line != *line)) {
         return Err(Error::new(format!("line {line} has no header")).hint("check --header-line"));
     }
@@ -253,6 +268,7 @@ fn examine(
         while header_text.pop_if(|byte| matches!(byte, b'\n' | b'\r')).is_some() {}
         (position, first_line) = (header.next, header.next_line);
         let header_cells = header.cells.clone();
+        has_leading_comment = rows[..index].iter().any(|row| row.has_comment_mark);
         rows.drain(..=index);
         rows.retain(|row| row.cells != header_cells);
         if options.header_line.is_none() && header::starts_with_units(&rows) {
@@ -263,6 +279,7 @@ fn examine(
     }
     check_headings(&headings, options)?;
     rows.pop_if(|row| sample.is_complete && header::is_totals(&row.cells));
+    let comments = Comments::take_from(&mut rows, headings.len(), has_leading_comment);
     // The cells of a ragged row may be in the wrong columns.
     let named_count = headings.iter().rposition(|heading| !heading.is_unnamed).map_or(0, |last| last + 1);
     rows.retain(|row| {
@@ -270,8 +287,12 @@ fn examine(
             && (options.pads_short_rows || row.cells.len() >= named_count)
             && row.values().all(|(index, _)| index < headings.len())
     });
+    let is_empty = |index: &usize| rows.iter().all(|row| matches!(row.cell(*index), "" | "\\N"));
+    let empty_columns =
+        (0..headings.len()).filter(is_empty).map(|index| headings[index].name.clone()).collect();
     let layout = Layout {
         dialect,
+        comments,
         kinds: infer::column_kinds(&headings, &rows, options, expects_point, notes)?,
         headings,
         header: header_text,
@@ -281,7 +302,7 @@ fn examine(
         hides_values: options.hides_values,
         first_line,
     };
-    Ok((layout, position))
+    Ok((layout, position, empty_columns))
 }
 
 fn check_headings(headings: &[Heading], options: &CsvOptions) -> Result<(), Error> {

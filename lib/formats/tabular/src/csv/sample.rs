@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use super::comment;
 use super::split::{Dialect, Field};
 
 /// The separators that are detected. Of two that fit equally well, the earlier one wins, because it is less
@@ -31,6 +32,11 @@ pub(crate) struct Row<'a> {
     is_padded: bool,
     /// Whether a space follows any separator.
     has_padding: bool,
+    /// Whether a field starts with a space that is not padding, as after a comma in a sentence.
+    pub(crate) has_leading_space: bool,
+    /// Whether it starts with `#` outside of quotes, and whether it does so like a comment.
+    pub(crate) starts_with_hash: bool,
+    pub(crate) has_comment_mark: bool,
     pub(crate) is_malformed: bool,
 }
 
@@ -108,6 +114,11 @@ impl<'a> Sample<'a> {
                     .filter(has_value)
                     .all(|field| field.is_quoted || follows_space(field)),
                 has_padding: fields.iter().skip(1).any(follows_space),
+                has_leading_space: fields
+                    .iter()
+                    .any(|field| self.text[field.start..field.end].starts_with(b" ")),
+                starts_with_hash: self.text[start] == b'#',
+                has_comment_mark: comment::has_mark(&self.text[start..record.end], dialect.separator),
                 is_malformed: record.is_malformed,
             };
             (start, line) = (row.next, row.next_line);
@@ -139,8 +150,8 @@ impl<'a> Sample<'a> {
         let padded = Dialect { skips_spaces: true, ..dialect };
         if separator != b' '
             && contains(&[separator, b' '])
-            && self.rows(padded).take(DIALECT_RECORDS).all(|row| row.is_padded)
-            && self.rows(padded).take(DIALECT_RECORDS).any(|row| row.has_padding)
+            && self.rows(padded).take(DIALECT_RECORDS).all(|row| row.is_padded || row.has_comment_mark)
+            && self.rows(padded).take(DIALECT_RECORDS).any(|row| row.has_padding && !row.has_comment_mark)
         {
             dialect = padded;
         }
@@ -169,7 +180,11 @@ impl<'a> Sample<'a> {
     /// of fields, then that number.
     fn fit(self, dialect: Dialect) -> Option<(usize, Reverse<usize>)> {
         let width = |row: Row| if row.is_malformed { 0 } else { row.cells.len() };
-        let widths: Vec<usize> = self.rows(dialect).take(DIALECT_RECORDS).map(width).collect();
+        let mut rows: Vec<Row> = self.rows(dialect).take(DIALECT_RECORDS).collect();
+        if rows.iter().filter(|row| !row.has_comment_mark).count() > 1 {
+            rows.retain(|row| !row.has_comment_mark);
+        }
+        let widths: Vec<usize> = rows.into_iter().map(width).collect();
         let mut counts = BTreeMap::new();
         widths.iter().filter(|width| **width > 1).for_each(|width| *counts.entry(*width).or_insert(0) += 1);
         let (usual_width, usual_count) = counts.into_iter().max_by_key(|(_, count)| *count)?;

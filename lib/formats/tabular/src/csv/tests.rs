@@ -146,6 +146,57 @@ fn titles_units_and_totals_are_left_out_and_named() {
 }
 
 #[test]
+fn comments_are_left_out_and_named() {
+    let rows = |text: &str| {
+        let output = read(text);
+        assert!(output.contains("left out"), "{output}");
+        output.lines().filter(|line| line.starts_with(['{', '!'])).collect::<Vec<_>>().join("\n")
+    };
+    for text in [
+        "# exported by the shop, do not edit\nid,name\n1,Ann\n2,Bö\n",
+        "#version,3\n#source,shop\nid,name\n1,Ann\n2,Bö\n",
+        "id,name\n1,Ann\n# second page\n#\n#end of May\n2,Bö\n",
+        "id,name\n# north, then south\n1,Ann\n2,Bö\n# 2 rows, 0 errors\n",
+        "# a, b\n# c, d\n# e, f\n# g, h\nid;name\n1;Ann\n# i, j\n2;Bö\n",
+    ] {
+        assert_eq!(rows(text), ANN_AND_BO.trim(), "{text}");
+    }
+    assert_eq!(
+        rows("# staff, by town\nname,town\n# north, too\nAnn,Oslo\n"),
+        r#"{"name":"Ann","town":"Oslo"}"#
+    );
+    assert_eq!(rows("# run 7,final\n# x,y\n1,2\n3,4\n").lines().next(), Some(r##"{"# x":1,"y":2}"##));
+}
+
+#[test]
+fn values_that_start_with_a_hash_are_rows() {
+    assert_eq!(
+        read("order,n\n#1001,1\n# 1002,2\n#1003\n\"# x\",3\n").trim(),
+        "{\"order\":\"#1001\",\"n\":1}\n{\"order\":\"# 1002\",\"n\":2}\n!1 field, but the header has 2\n\
+         {\"order\":\"# x\",\"n\":3}"
+    );
+    assert_eq!(read("#,name\n1,Ann\n2,Bo\n").lines().nth(1), Some(r##"{"#":1,"name":"Ann"}"##));
+    assert!(read("#name,town\nAnn,Oslo\nBo,Rome\n").starts_with("\n{\"#name\":\"Ann\""));
+}
+
+#[test]
+fn the_types_of_the_target_replace_the_guesses() {
+    let target_types =
+        [("code", DeclaredType::Text), ("n", DeclaredType::Number), ("ok", DeclaredType::Bool)];
+    let target_types = target_types.map(|(name, target_type)| (name.to_owned(), target_type)).to_vec();
+    let options = CsvOptions { target_types, ..CsvOptions::default() };
+    assert_eq!(
+        read_with("code;n;ok\n1,50;7,25;1\n2;pending;0\n", options.clone()).trim(),
+        "{\"code\":\"1,50\",\"n\":7.25,\"ok\":true}\n!column n: `pending` is not a number with a decimal comma"
+    );
+    let column_types = vec![("n".to_owned(), DeclaredType::Text)];
+    assert_eq!(
+        read_with("code,n\n03/04/2026,1\n", CsvOptions { column_types, ..options }).trim(),
+        r#"{"code":"03/04/2026","n":"1"}"#
+    );
+}
+
+#[test]
 fn sparse_rows_are_not_titles() {
     let output = read("Meetings,,,,,\nwho,when,why,,,\nAnn,May,tea,,,\nBo,June,tea,x,y,z\nCy,July,tea,,,\n");
     assert!(output.starts_with("\n\n{\"who\":\"Ann\""), "{output}");

@@ -3,6 +3,7 @@
 use values::time::TimestampParser;
 
 use super::cell::Kind;
+use super::comment::{self, Comments};
 use super::header;
 use super::infer::Heading;
 use super::number::{self, DecimalMark};
@@ -24,6 +25,7 @@ struct Column {
 /// The settings of a [`RowWriter`].
 pub(crate) struct Layout {
     pub(crate) dialect: Dialect,
+    pub(crate) comments: Comments,
     pub(crate) headings: Vec<Heading>,
     pub(crate) kinds: Vec<Kind>,
     /// The text of the header, to recognize it where files were concatenated.
@@ -39,6 +41,7 @@ pub(crate) struct Layout {
 /// Converts the records after the header.
 pub(crate) struct RowWriter {
     pub(crate) dialect: Dialect,
+    pub(crate) comments: Comments,
     columns: Vec<Column>,
     /// The number of fields that a record must have.
     min_fields: usize,
@@ -71,6 +74,7 @@ impl RowWriter {
         };
         Self {
             dialect: layout.dialect,
+            comments: layout.comments,
             columns: layout.headings.into_iter().zip(layout.kinds).map(column).collect(),
             min_fields: if layout.pads_short_rows { 0 } else { used_count },
             header: layout.header,
@@ -101,7 +105,8 @@ impl RowWriter {
         // DOS ends a file with Ctrl-Z.
         let is_data = (record.is_malformed || fields.iter().any(has_value))
             && raw.strip_prefix("\u{feff}".as_bytes()).unwrap_or(raw) != self.header
-            && raw != b"\x1a";
+            && raw != b"\x1a"
+            && !(raw.starts_with(b"#") && self.is_comment(text, raw, record, fields));
         let line = self.line;
         self.line += 1 + record.inner_line_breaks;
         if !is_data {
@@ -136,6 +141,19 @@ impl RowWriter {
                 self.held_totals = Some(HeldTotals { line, output: out.split_off(row_start), is_certain });
             }
         }
+    }
+
+    #[cold]
+    fn is_comment(&mut self, text: &[u8], raw: &[u8], record: &Record, fields: &[Field]) -> bool {
+        // A comment must not settle the decimal mark or the date order of a column.
+        let kinds: Vec<Kind> = self.columns.iter().map(|column| column.kind).collect();
+        let is_valid = !record.is_malformed && self.write_object(text, fields, &mut Vec::new()).is_ok();
+        self.columns.iter_mut().zip(kinds).for_each(|(column, kind)| column.kind = kind);
+        let is_short =
+            fields.len() < self.columns.iter().filter(|column| column.kind != Kind::Unused).count();
+        let is_ragged = is_short || self.check_field_count(text, fields).is_err();
+        let has_mark = comment::has_mark(raw, self.dialect.separator);
+        record.inner_line_breaks == 0 && self.comments.observe(self.line, has_mark, is_valid, is_ragged)
     }
 
     /// Ends the table. Returns a note if its last row has totals.
