@@ -11,7 +11,7 @@ use schema_registry_options::{DecodeError, Decoded, Decoder, NEEDS_REGISTRY, is_
 
 use crate::Args;
 use crate::job::Job;
-use crate::loader::Loader;
+use crate::loader::{Loader, RunState};
 use crate::row::{Row, RowOrigin};
 use crate::topic_identity::fingerprint;
 
@@ -31,6 +31,67 @@ impl MessageDecoder {
         Ok(Self { decoder: registry.map(Decoder::new), schema_ids: BTreeMap::new(), key: None, value: None })
     }
 
+    /// Decodes a message of a schema registry, and declares the columns of a new schema. Returns the key and the value
+    /// as they are, and the reason, if the value cannot be decoded.
+    #[inline]
+    fn decode<'a>(
+        &'a mut self,
+        run: &mut RunState,
+        topic: &str,
+        raw: Decoded<'a>,
+    ) -> cli::Result<(Decoded<'a>, Option<String>)> {
+        let is_value_framed = raw.value.is_some_and(is_framed);
+        let Some(decoder) = &mut self.decoder else {
+            return Ok((raw, is_value_framed.then(|| NEEDS_REGISTRY.to_owned())));
+        };
+        match decoder.decode(raw.key, raw.value) {
+            Ok(Decoded { key, value }) => {
+                (self.key, self.value) = (key.map(<[u8]>::to_vec), value.map(<[u8]>::to_vec));
+            }
+            Err(DecodeError::Message(reason)) => return Ok((raw, Some(reason))),
+            Err(error) => return Err(error).context(format!("decoding a message of {topic}")),
+        }
+        if is_value_framed && self.schema_ids.get(topic) != Some(&decoder.schema_id()) {
+            self.schema_ids.insert(topic.to_owned(), decoder.schema_id());
+            run.declare_columns(topic, &schema_registry_options::columns(decoder).unwrap_or_default());
+        }
+        Ok((Decoded { key: self.key.as_deref(), value: self.value.as_deref() }, None))
+    }
+
+    /// Writes the row of a line of `--messages`, or rejects it if it cannot be decoded.
+    #[inline]
+    pub(crate) fn load_line(
+        &mut self,
+        loader: &mut dyn Loader<'_>,
+        message: &message::Message,
+        (topic, partition): (&str, &str),
+        row: Row,
+    ) -> cli::Result<()> {
+        let raw = Decoded { key: message.key.as_deref(), value: message.value.as_deref() };
+        let (decoded, problem) = self.decode(loader.run(), topic, raw)?;
+        if let Some(reason) = problem {
+            loader.finish_sampling(topic)?;
+            return loader.reject_row(topic, partition, &row, 0, InvalidRow { field: None, reason });
+        }
+        let (RowOrigin::Line { name, .. }, true) = (row.origin, decoded != raw) else {
+            return loader.write_row(topic, partition, row);
+        };
+        loader.run().has_decoded_rows = true;
+        let decoded_message = message::MessageRef {
+            topic: Some(topic),
+            partition: message.partition,
+            offset: message.offset,
+            time_ms: message.time_ms,
+            key: decoded.key,
+            value: decoded.value,
+        };
+        let headers = message.headers.iter().map(|(name, value)| (&**name, value.as_deref()));
+        let mut line = Vec::new();
+        message::Writer::default().write(&decoded_message, headers, &mut line);
+        let origin = RowOrigin::Line { bytes: &line, name };
+        loader.write_row(topic, partition, Row { origin, value: decoded.value.unwrap_or_default(), ..row })
+    }
+
     /// Writes the `number`th message of this run, or rejects it if it cannot be decoded.
     #[inline]
     pub(crate) fn load(
@@ -42,26 +103,7 @@ impl MessageDecoder {
         expected_fields: &mut FieldNameChecker,
     ) -> cli::Result<()> {
         let (topic, raw) = (message.topic(), Decoded { key: message.key(), value: message.value() });
-        let (decoded, problem) = match &mut self.decoder {
-            None => (raw, message.value().is_some_and(is_framed).then(|| NEEDS_REGISTRY.to_owned())),
-            Some(decoder) => match decoder.decode(raw.key, raw.value) {
-                Ok(Decoded { key, value }) => {
-                    (self.key, self.value) = (key.map(<[u8]>::to_vec), value.map(<[u8]>::to_vec));
-                    if message.value().is_some_and(is_framed)
-                        && self.schema_ids.get(topic) != Some(&decoder.schema_id())
-                    {
-                        self.schema_ids.insert(topic.to_owned(), decoder.schema_id());
-                        loader.run().declare_columns(
-                            topic,
-                            &schema_registry_options::columns(decoder).unwrap_or_default(),
-                        );
-                    }
-                    (Decoded { key: self.key.as_deref(), value: self.value.as_deref() }, None)
-                }
-                Err(DecodeError::Message(reason)) => (raw, Some(reason)),
-                Err(error) => return Err(error).context(format!("decoding a message of {topic}")),
-            },
-        };
+        let (decoded, problem) = self.decode(loader.run(), topic, raw)?;
         let identity = fingerprint(message);
         let row = Row {
             offset: identity.offset,

@@ -8,11 +8,14 @@ use cli::{BatchId, Context, Error, Input};
 use lake::{Checksum, InvalidRow, MessageFingerprint, RowIdentity};
 use ndjson::{Line, LineReader};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use pipeline::PartitionSource;
 use process::StopSignal;
+use row_options::Rows;
 
 use crate::Args;
+use crate::decode::MessageDecoder;
 use crate::job::{RowSource, declared_columns};
-use crate::loader::{CommitTrigger, Loader};
+use crate::loader::{CommitTrigger, Counts, Loader, RunState};
 use crate::row::{Row, RowOrigin};
 
 /// The maximum length of a line.
@@ -26,22 +29,74 @@ pub(crate) fn load(
     stop: &Arc<StopSignal>,
 ) -> cli::Result<()> {
     let topic = loader.run().job.topic.as_deref();
+    let mut target = Vec::new();
     if let Some(topic) = topic {
         loader.run().declare_columns(topic, &declared_columns()?);
         loader.open_topic(topic, 0)?;
+        target = target_columns(loader, topic)?;
     }
-    let mut has_read_input = false;
-    let mut lines = LineReader::new(args.row_input.open(input, stop)?, MAX_LINE_BYTES)
-        .with_name_checker(loader.run().job.expected_fields(args.messages));
-    let context = format!("reading {}", args.input);
     let mut resume_state = ResumeState::new(loader, args, BatchId::current()?);
+    let rows = args.row_input.open(input, stop)?.with_target(&target);
+    let result = load_rows(loader, rows, &target, &mut resume_state, args, stop);
+    let is_file = matches!(input, Input::File(path) if path.is_file());
+    if result.is_ok() || resume_state.is_verified || !resume_state.is_csv || !is_file {
+        return result;
+    }
+    // The lake may have this file from a time when a column had another type, or none. Nothing was written yet.
+    loader.run().counts = Counts::default();
+    let mut resume_state = ResumeState::new(loader, args, None);
+    let rows = args.row_input.open(input, stop)?.quiet();
+    let second_result = load_rows(loader, rows, &target, &mut resume_state, args, stop);
+    if resume_state.is_verified { second_result } else { result }
+}
+
+/// Returns the names and types of the columns that `--row-schema` or the table has settled.
+fn target_columns(loader: &mut dyn Loader<'_>, topic: &str) -> cli::Result<Vec<(String, String)>> {
+    let requested = loader.run().job.schema.clone();
+    let schema = if requested.is_some() { requested } else { loader.table_schema(topic)? };
+    let schema = schema.unwrap_or_default();
+    let empty_columns = schema.empty_columns();
+    let columns = schema.columns().iter().filter(|column| !empty_columns.contains(&column.name));
+    Ok(columns.map(|column| (column.name.clone(), column.data_type.to_string())).collect())
+}
+
+/// Passes on the types of a file's columns, as far as they may add to or change the table.
+fn declare_file_columns(run: &mut RunState, topic: &str, rows: &Rows, target: &[(String, String)]) {
+    let Some((mut source, all)) = rows.columns_for(target).zip(rows.columns()) else { return };
+    // A new partition column needs a type at once, even if it has no values.
+    for level in &run.job.partition_dirs {
+        if let PartitionSource::Field(field) = &level.source
+            && source.type_of(field).is_none()
+            && target.iter().all(|(name, _)| name != field)
+        {
+            source.columns.extend(all.type_of(field).map(|type_name| (field.clone(), type_name.to_owned())));
+        }
+    }
+    run.declare_columns(topic, &source);
+}
+
+fn load_rows(
+    loader: &mut dyn Loader<'_>,
+    rows: Rows,
+    target: &[(String, String)],
+    resume_state: &mut ResumeState,
+    args: &Args,
+    stop: &Arc<StopSignal>,
+) -> cli::Result<()> {
+    let job = loader.run().job;
+    let topic = job.topic.as_deref();
+    let mut decoder = topic.is_none().then(|| MessageDecoder::new(job, args, stop)).transpose()?;
+    let mut has_read_input = false;
+    let mut lines =
+        LineReader::new(rows, MAX_LINE_BYTES).with_name_checker(job.expected_fields(args.messages));
+    let context = format!("reading {}", args.input);
     let mut is_interrupted = false;
     if let Some(topic) = topic {
         loader.check_layout(topic, &resume_state.source)?;
     }
     loop {
         while let Some(line) = lines.next_line() {
-            let load_result = load_line(loader, &line, &mut resume_state);
+            let load_result = load_line(loader, &line, resume_state, decoder.as_mut());
             loader.commit_on_invalid(load_result)?;
         }
         loader.commit_if_due()?;
@@ -61,9 +116,10 @@ pub(crate) fn load(
         }
         let filled = lines.fill();
         if !std::mem::replace(&mut has_read_input, true)
-            && let Some((topic, columns)) = topic.zip(lines.input().columns())
+            && let Some(topic) = topic
         {
-            loader.run().declare_columns(topic, &columns);
+            resume_state.is_csv = lines.input().is_csv();
+            declare_file_columns(loader.run(), topic, lines.input(), target);
         }
         match filled {
             Ok(true) => {}
@@ -85,22 +141,33 @@ pub(crate) fn load(
         ));
     }
     if let Some(line) = lines.unterminated_line() {
-        let load_result = load_line(loader, &line, &mut resume_state);
+        let load_result = load_line(loader, &line, resume_state, decoder.as_mut());
         loader.commit_on_invalid(load_result)?;
     }
     resume_state.require_verified()?;
     loader.commit_all(CommitTrigger::End)?;
-    cli::warn_missing_fields(lines.name_checker());
+    // The checker has seen the lines, which may only wrap the rows.
+    let run = loader.run();
+    if !run.has_decoded_rows && run.counts.rows_read > run.counts.duplicate_rows {
+        cli::warn_missing_fields(lines.name_checker());
+    }
     Ok(())
 }
 
-fn load_line(loader: &mut dyn Loader<'_>, line: &Line, resume: &mut ResumeState) -> cli::Result<()> {
+fn load_line(
+    loader: &mut dyn Loader<'_>,
+    line: &Line,
+    resume: &mut ResumeState,
+    decoder: Option<&mut MessageDecoder>,
+) -> cli::Result<()> {
     if line.bytes.trim_ascii().is_empty() && !line.is_too_long() {
         return Ok(());
     }
     loader.run().counts.rows_read += 1;
     let job = loader.run().job;
-    let Some(topic) = &job.topic else { return load_message(loader, line, resume) };
+    let Some(topic) = &job.topic else {
+        return decoder.map_or(Ok(()), |decoder| load_message(loader, line, resume, decoder));
+    };
     let offset = resume.base_offset + line.number - 1;
     resume.checksum = resume.checksum.map(|checksum| checksum.followed_by(offset, line.bytes));
     if offset < resume.stored_end_offset {
@@ -121,7 +188,12 @@ fn load_line(loader: &mut dyn Loader<'_>, line: &Line, resume: &mut ResumeState)
 
 /// Loads a line that is a Kafka message, whose value is the row. The message needs an offset, so that
 /// duplicates can be detected.
-fn load_message(loader: &mut dyn Loader<'_>, line: &Line, resume: &ResumeState) -> cli::Result<()> {
+fn load_message(
+    loader: &mut dyn Loader<'_>,
+    line: &Line,
+    resume: &ResumeState,
+    decoder: &mut MessageDecoder,
+) -> cli::Result<()> {
     let context = || format!("reading {} line {}", resume.input_name, line.number);
     if line.is_too_long() {
         return Err(Error::invalid(context(), "longer than 16 MiB"));
@@ -148,7 +220,7 @@ fn load_message(loader: &mut dyn Loader<'_>, line: &Line, resume: &ResumeState) 
         loader.run().counts.duplicate_rows += 1;
         return Ok(());
     }
-    loader.write_row(topic, &partition, row)
+    decoder.load_line(loader, &message, (topic, &partition), row)
 }
 
 /// The rows of a line input that the lake already has, which a rerun skips.
@@ -164,6 +236,7 @@ struct ResumeState {
     /// The checksum of the source's lines so far; `None` if they are appended to lines that have none.
     checksum: Option<Checksum>,
     is_verified: bool,
+    is_csv: bool,
 }
 
 impl ResumeState {
@@ -193,7 +266,9 @@ impl ResumeState {
             stored_end_offset: if has_batch { u64::MAX } else { stored_end_offset },
             last_sha256: stored_offsets.and_then(|stored_offsets| stored_offsets.last_sha256.clone()),
             is_verified: args.append || batch.is_some() || stored_end_offset == 0,
+            is_csv: false,
         };
+        loader.run().append_offset = (args.append && batch.is_none()).then_some(base_offset);
         loader.run().batch = batch;
         resume_state
     }

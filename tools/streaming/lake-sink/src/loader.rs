@@ -1,17 +1,21 @@
 //! What loading rows has in common for both table formats: counts, rejected rows, and when to commit.
 
+mod fitter;
+
 use std::collections::BTreeMap;
+use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use cli::{Answer, Error, Out, RejectWriter};
 use fault::FaultKind;
-use lake::{CommittedOffsets, InvalidRow, SourceTypes};
+use lake::{CommittedOffsets, InvalidRow, Schema, SourceTypes};
 use process::StopSignal;
 use records::Reject;
 use streaming_records::SourceColumns;
 
+pub(crate) use self::fitter::RowFitter;
 use crate::Args;
-use crate::job::Job;
+use crate::job::{Job, declared_columns};
 use crate::row::Row;
 
 /// Writes the rows of topics and partitions to a lake, each offset exactly once.
@@ -49,6 +53,11 @@ pub(crate) trait Loader<'a> {
 
     /// Commits all rows. Before the end of the input, those of a batch or a replayed commit have to wait.
     fn commit_all(&mut self, trigger: CommitTrigger) -> cli::Result<()>;
+
+    /// Returns the columns of an open topic's table, or `None` if it has none yet.
+    fn table_schema(&self, _topic: &str) -> cli::Result<Option<Schema>> {
+        Ok(None)
+    }
 
     /// Does the work that follows a regular commit.
     fn after_commit(&mut self) {}
@@ -93,6 +102,11 @@ pub(crate) struct RunState<'a> {
     pub(crate) oldest_row_at: Option<Instant>,
     /// The name of the current `--into` batch, whose rows are committed together.
     pub(crate) batch: Option<String>,
+    /// With `--append`, the offset at which the input starts. Its rows may be committed at later ones.
+    pub(crate) append_offset: Option<u64>,
+    /// Whether a row was taken out of a schema registry's or Kafka Connect's encoding.
+    pub(crate) has_decoded_rows: bool,
+    pub(crate) fitter: Rc<RowFitter>,
     /// Whether another run has committed the rows that this run was about to commit.
     pub(crate) is_fenced: bool,
     /// Whether a change was applied without all its values.
@@ -116,6 +130,10 @@ impl<'a> RunState<'a> {
     ) -> cli::Result<Self> {
         let mut default_types = SourceTypes::default();
         default_types.adapt_to(&job.partition_dirs);
+        let mut fitter = RowFitter::new(job);
+        if job.topic.is_some() {
+            fitter.set_database_columns(&declared_columns()?);
+        }
         Ok(Self {
             job,
             counts: Counts::default(),
@@ -124,6 +142,9 @@ impl<'a> RunState<'a> {
             reject_writer: args.aside.open()?,
             oldest_row_at: None,
             batch: None,
+            append_offset: None,
+            has_decoded_rows: false,
+            fitter: Rc::new(fitter),
             is_fenced: false,
             is_incomplete: false,
             source_types: BTreeMap::new(),

@@ -1,6 +1,7 @@
 //! Loads rows into a lake of Parquet files: infers and widens schemas, and commits each partition's files.
 
 use std::collections::BTreeMap;
+use std::rc::Rc;
 use std::sync::Arc;
 
 use cli::{Context, Error};
@@ -8,14 +9,14 @@ use lake::{
     ColumnType, Commit, CommittedOffsets, InvalidRow, Lake, NumberRange, OutgrownColumn, PartitionWriter,
     PushOutcome, Schema, SchemaSampler, Table, Widening, WriterOptions,
 };
-use message::change::{PlainRowGuard, UnexpectedChangeRecord};
+use message::change::{Decoder, PlainRowGuard, UnexpectedChangeRecord};
 use pipeline::PartitionSource;
-use streaming_records::LakeFile;
+use streaming_records::{LakeFile, SourceColumns};
 
 use crate::job::Job;
 use crate::loader::{CommitTrigger, Loader, RunState};
 use crate::maintain;
-use crate::row::{Row, SampleRows};
+use crate::row::{Row, RowOrigin, SampleRows};
 
 /// The total memory for buffered rows, shared by all partitions.
 const MAX_BUFFERED_BYTES: usize = 32 << 20;
@@ -29,6 +30,7 @@ pub(crate) struct ParquetLoader<'a> {
     /// The number of Kafka partitions that share the memory for buffered rows.
     partition_count: usize,
     plain_fields: PlainRowGuard,
+    connect_decoder: Decoder,
 }
 
 /// A topic's columns, and an open writer for each of its partitions.
@@ -40,6 +42,8 @@ struct TopicState {
     held_numbers: BTreeMap<String, NumberRange>,
     /// The log entry for which this run last rewrote outdated files, or warned about them.
     rewritten_for: Option<u64>,
+    /// The column types of the last Kafka Connect schema.
+    connect_types: Vec<(String, String)>,
 }
 
 /// The progress of determining a topic's columns.
@@ -49,7 +53,7 @@ enum Columns {
     #[default]
     Unchecked,
     /// Neither the lake nor the job has a schema, so rows are buffered to infer one.
-    Sampling(SampleBuffer),
+    Sampling(SampleRows),
     Known(Arc<Table>),
 }
 
@@ -60,13 +64,6 @@ impl Columns {
             Self::Unchecked | Self::Sampling(_) => None,
         }
     }
-}
-
-/// The rows from which a schema is inferred. They are written once it is known.
-#[derive(Default)]
-struct SampleBuffer {
-    sampler: SchemaSampler,
-    rows: SampleRows,
 }
 
 impl<'a> ParquetLoader<'a> {
@@ -80,11 +77,85 @@ impl<'a> ParquetLoader<'a> {
         };
         Self {
             plain_fields: run.job.plain_fields(),
+            connect_decoder: Decoder::default(),
             run,
             lake,
             topics: BTreeMap::new(),
             writer_options,
             partition_count: 0,
+        }
+    }
+
+    /// Returns whether a topic's rows are stored with Kafka Connect's wrapper, in the columns `schema` and `payload`.
+    fn keeps_connect_wrapper(&mut self, topic: &str, partition: &str) -> cli::Result<bool> {
+        self.partition_writer(topic, partition)?;
+        let schema =
+            self.topics.get(topic).and_then(|state| state.columns.table()).map(|table| table.schema());
+        Ok(schema.is_some_and(|schema| schema.position("schema").and(schema.position("payload")).is_some()))
+    }
+
+    /// Writes the row inside Kafka Connect's `{schema, payload}`, with the types of that schema.
+    fn write_unwrapped(&mut self, topic: &str, partition: &str, row: Row) -> cli::Result<()> {
+        self.run.has_decoded_rows = true;
+        let types = self.connect_decoder.column_types();
+        if let Some(state) = self.topics.get_mut(topic).filter(|state| state.connect_types != types) {
+            state.connect_types = types.to_vec();
+            self.run.declare_columns(
+                topic,
+                &SourceColumns { columns: types.to_vec(), ..SourceColumns::default() },
+            );
+        }
+        self.write_plain(topic, partition, row)
+    }
+
+    #[inline]
+    fn write_plain(&mut self, topic: &str, partition: &str, row: Row) -> cli::Result<()> {
+        let writer = match self.topics.get_mut(topic).and_then(|state| state.writers.get_mut(partition)) {
+            Some(writer) => writer,
+            None => match self.partition_writer(topic, partition)? {
+                Some(writer) => writer,
+                None => return self.buffer_sample(topic, partition, row),
+            },
+        };
+        match writer.push(row.offset, row.value).context("writing rows")? {
+            PushOutcome::Accepted => {
+                identify(writer, &row);
+                if writer.is_full() { self.commit(topic, partition) } else { Ok(()) }
+            }
+            PushOutcome::Duplicate => {
+                row.require_held(writer.identity(), topic, partition)?;
+                self.run.counts.duplicate_rows += 1;
+                Ok(())
+            }
+            PushOutcome::Invalid(error) => self.write_invalid(topic, partition, row, error),
+            PushOutcome::Full => {
+                self.commit(topic, partition)?;
+                self.write_plain(topic, partition, row)
+            }
+        }
+    }
+
+    /// Writes a row again after widening the schema or fitting its values, or else rejects it.
+    #[cold]
+    fn write_invalid(
+        &mut self,
+        topic: &str,
+        partition: &str,
+        row: Row,
+        error: InvalidRow,
+    ) -> cli::Result<()> {
+        let Some(error) = self.widen(topic, row.value, error)? else {
+            return self.write_plain(topic, partition, row);
+        };
+        let table = self.topics.get(topic).and_then(|state| state.columns.table()).cloned();
+        let Some(table) = table.filter(|_| error.field.is_some()) else {
+            return self.reject_row(topic, partition, &row, 0, error);
+        };
+        let (fitter, source) = (Rc::clone(&self.run.fitter), self.run.source_types(topic).clone());
+        let widen = |field: &[u8]| self.widen(topic, field, error.clone()).map(|error| error.is_none());
+        match fitter.fit(topic, row.value, (table.schema(), &source, &[]), false, widen)? {
+            Some(value) => self.write_plain(topic, partition, Row { value: &value, ..row }),
+            None => self.reject_row(topic, partition, &row, 0, error),
         }
     }
 
@@ -174,10 +245,7 @@ impl<'a> ParquetLoader<'a> {
         }
         let Some(state) = self.topics.get_mut(topic) else { return Ok(None) };
         if matches!(state.columns, Columns::Unchecked) {
-            state.columns = Columns::Sampling(SampleBuffer {
-                sampler: SchemaSampler::with_source_types(self.run.source_types(topic).clone()),
-                ..SampleBuffer::default()
-            });
+            state.columns = Columns::Sampling(SampleRows::default());
             if let Some(table) = resolve_table(self.run.job, &self.lake, topic, None)? {
                 state.columns = Columns::Known(table);
             }
@@ -196,6 +264,9 @@ impl<'a> ParquetLoader<'a> {
             if let Some(batch) = &self.run.batch {
                 writer.begin_batch(batch);
             }
+            if let Some(offset) = self.run.append_offset {
+                writer.begin_append(offset);
+            }
             if let Some(id) = self.run.topic_ids.get(topic) {
                 writer.set_topic_id(id);
             }
@@ -209,9 +280,7 @@ impl<'a> ParquetLoader<'a> {
         let Some(TopicState { columns: Columns::Sampling(buffer), .. }) = self.topics.get_mut(topic) else {
             unreachable!("a topic without a stream is being sampled");
         };
-        // An invalid row is reported later, when the buffered rows are written.
-        let _ = buffer.sampler.add_row(row.value);
-        if buffer.rows.push(partition, &row) {
+        if buffer.push(partition, &row) {
             self.finish_sampling(topic)?;
         }
         Ok(())
@@ -272,31 +341,21 @@ impl<'a> Loader<'a> for ParquetLoader<'a> {
             Error::invalid(row.location(topic, partition), error).hint(UnexpectedChangeRecord::HINT)
         })?;
         self.run.note_pending_row();
-        let writer = match self.topics.get_mut(topic).and_then(|state| state.writers.get_mut(partition)) {
-            Some(writer) => writer,
-            None => match self.partition_writer(topic, partition)? {
-                Some(writer) => writer,
-                None => return self.buffer_sample(topic, partition, row),
+        match self.connect_decoder.plain_row(row.value).transpose() {
+            Some(unwrapped) if !self.keeps_connect_wrapper(topic, partition)? => match unwrapped {
+                Ok(value) => self.write_unwrapped(topic, partition, Row { value: value.as_bytes(), ..row }),
+                Err(error) => {
+                    self.finish_sampling(topic)?;
+                    self.reject_row(
+                        topic,
+                        partition,
+                        &row,
+                        0,
+                        InvalidRow { field: None, reason: error.to_string() },
+                    )
+                }
             },
-        };
-        match writer.push(row.offset, row.value).context("writing rows")? {
-            PushOutcome::Accepted => {
-                writer.identify(row.offset, row.identity);
-                if writer.is_full() { self.commit(topic, partition) } else { Ok(()) }
-            }
-            PushOutcome::Duplicate => {
-                row.require_held(writer.identity(), topic, partition)?;
-                self.run.counts.duplicate_rows += 1;
-                Ok(())
-            }
-            PushOutcome::Invalid(error) => match self.widen(topic, row.value, error)? {
-                None => self.write_row(topic, partition, row),
-                Some(error) => self.reject_row(topic, partition, &row, 0, error),
-            },
-            PushOutcome::Full => {
-                self.commit(topic, partition)?;
-                self.write_row(topic, partition, row)
-            }
+            _ => self.write_plain(topic, partition, row),
         }
     }
 
@@ -318,7 +377,7 @@ impl<'a> Loader<'a> for ParquetLoader<'a> {
         }
         if let Some(writer) = self.partition_writer(topic, partition)? {
             writer.reject(row.offset, row.value);
-            writer.identify(row.offset, row.identity);
+            identify(writer, row);
         }
         Ok(())
     }
@@ -326,19 +385,27 @@ impl<'a> Loader<'a> for ParquetLoader<'a> {
     fn finish_sampling(&mut self, topic: &str) -> cli::Result<()> {
         let Some(state) = self.topics.get_mut(topic) else { return Ok(()) };
         let Columns::Sampling(buffer) = &mut state.columns else { return Ok(()) };
-        if buffer.rows.is_empty() {
+        if buffer.is_empty() {
             return Ok(());
         }
-        let buffered_rows = std::mem::take(&mut buffer.rows);
-        let has_fields = !buffer.sampler.is_empty();
-        if has_fields
-            && let Some(table) = resolve_table(self.run.job, &self.lake, topic, Some(&buffer.sampler))?
-        {
+        let buffered_rows = std::mem::take(buffer);
+        let mut sampler = SchemaSampler::with_source_types(self.run.source_types(topic).clone())
+            .partitioned_by(&self.run.job.partition_dirs);
+        for (_, row) in buffered_rows.iter() {
+            // An invalid row is reported when it is written.
+            let _ = sampler.add_row(row.value);
+        }
+        if self.run.append_offset.is_some() {
+            // Another run may have created the topic in the meantime.
+            self.lake.refresh().context(format!("opening the lake {}", self.run.job.location))?;
+        }
+        let has_fields = !sampler.is_empty();
+        if has_fields && let Some(table) = resolve_table(self.run.job, &self.lake, topic, Some(&sampler))? {
             state.columns = Columns::Known(table);
         }
         for (partition, row) in buffered_rows.iter() {
             if has_fields {
-                self.write_row(topic, partition, row)?;
+                self.write_plain(topic, partition, row)?;
                 continue;
             }
             let reason = ndjson::for_each_field(row.value, |_, _| ()).err().map_or_else(
@@ -367,6 +434,12 @@ impl<'a> Loader<'a> for ParquetLoader<'a> {
         Ok(())
     }
 
+    fn table_schema(&self, topic: &str) -> cli::Result<Option<Schema>> {
+        let layout =
+            self.lake.table_layout(topic).context(format!("opening the lake {}", self.run.job.location))?;
+        Ok(layout.map(|(schema, _)| schema))
+    }
+
     /// Rewrites the earlier files of the topics in which a column's type has changed.
     fn after_commit(&mut self) {
         for (topic, state) in &mut self.topics {
@@ -376,6 +449,17 @@ impl<'a> Loader<'a> for ParquetLoader<'a> {
                 maintain::rewrite_outdated(&mut self.lake, topic, self.run.stop);
             }
         }
+    }
+}
+
+/// Records the identity of a row that was accepted or rejected, whose value may have been rewritten.
+#[inline]
+fn identify(writer: &mut PartitionWriter, row: &Row) {
+    writer.identify(row.offset, row.identity);
+    if let RowOrigin::Line { bytes, .. } = row.origin
+        && !std::ptr::eq(bytes, row.value)
+    {
+        writer.set_last_line(bytes);
     }
 }
 

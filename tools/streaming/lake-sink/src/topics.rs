@@ -192,7 +192,9 @@ fn consume(
             return Err(Error::unavailable(context, format!("stalled: {error}")));
         }
     }
-    cli::warn_missing_fields(&expected_fields);
+    if !loader.run().has_decoded_rows {
+        cli::warn_missing_fields(&expected_fields);
+    }
     Ok(())
 }
 

@@ -550,4 +550,10 @@ impl<'a> Loader<'a> for IcebergLoader<'a> {
         }
         Ok(())
     }
+
+    fn table_schema(&self, topic: &str) -> cli::Result<Option<Schema>> {
+        let writer =
+            self.topics.iter().find(|state| state.name == topic).and_then(|state| state.writer.as_ref());
+        Ok(writer.map(|writer| writer.target.table.schema().clone()))
+    }
 }

@@ -1,0 +1,83 @@
+//! Makes values fit their columns, and warns about those that change.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+
+use lake::{Schema, SourceTypes, Tolerance};
+use message::change::json_text;
+use pipeline::PartitionSource;
+use streaming_records::SourceColumns;
+
+use crate::job::Job;
+
+/// Rewrites rows that do not fit their table.
+pub(crate) struct RowFitter {
+    tolerance: Tolerance,
+    /// The warnings so far, each of which is printed once.
+    warnings: RefCell<BTreeSet<String>>,
+}
+
+impl RowFitter {
+    /// Creates the fitter of a job. `--row-schema` is a check of the rows, so nothing is converted with it.
+    pub(crate) fn new(job: &Job) -> Self {
+        let may_convert = job.schema.is_none();
+        let time_columns = job.partition_dirs.iter().filter_map(|level| match &level.source {
+            PartitionSource::Day(field) | PartitionSource::Hour(field) if may_convert => Some(field.clone()),
+            _ => None,
+        });
+        let tolerance =
+            Tolerance { may_convert, time_columns: time_columns.collect(), ..Tolerance::default() };
+        Self { tolerance, warnings: RefCell::default() }
+    }
+
+    /// Notes that the rows come from a database table with these columns.
+    pub(crate) fn set_database_columns(&mut self, source: &SourceColumns) {
+        let types = &mut self.tolerance.database_types;
+        source.columns.iter().for_each(|(column, type_name)| types.declare(column, type_name));
+    }
+
+    /// Returns the row to write in place of an invalid one, if there is one; see [`Tolerance::fit`].
+    pub(crate) fn fit<E>(
+        &self,
+        topic: &str,
+        row: &[u8],
+        table: (&Schema, &SourceTypes, &[String]),
+        is_change: bool,
+        widen: impl FnMut(&[u8]) -> Result<bool, E>,
+    ) -> Result<Option<Vec<u8>>, E> {
+        let Some(fitted) = self.tolerance.fit(row, table, is_change, widen)? else { return Ok(None) };
+        for (column, description) in fitted.approximations {
+            let warning = format!("{topic}: column {column}: {description}");
+            if self.warnings.borrow_mut().insert(warning.clone()) {
+                cli::warn(warning);
+            }
+        }
+        Ok(Some(fitted.row))
+    }
+
+    /// Returns the key columns of an old row as the table has them, or `None` if they need no change.
+    pub(crate) fn fit_key(
+        &self,
+        topic: &str,
+        row: &[u8],
+        schema: &Schema,
+        key: &[String],
+    ) -> Option<Vec<u8>> {
+        let mut key_row = Vec::new();
+        ndjson::for_each_field(row, |name, value| {
+            if key.iter().any(|column| *column == name.decode()) {
+                let separator = if key_row.is_empty() { "{" } else { "," };
+                key_row.extend(
+                    [separator, name.quoted(), ":", json_text(value)].iter().flat_map(|part| part.bytes()),
+                );
+            }
+        })
+        .ok()?;
+        key_row.push(b'}');
+        let Ok(fitted) = self.fit(topic, &key_row, (schema, &SourceTypes::default(), key), true, |_| {
+            Ok::<_, Infallible>(false)
+        });
+        fitted
+    }
+}
