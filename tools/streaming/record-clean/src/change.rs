@@ -9,6 +9,7 @@ use pipeline::clean::{FieldPath, Rule};
 use crate::Violation;
 use crate::connect_schema::SchemaRewriter;
 use crate::expression;
+use crate::flattened::{self, Markers};
 use crate::key_and_headers::MessagePart;
 use crate::row::{Row, quoted};
 use crate::step::Step;
@@ -39,6 +40,8 @@ pub(crate) struct ChangeFormat {
     pub(crate) op: Op,
     /// True for a `row_change` of db-extract, false for Debezium's format.
     pub(crate) is_native: bool,
+    /// True for a row that Debezium has taken out of its envelope. `envelope_path` then leads to the row.
+    pub(crate) is_flattened: bool,
     /// The field names that lead to the object with `op`, `before` and `after`; `None` for a tombstone, a
     /// message without a value.
     envelope_path: Option<&'static [&'static str]>,
@@ -47,15 +50,27 @@ pub(crate) struct ChangeFormat {
 impl ChangeFormat {
     /// Recognises a change record or a tombstone.
     pub(crate) fn detect(record: &Row) -> Option<Self> {
+        Self::detect_envelope(record).or_else(|| {
+            let (op, path) = flattened::detect(record)?;
+            Some(Self { op, is_native: false, is_flattened: true, envelope_path: Some(path) })
+        })
+    }
+
+    fn detect_envelope(record: &Row) -> Option<Self> {
         if !record.fields.iter().any(|field| matches!(&*field.name, "op" | "payload" | "value")) {
             return None;
         }
         if record.is_message() && record.field("value") == Some("null") {
-            return Some(Self { op: Op::Delete, is_native: false, envelope_path: None });
+            return Some(Self { op: Op::Delete, is_native: false, is_flattened: false, envelope_path: None });
         }
         let json = record.json();
         let change = change::read(json.as_bytes())?;
-        Some(Self { op: change.op, is_native: change.is_native, envelope_path: Some(change.path) })
+        Some(Self {
+            op: change.op,
+            is_native: change.is_native,
+            is_flattened: false,
+            envelope_path: Some(change.path),
+        })
     }
 
     pub(crate) fn is_tombstone(self) -> bool {
@@ -74,6 +89,7 @@ pub(crate) struct Change {
     pub(crate) before: Option<Row<'static>>,
     pub(crate) after: Option<Row<'static>>,
     pub(crate) message_parts: Vec<MessagePart>,
+    pub(crate) markers: Markers,
     /// Set if `before` or `after` is present but is not an object. Debezium for `MongoDB` sends them as
     /// strings.
     pub(crate) parse_error: Option<Violation>,
@@ -90,6 +106,13 @@ impl Change {
             layers.push(layer);
         }
         let envelope = layers.last().unwrap_or(record);
+        if format.is_flattened {
+            let (markers, row) = Markers::split(envelope);
+            let message_parts =
+                if record.is_message() { MessagePart::find_all(record, &[&row]) } else { Vec::new() };
+            let (before, after) = if format.op == Op::Delete { (Some(row), None) } else { (None, Some(row)) };
+            return Some(Self { format, layers, before, after, message_parts, markers, parse_error: None });
+        }
         let row_images = ["before", "after"].map(|name| envelope.field(name));
         if row_images == [None, None]
             && !format.is_tombstone()
@@ -117,7 +140,7 @@ impl Change {
         let rows: Vec<_> = after.iter().chain(&before).collect();
         let message_parts =
             if record.is_message() { MessagePart::find_all(record, &rows) } else { Vec::new() };
-        Some(Self { format, layers, before, after, message_parts, parse_error })
+        Some(Self { format, layers, before, after, message_parts, markers: Markers::default(), parse_error })
     }
 
     /// Returns the `schema` next to the envelope, or that in the key of a tombstone.
@@ -156,6 +179,7 @@ impl Change {
     /// Turns an update into the delete of its row.
     pub(crate) fn turn_into_delete(&mut self) {
         self.format.op = Op::Delete;
+        self.markers.mark_deleted();
         let after = self.after.take();
         self.before = self.before.take().or(after);
         self.before.iter_mut().for_each(|row| row.fields.retain(|field| !is_unavailable(&field.json)));
@@ -174,6 +198,10 @@ impl Change {
     }
 
     fn fill_envelope(self, envelope: &mut Row) {
+        if self.format.is_flattened {
+            *envelope = self.markers.join(self.after.or(self.before).unwrap_or_default());
+            return;
+        }
         if let Some(before) = self.before {
             envelope.set_field("before", before.json());
         }
@@ -231,6 +259,10 @@ impl KnownColumns {
 
     fn is_in_envelope(&self, path: &FieldPath, rule: &Rule, record: &Row, change: &Change) -> bool {
         let name = path.top_level_name();
+        let is_position = matches!(rule, Rule::Dedupe(_)) && change::is_metadata_field(name);
+        if change.format.is_flattened && (flattened::is_marker(name) || is_position) {
+            return record.field(name).is_some();
+        }
         let mut rows = change.after.iter().chain(&change.before);
         if self.names.contains(name) || rows.any(|row| row.field(name).is_some()) {
             return false;
@@ -238,7 +270,9 @@ impl KnownColumns {
         if record.field(name).is_none() {
             // Debezium's truncate has no rows, and few updates have `unchanged`.
             let is_outermost = change.format.envelope_path.is_some_and(<[_]>::is_empty);
-            return is_outermost && matches!(name, "before" | "after" | "unchanged");
+            return is_outermost
+                && !change.format.is_flattened
+                && matches!(name, "before" | "after" | "unchanged");
         }
         if !path.nested_names().is_empty() {
             return self.has_seen_complete_row

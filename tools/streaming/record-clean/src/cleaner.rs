@@ -230,13 +230,20 @@ fn apply_to_envelope(
         }
     }
     let format = unwrapped_change.format;
+    let kept_markers =
+        (format.is_flattened && matches!(step.rule, Rule::Keep(_))).then(|| unwrapped_change.markers.clone());
     unwrapped_change.write_back(record);
     step.inspect(
         record,
         if format.op == Op::Insert { ColumnEvidence::Complete } else { ColumnEvidence::None },
     )?;
     let verdict = step.apply(record, now)?;
-    let previous_format = Some(format).filter(|format| !format.is_tombstone());
+    if let Some(markers) = kept_markers {
+        *change = Change::unwrap_envelope(record, format);
+        change.iter_mut().for_each(|change| change.markers = markers.clone());
+        return Ok(verdict);
+    }
+    let previous_format = Some(format).filter(|format| !format.is_tombstone() && !format.is_flattened);
     *change = ChangeFormat::detect(record)
         .or(previous_format)
         .and_then(|format| Change::unwrap_envelope(record, format));

@@ -51,6 +51,9 @@
 //! {"op":"d","before":{"id":7,"pin":"****"},"after":null}
 //! ```
 //!
+//! A row with `__deleted`, `__op` or Debezium's placeholder is a flattened change, and is treated alike. It keeps
+//! these two fields unless a rule other than `keep` names them.
+//!
 //! # Masks that match nothing
 //!
 //! If rows lack the field of a `mask` or `hash`, and no row has had it, they are held back. The run ends with
@@ -108,6 +111,7 @@ mod connect_schema;
 mod decimals;
 mod dedupe;
 mod expression;
+mod flattened;
 mod hidden;
 mod key_and_headers;
 mod mask_guard;

@@ -11,6 +11,7 @@ use serde::de::{Deserializer, Error, MapAccess, Visitor};
 use serde_json::value::RawValue;
 
 use crate::Violation;
+use crate::change::is_unavailable;
 use crate::nested_json::{self, TraversalError};
 
 /// The maximum number of fields in a row, which is more than any table has.
@@ -89,7 +90,7 @@ impl<'a> Row<'a> {
     }
 
     /// Replaces the value at `path` with the result of `change`, if that is `Some`. Missing and null values
-    /// are skipped.
+    /// are skipped, and so is the placeholder of an unchanged value inside a change record.
     pub(crate) fn update(
         &mut self,
         path: &FieldPath,
@@ -109,8 +110,8 @@ impl<'a> Row<'a> {
         }
         let range = nested_json::find(&field.json, path.nested_names())
             .map_err(|error| traversal_violation(path, error))?;
-        let Some(range) = range.filter(|range| json_kind(&field.json[range.clone()]) != JsonKind::Null)
-        else {
+        let is_value = |json: &str| json_kind(json) != JsonKind::Null && !is_unavailable(json);
+        let Some(range) = range.filter(|range| is_value(&field.json[range.clone()])) else {
             return Ok(());
         };
         if let Some(json) = change(&field.json[range.clone()]).map_err(field_error)? {

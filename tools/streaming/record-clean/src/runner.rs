@@ -213,8 +213,13 @@ impl<'a> Runner<'a> {
         };
         let Some(change) = message::change::read(line) else {
             let is_tombstone = message::read(line).is_ok_and(|message| message.value.is_none());
-            if !is_tombstone && Row::parse(line).is_ok() {
-                buffer_row(line);
+            let Some(record) = Row::parse(line).ok().filter(|_| !is_tombstone) else { return };
+            buffer_row(line);
+            if let Some((_, path @ [_, ..])) = crate::flattened::detect(&record) {
+                let inner = |json: String, name: &&str| {
+                    Some(Row::parse(json.as_bytes()).ok()?.field(name)?.to_owned())
+                };
+                path.iter().try_fold(record.json(), inner).inspect(|row| buffer_row(row.as_bytes()));
             }
             return;
         };

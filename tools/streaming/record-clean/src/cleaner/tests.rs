@@ -62,6 +62,42 @@ fn both_rows_are_cleaned_in_every_envelope() {
 }
 
 #[test]
+fn a_flattened_change_keeps_its_markers_and_placeholders() {
+    let unchanged = "__debezium_unavailable_value";
+    let rules = "[require: [name], mask: {iban: 2}, upper: [note], keep: [id, iban, note]]";
+    let wrappers: [fn(&Value) -> Value; 3] =
+        [Value::clone, |row| json!({"schema": {"type": "struct"}, "payload": row}), |row| message("1", row)];
+    for wrap in wrappers {
+        let update = json!({"id": 1, "name": "Eva", "iban": IBAN, "note": unchanged, "__deleted": "false"});
+        let cleaned = json!({"id": 1, "iban": MASKED_IBAN, "note": unchanged, "__deleted": "false"});
+        assert_eq!(clean(rules, &wrap(&update)), wrap(&cleaned));
+        let delete = json!({"id": 1, "name": null, "iban": null, "__op": "d"});
+        assert_eq!(clean(rules, &wrap(&delete)), wrap(&json!({"id": 1, "iban": null, "__op": "d"})));
+    }
+    let unmarked = json!({"id": 1, "note": unchanged});
+    assert_eq!(clean("hash: {fields: [note]}", &unmarked), unmarked);
+    let wrapped = message("1", &json!({"id": 1, "note": unchanged, "__deleted": "false"}));
+    assert_eq!(clean("hash: {fields: [value.note]}", &wrapped), wrapped);
+    assert_eq!(clean("keep: [record, value.id]", &wrapped)["value"], json!({"id": 1, "__deleted": "false"}));
+}
+
+#[test]
+fn filters_do_not_leave_a_flattened_row_behind() {
+    let row = |kind: &str, op: &str, deleted: &str| json!({"id": 1, "kind": kind, "__op": op, "__deleted": deleted});
+    let changes = [
+        row("web", "c", "false"),
+        row("shop", "u", "false"),
+        row("shop", "d", "true"),
+        row("web", "c", "false"),
+    ];
+    assert_eq!(clean_all("dedupe: {key: [id], last: 9}", &changes), changes);
+    assert_eq!(clean("discard: {kind: [shop]}", &changes[1]), changes[2]);
+    assert_eq!(clean("discard: {kind: [shop]}", &changes[2]), changes[2]);
+    assert_eq!(clean("jq: '{id}'", &changes[2]), json!({"id": 1, "__op": "d", "__deleted": "true"}));
+    assert!(clean("discard: {__deleted: ['true']}", &changes[2]).is_string());
+}
+
+#[test]
 fn no_rule_loses_a_delete_or_a_truncate_or_invents_a_column() {
     let placeholder_row = json!({"id": 1, "name": "", "n": 0, "at": null});
     for rule in [
