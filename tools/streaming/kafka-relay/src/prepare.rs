@@ -126,11 +126,11 @@ impl RecordPreparer {
     }
 
     fn set_key_and_headers(&mut self, record: &mut ProducerRecord) -> Result<Delivery, InvalidMessage> {
-        let FoundFields { values, change, old_values } = self.find_fields(record)?;
+        let FoundFields { values, change, old_values, has_placeholder } = self.find_fields(record)?;
         self.has_seen_changes |= change.is_some();
         let op = change.map(|change| change.op);
         // A delete may carry only its key columns.
-        let is_partial = record.value.is_none() || op.is_some_and(|op| op != Op::Insert);
+        let is_partial = record.value.is_none() || has_placeholder || op.is_some_and(|op| op != Op::Insert);
         let headers = self.build_headers(&values, is_partial)?;
         if self.key_paths.is_empty() {
             record.headers.extend(headers);
@@ -143,6 +143,10 @@ impl RecordPreparer {
             return Ok(if concerns_all { Delivery::AllPartitions } else { Delivery::Single });
         }
         let key = self.build_key(&values)?;
+        let is_change = || {
+            let is_flattened = |value| matches!(change::Decoder::default().decode(value), Ok(Some(_)));
+            op.is_some() || record.value.as_deref().is_some_and(is_flattened)
+        };
         let old_key = if old_values.is_empty() { None } else { Some(self.build_key(&old_values)?) };
         // The partitioners scatter messages with a null or empty key, but changes must stay in order.
         let partition_of = |key: &Option<Vec<u8>>| {
@@ -150,7 +154,7 @@ impl RecordPreparer {
                 Partitioning::Key(kafka::Partitioner::Murmur2) => key.is_none(),
                 _ => key.as_ref().is_none_or(Vec::is_empty),
             };
-            record.partition.or((op.is_some() && is_scattered).then_some(0))
+            record.partition.or((is_scattered && is_change()).then_some(0))
         };
         let partition = partition_of(&key);
         let (Some(old_key), Some(change), Some(update)) =
@@ -289,6 +293,19 @@ mod tests {
         assert_eq!(prepared_key(&["a", "b"], r#"{"b":2,"a":"x\n"}"#), Ok(Some(r#"["x\n",2]"#.into())));
         assert_eq!(prepared_key(&["a"], r#"{"b":2}"#), Err("a: missing in the value".into()));
         assert!(prepared_key(&["a"], "no json").unwrap_err().starts_with("value: "));
+    }
+
+    #[test]
+    fn key_of_a_flattened_change_is_never_the_placeholder() {
+        let wrap = |row: &str| format!(r#"{{"schema":{{"type":"struct"}},"payload":{row}}}"#);
+        assert_eq!(prepared_key(&["a"], &wrap(r#"{"a":7,"__deleted":"true"}"#)), Ok(Some("7".into())));
+        let unchanged = r#"{"a":"__debezium_unavailable_value"}"#;
+        for value in [unchanged, &wrap(unchanged)] {
+            assert_eq!(prepared_key(&["a"], value), Err("a: missing in the value".into()));
+        }
+        let mut keyless = record(r#"{"a":null,"__deleted":"false"}"#);
+        preparer(&["a"]).prepare(&mut keyless).unwrap();
+        assert_eq!(keyless.partition, Some(0));
     }
 
     #[test]

@@ -25,6 +25,8 @@ pub(crate) struct FoundFields<'a> {
     pub(crate) change: Option<Change<'a>>,
     /// The values before an update; empty for other records, and if the update has no old row.
     pub(crate) old_values: Vec<Value<'a>>,
+    /// Whether a value is missing because a flattened change does not repeat it.
+    pub(crate) has_placeholder: bool,
 }
 
 impl FieldFinder {
@@ -67,7 +69,20 @@ impl FieldFinder {
         let mut values: Vec<_> = self.slots.iter().map(|(slot, _)| selected[*slot]).collect();
         let may_be_change = self.has_envelope_path || values.contains(&Value::Missing);
         let Some(change) = may_be_change.then(|| change::read(value)).flatten() else {
-            return Ok(FoundFields { values, ..FoundFields::default() });
+            if let Some(row) = may_be_change.then(|| connect_payload(value)).flatten() {
+                let missing = values
+                    .iter_mut()
+                    .zip(self.find_in_row(row))
+                    .filter(|(value, _)| **value == Value::Missing);
+                missing.for_each(|(value, row_value)| *value = row_value);
+            }
+            // A flattened change has a placeholder for a long value that it has not changed.
+            let has_placeholder = values.iter().any(|value| change::is_unavailable(*value));
+            values
+                .iter_mut()
+                .filter(|value| change::is_unavailable(**value))
+                .for_each(|value| *value = Value::Missing);
+            return Ok(FoundFields { values, has_placeholder, ..FoundFields::default() });
         };
         let mut before = change.before.map(|row| self.find_in_row(row)).unwrap_or_default();
         // An update leaves out long values that it has not changed.
@@ -82,7 +97,7 @@ impl FieldFinder {
             old_values.clone_from(&values);
             overlay(&mut old_values, &before);
         }
-        Ok(FoundFields { values, change: Some(change), old_values })
+        Ok(FoundFields { values, change: Some(change), old_values, has_placeholder: false })
     }
 
     /// Returns the fields in the key of a tombstone, if that is an object as Debezium writes it.
@@ -93,7 +108,11 @@ impl FieldFinder {
             _ => {}
         })
         .ok()?;
-        Some(FoundFields { values: self.find_in_row(row), ..FoundFields::default() })
+        let mut selected = self.selector.empty_slots();
+        self.selector.extract(key, &mut selected).ok()?;
+        let mut values: Vec<_> = self.slots.iter().map(|(slot, _)| selected[*slot]).collect();
+        overlay(&mut values, &self.find_in_row(row));
+        Some(FoundFields { values, ..FoundFields::default() })
     }
 
     fn find_in_row<'a>(&self, row: &'a str) -> Vec<Value<'a>> {
@@ -102,6 +121,21 @@ impl FieldFinder {
         let _ = self.row_selector.extract(row.as_bytes(), &mut selected);
         self.slots.iter().map(|(_, slot)| selected[*slot]).collect()
     }
+}
+
+/// Returns the row in Kafka Connect's `{schema, payload}`.
+fn connect_payload(value: &[u8]) -> Option<&str> {
+    let (mut row, mut has_schema, mut field_count) = (None, false, 0);
+    ndjson::for_each_field(value, |name, value| {
+        field_count += 1;
+        match (name.as_plain_str(), value) {
+            (Some("payload"), Value::Object(payload)) => row = Some(payload),
+            (Some("schema"), Value::Object(_) | Value::Null) => has_schema = true,
+            _ => {}
+        }
+    })
+    .ok()?;
+    row.filter(|_| has_schema && field_count == 2)
 }
 
 /// Replaces values by those that a row has.
