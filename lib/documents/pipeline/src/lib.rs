@@ -238,8 +238,32 @@ mod tests {
     }
 
     #[test]
+    fn cron_names_and_presets_become_numbers() {
+        for (text, numbers) in [
+            ("@hourly", "0 * * * *"),
+            ("@weekly", "0 0 * * 0"),
+            ("30 6 * jan,OCT-DEC/2 MON-FRI", "30 6 * 1,10-12/2 1-5"),
+            ("0 0 * * Fri-Sun", "0 0 * * 5-7"),
+            ("0 0 * * SUN-TUE,sun", "0 0 * * 0-2,0"),
+        ] {
+            let pipeline = parse(&EXAMPLE.replacen("*/5 * * * *", text, 1)).unwrap();
+            assert_eq!(pipeline.schedule.unwrap().cron, numbers);
+        }
+    }
+
+    #[test]
     fn rejects_invalid_cron_expressions() {
-        for bad in ["* * * *", "60 * * * *", "*/0 * * * *", "5-1 * * * *", "a * * * *", "* * 0 * *"] {
+        for bad in [
+            "@reboot",
+            "* * * MON *",
+            "* * * * MON/TUE",
+            "* * * *",
+            "60 * * * *",
+            "*/0 * * * *",
+            "5-1 * * * *",
+            "a * * * *",
+            "* * 0 * *",
+        ] {
             assert!(single_problem("*/5 * * * *", bad).starts_with("schedule.cron: "), "{bad}");
         }
     }
