@@ -20,7 +20,7 @@ pub(super) struct Inferred {
 pub(super) fn infer(
     sample: &SampleRows,
     source_types: &SourceTypes,
-    _partitioning: &[Partition],
+    partitioning: &[Partition],
     applies_changes: bool,
 ) -> Result<Inferred, String> {
     let (mut decoder, mut rows) = (new_decoder(std::iter::empty()), Vec::new());
@@ -41,7 +41,7 @@ pub(super) fn infer(
         }
     }
     let mut source_types = with_record_types(source_types, &decoder);
-    let mut sampler = SchemaSampler::with_source_types(source_types.clone());
+    let mut sampler = SchemaSampler::with_source_types(source_types.clone()).partitioned_by(partitioning);
     for row in &rows {
         let _ = sampler.add_row(row);
         source_types.observe_row(row);

@@ -207,6 +207,8 @@ impl<'a> IcebergLoader<'a> {
                 state.partition_count.max(partition.parse().map_or(1, |number: usize| number + 1));
         }
         let policy = RowPolicy {
+            topic,
+            fitter: &self.run.fitter,
             source_types: self.run.source_types(topic),
             may_widen: self.run.job.schema.is_none(),
             keeps_changes: self.keeps_changes,

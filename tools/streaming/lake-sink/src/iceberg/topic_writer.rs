@@ -9,6 +9,7 @@ use lake::{CommittedOffsets, InvalidRow, SourceTypes};
 use message::change::{Decoder, Event, Position, RowChange, Truncate, is_change};
 
 use super::target::{TableTarget, parse_version};
+use crate::loader::RowFitter;
 use crate::row::Row;
 
 /// The size of the lines at which changes are merged. Each merge reads the keys of the table's files.
@@ -37,6 +38,8 @@ pub(super) enum Outcome {
 #[derive(Clone, Copy)]
 #[expect(clippy::struct_excessive_bools, reason = "independent settings")]
 pub(super) struct RowPolicy<'a> {
+    pub(super) topic: &'a str,
+    pub(super) fitter: &'a RowFitter,
     pub(super) source_types: &'a SourceTypes,
     /// The key that the source declares, and whether `--key` overrides it.
     pub(super) source_key: &'a [String],
@@ -146,22 +149,54 @@ impl TopicWriter {
         Ok(checked.map_or_else(Outcome::Invalid, |_| Outcome::Accepted))
     }
 
-    /// Widens the table for a row that does not fit, and passes it to `write` again. Returns the row that was accepted.
+    /// Widens the table for a row that does not fit, or else fits its values, and passes it to `write` again. Returns
+    /// the row that was accepted.
     #[cold]
     fn retry<'r>(
         &mut self,
         row: &'r [u8],
         mut error: InvalidRow,
         policy: RowPolicy,
-        _is_change: bool,
+        is_change: bool,
         write: &impl Fn(&mut TableWriter, &[u8]) -> Result<Checked<()>>,
     ) -> Result<Checked<Cow<'r, [u8]>>> {
         match self.widen_for(row, policy)? {
-            Ok(true) => return Ok(write(&mut self.target.table, row)?.map(|()| row.into())),
+            Ok(true) => match write(&mut self.target.table, row)? {
+                Ok(()) => return Ok(Ok(row.into())),
+                Err(next) => error = next,
+            },
             Ok(false) => {}
             Err(reason) => error.reason = format!("{}; {reason}", error.reason),
         }
-        Ok(Err(error))
+        let (schema, key) = (self.target.table.schema().clone(), self.key());
+        let source_types = with_record_types(policy.source_types, &self.decoder);
+        let widen = |field: &[u8]| self.widen_for(field, policy).map(|widened| widened == Ok(true));
+        let Some(fitted) =
+            policy.fitter.fit(policy.topic, row, (&schema, &source_types, &key), is_change, widen)?
+        else {
+            return Ok(Err(error));
+        };
+        Ok(match write(&mut self.target.table, &fitted)? {
+            Ok(()) => Ok(fitted.into()),
+            Err(error) => {
+                self.retry(&fitted, error, policy, is_change, write)?.map(|row| row.into_owned().into())
+            }
+        })
+    }
+
+    fn key(&self) -> Vec<String> {
+        self.target.table.key().map(str::to_owned).collect()
+    }
+
+    /// Returns a row's key as the table stores it. Each column comes from the first of the rows that has it.
+    fn parse_key(&self, rows: [Option<&str>; 2], policy: RowPolicy) -> Checked<Key> {
+        let table = &self.target.table;
+        table.parse_key(rows).or_else(|_| {
+            let fit =
+                |row: &str| policy.fitter.fit_key(policy.topic, row.as_bytes(), table.schema(), &self.key());
+            let fitted = rows.map(|row| String::from_utf8(fit(row?)?).ok());
+            table.parse_key([0, 1].map(|index| fitted[index].as_deref().or(rows[index])))
+        })
     }
 
     fn widen_for(&mut self, row: &[u8], policy: RowPolicy) -> Result<std::result::Result<bool, String>> {
@@ -197,7 +232,7 @@ impl TopicWriter {
             Event::Row(change) => self.push_change(change, line, policy),
             Event::Truncate(truncate) => self.push_truncate(truncate, line, policy),
             Event::Ignored => Ok(Outcome::Skipped),
-            Event::Tombstone { key } => Ok(match self.parse_message_key(&key) {
+            Event::Tombstone { key } => Ok(match self.parse_message_key(&key, policy) {
                 Ok(key) => {
                     self.merger.push_tombstone(key, line);
                     Outcome::Deleted
@@ -265,9 +300,10 @@ impl TopicWriter {
                 },
             });
         }
-        let (before, after, table) = (change.before.as_deref(), change.after.as_deref(), &self.target.table);
-        let old_key = before.and(after).map(|_| table.parse_key([before, after])).transpose();
-        let (key, old_key) = match table.parse_key([after, before]).and_then(|key| Ok((key, old_key?))) {
+        let (before, after) = (change.before.as_deref(), change.after.as_deref());
+        let old_key = before.and(after).map(|_| self.parse_key([before, after], policy)).transpose();
+        let (key, old_key) = match self.parse_key([after, before], policy).and_then(|key| Ok((key, old_key?)))
+        {
             Ok(keys) => keys,
             Err(error) => return Ok(Outcome::Invalid(error)),
         };
@@ -289,8 +325,8 @@ impl TopicWriter {
     }
 
     /// Parses a tombstone's key, which is an object of the key columns, or the value of the only one.
-    fn parse_message_key(&self, key: &str) -> Checked<Key> {
-        let parse = |row: &str| self.target.table.parse_key([Some(row), None]);
+    fn parse_message_key(&self, key: &str, policy: RowPolicy) -> Checked<Key> {
+        let parse = |row: &str| self.parse_key([Some(row), None], policy);
         let names: Vec<_> = self.target.table.key().map(serde_json::Value::from).collect();
         let ([name], false) = (&names[..], key.starts_with('{')) else { return parse(key) };
         parse(&format!("{{{name}:{}}}", serde_json::Value::from(key)))
