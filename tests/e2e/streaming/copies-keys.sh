@@ -142,8 +142,9 @@ for sink in 'merge copy.topic' 'put topic'; do
 done
 for sink in 'merge copy.plain' 'put plain --version-field shop'; do
   read -ra sink <<<"$sink"
-  BAREPLANE_COLUMNS='{"columns":{},"key":["id","shop"]}' expect 0 "${sink[@]}" <<<'{"id":1,"shop":1}'
-  BAREPLANE_COLUMNS='{"columns":{},"key":["id","shop"]}' expect 2 "${sink[@]}" <<<'{"id":1,"shop":2}'
+  BAREPLANE_COLUMNS='{"columns":{},"key":["id","shop"],"former_key":["id"]}' expect 0 "${sink[@]}" <<<'{"id":1,"shop":1}'
+  BAREPLANE_COLUMNS='{"columns":{},"key":["id","shop"],"former_key":["id"]}' expect 2 "${sink[@]}" <<<'{"id":1,"shop":2}'
+  BAREPLANE_COLUMNS='{"columns":{},"key":["id","shop"]}' expect 0 "${sink[@]}" <<<'{"id":1,"shop":3}'
 done
 proved "the key of Debezium's messages and that of plain rows are compared too"
 
@@ -155,6 +156,8 @@ sqlite3 a.db 'CREATE TABLE n(id INT NOT NULL, shop INT NOT NULL, PRIMARY KEY (id
 expect 2 increment
 assert_stderr 'the key was (id), and is (id, shop)'
 expect 0 increment --accept-schema
+expect 0 increment --resnapshot --into '(printenv BAREPLANE_COLUMNS)'
+assert_records '.[0].former_key == ["id"]'
 
 mariadb_up "$WORK/maria"
 maria() { mariadb_do "$WORK/maria" shop -Ne "$1"; }

@@ -17,6 +17,9 @@ pub struct SourceColumns {
     /// The columns that identify a row; empty if the rows do not contain a key.
     #[serde(default)]
     pub key: Vec<String>,
+    /// An earlier key of the table, if a snapshot or incremental read remembers one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub former_key: Option<Vec<String>>,
     /// Finer types of some columns, for a sink that has them. Such a type is `"uuid"`, `"local-timestamp"` for a
     /// timestamp without a zone, `{"list":TYPE}`, `{"map":[KEY,VALUE]}` or `{"struct":{NAME:TYPE}}`, whose inner
     /// types may also be those of `columns`.
@@ -36,6 +39,16 @@ impl SourceColumns {
             described.columns.push((name, column_type));
         }
         described
+    }
+
+    /// Whether a copy has the table's former key, and the present one has further columns. Its plain rows could then
+    /// replace each other by accident.
+    pub fn has_outgrown(&self, copy_key: &[String]) -> bool {
+        let contains =
+            |key: &[String]| copy_key.iter().all(|name| key.iter().any(|own| own.eq_ignore_ascii_case(name)));
+        let was_same =
+            self.former_key.as_ref().is_some_and(|key| key.len() == copy_key.len() && contains(key));
+        was_same && self.key.len() > copy_key.len() && contains(&self.key)
     }
 
     /// Parses the value of [`Self::VARIABLE`].

@@ -129,8 +129,16 @@ pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) ->
 
 /// Returns a checkpoint from which all rows are read again. The output continues, and a slot stays this job's.
 fn without_position(checkpoint: Checkpoint) -> Checkpoint {
-    let Checkpoint { of, rows, bytes, log, .. } = checkpoint;
-    Checkpoint { of, rows, bytes, log: log.map(|_| LogPosition::default()), ..Checkpoint::default() }
+    let Checkpoint { of, rows, bytes, log, key, former_key, .. } = checkpoint;
+    let former_key = former_key.or(key.filter(|key| log.is_none() && !key.is_empty()));
+    Checkpoint {
+        of,
+        rows,
+        bytes,
+        former_key,
+        log: log.map(|_| LogPosition::default()),
+        ..Checkpoint::default()
+    }
 }
 
 /// Returns the check that cancels a wait for the database on a signal or at the deadline.
@@ -223,8 +231,14 @@ impl Extractor<'_> {
             self.check_table(job, &mut reader)?;
         }
         self.checkpoint.columns = reader.columns().to_vec();
-        self.checkpoint.key = Some(reader.source_columns().key.clone());
-        self.describe_rows(reader.source_columns())?;
+        let columns = reader.source_columns();
+        let last_key = self.checkpoint.key.replace(columns.key.clone());
+        let last_key = last_key.filter(|key| !key.is_empty() && !database::is_same_key(key, &columns.key));
+        self.checkpoint.former_key = self.checkpoint.former_key.take().or(last_key);
+        self.describe_rows(&SourceColumns {
+            former_key: self.checkpoint.former_key.clone(),
+            ..columns.clone()
+        })?;
         self.counts.null_cursor_column = with_hint(&context, reader.find_null_cursor_column())?;
         let read_result = self.read_batches(job, &mut reader);
         if self.unsaved_rows > 0 && !self.out.is_closed() {

@@ -50,13 +50,14 @@ impl IcebergTable {
     /// Registers the files with `store`. Columns of unsupported types are left out, with a warning.
     pub(crate) fn new(
         table: &Table,
+        fields: &[iceberg_spec::Field],
         files: &[ScanFile],
         store: &mut LakeObjectStore,
         store_url: ObjectStoreUrl,
     ) -> Self {
         let metadata = table.metadata();
         let mut columns = Vec::new();
-        for field in &metadata.schema().fields {
+        for field in fields {
             let has_default = field.other.get("initial-default").is_some_and(|value| !value.is_null());
             let Some(column) = table_field(field).filter(|_| !has_default) else {
                 let kind = if has_default {

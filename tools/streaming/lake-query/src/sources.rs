@@ -51,10 +51,17 @@ impl Sources {
                 let words: Vec<_> = query.words().map(Catalog::table_name).collect();
                 for name in table_names.iter().filter(|name| words.contains(&Catalog::table_name(name))) {
                     let Some((table, files)) = load_table(&catalog, name)? else { continue };
+                    let schema = table.readable_schema().context(format!("reading the table {name}"))?;
                     tables.push(SourceTable {
                         topic: table.topic().unwrap_or(name).to_owned(),
                         table_name: name.clone(),
-                        provider: Arc::new(IcebergTable::new(&table, &files, &mut store, store_url.clone())),
+                        provider: Arc::new(IcebergTable::new(
+                            &table,
+                            &schema.fields,
+                            &files,
+                            &mut store,
+                            store_url.clone(),
+                        )),
                     });
                 }
                 Ok(Self { store_url, store, tables, table_names })

@@ -109,8 +109,6 @@ pub(crate) struct RunState<'a> {
     pub(crate) fitter: Rc<RowFitter>,
     /// Whether another run has committed the rows that this run was about to commit.
     pub(crate) is_fenced: bool,
-    /// Whether a change was applied without all its values.
-    pub(crate) is_incomplete: bool,
     /// The column types that the source of each topic declares.
     source_types: BTreeMap<String, SourceTypes>,
     /// The types of a topic whose source declares none.
@@ -146,7 +144,6 @@ impl<'a> RunState<'a> {
             has_decoded_rows: false,
             fitter: Rc::new(fitter),
             is_fenced: false,
-            is_incomplete: false,
             source_types: BTreeMap::new(),
             default_types,
             source_key: Vec::new(),
@@ -232,7 +229,6 @@ impl<'a> RunState<'a> {
                 cli::warn(error.to_string());
                 metrics_written.map(|()| Answer::No)
             }
-            Ok(()) if self.is_incomplete => metrics_written.map(|()| Answer::No),
             result => result.and(metrics_written).map(|()| args.aside.answer(counts.rejected_rows)),
         }
     }

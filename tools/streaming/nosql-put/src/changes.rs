@@ -311,8 +311,7 @@ impl KeyLookup for StoreTarget<'_> {
 
     fn refuse(&mut self, line: &Line, error: KeyError) -> cli::Result<()> {
         let context = format!("{} line {}", self.rejects.context, line.number);
-        // No key would take this batch, and the new snapshot waits behind it.
-        if error.source_key.is_empty() && accepts_gaps() && !error.is_in_snapshot {
+        if error.blocks_snapshot() && accepts_gaps() {
             cli::warn(format!("{context}: {error}"));
             return Ok(());
         }

@@ -1,12 +1,13 @@
 //! The main loop: reads lines, batches their items for the store, and passes change records to the merger.
 
-use change_merge::{KeyError, KeyFit, KeyGuard, Merger, row_identity};
+use change_merge::{KeyError, KeyGuard, Merger, row_identity};
 use cli::{BatchId, Context, Error, RejectWriter};
 use message::change::{Decoder, Event, RowChange, UnexpectedChangeRecord, changed_keys};
 use ndjson::{Line, LineReader};
 use process::Linger;
 use records::RowError;
 use row_options::{InvalidRow, Rows};
+use streaming_records::SourceColumns;
 
 use crate::changes::{self, StoreTarget};
 use crate::flattened::{Partitions, has_marker, versioned_item};
@@ -90,8 +91,7 @@ pub(crate) fn require_change(
 #[derive(Debug, Default)]
 pub(crate) struct Source {
     pub(crate) batch: Option<BatchId>,
-    /// The key of the source table, if the source declares its columns.
-    pub(crate) key: Option<Vec<String>>,
+    pub(crate) columns: Option<SourceColumns>,
 }
 
 /// The meaning of a line that may be a change.
@@ -146,7 +146,10 @@ impl<'a> Loader<'a> {
         let mut decoder = Decoder::default();
         decoder.keep_metadata(["*"]);
         Self {
-            guard: KeyGuard::new(parser.key_columns(), source.key.clone()),
+            guard: KeyGuard::new(
+                parser.key_columns(),
+                source.columns.as_ref().map(|columns| columns.key.clone()),
+            ),
             is_keyed_by_envelope: parser.is_keyed_by_envelope(),
             parser,
             has_message_input,
@@ -238,7 +241,7 @@ impl<'a> Loader<'a> {
             }
         }
         let validate = |mut item: Item| {
-            let result = match self.source.key {
+            let result = match self.source.columns {
                 Some(_) => self.quoter.validate(self.store, &mut item),
                 None => self.store.validate(&item),
             };
@@ -419,13 +422,11 @@ impl<'a> Loader<'a> {
         Ok(())
     }
 
-    /// Fails if the source's key has further columns, by which a pending row differs from another one of its key.
+    /// Fails if the source's key has got further columns, by which a pending row differs from another one of its key.
     fn check_collisions(&mut self) -> cli::Result<()> {
-        let Some(source_key) = self.source.key.as_ref() else { return Ok(()) };
         let key = self.parser.key_columns();
-        if KeyFit::new(&key, source_key) != KeyFit::Narrower {
-            return Ok(());
-        }
+        let columns = self.source.columns.as_ref().filter(|columns| columns.has_outgrown(&key));
+        let Some(source_key) = columns.map(|columns| &columns.key) else { return Ok(()) };
         self.store.flush(&mut self.counts.outcomes)?;
         let Some(item) = source_key::find_collision(self.store, source_key, &self.batch)? else {
             return Ok(());

@@ -53,8 +53,8 @@
 //! # Keys
 //! `--pk` and `--sk` are compared with the key of the source: that in `BAREPLANE_COLUMNS`, or of Debezium's messages. If
 //! they differ, the run continues until two rows of the source have the same key here, and then ends with
-//! `schema_changed`. Fill a new table under the source's key. Plain rows are checked only if the key is a part of the
-//! source's; to keep the newest row of each on purpose, set `BAREPLANE_COLUMNS` to empty.
+//! `schema_changed`. Fill a new table under the source's key. Plain rows are checked only if the source's key was this
+//! one, and has got further columns.
 //!
 //! If a change of db-extract(1) names its row by a replica identity other than the key, a batch with a delete or a key
 //! change reads the whole table to find it.
@@ -289,7 +289,7 @@ fn read_source(args: &Args) -> cli::Result<Source> {
     let columns = text.map(|text| SourceColumns::parse(&text)).transpose();
     let columns = columns.invalid(format!("reading {}", SourceColumns::VARIABLE))?;
     let batch = if args.input == Input::Stdin { BatchId::current()? } else { None };
-    Ok(Source { batch, key: columns.map(|columns| columns.key) })
+    Ok(Source { batch, columns })
 }
 
 fn open_store(config: &SinkConfig, args: &Args, stop: &Arc<StopSignal>) -> cli::Result<Box<dyn Store>> {

@@ -62,7 +62,7 @@
 //! `--key` is compared with the key of the source: that in `BAREPLANE_COLUMNS`, or of Debezium's messages. If they
 //! differ, the load continues until two rows of the source have the same `--key`, and then ends with
 //! `schema_changed`. Give the table the source's key, and repeat the load with it. Plain rows are checked only if
-//! `--key` is a part of the source's; to keep the last row of each on purpose, set `BAREPLANE_COLUMNS` to empty.
+//! the source's key was `--key`, and has got further columns.
 //!
 //! If a change of db-extract(1) names its row by a replica identity other than `--key`, the row is looked up by those
 //! columns. An index on them helps.

@@ -41,6 +41,11 @@ pub struct KeyError {
 }
 
 impl KeyError {
+    /// Whether only a new snapshot helps, which waits behind this change: no key would tell the rows apart.
+    pub fn blocks_snapshot(&self) -> bool {
+        self.source_key.is_empty() && !self.is_in_snapshot
+    }
+
     /// Creates the error for two rows of the source that have the same key in the target.
     pub fn collision(target_key: &[String], source_key: &[String]) -> Self {
         let source = match source_key {
@@ -174,6 +179,11 @@ impl<K: Clone + Eq + Hash> KeyGuard<K> {
     fn push(&mut self, entry: Entry<K>) {
         self.queue_bytes += entry.line.text.len();
         self.queue.push(entry);
+    }
+
+    /// Whether no record waits.
+    pub fn is_empty(&self) -> bool {
+        self.queue.is_empty()
     }
 
     /// Whether the caller should drain the guard before it adds more.

@@ -138,6 +138,30 @@ impl<'t, 'k> KeySearch<'t, 'k> {
         Ok(matches)
     }
 
+    /// Returns the values that the matching rows of the table have in other fields.
+    pub(super) fn find_values(&self, fields: &[Field]) -> Result<Vec<(Match, Key)>> {
+        let (files, mut found) = (self.table.live_files()?, Vec::new());
+        let delete_index = DeleteIndex::new(&files.deletes)?;
+        for entry in &files.data {
+            let mut matches = self.find(entry, &delete_index)?.into_iter().peekable();
+            if matches.peek().is_none() {
+                continue;
+            }
+            let reader = DataReader::open(self.table.io(), &entry.file)?;
+            let columns = fields.iter().map(|field| reader.column(field, self.table.metadata()));
+            reader.for_each_row(
+                &columns.collect::<Result<Vec<_>>>()?,
+                |_| true,
+                |position, cells| {
+                    let row = matches.next_if(|row| row.position == position);
+                    found.extend(row.map(|row| (row, Key(cells.iter().filter_map(literal).collect()))));
+                    Ok(())
+                },
+            )?;
+        }
+        Ok(found)
+    }
+
     /// Whether a file's bounds on the first key column include one of the keys.
     fn may_be_in(&self, file: &DataFile) -> bool {
         let Some(field) = self.fields.first() else { return false };

@@ -137,7 +137,7 @@ impl<'a> IcebergLoader<'a> {
         if self.is_appending && cli::BatchId::current()?.is_none() {
             writer.set_appending();
         }
-        Ok(TopicWriter::new(writer))
+        Ok(TopicWriter::new(writer, crate::job::declared_columns()?))
     }
 
     /// Moves an input's position past a row. Returns false if the table or this run has the row already.
@@ -297,6 +297,7 @@ impl<'a> IcebergLoader<'a> {
         let (topic, context) = (self.topics[index].name.clone(), self.context(&self.topics[index].name));
         let state = &mut self.topics[index];
         let Some(writer) = &mut state.writer else { return Ok(false) };
+        self.run.has_decoded_rows |= writer.has_unwrapped_rows;
         let has_waiting = writer.merge(is_last).context(context);
         for (line, error) in std::mem::take(&mut writer.target.rejected) {
             let origin = RowOrigin::Line { bytes: &line.text, name: &self.input_name };

@@ -5,7 +5,7 @@
 
 use std::collections::HashMap;
 
-use change_merge::{Line, State, Stored, Target, Version, Write};
+use change_merge::{KeyError, KeyLookup, Line, State, Stored, Target, Version, Write};
 use fault::FailureReason;
 use lake::iceberg::{ChangeState, Error, Key, KeyWrite, Result, StoredKey, TableWriter};
 use message::change::Position;
@@ -147,5 +147,31 @@ impl Target for TableTarget {
 
     fn warn(&mut self, message: &str, hint: &str) {
         cli::warn_with_hint(message, hint);
+    }
+}
+
+impl KeyLookup for TableTarget {
+    fn find_keys(
+        &mut self,
+        columns: &[String],
+        identities: &[(&str, Option<&Key>)],
+    ) -> Result<Vec<(String, Key)>> {
+        let rows: Vec<_> = identities.iter().map(|(identity, _)| *identity).collect();
+        let assumed =
+            || identities.iter().filter_map(|(identity, key)| Some((*identity, (*key)?.clone()))).collect();
+        let found = self.table.find_keys(columns, &rows)?.unwrap_or_else(assumed);
+        Ok(found.into_iter().map(|(identity, key)| (identity.to_owned(), key)).collect())
+    }
+
+    fn refuse(&mut self, line: &Line, error: KeyError) -> Result<()> {
+        if error.blocks_snapshot() && cli::accepts_gaps() {
+            cli::warn(format!("{}: line {}: {error}", self.table.table().name(), line.number));
+            return Ok(());
+        }
+        let advice = match &error.source_key[..] {
+            [] => "make these columns unique at the source".to_owned(),
+            key => format!("a new table needs --key {}", key.join(",")),
+        };
+        self.reject(line, RowError::whole_row(format!("{error}; {advice}")))
     }
 }

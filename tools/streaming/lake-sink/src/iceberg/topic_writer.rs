@@ -3,10 +3,11 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use change_merge::{Line, Merger, NewRow};
+use change_merge::{KeyGuard, Line, Merger, NewRow};
 use lake::iceberg::{Committed, Key, Result, TableWriter};
 use lake::{CommittedOffsets, InvalidRow, SourceTypes};
 use message::change::{Decoder, Event, Position, RowChange, Truncate, is_change};
+use streaming_records::SourceColumns;
 
 use super::target::{TableTarget, parse_version};
 use crate::loader::RowFitter;
@@ -54,11 +55,14 @@ pub(super) struct RowPolicy<'a> {
 pub(super) struct TopicWriter {
     pub(super) target: TableTarget,
     pub(super) has_key: bool,
+    pub(super) has_unwrapped_rows: bool,
     decoder: Decoder,
+    /// The source's declaration, until the first row compares the keys.
+    declared: Option<SourceColumns>,
+    guard: KeyGuard<Key>,
     merger: Merger<Key>,
     /// Whether the table has the columns of Kafka Connect's wrapper, as earlier releases created them.
     stores_wrapper: bool,
-    has_compared_keys: bool,
 }
 
 type Checked<T> = std::result::Result<T, InvalidRow>;
@@ -75,16 +79,18 @@ pub(super) fn new_decoder<'a>(columns: impl Iterator<Item = &'a str>) -> Decoder
 }
 
 impl TopicWriter {
-    pub(super) fn new(table: TableWriter) -> Self {
+    pub(super) fn new(table: TableWriter, declared: SourceColumns) -> Self {
         let names = || table.schema().columns().iter().map(|column| &*column.name);
         let has_key = table.key().next().is_some();
         Self {
             has_key,
+            has_unwrapped_rows: false,
             decoder: new_decoder(names()),
+            declared: Some(declared),
+            guard: KeyGuard::new(Vec::new(), None),
             merger: Merger::default(),
             stores_wrapper: names().any(|name| name == "payload")
                 && names().all(|name| name == "schema" || name == "payload"),
-            has_compared_keys: false,
             target: TableTarget::new(table),
         }
     }
@@ -95,15 +101,23 @@ impl TopicWriter {
         self.target.table.is_full() || self.merger.has_reached(usize::MAX / 2, MAX_WAITING_BYTES)
     }
 
+    fn has_waiting_changes(&self) -> bool {
+        !self.merger.is_empty() || !self.guard.is_empty()
+    }
+
     /// Merges the waiting changes into the next commit. Returns whether some still wait for their old row, which
     /// `is_last` rejects.
     pub(super) fn merge(&mut self, is_last: bool) -> Result<bool> {
-        if !self.merger.is_empty() {
+        if self.has_waiting_changes() {
             self.target.table.refresh()?;
             let mut deletions = self.target.table.latest_deleted()?;
-            deletions
-                .retain(|latest| !parse_version(latest).is_ok_and(|latest| self.merger.is_after(&latest)));
+            if self.guard.is_empty() {
+                deletions.retain(|latest| {
+                    !parse_version(latest).is_ok_and(|latest| self.merger.is_after(&latest))
+                });
+            }
             self.target.relevant_deletions = deletions;
+            self.guard.drain(&mut self.merger, &mut self.target)?;
             self.merger.flush(&mut self.target, is_last)?;
         }
         Ok(self.merger.has_deferred())
@@ -121,7 +135,7 @@ impl TopicWriter {
     pub(super) fn write(&mut self, row: &Row, policy: RowPolicy) -> Result<Outcome> {
         if self.has_key && !policy.keeps_changes {
             let outcome = self.write_keyed(row, policy)?;
-            if self.merger.has_reached(usize::MAX / 2, MAX_WAITING_BYTES * 2) {
+            if self.merger.has_reached(usize::MAX / 2, MAX_WAITING_BYTES * 2) || self.guard.is_full() {
                 self.merge(false)?;
             }
             return Ok(outcome);
@@ -141,6 +155,7 @@ impl TopicWriter {
             Ok(unwrapped) => unwrapped,
             Err(error) => return Ok(invalid(error)),
         };
+        self.has_unwrapped_rows |= unwrapped.is_some();
         let row = unwrapped.as_ref().map_or(value, String::as_bytes);
         let checked = match self.target.table.push(row)? {
             Ok(()) => return Ok(Outcome::Accepted),
@@ -214,17 +229,22 @@ impl TopicWriter {
     fn write_keyed(&mut self, row: &Row, policy: RowPolicy) -> Result<Outcome> {
         let text = row.origin.bytes();
         // A plain row must not overtake the waiting changes.
-        let decoded =
-            if self.merger.is_empty() { self.decoder.decode(&text) } else { self.decoder.decode_any(&text) };
+        let decoded = if self.has_waiting_changes() {
+            self.decoder.decode_any(&text)
+        } else {
+            self.decoder.decode(&text)
+        };
         let event = match decoded {
             Ok(Some(event)) => event,
+            Ok(None) if self.has_outdated_key() => return Ok(outdated_key(policy.source_key)),
             Ok(None) => return self.write_plain(row.value, policy),
             Err(error) => return Ok(invalid(error)),
         };
-        if !std::mem::replace(&mut self.has_compared_keys, true)
-            && let Some(refusal) = self.follow_source_key(policy)?
-        {
-            return Ok(refusal);
+        if let Some(declared) = self.declared.take() {
+            if let Some(refusal) = self.follow_source_key(policy)? {
+                return Ok(refusal);
+            }
+            self.guard = KeyGuard::new(self.key(), (!declared.columns.is_empty()).then_some(declared.key));
         }
         self.target.is_ordered = !policy.is_partitioned;
         let line = Line { input: 0, number: row.number, text: (*text).into() };
@@ -234,12 +254,17 @@ impl TopicWriter {
             Event::Ignored => Ok(Outcome::Skipped),
             Event::Tombstone { key } => Ok(match self.parse_message_key(&key, policy) {
                 Ok(key) => {
-                    self.merger.push_tombstone(key, line);
+                    self.guard.push_tombstone(&mut self.merger, key, line);
                     Outcome::Deleted
                 }
                 Err(error) => Outcome::Invalid(error),
             }),
         }
+    }
+
+    fn has_outdated_key(&self) -> bool {
+        let declared = self.declared.as_ref().filter(|declared| declared.former_key.is_some());
+        declared.is_some_and(|declared| declared.has_outgrown(&self.key()))
     }
 
     /// Gives the table the new key of its source, if it had the old one. Returns the refusal if it cannot.
@@ -288,6 +313,13 @@ impl TopicWriter {
             // The order of arrival is more reliable than a clock.
             change.position = Position::from_message(&line.text);
         }
+        let columns = if change.after.is_none() { self.guard.lookup_columns(&change) } else { Vec::new() };
+        if !columns.is_empty()
+            && columns.iter().all(|name| self.target.table.schema().position(name).is_some())
+        {
+            self.guard.push_change(&mut self.merger, change, [None, None], line);
+            return Ok(Outcome::Deleted);
+        }
         if let Some(after) = change.after.take() {
             let after = self.with_key(after, &mut change);
             let unchanged = &change.unchanged;
@@ -308,7 +340,7 @@ impl TopicWriter {
             Err(error) => return Ok(Outcome::Invalid(error)),
         };
         let outcome = if after.is_some() { Outcome::Accepted } else { Outcome::Deleted };
-        self.merger.push_change(change, key, old_key, line);
+        self.guard.push_change(&mut self.merger, change, [Some(key), old_key], line);
         Ok(outcome)
     }
 
@@ -355,7 +387,7 @@ impl TopicWriter {
         if !position.has_offset() && !policy.is_partitioned {
             truncate.position = Position::default();
         }
-        self.merger.push_truncate(truncate, line);
+        self.guard.push_truncate(&mut self.merger, &mut self.target, truncate, line)?;
         Ok(Outcome::Accepted)
     }
 }
@@ -369,6 +401,16 @@ fn has_null_key(message: &[u8]) -> bool {
         is_null |= value == ndjson::Value::Null && name.as_plain_str() == Some("key");
     });
     is_null
+}
+
+fn outdated_key(source_key: &[String]) -> Outcome {
+    let key = source_key.join(",");
+    Outcome::Refused {
+        reason: format!(
+            "schema_changed: the key of the source has more columns now; a new table needs --key {key}"
+        ),
+        hint: NEW_TABLE_HINT.to_owned(),
+    }
 }
 
 pub(super) fn needs_key() -> Outcome {

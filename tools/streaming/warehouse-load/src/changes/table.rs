@@ -224,8 +224,7 @@ impl<D: Database> KeyLookup for Table<D> {
 
     fn refuse(&mut self, line: &Line, error: KeyError) -> Result<(), Failure> {
         let context = format!("{}: line {}", self.layout().context, line.number);
-        // No key would take this batch, and the new snapshot waits behind it.
-        if error.source_key.is_empty() && cli::accepts_gaps() && !error.is_in_snapshot {
+        if error.blocks_snapshot() && cli::accepts_gaps() {
             cli::warn(format!("{context}: {error}"));
             return Ok(());
         }

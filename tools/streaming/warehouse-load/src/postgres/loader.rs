@@ -1,6 +1,6 @@
 //! Runs one load in one transaction: copies the rows, merges them, verifies the counts and writes the ledger.
 
-use change_merge::{KeyError, KeyFit};
+use change_merge::KeyError;
 use cli::{Answer, BatchId, Context, Error, RejectArgs, RejectWriter};
 use database::load::{Session, Target, quote_literal};
 use lake::{Commit, Lake};
@@ -38,6 +38,8 @@ pub(crate) struct Loader<'a> {
     pub(crate) key_columns: &'a [String],
     /// The key that the source declares, if it declares its columns.
     pub(crate) source_key: Option<Vec<String>>,
+    /// Whether the source's key was that of the table, and has further columns now.
+    pub(crate) has_outdated_key: bool,
     /// The batch whose name the load has.
     pub(crate) batch: Option<BatchId>,
     /// Set while the ledger's loads are not in the table. The next commit removes them.
@@ -412,7 +414,7 @@ impl Loader<'_> {
         }
         self.execute(context, &Statements::analyze_staging())?;
         let source_key = self.source_key.as_deref().unwrap_or_default();
-        if KeyFit::new(self.key_columns, source_key) == KeyFit::Narrower
+        if self.has_outdated_key
             && let Some(condition) = sql.has_collision(source_key)
             && self.holds(&condition)?
         {

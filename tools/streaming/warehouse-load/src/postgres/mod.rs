@@ -42,6 +42,8 @@ pub(crate) fn load(
     let session = with_db_context(&context, Session::open(url, password, &wait_policy(stop)))?;
     let mut declared = declared_columns()?;
     let source_key = declared.as_ref().map(|declared| declared.key.clone());
+    let has_outdated_key =
+        declared.as_ref().is_some_and(|declared| declared.has_outgrown(&config.key_columns));
     let mut opened_rows = None;
     let target = match session.describe_table(&config.table) {
         Err(error) if error.code == Some("no_such_table") && !args.fixed_columns => {
@@ -67,6 +69,7 @@ pub(crate) fn load(
         follower: Follower::new(extent, declared.map(|declared| declared.columns)),
         key_columns: &config.key_columns,
         source_key,
+        has_outdated_key,
         batch: None,
         loss: None,
         ledger: &args.ledger,

@@ -14,7 +14,7 @@ use crate::cell::Cell;
 use crate::iceberg::change_set::{ChangeSet, Key, KeyState, PendingRow};
 use crate::iceberg::convert::into_owned;
 use crate::iceberg::data_reader::DataReader;
-use crate::iceberg::key_index::read_versions;
+use crate::iceberg::key_index::{KeySearch, read_versions};
 use crate::iceberg::layout::{Layout, literal};
 use crate::iceberg::state::{CHANGES, LATEST_VERSION, LEGACY_TRUNCATE};
 use crate::iceberg::{Result, deleted_keys, evolution, unsupported};
@@ -151,13 +151,21 @@ impl TableWriter {
     /// # Errors
     /// Returns the reason if a column of the key is missing or invalid.
     pub fn parse_key(&self, rows: [Option<&str>; 2]) -> std::result::Result<Key, InvalidRow> {
-        let mut values = vec![Value::Missing; self.key_cells.len()];
+        self.parse_values(&self.key_cells, rows)
+    }
+
+    fn parse_values(
+        &self,
+        indices: &[usize],
+        rows: [Option<&str>; 2],
+    ) -> std::result::Result<Key, InvalidRow> {
+        let mut values = vec![Value::Missing; indices.len()];
         for row in rows.into_iter().rev().flatten() {
             ndjson::for_each_field(row.as_bytes(), |name, value| {
                 let name = name.decode();
-                if let Some(position) =
-                    self.key().position(|key_name| key_name == name && value != Value::Null)
-                {
+                let is_wanted =
+                    |index: &usize| self.layout.fields[*index].name == name && value != Value::Null;
+                if let Some(position) = indices.iter().position(is_wanted) {
                     values[position] = value;
                 }
             })?;
@@ -168,7 +176,32 @@ impl TableWriter {
                 |reason| InvalidRow { field: Some(self.layout.fields[*index].name.clone()), reason };
             literal(&cell.map_err(invalid)?).ok_or_else(|| invalid("the key is missing or null".to_owned()))
         };
-        self.key_cells.iter().zip(values).map(parse).collect::<std::result::Result<_, _>>().map(Key)
+        indices.iter().zip(values).map(parse).collect::<std::result::Result<_, _>>().map(Key)
+    }
+
+    /// Returns the keys of the rows that equal one of `rows` in `columns`, each with that row. Returns `None` if the
+    /// table lacks one of the columns.
+    ///
+    /// # Errors
+    /// Fails if a file cannot be read.
+    pub fn find_keys<'r>(&self, columns: &[String], rows: &[&'r str]) -> Result<Option<Vec<(&'r str, Key)>>> {
+        let indices = self.positions(columns);
+        if indices.len() < columns.len() {
+            return Ok(None);
+        }
+        let parse = |row: &&'r str| Some((self.parse_values(&indices, [Some(row), None]).ok()?, *row));
+        let wanted: HashMap<_, _> = rows.iter().filter_map(parse).collect();
+        let pending = self.changes.keys.iter().filter_map(|(key, state)| {
+            let cells = &state.row.as_ref()?.cells;
+            let values = indices.iter().filter_map(|index| literal(cells.get(*index)?));
+            Some((*wanted.get(&Key(values.collect()))?, key.clone()))
+        });
+        let fields: Vec<_> = indices.iter().map(|index| self.layout.fields[*index].clone()).collect();
+        let stored = KeySearch::new(&self.table, &fields, wanted.keys()).find_values(&self.key_fields())?;
+        let stored = stored.into_iter().filter(|(row, key)| {
+            !self.changes.keys.contains_key(key) && !self.changes.is_truncated(row.version.as_deref())
+        });
+        Ok(Some(stored.map(|(row, key)| (wanted[&row.key], key)).chain(pending).collect()))
     }
 
     /// Checks a row against the columns. It may lack those in `omitted`.
