@@ -47,7 +47,7 @@ new area tool *kind:
     cargo xtask docs
 
 # Run every benchmark
-bench: bench-ha bench-ha-foreign bench-cluster bench-cluster-operations bench-stream bench-stream-csv bench-stream-iceberg bench-stream-growth bench-stream-query bench-partners bench-logs bench-images bench-images-beside bench-monitor bench-delivery bench-base
+bench: bench-ha bench-ha-foreign bench-cluster bench-cluster-operations bench-stream bench-stream-csv bench-stream-iceberg bench-stream-growth bench-stream-commits bench-stream-query bench-partners bench-logs bench-images bench-images-beside bench-monitor bench-delivery bench-base
 
 # Benchmark load balancing against the setup of kubeadm's guide (root)
 bench-ha *args:
@@ -92,6 +92,10 @@ bench-stream-into *args:
 # Check that streaming jobs take linear time
 bench-stream-growth *args:
     tests/bench/stream-growth {{args}}
+
+# Measure how an Iceberg table's commits and metadata grow
+bench-stream-commits *args:
+    tests/bench/stream-commits {{args}}
 
 # Benchmark lake-sink against DuckDB
 bench-stream-lake *args:

@@ -64,22 +64,25 @@ insert 400 450
 sql "TRUNCATE orders"
 insert 440 470
 synchronize 3
+expect 0 kafka-relay --brokers "$KAFKA" --from topic:orders --until end --raw --state raw.state --roll-bytes 4KiB \
+  --into 'lake-sink --url file:merged --table-format iceberg --topic orders --key id'
+assert_table source.json merged/orders --lake file:merged
 sql "TRUNCATE orders"
 synchronize
-proved "a truncate removes exactly the rows before it, although the partitions deliver it at different times"
-
-expect 2 kafka-relay --brokers "$KAFKA" --from topic:orders --until end --raw --state raw.state --roll-bytes 4KiB \
-  --into 'lake-sink --url file:merged --table-format iceberg --topic orders --key id --reject rejected'
-assert_stderr "older than the one before it"
-proved "lines from several partitions are refused, since their order is lost"
+proved "a truncate removes exactly the rows before it, although the partitions deliver it at different times, also as merged lines"
 
 kafka_topic keyless 2
 send_change() { printf '{"record":"row_change","op":"%s","after":{"id":1,"v":"%s"},"src":{"lsn":"0/%s","seq":1}}\n' "${@:2}" | kcat -b "$KAFKA" -P -t keyless -p "$1"; }
 send_change 1 c old 8
 send_change 0 u new 9
-expect 2 lake-sink --url file:keyless --table-format iceberg --key id --brokers "$KAFKA" --in topic:keyless --until end
+keyless() { lake-sink --url file:keyless --table-format iceberg --key id --brokers "$KAFKA" --in topic:keyless --until end; }
+expect 0 keyless
+echo '{"id":1,"v":"new"}' >want
+assert_table want keyless/keyless --lake file:keyless
+echo '{"op":"u","after":{"id":1,"v":"when"},"source":{"connector":"other"}}' | kcat -b "$KAFKA" -P -t keyless -p 1
+expect 2 keyless
 assert_stderr "no message key"
-proved "changes without a key in several partitions are refused too"
+proved "changes without a key in several partitions are ordered by the log, or refused"
 
 cat >debezium <<'END'
 {"before":null,"after":{"id":1,"text":"long"},"source":{"lsn":1},"op":"r"}

@@ -17,6 +17,10 @@ use super::{Result, Table};
 /// The size of the input after which the files so far are committed, so that an interruption loses little.
 const COMMIT_INPUT_BYTES: u64 = 4 << 30;
 
+/// The size below which the writers of a table with a key merge files themselves, and how many they merge at least.
+const TINY_FILE_BYTES: u64 = 4 << 20;
+const MIN_TINY_FILES: usize = 8;
+
 /// What a compaction has done.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Compaction {
@@ -46,6 +50,34 @@ impl Table {
     pub fn compact(&mut self, target_bytes: u64, should_stop: impl Fn() -> bool) -> Result<Compaction> {
         self.check_writable()?;
         self.complete_rollback(target_bytes)?;
+        let has_key = !self.metadata().schema().identifier_field_ids.is_empty();
+        // A writer may merge tiny files meanwhile, which must not undo the work on the others.
+        let class = |file: &DataFile, has_deletes: bool| {
+            (file.file_size_in_bytes < target_bytes / 4 * 3 || has_deletes)
+                .then_some((has_key && file.file_size_in_bytes < TINY_FILE_BYTES).into())
+        };
+        self.rewrite(class, |count, has_deletes| count > 1 || has_deletes, target_bytes, should_stop)
+    }
+
+    /// Merges tiny files of about the same number of rows. Their number then grows only with the logarithm of the
+    /// commits, and so does how often a row is rewritten.
+    pub(super) fn merge_tiny_files(&mut self, target_bytes: u64) -> Result<()> {
+        let class = |file: &DataFile, _| {
+            (file.file_size_in_bytes < TINY_FILE_BYTES.min(target_bytes / 4))
+                .then(|| file.record_count.max(1).ilog(MIN_TINY_FILES as u64))
+        };
+        self.rewrite(class, |count, _| count >= MIN_TINY_FILES, target_bytes, || false).map(drop)
+    }
+
+    /// Rewrites the files of each partition and `class` together, if `is_due` for their number. Both also get whether
+    /// rows are deleted.
+    fn rewrite(
+        &mut self,
+        class: impl Fn(&DataFile, bool) -> Option<u32>,
+        is_due: impl Fn(usize, bool) -> bool,
+        target_bytes: u64,
+        should_stop: impl Fn() -> bool,
+    ) -> Result<Compaction> {
         let layout =
             Arc::new(Layout::new(self.metadata().schema().clone(), self.metadata().default_spec().clone())?);
         let has_versions = self.state()?.values.contains_key(CHANGES);
@@ -55,11 +87,11 @@ impl Table {
         let has_deletes = |entry| delete_index.uris(entry).next().is_some();
         let mut groups: BTreeMap<_, Vec<&ManifestEntry>> = BTreeMap::new();
         for entry in &files.data {
-            if entry.file.file_size_in_bytes < target_bytes / 4 * 3 || has_deletes(entry) {
-                groups.entry((entry.file.spec_id, &entry.file.partition)).or_default().push(entry);
+            if let Some(class) = class(&entry.file, has_deletes(entry)) {
+                groups.entry((entry.file.spec_id, &entry.file.partition, class)).or_default().push(entry);
             }
         }
-        groups.retain(|_, entries| entries.len() > 1 || has_deletes(entries[0]));
+        groups.retain(|_, entries| is_due(entries.len(), has_deletes(entries[0])));
         let (mut compaction, mut rewrites, mut input_bytes) = (Compaction::default(), Vec::new(), 0);
         for entries in groups.into_values() {
             let mut output = DataWriter::new(self, &file_layout, target_bytes);

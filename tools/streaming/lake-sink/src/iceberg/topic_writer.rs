@@ -127,6 +127,9 @@ impl TopicWriter {
     pub(super) fn commit(&mut self, offsets: BTreeMap<String, CommittedOffsets>) -> Result<(Committed, u64)> {
         let committed = self.target.table.commit(offsets)?;
         self.target.after_commit();
+        if let Err(error) = self.target.table.merge_tiny_files() {
+            cli::warn(format!("{}: small files were not merged: {error}", self.target.table.table().name()));
+        }
         let counts = std::mem::take(self.merger.counts(0));
         Ok((committed, counts.unchanged + counts.superseded))
     }

@@ -317,6 +317,19 @@ impl TableWriter {
         self.changes.truncate(Box::new(removes));
     }
 
+    /// Merges tiny files after every sixteenth commit, since each lookup of keys reads all their manifests.
+    ///
+    /// # Errors
+    /// Fails if a file cannot be read or written. The table's rows are the same in any case.
+    pub fn merge_tiny_files(&mut self) -> Result<()> {
+        let is_due = !self.key_cells.is_empty() && self.table.metadata().last_sequence_number % 16 == 0;
+        if is_due && self.table.topic().is_some() {
+            self.table.merge_tiny_files(self.target_bytes)
+        } else {
+            Ok(())
+        }
+    }
+
     /// Deletes all rows, and forgets the deleted keys.
     pub fn reset(&mut self) {
         self.changes = ChangeSet { is_reset: true, ..ChangeSet::default() };
