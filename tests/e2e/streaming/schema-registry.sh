@@ -128,7 +128,7 @@ expect 0 sink --schema-registry "$SCHEMA_REGISTRY" --in topic:avro-in,mixed --ur
 assert_records 'map([.topic, .rows]) | sort == [["avro-in", 2], ["mixed", 2]]'
 jq -es 'last | .schemas["avro-in"].price == "decimal(8,2)"' lake/_log/0*.json >/dev/null || fail "the price does not have its schema's type"
 expect 0 sink --schema-registry "$SCHEMA_REGISTRY" --in topic:changes-in --url file:tables --table-format iceberg --key id -v
-assert_stderr "3 in = 3 written"
+assert_stderr "3 in = 2 written + 1 held already"
 assert_records 'length == 0'
 proved "lake-sink takes its types from the registry, and applies Debezium's insert, delete and tombstone"
 
@@ -140,6 +140,6 @@ assert_records 'map(.rows) == [2]'
 jq -es 'last | .schemas["avro-in"].price == "decimal(8,2)"' piped/_log/0*.json >/dev/null || fail "the price does not have its schema's type"
 kafka-relay --brokers "$KAFKA" --until end --from topic:changes-in |
   expect 0 lake-sink --messages --url file:piped-tables --table-format iceberg --key id --schema-registry "$SCHEMA_REGISTRY" -v
-assert_stderr "3 in = 3 written"
+assert_stderr "3 in = 2 written + 1 held already"
 assert_records 'length == 0'
 proved "lake-sink decodes the same messages when kafka-relay passes them on in Base64"
