@@ -26,8 +26,10 @@ pub(crate) enum OnChange {
 pub(crate) struct ChangeReader {
     /// For each side of a join, selects the fields in a row, with the slots that they have in a line.
     pub(crate) row_selectors: [FieldSelector; 2],
-    /// For each side, the slots of `op` and `payload.op`. Every change record has one of them.
-    pub(crate) op_slots: [[usize; 2]; 2],
+    /// For each side, the slots of `op` and `payload.op`, and of `__op` and `__deleted` in flattened changes.
+    pub(crate) op_slots: [[usize; 4]; 2],
+    /// Whether flattened changes count as rows, since the job tells their kinds apart.
+    pub(crate) keeps_flattened: bool,
 }
 
 /// Whether a path names a field of the change record itself, such as `after.amount` or `op`.
@@ -45,7 +47,15 @@ impl ChangeReader {
     /// Whether the line with these values may be a change record.
     #[inline]
     pub(crate) fn may_be_change(&self, side: usize, values: &[Value]) -> bool {
-        self.op_slots[side].iter().any(|slot| matches!(values[*slot], Value::Text(_)))
+        let [op, wrapped_op, flattened_op, deleted] = self.op_slots[side].map(|slot| values[slot]);
+        let is_flattened = || {
+            flattened_op.text().is_some_and(|op| op == "u" || op == "d")
+                || deleted == Value::Bool(true)
+                || deleted.text().is_some_and(|flag| flag == "true")
+        };
+        matches!(op, Value::Text(_))
+            || matches!(wrapped_op, Value::Text(_))
+            || !self.keeps_flattened && is_flattened()
     }
 
     /// Replaces the values of a line by those that its row has.

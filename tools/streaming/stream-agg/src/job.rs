@@ -289,6 +289,8 @@ struct FieldRegistry {
     row_selectors: [ndjson::FieldSelector; 2],
     /// Whether a field is a column, rather than a field of a change record itself.
     has_column: bool,
+    /// Whether a field tells the kind of a flattened change.
+    has_marker: bool,
 }
 
 impl FieldRegistry {
@@ -314,6 +316,7 @@ impl FieldRegistry {
         let full_path = self.path_in_line(path);
         let slot = self.field_selectors[side].select(&full_path).invalid("reading arguments")?;
         self.row_selectors[side].select(path).invalid("reading arguments")?;
+        self.has_marker |= matches!(path, "__op" | "__deleted");
         self.has_column |= !changes::is_envelope_path(path);
         if side == 0 {
             self.expected_fields.add_field(self.option, &full_path).invalid("reading arguments")?;
@@ -335,14 +338,18 @@ impl FieldRegistry {
         if !self.has_column {
             return Ok(None);
         }
-        let paths = ["op", "payload.op"].map(|path| self.path_in_line(path));
-        let mut op_slots = [[0; 2]; 2];
+        let paths = ["op", "payload.op", "__op", "__deleted"].map(|path| self.path_in_line(path));
+        let mut op_slots = [[0; 4]; 2];
         for (selector, slots) in self.field_selectors.iter_mut().zip(&mut op_slots) {
             for (path, slot) in paths.iter().zip(slots) {
                 *slot = selector.select(path).invalid("reading arguments")?;
             }
         }
-        Ok(Some(ChangeReader { row_selectors: self.row_selectors.clone(), op_slots }))
+        Ok(Some(ChangeReader {
+            row_selectors: self.row_selectors.clone(),
+            op_slots,
+            keeps_flattened: self.has_marker,
+        }))
     }
 
     /// Registers a field of the Kafka message record itself, such as `topic`, outside its value.

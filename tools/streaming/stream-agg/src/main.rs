@@ -68,6 +68,8 @@
 //! counts as it was inserted. To aggregate the changes themselves, name only their own fields:
 //! `--time src.ts --key op --agg sum:after.amount`.
 //!
+//! Debezium's flattened rows are updates or deletes if `__op` or `__deleted` says so, unless you name one of these.
+//!
 //! # Checkpoints
 //! `--checkpoint FILE` stores the state, the position in the input, and the length of the output. It needs
 //! `--out`, and an input file that can be read again. After a crash, output after the last checkpoint is
