@@ -92,6 +92,11 @@ impl Table {
         }
     }
 
+    /// Returns a name for a file that only the next snapshot of this version can introduce.
+    pub(super) fn attempt_file_name(&self) -> String {
+        format!("s{}-{}", self.metadata().last_sequence_number + 1, self.file_name())
+    }
+
     /// Writes the manifests and the manifest list of a snapshot.
     fn write_snapshot(&self, snapshot_id: i64, transaction: &Transaction) -> Result<Snapshot> {
         let metadata = self.metadata().updated(&transaction.updates, "", now_ms());
@@ -101,7 +106,7 @@ impl Table {
             parent_snapshot_id: parent.map(|parent| parent.snapshot_id),
             sequence_number: metadata.last_sequence_number + 1,
             timestamp_ms: metadata.last_updated_ms,
-            manifest_list: format!("{directory}snap-{snapshot_id}-{}.avro", self.file_name()),
+            manifest_list: format!("{directory}snap-{snapshot_id}-{}.avro", self.attempt_file_name()),
             schema_id: Some(metadata.schema().schema_id),
             ..Snapshot::default()
         };
@@ -129,7 +134,7 @@ impl Table {
             let (spec, types) = partition_types(&metadata, spec_id)?;
             for entries in entries.chunks(2 * usize::try_from(FULL_MANIFEST_FILES).unwrap_or(1)) {
                 let content = iceberg_spec::write_manifest(entries, metadata.schema(), spec, &types)?;
-                let uri = format!("{directory}manifest-{}.avro", self.file_name());
+                let uri = format!("{directory}manifest-{}.avro", self.attempt_file_name());
                 self.io().create(&uri, &content)?;
                 manifests.push(ManifestFile::new(uri, content.len(), entries, &types, &snapshot));
             }

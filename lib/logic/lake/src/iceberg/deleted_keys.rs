@@ -52,7 +52,8 @@ pub(super) fn append(
     keys: &[(String, &str)],
     latest: &str,
 ) -> Result<()> {
-    let uri = format!("{}deleted-{}.{EXTENSION}", table.metadata().metadata_directory(), table.file_name());
+    let uri =
+        format!("{}deleted-{}.{EXTENSION}", table.metadata().metadata_directory(), table.attempt_file_name());
     let lines: String = keys.iter().flat_map(|(key, version)| [key, "\t", version, "\n"]).collect();
     let mut content = zstd::encode_all(lines.as_bytes(), 1).map_err(|error| corrupt(&uri, error))?;
     let mut count = keys.len() as u64;

@@ -9,7 +9,7 @@ use super::file_name::{FileName, last_part};
 use super::{Result, Table, deleted_keys, unsupported};
 
 /// The age at which a file that no snapshot names is taken for the remains of a killed run. A younger one may
-/// belong to a commit in progress.
+/// belong to a commit in progress, unless another commit has taken its sequence number.
 const ORPHAN_AGE_MS: i64 = 3 * 24 * 3_600_000;
 
 /// The default of `write.target-file-size-bytes`.
@@ -77,10 +77,14 @@ impl Table {
         let versions = self.metadata().previous_files().chain([&*self.version.metadata_location]);
         // Unique names are compared without their directory, which a symbolic link may spell differently.
         let known: HashSet<_> = seen.iter().map(String::as_str).chain(versions).map(last_part).collect();
+        let is_settled = |name: &FileName| {
+            name.created_at_ms < now_ms - ORPHAN_AGE_MS
+                || name.sequence_number.is_some_and(|number| number <= self.metadata().last_sequence_number)
+        };
         let mut unknown_files = 0;
         for directory in &directories {
             for (path, bytes) in self.io().directory(directory)?.list_data_files()? {
-                let name = FileName::parse(&path).filter(|name| name.created_at_ms < now_ms - ORPHAN_AGE_MS);
+                let name = FileName::parse(&path).filter(is_settled);
                 let Some(name) = name.filter(|_| !known.contains(last_part(&path))) else { continue };
                 let uri = format!("{directory}{path}");
                 match name.owner {

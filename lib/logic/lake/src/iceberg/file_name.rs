@@ -1,4 +1,4 @@
-//! The names of a table's files: `[PREFIX-]OWNER-UUID.EXTENSION`.
+//! The names of a table's files: `[PREFIX-][sSEQUENCE-]OWNER-UUID.EXTENSION`.
 //!
 //! Tables can share a directory, so only its name proves that a file which no snapshot lists belongs to a table.
 //! The UUID is of version 7. It tells the file's age, which listings here do not.
@@ -46,6 +46,8 @@ impl fmt::Display for Owner {
 pub(super) struct FileName {
     /// `None` in the names of earlier releases.
     pub(super) owner: Option<Owner>,
+    /// The sequence number of the only snapshot that can introduce the file.
+    pub(super) sequence_number: Option<i64>,
     /// The time at which the name was made, in milliseconds since 1970.
     pub(super) created_at_ms: i64,
 }
@@ -61,6 +63,10 @@ impl FileName {
         ["parquet", "avro", "metadata.json", super::deleted_keys::EXTENSION].contains(&extension).then_some(
             Self {
                 owner: mark.and_then(|digits| u64::from_str_radix(digits, 16).ok()).map(Owner),
+                sequence_number: prefix
+                    .rsplit('-')
+                    .nth(2)
+                    .and_then(|part| part.strip_prefix('s')?.parse().ok()),
                 created_at_ms: i64::try_from(seconds * 1000 + u64::from(nanos / 1_000_000)).ok()?,
             },
         )

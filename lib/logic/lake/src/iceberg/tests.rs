@@ -328,6 +328,20 @@ fn expiry_keeps_the_files_of_other_tables_and_those_whose_table_is_unknown() {
 }
 
 #[test]
+fn expiry_removes_a_young_manifest_only_if_no_commit_can_name_it() {
+    let lake = Fixture::new(r#"{"a":"int"}"#, &[], &[]);
+    let manifest = || {
+        lake.directory.path().join(format!("t/metadata/manifest-{}.avro", lake.table().attempt_file_name()))
+    };
+    let overtaken = manifest();
+    lake.load("a", &[r#"{"a":1}"#]);
+    let files = [overtaken, manifest()];
+    files.iter().for_each(|file| std::fs::write(file, "").unwrap());
+    lake.table().expire(None, now_ms()).unwrap();
+    assert_eq!((files.map(|file| file.exists()), lake.rows().len()), ([false, true], 1));
+}
+
+#[test]
 fn finds_the_latest_version_if_the_hint_lags_or_is_missing() {
     let lake = Fixture::new(r#"{"a":"int"}"#, &[], &[]);
     lake.load("a", &[r#"{"a":1}"#]);
