@@ -52,3 +52,27 @@ expect 0 store --topic T --source bad < <(change 6 c '{"id":101,"amount":1}' && 
 expect 2 load apply
 assert_stderr 'amount: schema_changed: the value in public.native {"id":102} does not fit'
 proved "a late truncate keeps later rows, and no value is rounded"
+
+form=flat
+sql "CREATE TABLE flat(id int, doc varchar(40))"
+expect 0 store --topic T --source first <<<'{"id":1,"doc":"long"}'
+expect 0 store --topic T --source second < <(printf '%s\n' '{"id":1,"doc":"__debezium_unavailable_value"}' '{"id":2,"doc":"new"}')
+for statement in 'SELECT' 'DROP TABLE flat; CREATE TABLE flat(id bigint, doc varchar(80))' 'TRUNCATE flat'; do
+  sql "$statement"
+  expect 0 load apply
+  [ "$(sql 'TABLE flat ORDER BY id' | xargs)" = '1|long 2|new' ] || fail "after $statement, flat has $(sql 'TABLE flat')"
+done
+expect 0 store --topic T --source third < <(printf '{"id":%s,"doc":null,"__deleted":"true"}\n' 1 2)
+expect 0 load apply
+expect 0 load apply
+assert_records 'length == 0'
+[ -z "$(sql 'TABLE flat')" ] || fail "flat has $(sql 'TABLE flat')"
+proved "flattened changes are applied, and a table that has lost its rows is filled again"
+
+form=edges
+sql "CREATE TABLE edges(id int, day date, amount numeric(8,2))"
+expect 0 store --topic T --source edges < <(change 1 c '{"id":1,"day":"infinity","amount":"NaN"}' && change 2 c '{"id":2,"day":"0000-00-00"}')
+expect 0 load apply
+assert_stderr 'amount: '
+[ "$(sql "SELECT day > '9999-01-01', amount FROM edges ORDER BY id" | xargs)" = 't| |' ] || fail "edges has $(sql 'TABLE edges')"
+proved "values that the staged file cannot hold get a substitute and a warning"

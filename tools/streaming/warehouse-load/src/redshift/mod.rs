@@ -186,6 +186,15 @@ struct Manifest {
     sha256: String,
 }
 
+/// The result of copying a commit.
+enum Outcome {
+    Loaded(Load),
+    /// Nothing was loaded, because the numbers of rows differ.
+    CountsDiffer,
+    /// Nothing was loaded, because the rows are flattened changes.
+    HasChanges,
+}
+
 impl Loader<'_> {
     /// Loads, in order, every commit of a topic that is not in the ledger yet.
     fn load_commits(
@@ -227,10 +236,10 @@ impl Loader<'_> {
         if has_changes(self.lake, &pending, is_column, &context)? {
             return self.load_changes(&pending, should_apply, out, total);
         }
-        for commit in pending {
-            let load_id = commit_load_id(&commit);
-            let manifest = self.manifest(&commit);
-            let statements = self.statements(&commit, &load_id, &manifest)?;
+        for (index, commit) in pending.iter().enumerate() {
+            let load_id = commit_load_id(commit);
+            let manifest = self.manifest(commit);
+            let statements = self.statements(commit, &load_id, &manifest)?;
             let rows = commit.files.iter().map(|file| file.rows).sum();
             if !should_apply {
                 let sql = statements.into_iter().map(|(_, statement)| statement).collect();
@@ -240,8 +249,10 @@ impl Loader<'_> {
                 answer = Answer::No;
                 continue;
             }
-            let Some(load) = self.apply(&load_id, rows, &manifest, &statements)? else {
-                return Ok(Answer::No);
+            let load = match self.apply(&load_id, rows, &manifest, &statements)? {
+                Outcome::Loaded(load) => load,
+                Outcome::CountsDiffer => return Ok(Answer::No),
+                Outcome::HasChanges => return self.load_changes(&pending[index..], should_apply, out, total),
             };
             add_counts(total, &load);
             out.emit(&load)?;
@@ -333,14 +344,14 @@ impl Loader<'_> {
         Ok(self.sql.load(&entry, &manifest_url, &columns))
     }
 
-    /// Runs a load. Returns `None` if the row counts differ, in which case nothing was loaded.
+    /// Runs a load.
     fn apply(
         &mut self,
         id: &str,
         rows: u64,
         manifest: &Manifest,
         statements: &[(Step, String)],
-    ) -> cli::Result<Option<Load>> {
+    ) -> cli::Result<Outcome> {
         let context = format!("loading {id} into {}", self.sql.table_name());
         self.lake.write_metadata_file(&manifest.name, &manifest.content).context(&context)?;
         let sql: Vec<_> = statements.iter().map(|(_, statement)| statement.clone()).collect();
@@ -363,17 +374,17 @@ impl Loader<'_> {
         self.lake.remove_metadata_file(&manifest.name).context(&context)?;
         let recorded_load = read_ledger(&mut self.api, &self.sql, Some(id))?.remove(id);
         let load = recorded_load.ok_or_else(|| Error::unavailable(&context, "it is not in the ledger"))?;
-        Ok(Some(Load { already: was_loaded, source: self.url.to_owned(), ..load }))
+        Ok(Outcome::Loaded(Load { already: was_loaded, source: self.url.to_owned(), ..load }))
     }
 
-    /// Converts a failed statement into an error, or into `None` if the row counts differ.
+    /// Converts a failed statement into an error or an outcome.
     fn handle_failure(
         &mut self,
         context: &str,
         step: Step,
         failure: &StatementFailure,
         rows: u64,
-    ) -> cli::Result<Option<Load>> {
+    ) -> cli::Result<Outcome> {
         let count =
             parse_row_count(&failure.message).map_or_else(|| "other".to_owned(), |count| count.to_string());
         let invalid_load = |reason: String| Err(Error::invalid(context, reason));
@@ -385,8 +396,9 @@ impl Loader<'_> {
                 cli::warn(format!(
                     "{context}: counts differ: the lake has {rows} rows, {count} {description}; nothing was loaded"
                 ));
-                Ok(None)
+                Ok(Outcome::CountsDiffer)
             }
+            Step::NoPlaceholders => Ok(Outcome::HasChanges),
             Step::NoRounding => {
                 invalid_load(format!("{count} rows have numbers that the table's columns would round"))
             }

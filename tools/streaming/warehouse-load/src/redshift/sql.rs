@@ -19,6 +19,10 @@ const CONVERTED_TABLE: &str = "\"bareplane_rows\"";
 /// The column that ranks a row among the rows with the same key.
 const RANK_COLUMN: &str = "\"bareplane_place\"";
 
+/// Debezium's placeholder for an unchanged value: as text, as JSON and in Base64.
+const PLACEHOLDERS: &str = "'__debezium_unavailable_value', '\"__debezium_unavailable_value\"', \
+    'X19kZWJleml1bV91bmF2YWlsYWJsZV92YWx1ZQ=='";
+
 /// The ledger's columns. Later releases add theirs at the end, with a default.
 const LEDGER_COLUMNS: [(&str, &str); 12] = [
     ("target", "VARCHAR(512) NOT NULL"),
@@ -52,6 +56,8 @@ pub(crate) enum Step {
     CopiedCount,
     /// Checks that no number would be rounded.
     NoRounding,
+    /// Checks that no text is Debezium's placeholder, which shows that the rows are flattened changes.
+    NoPlaceholders,
     /// Checks that no key is null.
     NoNullKeys,
     /// Checks that no two rows have the same key, if there is no version column to choose between them.
@@ -222,6 +228,13 @@ impl Statements {
         if !rounding_conditions.is_empty() {
             let from_clause = format!("{STAGING_TABLE} WHERE {rounding_conditions}");
             statements.push((Step::NoRounding, assertion("COUNT(*) = 0", row_count_text, &from_clause)));
+        }
+        let texts = columns.iter().filter(|column| column.staging_type.starts_with("VARCHAR"));
+        let placeholders: Vec<_> =
+            texts.map(|column| format!("{} IN ({PLACEHOLDERS})", quote_identifier(&column.name))).collect();
+        if !self.key_columns.is_empty() && !placeholders.is_empty() {
+            let from_clause = format!("{STAGING_TABLE} WHERE {}", placeholders.join(" OR "));
+            statements.push((Step::NoPlaceholders, assertion("COUNT(*) = 0", row_count_text, &from_clause)));
         }
         if !self.key_columns.is_empty() {
             let null_checks =
