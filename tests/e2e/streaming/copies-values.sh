@@ -69,6 +69,22 @@ BAREPLANE_COLUMNS='{"columns":{"note":"string"}}' expect 0 "${merge[@]}" odd <<<
 expect 2 "${merge[@]}" odd <<<'{"id":3,"day":"2026-02-30"}'
 proved "the values of MariaDB that PostgreSQL lacks get a substitute and a warning, but a bad date in a file does not"
 
+sqlite3 a.db "CREATE TABLE loose(id INTEGER PRIMARY KEY, n INTEGER, day DATE); INSERT INTO loose VALUES (1, 1.5, 'soon'), (2, 'two', '2026-01-01')"
+sql 'CREATE TABLE loose(id int PRIMARY KEY, n int, day date)'
+expect 0 db-extract --url sqlite:a.db --table loose --state loose.state --into "${merge[*]} loose"
+assert_stderr 'day: values that are not of their declared type'
+[ "$(sql 'TABLE loose ORDER BY id' | xargs)" = '1|1.5| 2||2026-01-01' ] || fail "$(sql 'TABLE loose')"
+proved "a value of SQLite that is not of its column's type widens the column, or is null"
+
+printf '%s\n' id,code,amount,n,at 1,1.50,007,NaN,infinity 2,1e3,8,1.5,2026-01-01T00:00:00Z >codes.csv
+sql 'CREATE TABLE codes(id int, code text, amount int, n float8, at timestamptz)'
+for statement in SELECT 'ALTER TABLE codes ALTER amount TYPE text'; do
+  sql "$statement"
+  expect 0 warehouse-load apply --url "$url" --table codes --in codes.csv
+  [ "$(sql 'TABLE codes ORDER BY id' | xargs)" = '1|1.50|7|NaN|infinity 2|1e3|8|1.5|2026-01-01 00:00:00+00' ] || fail "$(sql 'TABLE codes')"
+done
+proved "the table's types decide how CSV is read, but not whether a file was loaded before"
+
 omitted='"__debezium_unavailable_value"'
 message() { printf '{"record":"message","topic":"T","partition":0,"offset":%s,"key":"{\\"id\\":%s}","value":%s}\n' "$@"; }
 wrap() {

@@ -124,7 +124,8 @@
 //! Redshift does not keep keys unique. If a commit has a key twice, use `--version-field COLUMN` to choose
 //! the row; without it, this is an error. Rows whose key exists count as updated, even if they are equal.
 //! During a load, there is a file `_load/….manifest` in the lake. Change records are read by this command, and
-//! staged in `_load` too. They are applied in transactions of up to 50000, and a killed run repeats the rest.
+//! staged in `_load` too; values such as `infinity` get the substitutes of lake-sink(1).
+//! They are applied in transactions of up to 50000, and a killed run repeats the rest.
 //!
 //! # Columns
 //! Fields go to the columns of the same name. An unknown field, or a value that does not fit its column, ends
@@ -135,6 +136,8 @@
 //! identity are loaded only if the first row has them, or with `merge`, any row. Computed columns are
 //! skipped, and listed in the record.
 //!
+//! The cells of a CSV file are read as the types of their columns, so digits in a text column keep their spelling.
+//!
 //! Numbers may be text, so that they keep all digits. Bytes are Base64. Times are RFC 3339, in UTC if they
 //! have no zone. Lists go to array columns. Text that contains a JSON object or list is stored as such in a
 //! JSON column.
@@ -142,7 +145,8 @@
 //! Dates and times may be `infinity`, BC, or after the year 9999. In change records, and with `BAREPLANE_COLUMNS`, a
 //! value that PostgreSQL cannot hold gets a substitute, with a message. A zero or invalid date is null, or `-infinity`
 //! if the column needs a value. A time outside the day, or an infinite number in a column with limits, is null. Zero
-//! bytes, and bytes that are not UTF-8, are U+FFFD.
+//! bytes, and bytes that are not UTF-8, are U+FFFD. Without `--reject`, a value in a plain row that is neither of its
+//! column's type nor of the declared one, as `SQLite` allows, is null.
 //!
 //! # Following the source
 //! In PostgreSQL, the table follows a source that declares its types: `db-extract --into`, through

@@ -3,6 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 
 use database::load::{Column, Session, Target, ValueType, quote_identifier};
+use message::change::json_text;
 use ndjson::Value;
 
 use super::loader::with_db_context;
@@ -109,13 +110,44 @@ impl Follower {
                     self.added.insert(name, false);
                 }
                 (Some(column), None) if self.extent == Extent::AddAndWiden => {
-                    let new_column = declared.and_then(|declared| widened(column, declared.value_type));
+                    // `SQLite` stores any number in a column of any declared size.
+                    let any_number = (type_word.is_some() && matches!(value, Value::Number(_)))
+                        .then_some(ValueType::Decimal(None));
+                    let wanted = declared.map(|declared| declared.value_type).or(any_number);
+                    let new_column = wanted.and_then(|wanted| widened(column, wanted));
                     changes.extend(new_column.filter(|column| fits(column, value)).map(ColumnChange::Retype));
                 }
                 (Some(_), None) => {}
             }
         }
         changes
+    }
+
+    /// Returns a row in which `field` is text or null, if its value is not of the type that the source declares for
+    /// it. `SQLite` stores any value in any column.
+    pub(super) fn without_mistyped(&mut self, target: &Target, row: &[u8], field: &str) -> Option<String> {
+        let (_, type_word) = self.declared.as_ref()?.iter().find(|(name, _)| name == field)?;
+        let column = target.columns.iter().find(|column| column.name == field)?;
+        let (mut fields, mut reason) = (Vec::new(), None);
+        let result = ndjson::for_each_field(row, |name, value| {
+            let mut json = json_text(value).to_owned();
+            if name.decode() == field
+                && declared_column(field, type_word, value).is_some_and(|own| !fits(&own, value))
+            {
+                (json, reason) = match (column.value_type, value) {
+                    (ValueType::Text(_), Value::Number(_)) => {
+                        (format!("\"{json}\""), Some("numbers are stored as text"))
+                    }
+                    _ => (
+                        "null".to_owned(),
+                        Some("values that are not of their declared type are stored as null"),
+                    ),
+                };
+            }
+            fields.push(format!("{}:{json}", name.quoted()));
+        });
+        self.substitutions.insert((field.to_owned(), result.ok().and(reason)?));
+        Some(format!("{{{}}}", fields.join(",")))
     }
 
     /// Applies changes to `target`, and with a session to the table. A target without columns is created.
@@ -162,6 +194,23 @@ pub(super) fn apply_changes(columns: &mut Vec<Column>, changes: &[ColumnChange])
             (ColumnChange::Retype(_), None) => {}
         }
     }
+}
+
+/// Returns the name of a column, and the type as which its cells in a CSV file are read.
+pub(super) fn cell_type(column: &Column) -> Option<(String, String)> {
+    let type_word = match column.value_type {
+        _ if column.is_array => return None,
+        // A guess takes dates in any notation, and leaves `infinity` and amounts with a currency as text.
+        ValueType::Date
+        | ValueType::Timestamp(_)
+        | ValueType::TimestampTz(_)
+        | ValueType::Json
+        | ValueType::Money(..) => return None,
+        ValueType::Bool => "bool",
+        ValueType::Int(_) | ValueType::Real(_) | ValueType::Decimal(_) => "decimal",
+        _ => "string",
+    };
+    Some((column.name.clone(), type_word.to_owned()))
 }
 
 pub(super) fn new_column(name: &str, sql_type: String, value_type: ValueType) -> Column {
@@ -311,7 +360,7 @@ mod tests {
         let money = Some(("numeric(10,2)", ValueType::Decimal(Some((10, 2)))));
         assert!(statements(money, "decimal(9,4)", &[r#"{"a":1.25}"#]).is_empty());
         assert!(statements(money, "decimal(9,4)", &[r#"{"a":1.125}"#])[0].contains("TYPE numeric(12,4)"));
-        assert!(statements(money, "decimal(9,2)", &[r#"{"a":1.125}"#]).is_empty());
+        assert!(statements(money, "decimal(9,2)", &[r#"{"a":1.125}"#])[0].contains("TYPE numeric USING"));
         assert!(statements(money, "string", &[r#"{"a":"n/a"}"#]).is_empty());
         assert!(statements(Some(("quantity", ValueType::Int(2))), "int", &[r#"{"a":70000}"#]).is_empty());
     }

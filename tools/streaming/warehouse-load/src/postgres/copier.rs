@@ -123,6 +123,15 @@ impl<'a> RowCopier<'a> {
         if result.is_err() && self.fit_table(row.bytes)? {
             result = self.write_row(row)?;
         }
+        let mut fitted_row: Option<String> = None;
+        while let Err(RowError { field: Some(field), rule: Some("type"), .. }) = &result
+            && self.is_from_database
+            && !self.allows_rejects
+        {
+            let bytes = fitted_row.as_ref().map_or(row.bytes, String::as_bytes);
+            let Some(next_row) = self.follower.without_mistyped(self.target, bytes, field) else { break };
+            result = self.write_row(&Line { bytes: fitted_row.insert(next_row).as_bytes(), ..*line })?;
+        }
         result.or_else(|error| self.reject(line, error))
     }
 

@@ -90,7 +90,8 @@ pub(crate) fn load(
             loader.batch = batch.filter(|_| args.load_id.is_none());
             let load_id =
                 args.load_id.clone().or_else(|| loader.batch.as_ref().map(|batch| format!("batch:{batch}")));
-            let source = InputSource { input, options: &args.row_input, stop, opened_rows };
+            let cell_types = loader.target.columns.iter().filter_map(columns::cell_type).collect();
+            let source = InputSource { input, options: &args.row_input, stop, opened_rows, cell_types };
             let (answer, load) = load_input(loader, source, load_id, should_apply, out)?;
             *total = load;
             Ok(answer)
@@ -127,20 +128,28 @@ struct InputSource<'a> {
     stop: &'a Arc<StopSignal>,
     /// The reader, if it was opened early to learn the types.
     opened_rows: Option<Rows>,
+    /// The types as which the cells of a CSV file are read.
+    cell_types: Vec<(String, String)>,
 }
 
 impl InputSource<'_> {
     /// Returns the rows as JSON lines.
     fn rows(&mut self) -> cli::Result<Rows> {
-        self.opened_rows.take().map_or_else(|| self.options.open(self.input, self.stop), Ok)
+        self.opened_rows.take().map_or_else(|| self.open(&self.cell_types), Ok)
     }
 
-    /// Hashes the rows in a pass of their own, if the input is a regular file and so can be read twice.
+    fn open(&self, cell_types: &[(String, String)]) -> cli::Result<Rows> {
+        Ok(self.options.open(self.input, self.stop)?.with_target(cell_types))
+    }
+
+    /// Hashes the rows in a pass of their own, if the input is a regular file and so can be read twice. If
+    /// possible, the table's types are left out, so that the hash outlasts a change to them.
     fn hash_file(&self, context: &str) -> cli::Result<Option<String>> {
         if !matches!(self.input, Input::File(path) if path.is_file()) {
             return Ok(None);
         }
-        files::sha256_hex_reader(self.options.open(self.input, self.stop)?.quiet()).context(context).map(Some)
+        let hash = |cell_types| files::sha256_hex_reader(self.open(cell_types)?.quiet()).context(context);
+        hash(&[]).or_else(|_| hash(&self.cell_types)).map(Some)
     }
 }
 
@@ -188,7 +197,11 @@ fn load_input(
         (Answer::Yes, load)
     } else {
         let mut read_rows = |on_line: &mut dyn FnMut(&ndjson::Line) -> Result<(), Failure>| {
-            let actual_sha256 = input::read_lines(source.rows()?, &context, on_line)?;
+            let mut rows = source.rows()?;
+            let mut actual_sha256 = input::read_lines(&mut rows, &context, on_line)?;
+            if rows.is_csv() && initial_sha256.as_ref() != Some(&actual_sha256) {
+                actual_sha256 = source.hash_file(&context)?.unwrap_or(actual_sha256);
+            }
             Ok(input::require_unchanged(initial_sha256.as_deref(), actual_sha256, &context)?)
         };
         if !should_apply {
