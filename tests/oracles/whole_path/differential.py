@@ -191,7 +191,8 @@ class Round:
             # What a migration does to existing rows is not in the log.
             self.has_migrated and not self.feed.accepts_schema and "--accept-schema" not in self.feed.recovery
             and Refusal("changed schema", "schema_changed", "--accept-schema", lambda: self.feed.recovery.append("--accept-schema")),
-            self.has_lost_rows and self.feed.has_position and Refusal("lost batches", "batch|offset", "--resnapshot|--state", self.refill),
+            self.has_lost_rows and self.feed.has_position and Refusal("lost batches", "batch", self.feed.refill_option, self.refill),
+            self.has_lost_rows and self.feed.has_position and Refusal("lost messages", "offset", "--in topic:", self.read_topic_directly),
             "INDEX" in self.identities_in_log and Refusal("no key in the log", "key", "replica identity", self.restore_identity),
             # A key change that omits long values needs the old row, whose partition may be ahead or behind.
             self.feed.partitions > 1 and self.database.name == "postgres" and self.identities_in_log != {"FULL"}
@@ -205,6 +206,9 @@ class Round:
     def refill(self):
         self.has_lost_rows = False
         self.feed.refill()
+
+    def read_topic_directly(self):
+        self.feed.reader, self.feed.has_position = "--in topic:", False
 
     def restore_identity(self):
         self.table.set_identity("FULL")

@@ -36,7 +36,7 @@ class Extract:
     """db-extract hands its batches to the target."""
 
     has_position = declares_types = True
-    partitions = 1
+    partitions, refill_option = 1, "--resnapshot"
 
     def __init__(self, servers, database, rng):
         self.servers, self.database = servers, database
@@ -85,6 +85,8 @@ class Extract:
 
 class Topic:
     """The half of a feed that reads a topic, which has the target's name."""
+
+    refill_option = "--state"
 
     def choose_reader(self, rng, reads_topics):
         self.partitions, self.has_position = rng.choice([1, 1, 3]), rng.random() < 0.4

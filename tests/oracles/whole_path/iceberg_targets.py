@@ -16,7 +16,7 @@ from runner import Runner
 from targets import Target
 from values import is_zero_date
 
-# The last year that 64 bits of microseconds since 1970 reach.
+# The last year that 64 bits of microseconds since 1970 reach. Engines convert dates to such timestamps.
 MAX_TIMESTAMP_YEAR = 294246
 
 
@@ -70,7 +70,7 @@ class Iceberg(Target):
         is_date = isinstance(field_type, types.DateType)
         if value == "-infinity":
             return "0001-01-01" if is_date else "0001-01-01 00:00:00"
-        if value == "infinity" or not is_date and int(value.partition("-")[0]) > MAX_TIMESTAMP_YEAR:
+        if value == "infinity" or int(value.partition("-")[0]) > MAX_TIMESTAMP_YEAR:
             return "9999-12-31" if is_date else "9999-12-31 23:59:59.999999"
         return value
 
