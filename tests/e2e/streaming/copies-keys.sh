@@ -68,7 +68,7 @@ start moments 'id int PRIMARY KEY, shop int NOT NULL'
 expect 0 extract --into 'cat'
 sql "INSERT INTO $table VALUES (1, 1)" "ALTER TABLE $table DROP CONSTRAINT ${table}_pkey, ADD PRIMARY KEY (shop, id)" \
   "INSERT INTO $table VALUES (1, 2)" "ALTER TABLE $table DROP CONSTRAINT ${table}_pkey" "INSERT INTO $table VALUES (1, 2)"
-jq -c 'del(.key)' $table.state >old && mv old $table.state
+jq -c 'del(.key)' "$table.state" >old && mv old "$table.state"
 show_key='(printenv BAREPLANE_COLUMNS | jq -c ".key | sort")'
 expect 0 extract --accept-schema --into "$show_key"
 [ "$(xargs <"$OUT")" = '[id] [id,shop] []' ] || fail "the batches have the keys $(cat "$OUT")"

@@ -52,13 +52,13 @@ maria() { mariadb_do "$WORK/maria" shop -Ne "SET sql_mode = 'ALLOW_INVALID_DATES
 maria "CREATE TABLE odd(id bigint unsigned PRIMARY KEY, day date, at datetime, stamp timestamp NULL, clock time, note text, doc json);
   INSERT INTO odd(id, day) VALUES (1, '0000-00-00')"
 sql 'CREATE TABLE typed(id bigint PRIMARY KEY, day date NOT NULL, at timestamp, stamp timestamptz, clock time, note text, doc jsonb)'
-follow() {
+follow_binlog() {
   expect 0 db-extract --url "mysql://app@127.0.0.1:$(cat maria/port)/shop?ssl-mode=disabled" --password file:password --table odd \
     --mode cdc --server-id 7 --state odd.state --until now --into "$merge odd" --into "$merge typed" --into "$put odd"
 }
-follow
+follow_binlog
 maria "INSERT INTO odd VALUES (18446744073709551615, '2026-02-30', '2026-00-00 10:00', 0, '-838:59:59', concat('a', char(0)), '[\"\\\\u0000\"]')"
-follow
+follow_binlog
 assert_stderr 'day: zero and invalid dates are stored as null'
 [ "$(sql 'TABLE odd ORDER BY id' | tr '\n' ' ')" = '1|||||| 18446744073709551615||||-838:59:59|a�|["�"] ' ] || fail "$(sql 'TABLE odd')"
 [ "$(sql 'TABLE typed ORDER BY id' | tr '\n' ' ')" = '1|-infinity||||| 18446744073709551615|-infinity||||a�|["�"] ' ] || fail "$(sql 'TABLE typed')"
