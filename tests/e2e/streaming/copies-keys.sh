@@ -142,8 +142,8 @@ for sink in 'merge copy.topic' 'put topic'; do
 done
 for sink in 'merge copy.plain' 'put plain --version-field shop'; do
   read -ra sink <<<"$sink"
-  BAREPLANE_COLUMNS='{"columns":{},"key":["id","shop"],"former_key":["id"]}' expect 0 "${sink[@]}" <<<'{"id":1,"shop":1}'
-  BAREPLANE_COLUMNS='{"columns":{},"key":["id","shop"],"former_key":["id"]}' expect 2 "${sink[@]}" <<<'{"id":1,"shop":2}'
+  BAREPLANE_COLUMNS='{"columns":{},"key":["id","shop"],"former_keys":[["id"]]}' expect 0 "${sink[@]}" <<<'{"id":1,"shop":1}'
+  BAREPLANE_COLUMNS='{"columns":{},"key":["id","shop"],"former_keys":[["id"]]}' expect 2 "${sink[@]}" <<<'{"id":1,"shop":2}'
   BAREPLANE_COLUMNS='{"columns":{},"key":["id","shop"]}' expect 0 "${sink[@]}" <<<'{"id":1,"shop":3}'
 done
 proved "the key of Debezium's messages and that of plain rows are compared too"
@@ -157,7 +157,7 @@ expect 2 increment
 assert_stderr 'the key was (id), and is (id, shop)'
 expect 0 increment --accept-schema
 expect 0 increment --resnapshot --into '(printenv BAREPLANE_COLUMNS)'
-assert_records '.[0].former_key == ["id"]'
+assert_records '.[0].former_keys == [["id"]]'
 
 mariadb_up "$WORK/maria"
 maria() { mariadb_do "$WORK/maria" shop -Ne "$1"; }

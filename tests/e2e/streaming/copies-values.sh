@@ -44,6 +44,8 @@ diff <(sql "$select edges ORDER BY id") <(sql "$select created ORDER BY id") || 
 [ "$(redis_rows redis edges | wc -l)" = 4 ] || fail "Redis lacks rows"
 "$PYMONGO" -c 'import sys, pymongo
 assert pymongo.MongoClient(sys.argv[1]).shop.edges.find_one(4)["n"] == "7" * 60' "$mongo_url" || fail "MongoDB lacks digits"
+expect 0 warehouse-load apply --url "$url" --table plain <<<'{"id":9,"day":"-0043-03-15","at":"-0043-03-15T01:02:03.000000Z"}'
+[ "$(sql 'SELECT day, at FROM plain WHERE id = 9')" = '0044-03-15 BC|0044-03-15 01:02:03+00 BC' ] || fail "a negative year is not BC"
 proved "the extreme values of PostgreSQL arrive exactly"
 
 mariadb_up "$WORK/maria"

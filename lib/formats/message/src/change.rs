@@ -84,6 +84,11 @@ impl<'a> Change<'a> {
     }
 }
 
+/// Returns whether a line is a message with Debezium's context headers, so that a plain row in it is a flattened change.
+pub fn has_debezium_headers(line: &[u8]) -> bool {
+    str::from_utf8(line).is_ok_and(|line| line.contains("[\"__debezium.context."))
+}
+
 /// Returns whether a line is a change record in an envelope. Most lines that are not need no parsing.
 #[inline]
 pub fn is_change(line: &[u8]) -> bool {

@@ -3,7 +3,7 @@
 use std::collections::{HashMap, HashSet};
 use std::hash::Hash;
 
-use message::change::{Position, json_text};
+use message::change::{Op, Position, json_text};
 
 use crate::version::{Age, Copied};
 use crate::{Line, NewRow, State, Stored, Version, Write};
@@ -16,6 +16,9 @@ pub(crate) struct Change<K> {
     /// The former key, if it differs.
     pub(crate) old_key: Option<K>,
     pub(crate) old_key_removal: OldKeyRemoval,
+    pub(crate) op: Op,
+    /// The old row, if this is a delete of Debezium.
+    pub(crate) deleted_row: Option<String>,
     /// `None` for a delete.
     pub(crate) after: Option<String>,
     pub(crate) unchanged: Vec<String>,
@@ -93,18 +96,22 @@ pub(crate) enum Outcome {
     OtherLog,
 }
 
+#[derive(Clone)]
 enum Row<K> {
     Absent,
     Stored,
     New(NewRow<K>),
 }
 
+#[derive(Clone)]
 struct Entry<K> {
     version: Version,
     row: Row<K>,
     /// The last change that was applied.
     line: Option<Line>,
     is_moved: bool,
+    /// The entry before an insert that found a row. A deferrable key allows both until the end of their transaction.
+    displaced: Option<Box<Self>>,
 }
 
 /// The keys of a run of changes, with their versions and rows so far.
@@ -130,6 +137,7 @@ impl<'a, K: Clone + Eq + Hash> Fold<'a, K> {
             row: if has_row { Row::Stored } else { Row::Absent },
             line: None,
             is_moved: false,
+            displaced: None,
         };
         let entries = stored.into_iter().map(|(key, stored)| (key, entry(stored))).collect();
         Self { entries, floor: &state.floor, latest: &state.latest, new_snapshot, blocked_keys }
@@ -175,15 +183,23 @@ impl<'a, K: Clone + Eq + Hash> Fold<'a, K> {
             (Some(_), _) => Outcome::Updated,
         };
         let entry = self.entry(&change.key);
+        if entry.delete_one_of_two(change) {
+            return outcome;
+        }
         let copied = entry.copied_by(change).filter(|_| change.old_key.is_none());
+        let is_second_row = has_row
+            && age == Age::Newer
+            && (change.op, change.kind) == (Op::Insert, Kind::Log { is_unique: false })
+            && change.position.has_offset();
+        let displaced = is_second_row.then(|| Box::new(entry.clone()));
         entry.set(change, &change.key, row);
-        entry.version.copied = copied;
+        (entry.version.copied, entry.displaced) = (copied, displaced);
         outcome
     }
 
     /// Returns the writes, in the order of their lines.
     pub(crate) fn into_writes(self) -> Vec<Write<K>> {
-        let write = |(key, Entry { version, row, line, is_moved })| {
+        let write = |(key, Entry { version, row, line, is_moved, .. })| {
             let row = if let Row::New(row) = row { Some(row) } else { None };
             Some(Write { key, version, row, is_moved, line: line? })
         };
@@ -208,7 +224,13 @@ impl<'a, K: Clone + Eq + Hash> Fold<'a, K> {
     }
 
     fn entry(&mut self, key: &K) -> &mut Entry<K> {
-        let absent = || Entry { version: Version::default(), row: Row::Absent, line: None, is_moved: false };
+        let absent = || Entry {
+            version: Version::default(),
+            row: Row::Absent,
+            line: None,
+            is_moved: false,
+            displaced: None,
+        };
         self.entries.entry(key.clone()).or_insert_with(absent)
     }
 
@@ -268,6 +290,23 @@ impl<K: PartialEq> Entry<K> {
             .then(|| Box::new(Copied { change: source.clone(), columns: change.unchanged.clone() }))
     }
 
+    /// Applies a delete to the one of two rows that it describes. Returns false if the key has only one.
+    fn delete_one_of_two(&mut self, change: &Change<K>) -> bool {
+        let (Some(displaced), Row::New(row)) = (self.displaced.take(), &self.row) else { return false };
+        let is_same_transaction =
+            self.version.change.as_ref().is_some_and(|insert| insert.is_simultaneous(&change.position));
+        let Some(deleted_row) = change.deleted_row.as_deref().filter(|_| is_same_transaction) else {
+            return false;
+        };
+        if differ(&row.json, deleted_row) {
+            // A replay of the delete must be older.
+            self.version.change = Some(change.position.successor());
+        } else {
+            *self = *displaced;
+        }
+        true
+    }
+
     fn set(&mut self, change: &Change<K>, key: &K, row: Option<NewRow<K>>) {
         let position = Some(change.position_of(key).clone());
         match change.kind {
@@ -276,8 +315,18 @@ impl<K: PartialEq> Entry<K> {
             Kind::Log { .. } | Kind::Tombstone => self.version.change = position,
         }
         self.row = row.map_or(Row::Absent, Row::New);
-        self.line = Some(change.line.clone());
+        (self.line, self.displaced) = (Some(change.line.clone()), None);
     }
+}
+
+/// Whether two JSON objects have other values in a field that both have.
+fn differ(left: &str, right: &str) -> bool {
+    let (mut values, mut is_different) = (HashMap::new(), false);
+    let _ = ndjson::for_each_field(left.as_bytes(), |name, value| _ = values.insert(name.decode(), value));
+    let _ = ndjson::for_each_field(right.as_bytes(), |name, value| {
+        is_different |= values.get(&name.decode()).is_some_and(|other| json_text(*other) != json_text(value));
+    });
+    is_different
 }
 
 impl<K> NewRow<K> {

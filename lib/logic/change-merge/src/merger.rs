@@ -36,6 +36,8 @@ pub struct Merger<K> {
     tables: HashSet<String>,
     /// A snapshot that this run is the first to see, unless it is the target's first.
     new_snapshot: Option<Position>,
+    /// The target's key, and the position of a message that had the same one.
+    pub(crate) message_key: Option<(Vec<String>, Position)>,
     counts: Vec<Counts>,
 }
 
@@ -47,6 +49,7 @@ impl<K> Default for Merger<K> {
             deferred: Vec::new(),
             tables: HashSet::new(),
             new_snapshot: None,
+            message_key: None,
             counts: Vec::new(),
         }
     }
@@ -69,6 +72,8 @@ impl<K: Clone + Eq + Hash> Merger<K> {
             kind: if change.is_snapshot { Kind::Snapshot } else { Kind::Log { is_unique } },
             old_key,
             key,
+            op: change.op,
+            deleted_row: change.before.filter(|_| change.op == Op::Delete && !is_unique).map(Into::into),
             after: change.after.map(std::borrow::Cow::into_owned),
             unchanged: change.unchanged,
             position: change.position,
@@ -86,6 +91,8 @@ impl<K: Clone + Eq + Hash> Merger<K> {
             key,
             old_key: None,
             old_key_removal: OldKeyRemoval::Included,
+            op: Op::Delete,
+            deleted_row: None,
             after: None,
             unchanged,
             position,
@@ -183,6 +190,11 @@ impl<K: Clone + Eq + Hash> Merger<K> {
             }
         }
         self.tables.drain().for_each(|table| state.record_table(&table));
+        if let Some((key, position)) =
+            self.message_key.as_ref().filter(|(key, _)| state.keyed_since(key).is_none())
+        {
+            state.message_key = Some((key.clone(), position.clone()));
+        }
         let mut has_new_snapshot = false;
         let records = self.take_records();
         let former_latest = state.latest.clone();

@@ -3,8 +3,8 @@
 use message::change::{Position, Truncate};
 use serde::{Deserialize, Serialize};
 
-use crate::Version;
 use crate::version::precedes_truncate;
+use crate::{KeyFit, Version};
 
 const FORMAT_VERSION: u64 = 1;
 
@@ -26,6 +26,8 @@ pub struct State {
     batches: Vec<(String, u64)>,
     /// The truncates that announced a snapshot. That may have no rows.
     announcements: Vec<Position>,
+    /// The target's key, and the position of a message of Debezium that had the same one.
+    pub(crate) message_key: Option<(Vec<String>, Position)>,
 }
 
 /// The error for a stored state that cannot be used.
@@ -51,6 +53,8 @@ struct StoredState {
     batches: Vec<(String, u64)>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     announcements: Vec<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    message_key: Option<(Vec<String>, String)>,
 }
 
 impl State {
@@ -75,6 +79,9 @@ impl State {
                 latest,
                 batches: stored.batches,
                 announcements,
+                message_key: stored
+                    .message_key
+                    .and_then(|(key, position)| Some((key, position.parse().ok()?))),
             }),
             _ => Err(StateError::Damaged),
         }
@@ -90,6 +97,7 @@ impl State {
             latest: self.latest.has_offset().then(|| self.latest.to_string()),
             batches: self.batches.clone(),
             announcements: self.announcements.iter().map(Position::to_string).collect(),
+            message_key: self.message_key.as_ref().map(|(key, position)| (key.clone(), position.to_string())),
         };
         serde_json::to_string(&stored).unwrap_or_default()
     }
@@ -127,6 +135,12 @@ impl State {
             && !truncate.has_time()
             && !self.snapshots.iter().chain(&self.floor.change).chain(&self.announcements).any(is_known)
             && self.snapshots.iter().chain(&self.floor.change).chain([&self.latest]).any(is_earlier)
+    }
+
+    /// Returns a position at which Debezium's messages had this key.
+    pub(crate) fn keyed_since(&self, key: &[String]) -> Option<&Position> {
+        let (stored_key, position) = self.message_key.as_ref()?;
+        (KeyFit::new(key, stored_key) == KeyFit::Same).then_some(position)
     }
 
     /// Forgets all positions.

@@ -396,3 +396,22 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn debezium_may_give_two_rows_the_same_deferrable_key_inside_a_transaction() {
+    let change = |lsn: u64, op: &str, id: u64, name: &str| {
+        let side = if op == "d" { "before" } else { "after" };
+        json!({"op": op, side: {"id": id, "name": name}, "source": {"lsn": lsn, "ts_ms": 1 + lsn / 10}})
+    };
+    let inserts = [change(1, "c", 1, "a"), change(2, "c", 2, "b")];
+    let swap =
+        [change(10, "d", 1, "a"), change(10, "c", 2, "a"), change(11, "d", 2, "b"), change(11, "c", 1, "b")];
+    let twin = [change(20, "c", 1, "twin"), change(21, "d", 1, "twin")];
+    let expected = BTreeMap::from([(1, json!({"id": 1, "name": "b"})), (2, json!({"id": 2, "name": "a"}))]);
+    let all = [&inserts[..], &swap, &twin].concat();
+    let mut target = Memory::default();
+    for records in [&inserts[..], &swap, &twin, &all] {
+        assert!(target.load(records, 100).is_ok());
+    }
+    assert_eq!([target.rows(), Memory::loaded(&all, 100).rows()], [expected.clone(), expected]);
+}

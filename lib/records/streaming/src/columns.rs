@@ -17,14 +17,18 @@ pub struct SourceColumns {
     /// The columns that identify a row; empty if the rows do not contain a key.
     #[serde(default)]
     pub key: Vec<String>,
-    /// An earlier key of the table, if a snapshot or incremental read remembers one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub former_key: Option<Vec<String>>,
+    /// The earlier keys of the table, as far as its reader has seen them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub former_keys: Vec<Vec<String>>,
     /// Finer types of some columns, for a sink that has them. Such a type is `"uuid"`, `"local-timestamp"` for a
     /// timestamp without a zone, `{"list":TYPE}`, `{"map":[KEY,VALUE]}` or `{"struct":{NAME:TYPE}}`, whose inner
     /// types may also be those of `columns`.
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     pub logical_types: Map<String, Value>,
+}
+
+fn contains(key: &[String], columns: &[String]) -> bool {
+    columns.iter().all(|name| key.iter().any(|own| own.eq_ignore_ascii_case(name)))
 }
 
 impl SourceColumns {
@@ -41,14 +45,16 @@ impl SourceColumns {
         described
     }
 
-    /// Whether a copy has the table's former key, and the present one has further columns. Its plain rows could then
-    /// replace each other by accident.
+    /// Whether these columns were the table's key, and no longer are.
+    pub fn is_former_key(&self, columns: &[String]) -> bool {
+        let is_same = |key: &Vec<String>| key.len() == columns.len() && contains(key, columns);
+        self.former_keys.iter().any(is_same) && !is_same(&self.key)
+    }
+
+    /// Whether a copy has a former key, and the present one has further columns. Its plain rows could then replace each
+    /// other by accident.
     pub fn has_outgrown(&self, copy_key: &[String]) -> bool {
-        let contains =
-            |key: &[String]| copy_key.iter().all(|name| key.iter().any(|own| own.eq_ignore_ascii_case(name)));
-        let was_same =
-            self.former_key.as_ref().is_some_and(|key| key.len() == copy_key.len() && contains(key));
-        was_same && self.key.len() > copy_key.len() && contains(&self.key)
+        self.is_former_key(copy_key) && contains(&self.key, copy_key)
     }
 
     /// Parses the value of [`Self::VARIABLE`].

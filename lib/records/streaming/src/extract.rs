@@ -17,9 +17,9 @@ pub struct Checkpoint {
     /// The columns that identify a row; empty if there are none, and absent if they are not known yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<Vec<String>>,
-    /// The first key that a snapshot or incremental read has seen, once it has met another one or started over.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub former_key: Option<Vec<String>>,
+    /// The keys that the table had earlier, or before a new snapshot.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub former_keys: Vec<Vec<String>>,
     /// Number of rows emitted since this state was created.
     pub rows: u64,
     /// Number of bytes emitted, including line feeds. A consumer that appends the rows to a file truncates it

@@ -131,7 +131,7 @@
 //!   it to store each row once; nosql-put uses its keys. Other commands may get a batch twice after a crash,
 //!   and can compare the name.
 //! - `BAREPLANE_COLUMNS` contains the types of the columns and the key: see Types. A transaction with another
-//!   key starts another batch.
+//!   key starts another batch, and `former_keys` lists the earlier ones.
 //! - `BAREPLANE_PREVIOUS_BATCH` contains the number of the last batch that the command got, or 0. A batch whose
 //!   rows are all filtered out does not start the last command.
 //! - With `--resnapshot` or `--accept-gaps`, `BAREPLANE_ACCEPT_GAPS` is 1. A sink then takes a batch although its

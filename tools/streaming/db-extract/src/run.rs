@@ -128,17 +128,23 @@ pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) ->
 }
 
 /// Returns a checkpoint from which all rows are read again. The output continues, and a slot stays this job's.
-fn without_position(checkpoint: Checkpoint) -> Checkpoint {
-    let Checkpoint { of, rows, bytes, log, key, former_key, .. } = checkpoint;
-    let former_key = former_key.or(key.filter(|key| log.is_none() && !key.is_empty()));
+fn without_position(mut checkpoint: Checkpoint) -> Checkpoint {
+    remember_key(&mut checkpoint, &[]);
+    let Checkpoint { of, rows, bytes, log, former_keys, .. } = checkpoint;
     Checkpoint {
         of,
         rows,
         bytes,
-        former_key,
+        former_keys,
         log: log.map(|_| LogPosition::default()),
         ..Checkpoint::default()
     }
+}
+
+/// Adds the checkpoint's key to the former ones, unless it is `new_key`.
+fn remember_key(checkpoint: &mut Checkpoint, new_key: &[String]) {
+    let key = checkpoint.key.clone().filter(|key| !key.is_empty() && !database::is_same_key(key, new_key));
+    checkpoint.former_keys.extend(key.filter(|key| !checkpoint.former_keys.contains(key)));
 }
 
 /// Returns the check that cancels a wait for the database on a signal or at the deadline.
@@ -231,14 +237,8 @@ impl Extractor<'_> {
             self.check_table(job, &mut reader)?;
         }
         self.checkpoint.columns = reader.columns().to_vec();
-        let columns = reader.source_columns();
-        let last_key = self.checkpoint.key.replace(columns.key.clone());
-        let last_key = last_key.filter(|key| !key.is_empty() && !database::is_same_key(key, &columns.key));
-        self.checkpoint.former_key = self.checkpoint.former_key.take().or(last_key);
-        self.describe_rows(&SourceColumns {
-            former_key: self.checkpoint.former_key.clone(),
-            ..columns.clone()
-        })?;
+        self.describe_rows(reader.source_columns())?;
+        self.checkpoint.key = Some(reader.source_columns().key.clone());
         self.counts.null_cursor_column = with_hint(&context, reader.find_null_cursor_column())?;
         let read_result = self.read_batches(job, &mut reader);
         if self.unsaved_rows > 0 && !self.out.is_closed() {
@@ -278,6 +278,7 @@ impl Extractor<'_> {
 
     /// Tells the commands of `--into` the columns of the next rows. Another key starts another batch.
     fn describe_rows(&mut self, columns: &SourceColumns) -> cli::Result<()> {
+        remember_key(&mut self.checkpoint, &columns.key);
         if let Some(spool) =
             self.into_spool.as_mut().filter(|_| self.source_columns.as_ref() != Some(columns))
         {
@@ -288,7 +289,8 @@ impl Extractor<'_> {
             {
                 spool.seal_if_marked(&self.checkpoint).context(SPOOL_CONTEXT)?;
             }
-            columns::set_variable(spool, columns)?;
+            let former_keys = self.checkpoint.former_keys.clone();
+            columns::set_variable(spool, &SourceColumns { former_keys, ..columns.clone() })?;
             self.source_columns = Some(columns.clone());
         }
         Ok(())

@@ -156,7 +156,7 @@ impl Job {
             format,
             row_input: args.row_input.clone(),
             codec: Codec::default(),
-            source_key: source_key(),
+            source_key: source_key(&key_paths)?,
             group: args.group.clone(),
             has_state_file: args.state.is_some(),
             txn_id: args.txn_id.clone(),
@@ -178,10 +178,27 @@ impl Job {
     }
 }
 
-fn source_key() -> Vec<String> {
+/// Returns the key of the source table. Fails if the messages would get one that it has given up.
+fn source_key(key_paths: &[String]) -> cli::Result<Vec<String>> {
     let columns =
         std::env::var(SourceColumns::VARIABLE).ok().and_then(|text| SourceColumns::parse(&text).ok());
-    columns.map(|columns| columns.key).unwrap_or_default()
+    let columns = columns.unwrap_or_default();
+    if !columns.is_former_key(key_paths) {
+        return Ok(columns.key);
+    }
+    let (old_key, key) = (key_paths.join(", "), columns.key.join(","));
+    let reason = format!(
+        "schema_changed: ({old_key}) is no longer the key of the source, so its copies would lose rows"
+    );
+    let way_on = if key.is_empty() {
+        "give the source a key".to_owned()
+    } else {
+        format!("give the copies the new key and use --key {key}")
+    };
+    Err(Error::invalid("reading arguments", reason).hint(format!(
+        "{way_on}, or fill a new table by db-extract --resnapshot; {}= continues as before",
+        SourceColumns::VARIABLE
+    )))
 }
 
 impl FromStr for Endpoint {

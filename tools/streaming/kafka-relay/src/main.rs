@@ -74,6 +74,8 @@
 //! if db-extract(1) says that the primary key stays the same. A truncate has no key, and goes to every partition, between the changes before and
 //! after it. A tombstone gets its fields from its key, if that is a JSON object.
 //!
+//! Under `db-extract --into`, the run ends with `schema_changed` if `--key` was the key of the source, and no longer is.
+//!
 //! # CSV, Parquet, Avro, Protobuf
 //! Each row of a CSV, TSV, Parquet or Avro file on standard input becomes a JSON value. With `--raw`, lines are
 //! converted only if they must be JSON and there is no `--reject`; otherwise use `--in-format`.

@@ -209,6 +209,10 @@ impl<'a> RunState<'a> {
         })
     }
 
+    pub(crate) fn keeps_rejects(&self) -> bool {
+        self.reject_writer.is_some()
+    }
+
     /// Makes the rejected rows durable. This precedes each commit, after which they are not read again.
     pub(crate) fn sync_rejects(&mut self) -> cli::Result<()> {
         self.reject_writer.as_mut().map_or(Ok(()), RejectWriter::sync)

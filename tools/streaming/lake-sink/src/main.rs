@@ -27,11 +27,12 @@
 //! Rows are numbered from 0. After a crash, start lake-sink again with the same input: it continues where the
 //! lake ends, and no row is there twice. `--source` names the input. If the lake already has an input with
 //! this name and any of its rows differs, the run is refused. Give each input its own name, such as its date. `--append` adds
-//! the rows after the existing ones instead, and adds them again if you repeat the run. In
+//! the rows after the existing ones instead, and adds them again if you repeat the run. Two such runs at once both
+//! store their rows, or one ends with status 3 before it has stored any. In
 //! `db-extract --into`, you need neither: each batch is added once, in one commit.
 //!
 //! With `--messages`, each line is a Kafka message as kafka-relay(1) prints it. Topic, partition and offset
-//! come from the message, and its value is the row.
+//! come from the message, and its value is the row. Rows are taken out of Kafka Connect's `{schema, payload}`.
 //!
 //! `--in topic:P` reads a Kafka topic, from where the lake ends. It reads only committed messages, and needs
 //! no consumer group. It runs until a signal arrives; with `--until end`, it ends when it has read all
@@ -52,8 +53,16 @@
 //!
 //! Columns adapt to later rows: new fields become new columns, whole numbers become decimals, and decimals
 //! get more digits. A column that outgrows 38 digits becomes a double, if that changes none of its numbers.
-//! It becomes text only if `--row-schema` or the source says so, and the type of a folder column never
-//! changes. Rows that do not fit are rejected. With `--row-schema`, so are rows with an unknown field.
+//! It becomes text only if `--row-schema`, `--column-type`, a database or a message's schema says so, and the type of
+//! a folder column never changes. Rows that do not fit are rejected. With `--row-schema`, so are rows with an unknown
+//! field.
+//!
+//! The existing columns decide how a CSV file is read: digits keep their spelling in a text column, and a word among
+//! numbers is a bad row. Without `--row-schema`, `7` also fits a text column, and `"7"` a numeric one.
+//!
+//! Infinite times are stored as 0001-01-01 or 9999-12-31; zero dates, and NaN in a decimal, as null. From a database,
+//! numbers with too many digits are rounded, and a value of another type than its column is null. Times lose digits
+//! below a microsecond only there, or in a `day` or `hour` column. Each of these gives one warning for the column.
 //!
 //! When a type changes, the earlier files of a topic of up to 256 MiB and 1000 files are rewritten. For a
 //! larger one, each run warns until you use `--compact`; lake-query(1) reads it in the meantime.
@@ -97,7 +106,7 @@
 //! # Iceberg
 //! With `--table-format iceberg`, each topic is an Apache Iceberg table (format version 2), which Spark, Trino,
 //! Athena and `PyIceberg` read. Its name is the topic's in lowercase, with `_` for `.` and `-`. A commit is one
-//! snapshot, and stores its offsets in the table's properties. Later runs find the format by themselves.
+//! snapshot, which has its offsets. Later runs find the format by themselves.
 //!
 //! ```console
 //! $ lake-sink --topic payments --url file:tables --table-format iceberg --partition 'dt=day(ts)' --in payments.ndjson
@@ -105,19 +114,36 @@
 //! ```
 //!
 //! `--catalog glue` or `--catalog URL` keeps the tables in the AWS Glue Data Catalog or a REST catalog, whose URL
-//! may have the parameters `warehouse`, `scope` and `oauth2-server-uri`. `--url` is then the place for new tables.
-//! Files are always reached with your own AWS credentials. Without a catalog, a table is the folder `URL/TABLE`,
-//! and cannot be moved.
+//! may have the parameters `warehouse`, `scope` and `oauth2-server-uri`. A new table is then placed at
+//! `URL/NAMESPACE.TABLE-UUID`, and `--namespace a.b` is a nested one. The settings and S3 credentials that a REST
+//! catalog hands out are used; remote signing is not. Without a catalog, a table is the folder `URL/TABLE`, and cannot
+//! be moved.
 //!
 //! `--partition` is hidden partitioning: queries filter by the column itself. Another value applies to new files,
 //! and without it a table keeps its own. New columns and more digits before the point change only the schema.
 //! Any other new type replaces the column, and rewrites the table in the same commit; a key or partition column
 //! cannot do that. A column without a declared type appears with its first value. Other engines may rename and
-//! drop columns. Nested and binary columns of their tables stay null, and such a table cannot be compacted here.
+//! drop columns.
 //!
+//! A new column is a list, struct, map, UUID or timestamp without a zone if its source declares one, the first values
+//! fit, and there is no `--row-schema`. Other nested values are JSON text. A struct gains the members of later rows. If
+//! the source sends a value that a nested column cannot hold, such as an array of two dimensions, the column becomes
+//! JSON. In rows, bytes are Base64, and a map is an object.
+//!
+//! After a rollback, the table has the offsets of that snapshot: a file or topic is read again from there. If a column
+//! got another type in between, run `--compact` before other engines read the table. Under `--into`, a table that
+//! lacks earlier batches is refused until `db-extract --resnapshot`; `BAREPLANE_ACCEPT_GAPS=1` continues without them.
+//!
+//! # Iceberg maintenance
+//! Run `--compact` and `--expire` daily. Without `--topic` they leave out tables that other programs have created.
 //! `--compact` merges small files and applies deletes. `--expire` removes snapshots that are older than
-//! `--retain`, but no current row, and after three days the files that a killed run has left. Run both daily.
-//! Without `--topic` they leave out tables that other programs have created.
+//! `--retain`, but no current row. A file that no snapshot lists is removed after three days, and only if its name has
+//! the table's mark. Earlier releases did not mark files, so theirs are counted and kept.
+//!
+//! A new table keeps 10 metadata files, its last 200 snapshots, and the first snapshot of each earlier hour. The
+//! properties `write.metadata.previous-versions-max` and `bareplane.history.recent-snapshots` set these numbers. Set them
+//! on an older table that gets many commits; without the second, only `--expire` removes snapshots. In a table with a
+//! key, every sixteenth commit also merges files below 4 MiB.
 //!
 //! To convert a Parquet lake, stop its writers and copy it. They then continue at the same offsets:
 //!
@@ -126,19 +152,26 @@
 //! ```
 //!
 //! # Changes
-//! An Iceberg table with a key follows its source: the inserts, updates, deletes and truncates of db-extract(1)
-//! and Debezium are applied, and so are tombstones. A plain row replaces the one with its key. `--key` names the
-//! key of a new table; `db-extract --mode cdc --into` passes that of its source.
+//! An Iceberg table with a key follows its source, by the same rules as warehouse-load(1) and nosql-put(1). The inserts,
+//! updates, deletes and truncates of db-extract(1) and Debezium are applied in the order of the source's log, and so are
+//! flattened changes and tombstones. A change that is older than its row counts as held already. A plain row replaces
+//! the one with its key.
 //!
 //! ```sh
 //! db-extract --url postgres://app@db/shop --table orders --mode cdc --slot orders --state orders.state --into 'lake-sink --topic orders --url s3://data/tables --table-format iceberg'
 //! ```
 //!
+//! `--key` names the key of a new table. Without it, the table takes the key of `db-extract --mode cdc --into`, and
+//! follows when that changes. With another key than its source, the run ends with `schema_changed` before two rows
+//! would become one. So it does when Debezium's messages get another key.
+//!
 //! Old rows become position deletes. To find them, each commit reads the key columns of the files whose range of
-//! the first key column has a changed value. A column that the source drops or renames keeps its old values.
-//! These end the run even with `--reject`: a truncated partition; in a topic with several partitions, Debezium's
-//! truncate and a change without a message key; and lines of db-extract that are not in the order of its log. So
-//! read a topic with several partitions by `--in topic:` or `--messages`, not by `kafka-relay --raw`. Equality
+//! the first key column has a changed value. A column that the source drops or renames keeps its old values. The
+//! position of each row is in a column that other engines do not show, and lose if they rewrite the row. Those of about
+//! the last million deleted keys are remembered.
+//!
+//! These end the run even with `--reject`: a truncate of a partition, or of one of several source tables; in a topic
+//! with several partitions, a truncate or a change without a message key, if no position tells its order. Equality
 //! deletes of other writers are refused.
 //!
 //! # Buckets
@@ -153,8 +186,7 @@
 //!
 //! # Exit status
 //! 0 all rows are in the lake, or were rejected to a file; 1 more rows were rejected than `--max-reject`
-//! allows, another run has committed the same rows, an update lacked its old row, or
-//! `--compact` skipped a damaged file;
+//! allows, another run has committed the same rows, or `--compact` skipped a damaged file;
 //! 2 invalid argument, document or lake, or a bad row
 //! without `--reject`; 3 interrupted, another run is active, or the disk is full: try again.
 

@@ -2,7 +2,9 @@
 
 use change_merge::{KeyError, KeyGuard, Merger, row_identity};
 use cli::{BatchId, Context, Error, RejectWriter};
-use message::change::{Decoder, Event, RowChange, UnexpectedChangeRecord, changed_keys};
+use message::change::{
+    Decoder, Event, RowChange, UnexpectedChangeRecord, changed_keys, has_debezium_headers,
+};
 use ndjson::{Line, LineReader};
 use process::Linger;
 use records::RowError;
@@ -233,7 +235,7 @@ impl<'a> Loader<'a> {
         };
         let is_plain =
             item.as_ref().is_ok_and(|item| item.row.as_deref().is_some_and(|row| !has_marker(row)));
-        if !self.is_keyed_by_envelope && (!is_plain || self.merges_plain_rows()?) {
+        if !self.is_keyed_by_envelope && (!is_plain || self.merges_plain_row(line)?) {
             match self.decode(line)? {
                 Decoded::Plain => {}
                 Decoded::Item(other) => item = other,
@@ -274,16 +276,16 @@ impl<'a> Loader<'a> {
     }
 
     /// Whether a plain row counts as a flattened change. The versions of a table that follows changes are no offsets.
-    fn merges_plain_rows(&mut self) -> cli::Result<bool> {
+    fn merges_plain_row(&mut self, line: &Line) -> cli::Result<bool> {
         let is_candidate =
             !self.parser.has_version_field() && (self.has_message_input || self.has_flattened_changes);
-        Ok(is_candidate && self.follows_changes()?)
+        Ok(is_candidate && (self.follows_changes()? || has_debezium_headers(line.bytes)))
     }
 
     /// Decides what a line is that may be a change.
     fn decode<'l>(&mut self, line: &Line<'l>) -> cli::Result<Decoded<'l>> {
         let is_envelope = message::change::is_change(line.bytes);
-        let takes_any = !is_envelope && self.merges_plain_rows()?;
+        let takes_any = !is_envelope && self.merges_plain_row(line)?;
         let event = match if takes_any {
             self.decoder.decode_any(line.bytes)
         } else {

@@ -56,6 +56,8 @@
 //! `schema_changed`. Fill a new table under the source's key. Plain rows are checked only if the source's key was this
 //! one, and has got further columns.
 //!
+//! If Debezium's messages had this key and get another one, the run ends with `schema_changed` at once.
+//!
 //! If a change of db-extract(1) names its row by a replica identity other than the key, a batch with a delete or a key
 //! change reads the whole table to find it.
 //!

@@ -64,6 +64,8 @@
 //! `schema_changed`. Give the table the source's key, and repeat the load with it. Plain rows are checked only if
 //! the source's key was `--key`, and has got further columns.
 //!
+//! If Debezium's messages had `--key` and get another key, the load ends with `schema_changed` at once.
+//!
 //! If a change of db-extract(1) names its row by a replica identity other than `--key`, the row is looked up by those
 //! columns. An index on them helps.
 //!

@@ -58,6 +58,17 @@ impl Position {
         self.compare(other).is_lt() && self.time_us.zip(other.time_us).is_some_and(is_much_later)
     }
 
+    /// Whether both positions have the same time, as the changes of one transaction do.
+    pub fn is_simultaneous(&self, other: &Self) -> bool {
+        self.has_time() && self.time_us == other.time_us
+    }
+
+    /// Returns a position directly after this one.
+    #[must_use]
+    pub fn successor(&self) -> Self {
+        Self { offset: self.offset.map(|offset| offset.saturating_add(1)), ..self.clone() }
+    }
+
     /// Whether the position has a time. Those of db-extract's snapshots have none.
     pub fn has_time(&self) -> bool {
         self.time_us.is_some()

@@ -84,6 +84,8 @@ struct Entry<K> {
     lookup_columns: Vec<String>,
     /// The source's key, if the change must be checked for a collision, and its values in the new row.
     source_key: Option<(Vec<String>, Option<String>)>,
+    /// The key of the message, if that is not the target's.
+    other_message_key: Vec<String>,
     line: Line,
 }
 
@@ -110,24 +112,27 @@ impl<K: Clone + Eq + Hash> KeyGuard<K> {
     }
 
     /// Returns the source's key and its values in the new row, if the row may collide with another.
-    fn source_key(&self, change: &RowChange, line: &Line) -> Option<(Vec<String>, Option<String>)> {
-        let is_native = change.has_unique_position || change.is_snapshot && !change.position.has_time();
+    fn source_key(
+        &self,
+        change: &RowChange,
+        message_key: &[String],
+    ) -> Option<(Vec<String>, Option<String>)> {
+        let is_native = is_native(change);
         let key = match &self.declared_key {
-            Some(key) if is_native || !key.is_empty() => Cow::Borrowed(&key[..]),
+            Some(key) if is_native || !key.is_empty() => &key[..],
             _ if is_native => return None,
             // A connector may be configured to key its messages by columns that are not unique.
-            _ => Some(Cow::Owned(message_key_columns(&line.text)))
-                .filter(|key: &Cow<[_]>| KeyFit::new(&self.target_key, key) == KeyFit::Narrower)?,
+            _ => Some(message_key).filter(|key| KeyFit::new(&self.target_key, key) == KeyFit::Narrower)?,
         };
-        if !KeyFit::new(&self.target_key, &key).may_collide() {
+        if !KeyFit::new(&self.target_key, key).may_collide() {
             return None;
         }
-        let identity = change.after.as_deref().and_then(|after| row_identity(after, &key));
+        let identity = change.after.as_deref().and_then(|after| row_identity(after, key));
         // A key of the same length that the rows lack was renamed on the way.
         let is_checked = identity.is_some()
             || change.after.is_none()
             || is_native && (key.is_empty() || key.len() > self.target_key.len());
-        is_checked.then(|| (key.into_owned(), identity))
+        is_checked.then(|| (key.to_vec(), identity))
     }
 
     /// Adds a change, as [`Merger::push_change`] does. A delete that has [`Self::lookup_columns`] needs no keys.
@@ -138,14 +143,29 @@ impl<K: Clone + Eq + Hash> KeyGuard<K> {
         [key, old_key]: [Option<K>; 2],
         line: Line,
     ) {
-        let (lookup_columns, source_key) = (self.lookup_columns(&change), self.source_key(&change, &line));
+        let mut message_key = if is_native(&change) { Vec::new() } else { message_key_columns(&line.text) };
+        let (lookup_columns, source_key) =
+            (self.lookup_columns(&change), self.source_key(&change, &message_key));
+        if KeyFit::new(&self.target_key, &message_key) == KeyFit::Same {
+            let key = std::mem::take(&mut message_key);
+            merger.message_key.get_or_insert_with(|| (key, change.position.clone()));
+        }
+        let is_unchecked = lookup_columns.is_empty() && source_key.is_none() && message_key.is_empty();
         match key {
-            Some(key) if self.queue.is_empty() && lookup_columns.is_empty() && source_key.is_none() => {
+            Some(key) if self.queue.is_empty() && is_unchecked => {
                 merger.push_change(change, key, old_key, line);
             }
             key => {
                 let change = Some(into_owned(change));
-                self.push(Entry { change, key, old_key, lookup_columns, source_key, line });
+                self.push(Entry {
+                    change,
+                    key,
+                    old_key,
+                    lookup_columns,
+                    source_key,
+                    other_message_key: message_key,
+                    line,
+                });
             }
         }
     }
@@ -156,7 +176,15 @@ impl<K: Clone + Eq + Hash> KeyGuard<K> {
             return merger.push_tombstone(key, line);
         }
         let (key, lookup_columns) = (Some(key), Vec::new());
-        self.push(Entry { change: None, key, old_key: None, lookup_columns, source_key: None, line });
+        self.push(Entry {
+            change: None,
+            key,
+            old_key: None,
+            lookup_columns,
+            source_key: None,
+            other_message_key: Vec::new(),
+            line,
+        });
     }
 
     /// Adds a truncate, after the changes before it.
@@ -204,7 +232,11 @@ impl<K: Clone + Eq + Hash> KeyGuard<K> {
         let mut queue = std::mem::take(&mut self.queue);
         while !queue.is_empty() {
             merger.flush(target, false)?;
-            let floor = target.read_state()?.floor;
+            let state = target.read_state()?;
+            let keyed_since = state
+                .keyed_since(&self.target_key)
+                .or(merger.message_key.as_ref().map(|(_, position)| position));
+            keyed_since.map_or(Ok(()), |position| self.check_message_keys(&queue, position, target))?;
             let mut lookups = queue.iter().enumerate().filter(|(_, entry)| !entry.lookup_columns.is_empty());
             let columns = lookups.next().map(|(_, entry)| entry.lookup_columns.clone()).unwrap_or_default();
             let other = lookups.find(|(_, entry)| entry.lookup_columns != columns);
@@ -212,7 +244,7 @@ impl<K: Clone + Eq + Hash> KeyGuard<K> {
             if !columns.is_empty() {
                 find_old_keys(&mut queue, &columns, target)?;
             }
-            self.check_collisions(&queue, &floor, target)?;
+            self.check_collisions(&queue, &state.floor, target)?;
             for Entry { change, key, old_key, line, .. } in std::mem::replace(&mut queue, rest) {
                 match (change, key) {
                     (Some(change), Some(key)) => merger.push_change(change, key, old_key, line),
@@ -222,6 +254,28 @@ impl<K: Clone + Eq + Hash> KeyGuard<K> {
             }
         }
         Ok(())
+    }
+
+    /// Refuses a change that shows a new key of the source. Debezium then no longer tells the old values of ours.
+    fn check_message_keys<T: KeyLookup<Key = K>>(
+        &self,
+        entries: &[Entry<K>],
+        keyed_since: &Position,
+        target: &mut T,
+    ) -> Result<(), T::Error> {
+        let is_later = |change: &RowChange| change.position.compare(keyed_since).is_ge();
+        let has_new_key = |entry: &&Entry<K>| {
+            !entry.other_message_key.is_empty() && entry.change.as_ref().is_some_and(is_later)
+        };
+        let Some(Entry { other_message_key: key, line, .. }) = entries.iter().find(has_new_key) else {
+            return Ok(());
+        };
+        let reason = format!(
+            "the key of the source was ({}), and is ({})",
+            self.target_key.join(", "),
+            key.join(", ")
+        );
+        target.refuse(line, KeyError { reason, source_key: key.clone(), is_in_snapshot: false })
     }
 
     fn check_collisions<T: KeyLookup<Key = K>>(
@@ -334,6 +388,11 @@ fn find_old_keys<T: KeyLookup>(
         }
     }
     Ok(())
+}
+
+/// Whether a change comes from db-extract, whose snapshots have no time.
+fn is_native(change: &RowChange) -> bool {
+    change.has_unique_position || change.is_snapshot && !change.position.has_time()
 }
 
 fn into_owned(change: RowChange) -> RowChange<'static> {

@@ -312,6 +312,18 @@ impl<'a> IcebergLoader<'a> {
                 return Err(Error::invalid(row.location(&topic, ""), error.message).hint(NEW_TABLE_HINT));
             }
             state.pending_rows = state.pending_rows.saturating_sub(1);
+            // The row of such a change is in the gap.
+            if error.rule == Some("unchanged") && cli::accepts_gaps() && !self.run.keeps_rejects() {
+                if self.run.counts.rejected_rows == 0 {
+                    cli::warn(format!(
+                        "{}: such changes are left out: {}",
+                        row.location(&topic, ""),
+                        error.message
+                    ));
+                }
+                self.run.counts.rejected_rows += 1;
+                continue;
+            }
             self.run.reject(&topic, "", &row, 0, InvalidRow { field: error.field, reason: error.message })?;
         }
         has_waiting

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use change_merge::{KeyGuard, Line, Merger, NewRow};
 use lake::iceberg::{Committed, Key, Result, TableWriter};
 use lake::{CommittedOffsets, InvalidRow, SourceTypes};
-use message::change::{Decoder, Event, Position, RowChange, Truncate, is_change};
+use message::change::{Decoder, Event, Position, RowChange, Truncate, has_debezium_headers, is_change};
 use streaming_records::SourceColumns;
 
 use super::target::{TableTarget, parse_version};
@@ -232,7 +232,7 @@ impl TopicWriter {
     fn write_keyed(&mut self, row: &Row, policy: RowPolicy) -> Result<Outcome> {
         let text = row.origin.bytes();
         // A plain row must not overtake the waiting changes.
-        let decoded = if self.has_waiting_changes() {
+        let decoded = if self.has_waiting_changes() || has_debezium_headers(&text) {
             self.decoder.decode_any(&text)
         } else {
             self.decoder.decode(&text)
@@ -266,7 +266,7 @@ impl TopicWriter {
     }
 
     fn has_outdated_key(&self) -> bool {
-        let declared = self.declared.as_ref().filter(|declared| declared.former_key.is_some());
+        let declared = self.declared.as_ref().filter(|declared| !declared.former_keys.is_empty());
         declared.is_some_and(|declared| declared.has_outgrown(&self.key()))
     }
 

@@ -381,7 +381,7 @@ fn write_scalar(column: &Column, value: Value, out: &mut Vec<u8>) -> Result<(), 
             return escape(&text, out);
         }
         (ValueType::Date, Value::Text(text)) => {
-            let text = text.decode();
+            let text = with_era(text.decode());
             let is_ordinary = time::parse_days(&text).is_some() && !substitute::is_invalid_date(&text);
             if !is_ordinary
                 && !is_infinite(&text)
@@ -422,6 +422,14 @@ fn write_bytes(bytes: &[u8], out: &mut Vec<u8>) {
 
 fn is_infinite(text: &str) -> bool {
     matches!(text, "infinity" | "-infinity")
+}
+
+/// Writes a negative year of ISO 8601, as Debezium has it, as a year BC.
+fn with_era(text: Cow<str>) -> Cow<str> {
+    let parts = text.strip_prefix('-').and_then(|text| text.split_once('-'));
+    let converted = parts
+        .and_then(|(year, rest)| Some(format!("{:04}-{rest} BC", year.parse::<u16>().ok()?.checked_add(1)?)));
+    converted.map_or(text, Cow::Owned)
 }
 
 /// Moves a date or time before the year 1 or after 9999 to a year with the same calendar, for validation. Returns
@@ -548,6 +556,7 @@ fn write_timestamp(column: &Column, text: &str, digits: u8, out: &mut Vec<u8>) -
     if is_infinite(text) {
         return escape(text, out);
     }
+    let text = &*with_era(text.into());
     if let Some(moved) = in_four_digit_year(text) {
         write_timestamp(column, &moved, digits, &mut Vec::new())?;
         return escape(text.trim_start_matches('+'), out);
