@@ -182,6 +182,9 @@ class IcebergInCatalog(Iceberg):
     def rewrite(self):
         """Has another engine write the same rows again, as its compaction or an update does."""
         table = self.open(self.name)
+        # PyIceberg cannot write the bounds of a time outside the years 1 to 9999.
+        times = [field.name for field in table.schema().fields if isinstance(field.field_type, (*TIMESTAMP_TYPES, types.DateType))]
+        table.transaction().set_properties({f"write.metadata.metrics.column.{name}": "counts" for name in times}).commit_transaction()
         with warnings.catch_warnings(action="ignore"):
             table.overwrite(table.scan().to_arrow().cast(table.schema().as_arrow()), snapshot_properties={"rewrite": "true"})
         self.has_lost_positions = True

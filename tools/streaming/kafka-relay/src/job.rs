@@ -190,14 +190,15 @@ fn source_key(key_paths: &[String]) -> cli::Result<Vec<String>> {
     let reason = format!(
         "schema_changed: ({old_key}) is no longer the key of the source, so its copies would lose rows"
     );
-    let way_on = if key.is_empty() {
-        "give the source a key".to_owned()
-    } else {
-        format!("give the copies the new key and use --key {key}")
-    };
+    // The batch may be waiting in front of a new snapshot.
+    if cli::accepts_gaps() {
+        cli::warn(reason);
+        return Ok(columns.key);
+    }
+    let new_key =
+        if key.is_empty() { "give the source a key".to_owned() } else { format!("use --key {key}") };
     Err(Error::invalid("reading arguments", reason).hint(format!(
-        "{way_on}, or fill a new table by db-extract --resnapshot; {}= continues as before",
-        SourceColumns::VARIABLE
+        "{new_key}, or in PostgreSQL restore the replica identity; then fill a new table by db-extract --resnapshot"
     )))
 }
 

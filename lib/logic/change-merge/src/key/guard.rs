@@ -359,8 +359,9 @@ fn find_old_keys<T: KeyLookup>(
         wanted.extend(old.as_deref().filter(|old| seen.insert(*old)).map(|old| (old, entry.key.as_ref())));
         seen.extend(new.as_deref());
     }
-    let mut rows = HashMap::<String, Vec<T::Key>>::new();
+    let (mut rows, mut identities_by_key) = (HashMap::<String, Vec<T::Key>>::new(), HashMap::new());
     for (identity, key) in if wanted.is_empty() { Vec::new() } else { target.find_keys(columns, &wanted)? } {
+        identities_by_key.insert(key.clone(), identity.clone());
         rows.entry(identity).or_default().push(key);
     }
     for (entry, [old, new]) in entries.iter_mut().zip(identities) {
@@ -381,10 +382,13 @@ fn find_old_keys<T: KeyLookup>(
                 entry.key.clone_from(&entry.old_key);
             }
         }
+        for key in entry.old_key.iter().chain(&entry.key) {
+            let former_keys = identities_by_key.remove(key).and_then(|identity| rows.get_mut(&identity));
+            former_keys.into_iter().for_each(|keys| keys.retain(|other| other != key));
+        }
         if let Some((new, key)) = new.zip(entry.key.as_ref()) {
-            let keys = rows.entry(new).or_default();
-            keys.retain(|other| other != key);
-            keys.push(key.clone());
+            identities_by_key.insert(key.clone(), new.clone());
+            rows.entry(new).or_default().push(key.clone());
         }
     }
     Ok(())
