@@ -19,6 +19,7 @@ const RESTRICTED_DEPENDENCIES: &[(&str, &[&str])] = &[
         &[
             "database",
             "text-input",
+            "lake",
             "log-tail",
             "nifi",
             "image-packages",

@@ -1,5 +1,6 @@
 """Iceberg tables as targets (targets.py): in a directory, in S3, and in a REST catalog."""
 import datetime
+import decimal
 import json
 import os
 import shlex
@@ -18,6 +19,17 @@ from values import is_zero_date
 
 # The last year that 64 bits of microseconds since 1970 reach. Engines convert dates to such timestamps.
 MAX_TIMESTAMP_YEAR = 294246
+# The source types whose numbers can have more digits than any type of Iceberg.
+WIDE_NUMBERS = ("numeric", "decimal(65,30)")
+
+
+def nearest_number(value, field_type):
+    """Returns what a numeric column holds for a number with too many digits: a rounded one, or null."""
+    if isinstance(field_type, types.DoubleType):
+        return decimal.Decimal(repr(float(value)))
+    digits, scale = (field_type.precision, field_type.scale) if isinstance(field_type, types.DecimalType) else (18, 0)
+    rounded = value.quantize(decimal.Decimal(10) ** -scale, context=decimal.Context(prec=999, rounding=decimal.ROUND_HALF_UP))
+    return rounded if rounded.copy_abs() < 10 ** (digits - scale) else None
 
 
 class Iceberg(Target):
@@ -63,6 +75,9 @@ class Iceberg(Target):
         field_type = self.field_types.get(name)
         if isinstance(field_type, types.DecimalType) and value == "NaN":
             return None
+        is_numeric = isinstance(field_type, (types.DecimalType, types.DoubleType, types.LongType))
+        if is_numeric and isinstance(value, decimal.Decimal) and self.table.columns[name].sql in WIDE_NUMBERS:
+            return nearest_number(value, field_type)
         if value is None or not isinstance(field_type, (*TIMESTAMP_TYPES, types.DateType)):
             return value
         if is_zero_date(value, self.table.columns[name]):

@@ -60,9 +60,11 @@
 //! The existing columns decide how a CSV file is read: digits keep their spelling in a text column, and a word among
 //! numbers is a bad row. Without `--row-schema`, `7` also fits a text column, and `"7"` a numeric one.
 //!
-//! Infinite times are stored as 0001-01-01 or 9999-12-31; zero dates, and NaN in a decimal, as null. From a database,
-//! numbers with too many digits are rounded, and a value of another type than its column is null. Times lose digits
-//! below a microsecond only there, or in a `day` or `hour` column. Each of these gives one warning for the column.
+//! Infinite times are stored as 0001-01-01 or 9999-12-31; zero dates, and NaN in a decimal, as null. From a database, a
+//! number with too many digits is rounded, and one that is too large is null; to keep them, let record-clean(1) cast the
+//! column to a string from the start. A value of another type than the database declares is null too. Times lose
+//! digits below a microsecond only from a database, or in a `day` or `hour` column. Each of these gives one warning for
+//! the column.
 //!
 //! When a type changes, the earlier files of a topic of up to 256 MiB and 1000 files are rewritten. For a
 //! larger one, each run warns until you use `--compact`; lake-query(1) reads it in the meantime.
