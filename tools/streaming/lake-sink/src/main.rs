@@ -62,7 +62,7 @@
 //!
 //! Infinite times are stored as 0001-01-01 or 9999-12-31; zero dates, and NaN in a decimal, as null. From a database, a
 //! number with too many digits is rounded, and one that is too large is null; to keep them, let record-clean(1) cast the
-//! column to a string from the start. A value of another type than the database declares is null too. Times lose
+//! column to text from the start. A value of another type than the database declares is null too. Times lose
 //! digits below a microsecond only from a database, or in a `day` or `hour` column. Each of these gives one warning for
 //! the column.
 //!
