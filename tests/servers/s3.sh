@@ -28,6 +28,7 @@ s3_up() { s3_start "$1" && s3_wait "$S3"; }
 s3_environment() {
   S3=http://127.0.0.1:$(free_port)
   export AWS_ACCESS_KEY_ID=key AWS_SECRET_ACCESS_KEY=secret-of-the-tests AWS_REGION=us-east-1 AWS_DEFAULT_REGION=us-east-1 AWS_ENDPOINT_URL=$S3
+  S3_LOGIN=$AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY
   # Keep the user's configuration files and the instance metadata service from supplying credentials.
   export AWS_EC2_METADATA_DISABLED=true AWS_CONFIG_FILE=/dev/null AWS_SHARED_CREDENTIALS_FILE=/dev/null
 }
@@ -39,7 +40,7 @@ s3_start() {
 }
 
 s3_bucket() {
-  curl -sf -o /dev/null -X PUT "$S3/$1" --aws-sigv4 aws:amz:us-east-1:s3 --user "$AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY" \
+  curl -sf -o /dev/null -X PUT "$S3/$1" --aws-sigv4 aws:amz:us-east-1:s3 --user "$S3_LOGIN" \
     -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD'
 }
 

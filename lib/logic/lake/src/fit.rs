@@ -1,6 +1,7 @@
 //! Rewrites the values of a row that do not fit their columns, exactly if possible.
 
 use ndjson::Value;
+use typed_json::parse::json_text;
 use values::{Decimal, time};
 
 use crate::schema::{ColumnType, Schema};
@@ -147,16 +148,6 @@ impl Tolerance {
 impl ColumnType {
     fn is_number(self) -> bool {
         matches!(self, Self::Int | Self::Double | Self::Decimal { .. })
-    }
-}
-
-fn json_text(value: Value<'_>) -> &str {
-    match value {
-        Value::Missing | Value::Null => "null",
-        Value::Bool(true) => "true",
-        Value::Bool(false) => "false",
-        Value::Text(text) => text.quoted(),
-        Value::Number(json) | Value::Array(json) | Value::Object(json) => json,
     }
 }
 

@@ -289,7 +289,8 @@ impl Extractor<'_> {
             {
                 spool.seal_if_marked(&self.checkpoint).context(SPOOL_CONTEXT)?;
             }
-            let former_keys = self.checkpoint.former_keys.clone();
+            let mut former_keys = self.checkpoint.former_keys.clone();
+            former_keys.retain(|key| !database::is_same_key(key, &columns.key));
             columns::set_variable(spool, &SourceColumns { former_keys, ..columns.clone() })?;
             self.source_columns = Some(columns.clone());
         }
