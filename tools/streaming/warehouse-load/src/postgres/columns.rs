@@ -7,7 +7,7 @@ use message::change::json_text;
 use ndjson::Value;
 
 use super::loader::with_db_context;
-use super::row::fits;
+use super::value::fits;
 
 /// The extent to which the table follows its source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

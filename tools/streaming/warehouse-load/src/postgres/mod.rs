@@ -12,6 +12,7 @@ mod row;
 mod sample;
 mod sql;
 mod substitute;
+mod value;
 
 use std::sync::Arc;
 
