@@ -59,7 +59,8 @@
 //! or the node's name or address differs.
 //!
 //! An invalid platform document, for example with overlapping networks or an even
-//! number of control planes, is refused with status 2.
+//! number of control planes, is refused with status 2. So is `--config-version`
+//! v1beta3 from Kubernetes 1.37, and v1beta4 before 1.31.
 //!
 //! # Files
 //!

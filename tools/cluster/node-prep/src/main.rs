@@ -41,7 +41,8 @@
 //! - sysctl: the current parameters and those after a reboot; higher values than
 //!   needed are kept. For `fs.inotify.max_user_watches`, 524288 is enough, and
 //!   1048576 is written
-//! - firewall: opens the ports that the roles need in firewalld, ufw or nftables;
+//! - firewall: opens the ports that the roles need in firewalld, ufw or nftables,
+//!   also those of `load_balancing.listeners` and `service-node-port-range`.
 //!   `--firewall disable` turns the firewall off
 //! - hostname: the name in the platform document; machine-id and product UUID are
 //!   only checked. A node that has joined is never renamed

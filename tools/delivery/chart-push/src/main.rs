@@ -26,7 +26,7 @@
 //! `--literal-message`: it has no placeholders.
 //!
 //! Lines that start with `#` or `---` stay in the commit. In a merge request, a line that starts with `/` is
-//! text, not a quick action.
+//! text, not a quick action. Its title is shortened to 255 characters.
 //!
 //! # Loops
 //! The commit may start a pipeline that runs chart-push again. `--skip-ci` prevents that: it adds `[skip ci]`

@@ -88,6 +88,7 @@
 //! JUnit and Timestamper. In an image, commands run as Jenkins' own user, whose home is `/tmp`; in GitLab,
 //! they mostly run as root. A cache stays in the agent's workspace. With `workspace: shared`, a build keeps
 //! its executor while it waits for approval; with `fresh`, a stage's timeout includes the wait for one.
+//! A build starts by removing the untracked files of the last one, except caches.
 //!
 //! # Exit status
 //! 0 rendered, or the file of `--check` is up to date; 1 the file differs (the difference is printed); 2

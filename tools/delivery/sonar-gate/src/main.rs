@@ -1,7 +1,7 @@
 //! Waits for SonarQube's quality gate.
 //!
 //! The server analyses a report after the scanner has ended. The scanner leaves the ID of this analysis in
-//! `report-task.txt`, and sonar-gate waits for its result.
+//! `report-task.txt`, and sonar-gate waits for its result. A file with several tasks is refused.
 //!
 //! To scan a project and wait for its gate:
 //!

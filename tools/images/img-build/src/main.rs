@@ -32,6 +32,7 @@
 //! # Base image
 //! The image records its base and the base's digest in the annotations `org.opencontainers.image.base.name`
 //! and `org.opencontainers.image.base.digest`. With them, base-check finds out when to rebuild.
+//! If the builder does not report the digest, it is left out, with a warning.
 //!
 //! # Registries
 //! buildah pulls with the registry options, and with the logins of `buildah login`. It passes the proxy on to
