@@ -48,8 +48,8 @@
 //!   platform's network
 //! - calico: it is ready on every node and assigns the platform's addresses; its
 //!   version, block size, encapsulation, address autodetection and `WireGuard` are
-//!   reported if they differ from the platform's. Pools for load balancers and tunnels
-//!   are not compared
+//!   reported if they differ from the platform's. Pools for load balancers and
+//!   tunnels are not compared
 //! - time: the clocks of API servers and nodes agree with this machine's
 //!
 //! # Exit status

@@ -84,7 +84,8 @@
 //! If `apply` is interrupted, `check` fails until you run it again. To undo a join,
 //! use `kubeadm reset`.
 //!
-//! `--config-version` v1beta3 is refused from Kubernetes 1.37, and v1beta4 before 1.31.
+//! `--config-version` v1beta3 is refused from Kubernetes 1.37, and v1beta4
+//! before 1.31.
 
 // `options` resolves the command line into a `JoinContext`, and `apply` runs the preflight checks and
 // `kubeadm join` with it. `renew` and `secrets` hold the subcommands that create, parse and verify join

@@ -26,7 +26,8 @@
 //! `--set PATH=TEXT` sets the value at a path: `api.image.tag`, `hosts[0].name`,
 //! `containers[name=api].image`. Write a dot inside a key as `\.`. Numbers stay numbers, and text is quoted
 //! where YAML needs it: `1.10`, `012`, `1e5`, `on`, dates. A long number is quoted if Helm would print it as
-//! `2.0260131e+07`. A selector that matches several items is refused, and so is a value that spans several lines.
+//! `2.0260131e+07`. A selector that matches several items is refused, and so is a value that spans
+//! several lines.
 //!
 //! `--policy NAMESPACE:NAME=IMAGE` sets the values that Flux marks for an image policy:
 //! `# {"$imagepolicy": "NAMESPACE:NAME:tag"}`. Like Flux, it writes the name as you give it.
