@@ -68,11 +68,13 @@ pub(crate) struct LogAxis {
 impl LogAxis {
     /// The ratio from which the smaller values would lie flat on a linear axis.
     const MIN_RATIO: f64 = 100.0;
+    /// The lowest power of ten that is a normal number. The tick below a smaller value could be zero.
+    const MIN_VALUE: f64 = 1e-307;
 
     /// Returns an axis if the peaks of the series, or all values, span orders of magnitude.
     pub(crate) fn if_needed(min: f64, max: f64, lowest_peak: f64) -> Option<Self> {
         let has_flat_series = lowest_peak > 0.0 && max >= lowest_peak * Self::MIN_RATIO;
-        if min > 0.0 && (has_flat_series || max >= min * 10.0 * Self::MIN_RATIO) {
+        if min >= Self::MIN_VALUE && (has_flat_series || max >= min * 10.0 * Self::MIN_RATIO) {
             Some(Self { offset: 0.0 })
         } else {
             (min == 0.0 && has_flat_series && lowest_peak >= 1.0).then_some(Self { offset: 1.0 })
