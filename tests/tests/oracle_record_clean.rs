@@ -24,8 +24,9 @@ const CLEANING_RULES: [&str; 22] = [
     "one_of: {country: [DE, FR]}",
     "range: {amount: '-5..1000.5'}",
     "match: {user: '^[a-zä]'}",
-    "mask: {card: 4}",
-    "hash: {fields: [email]}",
+    // A short input may lack these two fields altogether.
+    "mask: {/card: 4}",
+    "hash: {fields: [/email]}",
     "discard: {kind: [test, 1]}",
     "purge: {at: 30d}",
     "dedupe: {key: [id], last: 5}",
