@@ -1,8 +1,11 @@
 //! Command-line options for the settings of kubeadm that are not in the platform document.
 //!
 //! The commands that create and reconfigure a cluster share [`ConfigArgs`], so that the same options describe
-//! the same cluster to both.
+//! the same cluster to both. [`CLUSTER_SCOPE`] lets both compare it with the settings in the API.
 
+mod api;
+
+pub use api::CLUSTER_SCOPE;
 use clap::{Args, ValueEnum};
 use cli::{Context, Input};
 use kubeadm::{ApiVersion, EtcdTlsFiles, ExtraConfig, InitOptions};

@@ -24,7 +24,7 @@ use serde::{Deserialize, Serialize};
 
 pub use compare::Difference;
 pub use desired::DesiredSettings;
-pub use observed::InspectionScope;
+pub use observed::{ConnectApi, GetObject, InspectionScope};
 pub use settings::environment_flags;
 pub use upgrade::LostSetting;
 

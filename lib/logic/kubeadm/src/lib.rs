@@ -40,7 +40,8 @@ pub use api_server::api_server_files;
 pub use credentials::{Credentials, ca_pin, parse_join_command, validate_ca_pin};
 pub use document::{ApiVersion, change_record, node_address, to_yaml_documents, whole_hours};
 pub use drift::{
-    DesiredSettings, Difference, InspectionScope, LostSetting, Settings, Source, environment_flags,
+    ConnectApi, DesiredSettings, Difference, GetObject, InspectionScope, LostSetting, Settings, Source,
+    environment_flags,
 };
 pub use error::{Error, Result};
 pub use extra_config::ExtraConfig;

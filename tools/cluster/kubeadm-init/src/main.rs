@@ -111,6 +111,7 @@ use kubeadm::{
     CertificateKey, Credentials, InspectionScope, Invocation, NodeChecker, Operation, Stage, Token,
     cluster_info,
 };
+use kubeadm_options::CLUSTER_SCOPE;
 use records::Status;
 
 use crate::options::{InitArgs, InitContext};
@@ -167,7 +168,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             let mut checker = preflight(&ctx, stage)?;
             match stage {
                 Stage::ControlPlane => {
-                    checker.findings.extend(ctx.check_drift(InspectionScope::Cluster)?.findings);
+                    checker.findings.extend(ctx.check_drift(CLUSTER_SCOPE)?.findings);
                 }
                 Stage::Unfinished { operation: Operation::Init, .. } => {
                     let reason = "the control plane was not set up completely";
@@ -184,7 +185,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             let change = kubeadm::change_record(ctx.host(), Some(&ctx.render_config(None)?));
             let stage = ctx.stage()?;
             if stage == Stage::ControlPlane {
-                return report_findings(&ctx.check_drift(InspectionScope::Cluster)?, out);
+                return report_findings(&ctx.check_drift(CLUSTER_SCOPE)?, out);
             }
             let checker = preflight(&ctx, stage)?;
             if checker.has_conflicting_state() {
@@ -208,7 +209,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
                         .accept_unobservable(&ctx.node_root)
                         .context("recording the settings")?;
                 }
-                return report_findings(&ctx.check_drift(InspectionScope::Cluster)?, out);
+                return report_findings(&ctx.check_drift(CLUSTER_SCOPE)?, out);
             }
             let checker = preflight(&ctx, stage)?;
             if checker.has_failures() && !force {

@@ -3,7 +3,8 @@
 use std::time::{Duration, Instant};
 
 use cli::{Context, StepReporter};
-use kubeadm::{DesiredSettings, Difference, InspectionScope, NodeChecker, Source};
+use kubeadm::{DesiredSettings, Difference, NodeChecker, Source};
+use kubeadm_options::CLUSTER_SCOPE;
 use kubernetes::Client;
 use records::{Action, Change, Finding, Status};
 use serde_json::Value;
@@ -33,9 +34,8 @@ pub(crate) struct ClusterPlan {
 
 fn compare<'a>(node: &'a Node, desired: &DesiredSettings) -> cli::Result<(NodeChecker<'a>, Differences)> {
     let mut checker = node.checker();
-    let mut differences = checker
-        .compare_settings(&node.root, desired, InspectionScope::Cluster)
-        .context("comparing the settings")?;
+    let mut differences =
+        checker.compare_settings(&node.root, desired, CLUSTER_SCOPE).context("comparing the settings")?;
     differences.retain(|source, _| source.is_in_api());
     checker.findings.retain(|finding| {
         finding.check == "api" || differences.keys().any(|source| source.check_name() == finding.check)

@@ -103,7 +103,7 @@ use std::time::Duration;
 use clap::{Parser, Subcommand};
 use cli::{Answer, Context, Out, StepReporter};
 use files::Lock;
-use kubeadm::InspectionScope;
+use kubeadm_options::CLUSTER_SCOPE;
 use records::{Finding, Severity, Status};
 
 use crate::cluster::ClusterPlan;
@@ -157,8 +157,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 fn check(node: &Node, out: &mut Out) -> cli::Result {
     let mut checker = node.checker();
     if node.check_stage(&node.root, &mut checker)? {
-        let scope =
-            if node.has_scope(Scope::Cluster) { InspectionScope::Cluster } else { node.inspection_scope() };
+        let scope = if node.has_scope(Scope::Cluster) { CLUSTER_SCOPE } else { node.inspection_scope() };
         let desired = node.desired(&node.root, node.platform.cluster.encryption)?;
         checker.check_drift(&node.root, &desired, scope).context("comparing the settings")?;
     }

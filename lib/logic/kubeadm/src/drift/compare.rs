@@ -91,7 +91,7 @@ impl NodeChecker<'_> {
                     let is_file = !source.is_in_api() && source != Source::Options;
                     let existed_at_setup =
                         baseline.is_some_and(|baseline| baseline.observed_settings.contains_key(&source));
-                    if is_file && (access != InspectionScope::Tree || existed_at_setup) {
+                    if is_file && (access.is_live() || existed_at_setup) {
                         let message = "a file that kubeadm writes is missing or empty";
                         self.add_finding(source.check_name(), Status::Fail, message)
                             .fix("restore it from a backup, or write it again with its phase of `kubeadm init`")
@@ -99,7 +99,7 @@ impl NodeChecker<'_> {
                         continue;
                     }
                     let Some(differences) = changes_since_baseline(baseline, source, section, desired) else {
-                        if access == InspectionScope::Tree
+                        if !access.is_live()
                             && matches!(source, Source::KubeProxy | Source::ClusterConfig)
                             && !section.explicit.is_empty()
                         {
@@ -161,7 +161,7 @@ impl NodeChecker<'_> {
 
     fn compare_version(&mut self, node: &NodeRoot, expected: &str, access: InspectionScope) -> Result<()> {
         let check = Source::Version.check_name();
-        let running_components = node.versions(access != InspectionScope::Tree)?;
+        let running_components = node.versions(access.is_live())?;
         let cluster_version = &self.platform.cluster.kubernetes;
         let mismatched_components: Vec<_> = running_components
             .iter()

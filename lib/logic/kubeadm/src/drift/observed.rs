@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::time::{Duration, Instant};
+use std::path::Path;
 
 use serde_json::Value;
 
@@ -13,8 +13,6 @@ use crate::document::node_address;
 use crate::node_root::{ADMIN_CONF, KUBELET_CONF, MANIFESTS_DIR, image_repository_and_tag};
 use crate::{NodeChecker, NodeRoot, Result};
 
-/// Total timeout for all requests to the API server.
-const API_TIMEOUT: Duration = Duration::from_secs(10);
 /// Flags that override a field of the kubelet's configuration file.
 const KUBELET_FLAG_OVERRIDES: [(&str, &str); 6] = [
     ("--cgroup-driver", "cgroupDriver"),
@@ -25,15 +23,27 @@ const KUBELET_FLAG_OVERRIDES: [(&str, &str); 6] = [
     ("--read-only-port", "readOnlyPort"),
 ];
 
+/// Returns the object at a path of the Kubernetes API; null if there is none.
+pub type GetObject = Box<dyn Fn(&str) -> Result<Value, String>>;
+/// Connects to an API server with a kubeconfig. The caller supplies it, so that commands which only read a node's
+/// files link no Kubernetes client.
+pub type ConnectApi = fn(&Path, SocketAddr) -> Result<GetObject, String>;
+
 /// The parts of a node that a drift check can inspect.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug)]
 pub enum InspectionScope {
     /// Only the files of a directory tree.
     Tree,
     /// The files and programs of the local host.
     Host,
     /// The local host, and its API server if it has one.
-    Cluster,
+    Cluster(ConnectApi),
+}
+
+impl InspectionScope {
+    pub(super) fn is_live(self) -> bool {
+        !matches!(self, Self::Tree)
+    }
 }
 
 /// The settings in effect. A source whose file does not exist has no entry.
@@ -68,12 +78,17 @@ impl ObservedSettings {
         );
         sections.extend(read_kubelet(node, desired)?);
         let mut observed_settings = Self { sections, api_error: None };
-        if scope == InspectionScope::Cluster && desired.sections.keys().any(|source| source.is_in_api()) {
+        if let InspectionScope::Cluster(connect) = scope
+            && desired.sections.keys().any(|source| source.is_in_api())
+        {
             let server = SocketAddr::new(
                 node_address(checker.platform, checker.host)?,
                 checker.platform.network.api_port,
             );
-            match read_api_objects(node, server, node_name.as_deref().unwrap_or(&checker.host.name), desired)
+            let node_name = node_name.as_deref().unwrap_or(&checker.host.name);
+            // The node's own API server is reachable without the balancers.
+            match connect(&node.path(ADMIN_CONF), server)
+                .and_then(|get_object| read_api_objects(&get_object, node_name, desired))
             {
                 Ok(sections) => observed_settings.sections.extend(sections),
                 Err(error) => observed_settings.api_error = Some(format!("{server}: {error}")),
@@ -210,24 +225,18 @@ fn read_kubelet(node: &NodeRoot, desired: &DesiredSettings) -> Result<Vec<(Sourc
     Ok(sections)
 }
 
-/// Reads the cluster's objects from the node's own API server, which is reachable without the balancers.
+/// Reads the settings that the cluster's objects hold.
 fn read_api_objects(
-    node_root: &NodeRoot,
-    server: SocketAddr,
+    get_object: &GetObject,
     node: &str,
     desired: &DesiredSettings,
-) -> kubernetes::Result<Vec<(Source, Settings)>> {
-    let config = kubernetes::Config::load(&node_root.path(ADMIN_CONF))?;
-    let client = kubernetes::Client::new(&config.with_server(&format!("https://{server}")))?;
-    let deadline = Instant::now() + API_TIMEOUT;
-    let get_object = |path: &str| match client.get::<Value>(path, deadline) {
-        Err(error) if error.is_not_found() => Ok(Value::Null),
-        response => response,
-    };
-    let config_map = |name: &str, key: &str| -> kubernetes::Result<Value> {
+) -> Result<Vec<(Source, Settings)>, String> {
+    let config_map = |name: &str, key: &str| -> Result<Value, String> {
         let config_map_json = get_object(&format!("/api/v1/namespaces/kube-system/configmaps/{name}"))?;
         let Some(document) = config_map_json["data"][key].as_str() else { return Ok(Value::Null) };
-        Ok(yaml::parse(document).map_err(|problems| kubernetes::Error::from_yaml(&problems))?.value.to_json())
+        let document = yaml::parse(document)
+            .map_err(|problems| problems.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "))?;
+        Ok(document.value.to_json())
     };
     let cluster = config_map("kubeadm-config", "ClusterConfiguration")?;
     let (mut uploaded_settings, api_only_settings) = settings::split_cluster_configuration(&cluster);
@@ -249,7 +258,7 @@ fn read_api_objects(
             }
         }
     }
-    let node = get_object(&kubernetes::Node::path(node))?;
+    let node = get_object(&format!("/api/v1/nodes/{node}"))?;
     let mut node_settings: Settings =
         array_items(&node["spec"]["taints"]).iter().map(settings::taint_setting).collect();
     let labels = node["metadata"]["labels"].as_object().into_iter().flatten();
