@@ -2,13 +2,13 @@
 # A real Argo CD (requires oracles.sh):
 #
 #   need_argocd_crds    fetches its CRDs into $ARGOCD_CRDS; takes seconds
-#   need_argocd         builds its single binary, once: ten minutes, 2.4 GB of memory
+#   need_argocd         also installs its single binary from conda-forge
 #   argocd_up DIR PORT  starts its components for the cluster of $KUBECONFIG; the API is on PORT, without authentication
 #   argocd_down DIR
-#
-# `go install` cannot build it: its go.mod replaces gitops-engine with a directory that the module omits.
 
 ARGOCD_VERSION=3.6.6
+# The newest that conda-forge has.
+ARGOCD_SERVER_VERSION=3.4.3
 ARGOCD=$ORACLES_CACHE/argocd-$ARGOCD_VERSION
 ARGOCD_CRDS=$ARGOCD/manifests/crds
 # The toolchain that its go.mod requires.
@@ -27,34 +27,14 @@ need_argocd_crds() {
   }
 }
 
-need_argocd() {
-  need_argocd_crds || return 1
-  [ ! -x "$ARGOCD/argocd" ] || return 0
-  say "building Argo CD, once, into $ARGOCD"
-  build_argocd >&2 || {
-    say "Argo CD could not be built"
-    return 1
-  }
-}
-
-build_argocd() (
-  work=$ARGOCD/build
-  export GOMODCACHE=$ARGOCD/modules GOCACHE=$work/cache GOTOOLCHAIN=$ARGOCD_GO GOFLAGS="-p=1 -buildvcs=false -mod=mod" CGO_ENABLED=0
-  rm -rf "$work/source" && mkdir -p "$work" &&
-    cp -r "$(argocd_module github.com/argoproj/argo-cd/v3)" "$work/source" && chmod -R u+w "$work/source" && mkdir "$work/source/gitops-engine" &&
-    cp -r "$(argocd_module github.com/argoproj/argo-cd/gitops-engine/v3)/." "$work/source/gitops-engine" && chmod -R u+w "$work/source" &&
-    cd "$work/source" &&
-    nice -n 19 "$GO" build -ldflags "-s -w -X github.com/argoproj/argo-cd/v3/common.version=$ARGOCD_VERSION" -o "$ARGOCD/argocd.new" ./cmd &&
-    mv "$ARGOCD/argocd.new" "$ARGOCD/argocd" || exit 1
-  argocd_remove_modules && rm -rf "$work"
-)
+need_argocd() { need_argocd_crds && need_forge ARGOCD_PREFIX argocd-cli=$ARGOCD_SERVER_VERSION; }
 
 # argocd_module PATH: downloads the Go module and prints its source directory.
 argocd_module() (
   cd / && GOMODCACHE=$ARGOCD/modules GOTOOLCHAIN=$ARGOCD_GO GOFLAGS="" "$GO" mod download -json "$1@v$ARGOCD_VERSION" | jq -er .Dir
 )
 
-# The modules take gigabytes and are needed only to build another version. Go makes them read-only.
+# Go makes the modules read-only.
 argocd_remove_modules() { chmod -R u+w "$ARGOCD/modules" && rm -rf "$ARGOCD/modules"; }
 
 # The kubeconfig context must name the namespace. The binary selects its component by the name it is called with.
@@ -62,7 +42,7 @@ argocd_up() {
   local dir=$1 port=$2 name file
   need redis-server=redis-server git=git && mkdir -p "$dir"/{bin,tls,ssh,gpg/source,cmp,tmp} && install -d -m 700 "$dir/gpg/keys" || return 1
   touch "$dir/ssh/ssh_known_hosts"
-  for name in argocd argocd-{server,repo-server,application-controller}; do ln -sf "$ARGOCD/argocd" "$dir/bin/$name"; done
+  for name in argocd argocd-{server,repo-server,application-controller}; do ln -sf "$ARGOCD_PREFIX/bin/argocd" "$dir/bin/$name"; done
   install -m 755 "$ARGOCD"/hack/{git-verify,gpg}-wrapper.sh "$dir/bin/"
   kubectl create namespace argocd && kubectl config set-context --current --namespace=argocd &&
     kubectl apply --server-side -f "$ARGOCD_CRDS/application-crd.yaml" -f "$ARGOCD_CRDS/appproject-crd.yaml" -f "$ARGOCD_CRDS/applicationset-crd.yaml" || return 1

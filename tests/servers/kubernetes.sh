@@ -28,14 +28,14 @@ need_cluster_hosts() (
   is_root && need_hosts && build_root && need_node_images "$(root_tree)" && need_package_mirror
 )
 
-# No registry is reachable, so the images are assembled here, and tagged with the names that kubeadm expects. CoreDNS
-# is built from source, because conda-forge's 1.8.4 exits at startup here.
+# The tests use no registry, so the images are assembled locally, and tagged with the names that kubeadm expects. etcd
+# is built from its Go modules, because conda-forge's newest is 3.4.
 need_node_images() {
   local work=$IMAGES/work
   [ ! -e "$IMAGES/complete" ] || return 0
   need cc=build-essential jq=jq && need_kubernetes && need_kubernetes_version PREVIOUS_KUBERNETES $PREVIOUS_KUBERNETES_VERSION &&
     need_go_oracle etcd go.etcd.io/etcd/server/v3 && need_go_oracle etcdutl go.etcd.io/etcd/{etcdctl,etcdutl}/v3 &&
-    need_go_oracle etcd35 go.etcd.io/etcd/{etcdctl,server}/v3 && need_go_oracle coredns . || return 1
+    need_go_oracle etcd35 go.etcd.io/etcd/{etcdctl,server}/v3 && need_forge COREDNS coredns=1.8.4 || return 1
   say "making the images of Kubernetes, once, in $IMAGES"
   rm -rf "$IMAGES"
   mkdir -p "$IMAGES/containerd" "$work/archive"
@@ -61,11 +61,12 @@ node_layers() {
 
 base_layer() {
   local name bin=$2/usr/bin
-  ln -s usr/lib usr/lib64 usr/sbin usr/bin "$2" && ln -s . "$2/usr/local" && ln -s usr/bin/pause "$2" && cp "$ORACLES/coredns" "$bin" &&
-    cc -static -Os -o "$bin/pause" "$ROOT/tests/oracles/pause.c" || return 1
-  # The programs that kube-proxy runs, and their libraries. It balances a service with iptables' extension statistic.
+  ln -s usr/lib usr/lib64 usr/sbin usr/bin "$2" && ln -s . "$2/usr/local" && ln -s usr/bin/pause "$2" &&
+    install "$COREDNS/bin/coredns" "$bin/coredns-1.8" && install "$ROOT/tests/labs/coredns" "$bin" && cc -static -Os -o "$bin/pause" "$ROOT/tests/oracles/pause.c" || return 1
+  # The programs that kube-proxy and CoreDNS's wrapper run, and their libraries. kube-proxy balances a service with
+  # iptables' extension statistic.
   # shellcheck disable=SC2016 # expanded by the inner shell
-  chroot "$1" sh -c 'extensions=/usr/lib/x86_64-linux-gnu/xtables programs="/usr/sbin/xtables-nft-multi /usr/sbin/nft /usr/sbin/conntrack"
+  chroot "$1" sh -c 'extensions=/usr/lib/x86_64-linux-gnu/xtables programs="/usr/sbin/xtables-nft-multi /usr/sbin/nft /usr/sbin/conntrack /bin/dash /bin/sed"
     for file in $programs $extensions/libxt_statistic.so; do ldd $file; done | grep -o "/[^ ]*" | sort -u | tar -chT - $programs $extensions' 2>/dev/null | tar -x --keep-directory-symlink -C "$2" || return 1
   for name in ip{,6}tables{,-save,-restore}; do ln -s xtables-nft-multi "$2/usr/sbin/$name" || return 1; done
 }
