@@ -149,9 +149,18 @@ report_build_progress() {
 build_commands() {
   local profile=$1 command binaries=()
   shift
+  [ "$profile" != demo ] || { build_minimal "$@"; return; }
   for command; do [ "$command" = lake-query ] || binaries+=("--bin=$command"); done
   [ ${#binaries[@]} = 0 ] || compile --profile "$profile" "${binaries[@]}" || return 1
   [ ${#binaries[@]} = $# ] || compile --profile "$profile" --package lake-query
+}
+
+# build_minimal COMMAND…: builds some of TOUR_COMMANDS without the clients that the demo's tour does not use. Selecting
+# all of their packages gives every part of the tour the same features, and downloads no other command's crates.
+build_minimal() {
+  local packages
+  read -ra packages <<<"$TOUR_COMMANDS"
+  RUSTFLAGS="${RUSTFLAGS:-} --cfg minimal_build --cap-lints allow" compile --profile demo "${packages[@]/#/--package=}" "${@/#/--bin=}"
 }
 
 # Builds the commands for release. ha-vipcheck, which keepalived starts every second, uses a profile that makes it
@@ -176,8 +185,8 @@ commands_on_path() {
   export BAREPLANE_BIN PATH=$BAREPLANE_BIN:$PATH
 }
 
-# need_commands COMMAND…: unoptimised builds, which are ready soonest; for the demo.
-need_commands() { commands_on_path dev "$@"; }
+# need_commands COMMAND…: unoptimised builds, which are ready soonest; for the demo. Its tour gets the minimal build.
+need_commands() { if [ -n "${TOUR_COMMANDS:-}" ]; then commands_on_path demo "$@"; else commands_on_path dev "$@"; fi; }
 
 # need_release_commands COMMAND…: optimised builds, for benchmarks. Skips ha-vipcheck's `small` profile, which takes a
 # minute.

@@ -6,7 +6,7 @@ use std::fs;
 use std::path::Path;
 
 use crate::workspace::{Package, Workspace};
-use crate::{Report, naming, test_targets};
+use crate::{Report, Result, budget, naming, test_targets};
 
 /// Third-party crates, and the only workspace crates that may depend on each.
 const RESTRICTED_DEPENDENCIES: &[(&str, &[&str])] = &[
@@ -100,8 +100,8 @@ const LAYERS: &[(&str, &[&str])] = &[
 ];
 
 /// Lists every violation of the workspace's rules.
-pub(crate) fn check(workspace: &Workspace) -> Report {
-    let mut violations = Vec::new();
+pub(crate) fn check(workspace: &Workspace) -> Result<Report> {
+    let mut violations = budget::check(workspace)?;
     for package in &workspace.packages {
         let mut report = |message: String| violations.push(format!("{}: {message}", package.name));
         check_layers(package, workspace, &mut report);
@@ -138,7 +138,7 @@ pub(crate) fn check(workspace: &Workspace) -> Report {
     if is_success {
         violations.push(format!("{} crates follow the rules", workspace.packages.len()));
     }
-    Report { lines: violations, is_success }
+    Ok(Report { lines: violations, is_success })
 }
 
 /// Checks that a library depends only on its own layer and the allowed ones, and that restricted dependencies

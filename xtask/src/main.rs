@@ -6,13 +6,14 @@
 //! $ cargo xtask schemas          # write schemas/*.json from the record types
 //! $ cargo xtask docs             # write the Markdown versions of the man pages; check all links
 //! $ cargo xtask man --check      # for man, schemas and docs: exit with 1 if a file would change
-//! $ cargo xtask lint             # check the dependency layers and the rules for every crate
+//! $ cargo xtask lint             # check the dependency layers, package budgets and rules for every crate
 //! $ cargo xtask new AREA TOOL [--kind check|watch|change]    # create a command whose tests pass
 //! $ cargo xtask size             # compare stripped sizes with their budgets
 //! ```
 
 // `Workspace` holds the output of `cargo metadata`. Each task is a module that reads it and returns a
 // `Report`.
+mod budget;
 mod docs;
 mod generated;
 mod links;
@@ -64,7 +65,7 @@ fn run_task(args: &[&str]) -> Result<Report> {
         ["man", tool] => man::write(&workspace, Some(tool), false),
         ["schemas"] | ["schemas", "--check"] => schemas::write(&workspace, is_check_only),
         ["docs"] | ["docs", "--check"] => docs::write(&workspace, is_check_only),
-        ["lint" | "floors"] => Ok(lint::check(&workspace)),
+        ["lint" | "floors"] => lint::check(&workspace),
         ["size"] => size::check(&workspace),
         ["new", area, tool] => new::create(&workspace, area, tool, "text"),
         ["new", area, tool, "--kind", kind] => new::create(&workspace, area, tool, kind),

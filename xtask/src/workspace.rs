@@ -28,6 +28,8 @@ pub(crate) struct Package {
     /// The record types that a command reads; `writes` has those that it prints.
     pub(crate) reads: Vec<String>,
     pub(crate) writes: Vec<String>,
+    /// The most third-party packages that a command may compile.
+    pub(crate) max_packages: usize,
 }
 
 /// A Cargo target: a library, binary, integration test or example.
@@ -122,6 +124,7 @@ impl From<&Value> for Package {
                 .collect(),
             reads: json_array(&metadata["reads"]).iter().map(json_string).collect(),
             writes: json_array(&metadata["writes"]).iter().map(json_string).collect(),
+            max_packages: serde_json::from_value(metadata["max-packages"].clone()).unwrap_or_default(),
         }
     }
 }

@@ -22,10 +22,12 @@
 
 mod api;
 mod config;
+#[cfg(not(minimal_build))]
 mod connector;
 mod credentials;
 mod error;
 mod ini;
+#[cfg_attr(minimal_build, path = "no_loader.rs")]
 mod loader;
 mod msk;
 mod partition;

@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use streaming_records::{LogPosition, SourceColumns};
 
-use crate::{Batch, Error, ReadOptions, Result, Url, Warning, json, mysql, postgres};
+use crate::{Batch, Error, ReadOptions, Result, Url, Warning, json};
+#[cfg(not(minimal_build))]
+use crate::{mysql, postgres};
 
 /// Settings and resume state for reading a change log.
 #[derive(Clone, Debug, Default)]
@@ -232,8 +234,12 @@ impl ChangeStream {
     /// Fails on a database error, or if the log no longer contains the resume position.
     pub fn open(url: &Url, password: Option<&str>, options: ReadOptions, cdc: CdcOptions) -> Result<Self> {
         Ok(Self(match url {
+            #[cfg(not(minimal_build))]
             Url::Postgres(server) => Box::new(postgres::SlotSource::open(server, password, options, cdc)?),
+            #[cfg(not(minimal_build))]
             Url::Mysql(server) => Box::new(mysql::BinlogSource::open(server, password, options, cdc)?),
+            #[cfg(minimal_build)]
+            Url::Postgres(_) | Url::Mysql(_) => return Err(Error::not_in_minimal_build()),
             Url::Sqlite(_) => {
                 return Err(Error::invalid("SQLite has no log of changes: snapshot or incremental"));
             }

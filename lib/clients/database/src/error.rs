@@ -39,6 +39,12 @@ impl Error {
         Self { kind: FaultKind::Unavailable, ..Self::invalid(message) }
     }
 
+    #[cfg(minimal_build)]
+    pub(crate) fn not_in_minimal_build() -> Self {
+        let reason = fault::FailureReason::not_in_minimal_build("PostgreSQL and MySQL");
+        Self { hint: reason.hint, ..Self::invalid(reason.message) }
+    }
+
     pub(crate) fn no_such_table(table: &str, available: &[String]) -> Self {
         let table_list = if available.is_empty() { "nothing".into() } else { available.join(", ") };
         Self::invalid(format!("there is no table `{table}`"))

@@ -26,9 +26,12 @@ mod column_types;
 mod error;
 mod hosts;
 mod json;
+#[cfg(not(minimal_build))]
 pub mod load;
+#[cfg(not(minimal_build))]
 mod mysql;
 mod overlap;
+#[cfg(not(minimal_build))]
 mod postgres;
 mod reader;
 mod sample;
@@ -44,6 +47,7 @@ pub use changes::{
     describe_schema_change, is_same_key,
 };
 pub use error::{Error, Result};
+#[cfg(not(minimal_build))]
 #[doc(hidden)]
 pub use mysql::columns_after_statement;
 pub use overlap::{Overlap, SeenRow};

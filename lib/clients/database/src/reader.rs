@@ -4,7 +4,9 @@ use streaming_records::{SourceColumns, TableSample};
 
 use crate::overlap::StartBound;
 use crate::scalar::Scalar;
-use crate::{Error, Overlap, Result, Url, WaitPolicy, mysql, postgres, sample, sqlite};
+use crate::{Error, Overlap, Result, Url, WaitPolicy, sample, sqlite};
+#[cfg(not(minimal_build))]
+use crate::{mysql, postgres};
 
 /// The table to read, the columns to select and the position to start from.
 #[derive(Clone, Debug)]
@@ -122,8 +124,12 @@ impl Reader {
     pub fn open(url: &Url, password: Option<&str>, options: ReadOptions) -> Result<Self> {
         Ok(Self(match url {
             Url::Sqlite(path) => Box::new(sqlite::Reader::open(path, options)?),
+            #[cfg(not(minimal_build))]
             Url::Postgres(server) => Box::new(postgres::Reader::open(server, password, options)?),
+            #[cfg(not(minimal_build))]
             Url::Mysql(server) => Box::new(mysql::Reader::open(server, password, options)?),
+            #[cfg(minimal_build)]
+            Url::Postgres(_) | Url::Mysql(_) => return Err(Error::not_in_minimal_build()),
         }))
     }
 

@@ -4,6 +4,7 @@
 use std::path::Path;
 use std::time::Instant;
 
+#[cfg(not(minimal_build))]
 use kafka::{Connection, Environment, Partitioner};
 use pipeline::{Kafka, SecretRef};
 use platform_options::PlatformArgs;
@@ -31,6 +32,7 @@ pub struct BrokerArgs {
 }
 
 /// Returns the partitioner that the document names for a topic.
+#[cfg(not(minimal_build))]
 pub fn partitioner(topic: &pipeline::Topic) -> Option<Partitioner> {
     topic.partitioner.map(|partitioner| match partitioner {
         pipeline::Partitioner::Murmur2 => Partitioner::Murmur2,
@@ -60,6 +62,7 @@ impl BrokerArgs {
     ///
     /// # Errors
     /// Fails if no broker is given, a setting is invalid, or no token is issued.
+    #[cfg(not(minimal_build))]
     pub fn connection(&self, document: Option<&Kafka>) -> Result<Connection> {
         let option_brokers: Vec<_> = self.first.iter().map(ToString::to_string).collect();
         let brokers = match document {

@@ -3,7 +3,7 @@
 use flate2::{Decompress, FlushDecompress, Status};
 use zstd::stream::raw::{Decoder, Operation};
 
-use crate::{Error, Result};
+use crate::{Error, Result, detect_compression};
 
 /// Decompresses a sequence of gzip members or zstd frames.
 pub(crate) struct Decompressor {
@@ -67,16 +67,6 @@ impl Decompressor {
             Codec::Gzip(_) => Err(Error::Truncated("the gzip file")),
             Codec::Zstd(_) => Err(Error::Truncated("the zstd file")),
         }
-    }
-}
-
-/// Returns `gzip` or `zstd` if `head` starts with that format's magic number.
-pub fn detect_compression(head: &[u8]) -> Option<&'static str> {
-    match head {
-        [0x1f, 0x8b, ..] => Some("gzip"),
-        // A zstd frame or a skippable frame.
-        [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..] => Some("zstd"),
-        _ => None,
     }
 }
 

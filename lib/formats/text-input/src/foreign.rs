@@ -153,3 +153,13 @@ impl fmt::Display for ForeignFormat {
         })
     }
 }
+
+/// Returns `gzip` or `zstd` if `head` starts with that format's magic number.
+pub fn detect_compression(head: &[u8]) -> Option<&'static str> {
+    match head {
+        [0x1f, 0x8b, ..] => Some("gzip"),
+        // A zstd frame or a skippable frame.
+        [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..] => Some("zstd"),
+        _ => None,
+    }
+}

@@ -18,6 +18,7 @@
 //! ```
 
 mod decoder;
+#[cfg_attr(minimal_build, path = "no_decompress.rs")]
 mod decompress;
 mod encoding;
 mod foreign;
@@ -32,8 +33,7 @@ use fault::{Fault, FaultKind, HintedError};
 use process::InterruptibleReader;
 
 use crate::decoder::TextDecoder;
-pub use crate::decompress::detect_compression;
-pub use crate::foreign::ForeignFormat;
+pub use crate::foreign::{ForeignFormat, detect_compression};
 use crate::json_lines::{Layout, RecordCompactor};
 
 /// An error from reading input that is corrupt or in the wrong format.

@@ -35,6 +35,12 @@ impl FailureReason {
         Self::new(code, FaultKind::Invalid, message)
     }
 
+    /// Creates the failure for a feature that the demo's build (`--cfg minimal_build`) leaves out.
+    pub fn not_in_minimal_build(feature: &str) -> Self {
+        Self::invalid("invalid", format!("the demo's minimal build has no support for {feature}"))
+            .hint("scripts/install builds the complete commands")
+    }
+
     /// Adds advice on how to fix the failure.
     #[must_use]
     pub fn hint(self, hint: impl Into<String>) -> Self {

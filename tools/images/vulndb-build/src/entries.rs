@@ -293,6 +293,7 @@ fn decode_utf8(bytes: &[u8]) -> std::result::Result<&str, FeedError> {
 }
 
 /// Parses each member of a zip archive as one entry of at most [`MAX_ENTRY_BYTES`].
+#[cfg(not(minimal_build))]
 fn unzip(path: &Path, entries: &mut Vec<Entry>) -> io::Result<()> {
     let mut archive = zip::ZipArchive::new(BufReader::new(File::open(path)?))?;
     entries.reserve(archive.len());
@@ -317,6 +318,11 @@ fn unzip(path: &Path, entries: &mut Vec<Entry>) -> io::Result<()> {
         entries.push(Entry::new(member, 1, &bytes, parse_result));
     }
     Ok(())
+}
+
+#[cfg(minimal_build)]
+fn unzip(_: &Path, _: &mut Vec<Entry>) -> io::Result<()> {
+    Err(io::Error::other(fault::FailureReason::not_in_minimal_build("zip")))
 }
 
 #[cfg(test)]

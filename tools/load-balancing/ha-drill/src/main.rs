@@ -155,6 +155,7 @@ mod health;
 mod holder;
 mod lab;
 mod measure;
+#[cfg(not(minimal_build))]
 mod observe;
 mod options;
 mod run;
@@ -187,6 +188,7 @@ enum Command {
     /// Break something, measure the outage, repair it
     Run(Box<Options>),
     /// Run a command, and count the requests to the Kubernetes API that fail meanwhile
+    #[cfg(not(minimal_build))]
     Observe(observe::Options),
 }
 
@@ -204,6 +206,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             let predicted_outage = options.read_prediction()?;
             run_drills(&options.build_drill()?, options, predicted_outage, out)
         }
+        #[cfg(not(minimal_build))]
         Command::Observe(options) => observe::run(options, out),
     }
 }

@@ -13,6 +13,7 @@ use crate::Args;
 use crate::job::Job;
 use crate::loader::{Loader, RunState};
 use crate::row::{Row, RowOrigin};
+#[cfg(not(minimal_build))]
 use crate::topic_identity::fingerprint;
 
 pub(crate) struct MessageDecoder {
@@ -93,6 +94,7 @@ impl MessageDecoder {
     }
 
     /// Writes the `number`th message of this run, or rejects it if it cannot be decoded.
+    #[cfg(not(minimal_build))]
     #[inline]
     pub(crate) fn load(
         &mut self,

@@ -204,7 +204,9 @@ mod loader;
 mod maintain;
 mod parquet;
 mod row;
+#[cfg(not(minimal_build))]
 mod topic_identity;
+#[cfg(not(minimal_build))]
 mod topics;
 
 use std::path::PathBuf;
@@ -222,6 +224,7 @@ use crate::job::RowSource;
 use crate::loader::{Loader, RunState};
 use crate::parquet::ParquetLoader;
 
+#[cfg(not(minimal_build))]
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -376,8 +379,12 @@ fn load(loader: &mut dyn Loader<'_>, args: &Args, stop: &Arc<StopSignal>) -> cli
     let job = loader.run().job;
     let result = match &args.input {
         RowSource::Input(input) => lines::load(loader, input, args, stop),
+        #[cfg(not(minimal_build))]
         RowSource::Topics(topics) if !topics.is_empty() => topics::load(loader, topics, args, stop),
+        #[cfg(not(minimal_build))]
         RowSource::Topics(_) | RowSource::Lake(_) => topics::load(loader, &job.topics, args, stop),
+        #[cfg(minimal_build)]
+        _ => Err(fault::FailureReason::not_in_minimal_build("Kafka")).context("reading arguments"),
     };
     if result.is_ok() {
         loader.after_commit();

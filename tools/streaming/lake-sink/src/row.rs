@@ -2,10 +2,9 @@
 
 use std::borrow::Cow;
 
+use cli::Error;
 use lake::{InputIdentity, RowIdentity};
 use schema_registry_options::Decoded;
-
-use crate::topic_identity::recreated_error;
 
 /// The number of rows from which a schema is inferred if none is given.
 const SAMPLE_ROWS: usize = 10_000;
@@ -40,9 +39,19 @@ impl Row<'_> {
     pub(crate) fn location(&self, topic: &str, partition: &str) -> String {
         match &self.origin {
             RowOrigin::Line { name, .. } => format!("reading {name} line {}", self.number),
+            #[cfg(not(minimal_build))]
             RowOrigin::Message(..) => format!("reading topic {topic}/{partition} offset {}", self.offset),
         }
     }
+}
+
+/// Returns the error for a topic that is another one than the lake has, as `evidence` shows.
+pub(crate) fn recreated_error(context: &str, evidence: &str) -> Error {
+    Error::invalid(
+        context,
+        format!("{evidence}: the topic was deleted and created again, or is in another cluster"),
+    )
+    .hint("use another lake (--url), or another topic name")
 }
 
 /// The line or message that contained a row.
@@ -51,6 +60,7 @@ pub(crate) enum RowOrigin<'a> {
     /// A line of the input called `name`.
     Line { bytes: &'a [u8], name: &'a str },
     /// A Kafka message, with its key and value as JSON if they came from a schema registry.
+    #[cfg(not(minimal_build))]
     Message(&'a kafka::Message<'a>, &'a Decoded<'a>),
 }
 
@@ -59,6 +69,7 @@ impl<'a> RowOrigin<'a> {
     pub(crate) fn bytes(&self) -> Cow<'a, [u8]> {
         match self {
             Self::Line { bytes, .. } => Cow::Borrowed(bytes),
+            #[cfg(not(minimal_build))]
             Self::Message(message, decoded) => {
                 let message_ref = message::MessageRef {
                     topic: Some(message.topic()),
@@ -78,6 +89,7 @@ impl<'a> RowOrigin<'a> {
     fn name(&self) -> String {
         match self {
             Self::Line { name, .. } => (*name).to_owned(),
+            #[cfg(not(minimal_build))]
             Self::Message(message, _) => format!("topic {}", message.topic()),
         }
     }

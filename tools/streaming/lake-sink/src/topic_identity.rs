@@ -9,16 +9,8 @@ use lake::MessageFingerprint;
 use process::StopSignal;
 
 use crate::loader::Loader;
+use crate::row::recreated_error;
 use crate::topics::map_kafka_error;
-
-/// Returns the error for a topic that is another one than the lake has, as `evidence` shows.
-pub(crate) fn recreated_error(context: &str, evidence: &str) -> Error {
-    Error::invalid(
-        context,
-        format!("{evidence}: the topic was deleted and created again, or is in another cluster"),
-    )
-    .hint("use another lake (--url), or another topic name")
-}
 
 /// Returns the fingerprint of a consumed message.
 #[inline]

@@ -13,7 +13,8 @@ use process::StopSignal;
 use crate::Args;
 use crate::decode::MessageDecoder;
 use crate::loader::{CommitTrigger, Loader};
-use crate::topic_identity::{recreated_error, require_same_id, require_same_messages};
+use crate::row::recreated_error;
+use crate::topic_identity::{require_same_id, require_same_messages};
 
 /// The maximum number of messages polled between two checks of the timers.
 const MAX_POLL_MESSAGES: u32 = 1000;

@@ -118,6 +118,7 @@ mod mask_guard;
 mod nested_json;
 mod row;
 mod runner;
+#[cfg_attr(minimal_build, path = "no_schema.rs")]
 mod schema;
 mod step;
 mod value_set;

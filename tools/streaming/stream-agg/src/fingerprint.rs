@@ -6,6 +6,7 @@
 
 use std::fmt::{self, Display};
 
+#[cfg(not(minimal_build))]
 use kafka::TopicPartition;
 
 use crate::job::{Dedupe, Job, Join, OutputField};
@@ -63,6 +64,7 @@ impl Display for Join {
 }
 
 /// Returns a short hash of the job's options and input partitions, which the group commits with its offsets.
+#[cfg(not(minimal_build))]
 pub(crate) fn group_fingerprint(job: &Job, partitions: &[TopicPartition]) -> String {
     let render = |TopicPartition { topic, partition }: &TopicPartition| {
         format!("Place {{ topic: {topic:?}, partition: {partition} }}")

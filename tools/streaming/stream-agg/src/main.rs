@@ -156,15 +156,21 @@ mod combine;
 mod fingerprint;
 mod input;
 mod job;
+#[cfg(not(minimal_build))]
 mod kafka_run;
+#[cfg(not(minimal_build))]
 mod merge;
 mod parse;
+#[cfg(not(minimal_build))]
 mod partitions;
 mod run;
+#[cfg(not(minimal_build))]
 mod sender;
+mod side_output;
 mod spill;
 mod stage;
 mod time;
+#[cfg(not(minimal_build))]
 mod topics;
 mod worker_pool;
 
@@ -173,9 +179,13 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Parser, ValueEnum};
-use cli::{Answer, Out};
+use cli::{Answer, Context, Out};
+use fault::FailureReason;
 use pipeline::{Size, Span};
 
+use crate::side_output::{SideOutput, Topic};
+
+#[cfg(not(minimal_build))]
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -229,10 +239,10 @@ struct Args {
     step: Option<String>,
     /// Kafka topics to read instead of a file
     #[arg(long, value_name = "topic:NAME", value_delimiter = ',', requires_all = ["to", "group"], group = "topics")]
-    from: Vec<topics::Topic>,
+    from: Vec<Topic>,
     /// Kafka topic to write to
     #[arg(long, value_name = "topic:NAME", requires = "from")]
-    to: Option<topics::Topic>,
+    to: Option<Topic>,
     /// Read and write the step's topics instead of files
     #[arg(long, requires = "pipeline", group = "topics")]
     kafka: bool,
@@ -270,10 +280,10 @@ struct Args {
     out: Option<PathBuf>,
     /// Write late rows to this file or topic, unchanged
     #[arg(long, value_name = "FILE|topic:NAME")]
-    late: Option<topics::SideOutput>,
+    late: Option<SideOutput>,
     /// Write bad rows to this file or topic, with the reason
     #[arg(long, value_name = "FILE|topic:NAME")]
-    reject: Option<topics::SideOutput>,
+    reject: Option<SideOutput>,
     /// Exit with status 1 if more rows are late
     #[arg(long, value_name = "N")]
     max_late: Option<u64>,
@@ -345,13 +355,22 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let job = job::Job::from_args(args)?;
-    let topics = topics::Topics::from_args(args)?;
     let mut counts = run::Counts::default();
-    let run_result = match &topics {
-        Some((topics, connection)) => kafka_run::run(&job, args, topics, connection, &mut counts),
-        None => run::run(&job, args, out, &mut counts).map(|()| Answer::Yes),
-    };
-    counts.log_summary(args.late.is_some() || topics.is_some_and(|(topics, _)| topics.late.is_some()));
+    #[cfg(not(minimal_build))]
+    if let Some((topics, connection)) = topics::Topics::from_args(args)? {
+        let run_result = kafka_run::run(&job, args, &topics, &connection, &mut counts);
+        return finish(args, &counts, topics.late.is_some(), run_result);
+    }
+    if cfg!(minimal_build) && (args.kafka || args.to.is_some()) {
+        return Err(FailureReason::not_in_minimal_build("Kafka")).context("reading arguments");
+    }
+    let run_result = run::run(&job, args, out, &mut counts).map(|()| Answer::Yes);
+    finish(args, &counts, args.late.is_some(), run_result)
+}
+
+/// Reports the counts, and compares them with their limits.
+fn finish(args: &Args, counts: &run::Counts, keeps_late_rows: bool, run_result: cli::Result) -> cli::Result {
+    counts.log_summary(keeps_late_rows);
     let metrics_written = args.metrics.write(&counts.metrics());
     if run_result.and_then(|answer| metrics_written.map(|()| answer))? == Answer::No {
         return Ok(Answer::No);

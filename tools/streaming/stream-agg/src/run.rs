@@ -17,9 +17,9 @@ use crate::combine::{self, CombineBackoff, CombinedBlock};
 use crate::input::{self, CheckpointedFile, Source};
 use crate::job::Job;
 use crate::parse::{Batch, KEY_SEPARATOR, RowError, RowEvent};
+use crate::side_output::SideOutput;
 use crate::spill::{Spill, SpillIndex};
 use crate::stage::{Outcome, Stage};
-use crate::topics::SideOutput;
 use crate::worker_pool::{ShutdownGuard, WorkerPool};
 use crate::{Args, AtEof, changes, time};
 

@@ -1,12 +1,11 @@
 //! Builds the Kafka settings from the arguments or from a step of the pipeline document.
 
-use std::path::PathBuf;
-use std::str::FromStr;
 use std::time::{Duration, Instant};
 
 use cli::{Context, Error};
 use kafka::{Connection, Partitioner};
 
+use crate::side_output::{SideOutput, Topic};
 use crate::{Args, AtEof};
 
 /// The topics, consumer group and transaction settings of a run on Kafka.
@@ -51,48 +50,6 @@ impl Rejects {
             Self::None => None,
             Self::Topic(name) => Some(name.clone()),
             Self::PerInput => Some(format!("{topic}.reject")),
-        }
-    }
-}
-
-/// A `topic:NAME` argument.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Topic(pub(crate) String);
-
-/// The value of `--late` or `--reject`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum SideOutput {
-    File(PathBuf),
-    Topic(String),
-}
-
-impl FromStr for Topic {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        match text.strip_prefix("topic:") {
-            Some(name) if !name.is_empty() => Ok(Self(name.to_owned())),
-            _ => Err(format!("`{text}` is not topic:NAME")),
-        }
-    }
-}
-
-impl FromStr for SideOutput {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        Ok(match text.parse::<Topic>() {
-            Ok(Topic(name)) => Self::Topic(name),
-            Err(_) => Self::File(text.into()),
-        })
-    }
-}
-
-impl SideOutput {
-    pub(crate) fn file(output: Option<&Self>) -> Option<&PathBuf> {
-        match output {
-            Some(Self::File(path)) => Some(path),
-            _ => None,
         }
     }
 }

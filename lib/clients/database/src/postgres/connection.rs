@@ -16,17 +16,8 @@ use tokio_postgres::{Client, Row, RowStream, SimpleQueryMessage, Statement};
 
 use super::connect::Login;
 use super::value::TypeCatalog;
-use crate::url::{Server, TargetSession};
+use crate::url::{Server, TargetSession, VALUE_FORMATS};
 use crate::{Error, Result, WaitPolicy};
-
-/// The settings that make values independent of the server's and the user's configuration.
-pub(crate) const VALUE_FORMATS: [(&str, &str); 5] = [
-    ("TimeZone", "UTC"),
-    ("DateStyle", "ISO, YMD"),
-    ("IntervalStyle", "postgres"),
-    ("bytea_output", "hex"),
-    ("extra_float_digits", "3"),
-];
 
 /// The timeouts that apply unless the URL's `options` has them.
 const TIMEOUTS: [(&str, &str); 3] =

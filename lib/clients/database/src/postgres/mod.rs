@@ -20,7 +20,6 @@ mod tls;
 mod value;
 
 pub(crate) use changes::SlotSource;
-pub(crate) use connection::VALUE_FORMATS;
 pub use connection::{quote_identifier, quote_literal};
 pub use load::{Column, CopyIn, Session, Target, ValueType};
 pub(crate) use table::Reader;

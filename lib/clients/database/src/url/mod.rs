@@ -16,6 +16,7 @@ use std::fmt;
 use std::path::PathBuf;
 use std::str::FromStr;
 
+pub(crate) use postgres::VALUE_FORMATS;
 pub use server::{ChannelBinding, Host, Keepalive, Server, TargetSession, Tls, TlsFiles, TlsMode};
 
 use crate::Warning;

@@ -11,7 +11,15 @@ use super::{
     ChannelBinding, Environment, Host, Keepalive, ParsedUrl, Server, TargetSession, TlsFiles, TlsMode, Url,
 };
 use crate::Warning;
-use crate::postgres::VALUE_FORMATS;
+
+/// The settings that make values independent of the server's and the user's configuration.
+pub(crate) const VALUE_FORMATS: [(&str, &str); 5] = [
+    ("TimeZone", "UTC"),
+    ("DateStyle", "ISO, YMD"),
+    ("IntervalStyle", "postgres"),
+    ("bytea_output", "hex"),
+    ("extra_float_digits", "3"),
+];
 
 /// The keywords that are honoured, each with its environment variable.
 const KEYWORDS: [(&str, &str); 32] = [

@@ -65,7 +65,7 @@ impl Continuity {
     ) -> cli::Result<()> {
         let (lost, is_first) = (self.lost.remove(input), !std::mem::replace(&mut self.has_history, true));
         let change = || change::read(row.value);
-        let is_repeatable = matches!(row.origin, RowOrigin::Message(..));
+        let is_repeatable = !matches!(row.origin, RowOrigin::Line { .. });
         if is_repeatable
             || lost.is_none() && !is_first
             || change().is_some_and(|change| change.op == Op::Truncate)

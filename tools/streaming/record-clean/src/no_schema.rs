@@ -1,0 +1,26 @@
+//! Replaces `schema` in the demo's minimal build, which has no validator.
+
+use std::path::Path;
+
+use cli::Context;
+use fault::FailureReason;
+use pipeline::clean::FieldPath;
+
+use crate::Violation;
+
+#[derive(Debug)]
+pub(crate) struct Schema {
+    never: std::convert::Infallible,
+    pub(crate) envelope_fields: Vec<FieldPath>,
+}
+
+impl Schema {
+    pub(crate) fn read(file: &Path) -> cli::Result<Self> {
+        Err(FailureReason::not_in_minimal_build("JSON Schema"))
+            .context(format!("reading the schema {}", file.display()))
+    }
+
+    pub(crate) fn validate(&self, _: &[u8], _: &[String]) -> Result<(), Violation> {
+        match self.never {}
+    }
+}
