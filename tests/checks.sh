@@ -8,10 +8,10 @@ prints_nothing() {
   [ -z "$output" ] || { echo "$output" && return 1; }
 }
 
-# ShellCheck reads each script with all that it sources, which takes a second, so the scripts are checked in parallel.
 lint_shell() {
-  grep -rlE --exclude-dir=fixtures --exclude='*.py' --exclude='*.rs' '^#!/bin/(ba)?sh|^# shellcheck shell=' scripts tests .ci |
-    xargs -d '\n' -n 8 -P "$(nproc)" shellcheck -x
+  local scripts
+  mapfile -t scripts < <(grep -rlE --exclude-dir=fixtures --exclude='*.py' --exclude='*.rs' '^#!/bin/(ba)?sh|^# shellcheck shell=' scripts tests .ci)
+  python3 -B tests/runner/shell_lint.py "$CACHE/shellcheck-passed" "${scripts[@]}"
 }
 
 # Tests are linted, but need no type annotations.
@@ -33,9 +33,9 @@ need_python_linters() { need_wheel RUFF ruff==0.17.8 ruff && need_wheel MYPY myp
 # Runs the linters that need no compiled code.
 lint_scripts() {
   install_or_skip "man pages" need mandoc=mandoc && step "man pages" prints_nothing mandoc -T lint man/*.[1-8]
-  install_or_skip "shell scripts" need shellcheck=shellcheck && step "shell scripts" lint_shell
+  install_or_skip "shell scripts" need shellcheck=shellcheck python3=python3 && step "shell scripts" lint_shell
   install_or_skip "Python scripts" need_python_linters && step "Python scripts" lint_python
-  # The advisories are left out: their database is on a server that CI cannot reach.
+  # Advisories are not checked, since that needs the network.
   install_or_skip dependencies need_forge DENY cargo-deny=0.19.0 &&
     step dependencies "$DENY/bin/cargo-deny" check --hide-inclusion-graph bans licenses sources
   return 0
@@ -50,4 +50,5 @@ check_repository() {
   # The check imports every plug-in, and some of them use PyYAML.
   install_or_skip "conformance plug-ins" need_yaml && step "conformance plug-ins" env PYTHONPATH=tests python3 -B -m conformance.coverage
   step "test runner" python3 -B -m unittest discover -s tests/runner
+  return 0
 }

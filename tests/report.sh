@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The steps of scripts/test and their summary. Each step prints one line, and its output only if it fails.
+# The steps of scripts/test and .ci/run, and their summary. Each prints one line, and its output only if it fails.
 #
 # Steps may run in the background, so they count in the file RESULTS, as tests/e2e/run does. A line
 # there has five fields, separated by tabs: outcome, number of tests, seconds, name, detail.
@@ -8,6 +8,14 @@ mkdir -p "$CACHE/logs"
 LOGS=$(mktemp -d "$CACHE/logs/test-XXXXXX")
 export RESULTS=$LOGS/results
 : >"$RESULTS"
+
+# Clippy compiles and lints in one pass, and leaves the programs that the tests run.
+export RUSTC_WORKSPACE_WRAPPER=clippy-driver CLIPPY_ARGS=-D__CLIPPY_HACKERY__warnings__CLIPPY_HACKERY__
+export BAREPLANE_BIN=$CARGO_TARGET_DIR/debug
+# Build progress goes to the terminal, bypassing the step's log.
+exec {PROGRESS_FD}>&2
+# The modules of tests/tests that cover every command.
+COMMON_TESTS=(aliases:: connection_options:: contract:: recorded:: examples::)
 
 record() { printf '%s\t%s\t%s\t%s\t%s\n' "$1" "$2" "$3" "$4" "${5:-}" >>"$RESULTS"; }
 log_of() { local name=${1%%,*} && echo "$LOGS/${name// /-}.log"; }
@@ -49,6 +57,18 @@ step() {
 # Under nohup the tests would inherit ignored signals, and some of them send SIGINT.
 cargo_test() { env --default-signal=INT,QUIT cargo test --quiet --no-fail-fast "$@" </dev/null; }
 
+# Like cargo_test, with several test programs at a time. Its output must be read to the end.
+cargo_test_overlapped() {
+  mkdir -p "$LOGS/slots"
+  local -x SLOTS=$LOGS/slots
+  # Without a selection cargo would run the doc tests last, one crate at a time.
+  if [ "$1" = -- ]; then
+    tests/runner/overlap cargo test --quiet --no-fail-fast --doc "$@" </dev/null
+    set -- --tests "$@"
+  fi
+  cargo_test --config 'target."cfg(unix)".runner = "tests/runner/overlap"' "$@"
+}
+
 # Reads the output of cargo test, and prints at most a line every half minute.
 test_progress() {
   local line printed_at=$SECONDS passed=0
@@ -71,11 +91,12 @@ failure_details() {
 
 # rust_tests NAME CARGO_OPTION… [-- FILTER…]: a test that fails is run once more, alone.
 rust_tests() {
-  local name=$1 started=$SECONDS status=0 log arg line passed selection=() failures=() skips=() is_clean=yes
+  local name=$1 started=$SECONDS status=0 log arg line passed selection=() targets failures=() skips=() is_clean=yes
   log=$(log_of "$name")
   shift
   for arg; do if [ "$arg" = -- ]; then break; else selection+=("$arg"); fi; done
-  cargo_test "$@" 2>&1 | tee "$log" | test_progress || status=$?
+  cargo_test_overlapped "$@" 2>&1 | tee "$log" | test_progress || status=$?
+  ! grep -qE '^error: (doc)?test failed' "$log" || status=1
   # A test that lacks a component returns early, and its harness counts it as passed. It may give several reasons.
   mapfile -t skips < <(sed -n 's/^SKIPPED: //p' "$log" | sort -u)
   mapfile -t failures < <(awk '/^failures:$/ {n = 0} /^    [^ ]/ {names[n++] = substr($0, 5)}
@@ -93,7 +114,9 @@ rust_tests() {
     is_clean=
   fi
   for line in "${failures[@]}"; do
-    if cargo_test "${selection[@]}" -- --exact "$line" >"$log.retry" 2>&1 && [ "$(harness_count "$log.retry" passed)" -gt 0 ]; then
+    # A doc test's name has spaces. Compiling the doc tests in search of another name would take long.
+    [[ $line == *" "* ]] && targets=(--doc) || targets=("${selection[@]:---tests}")
+    if cargo_test "${targets[@]}" -- --exact "$line" >"$log.retry" 2>&1 && [ "$(harness_count "$log.retry" passed)" -gt 0 ]; then
       record flaky 1 0 "$line" "failed, then passed alone; log: $log"
       echo "FLAKY: $line (failed, then passed alone; log: $log)"
     else
@@ -103,6 +126,15 @@ rust_tests() {
   done
   rm -f "$log.retry"
   [ -n "$is_clean" ]
+}
+
+# end_to_end ARG…: runs tests/e2e/run, which counts its tests itself.
+end_to_end() {
+  local before status=0
+  before=$(grep -c '^failed' "$RESULTS")
+  tests/e2e/run "$@" || status=$?
+  [ $status != 130 ] || exit 130
+  [ $status = 0 ] || [ "$(grep -c '^failed' "$RESULTS")" != "$before" ] || failed "end-to-end tests" 0 "the runner ended with status $status"
 }
 
 # Prints the end of the run; returns 1 if a test failed.
@@ -130,6 +162,6 @@ summary() {
 
 # Only the logs of failed and flaky tests stay.
 clean_up_logs() {
-  rm -f "$RESULTS"
+  rm -rf "$RESULTS" "$LOGS/slots"
   rmdir --ignore-fail-on-non-empty "$LOGS"
 }
