@@ -50,6 +50,10 @@ note_missing_oracle() {
   MISSING_ORACLES+=" $1"
 }
 
+# is_supplied VARIABLE PART: whether the variable is set. It names a program or data that the tests cannot install.
+# Without it, the runner counts PART of the test as a skip, also with CI=true.
+is_supplied() { [ -n "${!1:-}" ] || { echo "skipped part: $2: $1 is not set" && return 1; }; }
+
 # requires PROGRAM…: skips the test if one is missing.
 requires() {
   local program

@@ -29,8 +29,8 @@ class Report:
     def __init__(self) -> None:
         self.counts: Counter[str] = Counter()
 
-    def add(self, outcome: str, name: str, detail: str, seconds: float = 0) -> None:
-        if outcome == "skipped" and IS_CI:
+    def add(self, outcome: str, name: str, detail: str, seconds: float = 0, *, is_optional: bool = False) -> None:
+        if outcome == "skipped" and IS_CI and not is_optional:
             outcome, detail = "failed", f"{detail}; CI=true allows no skip"
         self.counts[outcome] += 1
         label = {"passed": "ok", "failed": "FAILED", "flaky": "FLAKY"}.get(outcome, outcome)
@@ -43,6 +43,9 @@ class Report:
         name, ended = result.test.name, result.exit
         lines = result.log.read_text(encoding="utf-8", errors="replace").splitlines()
         status = "timed out" if ended.status == sandbox.TIMED_OUT else f"status {ended.status}"
+        if result.outcome in ("passed", "flaky"):
+            for part, reason in result.skipped_parts:
+                self.add("skipped", f"{name}:{part}", reason, is_optional=True)
         match result.outcome:
             case "passed":
                 self.add("passed", name, f"{ended.seconds:.0f} s, {ended.cpu_seconds / ended.seconds:.2f} cores", ended.seconds)
@@ -104,7 +107,7 @@ def run(tests: Sequence[Test], report: Report) -> int:
             report.add("unchanged", test.name, "nothing it uses has changed since it passed")
     for result in scheduler.run([test for test in tests if not is_unchanged(test, keys)]):
         report.add_result(result)
-        if result.outcome == "passed" and keys:
+        if result.outcome == "passed" and keys and not result.skipped_parts:
             (PASSED_KEYS / result.test.name).parent.mkdir(parents=True, exist_ok=True)
             (PASSED_KEYS / result.test.name).write_text(f"{keys[result.test.name]}\n", encoding="ascii")
     if not any(scheduler.logs.iterdir()):

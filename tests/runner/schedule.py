@@ -2,6 +2,7 @@
 
 import dataclasses
 import math
+import re
 import threading
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
@@ -26,6 +27,12 @@ class Result:
     exit: sandbox.Exit
     # For a flaky test, the log of the attempt that failed.
     log: Path
+    # The name of each part that a passing test left out, and the reason (`is_supplied` in tests/e2e/lib.sh).
+    skipped_parts: Sequence[tuple[str, str]] = ()
+
+
+def read_skipped_parts(log: Path) -> list[tuple[str, str]]:
+    return re.findall(r"(?m)^skipped part: (\S+): (.*)$", log.read_text(encoding="utf-8", errors="replace"))
 
 
 @dataclass
@@ -42,7 +49,7 @@ class Scheduler:
         failures: dict[str, Result] = {}
         for test, ended, log in self.attempts(in_start_order(tests), "log"):
             if ended.status in (0, SKIPPED):
-                yield Result(test, "passed" if ended.status == 0 else "skipped", ended, log)
+                yield Result(test, "passed" if ended.status == 0 else "skipped", ended, log, read_skipped_parts(log))
             elif self.retries:
                 failures[test.name] = Result(test, "retrying", ended, log)
                 yield failures[test.name]
@@ -51,7 +58,10 @@ class Scheduler:
         alone = [dataclasses.replace(failure.test, weight=math.inf, shares=None) for failure in failures.values()]
         for test, ended, log in self.attempts(alone, "retry.log"):
             first = failures[test.name]
-            yield Result(first.test, "flaky", ended, first.log) if ended.status == 0 else Result(first.test, "failed", ended, log)
+            if ended.status == 0:
+                yield Result(first.test, "flaky", ended, first.log, read_skipped_parts(log))
+            else:
+                yield Result(first.test, "failed", ended, log)
 
     def attempts(self, waiting: list[Test], suffix: str) -> Iterator[tuple[Test, sandbox.Exit, Path]]:
         running: dict[Future[tuple[sandbox.Exit, sandbox.Sandbox | None]], tuple[Test, Path]] = {}

@@ -22,7 +22,7 @@ control_plane_api "$API_DIR" "$API_PORT"
 # Real manifests and values files, plus copies with a byte order mark and CRLF line endings.
 mkdir before windows
 cp "$ROOT"/tests/fixtures/examples/{shop,values,calico,canal}.yaml before
-if [ -d "${BAREPLANE_CORPUS:-}/values" ]; then
+if is_supplied BAREPLANE_CORPUS public-manifests; then
   cp "$BAREPLANE_CORPUS"/values/*.yaml before
   for file in "$BAREPLANE_CORPUS"/calico/*/calico.yaml; do cp "$file" "before/$(basename "$(dirname "$file")").yaml"; done
 fi

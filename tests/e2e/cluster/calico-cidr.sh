@@ -25,7 +25,7 @@ env_of() {
 }
 
 manifests=("$EXAMPLES/calico.yaml")
-[ -z "${BAREPLANE_CORPUS:-}" ] || manifests+=("$BAREPLANE_CORPUS"/calico/*/calico.yaml)
+! is_supplied BAREPLANE_CORPUS public-manifests || manifests+=("$BAREPLANE_CORPUS"/calico/*/calico.yaml)
 for manifest in "${manifests[@]}"; do
   expect 0 calico-cidr set --platform "$PLATFORM" --block-size 24 "$manifest"
   cp "$OUT" "$WORK/set.yaml"

@@ -12,7 +12,7 @@ trap 'status=$?; hosts down || true; end_test $status' EXIT
 PATH=$BAREPLANE_BIN:$PATH
 # The document names the version of the manifest: the corpus has the complete one.
 CALICO_VERSION=v3.31.7
-[ -z "${BAREPLANE_CORPUS:-}" ] || CALICO_VERSION=v3.30.7
+! is_supplied BAREPLANE_CORPUS complete-calico-manifest || CALICO_VERSION=v3.30.7
 cat >"$WORK/platform.yaml" <<END
 version: 1
 cluster: {name: lab, kubernetes: "$KUBERNETES_VERSION", cni: {calico: $CALICO_VERSION, encap: vxlan}}

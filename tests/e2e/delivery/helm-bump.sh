@@ -12,7 +12,7 @@ PATH=$HELM/bin:$PATH
 cd "$WORK"
 
 cp "$ROOT"/tests/fixtures/examples/{values,Chart}.yaml .
-if [ -d "${BAREPLANE_CORPUS:-}/values" ]; then
+if is_supplied BAREPLANE_CORPUS public-charts; then
   python3 "$ROOT/tests/oracles/values.py" helm-bump "$BAREPLANE_CORPUS/values" 6 || fail "an edit did more or less than it should"
 fi
 mkdir own && cp values.yaml own

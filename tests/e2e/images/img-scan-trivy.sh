@@ -22,7 +22,7 @@ advisory() {
   advisory PYSEC-2021-66 CVE-2020-28493 PyPI jinja2 2.11.3
 } >own.ndjson
 feeds=(own.ndjson "$ROOT/tests/fixtures/examples/advisories")
-if [ -n "${BAREPLANE_CORPUS:-}" ]; then
+if is_supplied BAREPLANE_CORPUS public-feeds; then
   for feed in go-vulndb pypa debian-changelog; do
     tar -xJf "$BAREPLANE_CORPUS/advisories/$feed.tar.xz"
     feeds+=("$feed")

@@ -91,7 +91,9 @@ has_kept_refused() {
   grep -qa seven kept
 }
 
-engines=(bareplane ${FLUENT_BIT:+fluent-bit} ${FLUENTD:+fluentd})
+engines=(bareplane)
+! is_supplied FLUENT_BIT fluent-bit || engines+=(fluent-bit)
+! is_supplied FLUENTD fluentd || engines+=(fluentd)
 for engine in "${engines[@]}"; do
   port=$(free_port)
   python3 "$ROOT/tests/oracles/bulk_faults.py" "$port" "$ELASTIC" elastic/tls/ca.crt items >"$engine.faults" 2>&1 &
