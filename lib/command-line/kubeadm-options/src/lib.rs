@@ -5,10 +5,11 @@
 
 mod api;
 
-pub use api::CLUSTER_SCOPE;
 use clap::{Args, ValueEnum};
 use cli::{Context, Input};
 use kubeadm::{ApiVersion, EtcdTlsFiles, ExtraConfig, InitOptions};
+
+pub use crate::api::CLUSTER_SCOPE;
 
 /// The options that kubeadm's configuration depends on.
 #[derive(Args)]
