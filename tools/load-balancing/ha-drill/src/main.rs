@@ -190,6 +190,12 @@ enum Command {
     /// Run a command, and count the requests to the Kubernetes API that fail meanwhile
     #[cfg(not(minimal_build))]
     Observe(observe::Options),
+    /// Not in the demo's minimal build
+    #[cfg(minimal_build)]
+    Observe {
+        #[arg(allow_hyphen_values = true)]
+        ignored: Vec<String>,
+    },
 }
 
 fn main() -> ExitCode {
@@ -208,6 +214,10 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         }
         #[cfg(not(minimal_build))]
         Command::Observe(options) => observe::run(options, out),
+        #[cfg(minimal_build)]
+        Command::Observe { .. } => {
+            Err(fault::FailureReason::not_in_minimal_build("Kubernetes")).context("observing")
+        }
     }
 }
 
