@@ -48,7 +48,7 @@ argocd_up() {
     kubectl apply --server-side -f "$ARGOCD_CRDS/application-crd.yaml" -f "$ARGOCD_CRDS/appproject-crd.yaml" -f "$ARGOCD_CRDS/applicationset-crd.yaml" || return 1
   for file in "$ARGOCD"/manifests/base/config/argocd-*.yaml; do kubectl -n argocd apply -f "$file" || return 1; done
   argocd_run "$dir" redis redis-server --port $((port + 1)) --bind 127.0.0.1 --save '' --dir "$dir"
-  argocd_run "$dir" repo-server argocd-repo-server --redis "127.0.0.1:$((port + 1))" --address 127.0.0.1 --port $((port + 2)) --metrics-port $((port + 3)) --disable-tls --client-ca-path ''
+  argocd_run "$dir" repo-server argocd-repo-server --redis "127.0.0.1:$((port + 1))" --address 127.0.0.1 --port $((port + 2)) --metrics-port $((port + 3)) --disable-tls
   argocd_run "$dir" server argocd-server --redis "127.0.0.1:$((port + 1))" --repo-server "127.0.0.1:$((port + 2))" --repo-server-plaintext \
     --disable-auth --insecure --address 127.0.0.1 --port "$port" --metrics-port $((port + 4))
   argocd_run "$dir" controller argocd-application-controller --redis "127.0.0.1:$((port + 1))" --repo-server "127.0.0.1:$((port + 2))" --repo-server-plaintext --metrics-port $((port + 5))
