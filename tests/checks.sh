@@ -18,7 +18,7 @@ lint_shell() {
 lint_python() {
   local mypy=("${MYPY%/*}/mypy" --cache-dir "$CACHE/mypy")
   "${RUFF%/*}/ruff" check --no-cache . && "${mypy[@]}" --check-untyped-defs tests/demo tests/oracles/forge.py &&
-    "${mypy[@]}" --strict --exclude 'test_' tests/runner tests/servers tests/conformance/*.py
+    "${mypy[@]}" --strict --exclude 'test_' tests/runner tests/servers tests/oracles/http_stub.py tests/conformance/*.py
 }
 
 # install_or_skip NAME COMMAND…: runs the command that installs a linter; the step is skipped if it fails.

@@ -8,27 +8,16 @@ FOLDER/syncs gets the body of each sync request. The list and sync endpoints fol
 import json
 import sys
 import time
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from urllib.parse import parse_qs, urlsplit
+
+import http_stub
 
 FOLDER = Path(sys.argv[2])
 RECORDED = Path(__file__).parent.parent / "fixtures/argocd"
 
 
-class Handler(BaseHTTPRequestHandler):
-    protocol_version = "HTTP/1.1"
-
-    def log_message(self, format: str, *args: object) -> None:
-        pass
-
-    def respond(self, status: int, body: bytes) -> None:
-        self.send_response(status)
-        self.send_header("content-type", "application/json")
-        self.send_header("content-length", str(len(body)))
-        self.end_headers()
-        self.wfile.write(body)
-
+class Handler(http_stub.Handler):
     def do_GET(self) -> None:
         url = urlsplit(self.path)
         busy = FOLDER / "busy"
@@ -47,7 +36,7 @@ class Handler(BaseHTTPRequestHandler):
         return self.respond(403, (RECORDED / "unknown.json").read_bytes())
 
     def do_POST(self) -> None:
-        body = self.rfile.read(int(self.headers["content-length"]))
+        body = self.read_body()
         if self.path != "/api/v1/applications/shop/sync":
             return self.respond(403, (RECORDED / "unknown.json").read_bytes())
         with (FOLDER / "syncs").open("ab") as syncs:
@@ -76,4 +65,4 @@ class Handler(BaseHTTPRequestHandler):
         self.close_connection = True
 
 
-ThreadingHTTPServer(("127.0.0.1", int(sys.argv[1])), Handler).serve_forever()
+http_stub.Server(sys.argv[1], Handler).serve_forever()

@@ -10,13 +10,13 @@ the query names: SELECT 'MODE'. It says on standard output what it was asked.
     wrong      the query fails, and always will        passing    the query fails, and may not the next time
     forever    it runs until it is stopped             denied     nobody may
 """
-import http.server
 import itertools
 import json
 import sys
 
 import botocore.session
 import botocore.validate
+import http_stub
 
 MODEL = botocore.session.get_session().get_service_model("athena")
 STARTED, STOPPED, COUNT = {}, set(), itertools.count()
@@ -76,17 +76,14 @@ def stop(asked):
 CALLS = {"StartQueryExecution": start, "GetQueryExecution": look, "GetQueryResults": results, "StopQueryExecution": stop}
 
 
-class Handler(http.server.BaseHTTPRequestHandler):
-    protocol_version = "HTTP/1.1"
-
-    def log_message(self, *words):
-        pass
+class Handler(http_stub.Handler):
+    content_type = "application/x-amz-json-1.1"
 
     def do_GET(self):
-        self.give(200, {})
+        self.respond(200, {})
 
     def do_POST(self):
-        asked = json.loads(self.rfile.read(int(self.headers["content-length"])))
+        asked = json.loads(self.read_body())
         name = self.headers["x-amz-target"].removeprefix("AmazonAthena.")
         report = botocore.validate.ParamValidator().validate(asked, MODEL.operation_model(name).input_shape)
         signed = self.headers["authorization"].startswith("AWS4-HMAC-SHA256 Credential=key/") and "/athena/aws4_request" in self.headers["authorization"]
@@ -97,21 +94,12 @@ class Handler(http.server.BaseHTTPRequestHandler):
                 raise Refused(400, "InvalidRequestException", report.generate_report() or "not signed")
             if "busy" in modes and turn:
                 raise Refused(400, "TooManyRequestsException", "Rate exceeded")
-            self.give(200, CALLS[name](asked), cut="cut" in modes and turn)
+            self.respond(200, CALLS[name](asked), is_truncated="cut" in modes and turn)
         except Refused as refused:
             status, of, message = refused.args
-            self.give(status, {"__type": of, "Message": message})
+            self.respond(status, {"__type": of, "Message": message})
         except ConnectionError:
             self.close_connection = True
 
-    def give(self, status, answer, cut=False):
-        text = json.dumps(answer).encode()
-        self.send_response(status)
-        self.send_header("content-type", "application/x-amz-json-1.1")
-        self.send_header("content-length", str(len(text)))
-        self.end_headers()
-        self.wfile.write(text[: len(text) // 2] if cut else text)
-        self.close_connection = cut
 
-
-http.server.ThreadingHTTPServer(("127.0.0.1", int(sys.argv[1])), Handler).serve_forever()
+http_stub.Server(sys.argv[1], Handler).serve_forever()

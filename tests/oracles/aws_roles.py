@@ -14,21 +14,19 @@ computes the same signature and the session is valid. POST /msk checks a token f
 import base64
 import calendar
 import hashlib
-import http.client
-import http.server
 import itertools
 import json
 import pathlib
 import re
 import ssl
 import sys
-import threading
 import time
 import urllib.parse
 
 import botocore.auth
 import botocore.awsrequest
 import botocore.credentials
+import http_stub
 
 PORT, DIR, MOTO = int(sys.argv[1]), pathlib.Path(sys.argv[2]), "".join(sys.argv[3:]).removeprefix("http://")
 TOKEN = "token-of-the-tests"
@@ -88,14 +86,14 @@ def check_msk_token(token):
     return 1000 * min(EXPIRIES[key], calendar.timegm(time.strptime(given["X-Amz-Date"], "%Y%m%dT%H%M%SZ")) + 900)
 
 
-class Handler(http.server.BaseHTTPRequestHandler):
-    def log_message(self, format, *args):
-        pass
+class Handler(http_stub.Handler):
+    protocol_version = "HTTP/1.0"
+    content_type = ""
 
     def handle_request(self):
-        self.body = self.rfile.read(int(self.headers.get("content-length", 0)))
+        self.body = self.read_body()
         if self.headers.get("authorization", "").startswith("AWS4-"):
-            return self.forward()
+            return self.verify()
         if self.path == "/msk":
             expiry = check_msk_token(self.body.decode())
             return self.respond(200 if expiry else 403, str(expiry))
@@ -105,8 +103,6 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if text is None and b"AssumeRoleWithWebIdentity" in self.body:
             return self.respond(400, "<ErrorResponse><Error><Code>InvalidIdentityToken</Code><Message>unknown issuer</Message></Error></ErrorResponse>")
         return self.respond(200 if text else 401, text or "", {"x-aws-ec2-metadata-token-ttl-seconds": "21600"})
-
-    do_GET = do_PUT = do_POST = do_HEAD = do_DELETE = handle_request
 
     def instance(self):
         if (self.command, self.path) == ("PUT", "/latest/api/token"):
@@ -133,7 +129,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
             return f"<{form['Action']}Response><{form['Action']}Result><Credentials>{fields}</Credentials></{form['Action']}Result></{form['Action']}Response>"
         return None
 
-    def forward(self):
+    def verify(self):
         pattern = r"Credential=([^/]+)/\d+/([^/]+)/([^/]+)/aws4_request, SignedHeaders=([^,]+), Signature=(\w+)"
         key, region, service, names, signature = re.search(pattern, self.headers["authorization"]).groups()
         signer = (botocore.auth.S3SigV4Auth if service == "s3" else botocore.auth.SigV4Auth)(credentials(key), service, region)
@@ -151,30 +147,17 @@ class Handler(http.server.BaseHTTPRequestHandler):
             if "x-amz-target" in self.headers:
                 return self.respond(400, json.dumps({"__type": f"{code}Exception", "message": outcome}))
             return self.respond(status, f"<Error><Code>{code}</Code><Message>{outcome}</Message></Error>")
-        moto = http.client.HTTPConnection(MOTO, timeout=60)
-        moto.request(self.command, self.path, self.body, {name: value for name, value in self.headers.items() if name.lower() != "host"})
-        response = moto.getresponse()
-        return self.respond(response.status, response.read(), {"etag": response.getheader("etag", "")})
+        headers = {name: value for name, value in self.headers.items() if name.lower() != "host"}
+        status, content, headers = self.forward(f"http://{MOTO}", self.body, headers)
+        return self.respond(status, content, {"etag": headers.get("etag", "")})
 
     def respond(self, status, body, headers=None):
-        body = body.encode() if isinstance(body, str) else body
-        self.send_response(status)
-        for name, value in {"content-length": str(len(body)), **(headers or {})}.items():
-            self.send_header(name, value)
-        self.end_headers()
-        if self.command != "HEAD":
-            self.wfile.write(body)
-
-
-class Server(http.server.ThreadingHTTPServer):
-    request_queue_size = 64
+        super().respond(status, body.encode() if isinstance(body, str) else body, headers)
 
 
 address = "127.0.0.1"
 if (DIR / "server.pem").exists():
     address, context = "0.0.0.0", ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(DIR / "server.pem")
-    secure = Server((address, PORT + 1), Handler)
-    secure.socket = context.wrap_socket(secure.socket, server_side=True)
-    threading.Thread(target=secure.serve_forever, daemon=True).start()
-Server((address, PORT), Handler).serve_forever()
+    http_stub.Server(PORT + 1, Handler, context, address).start()
+http_stub.Server(PORT, Handler, address=address).serve_forever()

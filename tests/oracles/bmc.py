@@ -21,7 +21,6 @@ A PUT of JSON to a resource updates those fields. GET /counts returns statistics
 """
 
 import base64
-import http.server
 import json
 import os
 import random
@@ -31,6 +30,8 @@ import sys
 import threading
 import time
 import urllib.parse
+
+import http_stub
 
 OPTIONS = dict(arg.split("=", 1) for arg in sys.argv[2:])
 USER, PASSWORD = OPTIONS.get("user", "root"), OPTIONS.get("password", "calvin")
@@ -110,14 +111,9 @@ def expand_links(value: object, levels: int) -> object:
     return {name: item if name == "Links" else expand_links(item, levels) for name, item in value.items()}
 
 
-class Handler(http.server.BaseHTTPRequestHandler):
-    protocol_version = "HTTP/1.1"
-    # Send headers and body in one write: otherwise Nagle's algorithm delays the body until the headers are
-    # acknowledged.
-    wbufsize = 1 << 16
-
-    def log_message(self, format: str, *args: object) -> None:
-        print(format % args, flush=True)
+class Handler(http_stub.Handler):
+    is_logged = True
+    content_type = ""
 
     def setup(self) -> None:
         super().setup()
@@ -134,16 +130,6 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if "single" in OPTIONS:
             CONNECTION_LOCK.release()
 
-    def respond(self, status: int, body: object, headers: dict[str, str] | None = None, truncate_bytes: int = 0) -> None:
-        text = body if isinstance(body, bytes) else json.dumps(body).encode()
-        self.send_response(status)
-        for name, value in (headers or {}).items():
-            self.send_header(name, value)
-        self.send_header("content-length", str(len(text)))
-        self.end_headers()
-        self.wfile.write(text[: len(text) - truncate_bytes])
-        self.close_connection = bool(truncate_bytes)
-
     def is_authenticated(self) -> bool:
         token = self.headers.get("x-auth-token")
         if token is None:
@@ -158,7 +144,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         return True
 
     def do_POST(self) -> None:
-        credentials = json.loads(self.rfile.read(int(self.headers["content-length"])))
+        credentials = json.loads(self.read_body())
         with LOCK:
             COUNTS["requests"] += 1
             COUNTS["logins"] += 1
@@ -174,7 +160,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
     def do_PUT(self) -> None:
         path = self.path.removeprefix(ROOT)
-        TREE[path].update(json.loads(self.rfile.read(int(self.headers["content-length"]))))
+        TREE[path].update(json.loads(self.read_body()))
         return self.respond(200, {})
 
     def do_DELETE(self) -> None:
@@ -218,20 +204,14 @@ class Handler(http.server.BaseHTTPRequestHandler):
             resource["Members"] = members[skip : skip + size]
             if skip + size < len(members):
                 resource["Members@odata.nextLink"] = f"{ROOT}{path}?$skip={skip + size}"
-        return self.respond(200, resource, truncate_bytes=20 if path == OPTIONS.get("broken") else 0)
+        return self.respond(200, resource, is_truncated=path == OPTIONS.get("broken"))
 
 
-class Server(http.server.ThreadingHTTPServer):
-    request_queue_size = 512
-    daemon_threads = True
-
-
-server = Server((OPTIONS.get("listen", "127.0.0.1"), int(sys.argv[1])), Handler)
+context = None
 if "tls" in OPTIONS:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(OPTIONS["tls"] + ".pem", OPTIONS["tls"] + ".key")
     if "clients" in OPTIONS:
         context.verify_mode = ssl.CERT_REQUIRED
         context.load_verify_locations(OPTIONS["clients"])
-    server.socket = context.wrap_socket(server.socket, server_side=True, do_handshake_on_connect=False)
-server.serve_forever()
+http_stub.Server(sys.argv[1], Handler, context, OPTIONS.get("listen", "127.0.0.1")).serve_forever()

@@ -4,7 +4,6 @@ It wants the OAuth client `app:secret`, whose tokens last for five requests, and
 URL and under a prefix. A commit needs the token that came with its table; every third one succeeds, but is answered
 with status 502. The key in the AWS_ variables is handed out for s3://lake/data, after one that has been revoked.
 """
-import http.server
 import itertools
 import json
 import os
@@ -12,6 +11,8 @@ import sys
 import urllib.error
 import urllib.parse
 import urllib.request
+
+import http_stub
 
 PORT, UPSTREAM = int(sys.argv[1]), sys.argv[2]
 TOKENS, COMMITS, USES_LEFT = itertools.count(1), itertools.count(1), {}
@@ -23,7 +24,7 @@ def storage_credentials():
     return [{"prefix": "s3://lake/data", "config": {f"s3.{key}": value for key, value in config.items()}}]
 
 
-class Handler(http.server.BaseHTTPRequestHandler):
+class Handler(http_stub.Handler):
     def answer(self, body):
         if self.path == "/v1/oauth/tokens":
             form = dict(urllib.parse.parse_qsl(body.decode()))
@@ -58,13 +59,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
                 result["storage-credentials"] = storage_credentials()
         return (502, {}) if is_lost else (response.status, result)
 
-    def do_GET(self):
-        status, body = self.answer(self.rfile.read(int(self.headers["Content-Length"] or 0)))
-        self.send_response(status)
-        self.end_headers()
-        self.wfile.write(json.dumps(body).encode())
-
-    do_POST = do_GET
+    def handle_request(self):
+        self.respond(*self.answer(self.read_body()))
 
 
-http.server.HTTPServer(("127.0.0.1", PORT), Handler).serve_forever()
+http_stub.SerialServer(PORT, Handler).serve_forever()

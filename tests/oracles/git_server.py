@@ -7,12 +7,13 @@ A PUT of {"state_event": "close"} or "merge" ends a merge request and leaves the
 """
 
 import base64
-import http.server
 import json
 import os
 import subprocess
 import sys
 import urllib.parse
+
+import http_stub
 
 PORT, FOLDER, USER, TOKEN, *FAULTS = sys.argv[1:]
 BASIC_AUTH = "Basic " + base64.b64encode(f"{USER}:{TOKEN}".encode()).decode()
@@ -34,37 +35,15 @@ def with_current_sha(request: dict) -> dict:
     return request
 
 
-class Handler(http.server.BaseHTTPRequestHandler):
-    protocol_version = "HTTP/1.1"
-
-    def log_message(self, format: str, *args: object) -> None:
-        print(format % args, flush=True)
-
-    def respond(self, status: int, body: object) -> None:
-        text = json.dumps(body).encode()
-        self.send_response(status)
-        if status == 401:
-            self.send_header("www-authenticate", 'Basic realm="GitLab"')
-        self.send_header("content-length", str(len(text)))
-        self.end_headers()
-        self.wfile.write(text)
-
-    def body(self) -> bytes:
-        if self.headers.get("transfer-encoding") != "chunked":
-            return self.rfile.read(int(self.headers.get("content-length") or 0))
-        chunks = []
-        while size := int(self.rfile.readline(), 16):
-            chunks.append(self.rfile.read(size))
-            self.rfile.readline()
-        self.rfile.readline()
-        return b"".join(chunks)
+class Handler(http_stub.Handler):
+    is_logged = True
 
     def handle_request(self) -> None:
-        content, url = self.body(), urllib.parse.urlsplit(self.path)
+        content, url = self.read_body(), urllib.parse.urlsplit(self.path)
         if url.path.startswith("/api/v4/"):
             return self.api(url, content)
         if self.headers.get("authorization") != BASIC_AUTH:
-            return self.respond(401, "who are you?")
+            return self.respond(401, "who are you?", {"www-authenticate": 'Basic realm="GitLab"'})
         fault = ""
         if url.path.endswith("/git-receive-pack") and FAULTS and FAULTS[0] != "race":
             fault = FAULTS.pop(0)
@@ -85,18 +64,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
         }
         result = subprocess.run(["git", "http-backend"], check=False, input=content, env=cgi_env, capture_output=True)
         head, _, body = result.stdout.partition(b"\r\n\r\n")
-        if fault == "late":
-            self.close_connection = True
-            return
-        fields = [line.split(": ", 1) for line in head.decode().split("\r\n")]
-        status = next((value for name, value in fields if name == "Status"), "200 OK")
-        self.send_response(int(status[:3]))
-        for name, value in fields:
-            if name != "Status":
-                self.send_header(name, value)
-        self.send_header("content-length", str(len(body)))
-        self.end_headers()
-        self.wfile.write(body)
+        fields = dict(line.split(": ", 1) for line in head.decode().split("\r\n"))
+        return self.hang_up() if fault == "late" else self.respond(int(fields.pop("Status", "200")[:3]), body, fields)
 
     def api(self, url: urllib.parse.SplitResult, content: bytes) -> None:
         """https://docs.gitlab.com/api/merge_requests/"""
@@ -126,11 +95,5 @@ class Handler(http.server.BaseHTTPRequestHandler):
             return self.respond(409, {"message": [message]})
         self.respond(201, open_merge_request(project, params))
 
-    do_GET = do_POST = do_PUT = handle_request
 
-
-class Server(http.server.ThreadingHTTPServer):
-    request_queue_size = 128
-
-
-Server(("127.0.0.1", int(PORT)), Handler).serve_forever()
+http_stub.Server(PORT, Handler).serve_forever()

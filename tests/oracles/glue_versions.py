@@ -2,17 +2,18 @@
 
     glue_versions.py PORT URL
 """
-import http.server
 import json
 import sys
 import urllib.error
 import urllib.request
 
+import http_stub
+
 PORT, UPSTREAM = int(sys.argv[1]), sys.argv[2]
 
 
-class Handler(http.server.BaseHTTPRequestHandler):
-    def forward(self, operation, request):
+class Handler(http_stub.Handler):
+    def call(self, operation, request):
         headers = {name: self.headers[name] for name in ("Authorization", "Content-Type")} | {"X-Amz-Target": f"AWSGlue.{operation}"}
         try:
             response = urllib.request.urlopen(urllib.request.Request(UPSTREAM, json.dumps(request).encode(), headers))
@@ -22,17 +23,14 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
     def do_POST(self):
         operation = self.headers["X-Amz-Target"].split(".")[1]
-        request = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        request = json.loads(self.read_body())
         is_outdated = False
         if operation == "UpdateTable":
-            _, current = self.forward("GetTable", {"DatabaseName": request["DatabaseName"], "Name": request["TableInput"]["Name"]})
+            _, current = self.call("GetTable", {"DatabaseName": request["DatabaseName"], "Name": request["TableInput"]["Name"]})
             is_outdated = request.get("VersionId") not in (None, current["Table"]["VersionId"])
         conflict = 400, {"__type": "ConcurrentModificationException", "Message": "Update table failed due to concurrent modifications."}
-        status, body = conflict if is_outdated else self.forward(operation, request)
-        self.send_response(status)
-        self.end_headers()
-        self.wfile.write(json.dumps(body).encode())
+        self.respond(*(conflict if is_outdated else self.call(operation, request)))
 
 
 # One request at a time, which makes the comparison and the update atomic.
-http.server.HTTPServer(("127.0.0.1", PORT), Handler).serve_forever()
+http_stub.SerialServer(PORT, Handler).serve_forever()

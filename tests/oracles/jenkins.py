@@ -8,13 +8,13 @@ connection, and an offset past its end returns the entire log. STATE/log holds a
 request, and STATE/built the parameters of each build.
 """
 
-import http.server
-import json
 import pathlib
 import re
 import sys
 import time
 import urllib.parse
+
+import http_stub
 
 PORT, STATE = int(sys.argv[1]), pathlib.Path(sys.argv[2])
 BUILDS: list[dict] = []
@@ -52,55 +52,31 @@ def build_json(build: dict) -> dict:
     }
 
 
-class Handler(http.server.BaseHTTPRequestHandler):
-    protocol_version = "HTTP/1.1"
-
-    def log_message(self, *args: object) -> None:
-        pass
-
-    def respond(self, status: int, body: object = "", **headers: object) -> None:
-        text = body if isinstance(body, bytes) else json.dumps(body).encode()
-        self.send_response(status)
-        for name, value in headers.items():
-            self.send_header(name.replace("_", "-"), str(value))
-        self.send_header("content-length", str(len(text)))
-        self.end_headers()
-        self.wfile.write(text)
-
+class Handler(http_stub.Handler):
     def respond_with_log(self, build: dict, start: int) -> None:
         progress = min(1.0, age(build) / LOG_SECONDS)
         # The log may be cut inside a line or a UTF-8 character. Lines end with CRLF, as Jenkins sends them to browsers.
         size = int(len(LOG) * progress)
         text = (LOG[start:size] if start <= size else LOG[:size]).replace(b"\n", b"\r\n")
-        more_data_header = {} if build["end"] in ("ABORTED", "CANCELLED") or progress == 1.0 else {"x_more_data": "true"}
+        more_data_header = {} if build["end"] in ("ABORTED", "CANCELLED") or progress == 1.0 else {"x-more-data": "true"}
         # Each offset of a log fails at most twice, however many clients request it.
         attempt = LOG_ATTEMPTS[build["number"], start] = LOG_ATTEMPTS.get((build["number"], start), -1) + 1
         fault = (start + attempt) % 3 + 1 if attempt < start % 3 else 0
         if fault == 1:
             return self.respond(503, "Please wait while Jenkins is getting ready to work")
         if fault == 2:
-            self.close_connection = True
-            return None
-        if fault == 3 and len(text) > 2:
-            # Truncate the body; only Content-Length reveals it.
-            self.send_response(200)
-            for name, value in {"x-text-size": size, "content-length": len(text), **({"x-more-data": "true"} if more_data_header else {})}.items():
-                self.send_header(name, str(value))
-            self.end_headers()
-            self.wfile.write(text[: len(text) // 2 + 1])
-            self.close_connection = True
-            return None
-        return self.respond(200, text, x_text_size=size, **more_data_header)
+            return self.hang_up()
+        return self.respond(200, text, {"x-text-size": size, **more_data_header}, is_truncated=fault == 3 and len(text) > 2)
 
     def handle_request(self) -> None:
-        body = self.rfile.read(int(self.headers.get("content-length") or 0)).decode()
+        body = self.read_body().decode()
         url = urllib.parse.urlsplit(self.path)
         with (STATE / "asked").open("a") as request_log:
             print(self.command, self.path, body, file=request_log)
         if self.headers.get("authorization") is None:
             return self.respond(401, "who are you?")
         if url.path == "/crumbIssuer/api/json":
-            return self.respond(200, {"crumb": "c1", "crumbRequestField": "Jenkins-Crumb"}, set_cookie="JSESSIONID=s1;Path=/;HttpOnly")
+            return self.respond(200, {"crumb": "c1", "crumbRequestField": "Jenkins-Crumb"}, {"set-cookie": "JSESSIONID=s1;Path=/;HttpOnly"})
         if self.command == "POST" and (self.headers.get("jenkins-crumb"), self.headers.get("cookie")) != ("c1", "JSESSIONID=s1"):
             return self.respond(403, "No valid crumb was included in the request")
         waiting = [build for build in BUILDS if age(build) < 0 and not build_result(build)]
@@ -114,7 +90,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if url.path == "/queue/cancelItem":
             number = int(urllib.parse.parse_qs(url.query)["id"][0])
             next(build for build in BUILDS if build["queue"] == number)["end"] = "CANCELLED"
-            return self.respond(302, "", location="/queue/")
+            return self.respond(302, "", {"location": "/queue/"})
         if match := re.fullmatch(r"/queue/item/(\d+)/api/json", url.path):
             build = next((build for build in BUILDS if build["queue"] == int(match[1])), None)
             if build is None or age(build) > 2:
@@ -126,7 +102,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if url.path == "/job/shop/job/blocked/api/json":
             return self.respond(200, {"_class": "WorkflowJob", "buildable": True, "property": []})
         if url.path in ("/job/shop/build", "/job/shop/job/blocked/build"):
-            return self.respond(302, "", location=".")
+            return self.respond(302, "", {"location": "."})
         if url.path == "/job/shop/job/typed/api/json":
             definitions = [
                 {"name": "STAGE", "type": "ChoiceParameterDefinition", "choices": ["test", "prod"]},
@@ -149,9 +125,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
             BUILDS.append(build | {"end": "SUCCESS" if end == "LOST" else end})
             if end == "LOST":
                 # The build is queued, but the response is lost.
-                self.close_connection = True
-                return None
-            return self.respond(201, "", location=f"http://ci.example/queue/item/{BUILDS[-1]['queue']}/")
+                return self.hang_up()
+            return self.respond(201, "", {"location": f"http://ci.example/queue/item/{BUILDS[-1]['queue']}/"})
         if number is None:
             parameters = [{"parameterDefinitions": [{"name": "RUN"}, {"name": "END"}]}]
             return self.respond(200, {"buildable": True, "property": [{}, *parameters], "builds": [build_json(build) for build in reversed(started)]})
@@ -160,12 +135,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
             return self.respond(404, "no such build")
         if action == "stop":
             build["end"] = "ABORTED"
-            return self.respond(302, "", location="..")
+            return self.respond(302, "", {"location": ".."})
         if action == "logText/progressiveText":
             return self.respond_with_log(build, int(urllib.parse.parse_qs(url.query)["start"][0]))
         return self.respond(200, build_json(build))
 
-    do_GET = do_POST = handle_request
 
-
-http.server.ThreadingHTTPServer(("127.0.0.1", PORT), Handler).serve_forever()
+http_stub.Server(PORT, Handler).serve_forever()

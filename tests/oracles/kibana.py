@@ -22,13 +22,15 @@ import base64
 import datetime
 import email.parser
 import email.policy
-import http.server
+import http
 import json
 import os
 import re
 import sys
 import urllib.parse
 import uuid
+
+import http_stub
 
 PORT, KIND = int(sys.argv[1]), sys.argv[2]
 FAULTS = dict(arg.split("=", 1) for arg in sys.argv[3:])
@@ -114,29 +116,18 @@ def find_by_origin(objects: dict, kind: str, origin: str, imported: set) -> str 
     return next(matching_ids, None) if KIND == "kibana" else None
 
 
-class Handler(http.server.BaseHTTPRequestHandler):
-    protocol_version = "HTTP/1.1"
-    disable_nagle_algorithm = True
-
-    def log_message(self, format: str, *args: object) -> None:
-        pass
-
-    def respond(self, status: int, body: bytes, kind: str = "application/json; charset=utf-8") -> None:
-        self.send_response(status)
-        self.send_header("content-type", kind)
-        self.send_header("content-length", str(len(body)))
-        self.end_headers()
-        self.wfile.write(body)
+class Handler(http_stub.Handler):
+    content_type = "application/json; charset=utf-8"
 
     def respond_error(self, status: int, message: str, extra: dict | None = None) -> None:
         error = http.HTTPStatus(status).phrase
         self.respond(status, json.dumps({"statusCode": status, "error": error, "message": message} | (extra or {})).encode())
 
-    def do_GET(self) -> None:
-        body = self.rfile.read(int(self.headers["content-length"] or 0))
+    def handle_request(self) -> None:
+        body = self.read_body()
         if int(FAULTS.get("migrating", 0)) > 0:
             FAULTS["migrating"] = str(int(FAULTS["migrating"]) - 1)
-            self.respond(503, f"{NAME} server is not ready yet".encode(), "text/plain; charset=utf-8")
+            self.respond(503, f"{NAME} server is not ready yet".encode(), {"content-type": "text/plain; charset=utf-8"})
             return
         if self.command != "GET" and not self.headers[XSRF]:
             self.respond_error(400, f"Request must contain a {XSRF} header.")
@@ -162,8 +153,6 @@ class Handler(http.server.BaseHTTPRequestHandler):
                 self.update_or_delete(objects, tuple(urllib.parse.unquote(part) for part in path.split("/")[1:]), body)
             case _:
                 self.respond_error(404, "Not Found")
-
-    do_POST = do_PUT = do_DELETE = do_GET
 
     def update_or_delete(self, objects: dict, key: tuple, body: bytes) -> None:
         if key not in objects:
@@ -208,7 +197,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         lines = [objects[key] for key in keys]
         if not request.get("excludeExportDetails"):
             lines.append({"exportedCount": len(keys), "missingRefCount": len(missing_references), "missingReferences": missing_references})
-        self.respond(200, "\n".join(json.dumps(line, sort_keys=True) for line in lines).encode(), "application/ndjson")
+        self.respond(200, "\n".join(json.dumps(line, sort_keys=True) for line in lines).encode(), {"content-type": "application/ndjson"})
 
     def import_objects(self, objects: dict, overwrite: bool, body: bytes) -> None:
         kind = self.headers["content-type"] or ""
@@ -273,13 +262,4 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.respond(200, json.dumps(response).encode())
 
 
-class Server(http.server.ThreadingHTTPServer):
-    daemon_threads = True
-
-    def handle_error(self, request: object, client_address: object) -> None:
-        # A client may be killed at any time.
-        if not isinstance(sys.exc_info()[1], ConnectionError):
-            super().handle_error(request, client_address)
-
-
-Server(("127.0.0.1", PORT), Handler).serve_forever()
+http_stub.Server(PORT, Handler).serve_forever()

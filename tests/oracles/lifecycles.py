@@ -13,13 +13,14 @@ A proxy for the server at URL that implements ILM and ISM as documented, except 
 import copy
 import fnmatch
 import http.client
-import http.server
 import json
 import ssl
 import sys
 import threading
 import time
 import urllib.parse
+
+import http_stub
 
 PORT, URL = int(sys.argv[1]), urllib.parse.urlsplit(sys.argv[2])
 TLS_CONTEXT = ssl.create_default_context(cafile=sys.argv[3]) if len(sys.argv) > 3 else None
@@ -61,22 +62,10 @@ def error(status: int, kind: str, reason: str) -> tuple[int, dict]:
     return status, {"error": {"type": kind, "reason": reason}, "status": status}
 
 
-class Handler(http.server.BaseHTTPRequestHandler):
-    protocol_version = "HTTP/1.1"
-    disable_nagle_algorithm = True
+class Handler(http_stub.Handler):
     upstream: http.client.HTTPConnection | None = None
 
-    def log_message(self, format: str, *args: object) -> None:
-        pass
-
-    def respond(self, status: int, body: bytes) -> None:
-        self.send_response(status)
-        self.send_header("content-type", "application/json")
-        self.send_header("content-length", str(len(body)))
-        self.end_headers()
-        self.wfile.write(body)
-
-    def forward(self, method: str, path: str, body: bytes = b"") -> tuple[int, bytes]:
+    def request_upstream(self, method: str, path: str, body: bytes = b"") -> tuple[int, bytes]:
         if self.upstream is None:
             connection_class = http.client.HTTPSConnection if TLS_CONTEXT else http.client.HTTPConnection
             self.upstream = connection_class(URL.hostname or "", URL.port, timeout=60, **({"context": TLS_CONTEXT} if TLS_CONTEXT else {}))
@@ -86,7 +75,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         return response.status, response.read()
 
     def get(self, path: str) -> dict:
-        return json.loads(self.forward("GET", path)[1])
+        return json.loads(self.request_upstream("GET", path)[1])
 
     def templates(self) -> list[tuple[str, dict]]:
         return [(entry["name"], entry["index_template"]) for entry in self.get(TEMPLATE + "*").get("index_templates", [])]
@@ -147,7 +136,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def template(self, name: str, body: bytes) -> tuple[int, dict]:
         sent = json.loads(body or "{}")
         lifecycle = sent.get("template", {}).get("settings", {}).get("index", {}).pop("lifecycle", {})
-        status, text = self.forward(self.command, self.path, body and json.dumps(sent).encode())
+        status, text = self.request_upstream(self.command, self.path, body and json.dumps(sent).encode())
         response = json.loads(text)
         if status == 200 and self.command != "GET":
             TEMPLATE_LIFECYCLES[name] = lifecycle
@@ -162,7 +151,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
             for state in (state for state in INDEXES.values() if state["data_stream"] == name):
                 state["ilm"] = {"name": policy}
             return 200, {"acknowledged": True}
-        status, text = self.forward(self.command, self.path, body)
+        status, text = self.request_upstream(self.command, self.path, body)
         response = json.loads(text)
         for index in response.keys() & INDEXES.keys():
             if INDEXES[index]["ilm"]:
@@ -201,26 +190,15 @@ class Handler(http.server.BaseHTTPRequestHandler):
                 return self.settings(name, body)
         return None
 
-    def do_GET(self) -> None:
-        body = self.rfile.read(int(self.headers["content-length"] or 0))
+    def handle_request(self) -> None:
+        body = self.read_body()
         url = urllib.parse.urlsplit(self.path)
         with LOCK:
             routed = copy.deepcopy(self.route(urllib.parse.unquote(url.path), urllib.parse.parse_qs(url.query), body))
         if routed:
             self.respond(routed[0], json.dumps(routed[1]).encode())
         else:
-            self.respond(*self.forward(self.command, self.path, body))
-
-    do_PUT = do_DELETE = do_POST = do_GET
+            self.respond(*self.request_upstream(self.command, self.path, body))
 
 
-class Server(http.server.ThreadingHTTPServer):
-    daemon_threads = True
-
-    def handle_error(self, request: object, client_address: object) -> None:
-        # A client may disconnect after its last response.
-        if not isinstance(sys.exc_info()[1], ConnectionError):
-            super().handle_error(request, client_address)
-
-
-Server(("127.0.0.1", PORT), Handler).serve_forever()
+http_stub.Server(PORT, Handler).serve_forever()

@@ -9,7 +9,6 @@ Issues signed JWTs at /token to the client `shop`, over TLS with DIR/server.pem,
 """
 
 import base64
-import http.server
 import json
 import pathlib
 import secrets
@@ -18,6 +17,8 @@ import subprocess
 import sys
 import time
 import urllib.parse
+
+import http_stub
 
 PORT, DIR = int(sys.argv[1]), pathlib.Path(sys.argv[2])
 ISSUER, KEY = f"https://127.0.0.1:{PORT}", DIR / "signing.key"
@@ -37,17 +38,14 @@ def jwt(claims):
     return f"{text}.{encode(openssl('dgst', '-sha256', '-sign', KEY, data=text.encode()))}"
 
 
-class Handler(http.server.BaseHTTPRequestHandler):
-    def log_message(self, format, *args):
-        pass
-
+class Handler(http_stub.Handler):
     def do_GET(self):
         if self.path == "/keys":
             return self.respond(200, json.loads((DIR / "jwks.json").read_text()))
         return self.respond(200, {"issuer": ISSUER, "jwks_uri": f"{ISSUER}/keys", "token_endpoint": f"{ISSUER}/token"})
 
     def do_POST(self):
-        form = dict(urllib.parse.parse_qsl(self.rfile.read(int(self.headers["content-length"])).decode()))
+        form = dict(urllib.parse.parse_qsl(self.read_body().decode()))
         if (DIR / "status").exists():
             return self.respond(int((DIR / "status").read_text()), {"error": "unavailable"})
         if form.get("grant_type") == "refresh_token":
@@ -76,20 +74,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
             log.write("openid\n")
         return self.respond(200, {"access_token": "unused", "token_type": "Bearer", "id_token": token, "refresh_token": refresh_token})
 
-    def respond(self, status, body):
-        body = json.dumps(body).encode()
-        self.send_response(status)
-        self.send_header("content-type", "application/json")
-        self.send_header("content-length", str(len(body)))
-        self.end_headers()
-        self.wfile.write(body)
-
 
 openssl("genrsa", "-out", KEY, "2048")
 modulus = encode(bytes.fromhex(openssl("rsa", "-in", KEY, "-noout", "-modulus").decode().split("=")[1]))
 (DIR / "jwks.json").write_text(json.dumps({"keys": [{"kty": "RSA", "kid": "1", "alg": "RS256", "use": "sig", "n": modulus, "e": "AQAB"}]}))
 context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
 context.load_cert_chain(DIR / "server.pem")
-server = http.server.ThreadingHTTPServer(("127.0.0.1", PORT), Handler)
-server.socket = context.wrap_socket(server.socket, server_side=True)
-server.serve_forever()
+http_stub.Server(PORT, Handler, context).serve_forever()

@@ -13,13 +13,10 @@ DIR/mode says what goes wrong, DIR/log has what was asked:
     throttled  every third request is one too many
     slow       a batch takes a second longer
 """
-import http.server
 import itertools
 import json
 import os
 import re
-import socket
-import socketserver
 import subprocess
 import sys
 import threading
@@ -29,6 +26,7 @@ import urllib.request
 import uuid
 
 import duckdb
+import http_stub
 
 PORT, S3, DIR = int(sys.argv[1]), sys.argv[2], sys.argv[3]
 COUNT = itertools.count(1)
@@ -212,43 +210,27 @@ OPERATIONS = {
 }
 
 
-class Handler(http.server.BaseHTTPRequestHandler):
-    protocol_version = "HTTP/1.1"
+class Handler(http_stub.Handler):
+    content_type = "application/x-amz-json-1.1"
     asked = itertools.count(1)
 
-    def log_message(self, form, *words):
-        pass
-
     def do_GET(self):
-        self.give(200, {})
+        self.respond(200, {})
 
     def do_POST(self):
-        body = json.loads(self.rfile.read(int(self.headers["content-length"])))
+        body = json.loads(self.read_body())
         service, operation = self.headers["x-amz-target"].split(".")
         if service != "RedshiftData" or "/redshift-data/aws4_request" not in self.headers["authorization"]:
-            return self.give(400, {"__type": "AccessDeniedException", "message": "not signed for this service"})
+            return self.respond(400, {"__type": "AccessDeniedException", "message": "not signed for this service"})
         if take("throttled") and next(self.asked) % 3 == 0:
-            return self.give(400, {"__type": "ThrottlingException", "message": "Rate exceeded"})
+            return self.respond(400, {"__type": "ThrottlingException", "message": "Rate exceeded"})
         try:
             answer = OPERATIONS[operation](body)
         except Refused as error:
-            return self.give(400, {"__type": "ValidationException", "message": str(error)})
+            return self.respond(400, {"__type": "ValidationException", "message": str(error)})
         if operation == "BatchExecuteStatement" and take("lost"):
-            self.close_connection = True
-            return self.connection.shutdown(socket.SHUT_RDWR)
-        self.give(200, answer)
-
-    def give(self, status, answer):
-        content = json.dumps(answer).encode()
-        self.send_response(status)
-        self.send_header("content-type", "application/x-amz-json-1.1")
-        self.send_header("content-length", str(len(content)))
-        self.end_headers()
-        self.wfile.write(content)
+            return self.hang_up()
+        self.respond(200, answer)
 
 
-class Server(socketserver.ThreadingMixIn, http.server.HTTPServer):
-    daemon_threads = True
-
-
-Server(("127.0.0.1", PORT), Handler).serve_forever()
+http_stub.Server(PORT, Handler).serve_forever()

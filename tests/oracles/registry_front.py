@@ -4,17 +4,17 @@ It accepts the user `app` with the password `sesame`, and the bearer token `t0ke
 number above zero, it counts that down and responds with 503. Each request is a line in the file `requests`.
 """
 import base64
-import http.client
-import http.server
 import pathlib
 import sys
+
+import http_stub
 
 LOGINS = ["Basic " + base64.b64encode(b"app:sesame").decode(), "Bearer t0ken"]
 
 
-class Handler(http.server.BaseHTTPRequestHandler):
-    def do_GET(self):
-        body = self.rfile.read(int(self.headers.get("content-length", 0)))
+class Handler(http_stub.Handler):
+    def handle_request(self):
+        body = self.read_body()
         with open("requests", "a") as log:
             print(self.command, self.path, file=log)
         failures = pathlib.Path("failures")
@@ -23,18 +23,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
             return self.respond(503, b"")
         if self.headers.get("authorization") not in LOGINS:
             return self.respond(401, b'{"error_code":401,"message":"Unauthorized"}')
-        connection = http.client.HTTPConnection("127.0.0.1", int(sys.argv[2]))
-        connection.request(self.command, self.path, body, {name: value for name, value in self.headers.items() if name.lower() != "authorization"})
-        response = connection.getresponse()
-        return self.respond(response.status, response.read())
-
-    do_POST = do_GET
-
-    def respond(self, status, body):
-        self.send_response(status)
-        self.send_header("content-length", str(len(body)))
-        self.end_headers()
-        self.wfile.write(body)
+        headers = {name: value for name, value in self.headers.items() if name.lower() != "authorization"}
+        return self.respond(*self.forward(f"http://127.0.0.1:{sys.argv[2]}", body, headers)[:2])
 
 
-http.server.HTTPServer(("127.0.0.1", int(sys.argv[1])), Handler).serve_forever()
+http_stub.SerialServer(sys.argv[1], Handler).serve_forever()

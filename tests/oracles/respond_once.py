@@ -1,22 +1,21 @@
 """HTTP server that responds to the first request for each path and hangs on later ones: respond_once.py PORT BODY"""
 
-import http.server
 import sys
 import threading
+
+import http_stub
 
 PORT, BODY = sys.argv[1:]
 SERVED_PATHS: set[str] = set()
 
 
-class Handler(http.server.BaseHTTPRequestHandler):
+class Handler(http_stub.Handler):
     def do_POST(self) -> None:
-        self.rfile.read(int(self.headers.get("content-length") or 0))
+        self.read_body()
         if self.path in SERVED_PATHS:
             threading.Event().wait()
         SERVED_PATHS.add(self.path)
-        self.send_response(200)
-        self.end_headers()
-        self.wfile.write(BODY.encode())
+        self.respond(200, BODY.encode())
 
 
-http.server.ThreadingHTTPServer(("127.0.0.1", int(PORT)), Handler).serve_forever()
+http_stub.Server(PORT, Handler).serve_forever()

@@ -6,14 +6,12 @@
     busy, forbidden, unauthorized, throttled, crowded, denied, hanging, broken
                that, each time
 """
-import http.client
-import http.server
 import itertools
 import json
-import socket
-import socketserver
 import sys
 import time
+
+import http_stub
 
 PORT, UPSTREAM, MODE = int(sys.argv[1]), sys.argv[2], sys.argv[3]
 COUNT = itertools.count(1)
@@ -36,16 +34,14 @@ DYNAMODB = {
 }
 
 
-class Handler(http.server.BaseHTTPRequestHandler):
-    protocol_version = "HTTP/1.1"
+class Handler(http_stub.Handler):
+    is_logged = True
+    content_type = ""
 
-    def log_message(self, form, *words):
-        print(form % words, flush=True)
-
-    def answer(self):
-        body = self.rfile.read(int(self.headers.get("content-length") or 0))
+    def handle_request(self):
+        body = self.read_body()
         if self.path == "/-/up":
-            return self.give(200, {}, b"")
+            return self.respond(200)
         number = next(COUNT)
         mode = MIXES[MODE].get(number % (40 if MODE == "mixed" else 100)) if MODE in MIXES else MODE
         if mode:
@@ -53,48 +49,23 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if mode in REFUSALS:
             status, code, message = REFUSALS[mode]
             text = f"<Error><Code>{code}</Code><Message>{message}</Message></Error>"
-            return self.give(status, {"content-type": "application/xml"}, text.encode())
+            return self.respond(status, text.encode(), {"content-type": "application/xml"})
         if mode in DYNAMODB:
             status, code, message = DYNAMODB[mode]
             text = json.dumps({"__type": f"com.amazonaws.dynamodb.v20120810#{code}", "message": message})
-            return self.give(status, {"content-type": "application/x-amz-json-1.0"}, text.encode())
+            return self.respond(status, text.encode(), {"content-type": "application/x-amz-json-1.0"})
         if mode == "hanging":
             time.sleep(60)
         if mode == "broken":
             return self.hang_up()
-        upstream = http.client.HTTPConnection(UPSTREAM)
-        upstream.request(self.command, self.path, body, dict(self.headers))
-        answer = upstream.getresponse()
-        content = answer.read()
+        status, content, headers = self.forward(f"http://{UPSTREAM}", body, dict(self.headers))
         if mode == "lost":
             return self.hang_up()
         if mode == "slow":
             time.sleep(3)
         keep = ("etag", "content-type", "content-range", "content-length" if self.command == "HEAD" else "etag")
-        headers = {name: value for name, value in answer.getheaders() if name.lower() in keep}
-        self.give(answer.status, headers, content, cut=mode == "cut")
-
-    def give(self, status, headers, content, cut=False):
-        self.send_response(status)
-        for name, value in headers.items():
-            self.send_header(name, value)
-        if self.command != "HEAD":
-            self.send_header("content-length", str(len(content)))
-        self.end_headers()
-        self.wfile.write(content[: len(content) // 2] if cut else content)
-        if cut:
-            self.hang_up()
-
-    def hang_up(self):
-        self.close_connection = True
-        self.wfile.flush()
-        self.connection.shutdown(socket.SHUT_RDWR)
-
-    do_GET = do_PUT = do_POST = do_DELETE = do_HEAD = answer
+        headers = {name: value for name, value in headers.items() if name in keep}
+        self.respond(status, content, headers, is_truncated=mode == "cut")
 
 
-class Server(socketserver.ThreadingMixIn, http.server.HTTPServer):
-    daemon_threads = True
-
-
-Server(("127.0.0.1", PORT), Handler).serve_forever()
+http_stub.Server(PORT, Handler).serve_forever()

@@ -7,10 +7,11 @@ PUT /health and POST /events change what it says.
 """
 
 import base64
-import http.server
 import json
 import sys
 import urllib.parse
+
+import http_stub
 
 PORT, USER, PASSWORD, *FAULTS = sys.argv[1:]
 LOGIN = "Basic " + base64.b64encode(f"{USER}:{PASSWORD}".encode()).decode()
@@ -19,51 +20,36 @@ EVENTS: list[dict] = []
 OBJECTS: dict[str, dict] = {}
 
 
-class Handler(http.server.BaseHTTPRequestHandler):
-    protocol_version = "HTTP/1.1"
+class Handler(http_stub.Handler):
+    is_logged = True
 
-    def log_message(self, form: str, *words: object) -> None:
-        print(form % words, flush=True)
-
-    def give(self, status: int, body: object = None, cut: int = 0) -> None:
-        text = json.dumps(body).encode()
-        self.send_response(status)
-        if status == 429:
-            self.send_header("retry-after", "0")
-        self.send_header("content-length", str(len(text) + cut))
-        self.end_headers()
-        self.wfile.write(text)
-        self.close_connection = bool(cut)
-
-    def answer(self) -> None:
-        content = self.rfile.read(int(self.headers.get("content-length") or 0))
+    def handle_request(self) -> None:
+        content = self.read_body()
         url = urllib.parse.urlsplit(self.path)
         name = urllib.parse.unquote(url.path.removeprefix("/objects/"))
         if FAULTS:
             fault = FAULTS.pop(0)
-            return self.give(200, "half", cut=100) if fault == "cut" else self.give(int(fault), "no")
+            return self.respond_short("half") if fault == "cut" else self.respond(int(fault), "no", {"retry-after": "0"} if fault == "429" else {})
         if self.headers.get("authorization") != LOGIN:
-            return self.give(401, "who are you?")
+            return self.respond(401, "who are you?")
         match self.command, url.path:
             case "GET", "/health":
-                return self.give(200, HEALTH)
+                return self.respond(200, HEALTH)
             case "PUT", "/health":
                 HEALTH.update(json.loads(content))
-                return self.give(200)
+                return self.respond(200, None)
             case "GET", "/events":
                 after = int(urllib.parse.parse_qs(url.query)["after"][0])
-                return self.give(200, EVENTS[after:])
+                return self.respond(200, EVENTS[after:])
             case "POST", "/events":
                 EVENTS.append({"id": len(EVENTS) + 1, **json.loads(content)})
-                return self.give(201)
+                return self.respond(201, None)
             case "PUT", _:
                 OBJECTS[name] = {**json.loads(content), "uid": name}
-                return self.give(200)
+                return self.respond(200, None)
         if name not in OBJECTS:
-            return self.give(404, "not found")
-        return self.give(200, OBJECTS.pop(name) if self.command == "DELETE" else OBJECTS[name])
-
-    do_GET = do_PUT = do_POST = do_DELETE = answer
+            return self.respond(404, "not found")
+        return self.respond(200, OBJECTS.pop(name) if self.command == "DELETE" else OBJECTS[name])
 
 
-http.server.ThreadingHTTPServer(("127.0.0.1", int(PORT)), Handler).serve_forever()
+http_stub.Server(PORT, Handler).serve_forever()

@@ -5,11 +5,12 @@ startup, and the second a truncated response. A task's ID names its outcome, whi
 as in progress. The project's latest analysis passes the quality gate.
 """
 
-import http.server
 import json
 import pathlib
 import sys
 import urllib.parse
+
+import http_stub
 
 PORT, TOKEN = sys.argv[1:]
 RECORDED = pathlib.Path(__file__).parent.parent / "fixtures/sonarqube"
@@ -17,31 +18,19 @@ FAULTS = ["503", "cut"]
 POLL_COUNTS: dict[str, int] = {}
 
 
-class Handler(http.server.BaseHTTPRequestHandler):
-    protocol_version = "HTTP/1.1"
-
-    def log_message(self, format: str, *args: object) -> None:
-        print(format % args, flush=True)
-
-    def respond(self, status: int, body: object = None, missing_bytes: int = 0) -> None:
-        text = b"" if body is None else json.dumps(body).encode()
-        self.send_response(status)
-        self.send_header("content-type", "application/json")
-        self.send_header("content-length", str(len(text) + missing_bytes))
-        self.end_headers()
-        self.wfile.write(text)
-        self.close_connection = bool(missing_bytes)
+class Handler(http_stub.Handler):
+    is_logged = True
 
     def replay(self, name: str, **task: str) -> None:
         """Sends the recorded response `name`, overriding these fields of its task."""
         recorded = json.loads((RECORDED / f"{name}.json").read_text())
         if task:
             recorded["body"]["task"].update(task)
-        self.respond(recorded["status"], recorded["body"])
+        self.respond(recorded["status"], b"" if recorded["body"] is None else recorded["body"])
 
     def do_GET(self) -> None:
         if FAULTS:
-            return self.respond(503) if FAULTS.pop(0) == "503" else self.respond(200, {"task": {}}, missing_bytes=100)
+            return self.respond(503) if FAULTS.pop(0) == "503" else self.respond_short({"task": {}})
         if self.headers.get("authorization") != f"Bearer {TOKEN}":
             return self.replay("no-token")
         url = urllib.parse.urlsplit(self.path)
@@ -66,4 +55,4 @@ class Handler(http.server.BaseHTTPRequestHandler):
         return self.replay("ended", id=name, analysisId=name)
 
 
-http.server.ThreadingHTTPServer(("127.0.0.1", int(PORT)), Handler).serve_forever()
+http_stub.Server(PORT, Handler).serve_forever()

@@ -41,20 +41,17 @@ tls_front() {
 
 counting_server() {
   PLAIN_PORT=$(free_port)
-  python3 - "$PLAIN_PORT" 2>requests <<'END' &
-import http.server, sys
+  PYTHONPATH=$ROOT/tests/oracles python3 -B - "$PLAIN_PORT" >requests <<'END' &
+import http_stub, sys
 
-class Handler(http.server.BaseHTTPRequestHandler):
-    def do_GET(self):
-        self.rfile.read(int(self.headers.get("content-length", 0)))
-        self.send_response(200 if self.path.startswith("/_ok") else 401)
-        self.send_header("content-type", "application/json")
-        self.send_header("content-length", "11")
-        self.end_headers()
-        self.wfile.write(b'{"count":1}')
-    do_POST = do_GET
+class Handler(http_stub.Handler):
+    protocol_version, is_logged = "HTTP/1.0", True
 
-http.server.ThreadingHTTPServer(("", int(sys.argv[1])), Handler).serve_forever()
+    def handle_request(self):
+        self.read_body()
+        self.respond(200 if self.path.startswith("/_ok") else 401, b'{"count":1}')
+
+http_stub.Server(sys.argv[1], Handler, address="").serve_forever()
 END
   FRONT_PIDS+=($!)
   within 20 is_listening "$PLAIN_PORT"

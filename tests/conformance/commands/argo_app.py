@@ -1,12 +1,12 @@
 """Needs an API server with Argo CD's Application CRD and the namespace argocd; $KUBE_PROXY is its `kubectl proxy`."""
 
 import copy
-import http.server
 import json
 import os
-import threading
 import urllib.error
 import urllib.request
+
+from oracles import http_stub
 
 from conformance import ChangeCommand, flatten
 
@@ -32,22 +32,14 @@ def call(method, path, body=None):
     return json.loads(text)
 
 
-class OtherCluster(http.server.BaseHTTPRequestHandler):
+class OtherCluster(http_stub.Handler):
     """The same API server under another cluster ID."""
 
-    def forward(self):
-        status, body = send(self.command, self.path, self.rfile.read(int(self.headers["content-length"] or 0)) or None)
+    def handle_request(self):
+        status, body = send(self.command, self.path, self.read_body() or None)
         if self.path.endswith("/kube-system"):
             body = json.dumps({"metadata": {"name": "kube-system", "uid": "00000000-0000-4000-8000-000000000002"}}).encode()
-        self.send_response(status)
-        self.send_header("content-length", str(len(body)))
-        self.end_headers()
-        self.wfile.write(body)
-
-    do_GET = do_POST = do_PATCH = do_DELETE = forward
-
-    def log_message(self, *_):
-        pass
+        self.respond(status, body)
 
 
 def some(rng, optional):
@@ -77,8 +69,7 @@ def application(rng, name):
 class ArgoApp(ChangeCommand):
     def __init__(self, command, work):
         super().__init__(command, work)
-        self.other = http.server.ThreadingHTTPServer(("127.0.0.1", 0), OtherCluster)
-        threading.Thread(target=self.other.serve_forever, daemon=True).start()
+        self.other = http_stub.Server(0, OtherCluster).start()
 
     def close(self):
         self.other.shutdown()

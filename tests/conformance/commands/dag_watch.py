@@ -1,34 +1,24 @@
 import json
-import threading
-from http.server import BaseHTTPRequestHandler, HTTPServer
+
+from oracles import http_stub
 
 from conformance import ScheduledCommand, require, run
 
 
-class _Handler(BaseHTTPRequestHandler):
+class _Handler(http_stub.Handler):
     """The part of Airflow's API that starts runs, each of which succeeds at once."""
 
-    def log_message(self, *_):
-        pass
-
-    def reply(self, status, body):
-        content = json.dumps(body).encode()
-        self.send_response(status)
-        self.send_header("content-length", str(len(content)))
-        self.end_headers()
-        self.wfile.write(content)
-
     def do_POST(self):
-        request = json.loads(self.rfile.read(int(self.headers["content-length"])))
+        request = json.loads(self.read_body())
         if self.server.is_down or request["dag_run_id"] in self.server.runs:
-            return self.reply(503 if self.server.is_down else 409, {})
+            return self.respond(503 if self.server.is_down else 409, {})
         self.server.runs[request["dag_run_id"]] = request["conf"]
-        return self.reply(200, {})
+        return self.respond(200, {})
 
     def do_GET(self):
         if "/taskInstances" in self.path:
-            return self.reply(200, {"task_instances": [], "total_entries": 0})
-        return self.reply(200 if self.path.rsplit("/", 1)[-1] in self.server.runs else 404, {"state": "success"})
+            return self.respond(200, {"task_instances": [], "total_entries": 0})
+        return self.respond(200 if self.path.rsplit("/", 1)[-1] in self.server.runs else 404, {"state": "success"})
 
 
 class DagWatch(ScheduledCommand):
@@ -40,9 +30,7 @@ class DagWatch(ScheduledCommand):
 
     def __init__(self, command, work):
         super().__init__(command, work)
-        self.servers = [HTTPServer(("127.0.0.1", 0), _Handler) for _ in range(2)]
-        for server in self.servers:
-            threading.Thread(target=server.serve_forever, daemon=True).start()
+        self.servers = [http_stub.SerialServer(0, _Handler).start() for _ in range(2)]
 
     def close(self):
         for server in self.servers:

@@ -1,9 +1,8 @@
 """Reads a controller of its own, whose log grows, is cleared, and fails in parts."""
 
-import http.server
 import itertools
-import json
-import threading
+
+from oracles import http_stub
 
 from conformance import require
 
@@ -17,10 +16,7 @@ def link(path):
     return {"@odata.id": path}
 
 
-class Controller(http.server.BaseHTTPRequestHandler):
-    def log_message(self, *_):
-        pass
-
+class Controller(http_stub.Handler):
     def do_GET(self):
         entries = {f"{LOG}/Entries/{entry['Id']}": entry for entry in self.server.entries}
         tree = entries | {
@@ -33,11 +29,7 @@ class Controller(http.server.BaseHTTPRequestHandler):
         }
         path = self.path.rstrip("/")
         status = self.server.faults.get(path, 200 if path in tree else 404)
-        body = json.dumps(tree[path] | link(path) if status == 200 else {}).encode()
-        self.send_response(status)
-        self.send_header("Content-Length", str(len(body)))
-        self.end_headers()
-        self.wfile.write(body)
+        self.respond(status, tree[path] | link(path) if status == 200 else {})
 
 
 class RedfishMetrics(_HardwareLog):
@@ -48,8 +40,7 @@ class RedfishMetrics(_HardwareLog):
         super().__init__(command, work)
         self.numbers = itertools.count()
         self.env["PASSWORD"] = "secret"
-        self.server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Controller)
-        threading.Thread(target=self.server.serve_forever, daemon=True).start()
+        self.server = http_stub.Server(0, Controller).start()
 
     def close(self):
         self.server.shutdown()

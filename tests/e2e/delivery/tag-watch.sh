@@ -119,17 +119,13 @@ proved "a new tag or digest is reported once"
 
 # A registry that sends Retry-After: 3600 gets one request, however many of its images are watched.
 port=$(free_port)
-python3 - "$port" >asked <<'END' &
-import http.server, sys
-class Busy(http.server.BaseHTTPRequestHandler):
+PYTHONPATH=$ROOT/tests/oracles python3 -B - "$port" >asked <<'END' &
+import http_stub, sys
+class Busy(http_stub.Handler):
     def do_GET(self):
         print(self.path, flush=True)
-        self.send_response(200 if self.path == "/v2/" else 429)
-        self.send_header("retry-after", "3600")
-        self.send_header("content-length", "0")
-        self.end_headers()
-    def log_message(self, *_): pass
-http.server.HTTPServer(("127.0.0.1", int(sys.argv[1])), Busy).serve_forever()
+        self.respond(200 if self.path == "/v2/" else 429, headers={"retry-after": 3600})
+http_stub.Server(sys.argv[1], Busy).serve_forever()
 END
 echo $! >busy.registry-pid
 registry_wait "http://127.0.0.1:$port/v2/"

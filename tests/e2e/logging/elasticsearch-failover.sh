@@ -19,28 +19,20 @@ LOGIN=(--user admin --password env:PASSWORD --ca-file elastic/tls/ca.crt)
 start_dying_node() {
   local port
   port=$(free_port)
-  python3 - "$port" "$ELASTIC" "$1" <<'END' &
-import http.server, itertools, os, ssl, sys, urllib.request
+  PYTHONPATH=$ROOT/tests/oracles python3 -B - "$port" "$ELASTIC" "$1" <<'END' &
+import http_stub, itertools, os, ssl, sys
 
 count = itertools.count(1)
 tls = ssl.create_default_context(cafile="elastic/tls/ca.crt")
 
-class Handler(http.server.BaseHTTPRequestHandler):
-    def log_message(self, *args):
-        pass
-
+class Handler(http_stub.Handler):
     def do_POST(self):
-        body = self.rfile.read(int(self.headers["content-length"]))
-        headers = {name: self.headers[name] for name in ("authorization", "content-type")}
-        text = urllib.request.urlopen(urllib.request.Request(sys.argv[2] + self.path, body, headers), context=tls).read()
+        status, text, _ = self.forward(sys.argv[2], self.read_body(), {name: self.headers[name] for name in ("authorization", "content-type")}, tls)
         if next(count) == int(sys.argv[3]):
             os._exit(0)
-        self.send_response(200)
-        self.send_header("content-length", str(len(text)))
-        self.end_headers()
-        self.wfile.write(text)
+        self.respond(status, text)
 
-http.server.ThreadingHTTPServer(("127.0.0.1", int(sys.argv[1])), Handler).serve_forever()
+http_stub.Server(sys.argv[1], Handler).serve_forever()
 END
   PIDS+=($!)
   within 20 is_listening "$port"

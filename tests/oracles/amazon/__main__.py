@@ -21,17 +21,13 @@ Each region has its own resources. The access key `account-123456789012` belongs
 Requests with the key `observer` do not advance an instance refresh.
 """
 
-import email.utils
-import http.client
-import http.server
 import json
 import os
 import re
-import socketserver
 import sys
 import threading
-import time
 
+import http_stub
 import image_builder
 import model
 import refreshes
@@ -68,17 +64,11 @@ def next_fault(operation):
     return None
 
 
-class Handler(http.server.BaseHTTPRequestHandler):
-    protocol_version = "HTTP/1.1"
-    disable_nagle_algorithm = True
-
-    def log_message(self, format, *args):
-        pass
-
+class Handler(http_stub.Handler):
     def handle_request(self):
-        body = self.rfile.read(int(self.headers.get("content-length") or 0))
+        body = self.read_body()
         if self.path == "/-/up":
-            return self.respond(200, "text/plain", b"")
+            return self.respond(200)
         scope = re.search(r"Credential=[^/]+/\d+/[^/]+/([^/]+)/aws4_request", self.headers.get("authorization") or "")
         # Unsigned requests are STS calls from clients that have no credentials yet.
         service = model.Service.load(scope[1] if scope else "sts")
@@ -98,9 +88,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
             with open(f"{DIR}/log", "a") as file:
                 file.write(json.dumps(record) + "\n")
         if fault == "lost":
-            self.close_connection = True
-            return None
-        return self.respond(*response)
+            return self.hang_up()
+        status, content_type, content = response
+        return self.respond(status, content, {"content-type": content_type})
 
     def dispatch(self, service, call, body, fault):
         """Returns status, content type and body from a local handler, or else from moto."""
@@ -114,28 +104,11 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if handler:
             context = {"stale": fault == "stale", "folder": DIR, "key": key, "region": region, "moto": MOTO}
             return service.success_response(call.operation, handler(call.input, context))
-        upstream = http.client.HTTPConnection(MOTO, timeout=60)
         headers = {name: value for name, value in self.headers.items() if name.lower() != "connection"}
         if key.startswith("account-"):
             headers["x-moto-account-id"] = key.removeprefix("account-")
-        upstream.request(self.command, self.path, body, headers)
-        response = upstream.getresponse()
-        return response.status, response.getheader("content-type") or "text/plain", response.read()
-
-    def respond(self, status, content_type, text):
-        self.send_response_only(status)
-        self.send_header("date", email.utils.formatdate(time.time(), usegmt=True))
-        self.send_header("content-type", content_type)
-        self.send_header("content-length", str(len(text)))
-        self.end_headers()
-        self.wfile.write(text)
-
-    do_GET = do_POST = do_PUT = do_DELETE = do_PATCH = handle_request
+        status, content, headers = self.forward(f"http://{MOTO}", body, headers)
+        return status, headers.get("content-type", "text/plain"), content
 
 
-class Server(socketserver.ThreadingMixIn, http.server.HTTPServer):
-    daemon_threads = True
-    request_queue_size = 64
-
-
-Server(("127.0.0.1", PORT), Handler).serve_forever()
+http_stub.Server(PORT, Handler).serve_forever()

@@ -1,0 +1,1 @@
+../oracles/http_stub.py
