@@ -127,15 +127,7 @@ impl ServerArgs {
 }
 
 impl ConnectionArgs {
-    /// Creates a client for `url` that stops at the deadline of `ctx`.
-    ///
-    /// # Errors
-    /// Fails if a secret or a certificate cannot be read.
-    pub fn client_for(&self, url: &Url, ctx: &RunContext) -> Result<ApiClient> {
-        self.client_for_servers(vec![url.to_string()], ctx)
-    }
-
-    /// Like [`ConnectionArgs::client_for`], for the URLs of equivalent servers to fail over between.
+    /// Creates a client that fails over between equivalent servers, and stops at the deadline of `ctx`.
     ///
     /// # Errors
     /// Fails if a secret or a certificate cannot be read.

@@ -65,8 +65,6 @@ pub mod media_type {
     pub const DOCKER_MANIFEST: &str = "application/vnd.docker.distribution.manifest.v2+json";
     /// The media type of a Docker image configuration.
     pub const DOCKER_CONFIG: &str = "application/vnd.docker.container.image.v1+json";
-    /// The media type of a gzip-compressed Docker layer.
-    pub const DOCKER_LAYER: &str = "application/vnd.docker.image.rootfs.diff.tar.gzip";
     /// The media type of the empty JSON object, which artifacts use as their config.
     pub const EMPTY: &str = "application/vnd.oci.empty.v1+json";
 }

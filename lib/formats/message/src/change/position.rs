@@ -38,13 +38,6 @@ impl Position {
         }
     }
 
-    /// Whether both positions have an offset, and no measure puts this one after `other`.
-    pub fn is_certainly_before(&self, other: &Self) -> bool {
-        self.compare(other).is_lt()
-            && self.offset.zip(other.offset).is_some_and(|(own, other)| own < other)
-            && self.time_us.zip(other.time_us).is_none_or(|(own, other)| own <= other)
-    }
-
     /// Moves on to `other` if that is later in the log. The time never goes back.
     pub fn advance_to(&mut self, other: &Self) {
         if self.compare(other).is_le() {
