@@ -16,6 +16,7 @@ const RENAMED_OPTIONS: &[(&str, &str, &[&str])] = &[
     ("--if-no-gate", "--none", &["sonar-gate"]),
     ("--interfaces", "--reach", &["zbx-sync plan"]),
     ("--key-file", "--key", &["nifi-flow plan"]),
+    ("--lake", "--url", &["lake-sink"]),
     ("--max-deleted-bytes", "--hold", &["log-tail"]),
     ("--multiline-start", "--begins", &["log-parse"]),
     ("--parent-group", "--within", &["nifi-flow plan"]),

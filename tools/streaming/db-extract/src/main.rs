@@ -14,7 +14,7 @@
 //! To load new orders into a lake:
 //!
 //! ```sh
-//! $ db-extract --url postgres://app@db/shop --table orders --mode incremental --cursor updated_at,id --state orders.state --into "record-clean --rule 'trim: [customer]' | lake-sink --url s3://lake/shop --topic orders"
+//! $ db-extract --url postgres://app@db/shop --table orders --mode incremental --cursor updated_at,id --state orders.state --into "record-clean --rule 'trim: [customer]' | lake-sink --lake s3://lake/shop --topic orders"
 //! ```
 //!
 //! To read a table, then only new rows, and to see how a failed batch is repeated:

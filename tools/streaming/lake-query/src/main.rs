@@ -6,7 +6,7 @@
 //! To load some rows, and count them by country:
 //!
 //! ```console
-//! $ lake-sink --topic payments --url file:lake --partition 'dt=day(ts)' --in payments.ndjson >files
+//! $ lake-sink --topic payments --lake file:lake --partition 'dt=day(ts)' --in payments.ndjson >files
 //! $ lake-query --lake file:lake --sql 'SELECT country, count(*) AS n, sum(amount) AS total FROM payments GROUP BY country ORDER BY total'
 //! {"country":"DE","n":1,"total":7.25}
 //! {"country":"SE","n":4,"total":112.79}

@@ -6,14 +6,14 @@
 //! To load a file, with a folder for each day:
 //!
 //! ```console
-//! $ lake-sink --topic payments --url file:lake --partition 'dt=day(ts)' --in payments.ndjson
+//! $ lake-sink --topic payments --lake file:lake --partition 'dt=day(ts)' --in payments.ndjson
 //! {"record":"lake-file","file":"dt=2026-01-01/payments-0-0-4.parquet","rows":5,"bytes":[..],"topic":"payments","partition":"0","first_offset":0,"last_offset":4,"commit":1}
 //! ```
 //!
 //! Loading the same file again adds nothing:
 //!
 //! ```console
-//! $ lake-sink -v --topic payments --url file:lake --partition 'dt=day(ts)' --in payments.ndjson
+//! $ lake-sink -v --topic payments --lake file:lake --partition 'dt=day(ts)' --in payments.ndjson
 //! lake-sink: 5 in = 0 written + 5 held already + 0 rejected
 //! ```
 //!
@@ -93,10 +93,10 @@
 //! are safe beside other runs and queries.
 //!
 //! ```console
-//! $ lake-sink --topic payments --url file:lake --partition 'dt=day(ts)' --in payments.ndjson --append >files
-//! $ lake-sink --url file:lake --compact
+//! $ lake-sink --topic payments --lake file:lake --partition 'dt=day(ts)' --in payments.ndjson --append >files
+//! $ lake-sink --lake file:lake --compact
 //! {"record":"lake-maintenance","topic":"payments","replaced_files":2,"written_files":1,"expired_files":0,"expired_rows":0,"purged_files":0}
-//! $ lake-sink --url file:lake --expire --retain 90d --at 2026-06-01T00:00:00Z
+//! $ lake-sink --lake file:lake --expire --retain 90d --at 2026-06-01T00:00:00Z
 //! {"record":"lake-maintenance","topic":"payments","replaced_files":0,"written_files":0,"expired_files":1,"expired_rows":10,"purged_files":2}
 //! ```
 //!
@@ -111,7 +111,7 @@
 //! snapshot, which has its offsets. Later runs find the format by themselves.
 //!
 //! ```console
-//! $ lake-sink --topic payments --url file:tables --table-format iceberg --partition 'dt=day(ts)' --in payments.ndjson
+//! $ lake-sink --topic payments --lake file:tables --table-format iceberg --partition 'dt=day(ts)' --in payments.ndjson
 //! {"record":"lake-file","file":"payments/data/dt=2026-01-01/[..].parquet","rows":5,"bytes":[..],"topic":"payments","partition":"0","first_offset":0,"last_offset":4,"commit":1}
 //! ```
 //!
@@ -150,7 +150,7 @@
 //! To convert a Parquet lake, stop its writers and copy it. They then continue at the same offsets:
 //!
 //! ```sh
-//! lake-sink --in lake:s3://data/lake --url s3://data/tables --catalog glue --namespace shop
+//! lake-sink --in lake:s3://data/lake --lake s3://data/tables --catalog glue --namespace shop
 //! ```
 //!
 //! # Changes
@@ -160,7 +160,7 @@
 //! the one with its key.
 //!
 //! ```sh
-//! db-extract --url postgres://app@db/shop --table orders --mode cdc --slot orders --state orders.state --into 'lake-sink --topic orders --url s3://data/tables --table-format iceberg'
+//! db-extract --url postgres://app@db/shop --table orders --mode cdc --slot orders --state orders.state --into 'lake-sink --topic orders --lake s3://data/tables --table-format iceberg'
 //! ```
 //!
 //! `--key` names the key of a new table. Without it, the table takes the key of `db-extract --mode cdc --into`, and
@@ -252,7 +252,7 @@ struct Args {
     #[arg(long = "in", value_name = "SOURCE", default_value = "-")]
     input: RowSource,
     /// URL of the lake: `file:PATH` or `s3://BUCKET/PREFIX`
-    #[arg(long, value_name = "URL", required_unless_present_any = ["pipeline", "catalog"])]
+    #[arg(long = "lake", visible_alias = "url", value_name = "URL", required_unless_present_any = ["pipeline", "catalog"])]
     url: Option<String>,
     /// Format of a new lake [default: iceberg with --catalog, else parquet]
     #[arg(long, value_name = "FORMAT")]

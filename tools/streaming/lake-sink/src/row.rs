@@ -51,7 +51,7 @@ pub(crate) fn recreated_error(context: &str, evidence: &str) -> Error {
         context,
         format!("{evidence}: the topic was deleted and created again, or is in another cluster"),
     )
-    .hint("use another lake (--url), or another topic name")
+    .hint("use another lake (--lake), or another topic name")
 }
 
 /// The line or message that contained a row.

@@ -107,7 +107,7 @@ impl JobSpec {
             windows,
             time_field: time,
             keys: args.keys.clone(),
-            aggregates: args.aggregates.clone(),
+            aggregates: args.aggregates.iter().flat_map(|list| list.0.clone()).collect(),
             watermark,
             lateness: args.lateness,
             emit: args.emit,
@@ -417,30 +417,60 @@ impl FromStr for OutputField<String> {
     }
 }
 
+/// The value of one `--agg`.
+#[derive(Clone, Debug)]
+pub(crate) struct AggregateList(Vec<OutputField<Aggregate>>);
+
+impl FromStr for AggregateList {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let mut items = text.split(',');
+        let mut aggregates = Vec::new();
+        while let Some(item) = items.next() {
+            let fraction = split_name(item).1.trim().starts_with("quantile(").then(|| items.next()).flatten();
+            aggregates.push(
+                fraction.map_or_else(|| item.parse(), |fraction| format!("{item},{fraction}").parse())?,
+            );
+        }
+        Ok(Self(aggregates))
+    }
+}
+
 impl FromStr for OutputField<Aggregate> {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
         let invalid_aggregate = || {
             format!(
-                "`{text}` is not an aggregate such as count, sum:amount, n=count, p99:amount; there are: count, sum, min, max, avg, first, last, distinct, p50, p99, p999"
+                "`{text}` is not an aggregate such as count, sum:amount, sum(amount), n=count, p99:amount; there are: count, sum, min, max, avg, first, last, distinct, p50, p99, p999"
             )
         };
         let (name, aggregate_text) = split_name(text);
-        let Some((function, field)) = aggregate_text.split_once(':') else {
-            let source =
-                aggregate_text.parse::<Aggregate>().ok().filter(|source| *source == Aggregate::Count);
-            let name = name.unwrap_or("count").to_owned();
-            return source.map(|source| Self { name, source }).ok_or_else(invalid_aggregate);
-        };
-        ndjson::FieldSelector::new().select(field).map_err(|error| error.to_string())?;
-        let quantile = function.strip_prefix('p').filter(|digits| digits.parse::<u16>().is_ok());
-        let expression = match quantile {
-            Some(digits) => format!("quantile({field},0.{digits})"),
-            None => format!("{function}({field})"),
-        };
+        let (function, expression) =
+            match aggregate_text.split_once(':').filter(|(function, _)| !function.contains('(')) {
+                Some((function, field)) => {
+                    ndjson::FieldSelector::new().select(field).map_err(|error| error.to_string())?;
+                    match function.strip_prefix('p').filter(|digits| digits.parse::<u16>().is_ok()) {
+                        Some(digits) => (Some(function), format!("quantile({field},0.{digits})")),
+                        None => (Some(function), format!("{function}({field})")),
+                    }
+                }
+                None => (None, aggregate_text.trim().to_owned()),
+            };
         let source = expression.parse().map_err(|_| invalid_aggregate())?;
-        let name = name.map_or_else(|| format!("{function}_{}", last_segment(field)), str::to_owned);
+        let default_name = match &source {
+            Aggregate::Count => "count".to_owned(),
+            Aggregate::Field(_, field) => {
+                format!("{}_{}", expression.split('(').next().unwrap_or_default(), last_segment(field))
+            }
+            Aggregate::Quantile { field, per_mille } => {
+                let digits = format!("p{per_mille:03}");
+                let short = digits.strip_suffix('0').unwrap_or(&digits);
+                format!("{}_{}", function.unwrap_or(short), last_segment(field))
+            }
+        };
+        let name = name.map_or(default_name, str::to_owned);
         Ok(Self { name, source })
     }
 }
@@ -500,6 +530,22 @@ mod tests {
         for bad in ["", "sum", "count:a", "total:a", "sum:", "sum:a..b", "p0:a", "p1000000:a", "=count"] {
             assert!(describe_aggregate(bad).is_err(), "{bad}");
         }
+    }
+
+    #[test]
+    fn aggregates_can_be_written_as_in_a_pipeline() {
+        let describe = |text: &str| {
+            let list = text.parse::<AggregateList>().unwrap().0;
+            list.iter().map(|agg| format!("{}: {}", agg.name, agg.source)).collect::<Vec<_>>()
+        };
+        assert_eq!(
+            describe("sum(m.a),quantile(a, 0.5),top=quantile(a,0.999), count,quantile(b,0.99)"),
+            describe("sum:m.a,p50:a,top=p999:a,count,p99:b")
+        );
+        assert!(
+            "quantile(a".parse::<AggregateList>().is_err()
+                && "quantile(a,sum:b".parse::<AggregateList>().is_err()
+        );
     }
 
     #[test]

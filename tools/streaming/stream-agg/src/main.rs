@@ -204,14 +204,9 @@ struct Args {
     /// Fields to group by
     #[arg(long = "key", value_name = "[NAME=]FIELD", value_delimiter = ',')]
     keys: Vec<job::OutputField<String>>,
-    /// Aggregates, such as n=count,sum:amount,p99:amount
-    #[arg(
-        long = "agg",
-        value_name = "[NAME=]FUNCTION[:FIELD]",
-        value_delimiter = ',',
-        required_unless_present = "pipeline"
-    )]
-    aggregates: Vec<job::OutputField<pipeline::Aggregate>>,
+    /// Aggregates, such as n=count,sum:amount,p99:amount; or as in a pipeline, sum(amount),quantile(amount,0.99)
+    #[arg(long = "agg", value_name = "[NAME=]FUNCTION[:FIELD]", required_unless_present = "pipeline")]
+    aggregates: Vec<job::AggregateList>,
     /// How far behind the newest row a row may be without being late; 0s if the rows are sorted by time
     #[arg(long, value_name = "TIME", required_unless_present = "pipeline")]
     watermark: Option<Span>,

@@ -123,7 +123,7 @@ impl Backend for Glue {
     fn create(&self, name: &str, metadata: &TableMetadata) -> Result<()> {
         if metadata.location.is_empty() {
             return Err(unsupported("a new table in Glue needs a location")
-                .hint("--url s3://BUCKET/PREFIX")
+                .hint("--lake s3://BUCKET/PREFIX")
                 .into());
         }
         if self.call("GetDatabase", &json!({"Name": self.database}), NOT_FOUND)?.is_none() {
