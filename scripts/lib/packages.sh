@@ -109,6 +109,11 @@ stage_package() (
       for page in man/*.[57]; do write "share/man/man${page##*.}/${page##*/}" <"$page"; done
       data scripts/lib scripts/lib/common.sh
       data schemas schemas/*.json
+      for name in $(for each in "${ALL_PACKAGES[@]}"; do members "$each" command; done); do
+        for side in in out; do
+          "$NATIVE_BIN/$name" --schema $side | install -m 0644 /dev/stdin "$dest/share/bareplane/schemas/$name.$side.json"
+        done
+      done
       rm -rf "$dest/share/bareplane/examples"
       cp -r tests/fixtures/examples "$dest/share/bareplane/"
       chmod -R u=rwX,go=rX "$dest/share/bareplane/examples"

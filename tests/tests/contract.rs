@@ -69,7 +69,64 @@ fn help_shows_examples_and_statuses_and_both_schemas_exist() {
             let schema = run_command(&tool.name, &["--schema", direction]);
             let schema: serde_json::Value =
                 serde_json::from_slice(&schema.stdout).map_err(|e| e.to_string())?;
-            ensure(schema.is_object(), "a schema is a stub: `cargo xtask schemas`")?;
+            ensure(schema.is_object(), "the schema is not an object")?;
+        }
+        Ok(())
+    });
+}
+
+/// Returns the words that invoke a command and each of its subcommands, with their `--help`.
+fn invocations(name: &str, verbs: &[String]) -> Vec<(Vec<String>, String)> {
+    let args: Vec<_> = verbs.iter().map(String::as_str).chain(["--help"]).collect();
+    let help = String::from_utf8_lossy(&run_command(name, &args).stdout).into_owned();
+    let listed = help.lines().skip_while(|line| *line != "Commands:").take_while(|line| !line.is_empty());
+    let subcommands = listed.filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
+    let nested = subcommands.filter(|verb| !["", "help"].contains(verb));
+    let nested: Vec<_> =
+        nested.flat_map(|verb| invocations(name, &[verbs, &[verb.to_owned()]].concat())).collect();
+    [vec![(verbs.to_vec(), help)], nested].concat()
+}
+
+fn is_narrow(text: &str) -> bool {
+    text.lines().all(|line| line.chars().count() <= 80)
+}
+
+#[test]
+fn short_help_fits_one_screen() {
+    check_every_command(|tool| {
+        invocations(&tool.name, &[]).iter().try_for_each(|(verbs, _)| {
+            let args: Vec<_> = verbs.iter().map(String::as_str).chain(["-h"]).collect();
+            let help = String::from_utf8_lossy(&run_command(&tool.name, &args).stdout).into_owned();
+            ensure(help.contains("Usage: ") && help.lines().count() < 24 && is_narrow(&help), &help)
+        })
+    });
+}
+
+#[test]
+fn help_of_flows_fits_80_columns() {
+    for flow in common::flows() {
+        let output = Command::new(common::root().join("scripts").join(&flow)).arg("--help").output().unwrap();
+        assert!(output.status.success() && is_narrow(&String::from_utf8_lossy(&output.stdout)), "{flow}");
+    }
+}
+
+#[test]
+fn a_file_is_accepted_as_operand_and_by_option() {
+    check_every_command(|tool| {
+        for (verbs, help) in invocations(&tool.name, &[]) {
+            let has_operand =
+                help.lines().any(|line| ["  [FILE]", "  <FILE>"].iter().any(|start| line.starts_with(start)));
+            let option = ["--in", "--pipeline", "--platform"]
+                .into_iter()
+                .find(|name| help.contains(&format!("  {name} <")));
+            ensure(!has_operand || option.is_some(), &format!("{verbs:?} has no option for its operand"))?;
+            for form in option.filter(|_| has_operand).into_iter().flat_map(|name| [vec![name], vec![]]) {
+                // The parser reads from left to right, and `--help` ends it before anything runs.
+                let args: Vec<_> =
+                    verbs.iter().map(String::as_str).chain(form).chain(["Cargo.toml", "--help"]).collect();
+                let message = String::from_utf8_lossy(&run_command(&tool.name, &args).stderr).into_owned();
+                ensure(!message.contains("unexpected argument"), &format!("{args:?}: {message}"))?;
+            }
         }
         Ok(())
     });

@@ -13,6 +13,7 @@ mod contract;
 mod examples;
 mod ha_notify;
 mod healthy;
+mod hints;
 mod interrupted;
 mod killed_node_prep;
 mod oracle_apt;

@@ -3,7 +3,7 @@
 //! ```sh
 //! $ cargo xtask man              # write man/*.1 from the built commands
 //! $ cargo xtask man disk-check   # write one page
-//! $ cargo xtask schemas          # write schemas/*.json from the record types
+//! $ cargo xtask schemas          # write schemas/ from the record types
 //! $ cargo xtask docs             # write the Markdown versions of the man pages; check all links
 //! $ cargo xtask man --check      # for man, schemas and docs: exit with 1 if a file would change
 //! $ cargo xtask lint             # check the dependency layers, package budgets and rules for every crate

@@ -93,10 +93,12 @@ const FIELD_RULES: &[NamingRule] = &[
 /// Reports each option and output field of a command that is a synonym of a preferred name.
 pub(crate) fn check(tool: &Package, workspace: &Workspace, report: &mut impl FnMut(String)) {
     let page = fs::read_to_string(workspace.root.join(format!("man/{}.1", tool.name))).unwrap_or_default();
-    let schema = fs::read(workspace.root.join(format!("schemas/{}.out.json", tool.name)));
-    let schema: Value = schema.ok().and_then(|text| serde_json::from_slice(&text).ok()).unwrap_or_default();
     let mut field_names = BTreeSet::new();
-    collect_properties(&schema, &mut field_names);
+    for record in &tool.writes {
+        let schema =
+            fs::read(workspace.root.join(format!("schemas/records/{record}.json"))).unwrap_or_default();
+        collect_properties(&serde_json::from_slice(&schema).unwrap_or_default(), &mut field_names);
+    }
     for (kind, rules, names) in
         [("option --", OPTION_RULES, long_options(&page)), ("field ", FIELD_RULES, field_names)]
     {

@@ -90,11 +90,6 @@ pub(crate) fn create(workspace: &Workspace, area: &str, tool: &str, kind: &str) 
         write_file(&workspace.root.join(&path), &template.replace("{{tool}}", tool))?;
         lines.push(path);
     }
-    for direction in ["in", "out"] {
-        let path = format!("schemas/{tool}.{direction}.json");
-        write_file(&workspace.root.join(&path), "true\n")?;
-        lines.push(path);
-    }
     lines.push("next: just man; then just try {tool}".replace("{tool}", tool));
     Ok(Report { lines, is_success: true })
 }

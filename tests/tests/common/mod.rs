@@ -44,6 +44,16 @@ pub(crate) fn tools() -> Vec<Tool> {
     tools
 }
 
+/// Returns the names of the flows in `scripts`.
+pub(crate) fn flows() -> Vec<String> {
+    let list = std::fs::read_to_string(root().join("scripts/flows")).expect("the list of flows exists");
+    list.lines()
+        .filter(|line| !line.starts_with('#'))
+        .filter_map(|line| line.split(' ').next())
+        .map(str::to_owned)
+        .collect()
+}
+
 /// Returns the commands that `BAREPLANE_SKIP` names.
 fn skipped_tools() -> Vec<String> {
     std::env::var("BAREPLANE_SKIP").unwrap_or_default().split_whitespace().map(str::to_owned).collect()

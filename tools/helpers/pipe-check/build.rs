@@ -8,9 +8,9 @@ use std::{env, fs};
 
 fn main() -> Result<(), Box<dyn Error>> {
     let root = Path::new(&env::var("CARGO_MANIFEST_DIR")?).join("../../..");
-    // Adding a command changes both directories.
+    // Adding a command changes both.
     println!("cargo::rerun-if-changed={}", root.join("man").display());
-    println!("cargo::rerun-if-changed={}", root.join("schemas").display());
+    println!("cargo::rerun-if-changed={}", root.join("Cargo.lock").display());
     let mut commands = String::new();
     for area in subdirectories(&root.join("tools"))? {
         for tool in subdirectories(&area)? {

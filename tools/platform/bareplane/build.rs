@@ -11,8 +11,8 @@ fn main() -> Result<(), Box<dyn Error>> {
         println!("cargo::rerun-if-changed={}", path.display());
         fs::read_to_string(path)
     };
-    // A new command gets a schema before it is built.
-    println!("cargo::rerun-if-changed={}", root.join("schemas").display());
+    // A new command changes the lock file.
+    println!("cargo::rerun-if-changed={}", root.join("Cargo.lock").display());
     let mut entries = Vec::new();
     for area in fs::read_dir(root.join("tools"))? {
         let area = area?;

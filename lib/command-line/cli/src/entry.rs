@@ -8,8 +8,10 @@ use clap::{Arg, ArgAction, Command, Parser, value_parser};
 
 use crate::args::COMMON_OPTIONS_HEADING;
 use crate::message::{self, LogSettings};
+use crate::operands::{self, Invocation};
+use crate::schema::{self, Schemas};
 use crate::usage_error::usage_error;
-use crate::{Error, Format, Out, Result, empty, header, man};
+use crate::{Context, Error, Format, Out, Result, empty, header, man, short_help};
 
 /// The metadata of a command, built by [`tool!`](crate::tool).
 #[derive(Clone, Copy, Debug)]
@@ -22,16 +24,16 @@ pub struct Tool {
     pub version: &'static str,
     /// The source text of `main.rs`, whose header provides the man page and examples.
     pub source: &'static str,
-    /// The JSON Schema of the command's input, printed by `--schema in`.
-    pub input_schema: &'static str,
-    /// The JSON Schema of the command's output, printed by `--schema out`.
-    pub output_schema: &'static str,
+    /// The records of the command's input, which `--schema in` describes.
+    pub reads: Schemas,
+    /// The records of the command's output, which `--schema out` describes.
+    pub writes: Schemas,
 }
 
 impl Tool {
     /// Creates metadata without a header and schemas, for tests and examples.
     pub const fn bare(name: &'static str) -> Self {
-        Self { name, about: "", version: "0", source: "", input_schema: "true\n", output_schema: "true\n" }
+        Self { name, about: "", version: "0", source: "", reads: &[], writes: &[] }
     }
 }
 
@@ -52,11 +54,7 @@ pub fn main_with<A: Parser>(
     run: impl FnOnce(&A, &mut Out) -> Result,
 ) -> ExitCode {
     let argv: Vec<OsString> = std::env::args_os().collect();
-    message::init(LogSettings {
-        tool: tool.name,
-        input_schema: tool.input_schema,
-        ..scan_log_settings(&argv)
-    });
+    message::init(LogSettings { tool: tool.name, reads: tool.reads, ..scan_log_settings(&argv) });
     match parse_and_run(tool, argv, adapt, run) {
         Ok(status) => ExitCode::from(status),
         Err(error) => {
@@ -79,17 +77,22 @@ fn parse_and_run<A: Parser>(
 ) -> Result<u8> {
     let command = build_command::<A>(tool, &argv);
     let argv = restore_hyphens(&command, argv);
+    let (command, argv) = operands::convert(command, argv);
     let mut command = adapt(command, &argv)?;
-    if let Some(generated_text) = schema_or_generated_text(tool, &mut command, &argv)? {
+    if let Some(generated_text) = schema_or_generated_text(tool, &command, &argv)? {
         return print_text(&generated_text);
     }
+    // Arguments can be added only before a command has parsed anything.
+    let unbuilt =
+        argv.iter().any(|arg| arg == "-h" || arg == "--help" || arg == "help").then(|| command.clone());
     let matches = match command.try_get_matches_from_mut(&argv) {
         Ok(matches) => matches,
-        Err(error) if matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion) => {
-            // Programs that parse the help get one label, however many aliases an option has.
-            return print_text(
-                &error.render().to_string().replace("[alias: ", "[aliases: ").replace(NO_BREAK_SPACE, " "),
-            );
+        Err(error) if error.kind() == ErrorKind::DisplayVersion => {
+            return print_text(&error.render().to_string());
+        }
+        Err(error) if error.kind() == ErrorKind::DisplayHelp => {
+            let documented = unbuilt.map(operands::document);
+            return print_text(&help(tool, documented, &argv, error));
         }
         Err(error) => return Err(usage_error(&command, &argv, &error)),
     };
@@ -103,6 +106,18 @@ fn parse_and_run<A: Parser>(
     let answer = run_result?;
     flush_result?;
     Ok(answer.status())
+}
+
+/// Renders `-h` or `--help`, which the parser has answered with `answer`.
+fn help(tool: &Tool, documented: Option<Command>, argv: &[OsString], answer: clap::Error) -> String {
+    let invocation = documented.as_ref().map(|command| Invocation::scan(command, argv));
+    if let Some(invocation) = invocation.filter(|found| found.options.iter().any(|option| option == "-h")) {
+        return short_help::render(tool.name, &invocation, tool.source);
+    }
+    let text =
+        documented.and_then(|command| command.try_get_matches_from(argv).err()).unwrap_or(answer).render();
+    // Programs that parse the help get one label, however many aliases an option has.
+    text.to_string().replace("[alias: ", "[aliases: ").replace(NO_BREAK_SPACE, " ")
 }
 
 /// Builds the clap command, including the options that all commands share.
@@ -185,15 +200,20 @@ fn restore_hyphens(command: &Command, argv: Vec<OsString>) -> Vec<OsString> {
 
 /// Returns the output of `--schema SIDE` or `--generate WHAT`, which need no other argument; `None` if
 /// neither is given.
-fn schema_or_generated_text(tool: &Tool, command: &mut Command, argv: &[OsString]) -> Result<Option<String>> {
+fn schema_or_generated_text(tool: &Tool, command: &Command, argv: &[OsString]) -> Result<Option<String>> {
     let arg = |n: usize| argv.get(n).and_then(|arg| arg.to_str()).unwrap_or_default();
     let (option, value) = arg(1).split_once('=').unwrap_or((arg(1), arg(2)));
     let shell = match (option, value) {
-        ("--schema", "in") => return Ok(Some(tool.input_schema.to_owned())),
-        ("--schema", "out") => return Ok(Some(tool.output_schema.to_owned())),
+        ("--schema", "in" | "out") => {
+            let records = if value == "in" { tool.reads } else { tool.writes };
+            let schema =
+                schema::union(&format!("{} {value}", tool.name), records).invalid("reading a schema")?;
+            return Ok(Some(format!("{schema:#}\n")));
+        }
         ("--generate", "man") => {
+            let mut command = operands::document(command.clone());
             command.build();
-            return Ok(Some(man::render_page(command, tool.source)));
+            return Ok(Some(man::render_page(&command, tool.source)));
         }
         ("--generate", "bash") => clap_complete::Shell::Bash,
         ("--generate", "zsh") => clap_complete::Shell::Zsh,
@@ -208,7 +228,7 @@ fn schema_or_generated_text(tool: &Tool, command: &mut Command, argv: &[OsString
         _ => return Ok(None),
     };
     let mut script = Vec::new();
-    clap_complete::generate(shell, command, tool.name, &mut script);
+    clap_complete::generate(shell, &mut operands::document(command.clone()), tool.name, &mut script);
     Ok(Some(String::from_utf8_lossy(&script).into_owned()))
 }
 

@@ -13,7 +13,7 @@ pub(crate) enum Block<'a> {
     /// One entry of a list.
     Item(Vec<&'a str>),
     /// The lines of a code fence, which are not reflowed.
-    Verbatim(Vec<&'a str>),
+    Verbatim(Vec<String>),
 }
 
 /// Parses the `//!` header at the top of a source file into blocks.
@@ -31,8 +31,9 @@ pub(crate) fn parse_blocks(source: &str) -> Vec<Block<'_>> {
         if let Some(name) = line.strip_prefix("# ") {
             blocks.push(Block::Section(name));
         } else if line.starts_with("```") {
-            blocks
-                .push(Block::Verbatim(lines.by_ref().take_while(|line| !line.starts_with("```")).collect()));
+            let fenced_lines = lines.by_ref().take_while(|line| !line.starts_with("```"));
+            // `[..]` is the wildcard of the test that runs the examples.
+            blocks.push(Block::Verbatim(fenced_lines.map(|line| line.replace("[..]", "...")).collect()));
         } else {
             let list_item_text = line.strip_prefix("- ");
             let mut block_lines = vec![list_item_text.unwrap_or(line).trim()];
@@ -77,7 +78,7 @@ mod tests {
                 Block::Section("Files"),
                 Block::Item(vec!["a", "b"]),
                 Block::Item(vec!["c"]),
-                Block::Verbatim(vec!["$ x"]),
+                Block::Verbatim(vec!["$ x".into()]),
             ]
         );
         assert_eq!(examples(source), "  $ x\n");

@@ -31,6 +31,7 @@ mod args;
 mod backoff;
 mod batch;
 mod batch_state;
+mod cache;
 mod clock_args;
 mod empty;
 mod entry;
@@ -41,12 +42,15 @@ mod input;
 mod man;
 mod message;
 mod metrics;
+mod operands;
 mod out;
 mod progress;
 mod reject_args;
 mod rejects;
 mod resumable_file;
+mod schema;
 mod secret;
+mod short_help;
 mod state;
 mod steps;
 mod table;
@@ -61,7 +65,10 @@ pub use args::{Duration, Format, Timestamp, parse_server_url, parse_url_option};
 pub use backoff::Backoff;
 pub use batch::{ACCEPT_GAPS_VARIABLE, BATCH_ID_VARIABLE, BatchId, accepts_gaps};
 pub use batch_state::BatchState;
+pub use cache::cache_path;
 pub use clock_args::ClockArgs;
+#[doc(hidden)]
+pub use embed_schemas::schemas;
 pub use entry::{Tool, main, main_with};
 pub use error::{Context, Error, Result, normalize_message};
 pub use host::host_name;
@@ -91,18 +98,8 @@ macro_rules! tool {
             about: env!("CARGO_PKG_DESCRIPTION"),
             version: env!("CARGO_PKG_VERSION"),
             source: include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/src/main.rs")),
-            input_schema: include_str!(concat!(
-                env!("CARGO_MANIFEST_DIR"),
-                "/../../../schemas/",
-                env!("CARGO_PKG_NAME"),
-                ".in.json"
-            )),
-            output_schema: include_str!(concat!(
-                env!("CARGO_MANIFEST_DIR"),
-                "/../../../schemas/",
-                env!("CARGO_PKG_NAME"),
-                ".out.json"
-            )),
+            reads: $crate::schemas!(reads),
+            writes: $crate::schemas!(writes),
         }
     };
 }

@@ -197,7 +197,7 @@ fn render_option(arg: &Arg) -> String {
     entry
 }
 
-fn value_name(arg: &Arg) -> String {
+pub(crate) fn value_name(arg: &Arg) -> String {
     match arg.get_value_names() {
         Some(names) => names.join(" "),
         None => arg.get_id().as_str().to_uppercase().replace('_', "-"),

@@ -8,12 +8,14 @@ use ndjson::FieldNameChecker;
 use process::InterruptibleWriter;
 use records::Finding;
 
+use crate::schema::Schemas;
+
 /// The logging options of this process; set once by [`crate::main`].
 #[derive(Debug, Default)]
 pub(crate) struct LogSettings {
     pub(crate) tool: &'static str,
     /// The JSON Schema of the command's input.
-    pub(crate) input_schema: &'static str,
+    pub(crate) reads: Schemas,
     pub(crate) is_json: bool,
     pub(crate) is_verbose: bool,
     pub(crate) is_quiet: bool,
@@ -26,8 +28,8 @@ pub(crate) fn init(settings: LogSettings) {
 }
 
 /// Returns the name of the running command and the JSON Schema of its input.
-pub(crate) fn tool_and_input_schema() -> Option<(&'static str, &'static str)> {
-    LOG_SETTINGS.get().map(|settings| (settings.tool, settings.input_schema))
+pub(crate) fn tool_and_input_records() -> Option<(&'static str, Schemas)> {
+    LOG_SETTINGS.get().map(|settings| (settings.tool, settings.reads))
 }
 
 /// Logs a detail on standard error, only with `--verbose`.

@@ -6,6 +6,7 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, Command};
 
 use crate::Error;
+use crate::operands::Invocation;
 
 /// Converts clap's multi-paragraph error into a one-line error with a hint.
 pub(crate) fn usage_error(command: &Command, argv: &[OsString], error: &clap::Error) -> Error {
@@ -17,15 +18,10 @@ pub(crate) fn usage_error(command: &Command, argv: &[OsString], error: &clap::Er
     let message = simplify_message(message.strip_prefix("error: ").unwrap_or(&message));
     let tip = paragraphs.find_map(|paragraph| paragraph.strip_prefix("tip: ").map(str::to_owned));
     let typography_hint = typography::hint(&message).map(str::to_owned);
-    let hint = typography_hint.or(tip).or_else(|| specific_hint(invoked_command(command, argv), error));
+    let hint =
+        typography_hint.or(tip).or_else(|| specific_hint(Invocation::scan(command, argv).command, error));
     let hint = hint.unwrap_or_else(|| format!("`{} --help` shows how it is used", command.get_name()));
     Error::invalid("reading arguments", message).hint(hint)
-}
-
-/// Returns the innermost subcommand that the arguments name.
-fn invoked_command<'a>(command: &'a Command, argv: &[OsString]) -> &'a Command {
-    let args = argv.iter().skip(1).take_while(|arg| *arg != "--");
-    args.fold(command, |command, arg| command.find_subcommand(arg).unwrap_or(command))
 }
 
 /// Returns a hint for a missing subcommand, a missing `--` or a missing option.

@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 
+use crate::schema::Schemas;
 use crate::{Error, message};
 
 /// Record types, the commands that are often given them by mistake, and the missing command.
@@ -13,21 +14,20 @@ const MISSING_COMMANDS: [(&[&str], &[&str], &str); 3] = [
 
 /// Returns the error for a line that is not a record, or a record of a type that this command does not read.
 pub(crate) fn explain(line: &[u8], context: &str) -> Option<Error> {
-    let (tool, input_schema) = message::tool_and_input_schema()?;
-    let (reason, hint) = diagnose(line, tool, input_schema)?;
+    let (tool, reads) = message::tool_and_input_records()?;
+    let (reason, hint) = diagnose(line, tool, reads)?;
     Some(Error::invalid(context, reason).hint(hint))
 }
 
-fn diagnose(line: &[u8], tool: &str, input_schema: &str) -> Option<(String, String)> {
+fn diagnose(line: &[u8], tool: &str, reads: Schemas) -> Option<(String, String)> {
     if !line.trim_ascii_start().starts_with(b"{") {
         let hint = "if a Bareplane command printed it, leave out --format text and options that print a file";
         return Some(("this is not a JSON record".to_owned(), hint.to_owned()));
     }
     let record: Value = serde_json::from_slice(line).ok()?;
     let kind = record["record"].as_str()?;
-    if !input_schema.contains("\"const\"")
-        || input_schema.contains(&format!("\"const\": {}", record["record"]))
-    {
+    let mentions = |text: &str| reads.iter().any(|(_, schema)| schema.contains(text));
+    if !mentions("\"const\"") || mentions(&format!("\"const\": {}", record["record"])) {
         return None;
     }
     let missing =
@@ -43,7 +43,7 @@ fn diagnose(line: &[u8], tool: &str, input_schema: &str) -> Option<(String, Stri
 mod tests {
     use super::*;
 
-    const SCHEMA: &str = r#"{"properties": {"record": {"const": "coverage"}}}"#;
+    const SCHEMA: Schemas = &[("coverage", r#"{"properties": {"record": {"const": "coverage"}}}"#)];
 
     #[test]
     fn names_the_missing_command() {

@@ -154,7 +154,7 @@ impl ScriptChecker<'_> {
 
     /// Reports a missing subcommand or required option, unless a variable could supply it.
     fn check_usage(&mut self, tool: &Tool, args: &[String], given_options: &[String], line: u32) {
-        let given: Vec<_> = given_options.iter().map(String::as_str).collect();
+        let mut given: Vec<_> = given_options.iter().map(String::as_str).collect();
         let subcommand = tool.subcommand(args);
         let is_value = |previous: &String| tool.takes_value(subcommand, previous) == Some(true);
         let may_expand = |(index, arg): (usize, &String)| {
@@ -165,6 +165,13 @@ impl ScriptChecker<'_> {
         {
             return;
         }
+        let is_operand = |(index, arg): (usize, &String)| {
+            (arg == "-" || !arg.starts_with('-'))
+                && Some(arg.as_str()) != subcommand
+                && !args[..index].last().is_some_and(is_value)
+        };
+        // An operand can stand for this option.
+        given.extend(args.iter().enumerate().any(is_operand).then_some("--pipeline"));
         let missing = match tool.missing_subcommand(args) {
             Some(names) => vec![names.join(" or ")],
             None => tool.missing_options(subcommand, &given).into_iter().map(str::to_owned).collect(),
@@ -355,6 +362,8 @@ mod tests {
             assert_eq!(findings_for(command), NO_FINDINGS, "{command}");
         }
         assert_eq!(findings_for("cluster-up --dry-run p.yaml"), ["1:option"]);
+        assert_eq!(findings_for("kafka-topics plan --brokers k:9092"), ["1:usage"]);
+        assert_eq!(findings_for("kafka-topics plan pipeline.yaml"), NO_FINDINGS);
     }
 
     #[test]

@@ -204,7 +204,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 }
 
 fn open_database(args: &Args) -> cli::Result<advisories::Database> {
-    let path = advisories_options::database_path(args.db.as_deref())?;
+    let path = cli::cache_path(args.db.as_deref(), "BAREPLANE_VULNDB", "vulns.db")?;
     let context = format!("opening {}", path.display());
     if path.try_exists().is_ok_and(|exists| !exists) {
         let output = args.db.as_ref().map(|path| format!(" -o {}", path.display())).unwrap_or_default();

@@ -214,7 +214,7 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
     if (args.push.is_some() || args.pull.is_some()) != (args.key.is_some() || args.unsigned) {
         return Err(Error::invalid("reading arguments", "--push and --pull go with --key or --unsigned"));
     }
-    let path = advisories_options::database_path(args.output.as_deref())?;
+    let path = cli::cache_path(args.output.as_deref(), "BAREPLANE_VULNDB", "vulns.db")?;
     let Some(reference) = &args.pull else { return build(args, &path, out) };
     let key = args.key.as_ref().map(cli::read_secret).transpose()?;
     let key = key.map(|pem| PublicKey::parse(&pem)).transpose().invalid("reading --key")?;
