@@ -73,7 +73,7 @@ targets! {
     vex
     vulnerabilities
     yaml_documents
-    yaml_events
+    yaml_tree
     zabbix
 }
 

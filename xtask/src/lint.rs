@@ -49,7 +49,7 @@ const RESTRICTED_DEPENDENCIES: &[(&str, &[&str])] = &[
         ],
     ),
     ("x509-parser", &["x509"]),
-    ("saphyr-parser", &["iam", "kube-yaml", "yaml", "yaml-edit", "yaml-events"]),
+    ("saphyr-parser", &["yaml-tree"]),
     ("toml_edit", &["runtime-config", "advisories", "image-packages", "registry"]),
     (
         "memchr",

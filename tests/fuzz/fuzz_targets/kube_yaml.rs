@@ -3,6 +3,6 @@
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     if let Ok(text) = std::str::from_utf8(bytes) {
-        let _ = kube_yaml::parse_all(text);
+        let _ = yaml::kubectl::parse_all(text);
     }
 });

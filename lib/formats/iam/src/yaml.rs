@@ -1,130 +1,52 @@
 //! Parses YAML into the tree of a JSON document. `CloudFormation`'s short forms become the long ones:
 //! `!Sub x` is `{"Fn::Sub": "x"}`.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 
-use saphyr_parser::{Event, ScalarStyle, Tag};
-use yaml_events::Events;
+use yaml_tree::{ErrorKind, Tag, Tree, expand_aliases};
 
-use crate::tree::{Error, MAX_DEPTH, Node, Value};
-
-/// The limit on the approximate memory of the copies that anchors and aliases need.
-const MAX_COPIED_BYTES: usize = 64 << 20;
+use crate::tree::{Error, Node, Value};
 
 /// Parses a YAML stream. Several documents become an array.
 pub(crate) fn parse(text: &str) -> Result<Node, Error> {
-    let mut documents = yaml_events::parse(text, |events| {
-        TreeBuilder { events, anchors: HashMap::new(), copied_bytes: 0 }.parse_documents()
-    })?;
-    Ok(if documents.len() == 1 {
-        documents.remove(0)
-    } else {
-        Node { line: 1, value: Value::Array(documents) }
-    })
+    let Tree { documents, error, .. } = Tree::parse(text);
+    error.map_or(Ok(()), Err)?;
+    let roots = documents.iter().map(|document| expand_aliases(&document.root).map(|root| convert(&root)));
+    let mut roots = roots.collect::<Result<Vec<_>, _>>()?;
+    Ok(if roots.len() == 1 { roots.remove(0) } else { Node { line: 1, value: Value::Array(roots) } })
 }
 
-struct TreeBuilder<'t> {
-    events: Events<'t>,
-    anchors: HashMap<usize, Node>,
-    copied_bytes: usize,
+fn convert(node: &yaml_tree::Node) -> Node {
+    // Numbers stay text, so that an account ID keeps its leading zeros.
+    let value = match (&node.value, node.plain_text()) {
+        (_, Some("" | "~" | "null")) => Value::Literal("null".to_owned()),
+        (_, Some(text @ ("true" | "false"))) => Value::Literal(text.to_owned()),
+        (yaml_tree::Value::Scalar(text, _), _) => Value::Text(text.clone()),
+        (yaml_tree::Value::List(items), _) => Value::Array(items.iter().map(convert).collect()),
+        _ => convert_mapping(node),
+    };
+    expand_short_form(Node { line: node.line, value }, node.tag.as_deref())
 }
 
-impl<'t> TreeBuilder<'t> {
-    fn parse_documents(&mut self) -> Result<Vec<Node>, Error> {
-        let mut documents = Vec::new();
-        loop {
-            match self.next_event()?.0 {
-                Event::StreamEnd => return Ok(documents),
-                Event::DocumentStart(_) => documents.extend(self.next_node(0)?),
-                _ => {}
+fn convert_mapping(mapping: &yaml_tree::Node) -> Value {
+    let (mut fields, mut merged_fields) = (Vec::new(), Vec::new());
+    for (key, value) in mapping.entries() {
+        let value = convert(value);
+        match convert(key).value {
+            Value::Text(name) if name == "<<" => {
+                let sources = value.items().iter().chain([&value]);
+                merged_fields.extend(sources.flat_map(Node::fields).cloned());
             }
+            Value::Text(name) | Value::Literal(name) => fields.push((name, value)),
+            // A function as a key, or a template's `{{ … }}`, is a name that is not known yet.
+            _ => fields.push(("${}".to_owned(), value)),
         }
     }
-
-    /// Parses the next value. Returns `None` at the end of a collection.
-    fn next_node(&mut self, depth: usize) -> Result<Option<Node>, Error> {
-        let (event, line) = self.next_event()?;
-        if depth > MAX_DEPTH {
-            return Err(Error::TooDeep(line));
-        }
-        let (value, anchor, tag) = match event {
-            Event::Alias(anchor) => {
-                let node = self.anchors.get(&anchor).cloned();
-                let node = node.ok_or_else(|| yaml_error(line, "the alias is inside its anchor"))?;
-                self.count_copy(&node, line, depth)?;
-                return Ok(Some(node));
-            }
-            Event::Scalar(text, style, anchor, tag) => {
-                let is_plain = style == ScalarStyle::Plain && tag.is_none();
-                (resolve_scalar(text.into_owned(), is_plain), anchor, tag)
-            }
-            Event::SequenceStart(anchor, tag) => {
-                let items = std::iter::from_fn(|| self.next_node(depth + 1).transpose());
-                (Value::Array(items.collect::<Result<_, _>>()?), anchor, tag)
-            }
-            Event::MappingStart(anchor, tag) => (self.parse_mapping(depth + 1)?, anchor, tag),
-            _ => return Ok(None),
-        };
-        let node = expand_short_form(Node { line, value }, tag.as_deref());
-        if anchor > 0 {
-            self.count_copy(&node, line, depth)?;
-            self.anchors.insert(anchor, node.clone());
-        }
-        Ok(Some(node))
+    if !merged_fields.is_empty() {
+        let mut names: HashSet<_> = fields.iter().map(|(name, _)| name.clone()).collect();
+        fields.extend(merged_fields.into_iter().filter(|(name, _)| names.insert(name.clone())));
     }
-
-    fn parse_mapping(&mut self, depth: usize) -> Result<Value, Error> {
-        let (mut fields, mut merged_fields) = (Vec::new(), Vec::new());
-        while let Some(key) = self.next_node(depth)? {
-            let value = self.next_node(depth)?.ok_or_else(|| yaml_error(key.line, "a value is missing"))?;
-            match key.value {
-                Value::Text(name) if name == "<<" => {
-                    let sources = value.items().iter().chain([&value]);
-                    merged_fields.extend(sources.flat_map(Node::fields).cloned());
-                }
-                Value::Text(name) | Value::Literal(name) => fields.push((name, value)),
-                // A function as a key, or a template's `{{ … }}`, is a name that is not known yet.
-                _ => fields.push(("${}".to_owned(), value)),
-            }
-        }
-        if !merged_fields.is_empty() {
-            let mut names: HashSet<_> = fields.iter().map(|(name, _)| name.clone()).collect();
-            fields.extend(merged_fields.into_iter().filter(|(name, _)| names.insert(name.clone())));
-        }
-        Ok(Value::Object(fields))
-    }
-
-    /// Checks that a copy of the node at this depth stays within the limits.
-    fn count_copy(&mut self, node: &Node, line: u32, depth: usize) -> Result<(), Error> {
-        let name_bytes: usize = node.fields().iter().map(|(name, _)| name.len()).sum();
-        self.copied_bytes += size_of::<Node>() + name_bytes + node.as_str().map_or(0, str::len);
-        if self.copied_bytes > MAX_COPIED_BYTES {
-            return Err(yaml_error(line, "the aliases expand to too much data"));
-        }
-        if depth > MAX_DEPTH {
-            return Err(Error::TooDeep(line));
-        }
-        let mut children = node.items().iter().chain(node.fields().iter().map(|(_, value)| value));
-        children.try_for_each(|child| self.count_copy(child, line, depth + 1))
-    }
-
-    fn next_event(&mut self) -> Result<(Event<'t>, u32), Error> {
-        let narrow = |line: usize| u32::try_from(line).unwrap_or(u32::MAX);
-        match self.events.next() {
-            Some(Ok((event, span))) => Ok((event, narrow(span.start.line()))),
-            Some(Err(error)) => Err(yaml_error(narrow(error.marker().line()), error.info())),
-            None => Ok((Event::StreamEnd, 1)),
-        }
-    }
-}
-
-/// Numbers stay text, so that an account ID keeps its leading zeros.
-fn resolve_scalar(text: String, is_plain: bool) -> Value {
-    match &*text {
-        "" | "~" | "null" if is_plain => Value::Literal("null".to_owned()),
-        "true" | "false" if is_plain => Value::Literal(text),
-        _ => Value::Text(text),
-    }
+    Value::Object(fields)
 }
 
 fn expand_short_form(node: Node, tag: Option<&Tag>) -> Node {
@@ -133,8 +55,14 @@ fn expand_short_form(node: Node, tag: Option<&Tag>) -> Node {
     Node { line: node.line, value: Value::Object(vec![(name, node)]) }
 }
 
-fn yaml_error(line: u32, reason: &str) -> Error {
-    Error::Yaml { line, reason: reason.split_whitespace().collect::<Vec<_>>().join(" ") }
+impl From<yaml_tree::Error> for Error {
+    fn from(yaml_tree::Error { line, kind, .. }: yaml_tree::Error) -> Self {
+        match kind {
+            ErrorKind::Syntax(reason) => Self::Yaml { line, reason },
+            ErrorKind::Alias(reason) => Self::Yaml { line, reason: reason.to_owned() },
+            ErrorKind::TooDeep => Self::TooDeep(line),
+        }
+    }
 }
 
 #[cfg(test)]

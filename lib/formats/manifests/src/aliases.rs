@@ -1,15 +1,6 @@
 //! Refuses the aliases that kubectl and Helm refuse, which also bounds the cost of resolving the others.
 
-use std::collections::HashMap;
-
-use yaml_edit::{Error, Node, Stream, Value};
-
-/// Any document may have this many values from aliases.
-const FREE_ALIASED_VALUES: usize = 1_000;
-/// The limit on values from aliases, for each value that is written out. kubectl allows 99.
-const MAX_ALIAS_RATIO: usize = 100;
-/// The limit on values from aliases in one document. kubectl allows fewer.
-const MAX_ALIASED_VALUES: usize = 2_000_000;
+use yaml_edit::{Error, Stream, check_aliases};
 
 /// Parses a file of manifests or Helm values.
 ///
@@ -19,47 +10,12 @@ const MAX_ALIASED_VALUES: usize = 2_000_000;
 pub fn parse(text: &str) -> Result<Stream<'_>, Error> {
     let stream = Stream::parse(text)?;
     for document in &stream.documents {
-        AliasCounter::default().expanded_size(&document.root)?;
+        check_aliases(&document.root)?;
         if let Some(line) = crate::protection::generated_object_line(&document.root) {
             return Err(Error::Syntax { line, column: 1, message: "a mapping cannot be a key".to_owned() });
         }
     }
     Ok(stream)
-}
-
-#[derive(Default)]
-struct AliasCounter {
-    /// The expanded size of each complete anchor.
-    anchor_sizes: HashMap<usize, usize>,
-    written_values: usize,
-    aliased_values: usize,
-}
-
-impl AliasCounter {
-    /// Returns the number of values that a node has once its aliases are expanded.
-    fn expanded_size(&mut self, node: &Node) -> Result<usize, Error> {
-        let error = |reason| Error::Alias { line: node.line, reason };
-        self.written_values += 1;
-        let mut size = 1;
-        if let Value::Alias(anchor) = &node.value {
-            let anchor_size = self.anchor_sizes.get(anchor);
-            size = *anchor_size.ok_or(error("the alias is inside its anchor, or in another document"))?;
-            self.aliased_values += size;
-            let limit = FREE_ALIASED_VALUES + MAX_ALIAS_RATIO * self.written_values;
-            if self.aliased_values > limit.min(MAX_ALIASED_VALUES) {
-                return Err(error(
-                    "aliases or merge keys are nested too deeply, or expand to too many values",
-                ));
-            }
-        }
-        for child in node.items().iter().chain(node.entries().iter().flat_map(|(key, value)| [key, value])) {
-            size += self.expanded_size(child)?;
-        }
-        if node.anchor_id > 0 {
-            self.anchor_sizes.insert(node.anchor_id, size);
-        }
-        Ok(size)
-    }
 }
 
 #[cfg(test)]

@@ -75,7 +75,7 @@ impl<'s, 't> Editor<'s, 't> {
         }
         let map_text = &self.stream.text[map.range.clone()];
         match &map.value {
-            _ if map.is_null() && !map.has_anchor_or_tag => {
+            _ if map.is_null() && !map.has_anchor_or_tag() => {
                 // An empty value directly follows `key:`, so it needs a leading space.
                 let space = if map_text.is_empty() { " " } else { "" };
                 self.edits.replace(

@@ -73,14 +73,14 @@ impl<'s, 't> Edits<'s, 't> {
         let Value::Scalar(_, style) = &node.value else {
             return not_editable("it is a list, a mapping or an alias, not a single value");
         };
-        if node.has_non_string_tag {
+        if node.tag.as_ref().is_some_and(|tag| tag.suffix != "str") {
             return not_editable("the value carries a tag");
         }
         let old_text = &self.stream.text[node.range.clone()];
         let new_text = match style {
             Style::Block => return not_editable("the value is a block of text"),
             _ if old_text.is_empty()
-                && (node.has_anchor_or_tag || !self.stream.text[..node.range.start].ends_with(':')) =>
+                && (node.has_anchor_or_tag() || !self.stream.text[..node.range.start].ends_with(':')) =>
             {
                 return not_editable("it has no value");
             }

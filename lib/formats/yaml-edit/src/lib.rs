@@ -19,16 +19,16 @@
 //! ```
 
 mod edit;
-mod node;
 mod sops;
 mod stream;
 
 pub use edit::{Edits, double_quote, format_scalar};
-pub use node::{Node, Style, Value};
 pub use sops::is_sops_encrypted;
-pub use stream::{Document, MAX_BYTES, MAX_DEPTH, Stream};
+pub use stream::{MAX_BYTES, Stream};
+pub use yaml_tree::{Document, MAX_DEPTH, Node, Style, Value, check_aliases};
 
 use fault::{Fault, FaultKind};
+use yaml_tree::ErrorKind;
 
 /// An error from parsing or editing a YAML stream.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -71,6 +71,16 @@ pub enum Error {
     /// The edits overlap, break the syntax or change an unrelated document, so they were discarded.
     #[error("the edit would change more than it should ({0}): left alone")]
     UnintendedChange(String),
+}
+
+impl From<yaml_tree::Error> for Error {
+    fn from(yaml_tree::Error { line, column, kind, .. }: yaml_tree::Error) -> Self {
+        match kind {
+            ErrorKind::Syntax(message) => Self::Syntax { line, column, message },
+            ErrorKind::TooDeep => Self::TooDeep { line },
+            ErrorKind::Alias(reason) => Self::Alias { line, reason },
+        }
+    }
 }
 
 impl Fault for Error {

@@ -3,7 +3,7 @@
 //! [`parse`] builds a tree of [`Node`]s with line and column numbers. It accepts one document of at most
 //! [`MAX_BYTES`] and [`MAX_DEPTH`] levels, without anchors, tags or duplicate keys. Plain scalars follow the
 //! YAML 1.2 core schema, so `off`, `no` and `yes` are strings. As in kubectl, the lines inside brackets and quotes
-//! may have any indentation.
+//! may have any indentation. [`kubectl`] reads the dialect of manifests instead, and [`write()`] writes YAML.
 //!
 //! A [`Field`] is a cursor into that tree for building a typed model. Errors are collected in [`Problems`]
 //! while reading continues, so that the author sees all of them in one run:
@@ -24,17 +24,21 @@
 //! ```
 
 mod field;
+pub mod kubectl;
 mod parse;
 mod problem;
 mod scalar;
 mod suggest;
 mod tree;
+mod write;
 
 pub use field::{Field, MappingReader};
-pub use parse::{MAX_BYTES, MAX_DEPTH, parse, parse_all, parse_with_limit};
+pub use parse::{MAX_BYTES, parse, parse_all, parse_with_limit};
 pub use problem::{Problem, Problems};
 pub use suggest::closest;
 pub use tree::{Entry, Node, Value};
+pub use write::write;
+pub use yaml_tree::MAX_DEPTH;
 
 // Lets the tests in `tests/` refer to the crate by its name.
 #[cfg(test)]

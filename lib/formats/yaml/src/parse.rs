@@ -1,9 +1,8 @@
-//! Parses YAML text into a tree of values, with limits on size and depth.
+//! The dialect of handwritten documents: the YAML 1.2 core schema without anchors, tags or duplicate keys.
 
 use std::collections::HashSet;
 
-use saphyr_parser::{Event, Marker, ScalarStyle, ScanError, Span};
-use yaml_events::Events;
+use yaml_tree::{ErrorKind, MAX_DEPTH, Tree, line_at};
 
 use crate::problem::{Problem, Problems};
 use crate::scalar;
@@ -11,9 +10,6 @@ use crate::tree::{Entry, Node, Value};
 
 /// The maximum size of a document: 1 MiB, far above that of handwritten ones.
 pub const MAX_BYTES: u64 = 1 << 20;
-
-/// The maximum nesting depth of lists and mappings.
-pub const MAX_DEPTH: usize = 64;
 
 /// Parses a single YAML document.
 ///
@@ -32,20 +28,18 @@ pub fn parse_with_limit(text: &str, max_bytes: u64) -> Result<Node, Vec<Problem>
         let message = format!("the document is longer than {max_bytes} bytes");
         return Err(vec![problem((1, 1), "", message, None)]);
     }
-    yaml_events::parse(text, build_single)
-}
-
-fn build_single(events: Events) -> Result<Node, Vec<Problem>> {
-    let mut builder = TreeBuilder { events, problems: Problems::default() };
-    match builder.single_document() {
-        Ok(root) if builder.problems.is_empty() => Ok(root),
-        Ok(_) => Err(builder.problems.into_sorted()),
-        Err(Fatal(last)) => {
-            let mut problems = builder.problems.into_sorted();
-            problems.push(last);
-            Err(problems)
-        }
-    }
+    let tree = Tree::parse(text);
+    let problems = Problems::default();
+    let root = tree.documents.first().map(|document| convert(&document.root, "", &problems));
+    let last_problem = if let Some(second) = tree.documents.get(1) {
+        let hint = "use one document for each file; remove what follows `---`";
+        let position = (line_at(&tree.line_starts, second.start), 1);
+        Some(problem(position, "", "a second document begins here".to_owned(), Some(hint)))
+    } else {
+        syntax_problem(&tree)
+    };
+    let root = finish(root, problems, last_problem)?;
+    root.ok_or_else(|| vec![problem((1, 1), "", "the document is empty".to_owned(), None)])
 }
 
 /// Parses all `---`-separated documents of a file. Skips empty ones.
@@ -56,170 +50,84 @@ pub fn parse_all(text: &str) -> Result<Vec<Node>, Vec<Problem>> {
     if text.len() as u64 > MAX_BYTES {
         return parse(text).map(|root| vec![root]);
     }
-    yaml_events::parse(text, build_all)
+    let tree = Tree::parse(text);
+    let problems = Problems::default();
+    let roots = tree.documents.iter().map(|document| convert(&document.root, "", &problems));
+    let roots = roots.filter(|root| root.value != Value::Null).collect();
+    finish(roots, problems, syntax_problem(&tree))
 }
 
-fn build_all(events: Events) -> Result<Vec<Node>, Vec<Problem>> {
-    let mut builder = TreeBuilder { events, problems: Problems::default() };
-    let mut roots = Vec::new();
-    let parse_result = loop {
-        match builder.next_document() {
-            Ok(Some(node)) if node.value == Value::Null => {}
-            Ok(Some(node)) => roots.push(node),
-            Ok(None) => break Ok(()),
-            Err(Fatal(last)) => break Err(last),
+/// Returns the value if there is no problem. `last` is the problem that ended the reading.
+pub(crate) fn finish<T>(value: T, problems: Problems, last: Option<Problem>) -> Result<T, Vec<Problem>> {
+    let mut problems = problems.into_sorted();
+    // The copies of an anchor's value repeat its problems.
+    problems.dedup();
+    problems.extend(last);
+    if problems.is_empty() { Ok(value) } else { Err(problems) }
+}
+
+fn convert(node: &yaml_tree::Node, path: &str, problems: &Problems) -> Node {
+    let report = |node: &yaml_tree::Node, path: &str, message: &str, hint| {
+        problems.push(problem((node.line, node.column), path, message.to_owned(), hint));
+    };
+    if node.anchor_id > 0 || matches!(node.value, yaml_tree::Value::Alias(_)) {
+        // Aliases can expand a small document enormously, and make error positions ambiguous.
+        report(node, path, "anchors (&) and aliases (*) are not supported", Some("write the value out"));
+    }
+    if node.tag.is_some() {
+        report(node, path, "tags (!) are not supported", Some("quote the text if it begins with `!`"));
+    }
+    let value = match &node.value {
+        yaml_tree::Value::Scalar(text, yaml_tree::Style::Plain) => scalar::resolve_plain(text),
+        yaml_tree::Value::Scalar(text, _) => Value::Text(text.clone()),
+        yaml_tree::Value::Alias(_) => Value::Null,
+        yaml_tree::Value::List(items) => {
+            let items = items.iter().enumerate();
+            Value::List(items.map(|(n, item)| convert(item, &format!("{path}[{n}]"), problems)).collect())
+        }
+        yaml_tree::Value::Map(pairs) => {
+            let (mut entries, mut seen_keys) = (Vec::new(), HashSet::new());
+            for (key, value) in pairs {
+                let Some(name) = key.text().filter(|_| !key.has_anchor_or_tag()) else {
+                    report(key, path, "a key must be text without anchor or tag", None);
+                    continue;
+                };
+                let child_path = join_path(path, name);
+                let node = convert(value, &child_path, problems);
+                if !seen_keys.insert(name) {
+                    report(key, &child_path, "the key occurs twice", Some("keep one of the two"));
+                }
+                entries.push(Entry { key: name.to_owned(), line: key.line, column: key.column, node });
+            }
+            Value::Map(entries)
         }
     };
-    let mut problems = builder.problems.into_sorted();
-    problems.extend(parse_result.err());
-    if problems.is_empty() { Ok(roots) } else { Err(problems) }
+    let boolean_spelling = scalar::BOOLEANS.into_iter().find(|word| node.plain_text() == Some(word));
+    Node { line: node.line, column: node.column, value, boolean_spelling }
 }
 
-/// A problem that stops parsing, because the text after it cannot be interpreted reliably.
-struct Fatal(Problem);
-
-struct TreeBuilder<'a> {
-    events: Events<'a>,
-    problems: Problems,
+/// Returns the error of a tree, with the path of the value that was being read.
+pub(crate) fn syntax_problem(tree: &Tree) -> Option<Problem> {
+    let error = tree.error.clone()?;
+    let (mut node, mut path) = (tree.documents.last().map(|document| &document.root), String::new());
+    for _ in 0..error.depth {
+        if let Some((key, value)) = node.and_then(|node| node.entries().last()) {
+            (node, path) = (Some(value), join_path(&path, key.text().unwrap_or("?")));
+        } else if let Some([earlier @ .., last]) = node.map(yaml_tree::Node::items) {
+            (node, path) = (Some(last), format!("{path}[{}]", earlier.len()));
+        }
+    }
+    Some(Problem { path, ..error.into() })
 }
 
-impl<'a> TreeBuilder<'a> {
-    fn single_document(&mut self) -> Result<Node, Fatal> {
-        let mut root = None;
-        loop {
-            match self.next_event("")? {
-                (Event::StreamStart | Event::DocumentEnd | Event::Nothing, _) => {}
-                (Event::DocumentStart(_), span) if root.is_some() => {
-                    let message = "a second document begins here".to_owned();
-                    let hint = "use one document for each file; remove what follows `---`";
-                    return Err(Fatal(problem(line_and_column(span.start), "", message, Some(hint))));
-                }
-                (Event::DocumentStart(_), _) => {
-                    let event = self.next_event("")?;
-                    root = Some(self.parse_node(event, "", 0)?);
-                }
-                (Event::StreamEnd, _) => break,
-                (_, span) => return Err(syntax_error(line_and_column(span.start), "", "unexpected value")),
-            }
-        }
-        root.ok_or_else(|| Fatal(problem((1, 1), "", "the document is empty".to_owned(), None)))
-    }
-
-    /// Parses the next document. Returns `None` at the end of the stream.
-    fn next_document(&mut self) -> Result<Option<Node>, Fatal> {
-        loop {
-            match self.next_event("")? {
-                (Event::DocumentStart(_), _) => {
-                    let event = self.next_event("")?;
-                    return self.parse_node(event, "", 0).map(Some);
-                }
-                (Event::StreamEnd, _) => return Ok(None),
-                _ => {}
-            }
-        }
-    }
-
-    /// Parses the value that starts with `event`.
-    fn parse_node(
-        &mut self,
-        (event, span): (Event<'a>, Span),
-        path: &str,
-        depth: usize,
-    ) -> Result<Node, Fatal> {
-        let start = line_and_column(span.start);
-        let (anchor, has_tag) = match &event {
-            Event::Scalar(_, _, anchor, tag)
-            | Event::SequenceStart(anchor, tag)
-            | Event::MappingStart(anchor, tag) => (*anchor, tag.is_some()),
-            _ => (0, false),
+impl From<yaml_tree::Error> for Problem {
+    fn from(error: yaml_tree::Error) -> Self {
+        let message = match error.kind {
+            ErrorKind::Syntax(reason) => format!("invalid YAML: {reason}"),
+            ErrorKind::TooDeep => format!("nested deeper than {MAX_DEPTH} levels"),
+            ErrorKind::Alias(reason) => reason.to_owned(),
         };
-        if anchor > 0 || matches!(event, Event::Alias(_)) {
-            // Aliases can expand a small document enormously, and make error positions ambiguous.
-            self.report(
-                start,
-                path,
-                "anchors (&) and aliases (*) are not supported",
-                Some("write the value out"),
-            );
-        }
-        if has_tag {
-            self.report(
-                start,
-                path,
-                "tags (!) are not supported",
-                Some("quote the text if it begins with `!`"),
-            );
-        }
-        let boolean_spelling = match &event {
-            Event::Scalar(text, ScalarStyle::Plain, ..) => {
-                scalar::BOOLEANS.into_iter().find(|word| word == text)
-            }
-            _ => None,
-        };
-        let value = match event {
-            Event::Scalar(text, ScalarStyle::Plain, _, _) => scalar::resolve_plain(&text),
-            Event::Scalar(text, ..) => Value::Text(text.into_owned()),
-            Event::Alias(_) => Value::Null,
-            Event::SequenceStart(..) | Event::MappingStart(..) if depth >= MAX_DEPTH => {
-                let message = format!("nested deeper than {MAX_DEPTH} levels");
-                return Err(Fatal(problem(start, path, message, None)));
-            }
-            Event::SequenceStart(..) => self.parse_list(path, depth)?,
-            Event::MappingStart(..) => self.parse_mapping(path, depth)?,
-            _ => return Err(syntax_error(start, path, "a value is missing")),
-        };
-        Ok(Node { line: start.0, column: start.1, value, boolean_spelling })
-    }
-
-    fn parse_list(&mut self, path: &str, depth: usize) -> Result<Value, Fatal> {
-        let mut items = Vec::new();
-        loop {
-            match self.next_event(path)? {
-                (Event::SequenceEnd, _) => return Ok(Value::List(items)),
-                event => {
-                    items.push(self.parse_node(event, &format!("{path}[{}]", items.len()), depth + 1)?);
-                }
-            }
-        }
-    }
-
-    fn parse_mapping(&mut self, path: &str, depth: usize) -> Result<Value, Fatal> {
-        let mut entries: Vec<Entry> = Vec::new();
-        let mut seen_keys = HashSet::new();
-        loop {
-            let (event, span) = self.next_event(path)?;
-            let (line, column) = line_and_column(span.start);
-            let key = match event {
-                Event::MappingEnd => return Ok(Value::Map(entries)),
-                Event::Scalar(key, _, 0, None) => key.into_owned(),
-                _ => {
-                    let message = "a key must be text without anchor or tag".to_owned();
-                    return Err(Fatal(problem((line, column), path, message, None)));
-                }
-            };
-            let child_path = join_path(path, &key);
-            let event = self.next_event(&child_path)?;
-            let node = self.parse_node(event, &child_path, depth + 1)?;
-            if seen_keys.insert(key.clone()) {
-                entries.push(Entry { key, line, column, node });
-            } else {
-                self.report((line, column), &child_path, "the key occurs twice", Some("keep one of the two"));
-            }
-        }
-    }
-
-    fn next_event(&mut self, path: &str) -> Result<(Event<'a>, Span), Fatal> {
-        match self.events.next() {
-            Some(Ok(event)) => Ok(event),
-            Some(Err(error)) => {
-                Err(syntax_error(line_and_column(*error.marker()), path, &scan_error_message(&error)))
-            }
-            None => Err(syntax_error((1, 1), path, "the document ends too early")),
-        }
-    }
-
-    fn report(&self, position: (u32, u32), path: &str, message: &str, hint: Option<&str>) {
-        self.problems.push(problem(position, path, message.to_owned(), hint));
+        problem((error.line, error.column), "", message, None)
     }
 }
 
@@ -233,24 +141,13 @@ pub(crate) fn join_path(path: &str, key: &str) -> String {
     }
 }
 
-fn problem((line, column): (u32, u32), path: &str, message: String, hint: Option<&str>) -> Problem {
+pub(crate) fn problem(
+    (line, column): (u32, u32),
+    path: &str,
+    message: String,
+    hint: Option<&str>,
+) -> Problem {
     Problem { line, column, path: path.to_owned(), message, hint: hint.map(str::to_owned) }
-}
-
-fn syntax_error(position: (u32, u32), path: &str, reason: &str) -> Fatal {
-    let hint = reason.contains("tab").then_some("indent with spaces");
-    Fatal(problem(position, path, format!("invalid YAML: {reason}"), hint))
-}
-
-/// Returns the scanner's error message on one line.
-fn scan_error_message(error: &ScanError) -> String {
-    error.info().split_whitespace().collect::<Vec<_>>().join(" ")
-}
-
-/// Returns the 1-based line and column of a marker. The scanner counts columns from 0.
-fn line_and_column(marker: Marker) -> (u32, u32) {
-    let number = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
-    (number(marker.line()).max(1), number(marker.col() + 1))
 }
 
 #[cfg(test)]

@@ -26,16 +26,7 @@ fn is_number(text: &str) -> bool {
     if matches!(unsigned_text, ".inf" | ".Inf" | ".INF") || matches!(text, ".nan" | ".NaN" | ".NAN") {
         return true;
     }
-    let (mantissa, exponent) = match unsigned_text.split_once(['e', 'E']) {
-        Some((mantissa, exponent)) => (mantissa, Some(exponent.strip_prefix(['-', '+']).unwrap_or(exponent))),
-        None => (unsigned_text, None),
-    };
-    let (integer, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
-    let is_digits = |text: &str| text.chars().all(|c| c.is_ascii_digit());
-    !(integer.is_empty() && fraction.is_empty())
-        && is_digits(integer)
-        && is_digits(fraction)
-        && exponent.is_none_or(|exponent| is_digits_in(exponent, 10))
+    values::number::Literal::parse_saturating(text).is_some()
 }
 
 #[cfg(test)]

@@ -26,7 +26,7 @@ pub(crate) fn parse_applications(text: &str) -> Result<Vec<Value>, Vec<Problem>>
     let mut applications = Vec::new();
     let mut problems = Vec::new();
     let mut names = HashSet::new();
-    for node in kube_yaml::parse_all(text)? {
+    for node in yaml::kubectl::parse_all(text)? {
         let mut document = node.value;
         let app_name = document["metadata"]["name"].as_str().unwrap_or_default();
         let reason = match () {
@@ -128,39 +128,7 @@ fn is_pinned(revision: &str) -> bool {
 
 /// Formats a document as block-style YAML.
 pub(crate) fn to_yaml(document: &Value) -> String {
-    let mut yaml_text = String::new();
-    write_value(document, 0, &mut yaml_text);
-    yaml_text
-}
-
-/// Appends the value that follows a key or a list dash, and ends the line.
-fn write_value(value: &Value, depth: usize, out: &mut String) {
-    let indent = "  ".repeat(depth);
-    match value {
-        Value::Object(fields) if !fields.is_empty() => {
-            for (key, value) in fields {
-                *out += &format!("{indent}{}:", format_scalar(key));
-                write_field_value(value, depth + 1, out);
-            }
-        }
-        Value::Array(items) if !items.is_empty() => {
-            for item in items {
-                let mut item_text = String::new();
-                write_value(item, depth + 1, &mut item_text);
-                // The first field goes on the same line as the dash.
-                *out += &format!("{indent}- {}", item_text.trim_start());
-            }
-        }
-        Value::String(text) => *out += &format!("{}\n", format_scalar(text)),
-        other => *out += &format!("{other}\n"),
-    }
-}
-
-fn write_field_value(value: &Value, depth: usize, out: &mut String) {
-    let is_block = value.as_object().is_some_and(|fields| !fields.is_empty())
-        || value.as_array().is_some_and(|items| !items.is_empty());
-    out.push(if is_block { '\n' } else { ' ' });
-    write_value(value, depth, out);
+    yaml::write(document, format_scalar)
 }
 
 #[cfg(test)]
@@ -248,7 +216,7 @@ mod tests {
         fn yaml_output_round_trips(value in arbitrary_value()) {
             let value = json!({"a": value});
             let yaml_text = to_yaml(&value);
-            prop_assert_eq!(kube_yaml::parse_all(&yaml_text).expect(&yaml_text).remove(0).value, value, "{}", yaml_text);
+            prop_assert_eq!(yaml::kubectl::parse_all(&yaml_text).expect(&yaml_text).remove(0).value, value, "{}", yaml_text);
         }
     }
 }

@@ -2,19 +2,21 @@
 
 use std::ops::Range;
 
+use crate::Tag;
+
 /// A value and its position in the source text.
 #[derive(Clone, Debug)]
 pub struct Node {
     /// The 1-based line on which the value starts.
     pub line: u32,
+    /// The 1-based column at which the value starts, in characters.
+    pub column: u32,
     /// The byte range of the value, including quotes and brackets. For a block scalar, only its content.
     pub range: Range<usize>,
     /// The scalar, sequence, mapping or alias that the byte range holds.
     pub value: Value,
-    /// Whether the node has an anchor or a tag.
-    pub has_anchor_or_tag: bool,
-    /// Whether the node is a scalar with a tag other than `!!str`, such as `!!int`.
-    pub has_non_string_tag: bool,
+    /// The tag, such as `!!int` or `!Ref`.
+    pub tag: Option<Box<Tag>>,
     /// The ID by which aliases refer to the node's anchor, or 0 if it has none.
     pub anchor_id: usize,
 }
@@ -46,6 +48,16 @@ pub enum Style {
 }
 
 impl Node {
+    /// Returns whether the node has an anchor or a tag.
+    pub fn has_anchor_or_tag(&self) -> bool {
+        self.anchor_id > 0 || self.tag.is_some()
+    }
+
+    /// Returns the text of a scalar without quotes and tag, whose type depends on the dialect.
+    pub fn plain_text(&self) -> Option<&str> {
+        self.text().filter(|_| matches!(self.value, Value::Scalar(_, Style::Plain)) && self.tag.is_none())
+    }
+
     /// Returns the text of a scalar, or `None` for other nodes.
     pub fn text(&self) -> Option<&str> {
         match &self.value {
@@ -61,7 +73,7 @@ impl Node {
 
     /// Returns the value of a key. If the key occurs more than once, the last one wins.
     pub fn get(&self, key: &str) -> Option<&Self> {
-        self.entries().iter().rev().find(|(name, _)| name.text() == Some(key)).map(|(_, value)| value)
+        self.entry(key).map(|(_, value)| value)
     }
 
     /// Returns the key node and the value node for a key.

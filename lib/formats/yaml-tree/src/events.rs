@@ -1,29 +1,11 @@
-//! Parses YAML into events, accepting the syntax that kubectl and Helm accept.
-//!
-//! `saphyr_parser` follows YAML 1.2 strictly. Most YAML is written for parsers derived from `LibYAML`, which
-//! also accept:
-//!
-//! - any indentation, or none, on the later lines of `[ ]`, `{ }` and quoted scalars
-//! - a comment directly after a quote or bracket, a tab after `:`, and `|` or `>` under its key
-//! - `-` as an item of `[ ]`, `\'` in double quotes, and an alias directly before `:`
-//!
-//! JSON's surrogate pairs, such as `"\ud83d\ude80"`, are accepted too. [`parse`] passes the [`Events`] of a
-//! text to a tree builder. Valid YAML 1.2 is never reinterpreted, and positions refer to the original text.
-//!
-//! ```
-//! let count_events = |mut events: yaml_events::Events| events.try_fold(0, |count, event| event.map(|_| count + 1));
-//! assert_eq!(yaml_events::parse("pod:\n  args: [\n  a\n]\n", count_events), Ok(13));
-//! ```
-
-mod normalized;
-mod scanner;
+//! The events of a YAML text, which is rewritten as strict YAML 1.2 if necessary.
 
 use saphyr_parser::{Event, Marker, Parser, ScanError, Span, StrInput};
 
 use crate::normalized::Normalized;
 
 /// The events of a YAML stream. They end after the first error.
-pub struct Events<'t> {
+pub(crate) struct Events<'t> {
     parser: Option<Parser<'t, StrInput<'t>>>,
     normalized: Option<&'t Normalized>,
 }
@@ -55,10 +37,7 @@ impl<'t> Iterator for Events<'t> {
 }
 
 /// Builds a value from the events of a text. `build` runs a second time if the text is not strict YAML 1.2.
-///
-/// # Errors
-/// Returns the error of `build`.
-pub fn parse<T, E>(text: &str, build: impl Fn(Events) -> Result<T, E>) -> Result<T, E> {
+pub(crate) fn parse<T, E>(text: &str, build: impl Fn(Events) -> Result<T, E>) -> Result<T, E> {
     build(Events::new(text, None)).or_else(|build_error| {
         let first_error = |text| Events::new(text, None).find_map(Result::err);
         let Some(strict_error) = first_error(text) else { return Err(build_error) };
