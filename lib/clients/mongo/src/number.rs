@@ -1,6 +1,7 @@
 //! Converts JSON numbers to BSON numeric types without losing digits.
 
 use mongodb::bson::{Decimal128, RawBsonRef};
+use values::number::Literal;
 
 /// The exponents of a decimal128.
 const DECIMAL_EXPONENTS: std::ops::RangeInclusive<i64> = -6176..=6111;
@@ -37,19 +38,10 @@ struct Digits {
 
 impl Digits {
     fn parse(text: &str) -> Option<Self> {
-        let (is_negative, text) = text.strip_prefix('-').map_or((false, text), |rest| (true, rest));
-        let (text, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
-        let (integer, fraction) = text.split_once('.').unwrap_or((text, ""));
-        let digits = [integer, fraction].concat();
-        if digits.is_empty() || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
-            return None;
-        }
-        let significant_text = digits.trim_end_matches('0');
-        let trailing_zeros = i64::try_from(digits.len() - significant_text.len()).ok()?;
-        let exponent = exponent.parse::<i64>().ok()?.checked_sub(i64::try_from(fraction.len()).ok()?)?;
-        let significant_text = significant_text.trim_start_matches('0').to_owned();
-        let exponent = if significant_text.is_empty() { 0 } else { exponent.checked_add(trailing_zeros)? };
-        Some(Self { is_negative: is_negative && !significant_text.is_empty(), significant_text, exponent })
+        let literal = Literal::parse(text).filter(|_| !text.starts_with('+'))?;
+        let powers = literal.significant_powers().unwrap_or_default();
+        let is_negative = literal.is_negative && !powers.is_empty();
+        Some(Self { is_negative, exponent: powers.start, significant_text: literal.digits(powers) })
     }
 
     /// Converts the number to a decimal128. Of its equal forms, this is the one that is stored: a positive

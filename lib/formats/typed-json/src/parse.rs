@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use ndjson::Value;
 use num_bigint::BigInt;
+use values::number::Literal;
 use values::time;
 
 use crate::{MAX_DECIMAL_DIGITS, NANOS_PER_SECOND, ValueError};
@@ -92,15 +93,13 @@ pub struct Decimal {
 impl Decimal {
     /// Parses a number such as `-12.50` or `1e3`.
     pub fn parse(text: &str) -> Option<Self> {
-        let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
-        let unsigned = mantissa.strip_prefix(['-', '+']).unwrap_or(mantissa);
-        let (integer, fraction) = unsigned.split_once('.').unwrap_or((unsigned, ""));
-        let digits = [integer, fraction].concat();
-        let scale = i64::try_from(fraction.len()).ok()? - i64::from(exponent.parse::<i16>().ok()?);
-        let is_valid =
-            (1..=MAX_DECIMAL_DIGITS).contains(&digits.len()) && digits.bytes().all(|b| b.is_ascii_digit());
-        let digits = digits.trim_start_matches('0').to_owned();
-        is_valid.then_some(Self { is_negative: text.starts_with('-'), digits, scale })
+        let literal = Literal::parse(text).filter(|literal| i16::try_from(literal.exponent).is_ok())?;
+        let digits = [literal.integer, literal.fraction].concat();
+        (digits.len() <= MAX_DECIMAL_DIGITS).then(|| Self {
+            is_negative: literal.is_negative,
+            digits: digits.trim_start_matches('0').to_owned(),
+            scale: literal.scale(),
+        })
     }
 
     /// Returns the same number with another scale, unless that drops a digit other than zero.

@@ -1,8 +1,12 @@
 //! Exact, arbitrary-precision decimal numbers.
 
+mod literal;
+
 use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::fmt;
+
+pub use literal::Literal;
 
 /// An exact decimal number. Comparison is numeric, so `1.0` equals `1`.
 #[derive(Clone, Debug)]
@@ -54,51 +58,25 @@ fn round_trips(text: &str, is_f32: bool) -> bool {
 }
 
 /// The maximum number of digits on each side of the decimal point. Rejects input such as `1e999999999`.
-const MAX_DIGITS: usize = 400;
+const MAX_DIGITS: u16 = 400;
 
 impl Decimal {
     /// Parses a number such as `-12.50`, with an optional exponent as in JSON. Returns `None` if it is
     /// invalid or has more than 400 digits on either side of the point.
     pub fn parse(text: &str) -> Option<Self> {
-        let (is_negative, text) = match text.strip_prefix('-') {
-            Some(rest) => (true, rest),
-            None => (false, text.strip_prefix('+').unwrap_or(text)),
-        };
-        let (mantissa, exponent) = match text.split_once(['e', 'E']) {
-            Some((mantissa, exponent)) => (mantissa, exponent.parse::<i32>().ok()?),
-            None => (text, 0),
-        };
-        let (integer, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
-        let is_digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
-        let has_trailing_point = mantissa.ends_with('.');
-        if integer.is_empty() || has_trailing_point || !is_digits(integer) || !is_digits(fraction) {
-            return None;
-        }
-        if integer.len() > MAX_DIGITS
-            || fraction.len() > MAX_DIGITS
-            || exponent.unsigned_abs() as usize > MAX_DIGITS
+        let literal = Literal::parse(text).filter(|literal| !literal.has_bare_point)?;
+        let powers = literal.significant_powers();
+        let (integer_digits, scale) = (powers.as_ref().map_or(0, |powers| powers.end), literal.scale());
+        if literal.integer.len().max(literal.fraction.len()) > usize::from(MAX_DIGITS)
+            || literal.exponent.abs().max(integer_digits).max(scale) > i64::from(MAX_DIGITS)
         {
             return None;
         }
-        let mut integer = integer.to_owned();
-        let mut fraction = fraction.to_owned();
-        if exponent >= 0 {
-            let shift = fraction.len().min(exponent.unsigned_abs() as usize);
-            integer.push_str(&fraction[..shift]);
-            integer.push_str(&"0".repeat(exponent.unsigned_abs() as usize - shift));
-            fraction = fraction[shift..].to_owned();
-        } else {
-            let padded_digits = format!("{}{integer}", "0".repeat(exponent.unsigned_abs() as usize));
-            let point = padded_digits.len() - exponent.unsigned_abs() as usize;
-            fraction = format!("{}{fraction}", &padded_digits[point..]);
-            padded_digits[..point].clone_into(&mut integer);
-        }
-        let integer = integer.trim_start_matches('0').to_owned();
-        if integer.len() > MAX_DIGITS || fraction.len() > MAX_DIGITS {
-            return None;
-        }
-        let is_zero = integer.is_empty() && fraction.bytes().all(|digit| digit == b'0');
-        Some(Self { is_negative: is_negative && !is_zero, integer, fraction })
+        Some(Self {
+            is_negative: literal.is_negative && powers.is_some(),
+            integer: literal.digits(0..integer_digits),
+            fraction: literal.digits(-scale..0),
+        })
     }
 
     /// Returns the number of digits before the decimal point, without leading zeros.

@@ -3,8 +3,10 @@
 use std::fmt;
 use std::str::FromStr;
 
+use values::number::Literal;
+
 /// The maximum number of digits on each side of the decimal point.
-const MAX_DIGITS: usize = 24;
+const MAX_DIGITS: u8 = 24;
 const FRACTION_SCALE: i128 = 10_i128.pow(24);
 
 /// A decimal, or a sum of decimals, exact to 24 digits before and after the point.
@@ -85,39 +87,16 @@ impl Decimal {
         Self { integer, fraction }
     }
 
-    /// Builds a decimal from its digits and an exponent (the slow path of parsing).
-    fn from_digits(
-        is_negative: bool,
-        integer: &str,
-        fraction: &str,
-        exponent: i64,
-    ) -> Result<Self, ParseDecimalError> {
-        let digits: String = [integer, fraction].concat();
-        let leading_zeros = digits.len() - digits.trim_start_matches('0').len();
-        let digits = digits.trim_matches('0');
-        if digits.is_empty() {
-            return Ok(Self::default());
-        }
-        let length = |text: &str| i64::try_from(text.len()).unwrap_or(i64::MAX);
-        // The number of significant digits before the point. If negative, that many zeros follow the point.
-        let point_position =
-            (length(integer) - i64::try_from(leading_zeros).unwrap_or(i64::MAX)).saturating_add(exponent);
-        let max_digits = i64::try_from(MAX_DIGITS).unwrap_or_default();
-        if point_position > max_digits || length(digits).saturating_sub(point_position) > max_digits {
+    /// Parses a number that has many digits or an exponent.
+    fn parse_long(text: &str) -> Result<Self, ParseDecimalError> {
+        let is_json = |literal: &Literal| !literal.has_bare_point && !text.starts_with('+');
+        let literal = Literal::parse_saturating(text).filter(is_json).ok_or(ParseDecimalError::NotANumber)?;
+        let powers = literal.significant_powers().unwrap_or_default();
+        let max_digits = i64::from(MAX_DIGITS);
+        if powers.start < -max_digits || powers.end > max_digits {
             return Err(ParseDecimalError::TooManyDigits);
         }
-        let digit = |index: i64| {
-            let digit = usize::try_from(index).ok().and_then(|index| digits.as_bytes().get(index));
-            i128::from(digit.map_or(0, |digit| digit - b'0'))
-        };
-        let integer = (0..point_position).fold(0, |value, index| value * 10 + digit(index));
-        let fraction =
-            (point_position..point_position + max_digits).fold(0, |value, index| value * 10 + digit(index));
-        Ok(if is_negative {
-            Self { integer: -integer, fraction: -fraction }
-        } else {
-            Self { integer, fraction }
-        })
+        Ok(Self { integer: literal.to_integer(0..powers.end), fraction: literal.to_integer(-max_digits..0) })
     }
 }
 
@@ -139,32 +118,7 @@ impl FromStr for Decimal {
                 short_decimal
             });
         }
-        Self::parse_long(is_negative, unsigned_text)
-    }
-}
-
-impl Decimal {
-    /// Parses a number that has many digits or an exponent.
-    fn parse_long(is_negative: bool, unsigned_text: &str) -> Result<Self, ParseDecimalError> {
-        let (digits, exponent) = match unsigned_text.split_once(['e', 'E']) {
-            Some((digits, exponent)) => (digits, Some(exponent)),
-            None => (unsigned_text, None),
-        };
-        let (integer, fraction) = match digits.split_once('.') {
-            Some((integer, fraction)) => (integer, Some(fraction)),
-            None => (digits, None),
-        };
-        let all_digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-        let exponent_digits = exponent.map(|text| text.strip_prefix(['-', '+']).unwrap_or(text));
-        if !all_digits(integer) || !fraction.is_none_or(all_digits) || !exponent_digits.is_none_or(all_digits)
-        {
-            return Err(ParseDecimalError::NotANumber);
-        }
-        // An exponent that overflows `i64` is replaced by a huge one of the same sign.
-        let huge_exponent =
-            if exponent.is_some_and(|text| text.starts_with('-')) { i64::MIN / 2 } else { i64::MAX / 2 };
-        let exponent = exponent.map_or(0, |text| text.parse().unwrap_or(huge_exponent));
-        Self::from_digits(is_negative, integer, fraction.unwrap_or_default(), exponent)
+        Self::parse_long(text)
     }
 }
 
@@ -213,7 +167,7 @@ impl fmt::Display for Decimal {
         if fraction == 0 {
             return Ok(());
         }
-        let digits = format!("{:0MAX_DIGITS$}", fraction.unsigned_abs());
+        let digits = format!("{:01$}", fraction.unsigned_abs(), usize::from(MAX_DIGITS));
         write!(f, ".{}", digits.trim_end_matches('0'))
     }
 }

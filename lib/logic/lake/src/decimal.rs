@@ -1,5 +1,7 @@
 //! Converts between JSON numbers and Parquet's unscaled decimals.
 
+use values::number::Literal;
+
 /// Counts the digits before and after the point of a JSON number without an exponent, ignoring leading and
 /// trailing zeros.
 pub(crate) fn count_digits(text: &str) -> (usize, usize) {
@@ -16,33 +18,11 @@ pub(crate) fn parse_unscaled(text: &str, precision: u8, scale: u8) -> Option<i12
 }
 
 fn parse_any(text: &str, precision: u8, scale: u8) -> Option<i128> {
-    let (is_negative, text) = match text.strip_prefix('-') {
-        Some(rest) => (true, rest),
-        None => (false, text),
-    };
-    let (text, exponent) = match text.split_once(['e', 'E']) {
-        Some((text, exponent)) => (text, exponent.parse::<i64>().ok()?),
-        None => (text, 0),
-    };
-    let (integer, fraction) = text.split_once('.').unwrap_or((text, ""));
-    let digits = [integer, fraction].concat();
-    let digits = digits.trim_start_matches('0');
-    let significant_digits = digits.trim_end_matches('0');
-    if significant_digits.is_empty() {
-        return Some(0);
-    }
-    let trailing_zeros = i64::try_from(digits.len() - significant_digits.len()).ok()?;
-    // The number of zeros to append to the significant digits.
-    let shift = exponent
-        .checked_sub(i64::try_from(fraction.len()).ok()?)?
-        .checked_add(trailing_zeros)?
-        .checked_add(i64::from(scale))?;
-    let shift = usize::try_from(shift).ok()?;
-    if significant_digits.len().checked_add(shift)? > usize::from(precision) {
-        return None;
-    }
-    let unscaled = significant_digits.parse::<i128>().ok()? * 10_i128.pow(u32::try_from(shift).ok()?);
-    Some(if is_negative { -unscaled } else { unscaled })
+    let literal = Literal::parse(text)?;
+    let Some(powers) = literal.significant_powers() else { return Some(0) };
+    let lowest_power = -i64::from(scale);
+    (powers.start >= lowest_power && powers.end <= lowest_power + i64::from(precision))
+        .then(|| literal.to_integer(lowest_power..powers.end))
 }
 
 /// Parses the common case quickly: up to 17 digits and no exponent.

@@ -468,22 +468,16 @@ fn encode_value(raw: &RawValue, depth: usize, size: &mut usize) -> Result<Value,
 /// 1e126.
 fn encode_number(text: &str) -> Result<Value, RowError> {
     let invalid_number = |reason: &str| RowError { rule: Some("number"), ..RowError::whole_row(reason) };
-    let (digits, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
-    let exponent: i64 = exponent.parse().map_err(|_| invalid_number("its exponent is too large"))?;
-    let (integer, fraction) = digits.split_once('.').unwrap_or((digits, ""));
-    let all_digits: String = [integer.trim_start_matches('-'), fraction].concat();
-    let significant_digits = all_digits.trim_start_matches('0');
-    // `magnitude` is the power of ten of the first significant digit, before the exponent is applied.
-    let length = |text: &str| i64::try_from(text.len()).unwrap_or(i64::MAX);
-    let magnitude = length(significant_digits) - 1 - length(fraction);
-    if significant_digits.trim_end_matches('0').len() > 38 {
+    let literal =
+        values::number::Literal::parse(text).ok_or_else(|| invalid_number("its exponent is too large"))?;
+    let Some(powers) = literal.significant_powers() else { return Ok(json!({"N": "0"})) };
+    if powers.end - powers.start > 38 {
         return Err(invalid_number("more than 38 digits"));
     }
-    let is_zero = significant_digits.is_empty();
-    if !is_zero && !(-130..=125).contains(&magnitude.saturating_add(exponent)) {
+    if !(-130..=125).contains(&(powers.end - 1)) {
         return Err(invalid_number("not between 1e-130 and 1e126"));
     }
-    Ok(json!({"N": if is_zero { "0" } else { text }}))
+    Ok(json!({"N": text}))
 }
 
 #[cfg(test)]

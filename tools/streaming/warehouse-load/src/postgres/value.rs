@@ -330,27 +330,8 @@ fn write_decimal(text: &str, digits: Option<(u16, i16)>, out: &mut Vec<u8>) -> R
 }
 
 pub(super) fn fits_numeric(text: &str, precision: i64, scale: i64) -> bool {
-    let (number, exponent) = match text.split_once(['e', 'E']) {
-        Some((number, exponent)) => (number, exponent.parse().unwrap_or(i64::MAX / 2)),
-        None => (text, 0),
-    };
-    let (integer, fraction) = number.trim_start_matches('-').split_once('.').unwrap_or((number, ""));
-    let integer = integer.trim_start_matches(['-', '0']);
-    let length = |digits: &str| i64::try_from(digits.len()).unwrap_or(i64::MAX / 2);
-    let fraction = fraction.trim_end_matches('0');
-    if integer.is_empty() && fraction.is_empty() {
-        return true;
-    }
-    // Count the significant digits before and after the point, then shift them by the exponent.
-    let (integer_digits, fraction_digits) = if fraction.is_empty() {
-        (length(integer), length(integer.trim_end_matches('0')) - length(integer))
-    } else if integer.is_empty() {
-        (length(fraction.trim_start_matches('0')) - length(fraction), length(fraction))
-    } else {
-        (length(integer), length(fraction))
-    };
-    integer_digits.saturating_add(exponent) <= precision - scale
-        && fraction_digits.saturating_sub(exponent) <= scale
+    let powers = number::Literal::parse_saturating(text).and_then(|literal| literal.significant_powers());
+    powers.is_none_or(|powers| powers.start >= -scale && powers.end <= precision - scale)
 }
 
 /// Writes a timestamp if no fractional digit is lost. A column without a time zone accepts only UTC, because
