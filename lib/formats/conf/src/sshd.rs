@@ -137,7 +137,7 @@ pub fn effective<'a>(directives: &'a [Directive], keyword: &str) -> Option<&'a D
 
 /// Whether `text` matches a glob pattern with `*` and `?`.
 pub fn matches_pattern(pattern: &str, text: &str) -> bool {
-    crate::sysctl::matches_glob(pattern.as_bytes(), text.as_bytes())
+    values::wildcard::Syntax::NoClasses.matches(pattern, text)
 }
 
 /// Splits a line into words. An `=` may follow the keyword, words may be quoted, and a `#` at the start of a

@@ -16,7 +16,7 @@ mod parse;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::sshd::matches_pattern;
+use values::wildcard::Syntax;
 
 /// Commands that give full control of the host when run as root. `env` represents any other command, since
 /// denying shells after `ALL` restricts nothing.
@@ -233,7 +233,7 @@ fn matches_host(name: &str, caller: &Caller) -> bool {
     match caller.host.filter(|_| !is_address && !name.starts_with('+')) {
         Some(host) => {
             let host = if name.contains('.') { host } else { host.split('.').next().unwrap_or(host) };
-            matches_pattern(&name.to_lowercase(), &host.to_lowercase())
+            Syntax::Glob.matches(&name.to_lowercase(), &host.to_lowercase())
         }
         None => caller.should_match_unresolved,
     }
@@ -246,7 +246,7 @@ fn matches_command(entry: &str, command: &str) -> bool {
     let path = path.strip_prefix("/usr").unwrap_or(path);
     let is_in_directory =
         path.ends_with('/') && command.strip_prefix(path).is_some_and(|name| !name.contains('/'));
-    (is_in_directory || matches_pattern(path, command)) && SHELL_ARGUMENTS.contains(&arguments.trim())
+    (is_in_directory || Syntax::Glob.matches(path, command)) && SHELL_ARGUMENTS.contains(&arguments.trim())
 }
 
 #[cfg(test)]

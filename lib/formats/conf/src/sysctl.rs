@@ -128,43 +128,16 @@ pub fn effective_assignment<'a>(
     }
 }
 
-/// Whether a glob pattern matches a key. `*` and `?` do not match a slash. Character classes (`[…]`) are rare
-/// in these files and are treated as matching any one character.
+/// Whether a glob pattern matches a key. No wildcard matches a slash.
 fn matches_key(pattern: &str, key: &str) -> bool {
     let (mut pattern_parts, mut key_parts) = (pattern.split('/'), key.split('/'));
     loop {
         match (pattern_parts.next(), key_parts.next()) {
             (None, None) => return true,
-            (Some(pattern), Some(part)) if matches_glob(pattern.as_bytes(), part.as_bytes()) => {}
+            (Some(pattern), Some(part)) if values::wildcard::Syntax::Glob.matches(pattern, part) => {}
             _ => return false,
         }
     }
-}
-
-/// Matches a glob pattern against one path segment. Backtracks only to the last `*`, so it is linear in
-/// practice and never exponential.
-pub(crate) fn matches_glob(pattern: &[u8], text: &[u8]) -> bool {
-    let (mut p, mut t, mut star) = (0, 0, None);
-    while t < text.len() {
-        let matched_token_len = pattern[p.min(pattern.len())..].first().and_then(|first| match first {
-            b'[' => pattern[p..].iter().position(|byte| *byte == b']').map(|end| end + 1),
-            b'?' => Some(1),
-            byte if *byte == text[t] && *byte != b'*' => Some(1),
-            _ => None,
-        });
-        if let Some(length) = matched_token_len {
-            (p, t) = (p + length, t + 1);
-        } else if pattern.get(p) == Some(&b'*') {
-            star = Some((p, t));
-            p += 1;
-        } else if let Some((star_index, text_index)) = star {
-            (p, t) = (star_index + 1, text_index + 1);
-            star = Some((star_index, text_index + 1));
-        } else {
-            return false;
-        }
-    }
-    pattern[p..].iter().all(|byte| *byte == b'*')
 }
 
 #[cfg(test)]

@@ -1,19 +1,21 @@
 //! Wildcard patterns for actions and resources: `*` matches any sequence and `?` matches one character.
 
+use values::wildcard::Syntax;
+
 /// Whether `pattern` matches `text`, case-sensitively. For actions, use [`matches_action`].
 pub fn matches(pattern: &str, text: &str) -> bool {
-    wildcard_match(pattern.as_bytes(), text.as_bytes(), |a, b| a == b)
+    Syntax::Iam { ignores_case: false }.matches(pattern, text)
 }
 
 /// Whether `pattern` matches `text`, ignoring case as IAM does for actions.
 pub fn matches_action(pattern: &str, text: &str) -> bool {
-    wildcard_match(pattern.as_bytes(), text.as_bytes(), |a, b| a.eq_ignore_ascii_case(&b))
+    Syntax::Iam { ignores_case: true }.matches(pattern, text)
 }
 
 /// Whether `pattern` matches everything that `other` matches, ignoring case.
 pub fn covers(pattern: &str, other: &str) -> bool {
     // A `*` in `other` is covered only by `*`; a `?` is covered by `*` or `?`.
-    wildcard_match(pattern.as_bytes(), other.as_bytes(), |a, b| a.eq_ignore_ascii_case(&b) && b != b'*')
+    matches_action(pattern, other)
 }
 
 /// Whether some text matches both patterns, ignoring case.
@@ -43,28 +45,6 @@ pub fn overlaps(left: &str, right: &str) -> bool {
         }
     }
     row[0]
-}
-
-/// Matches a wildcard pattern. Backtracks only to the last `*`, so the time is O(pattern × text).
-fn wildcard_match(pattern: &[u8], text: &[u8], bytes_equal: impl Fn(u8, u8) -> bool) -> bool {
-    let (mut p, mut t, mut star) = (0, 0, None);
-    while t < text.len() {
-        match pattern.get(p) {
-            Some(b'*') => {
-                star = Some((p, t));
-                p += 1;
-            }
-            Some(&c) if c == b'?' && text[t] != b'*' || bytes_equal(c, text[t]) => (p, t) = (p + 1, t + 1),
-            _ => match star {
-                Some((star_index, text_index)) => {
-                    star = Some((star_index, text_index + 1));
-                    (p, t) = (star_index + 1, text_index + 1);
-                }
-                None => return false,
-            },
-        }
-    }
-    pattern[p..].iter().all(|c| *c == b'*')
 }
 
 #[cfg(test)]

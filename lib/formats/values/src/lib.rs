@@ -2,7 +2,7 @@
 //! commands agree.
 //!
 //! The [`time`] module handles timestamps and the calendar, [`Decimal`] holds numbers without loss of
-//! precision, and [`Address`] is a host and a port.
+//! precision, [`Address`] is a host and a port, and [`wildcard`] matches patterns.
 //!
 //! ```
 //! use std::time::Duration;
@@ -20,6 +20,7 @@
 mod address;
 pub mod number;
 pub mod time;
+pub mod wildcard;
 
 use std::time::Duration;
 

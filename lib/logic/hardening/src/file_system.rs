@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use glob::Pattern;
+use values::wildcard::Syntax;
 
 /// The files of a system, by absolute path. Links are followed as from inside it.
 pub trait Files {
@@ -32,10 +32,12 @@ pub trait Files {
             pattern.split_at(pattern[..first_wildcard].rfind('/').unwrap_or(0));
         let mut matching_paths = vec![base_directory.to_owned()];
         for segment in wildcard_part.split('/').filter(|segment| !segment.is_empty()) {
-            let Ok(segment) = Pattern::new(segment) else { return Vec::new() };
             let matching_children = |directory: &String| -> Vec<String> {
                 let names = self.list_directory(&format!("{directory}/")).into_iter();
-                names.filter(|name| segment.matches(name)).map(|name| format!("{directory}/{name}")).collect()
+                names
+                    .filter(|name| Syntax::Glob.matches(segment, name))
+                    .map(|name| format!("{directory}/{name}"))
+                    .collect()
             };
             matching_paths = matching_paths.iter().flat_map(matching_children).collect();
         }

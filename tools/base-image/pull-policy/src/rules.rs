@@ -1,8 +1,8 @@
 //! Checks an image against the rules, and builds the findings.
 
 use clap::ValueEnum;
-use glob::Pattern;
 use records::{Finding, Rule, Severity, Status};
+use values::wildcard;
 
 use crate::image::{EffectivePolicy, Image, ImageName, ParsedName};
 use crate::number;
@@ -46,8 +46,8 @@ pub(crate) struct Rules {
     #[arg(long)]
     pub(crate) require_digest: bool,
     /// Forbid tags that match this pattern, such as latest or '*-dev'; may be repeated
-    #[arg(long, value_name = "GLOB")]
-    pub(crate) forbid_tag: Vec<Pattern>,
+    #[arg(long, value_name = "GLOB", value_parser = wildcard::parse)]
+    pub(crate) forbid_tag: Vec<String>,
     /// Path to the pods in another kind, such as Rollout=spec.template.spec; may be repeated
     #[arg(long = "path", value_name = "KIND=PATH")]
     pub(crate) places: Vec<PodPath>,
@@ -76,7 +76,10 @@ impl Rules {
             ParsedName::Valid(reference) => {
                 let (tag, is_pinned) = (reference.tag.as_deref(), reference.digest.is_some());
                 let forbidden_match = tag.filter(|_| !is_pinned).and_then(|tag| {
-                    self.forbid_tag.iter().find(|pattern| pattern.matches(tag)).map(|pattern| (tag, pattern))
+                    self.forbid_tag
+                        .iter()
+                        .find(|pattern| wildcard::matches(pattern, tag))
+                        .map(|pattern| (tag, pattern))
                 });
                 if let Some((tag, pattern)) = forbidden_match {
                     let finding = TAG_RULE
@@ -255,11 +258,8 @@ mod tests {
     #[test]
     fn image_with_a_digest_needs_neither_a_tag_nor_a_policy() {
         let digest = oci::Digest::sha256(b"");
-        let strict_rules = Rules {
-            forbid_tag: vec![Pattern::new("latest").unwrap()],
-            require_digest: true,
-            ..Rules::default()
-        };
+        let strict_rules =
+            Rules { forbid_tag: vec!["latest".to_owned()], require_digest: true, ..Rules::default() };
         for name in [format!("nginx@{digest}"), format!("r.lan:5000/nginx:latest@{digest}")] {
             for policy in ["", ", imagePullPolicy: IfNotPresent", ", imagePullPolicy: Always"] {
                 assert_eq!(
@@ -281,7 +281,7 @@ mod tests {
         );
         assert_eq!(problems("image: a", &rules), one_problem("moving-tag", Status::Warn));
         assert_eq!(problems("image: 'a:befacaad', imagePullPolicy: IfNotPresent", &rules), []);
-        let strict_rules = Rules { forbid_tag: vec![Pattern::new("latest").unwrap()], ..Rules::default() };
+        let strict_rules = Rules { forbid_tag: vec!["latest".to_owned()], ..Rules::default() };
         assert_eq!(problems("image: a", &strict_rules), one_problem("tag", Status::Fail));
     }
 

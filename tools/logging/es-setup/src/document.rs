@@ -58,17 +58,7 @@ impl Document {
 /// Whether an index pattern, in which only `*` is special, matches `name`. If `name` is a pattern too,
 /// returns whether `pattern` matches every name that it does.
 pub(crate) fn matches(pattern: &str, name: &str) -> bool {
-    let Some((prefix, pattern)) = pattern.split_once('*') else { return pattern == name };
-    let (middle, suffix) = pattern.rsplit_once('*').unwrap_or(("", pattern));
-    let unmatched_text =
-        name.strip_prefix(prefix).and_then(|unmatched_text| unmatched_text.strip_suffix(suffix));
-    unmatched_text
-        .and_then(|unmatched_text| {
-            middle
-                .split('*')
-                .try_fold(unmatched_text, |unmatched_text, part| Some(unmatched_text.split_once(part)?.1))
-        })
-        .is_some()
+    values::wildcard::Syntax::StarOnly.matches(pattern, name)
 }
 
 /// Parses the document, and returns all of its problems at once.

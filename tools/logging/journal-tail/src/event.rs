@@ -179,18 +179,10 @@ fn event_id(cursor: &Cursor) -> String {
     BASE64URL_NOPAD.encode(&Sha256::digest(&cursor.0)[..15])
 }
 
-/// Whether a unit name matches a pattern with `*` wildcards. The pattern may omit `.service`.
+/// Whether a unit name matches a pattern with wildcards. The pattern may omit `.service`.
 fn matches_unit_pattern(pattern: &str, name: &str) -> bool {
-    fn matches_glob(pattern: &str, text: &str) -> bool {
-        match pattern.split_once('*') {
-            None => pattern == text,
-            Some((prefix, rest)) => text.strip_prefix(prefix).is_some_and(|text| {
-                text.char_indices().any(|(i, _)| matches_glob(rest, &text[i..])) || matches_glob(rest, "")
-            }),
-        }
-    }
-    matches_glob(pattern, name)
-        || name.strip_suffix(".service").is_some_and(|name| matches_glob(pattern, name))
+    values::wildcard::matches(pattern, name)
+        || name.strip_suffix(".service").is_some_and(|name| values::wildcard::matches(pattern, name))
 }
 
 #[cfg(test)]

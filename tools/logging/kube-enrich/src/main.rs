@@ -52,11 +52,11 @@ use std::sync::{Arc, Mutex};
 
 use clap::Parser;
 use cli::{Answer, Context, Duration, Error, Input, Out, StateArgs};
-use glob::Pattern;
 use kube_options::ClusterArgs;
 use kubernetes::Client;
 use ndjson::{Line, LineReader};
 use process::StopSignal;
+use values::wildcard;
 
 use crate::line::PodRef;
 use crate::pods::PodCache;
@@ -75,11 +75,11 @@ struct Args {
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     labels: Vec<String>,
     /// Drop the events of these namespaces; * matches any part of a name
-    #[arg(long, value_name = "NAME", value_delimiter = ',')]
-    exclude_namespace: Vec<Pattern>,
+    #[arg(long, value_name = "NAME", value_delimiter = ',', value_parser = wildcard::parse)]
+    exclude_namespace: Vec<String>,
     /// Drop the events of these pods, as NAME or NAMESPACE/NAME; * matches any part
-    #[arg(long, value_name = "NAME", value_delimiter = ',')]
-    exclude_pod: Vec<Pattern>,
+    #[arg(long, value_name = "NAME", value_delimiter = ',', value_parser = wildcard::parse)]
+    exclude_pod: Vec<String>,
     /// Drop the events of pods whose annotations exclude their logs
     #[arg(long)]
     exclude_annotated: bool,
@@ -203,14 +203,14 @@ impl Enricher<'_> {
     }
 
     fn is_excluded(&self, pod: &PodRef) -> bool {
-        let matches_pod = |pattern: &Pattern| {
-            if pattern.as_str().contains('/') {
-                pattern.matches(&format!("{}/{}", pod.namespace, pod.name))
+        let matches_pod = |pattern: &String| {
+            if pattern.contains('/') {
+                wildcard::matches(pattern, &format!("{}/{}", pod.namespace, pod.name))
             } else {
-                pattern.matches(pod.name)
+                wildcard::matches(pattern, pod.name)
             }
         };
-        self.args.exclude_namespace.iter().any(|pattern| pattern.matches(pod.namespace))
+        self.args.exclude_namespace.iter().any(|pattern| wildcard::matches(pattern, pod.namespace))
             || self.args.exclude_pod.iter().any(matches_pod)
     }
 

@@ -5,6 +5,8 @@ use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
+use values::wildcard;
+
 use crate::names;
 
 /// The patterns of the logs to read, and of those to leave out.
@@ -22,14 +24,14 @@ pub(crate) struct Selection {
 }
 
 impl Selection {
-    /// Returns the logs that a pattern finds, without the rotated files of other matches. `*` and `?` match
+    /// Returns the logs that a pattern finds, without the rotated files of other matches. Wildcards match
     /// within a name, and `**` matches directories. Unreadable directories are passed to `on_error`.
     pub(crate) fn find_logs(
         &self,
         pattern: &str,
         on_error: &mut impl FnMut(&Path, &io::Error),
     ) -> Vec<PathBuf> {
-        let has_wildcard = pattern.contains(['*', '?']);
+        let has_wildcard = wildcard::is_pattern(pattern);
         let paths: BTreeSet<_> = expand(pattern, on_error)
             .into_iter()
             .filter(|path| (!has_wildcard || path.is_file()) && !self.excludes(path))
@@ -75,9 +77,10 @@ fn expand(pattern: &str, on_error: &mut impl FnMut(&Path, &io::Error)) -> Vec<Pa
         for base in paths {
             if component == "**" {
                 collect_directories(base, &mut next_paths, on_error);
-            } else if component.contains(['*', '?']) {
-                let names =
-                    entry_names(&base, on_error).into_iter().filter(|name| matches_glob(component, name));
+            } else if wildcard::is_pattern(component) {
+                let names = entry_names(&base, on_error)
+                    .into_iter()
+                    .filter(|name| wildcard::matches(component, name));
                 next_paths.extend(names.map(|name| base.join(name)));
             } else {
                 next_paths.push(base.join(component));
@@ -92,7 +95,9 @@ fn matches_path(pattern: &[&str], path: &[&str]) -> bool {
     match (pattern, path) {
         ([], _) => path.is_empty(),
         (["**", rest @ ..], _) => (0..=path.len()).any(|skipped| matches_path(rest, &path[skipped..])),
-        ([first, rest @ ..], [name, names @ ..]) => matches_glob(first, name) && matches_path(rest, names),
+        ([first, rest @ ..], [name, names @ ..]) => {
+            wildcard::matches(first, name) && matches_path(rest, names)
+        }
         (_, []) => false,
     }
 }
@@ -127,32 +132,6 @@ pub(crate) fn entry_names(directory: &Path, on_error: &mut impl FnMut(&Path, &io
     entries.flatten().filter_map(|entry| entry.file_name().into_string().ok()).collect()
 }
 
-/// Whether a name matches a pattern with the wildcards `*` and `?`.
-fn matches_glob(pattern: &str, name: &str) -> bool {
-    let (pattern, name): (Vec<_>, Vec<_>) = (pattern.chars().collect(), name.chars().collect());
-    let (mut pattern_pos, mut name_pos) = (0, 0);
-    // The backtracking point: the pattern position after the last `*`, and the name position where its match
-    // ends.
-    let mut backtrack_point = None;
-    while name_pos < name.len() {
-        match (pattern.get(pattern_pos), backtrack_point) {
-            (Some('*'), _) => {
-                pattern_pos += 1;
-                backtrack_point = Some((pattern_pos, name_pos));
-            }
-            (Some(expected), _) if *expected == '?' || *expected == name[name_pos] => {
-                (pattern_pos, name_pos) = (pattern_pos + 1, name_pos + 1);
-            }
-            (_, Some((after_star, match_end))) => {
-                backtrack_point = Some((after_star, match_end + 1));
-                (pattern_pos, name_pos) = (after_star, match_end + 1);
-            }
-            _ => return false,
-        }
-    }
-    pattern[pattern_pos..].iter().all(|c| *c == '*')
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -182,6 +161,8 @@ mod tests {
             "pods/a/web/notes",
             "one.log",
             "one.log.1",
+            "pods/a/7.txt",
+            "pods/a/[x].txt",
         ] {
             fs::write(path(name), "x\n").unwrap();
         }
@@ -192,14 +173,10 @@ mod tests {
         assert_eq!(find("pods/*/*/*.log*"), [path("pods/a/web/0.log")]);
         assert_eq!(find("**/?.log"), [path("pods/a/web/0.log")]);
         assert_eq!(find("*.log*"), [path("one.log"), path("pods/a/web/0.log")]);
+        assert_eq!(find("pods/a/[0-9].txt"), [path("pods/a/7.txt")]);
+        assert_eq!(find("pods/a/[x].txt"), [path("pods/a/[x].txt")]);
         // A path without wildcards is returned even if it does not exist yet.
         assert_eq!(find("later.log"), [path("later.log")]);
         assert!(find("nobody/*.log").is_empty());
-    }
-
-    #[test]
-    fn many_wildcards_cause_no_exponential_backtracking() {
-        assert!(!matches_glob(&"*a".repeat(40), &"a".repeat(39)));
-        assert!(matches_glob("*a?c*", "xaabcabd") && matches_glob("*", "") && !matches_glob("?", ""));
     }
 }

@@ -71,7 +71,8 @@
 //! - `info: {model: 2, firmware: 3}`: labels of the row's metric `part_info`
 //! - `key`: the label that ids are made of, instead of the index
 //! - `state`: a column that says if a row is `enabled`; other rows have no values
-//! - `only: {oid: 7, is: [24, "*Temp*"], not: ["VRM*"]}`: use some rows only, for a group or a metric
+//! - `only: {oid: 7, is: [24, "*Temp*"], not: ["VRM*"]}`: use some rows only, for a group or a metric;
+//!   a text may have `*`, `?` and `[0-9]`
 //! - `optional: true`: not missing if the machine does not have it
 //!
 //! On a page for Prometheus, a label `rack-row` becomes `rack_row`, and `target` becomes `exported_target`.

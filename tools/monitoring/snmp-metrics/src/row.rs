@@ -93,7 +93,8 @@ fn row_state(column: &Column, cells: &Cells) -> Option<String> {
 
 fn matches_filter(filter: &RowFilter, cells: &Cells) -> bool {
     let text = cells.get(&filter.oid).and_then(value_text).unwrap_or_default();
-    let matches_any = |patterns: &[String]| patterns.iter().any(|pattern| matches_pattern(&text, pattern));
+    let matches_any =
+        |patterns: &[String]| patterns.iter().any(|pattern| values::wildcard::matches(pattern, &text));
     matches_any(&filter.include) && !matches_any(&filter.exclude)
 }
 
@@ -210,17 +211,6 @@ fn value_text(value: &Value) -> Option<String> {
         Value::Oid(oid) => Some(oid.to_string()),
         Value::IpAddress(address) => Some(address.to_string()),
         other => other.to_f64().map(|number| number.to_string()),
-    }
-}
-
-/// Returns whether `text` matches `pattern`, in which a leading or trailing `*` matches any text.
-fn matches_pattern(text: &str, pattern: &str) -> bool {
-    let (has_leading_star, rest) = pattern.strip_prefix('*').map_or((false, pattern), |rest| (true, rest));
-    match (has_leading_star, rest.strip_suffix('*')) {
-        (true, Some(middle)) => text.contains(middle),
-        (true, None) => text.ends_with(rest),
-        (false, Some(prefix)) => text.starts_with(prefix),
-        (false, None) => text == rest,
     }
 }
 
@@ -346,10 +336,5 @@ groups:
     fn filtered_rows_yield_no_metrics() {
         assert!(convert_row([1, 9, 0], "FAN1").0.is_empty());
         assert!(convert_row([1, 9, 0], "VRM Temp").0.is_empty(), "`not` takes precedence over `is`");
-        let is_match = |pattern| matches_pattern("CPU Temp", pattern);
-        assert_eq!(
-            (is_match("CPU*"), is_match("*Temp"), is_match("*CPU"), is_match("CPU Temp"), is_match("CPU")),
-            (true, true, false, true, false)
-        );
     }
 }

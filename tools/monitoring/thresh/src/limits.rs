@@ -153,10 +153,10 @@ impl Limit {
 
     fn matches(&self, metric: &Metric) -> bool {
         let field_matches = |pattern: &Option<String>, text: &str| {
-            pattern.as_deref().is_none_or(|pattern| matches_glob(pattern, text))
+            pattern.as_deref().is_none_or(|pattern| values::wildcard::matches(pattern, text))
         };
         let label_matches = |(label, pattern): (&String, &String)| {
-            metric.labels.get(label).is_some_and(|value| matches_glob(pattern, value))
+            metric.labels.get(label).is_some_and(|value| values::wildcard::matches(pattern, value))
         };
         field_matches(&self.metric, &metric.name)
             && field_matches(&self.target, &metric.target)
@@ -174,38 +174,9 @@ impl Limit {
     }
 }
 
-/// Returns whether `text` matches `pattern`, in which `*` matches any text.
-fn matches_glob(pattern: &str, text: &str) -> bool {
-    let Some((start, rest)) = pattern.split_once('*') else { return pattern == text };
-    let Some(mut text) = text.strip_prefix(start) else { return false };
-    let mut parts: Vec<_> = rest.split('*').collect();
-    let end = parts.pop().unwrap_or_default();
-    for part in parts {
-        match text.find(part) {
-            Some(index) => text = &text[index + part.len()..],
-            None => return false,
-        }
-    }
-    text.ends_with(end)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn star_matches_any_text() {
-        for (pattern, text, expected) in [
-            ("*", "", true),
-            ("cp*", "cp1", true),
-            ("*fan*speed", "cpu fan 1 speed", true),
-            ("a*b", "ab", true),
-            ("ab*b", "ab", false),
-            ("cp", "cp1", false),
-        ] {
-            assert_eq!(matches_glob(pattern, text), expected, "{pattern} {text}");
-        }
-    }
 
     #[test]
     fn empty_values_and_limits_in_the_wrong_order_are_refused() {

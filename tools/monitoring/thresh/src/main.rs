@@ -26,7 +26,7 @@
 //! The first entry that matches a metric is used. Metrics without one are not checked; the closing line
 //! counts them. Only the limits are required.
 //!
-//! - `metric`, `target`, `labels`: which metrics; `*` matches any text
+//! - `metric`, `target`, `labels`: which metrics; a value may have `*`, `?` and `[0-9]`
 //! - `above`, `below`: `{warning: N, critical: N}`, or one of them
 //! - `from: machine`: the limits that come with each value
 //! - `hysteresis: N` (or `margin`): an alarm ends only when the value is back within the limit by N

@@ -228,7 +228,7 @@ fn check_busybox_crontab(facts: &Facts) -> Outcome {
 
 /// Returns a mode and group with which a new file passes the profile's file rules.
 fn new_file_access(path: &str, facts: &Facts) -> (u32, Option<String>) {
-    let is_match = |pattern: &String| glob::Pattern::new(pattern).is_ok_and(|pattern| pattern.matches(path));
+    let is_match = |pattern: &String| values::wildcard::Syntax::Glob.matches(pattern, path);
     let rules = facts.file_rules.iter().filter(|rule| rule.paths.iter().any(is_match));
     let group_exists = |name: &&String| {
         facts.accounts().is_ok_and(|accounts| accounts.groups.iter().any(|group| group.name == **name))

@@ -192,7 +192,7 @@ fn enabling_preset(unit: &str, system: &System) -> Result<Option<String>, String
             else {
                 continue;
             };
-            if glob::Pattern::new(pattern).is_ok_and(|pattern| pattern.matches(unit)) {
+            if values::wildcard::Syntax::Glob.matches(pattern, unit) {
                 return Ok((directive == "enable").then_some(path));
             }
         }
