@@ -5,10 +5,12 @@
 //! and  = term { "&&" term }
 //! term = "!" term | "(" or ")" | KEY ("=" | "!=") PATTERN
 //! ```
-//! A KEY is `role`, `name`, `os`, `ip`, `ip6`, `interface`, `kubernetes`, or a label. `*` in a PATTERN
-//! matches any text.
+//! A KEY is `role`, `name`, `os`, `ip`, `ip6`, `interface`, `kubernetes`, or a label. A PATTERN may have
+//! the wildcards of bareplane(7).
 
 use std::str::FromStr;
+
+use values::wildcard;
 
 use host_records::HostEntry;
 
@@ -32,7 +34,7 @@ impl Selector {
     pub fn matches(&self, host: &HostEntry) -> bool {
         match self {
             Self::Match(key, pattern) => {
-                key_values(host, key).iter().any(|value| matches_glob(value, pattern))
+                key_values(host, key).iter().any(|value| wildcard::matches(pattern, value))
             }
             Self::Not(term) => !term.matches(host),
             Self::And(a, b) => a.matches(host) && b.matches(host),
@@ -67,23 +69,6 @@ fn key_values(host: &HostEntry, key: &str) -> Vec<String> {
     }
 }
 
-/// Returns whether a value matches a pattern in which `*` matches any text.
-fn matches_glob(value: &str, pattern: &str) -> bool {
-    let Some((head, tail)) = pattern.split_once('*') else { return value == pattern };
-    let Some(unmatched_text) = value.strip_prefix(head) else { return false };
-    // Match each literal at its first occurrence, which leaves the most text for the later ones.
-    let mut unmatched_text = unmatched_text;
-    let mut literals = tail.split('*').peekable();
-    while let Some(literal) = literals.next() {
-        if literals.peek().is_none() {
-            return unmatched_text.ends_with(literal);
-        }
-        let Some(start) = unmatched_text.find(literal) else { return false };
-        unmatched_text = &unmatched_text[start + literal.len()..];
-    }
-    true
-}
-
 /// Maximum nesting depth of an expression.
 const MAX_DEPTH: usize = 64;
 
@@ -111,9 +96,12 @@ fn tokenize(text: &str) -> Vec<&str> {
         let token_length = match operators.iter().find(|operator| remaining_text.starts_with(**operator)) {
             Some(operator) => operator.len(),
             None => remaining_text
-                .find(|c: char| c.is_whitespace() || "&|!=()".contains(c))
+                .match_indices(|c: char| c.is_whitespace() || "&|!=()".contains(c))
+                .find(|(end, _)| {
+                    !remaining_text[..*end].ends_with('[') || !remaining_text[*end..].starts_with('!')
+                })
                 // A single `&` or `|` becomes a token of its own, which the parser rejects.
-                .map_or(remaining_text.len(), |end| end.max(1)),
+                .map_or(remaining_text.len(), |(end, _)| end.max(1)),
         };
         tokens.push(&remaining_text[..token_length]);
         remaining_text = remaining_text[token_length..].trim_start();
@@ -152,7 +140,7 @@ fn parse_term(tokens: &mut Tokens, depth: usize) -> Result<Selector, String> {
             let pattern = tokens.next().filter(|token| is_operand(token));
             if key == "role"
                 && let Some(pattern) = pattern
-                && !Role::ALL.iter().any(|role| matches_glob(role.name(), pattern))
+                && !Role::ALL.iter().any(|role| wildcard::matches(pattern, role.name()))
             {
                 let roles = Role::ALL.map(Role::name).join(", ");
                 return Err(format!("no role named `{pattern}`; there are: {roles}"));
@@ -207,15 +195,8 @@ mod tests {
     }
 
     #[test]
-    fn patterns_are_anchored_at_both_ends() {
-        for (value, pattern) in [("cp1", "cp*"), ("cp1", "*"), ("abab", "*ab"), ("abc", "a*b*c"), ("", "*")] {
-            assert!(matches_glob(value, pattern), "{value} {pattern}");
-        }
-        for (value, pattern) in
-            [("cp1", "cp"), ("cp", "cp*p"), ("abc", "*b"), ("aab", "ab*"), ("ab", "a*b*b")]
-        {
-            assert!(!matches_glob(value, pattern), "{value} {pattern}");
-        }
+    fn a_negated_class_is_part_of_its_pattern() {
+        assert_eq!(tokenize("name!=cp[!1]&&!a=b"), ["name", "!=", "cp[!1]", "&&", "!", "a", "=", "b"]);
     }
 
     #[test]

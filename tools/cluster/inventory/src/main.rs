@@ -42,7 +42,7 @@
 //!
 //! An expression joins `KEY=VALUE` and `KEY!=VALUE` with `&&`, `||`, `!` and
 //! parentheses. A key is `role`, `name`, `os`, `ip`, `ip6`, `interface`,
-//! `kubernetes` or a label. In a value, `*` matches any text.
+//! `kubernetes` or a label. A value may have `*`, `?` and `[0-9]`.
 //!
 //! # Ansible groups
 //!
