@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use failover::lint::SourceFile;
+use values::wildcard;
 
 /// Maximum nesting of includes; also ends include cycles.
 const MAX_INCLUDE_DEPTH: usize = 16;
@@ -74,59 +75,15 @@ fn glob(file: &Path, pattern: &str) -> Vec<PathBuf> {
 }
 
 fn glob_component(dir: &Path, component: &str) -> Vec<PathBuf> {
-    if !component.contains(['*', '?', '[']) {
+    if !wildcard::is_pattern(component) {
         return Some(dir.join(component)).into_iter().filter(|path| path.exists()).collect();
     }
     let readable_dir = if dir.as_os_str().is_empty() { Path::new(".") } else { dir };
     let names = std::fs::read_dir(readable_dir).into_iter().flatten().flatten();
     let names = names.filter_map(|entry| entry.file_name().into_string().ok());
-    let mut names: Vec<_> =
-        names.filter(|name| !name.starts_with('.') && matches_glob(component, name)).collect();
+    let mut names: Vec<_> = names
+        .filter(|name| !name.starts_with('.') && wildcard::Syntax::Glob.matches(component, name))
+        .collect();
     names.sort();
     names.into_iter().map(|name| dir.join(name)).collect()
-}
-
-/// Returns whether `name` matches a shell pattern with `*`, `?`, `[a-z]` and `[!a-z]`.
-fn matches_glob(pattern: &str, name: &str) -> bool {
-    let (mut pattern_chars, mut name_chars) = (pattern.chars(), name.chars());
-    match pattern_chars.next() {
-        None => name.is_empty(),
-        Some('*') => {
-            let pattern_rest = pattern_chars.as_str().trim_start_matches('*');
-            name.char_indices().any(|(index, _)| matches_glob(pattern_rest, &name[index..]))
-                || matches_glob(pattern_rest, "")
-        }
-        Some('[') if pattern.get(2..).is_some_and(|tail| tail.contains(']')) => {
-            let Some(c) = name_chars.next() else { return false };
-            let (class, pattern_rest) = pattern[1..].split_once(']').unwrap_or_default();
-            let (class, is_negated) =
-                class.strip_prefix(['!', '^']).map_or((class, false), |class| (class, true));
-            let members: Vec<char> = class.chars().collect();
-            let ranges = members.windows(3).filter(|range| range[1] == '-');
-            let is_member =
-                members.contains(&c) || ranges.into_iter().any(|range| (range[0]..=range[2]).contains(&c));
-            is_member != is_negated && matches_glob(pattern_rest, name_chars.as_str())
-        }
-        Some(expected) => {
-            name_chars.next().is_some_and(|c| expected == '?' || expected == c)
-                && matches_glob(pattern_chars.as_str(), name_chars.as_str())
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn matches_shell_patterns() {
-        for (pattern, name, expected) in [
-            ("*.conf", "api.conf", true),
-            ("*.conf", "api.conf.bak", false),
-            ("[0-9]?-a", "10-a", true),
-            ("[!0-9]*", "10-a", false),
-        ] {
-            assert_eq!(matches_glob(pattern, name), expected, "{pattern} {name}");
-        }
-    }
 }
