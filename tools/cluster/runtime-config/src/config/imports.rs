@@ -72,56 +72,18 @@ fn expand(machine: &Machine, pattern: &str) -> Vec<String> {
         return vec![pattern.to_owned()];
     }
     pattern.split('/').skip(1).fold(vec![String::new()], |directories, part| {
-        let part: Vec<char> = part.chars().collect();
         let matches = |directory: &String| -> Vec<String> {
             let names = machine.list_directory(&format!("{directory}/")).into_iter();
-            let names = names.filter(|name| is_match(&part, &name.chars().collect::<Vec<_>>()));
+            let names = names.filter(|name| values::wildcard::Syntax::Glob.matches(part, name));
             names.map(|name| format!("{directory}/{name}")).collect()
         };
         directories.iter().flat_map(matches).collect()
     })
 }
 
-/// Matches a file name like Go's `filepath.Match`.
-fn is_match(pattern: &[char], name: &[char]) -> bool {
-    // Whether the part of the pattern read so far matches each prefix of the name.
-    let mut matched: Vec<bool> = (0..=name.len()).map(|length| length == 0).collect();
-    let mut rest = pattern;
-    while let [first, tail @ ..] = rest {
-        let class_end = tail.iter().position(|c| *c == ']').filter(|_| *first == '[');
-        rest = class_end.map_or(tail, |end| &tail[end + 1..]);
-        let accepts = |c: char| match class_end.map(|end| &tail[..end]) {
-            Some(['^', class @ ..]) => !is_in_class(class, c),
-            Some(class) => is_in_class(class, c),
-            None => *first == '?' || *first == c,
-        };
-        matched = (0..=name.len())
-            .map(|length| match first {
-                '*' => matched[..=length].contains(&true),
-                _ => length > 0 && matched[length - 1] && accepts(name[length - 1]),
-            })
-            .collect();
-    }
-    matched[name.len()]
-}
-
-fn is_in_class(class: &[char], c: char) -> bool {
-    (c != '-' && class.contains(&c))
-        || class.windows(3).any(|range| range[1] == '-' && (range[0]..=range[2]).contains(&c))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn matches_wildcards_and_classes() {
-        let matches = |pattern: &str, name: &str| {
-            is_match(&pattern.chars().collect::<Vec<_>>(), &name.chars().collect::<Vec<_>>())
-        };
-        assert!(matches("*.toml", ".toml") && matches("*-*.toml", "10-gpu.toml") && matches("[0-9]?*", "1a"));
-        assert!(!matches("*.toml", "a.toml.bak") && !matches("[0-9]*", "-") && !matches("[^a]*", "a"));
-    }
 
     #[test]
     fn resolves_an_import_against_the_directory_of_its_parent() {
