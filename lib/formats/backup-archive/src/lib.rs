@@ -14,7 +14,6 @@
 mod reader;
 #[cfg(test)]
 mod tests;
-mod ustar;
 mod writer;
 
 use fault::{Fault, FaultKind};

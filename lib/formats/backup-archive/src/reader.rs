@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::io::{self, ErrorKind, Read, Seek, SeekFrom};
 use std::ops::Range;
 
-use crate::ustar::{BLOCK_BYTES, Header, padding_bytes};
+use tar_header::{BLOCK_BYTES, MODE, SIZE, TYPE_FLAG, padding_bytes, parse_number};
+
 use crate::{
     CHECKSUMS_ENTRY, Error, FILES_PREFIX, METADATA_ENTRY, Metadata, NodeFile, Result, SNAPSHOT_ENTRY,
     VERSION, is_plain_path,
@@ -103,6 +104,23 @@ fn verify_checksums(list: &str, actual: &BTreeMap<String, String>) -> Result<Str
     match expected.keys().next() {
         Some(name) => Err(Error::Malformed(format!("{} is missing", name.escape_debug()))),
         None => Ok(snapshot_sha256.to_owned()),
+    }
+}
+
+/// The header of a regular file.
+struct Header {
+    name: String,
+    mode: u32,
+    size: u64,
+}
+
+impl Header {
+    fn decode(block: &tar_header::Block) -> Option<Self> {
+        let mut name = Vec::new();
+        tar_header::append_path(block, &mut name);
+        let (name, size) = (String::from_utf8(name).ok()?, parse_number(&block[SIZE])?);
+        let mode = u32::try_from(parse_number(&block[MODE])? & 0o777).ok()?;
+        (tar_header::is_intact(block) && block[TYPE_FLAG] == b'0').then_some(Self { name, mode, size })
     }
 }
 

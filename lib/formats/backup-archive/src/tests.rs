@@ -1,6 +1,7 @@
 use std::io::{Cursor, Write};
 
-use super::ustar::{BLOCK_BYTES, Header};
+use tar_header::BLOCK_BYTES;
+
 use super::*;
 
 const SNAPSHOT: &[u8] = b"the snapshot";
@@ -62,8 +63,8 @@ fn paths_that_leave_the_tree_are_neither_written_nor_read() {
     }
     let mut bytes = write_archive(VERSION, &[key_file("/etc/a.key")]).unwrap();
     let at = position(&bytes, b"files/etc");
-    let header = Header { name: "files/../a.key".into(), mode: 0o600, size: 13 };
-    bytes[at..at + BLOCK_BYTES].copy_from_slice(&header.encode(0).unwrap());
+    let header = tar_header::encode("files/../a.key", 0o600, 13, 0).unwrap();
+    bytes[at..at + BLOCK_BYTES].copy_from_slice(&header);
     assert_eq!(Archive::read(Cursor::new(bytes)).unwrap_err().to_string(), "unexpected entry files/../a.key");
 }
 
@@ -71,14 +72,6 @@ fn paths_that_leave_the_tree_are_neither_written_nor_read() {
 fn a_newer_version_is_refused() {
     let bytes = write_archive(VERSION + 1, &[]).unwrap();
     assert!(matches!(Archive::read(Cursor::new(bytes)), Err(Error::UnsupportedVersion(_))));
-}
-
-#[test]
-fn a_header_holds_sizes_from_8_gib() {
-    for size in [(8 << 30) - 1, 8 << 30, 1 << 40] {
-        let header = Header { name: "etcd.db".into(), mode: 0o600, size };
-        assert_eq!(Header::decode(&header.encode(0).unwrap()), Some(header));
-    }
 }
 
 #[test]

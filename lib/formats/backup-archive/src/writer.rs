@@ -3,7 +3,8 @@
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::time::SystemTime;
 
-use crate::ustar::{BLOCK_BYTES, Header, padding_bytes};
+use tar_header::{BLOCK_BYTES, padding_bytes};
+
 use crate::{
     CHECKSUMS_ENTRY, Error, FILES_PREFIX, METADATA_ENTRY, Metadata, NodeFile, Result, SNAPSHOT_ENTRY,
     is_plain_path,
@@ -48,16 +49,20 @@ impl Writer {
         self.append(&mut output, CHECKSUMS_ENTRY, PRIVATE_MODE, checksums.as_bytes())?;
         write_zeros(&mut output, 2 * BLOCK_BYTES as u64)?;
         output.seek(SeekFrom::Start(self.snapshot_offset - BLOCK_BYTES as u64))?;
-        let header = Header { name: SNAPSHOT_ENTRY.into(), mode: PRIVATE_MODE, size };
-        Ok(output.write_all(&header.encode(self.modified_at_secs)?)?)
+        self.write_header(&mut output, SNAPSHOT_ENTRY, PRIVATE_MODE, size)
+    }
+
+    fn write_header(&self, output: &mut impl Write, name: &str, mode: u32, size: u64) -> Result<()> {
+        let too_long = || Error::Malformed(format!("{name}: the name is too long for tar"));
+        Ok(output
+            .write_all(&tar_header::encode(name, mode, size, self.modified_at_secs).ok_or_else(too_long)?)?)
     }
 
     fn append(&mut self, output: &mut impl Write, name: &str, mode: u32, content: &[u8]) -> Result<()> {
-        let header = Header { name: name.into(), mode, size: content.len() as u64 };
-        output.write_all(&header.encode(self.modified_at_secs)?)?;
+        self.write_header(output, name, mode, content.len() as u64)?;
         output.write_all(content)?;
         self.checksums.push_str(&format!("{}  {name}\n", files::sha256_hex(content)));
-        write_zeros(output, padding_bytes(header.size))
+        write_zeros(output, padding_bytes(content.len() as u64))
     }
 }
 

@@ -10,10 +10,12 @@
 
 use std::io::{self, BufRead, Read};
 
+pub(crate) use tar_header::BLOCK_BYTES;
+use tar_header::{GID, MODE, SIZE, TYPE_FLAG, UID, until_nul};
+
 use crate::sparse::{self, SparseMap};
 use crate::{Error, Result};
 
-pub(crate) const BLOCK_BYTES: usize = 512;
 /// The maximum size of an extension entry, which may hold extended attributes.
 const MAX_EXTENSION_BYTES: u64 = 1 << 20;
 
@@ -104,8 +106,8 @@ impl<I: TarInput> TarReader<I> {
                     Ok(None)
                 };
             };
-            let size = parse_numeric(&header[124..136])?;
-            match header[156] {
+            let size = parse_numeric(&header[SIZE])?;
+            match header[TYPE_FLAG] {
                 b'L' => extensions.long_path = non_empty(until_nul(self.read_extension(size)?)),
                 b'K' => extensions.long_link = non_empty(until_nul(self.read_extension(size)?)),
                 // A PAX header replaces any earlier one.
@@ -139,8 +141,8 @@ impl<I: TarInput> TarReader<I> {
     }
 
     fn parse_entry(&mut self, header: &[u8; BLOCK_BYTES], mut extensions: Extensions) -> Result<TarEntry> {
-        let mut type_flag = header[156];
-        let stored_size = extensions.size.map_or_else(|| parse_numeric(&header[124..136]), Ok)?;
+        let mut type_flag = header[TYPE_FLAG];
+        let stored_size = extensions.size.map_or_else(|| parse_numeric(&header[SIZE]), Ok)?;
         // Links, devices and directories have no content, regardless of their size field.
         self.start_content(if matches!(type_flag, b'1'..=b'6') { 0 } else { stored_size });
         let is_pax_sparse = type_flag != b'S' && extensions.sparse.is_sparse();
@@ -158,7 +160,7 @@ impl<I: TarInput> TarReader<I> {
         self.path.clear();
         match name.or(extensions.long_path).or(extensions.path) {
             Some(path) => self.path.extend_from_slice(&path),
-            None => append_header_path(header, &mut self.path),
+            None => tar_header::append_path(header, &mut self.path),
         }
         self.link.clear();
         let link = extensions.long_link.or(extensions.link);
@@ -167,14 +169,13 @@ impl<I: TarInput> TarReader<I> {
             // In old tar formats, a trailing slash marks a directory.
             type_flag = if type_flag == 0 && self.path.ends_with(b"/") { b'5' } else { b'0' };
         }
-        let mode = u32::try_from(parse_numeric(&header[100..108])? & 0o7777).unwrap_or(0);
+        let mode = u32::try_from(parse_numeric(&header[MODE])? & 0o7777).unwrap_or(0);
         // An invalid user or group ID becomes `u32::MAX`.
         let parse_id = |pax_value: Option<u64>, field: &[u8]| {
             let number = pax_value.or_else(|| parse_numeric(field).ok());
             number.and_then(|number| u32::try_from(number).ok()).unwrap_or(u32::MAX)
         };
-        let owner =
-            (parse_id(extensions.uid, &header[108..116]), parse_id(extensions.gid, &header[116..124]));
+        let owner = (parse_id(extensions.uid, &header[UID]), parse_id(extensions.gid, &header[GID]));
         Ok(TarEntry { type_flag, size, mode, owner, sparse_map })
     }
 
@@ -203,16 +204,7 @@ impl<I: TarInput> TarReader<I> {
                 _ => Ok(None),
             };
         }
-        let checksum = |widen: fn(u8) -> i64| -> i64 {
-            let checksum_field_sum = 8 * i64::from(b' ');
-            header[..148].iter().chain(&header[156..]).map(|&byte| widen(byte)).sum::<i64>()
-                + checksum_field_sum
-        };
-        let recorded_checksum = i64::try_from(parse_numeric(&header[148..156])?).unwrap_or(-1);
-        // Some old tar programs summed signed bytes.
-        if recorded_checksum != checksum(i64::from)
-            && recorded_checksum != checksum(|widen| i64::from(widen.cast_signed()))
-        {
+        if !tar_header::is_intact(&header) {
             return Err(malformed_tar("has an invalid header"));
         }
         Ok(Some(header))
@@ -249,7 +241,7 @@ impl<I: TarInput> TarReader<I> {
 
     fn start_content(&mut self, size: u64) {
         self.unread_content_bytes = size;
-        self.padding = size.wrapping_neg() % BLOCK_BYTES as u64;
+        self.padding = tar_header::padding_bytes(size);
     }
 
     fn skip_remaining(&mut self) -> Result<()> {
@@ -347,38 +339,8 @@ pub(crate) fn parse_decimal(text: &[u8]) -> Option<u64> {
     std::str::from_utf8(text).ok()?.parse().ok()
 }
 
-/// Appends the path from a header. POSIX ustar stores the prefix of a long path at the end of the header,
-/// where GNU stores timestamps.
-fn append_header_path(header: &[u8; BLOCK_BYTES], path: &mut Vec<u8>) {
-    if &header[257..263] == b"ustar\0" && header[345] != 0 {
-        let is_star_format = &header[508..] == b"tar\0";
-        path.extend_from_slice(until_nul(&header[345..if is_star_format { 476 } else { 500 }]));
-        path.push(b'/');
-    }
-    path.extend_from_slice(until_nul(&header[..100]));
-}
-
-/// Parses a numeric header field: octal, or base-256 if the highest bit is set.
 pub(crate) fn parse_numeric(field: &[u8]) -> Result<u64> {
-    let invalid_number_error = || malformed_tar("has an invalid number");
-    if field[0] & 0x80 != 0 {
-        let digits = std::iter::once(field[0] & 0x7f).chain(field[1..].iter().copied());
-        return digits.into_iter().try_fold(0_u64, |sum, byte| {
-            sum.checked_mul(256).map(|sum| sum | u64::from(byte)).ok_or_else(invalid_number_error)
-        });
-    }
-    let start = field.iter().position(|byte| !matches!(byte, 0 | b' ')).unwrap_or(field.len());
-    let octal_digits = until_nul(&field[start..]).trim_ascii_end();
-    octal_digits.iter().try_fold(0_u64, |sum, &byte| match byte {
-        b'0'..=b'7' => {
-            sum.checked_mul(8).map(|sum| sum | u64::from(byte - b'0')).ok_or_else(invalid_number_error)
-        }
-        _ => Err(invalid_number_error()),
-    })
-}
-
-pub(crate) fn until_nul(field: &[u8]) -> &[u8] {
-    field.iter().position(|&byte| byte == 0).map_or(field, |end| &field[..end])
+    tar_header::parse_number(field).ok_or_else(|| malformed_tar("has an invalid number"))
 }
 
 pub(crate) fn malformed_tar(reason: &str) -> Error {

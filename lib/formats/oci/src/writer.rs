@@ -95,7 +95,7 @@ impl WriterState {
         if copied_bytes != size {
             return Err(Error::Truncated(name.to_owned()));
         }
-        let padding = usize::try_from(size.wrapping_neg() % BLOCK_BYTES as u64).unwrap_or(0);
+        let padding = usize::try_from(tar_header::padding_bytes(size)).unwrap_or(0);
         writer.write_all(&[0; BLOCK_BYTES][..padding])?;
         self.end_offset = writer.pos;
         Ok(())
@@ -123,32 +123,7 @@ impl Write for PositionedWriter<'_> {
 /// Builds the ustar header of a file, or of a directory if `name` ends with a slash. Owner and time are zero,
 /// so that equal images produce identical archives.
 pub(crate) fn ustar_header(name: &str, size: u64) -> Result<[u8; BLOCK_BYTES]> {
-    let mut header = [0; BLOCK_BYTES];
-    let is_directory = name.ends_with('/');
-    if name.len() > 100 {
-        // SHA-512 blob paths exceed the name field, so the directory goes into the ustar prefix field.
-        let slash = name.rfind('/').filter(|&slash| slash <= 155 && name.len() - slash <= 101);
-        let slash = slash.ok_or_else(|| Error::Unsupported(format!("{name}: too long for a tar file")))?;
-        header[..name.len() - slash - 1].copy_from_slice(&name.as_bytes()[slash + 1..]);
-        header[345..345 + slash].copy_from_slice(&name.as_bytes()[..slash]);
-    } else {
-        header[..name.len()].copy_from_slice(name.as_bytes());
-    }
-    let mut set_field =
-        |offset: usize, text: String| header[offset..offset + text.len()].copy_from_slice(text.as_bytes());
-    set_field(100, if is_directory { "0000755\0" } else { "0000644\0" }.to_owned());
-    set_field(108, "0000000\0".repeat(2));
-    set_field(124, format!("{:011o}\0", if size < 1 << 33 { size } else { 0 }));
-    set_field(136, "00000000000\0".to_owned());
-    set_field(148, " ".repeat(8));
-    set_field(156, if is_directory { "5" } else { "0" }.to_owned());
-    set_field(257, "ustar\x0000".to_owned());
-    if size >= 1 << 33 {
-        // Too large for octal: use base-256, marked by the highest bit.
-        header[124..128].copy_from_slice(&[0x80, 0, 0, 0]);
-        header[128..136].copy_from_slice(&size.to_be_bytes());
-    }
-    let checksum: u32 = header.iter().map(|&byte| u32::from(byte)).sum();
-    header[148..156].copy_from_slice(format!("{checksum:06o}\0 ").as_bytes());
-    Ok(header)
+    let mode = if name.ends_with('/') { 0o755 } else { 0o644 };
+    tar_header::encode(name, mode, size, 0)
+        .ok_or_else(|| Error::Unsupported(format!("{name}: too long for a tar file")))
 }
