@@ -1,7 +1,9 @@
 //! The `--into` options, with which a source pipes batches of rows into other commands.
 //!
 //! [`IntoArgs::open`] resumes the spool of an earlier run, and [`finish`] drains it. A batch that a command
-//! has not acknowledged stays on disk for the next run.
+//! has not acknowledged stays on disk for the next run. A source that follows a log uses both through [`Sink`].
+
+mod sink;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -12,6 +14,8 @@ use fault::{Fault, FaultKind};
 use process::StopSignal;
 use serde::Serialize;
 use units::{Size, Span};
+
+pub use sink::Sink;
 
 /// The commands that receive the rows, and the batch limits. The source must have a `--state` option.
 #[derive(Clone, Debug, clap::Args)]

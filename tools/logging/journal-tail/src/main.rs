@@ -26,7 +26,8 @@
 //! Entries of more than 2 MiB are cut, with a warning.
 //!
 //! # Selection
-//! Select with `--unit` and `--priority`. The unit of the kernel is `kernel`. Entries without a level
+//! Select with `--unit`, which takes `*`, `?` and `[0-9]`, and `--priority`.
+//! The unit of the kernel is `kernel`. Entries without a level
 //! are always included.
 //!
 //! # Delivery
@@ -46,14 +47,13 @@
 
 // `run::Tailer` runs `journal::Journal` (a `journalctl` process) repeatedly, each time from the saved
 // `position::Position`. Each `entry::Entry` becomes an `event::Event`, enriched with the metadata that
-// `message` finds in its text. `sink::Sink` writes the events and saves the position.
+// `message` finds in its text. `Sink` writes the events and saves the position.
 mod entry;
 mod event;
 mod journal;
 mod message;
 mod position;
 mod run;
-mod sink;
 
 use std::path::PathBuf;
 use std::process::ExitCode;

@@ -7,6 +7,20 @@ use serde::{Deserialize, Serialize};
 /// Current format version of the state file.
 pub(crate) const STATE_VERSION: u32 = 1;
 
+/// The content of the state file.
+#[derive(Serialize)]
+pub(crate) struct StateContent<'a> {
+    version: u32,
+    #[serde(flatten)]
+    position: &'a Position,
+}
+
+impl<'a> StateContent<'a> {
+    pub(crate) fn new(position: &'a Position) -> Self {
+        Self { version: STATE_VERSION, position }
+    }
+}
+
 /// A journal cursor: `s=SEQNUM_ID;i=SEQNUM;b=BOOT_ID;m=MONOTONIC_TIME;t=REALTIME;x=HASH`.
 ///
 /// Consecutive files of one host share a sequence number ID, and their entries are numbered consecutively.

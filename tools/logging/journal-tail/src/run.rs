@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use batch_options::Sink;
 use cli::{Answer, Context, Error};
 use process::StopSignal;
 
 use crate::entry::Entry;
 use crate::event::Event;
 use crate::journal::{Diagnostics, Journal, READ_CONTEXT, Start};
-use crate::position::{Cursor, EntryStatus, Position, ResumeTracker, STATE_VERSION};
-use crate::sink::{Sink, StateContent};
+use crate::position::{Cursor, EntryStatus, Position, ResumeTracker, STATE_VERSION, StateContent};
 use crate::{Args, Until};
 
 /// Pause between two runs of journalctl.
@@ -33,7 +33,6 @@ pub(crate) struct Tailer<'a> {
     /// Whether journalctl has succeeded at least once.
     has_succeeded: bool,
     stop: Arc<StopSignal>,
-    _lock: Option<files::Lock>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -51,30 +50,25 @@ impl<'a> Tailer<'a> {
         let lock = args.state.path().map(files::Lock::acquire_sidecar);
         let lock = lock.transpose().context("locked: locking the state")?;
         let position: Position = args.state.load(STATE_VERSION)?.unwrap_or_default();
-        let spool = match (args.state.path(), &lock) {
-            (Some(path), Some(lock)) => args.into.open(path, lock, &StateContent::new(&position), &stop)?,
-            _ => None,
-        };
+        let (state_file, state) = (args.state.path().zip(lock), StateContent::new(&position));
+        let sink = Sink::open(&args.into, out, cli::Out::write_rows, state_file, &state, &stop)?;
         Ok(Self {
             args,
             position,
-            sink: Sink { out, spool, state: &args.state, dirty_since: None },
+            sink,
             counts: Counts::default(),
             unmatched_units: args.units.iter().map(String::as_str).collect(),
             logged_warnings: BTreeSet::new(),
             has_succeeded: false,
             stop,
-            _lock: lock,
         })
     }
 
     pub(crate) fn run(mut self) -> cli::Result {
         let follow_result = self.follow();
-        let save_result = follow_result.and_then(|()| self.sink.flush(&self.position, true));
         let is_following = self.args.until.is_none();
-        let finish_result = self.sink.spool.take().map_or(Ok(()), |spool| {
-            batch_options::finish(spool, &StateContent::new(&self.position), &self.stop, is_following)
-        });
+        let result =
+            self.sink.finish(follow_result, &StateContent::new(&self.position), &self.stop, is_following);
         for unit in &self.unmatched_units {
             cli::warn(format!("--unit: no entry of {unit}"));
         }
@@ -83,22 +77,13 @@ impl<'a> Tailer<'a> {
         cli::verbose(format!(
             "{read} entries read = {delivered} given + {filtered_count} not asked for; {missing} missing"
         ));
-        let metrics_result = self.write_metrics();
-        match (save_result, finish_result) {
-            (Err(error), Err(spool_error)) => {
-                cli::warn(spool_error.to_string());
-                Err(error)
-            }
-            (save_result, finish_result) => save_result
-                .and(finish_result)
-                .and(metrics_result)
-                .map(|()| Answer::from(missing == 0 && unknown_gaps == 0)),
-        }
+        result.and(self.write_metrics())?;
+        Ok(Answer::from(missing == 0 && unknown_gaps == 0))
     }
 
     fn follow(&mut self) -> cli::Result<()> {
         if self.args.since.is_some_and(|since| self.position.start_at(since.into())) {
-            self.sink.save_start(&self.position)?;
+            self.sink.save(&StateContent::new(&self.position))?;
         }
         let mut metrics_written_at = None::<Instant>;
         loop {
@@ -110,9 +95,22 @@ impl<'a> Tailer<'a> {
             if self.args.until == Some(Until::End) || self.stop.is_requested() || !self.sink.is_open() {
                 return Ok(());
             }
-            self.sink.tick(&self.position)?;
+            self.deliver()?;
             self.stop.sleep(POLL_INTERVAL);
         }
+    }
+
+    /// Writes the events up to the current position.
+    fn write(&mut self, rows: &[u8], event_count: u64) -> cli::Result<()> {
+        self.sink.write(rows, event_count)?;
+        self.deliver()
+    }
+
+    /// Passes the written events on, and saves the position if that is due.
+    fn deliver(&mut self) -> cli::Result<()> {
+        let state = StateContent::new(&self.position);
+        self.sink.checkpoint(&state)?;
+        self.sink.flush(&state)
     }
 
     /// Delivers all entries that were added since the last poll.
@@ -144,7 +142,7 @@ impl<'a> Tailer<'a> {
             damaged_cursor = Cursor(cursor.to_owned());
             self.skip_damaged(&damaged_cursor, &mut tracker, &reason);
             // Saves the position even if no entry follows, so that only this run reports the damage.
-            self.sink.write(&[], 0, &self.position)?;
+            self.write(&[], 0)?;
             is_empty = false;
             start = Start::After(&damaged_cursor);
         }
@@ -179,14 +177,14 @@ impl<'a> Tailer<'a> {
             event_count += u64::from(self.append_event(entry, &cursor, &mut rows));
             self.position.advance(cursor);
             if rows.len() >= WRITE_BUFFER_BYTES {
-                self.sink.write(&rows, event_count, &self.position)?;
+                self.write(&rows, event_count)?;
                 rows.clear();
                 event_count = 0;
             }
             should_continue = !self.stop.is_requested() && self.sink.is_open();
         }
         if self.counts.read > read_before {
-            self.sink.write(&rows, event_count, &self.position)?;
+            self.write(&rows, event_count)?;
         }
         Ok(should_continue)
     }

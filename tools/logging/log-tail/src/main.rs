@@ -24,7 +24,8 @@
 //! ```
 //!
 //! # Logs
-//! `*` and `?` match parts of a name, `**` any folders. Quote patterns, so that new files match too.
+//! `*`, `?` and `[0-9]` match parts of a name, `**` any folders. Brackets also match as they are written.
+//! Quote patterns, so that new files match too.
 //! A new log is read from its beginning. To leave out a namespace: `--exclude 'kube-system_*/**'`.
 //!
 //! `--from end` skips the complete lines that exist at the first run, and saves this position in `--state`
@@ -64,7 +65,7 @@
 
 // `run::Tailer` finds logs (`patterns`, `discovery`) and keeps a `log::Log` for each: the list of its current and
 // rotated files (`directories`, `names`), each a `segment::Segment` with a read `position::Position`. `scanner` opens
-// new files on a background thread, and `watcher` wakes the loop through inotify. `sink::Sink` writes the lines and
+// new files on a background thread, and `watcher` wakes the loop through inotify. `Sink` writes the lines and
 // saves the `state`.
 mod archive;
 mod directories;
@@ -76,7 +77,6 @@ mod position;
 mod run;
 mod scanner;
 mod segment;
-mod sink;
 mod state;
 mod watcher;
 

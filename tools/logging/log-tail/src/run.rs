@@ -7,6 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
+use batch_options::Sink;
 use cli::{Answer, Context};
 use logging_records::LogLines;
 use process::StopSignal;
@@ -15,8 +16,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use crate::directories::Directories;
 use crate::log::{Log, Losses, ScanOptions};
 use crate::scanner::{OpenedFile, SCAN_INTERVAL, Scanner};
-use crate::sink::Sink;
-use crate::state::{StateContent, StateFile};
+use crate::state::{self, StateContent};
 use crate::watcher::Watcher;
 use crate::{Args, StartAt, Until, discovery, patterns};
 
@@ -33,6 +33,7 @@ pub(crate) struct Tailer<'a> {
     host: String,
     logs: Vec<Log>,
     sink: Sink<'a>,
+    counts: Counts,
     losses: Losses,
     /// The warnings that were already logged.
     logged_warnings: BTreeSet<String>,
@@ -43,10 +44,28 @@ pub(crate) struct Tailer<'a> {
     from_end: bool,
 }
 
+#[derive(Default)]
+struct Counts {
+    lines: u64,
+    bytes: u64,
+}
+
+/// Writes a `log-lines` record, followed by the unchanged lines that it describes.
+fn write_lines(sink: &mut Sink, counts: &mut Counts, header: &LogLines, lines: &[u8]) -> cli::Result<()> {
+    let mut record = serde_json::to_vec(header).invalid("writing lines")?;
+    record.push(b'\n');
+    let line_count = memchr::memchr_iter(b'\n', lines).count() as u64;
+    sink.write(&record, 0)?;
+    sink.write(lines, line_count)?;
+    counts.lines += line_count;
+    counts.bytes += lines.len() as u64;
+    Ok(())
+}
+
 impl<'a> Tailer<'a> {
     pub(crate) fn new(args: &'a Args, out: &'a mut cli::Out) -> cli::Result<Self> {
         let stop = Arc::new(StopSignal::on_signals().context("catching signals")?);
-        let (state, saved_logs) = args.state.as_deref().map(StateFile::open).transpose()?.unzip();
+        let (lock, saved_logs) = args.state.as_deref().map(state::open).transpose()?.unzip();
         let saved_logs = saved_logs.flatten();
         let from_end = args.from == StartAt::End && saved_logs.is_none();
         let mut logs: Vec<_> = saved_logs.into_iter().flatten().map(Log::restored).collect();
@@ -54,16 +73,16 @@ impl<'a> Tailer<'a> {
         logs.iter_mut().for_each(|log| log.path = patterns::resolve(std::mem::take(&mut log.path)));
         let mut paths = HashSet::new();
         logs.retain(|log| !args.selection.excludes(&log.path) && paths.insert(log.path.clone()));
-        let spool = match &state {
-            Some(state) => args.into.open(&state.path, &state.lock, &StateContent::new(&logs), &stop)?,
-            None => None,
-        };
+        let state_file = args.state.as_deref().zip(lock);
+        let sink =
+            Sink::open(&args.into, out, cli::Out::write, state_file, &StateContent::new(&logs), &stop)?;
         let host = cli::host_name(args.host.as_deref())?;
         Ok(Self {
             args,
             host,
             logs,
-            sink: Sink { out, spool, state, dirty_since: None, line_count: 0, byte_count: 0 },
+            sink,
+            counts: Counts::default(),
             losses: Losses::default(),
             logged_warnings: BTreeSet::new(),
             watcher: Watcher::for_writes().context("watching folders")?,
@@ -79,37 +98,27 @@ impl<'a> Tailer<'a> {
         let hard_limit = getrlimit(Resource::Nofile).maximum;
         let _ = setrlimit(Resource::Nofile, Rlimit { current: hard_limit, maximum: hard_limit });
         let follow_result = self.follow();
-        let save_result = follow_result.and_then(|()| self.sink.flush(&self.logs, true));
         let is_following = self.args.until.is_none();
-        let finish_result = self.sink.spool.take().map_or(Ok(()), |spool| {
-            batch_options::finish(spool, &StateContent::new(&self.logs), &self.stop, is_following)
-        });
+        let result =
+            self.sink.finish(follow_result, &StateContent::new(&self.logs), &self.stop, is_following);
         let Losses { bytes, truncations, vanished_files, .. } = self.losses;
         let summary = format!(
             "{} lines ({} bytes) read, {bytes} bytes lost, {truncations} files truncated, {vanished_files} vanished",
-            self.sink.line_count, self.sink.byte_count
+            self.counts.lines, self.counts.bytes
         );
         cli::verbose(summary);
-        let metrics_result = self.write_metrics();
-        match (save_result, finish_result) {
-            (Err(error), Err(spool_error)) => {
-                cli::warn(spool_error.to_string());
-                Err(error)
-            }
-            (save_result, finish_result) => save_result.and(finish_result).and(metrics_result).map(|()| {
-                Answer::from(bytes + vanished_files == 0 && !self.logs.iter().all(Log::is_missing))
-            }),
-        }
+        result.and(self.write_metrics())?;
+        Ok(Answer::from(bytes + vanished_files == 0 && !self.logs.iter().all(Log::is_missing)))
     }
 
     fn follow(&mut self) -> cli::Result<()> {
         let until_end = self.args.until == Some(Until::End);
         // With a state file, an unterminated last line is left for the next run.
-        let flush_partial = until_end && self.sink.state.is_none();
+        let flush_partial = until_end && self.args.state.is_none();
         self.scan(false);
         // Save the position immediately, or the next run would start at the end again and skip the lines in between.
         if std::mem::take(&mut self.from_end) {
-            self.sink.save_start(&self.logs)?;
+            self.sink.save(&StateContent::new(&self.logs))?;
         }
         let known_inodes = self.logs.iter().flat_map(Log::identities).collect();
         self.scanner
@@ -123,8 +132,9 @@ impl<'a> Tailer<'a> {
                 self.scan(is_last);
                 scanned_at = Some(Instant::now());
             }
+            // While the sink is full, scanning continues, so that no file is deleted unnoticed.
             let has_more = self.sink.has_capacity() && self.read_logs(&mut buffer, flush_partial)?;
-            self.sink.flush(&self.logs, false)?;
+            self.sink.flush(&StateContent::new(&self.logs))?;
             if metrics_written_at.elapsed() >= METRICS_INTERVAL {
                 self.write_metrics()?;
                 metrics_written_at = Instant::now();
@@ -150,9 +160,14 @@ impl<'a> Tailer<'a> {
         let mut has_more = false;
         let time = cli::rfc3339(SystemTime::now()).to_string();
         for i in 0..self.logs.len() {
-            let (sink, host) = (&mut self.sink, &self.host);
+            let (sink, counts, host) = (&mut self.sink, &mut self.counts, &self.host);
             let mut emit = |header: LogLines, lines: &[u8]| {
-                sink.write(&LogLines { host: host.clone(), time: time.clone(), ..header }, lines)
+                write_lines(
+                    sink,
+                    counts,
+                    &LogLines { host: host.clone(), time: time.clone(), ..header },
+                    lines,
+                )
             };
             has_more |= self.logs[i].read_new_lines(buffer, flush_partial, &mut emit)?;
             if let Some(header) =
@@ -160,7 +175,7 @@ impl<'a> Tailer<'a> {
             {
                 emit(header, b"")?;
             }
-            self.sink.checkpoint(&self.logs)?;
+            self.sink.checkpoint(&StateContent::new(&self.logs))?;
             if !self.sink.has_capacity() || !self.sink.is_open() {
                 return Ok(true);
             }
@@ -178,12 +193,13 @@ impl<'a> Tailer<'a> {
                     format!("{} bytes of an unfinished line are left for the next run", log.unread_bytes());
                 cli::warn(format!("{}: {message}", log.path.display()));
             } else if let Some(header) =
-                log.take_quiet_record(Duration::ZERO).filter(|_| self.sink.spool.is_some())
+                log.take_quiet_record(Duration::ZERO).filter(|_| self.args.into.is_enabled())
             {
-                self.sink.write(&LogLines { host: self.host.clone(), time: time.clone(), ..header }, b"")?;
+                let header = LogLines { host: self.host.clone(), time: time.clone(), ..header };
+                write_lines(&mut self.sink, &mut self.counts, &header, b"")?;
             }
         }
-        self.sink.checkpoint(&self.logs)
+        self.sink.checkpoint(&StateContent::new(&self.logs))
     }
 
     /// Expands the patterns to find new logs, scans the files of each log, and reports losses.
@@ -273,8 +289,8 @@ impl<'a> Tailer<'a> {
     fn write_metrics(&self) -> cli::Result<()> {
         let unread_bytes: u64 = self.logs.iter().map(Log::unread_bytes).sum();
         self.args.metrics.write(&[
-            ("log_tail_lines_total", "Lines read.", self.sink.line_count as f64),
-            ("log_tail_bytes_total", "Bytes read.", self.sink.byte_count as f64),
+            ("log_tail_lines_total", "Lines read.", self.counts.lines as f64),
+            ("log_tail_bytes_total", "Bytes read.", self.counts.bytes as f64),
             ("log_tail_unread_bytes", "Bytes not read yet.", unread_bytes as f64),
             ("log_tail_lost_bytes_total", "Bytes deleted before they were read.", self.losses.bytes as f64),
             (

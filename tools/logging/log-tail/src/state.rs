@@ -1,6 +1,6 @@
 //! The state file, which holds the read positions of all logs.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use cli::{Context, Error};
 use serde::{Deserialize, Serialize};
@@ -11,13 +11,6 @@ use crate::log::Log;
 const MAX_STATE_BYTES: u64 = 64 << 20;
 /// Current format version of the state file.
 const STATE_VERSION: u64 = 1;
-
-/// The state file, locked against concurrent runs.
-#[derive(Debug)]
-pub(crate) struct StateFile {
-    pub(crate) path: PathBuf,
-    pub(crate) lock: files::Lock,
-}
 
 /// The content of the state file.
 #[derive(Debug, Serialize)]
@@ -32,33 +25,22 @@ impl<'a> StateContent<'a> {
     }
 }
 
-impl StateFile {
-    /// Locks the state file. Also returns the saved logs, if the file exists.
-    pub(crate) fn open(path: &Path) -> cli::Result<(Self, Option<Vec<Log>>)> {
-        #[derive(Deserialize)]
-        struct StoredState {
-            logs: Vec<Log>,
-        }
-        let lock = files::Lock::acquire_sidecar(path).context("locked: locking the state")?;
-        let state = Self { path: path.to_owned(), lock };
-        let context = format!("reading {}", path.display());
-        if !path.try_exists().context(&context)? {
-            return Ok((state, None));
-        }
-        let state_json =
-            files::read_versioned(path, MAX_STATE_BYTES, STATE_VERSION).context("reading the state")?;
-        let stored_state: StoredState = serde_json::from_slice(&state_json).map_err(|error| {
-            Error::invalid(&context, format!("not a state file of log-tail: {error}"))
-                .hint("use another file to start over")
-        })?;
-        Ok((state, Some(stored_state.logs)))
+/// Locks the state file against concurrent runs. Also returns the saved logs, if the file exists.
+pub(crate) fn open(path: &Path) -> cli::Result<(files::Lock, Option<Vec<Log>>)> {
+    #[derive(Deserialize)]
+    struct StoredState {
+        logs: Vec<Log>,
     }
-
-    /// Atomically saves the positions of `logs`. All lines before them must have been delivered.
-    pub(crate) fn save(&self, logs: &[Log]) -> cli::Result<()> {
-        let context = "writing the state";
-        let mut line = serde_json::to_vec(&StateContent::new(logs)).invalid(context)?;
-        line.push(b'\n');
-        files::replace(&self.path, &line, &files::Attributes::mode(0o600)).context(context)
+    let lock = files::Lock::acquire_sidecar(path).context("locked: locking the state")?;
+    let context = format!("reading {}", path.display());
+    if !path.try_exists().context(&context)? {
+        return Ok((lock, None));
     }
+    let state_json =
+        files::read_versioned(path, MAX_STATE_BYTES, STATE_VERSION).context("reading the state")?;
+    let stored_state: StoredState = serde_json::from_slice(&state_json).map_err(|error| {
+        Error::invalid(&context, format!("not a state file of log-tail: {error}"))
+            .hint("use another file to start over")
+    })?;
+    Ok((lock, Some(stored_state.logs)))
 }
