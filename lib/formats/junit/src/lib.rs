@@ -19,4 +19,4 @@ mod write;
 pub use case::{Cause, Outcome, TestCase};
 pub use counters::CounterMismatch;
 pub use read::{Error, Report, parse};
-pub use write::write;
+pub use write::{write, write_suites};

@@ -9,22 +9,35 @@ use crate::{Cause, Outcome, TestCase};
 ///
 /// Duplicate test names get a numeric suffix, because GitLab shows only the first test with a given name.
 pub fn write(suite: &str, cases: &[TestCase]) -> String {
-    let count_cases =
-        |predicate: fn(&Outcome) -> bool| cases.iter().filter(|case| predicate(&case.outcome)).count();
-    let counter_attributes = format!(
-        r#"tests="{}" failures="{}" errors="{}" skipped="{}""#,
-        cases.len(),
-        count_cases(|outcome| matches!(outcome, Outcome::Failed(_))),
-        count_cases(|outcome| matches!(outcome, Outcome::Error(_))),
-        count_cases(|outcome| matches!(outcome, Outcome::Skipped(_))),
-    );
-    let suite = escape(suite, true);
-    let mut xml = format!("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites {counter_attributes}>\n");
-    let _ = writeln!(xml, "  <testsuite name=\"{suite}\" {counter_attributes}>");
+    write_suites(None, &[(suite, cases)])
+}
+
+/// Renders a report of several named suites, as [`write()`] does for one.
+pub fn write_suites(name: Option<&str>, suites: &[(impl AsRef<str>, impl AsRef<[TestCase]>)]) -> String {
+    let name = name.map(|name| format!(r#"name="{}" "#, escape(name, true))).unwrap_or_default();
+    let totals = counters(&suites.iter().flat_map(|(_, cases)| cases.as_ref()));
+    let mut xml = format!("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites {name}{totals}>\n");
     let mut names = UniqueNames::default();
-    cases.iter().for_each(|case| write_case(&mut xml, case, &names.assign(case)));
-    xml.push_str("  </testsuite>\n</testsuites>\n");
-    xml
+    for (suite, cases) in suites {
+        let (suite, cases) = (escape(suite.as_ref(), true), cases.as_ref().iter());
+        let _ = writeln!(xml, "  <testsuite name=\"{suite}\" {}>", counters(&cases));
+        cases.for_each(|case| write_case(&mut xml, case, &names.assign(case)));
+        xml.push_str("  </testsuite>\n");
+    }
+    xml + "</testsuites>\n"
+}
+
+/// Formats the attributes that count the cases by outcome.
+fn counters<'a>(cases: &(impl Iterator<Item = &'a TestCase> + Clone)) -> String {
+    let count =
+        |predicate: fn(&Outcome) -> bool| cases.clone().filter(|case| predicate(&case.outcome)).count();
+    format!(
+        r#"tests="{}" failures="{}" errors="{}" skipped="{}""#,
+        count(|_| true),
+        count(|outcome| matches!(outcome, Outcome::Failed(_))),
+        count(|outcome| matches!(outcome, Outcome::Error(_))),
+        count(|outcome| matches!(outcome, Outcome::Skipped(_))),
+    )
 }
 
 fn write_case(xml: &mut String, case: &TestCase, name: &str) {

@@ -4,20 +4,18 @@
 use std::collections::BTreeMap;
 
 use image_records::{CoveredSet, DataState, Vulnerability};
+use junit::{Cause, Outcome, TestCase};
 use records::Status;
 
 use super::{ScanResult, title};
 use crate::scan::describe_set;
 
 pub(super) fn report(scan: &ScanResult) -> String {
-    let suites: String = scan.coverage.sets.iter().map(|set| suite(scan, set)).collect();
-    format!(
-        "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites name=\"{}\">\n{suites}</testsuites>\n",
-        escape(&scan.coverage.target)
-    )
+    let suites: Vec<_> = scan.coverage.sets.iter().map(|set| suite(scan, set)).collect();
+    junit::write_suites(Some(&scan.coverage.target), &suites)
 }
 
-fn suite(scan: &ScanResult, set: &CoveredSet) -> String {
+fn suite(scan: &ScanResult, set: &CoveredSet) -> (String, Vec<TestCase>) {
     let mut vulns_by_purl: BTreeMap<&str, Vec<&Vulnerability>> = BTreeMap::new();
     for vuln in scan.findings {
         let distro = vuln.package.distro.as_ref().filter(|_| set.kind.is_distro());
@@ -26,12 +24,11 @@ fn suite(scan: &ScanResult, set: &CoveredSet) -> String {
             vulns_by_purl.entry(&vuln.package.purl).or_default().push(vuln);
         }
     }
-    let suite = escape(&describe_set(set));
+    let suite = describe_set(set);
     // `set.packages` counts a package once per location.
     let location_count: usize = vulns_by_purl.values().map(|vulns| vulns[0].locations.len()).sum();
     let other_count = set.packages.saturating_sub(location_count as u64);
-    let lacks_data = set.data != DataState::Ok;
-    let mut tests = String::new();
+    let mut tests = Vec::new();
     for (purl, vulns) in &vulns_by_purl {
         let ids: Vec<_> = vulns.iter().map(|vuln| vuln.finding.check.as_str()).collect();
         let failure_text: String = vulns
@@ -41,40 +38,17 @@ fn suite(scan: &ScanResult, set: &CoveredSet) -> String {
                 format!("{}: {fix}\n", title(vuln))
             })
             .collect();
-        tests += &format!(
-            "    <testcase classname=\"{suite}\" name=\"{}\"><failure message=\"{}\">{}</failure></testcase>\n",
-            escape(purl),
-            escape(&ids.join(", ")),
-            escape(&failure_text)
-        );
+        let cause = Cause::new("vulnerability", ids.join(", "), failure_text);
+        tests.push(TestCase::new(&suite, *purl, Outcome::Failed(cause)));
     }
     if other_count > 0 {
-        let outcome = if lacks_data { "<error message=\"no current data\"/>" } else { "" };
-        tests += &format!(
-            "    <testcase classname=\"{suite}\" name=\"{other_count} others\">{outcome}</testcase>\n"
-        );
+        let outcome = match set.data {
+            DataState::Ok => Outcome::Passed(String::new()),
+            _ => Outcome::Error(Cause::new("coverage", "no current data", "")),
+        };
+        tests.push(TestCase::new(&suite, format!("{other_count} others"), outcome));
     }
-    format!(
-        "  <testsuite name=\"{suite}\" tests=\"{}\" failures=\"{}\" errors=\"{}\">\n{tests}  </testsuite>\n",
-        vulns_by_purl.len() + usize::from(other_count > 0),
-        vulns_by_purl.len(),
-        u8::from(lacks_data && other_count > 0)
-    )
-}
-
-/// Escapes text for elements and attributes. Characters that XML 1.0 forbids (section 2.2) become `?`.
-fn escape(text: &str) -> String {
-    text.chars()
-        .map(|character| match character {
-            '&' => "&amp;".to_owned(),
-            '<' => "&lt;".to_owned(),
-            '>' => "&gt;".to_owned(),
-            '"' => "&quot;".to_owned(),
-            '\t' | '\n' => character.to_string(),
-            '\0'..' ' | '\u{fffe}' | '\u{ffff}' => "?".to_owned(),
-            _ => character.to_string(),
-        })
-        .collect()
+    (suite, tests)
 }
 
 #[cfg(test)]
@@ -107,8 +81,8 @@ mod tests {
         let now = std::time::SystemTime::UNIX_EPOCH;
         let report = report(&ScanResult { bom: &bom, findings: &[vuln], coverage: &coverage, now });
         for suite in [
-            r#"<testsuite name="deb packages" tests="1" failures="0" errors="0">"#,
-            r#"<testsuite name="deb packages of debian-12" tests="1" failures="1" errors="0">"#,
+            r#"<testsuite name="deb packages" tests="1" failures="0" errors="0" skipped="0">"#,
+            r#"<testsuite name="deb packages of debian-12" tests="1" failures="1" errors="0" skipped="0">"#,
         ] {
             assert!(report.contains(suite), "{report}");
         }
