@@ -2,7 +2,6 @@
 
 mod local;
 mod s3;
-mod xml;
 
 use std::fs;
 use std::io::{ErrorKind, Read};

@@ -14,7 +14,7 @@ use http_client::{Client, Response, percent_encode};
 use process::{Retry, StopSignal};
 
 use super::local::unique_temp_path;
-use super::{CreateOutcome, MAX_READ_BYTES, xml};
+use super::{CreateOutcome, MAX_READ_BYTES};
 use crate::error::io_error;
 use crate::log::parse_entry_number;
 use crate::{Error, Result};
@@ -154,7 +154,7 @@ impl S3Store {
         let initiate_request = S3Request { query: &[("uploads", "")], ..S3Request::new("POST", name) };
         let response_body = self.fetch_text(&initiate_request, name)?;
         let upload_id =
-            xml::element_text(&response_body, "UploadId").ok_or_else(|| self.malformed_response(name))?;
+            element_text(&response_body, "UploadId").ok_or_else(|| self.malformed_response(name))?;
         let outcome = self.upload_parts(name, &upload_id, length, read_part);
         if !matches!(outcome, Ok(CreateOutcome::Created)) {
             // Abort the upload, because unfinished parts are billed. If the abort fails, the earlier error is
@@ -200,7 +200,7 @@ impl S3Store {
             404 if self.exists(name)? => Ok(CreateOutcome::AlreadyExists),
             _ => {
                 // S3 may send status 200 and still report an error in the body.
-                match xml::element_text(&self.require_success(response, name)?.body, "Code") {
+                match element_text(&self.require_success(response, name)?.body, "Code") {
                     None => Ok(CreateOutcome::Created),
                     Some(code) => Err(Error::UnexpectedResponse { url: self.object_url(name), reason: code }),
                 }
@@ -240,7 +240,7 @@ impl S3Store {
             let response = self.send_once(&S3Request::new("GET", name), credentials)?;
             if response.status() == 404 {
                 let error_body = response.text(MAX_RESPONSE_BYTES).unwrap_or_default();
-                return match xml::element_text(&error_body, "Code") {
+                return match element_text(&error_body, "Code") {
                     Some(code) if code != "NoSuchKey" => {
                         Err(Error::UnexpectedResponse { url: self.object_url(name), reason: code })
                     }
@@ -311,7 +311,7 @@ impl S3Store {
                 [("list-type", "2"), ("max-keys", "1"), ("prefix", &*prefix), ("start-after", &*start)];
             let page = self
                 .fetch_text(&S3Request { name: None, query: &query, ..S3Request::new("GET", "") }, "_log/")?;
-            let first_key = xml::element_text(&page, "Key");
+            let first_key = element_text(&page, "Key");
             Ok(first_key.and_then(|key| parse_entry_number(key.strip_prefix(&log)?)).unwrap_or(0))
         })
     }
@@ -338,9 +338,8 @@ impl S3Store {
     fn list_objects(&self, prefix: &str) -> Result<Vec<(String, u64)>> {
         let mut keys = Vec::new();
         self.list_pages(&[("list-type", "2"), ("prefix", prefix)], |page| {
-            let sizes =
-                xml::element_texts(page, "Size").into_iter().map(|size| size.parse().unwrap_or_default());
-            keys.extend(xml::element_texts(page, "Key").into_iter().zip(sizes));
+            let sizes = page_texts(page, "Size").map(|size| size.parse().unwrap_or_default());
+            keys.extend(page_texts(page, "Key").map(str::to_owned).zip(sizes));
         })?;
         Ok(keys)
     }
@@ -349,15 +348,14 @@ impl S3Store {
     pub(super) fn list_directories(&self) -> Result<Vec<String>> {
         let mut names = Vec::new();
         self.list_pages(&[("delimiter", "/"), ("list-type", "2"), ("prefix", &self.prefix)], |page| {
-            let prefixes = xml::element_texts(page, "Prefix");
-            let directories =
-                prefixes.iter().filter_map(|prefix| prefix.strip_prefix(&self.prefix)?.strip_suffix('/'));
+            let directories = page_texts(page, "Prefix")
+                .filter_map(|prefix| prefix.strip_prefix(&self.prefix)?.strip_suffix('/'));
             names.extend(directories.map(str::to_owned));
         })?;
         Ok(names)
     }
 
-    fn list_pages(&self, query: &[(&str, &str)], mut on_page: impl FnMut(&str)) -> Result<()> {
+    fn list_pages(&self, query: &[(&str, &str)], mut on_page: impl FnMut(&xml::Document)) -> Result<()> {
         let mut continuation: Option<String> = None;
         loop {
             let mut query = query.to_vec();
@@ -366,9 +364,12 @@ impl S3Store {
             }
             let page = self
                 .fetch_text(&S3Request { name: None, query: &query, ..S3Request::new("GET", "") }, "_log/")?;
-            on_page(&page);
-            continuation = xml::element_text(&page, "NextContinuationToken");
-            if xml::element_text(&page, "IsTruncated").as_deref() != Some("true") {
+            // The keys of foreign objects may have characters that XML forbids.
+            let sanitized_page = xml::replace_invalid_chars(&page);
+            let document = xml::parse(sanitized_page.as_ref().unwrap_or(&page).trim_start());
+            on_page(&document.map_err(|_| self.malformed_response("_log/"))?);
+            continuation = element_text(&page, "NextContinuationToken");
+            if element_text(&page, "IsTruncated").as_deref() != Some("true") {
                 return Ok(());
             }
             if continuation.is_none() {
@@ -519,16 +520,29 @@ fn is_retryable(error: &Error) -> bool {
     }
 }
 
+/// Returns the text of the first element called `name`, also if the rest of the body is cut off.
+fn element_text(body: &str, name: &str) -> Option<String> {
+    let (element, end_tag) = (&body[body.find(&format!("<{name}>"))?..], format!("</{name}>"));
+    let document = xml::parse(&element[..element.find(&end_tag)? + end_tag.len()]).ok()?;
+    Some(document.root_element().text().unwrap_or_default().to_owned())
+}
+
+/// Returns the text of every element called `name`, in document order.
+fn page_texts<'a>(page: &'a xml::Document, name: &'a str) -> impl Iterator<Item = &'a str> {
+    page.descendants()
+        .filter(move |node| node.tag_name().name() == name)
+        .map(|node| node.text().unwrap_or_default())
+}
+
 /// Replaces the XML body of an S3 error with its code and message.
 fn simplify_s3_error(error: http_client::Error) -> http_client::Error {
     match error {
         http_client::Error::Status { status, retry_after, text } => {
             // The body may be truncated, but the code comes first.
-            let summary =
-                xml::element_text(&text, "Code").map(|code| match xml::element_text(&text, "Message") {
-                    Some(message) => format!("{code}: {message}"),
-                    None => code,
-                });
+            let summary = element_text(&text, "Code").map(|code| match element_text(&text, "Message") {
+                Some(message) => format!("{code}: {message}"),
+                None => code,
+            });
             http_client::Error::Status { status, retry_after, text: summary.unwrap_or(text) }
         }
         other => other,
