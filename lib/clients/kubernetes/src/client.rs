@@ -3,11 +3,10 @@
 use std::collections::hash_map::RandomState;
 use std::hash::BuildHasher;
 use std::sync::Arc;
-use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
 use http_client::{Request, Response, percent_encode};
-use process::StopSignal;
+use process::{Retry, StopSignal};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -24,7 +23,7 @@ const PAGE_SIZE: usize = 500;
 /// Ends a list that never finishes. Far above what any cluster needs.
 const MAX_PAGES: usize = 1000;
 /// The number of attempts for a request that the server throttles.
-const MAX_ATTEMPTS: usize = 4;
+const MAX_ATTEMPTS: u32 = 4;
 /// A request is not retried if the server's `Retry-After` is longer than this.
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(5);
 
@@ -33,7 +32,7 @@ const MAX_RETRY_AFTER: Duration = Duration::from_secs(5);
 pub struct Client {
     http: Transport,
     server: String,
-    max_attempts: usize,
+    max_attempts: u32,
 }
 
 /// The response of a health endpoint such as `/readyz`.
@@ -244,24 +243,18 @@ impl Client {
     /// Sends a request and returns a successful response. A 429 is safe to retry, because the server has not
     /// processed the request.
     fn send(&self, request: &Request, deadline: Instant, retries_throttled: bool) -> Result<Response> {
-        let mut attempts_left = self.max_attempts;
+        let mut retry =
+            Retry::new(Duration::ZERO, MAX_RETRY_AFTER).max_attempts(self.max_attempts).deadline(deadline);
         loop {
             let response = self.http.send(request, deadline)?;
             if (200..300).contains(&response.status()) {
                 return Ok(response);
             }
-            attempts_left -= 1;
             match api_error(response) {
                 Error::Api { status: 429, retry_after: Some(wait), is_blocked_by_budget: false, .. }
                     if retries_throttled
-                        && attempts_left > 0
                         && wait <= MAX_RETRY_AFTER
-                        && Instant::now() + wait < deadline =>
-                {
-                    thread::sleep(
-                        (wait + jitter(wait)).min(deadline.saturating_duration_since(Instant::now())),
-                    );
-                }
+                        && retry.wait(Some(wait + jitter(wait))).is_ok() => {}
                 error => return Err(error),
             }
         }

@@ -4,10 +4,10 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufReader, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::thread;
 use std::time::Duration;
 
 use files::{AtomicFile, Attributes, Lock};
+use process::Retry;
 use serde_json::Value;
 
 use crate::image_names::{REF_NAME_ANNOTATION, annotated_names};
@@ -167,14 +167,9 @@ impl Layout {
 
 /// Acquires a lock that other processes hold only briefly, retrying for up to 10 seconds.
 pub(crate) fn lock_with_retries(path: &Path) -> Result<Lock> {
-    let mut retries = 0;
-    loop {
-        match Lock::acquire(path) {
-            Err(files::Error::Locked { .. }) if retries < 200 => thread::sleep(Duration::from_millis(50)),
-            result => return Ok(result?),
-        }
-        retries += 1;
-    }
+    let retry =
+        Retry::new(Duration::from_millis(20), Duration::from_millis(50)).timeout(Duration::from_secs(10));
+    Ok(retry.run_if(|error| matches!(error, files::Error::Locked { .. }), || Lock::acquire(path))?)
 }
 
 /// Hashes the partial file, appends the missing bytes and verifies the result.
@@ -411,7 +406,7 @@ mod tests {
     #[test]
     fn concurrent_publishes_all_succeed() {
         let (_dir, layout) = temp_layout();
-        thread::scope(|scope| {
+        std::thread::scope(|scope| {
             for name in 0..8 {
                 let layout = &layout;
                 let image = Descriptor::from_content(crate::media_type::MANIFEST, &[name]);

@@ -210,14 +210,10 @@ impl Drill {
     }
 
     fn heal(&self, heal: Option<&[String]>) -> Result<(), String> {
-        let mut attempt = 1;
-        while let Some(heal) = heal {
-            match run_command(heal) {
-                Ok(()) => break,
-                Err(error) if attempt >= MAX_REPAIR_ATTEMPTS => return Err(error),
-                Err(_) => thread::sleep(REPAIR_RETRY_DELAY),
-            }
-            attempt += 1;
+        let mut retry =
+            process::Retry::new(REPAIR_RETRY_DELAY, REPAIR_RETRY_DELAY).max_attempts(MAX_REPAIR_ATTEMPTS);
+        while let Some(Err(error)) = heal.map(run_command) {
+            retry.wait(Some(REPAIR_RETRY_DELAY)).map_err(|_| error)?;
         }
         let health = self.health.wait_until_healthy(self.settle_timeout, || self.cancellation.is_cancelled());
         // After a cancellation, still check that the repair worked, but with a short timeout.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant, SystemTime};
 
 use cli::{Answer, Out};
-use process::StopSignal;
+use process::{Retry, StopSignal};
 use streaming_records::{DagRun, DagState};
 
 use crate::api::{
@@ -212,7 +212,8 @@ impl<'a> Watcher<'a> {
         request: impl Fn(&Self) -> http_client::Result<T>,
         is_run_request: bool,
     ) -> Result<T, WatchError> {
-        let mut backoff = Duration::from_millis(500);
+        let min_delay = Duration::from_millis(500);
+        let mut retry = Retry::new(min_delay, (*self.args.every).clamp(min_delay, Duration::from_secs(30)));
         loop {
             self.polls += 1;
             let error = match request(self) {
@@ -237,8 +238,9 @@ impl<'a> Watcher<'a> {
             {
                 return Err(WatchError::GaveUp("network"));
             }
-            self.wait(error.retry_after().unwrap_or(backoff).max(backoff))?;
-            backoff = (backoff * 2).min(Duration::from_secs(30)).min(*self.args.every.max(backoff.into()));
+            self.wait(
+                retry.next_delay(None).unwrap_or(min_delay).max(error.retry_after().unwrap_or_default()),
+            )?;
         }
     }
 

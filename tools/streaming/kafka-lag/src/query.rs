@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use kafka::{Cluster, Connection, Consumer, Error, Event, Isolation, Result, TopicPartition};
+use process::Retry;
 use streaming_records::Lag;
 
 use crate::evaluate::{PartitionOffsets, Probe, compute_lag};
@@ -122,18 +123,12 @@ impl LagQuery {
 
 /// Retries `request` until the connection's timeout. Newly started brokers may not know a group's coordinator
 /// yet, and messages may be deleted between fetching their offsets and reading them.
-fn with_retries<T>(connection: &Connection, mut request: impl FnMut() -> Result<T>) -> Result<T> {
-    let started_at = Instant::now();
-    loop {
-        match request() {
-            Err(Error::Network(_) | Error::OffsetOutOfRange(_))
-                if started_at.elapsed() < connection.request_timeout() =>
-            {
-                std::thread::sleep(Duration::from_millis(200));
-            }
-            Err(Error::OffsetOutOfRange(reason)) => return Err(Error::Other(reason)),
-            result => return result,
-        }
+fn with_retries<T>(connection: &Connection, request: impl FnMut() -> Result<T>) -> Result<T> {
+    let retry = Retry::new(Duration::from_millis(100), Duration::from_millis(200))
+        .timeout(connection.request_timeout());
+    match retry.run_if(|error| matches!(error, Error::Network(_) | Error::OffsetOutOfRange(_)), request) {
+        Err(Error::OffsetOutOfRange(reason)) => Err(Error::Other(reason)),
+        result => result,
     }
 }
 

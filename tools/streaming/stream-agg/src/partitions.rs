@@ -1,9 +1,10 @@
 //! Lists the input partitions, and creates the `GROUP.parts` topic for partial aggregates.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use cli::{Context, Error};
 use kafka::{Cluster, Connection, NewTopic, TopicPartition};
+use process::Retry;
 
 use crate::job::Job;
 use crate::topics::Topics;
@@ -59,19 +60,12 @@ pub(crate) fn ensure_parts_topic(
     if is_missing {
         create_parts_topic(connection, cluster, name, inputs)?;
     }
-    let deadline = Instant::now() + connection.request_timeout();
-    loop {
-        let topic_result = cluster.topic(name);
-        match topic_result.as_ref().ok().and_then(ready_partition_count) {
-            Some(count) => return Ok(count),
-            None if Instant::now() < deadline => std::thread::sleep(Duration::from_millis(50)),
-            None => {
-                let error =
-                    topic_result.err().unwrap_or(kafka::Error::NoLeader("it has no leader".to_owned()));
-                return Err(error).context(format!("looking for topic {name}"));
-            }
-        }
-    }
+    let retry = Retry::new(Duration::from_millis(50), Duration::from_millis(100))
+        .timeout(connection.request_timeout());
+    let no_leader = || kafka::Error::NoLeader("it has no leader".to_owned());
+    retry
+        .run_if(|_| true, || ready_partition_count(&cluster.topic(name)?).ok_or_else(no_leader))
+        .context(format!("looking for topic {name}"))
 }
 
 fn create_parts_topic(
