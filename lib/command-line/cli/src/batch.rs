@@ -16,6 +16,28 @@ pub fn accepts_gaps() -> bool {
     std::env::var_os(ACCEPT_GAPS_VARIABLE).is_some_and(|value| !value.is_empty() && value != "0")
 }
 
+/// Warns that a target lacks earlier rows of its source.
+///
+/// # Errors
+/// Fails instead, unless gaps are accepted. `hint` tells how to fill the gap.
+pub fn check_gap(context: &str, reason: &str, hint: &str) -> Result<()> {
+    let hint = format!("{hint}; {ACCEPT_GAPS_VARIABLE}=1 continues without them");
+    if !accepts_gaps() {
+        return Err(Error::invalid(context, reason).hint(hint));
+    }
+    crate::warn(format!("{context}: {reason}"));
+    Ok(())
+}
+
+/// Returns whether a change that cannot be applied without the rows of a gap is to be skipped, because gaps are
+/// accepted. Then warns if it `is_first` of its kind.
+pub fn skips_change(location: &str, reason: impl fmt::Display, is_first: bool) -> bool {
+    if accepts_gaps() && is_first {
+        crate::warn(format!("{location}: such changes are left out: {reason}"));
+    }
+    accepts_gaps()
+}
+
 /// The ID of a batch: rows that a source redelivers unchanged until the command succeeds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BatchId {
@@ -58,13 +80,11 @@ impl BatchId {
             held_number + 1,
             self.previous_number()
         );
-        if !accepts_gaps() {
-            return Err(Error::invalid(context, reason).hint(format!(
-                "db-extract --resnapshot sends all rows again; kafka-relay does with a new --state; {ACCEPT_GAPS_VARIABLE}=1 continues without them"
-            )));
-        }
-        crate::warn(format!("{context}: {reason}"));
-        Ok(())
+        check_gap(
+            context,
+            &reason,
+            "db-extract --resnapshot sends all rows again; kafka-relay does with a new --state",
+        )
     }
 }
 

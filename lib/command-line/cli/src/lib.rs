@@ -63,7 +63,7 @@ mod wrong_input;
 pub use answer::Answer;
 pub use args::{Duration, Format, Timestamp, parse_server_url, parse_url_option};
 pub use backoff::Backoff;
-pub use batch::{ACCEPT_GAPS_VARIABLE, BATCH_ID_VARIABLE, BatchId, accepts_gaps};
+pub use batch::{ACCEPT_GAPS_VARIABLE, BATCH_ID_VARIABLE, BatchId, accepts_gaps, check_gap, skips_change};
 pub use batch_state::BatchState;
 pub use cache::cache_path;
 pub use clock_args::ClockArgs;

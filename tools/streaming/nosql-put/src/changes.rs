@@ -7,7 +7,7 @@
 use std::collections::HashMap;
 
 use change_merge::{KeyError, KeyLookup, Line, State, Stored, Target, Version, Write};
-use cli::{BatchId, Error, accepts_gaps};
+use cli::{BatchId, Error, skips_change};
 use message::change::Position;
 use records::RowError;
 
@@ -280,15 +280,10 @@ impl Target for StoreTarget<'_> {
     }
 
     fn reject(&mut self, line: &Line, error: RowError) -> cli::Result<()> {
+        let location = format!("{} line {}", self.rejects.context, line.number);
         // The row of such a change is in the gap.
-        if self.rejects.writer.is_none() && error.rule == Some("unchanged") && accepts_gaps() {
-            if self.rejects.count == 0 {
-                let context = &self.rejects.context;
-                cli::warn(format!(
-                    "{context}: changes are left out, first in line {}: {}",
-                    line.number, error.message
-                ));
-            }
+        let is_in_gap = self.rejects.writer.is_none() && error.rule == Some("unchanged");
+        if is_in_gap && skips_change(&location, &error.message, self.rejects.count == 0) {
             self.rejects.count += 1;
             return Ok(());
         }
@@ -311,8 +306,7 @@ impl KeyLookup for StoreTarget<'_> {
 
     fn refuse(&mut self, line: &Line, error: KeyError) -> cli::Result<()> {
         let context = format!("{} line {}", self.rejects.context, line.number);
-        if error.blocks_snapshot() && accepts_gaps() {
-            cli::warn(format!("{context}: {error}"));
+        if error.blocks_snapshot() && skips_change(&context, &error, true) {
             return Ok(());
         }
         Err(source_key::key_error(context, &error))

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use cli::{BatchId, Error};
+use cli::{BatchId, check_gap};
 use lake::iceberg::Table;
 use lake::{CommittedOffsets, RowIdentity};
 use message::change::{self, Op};
@@ -42,9 +42,9 @@ impl Continuity {
         let reason = format!(
             "the table was rolled back to a snapshot that has no offsets, so it is unknown which rows of {input} it has"
         );
-        refuse(
+        check_gap(
             context,
-            reason,
+            &reason,
             "undo the rollback, load the missing rows with another --source, or use db-extract --resnapshot",
         )
     }
@@ -79,7 +79,7 @@ impl Continuity {
                     "the table was rolled back, and lacks messages of partition {input} before offset {}",
                     lost.to
                 );
-                refuse(context, reason, "--in topic:NAME reads them again")
+                check_gap(context, &reason, "--in topic:NAME reads them again")
             }
             (Some(lost), Some(batch)) if !is_message && lost.batch.is_some() => {
                 let held = held.and_then(|held| held.batch.as_deref()?.parse::<BatchId>().ok());
@@ -104,13 +104,4 @@ impl Continuity {
             _ => Ok(()),
         }
     }
-}
-
-fn refuse(context: &str, reason: String, hint: &str) -> cli::Result<()> {
-    if !cli::accepts_gaps() {
-        let hint = format!("{hint}; {}=1 continues without them", cli::ACCEPT_GAPS_VARIABLE);
-        return Err(Error::invalid(context, reason).hint(hint));
-    }
-    cli::warn(format!("{context}: {reason}"));
-    Ok(())
 }

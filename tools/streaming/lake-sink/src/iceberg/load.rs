@@ -313,14 +313,14 @@ impl<'a> IcebergLoader<'a> {
             }
             state.pending_rows = state.pending_rows.saturating_sub(1);
             // The row of such a change is in the gap.
-            if error.rule == Some("unchanged") && cli::accepts_gaps() && !self.run.keeps_rejects() {
-                if self.run.counts.rejected_rows == 0 {
-                    cli::warn(format!(
-                        "{}: such changes are left out: {}",
-                        row.location(&topic, ""),
-                        error.message
-                    ));
-                }
+            if error.rule == Some("unchanged")
+                && !self.run.keeps_rejects()
+                && cli::skips_change(
+                    &row.location(&topic, ""),
+                    &error.message,
+                    self.run.counts.rejected_rows == 0,
+                )
+            {
                 self.run.counts.rejected_rows += 1;
                 continue;
             }

@@ -164,8 +164,8 @@ impl KeyLookup for TableTarget {
     }
 
     fn refuse(&mut self, line: &Line, error: KeyError) -> Result<()> {
-        if error.blocks_snapshot() && cli::accepts_gaps() {
-            cli::warn(format!("{}: line {}: {error}", self.table.table().name(), line.number));
+        let location = format!("{}: line {}", self.table.table().name(), line.number);
+        if error.blocks_snapshot() && cli::skips_change(&location, &error, true) {
             return Ok(());
         }
         let advice = match &error.source_key[..] {

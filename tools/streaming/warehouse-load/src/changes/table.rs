@@ -224,8 +224,7 @@ impl<D: Database> KeyLookup for Table<D> {
 
     fn refuse(&mut self, line: &Line, error: KeyError) -> Result<(), Failure> {
         let context = format!("{}: line {}", self.layout().context, line.number);
-        if error.blocks_snapshot() && cli::accepts_gaps() {
-            cli::warn(format!("{context}: {error}"));
+        if error.blocks_snapshot() && cli::skips_change(&context, &error, true) {
             return Ok(());
         }
         Err(key_error(context, &error).into())

@@ -203,14 +203,11 @@ impl Database for ChangeDatabase<'_, '_> {
     fn reject(&mut self, number: u64, line: &[u8], length: u64, error: RowError) -> cli::Result<()> {
         let line = ndjson::Line { bytes: line, number, offset: 0, length_bytes: length };
         let is_enabled = self.loader.reject_args.is_enabled();
+        let location = format!("{}: line {number}", self.layout.context);
         // The row of such a change is in the gap.
-        if !is_enabled && error.rule == Some("unchanged") && cli::accepts_gaps() {
-            if !std::mem::replace(&mut self.has_warned_of_gap, true) {
-                cli::warn(format!(
-                    "{}: changes are left out, first in line {number}: {}",
-                    self.layout.context, error.message
-                ));
-            }
+        let is_in_gap = !is_enabled && error.rule == Some("unchanged");
+        if is_in_gap && cli::skips_change(&location, &error.message, !self.has_warned_of_gap) {
+            self.has_warned_of_gap = true;
             return Ok(());
         }
         super::copier::reject(&self.layout.context, is_enabled, &mut self.loader.rejects, &line, error)
