@@ -1,3 +1,5 @@
+use super::shapes::{simple_value, simple_value_end};
+use super::tokens::leading_digits;
 use super::*;
 use crate::FieldSelector;
 
