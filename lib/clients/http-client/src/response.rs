@@ -138,7 +138,8 @@ impl Response {
             Error::InvalidBody(if is_html {
                 "it is a web page, not JSON".to_owned()
             } else {
-                error.to_string()
+                let json = serde_json::from_slice(&body).ok();
+                json.and_then(|json| crate::decode::<T>(&json).err()).unwrap_or_else(|| error.to_string())
             })
         })
     }
