@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use http_client::{Client, Request};
 use process::{Retry, StopSignal};
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::{Error, Result};
@@ -87,8 +88,8 @@ impl Api {
     pub fn open(client: Client, url: &str, login: Login, retry_policy: RetryPolicy) -> Result<Self> {
         let url = format!("{url}/api_jsonrpc.php");
         let mut api = Self { client, url, retry_policy, version: (0, 0), token: Token::None };
-        let version = api.query("apiinfo.version", &json!({}))?;
-        let mut numbers = version.as_str().unwrap_or_default().split('.').map_while(|part| part.parse().ok());
+        let version: String = api.query("apiinfo.version", &json!({}))?;
+        let mut numbers = version.split('.').map_while(|part| part.parse().ok());
         api.version = (numbers.next().unwrap_or(0), numbers.next().unwrap_or(0));
         if api.version < (6, 0) {
             return Err(Error::Rejected(format!("Zabbix {version}: only 6.0 and later are supported")));
@@ -96,10 +97,7 @@ impl Api {
         api.token = match login {
             Login::Token(token) => Token::Api(token),
             Login::Password(user, password) => {
-                let session = api.query("user.login", &json!({"username": user, "password": password}))?;
-                let session =
-                    session.as_str().ok_or_else(|| Error::MalformedResponse("no session".to_owned()))?;
-                Token::Session(session.to_owned())
+                Token::Session(api.query("user.login", &json!({"username": user, "password": password}))?)
             }
         };
         Ok(api)
@@ -118,14 +116,15 @@ impl Api {
     /// Calls a method that is safe to repeat, and retries it after transient errors.
     ///
     /// # Errors
-    /// Fails if the server does not respond or returns an error.
-    pub fn query(&self, method: &str, params: &Value) -> Result<Value> {
+    /// Fails if the server does not respond or returns an error, or if the result is not a `T`.
+    pub fn query<T: DeserializeOwned>(&self, method: &str, params: &Value) -> Result<T> {
         let RetryPolicy { request_timeout, max_attempts, deadline, stop } = &self.retry_policy;
-        Retry::new(BACKOFF_RANGE.0, BACKOFF_RANGE.1)
+        let result = Retry::new(BACKOFF_RANGE.0, BACKOFF_RANGE.1)
             .stop(&**stop)
             .max_attempts(*max_attempts)
             .deadline(*deadline)
-            .run(|| self.call(method, params, Instant::now() + *request_timeout))
+            .run(|| self.call(method, params, Instant::now() + *request_timeout))?;
+        decode_result(method, &result)
     }
 
     /// Calls a method that changes the server. It is never retried and may run until the deadline, because
@@ -133,8 +132,8 @@ impl Api {
     ///
     /// # Errors
     /// As [`Api::query`].
-    pub fn mutate(&self, method: &str, params: &Value) -> Result<Value> {
-        self.call(method, params, self.retry_policy.deadline)
+    pub fn mutate<T: DeserializeOwned>(&self, method: &str, params: &Value) -> Result<T> {
+        decode_result(method, &self.call(method, params, self.retry_policy.deadline)?)
     }
 
     fn call(&self, method: &str, params: &Value, deadline: Instant) -> Result<Value> {
@@ -161,11 +160,28 @@ impl Api {
     }
 }
 
+fn decode_result<T: DeserializeOwned>(method: &str, result: &Value) -> Result<T> {
+    http_client::decode(result).map_err(|reason| Error::UnexpectedResult(method.to_owned(), reason))
+}
+
 impl Drop for Api {
     fn drop(&mut self) {
         if matches!(self.token, Token::Session(_)) {
             // A failed logout is harmless: the session expires eventually.
             let _ = self.call("user.logout", &json!([]), Instant::now() + self.retry_policy.request_timeout);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use fault::{Fault, FaultKind};
+
+    #[test]
+    fn a_mistyped_result_names_the_method_and_the_field_and_counts_as_unavailable() {
+        let error = decode_result::<Vec<RpcError>>("item.get", &json!([{"data": 1}])).err().unwrap();
+        assert!(error.to_string().starts_with("unexpected response to item.get: data: invalid type"));
+        assert_eq!(error.kind(), FaultKind::Unavailable);
     }
 }

@@ -27,6 +27,9 @@ pub enum Error {
     /// The response does not follow the Zabbix protocol.
     #[error("unexpected answer: {0}")]
     MalformedResponse(String),
+    /// The result of an API method lacks a field, or has one of another type. Holds the method and the reason.
+    #[error("unexpected response to {0}: {1}")]
+    UnexpectedResult(String, String),
     /// The server rejected the whole request. Holds its message.
     #[error("{0}")]
     Rejected(String),
@@ -47,7 +50,7 @@ fn describe_io_error(error: &io::Error) -> String {
 impl Fault for Error {
     fn kind(&self) -> FaultKind {
         match self {
-            Self::Network(_) => FaultKind::Unavailable,
+            Self::Network(_) | Self::UnexpectedResult(..) => FaultKind::Unavailable,
             Self::Http(error) => error.kind(),
             Self::Tls(_) | Self::Certificate { .. } | Self::MalformedResponse(_) | Self::Rejected(_) => {
                 FaultKind::Invalid

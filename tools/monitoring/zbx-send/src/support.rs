@@ -5,13 +5,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use cli::{Context, Error, Result};
+use cli::{Context, Result};
 use http_options::{ConnectionArgs, Url};
 use monitoring_records::ZabbixItem;
 use process::StopSignal;
 use serde::Deserialize;
-use serde::de::DeserializeOwned;
-use serde_json::{Value as Json, json};
+use serde_json::json;
 use zabbix::Value;
 
 /// Maximum number of polls. Values usually reach the database within two seconds, but some never do: an item
@@ -43,12 +42,6 @@ struct ItemHost {
 #[derive(Debug, Deserialize)]
 struct Host {
     hostid: String,
-}
-
-/// Deserializes the result of an API method.
-fn parse_result<T: DeserializeOwned>(method: &str, result: Json, context: &str) -> Result<Vec<T>> {
-    serde_json::from_value(result)
-        .map_err(|error| Error::unavailable(context, format!("unexpected response to {method}: {error}")))
 }
 
 /// Tracks the items that were sent values, and finds those that became unsupported.
@@ -105,7 +98,7 @@ impl SupportChecker {
         )?;
         let names: Vec<_> = self.sent_clocks.keys().collect();
         let hosts = api.query("host.get", &json!({"output": ["hostid"], "filter": {"host": names}}));
-        let hosts: Vec<Host> = parse_result("host.get", hosts.context(&context)?, &context)?;
+        let hosts: Vec<Host> = hosts.context(&context)?;
         let ids: Vec<_> = hosts.iter().map(|host| &host.hostid).collect();
         let params = json!({
             "output": ["key_", "state", "error", "lastclock"], "selectHosts": ["host"], "hostids": ids,
@@ -115,7 +108,7 @@ impl SupportChecker {
         loop {
             polls += 1;
             let items = api.query("item.get", &params).context(&context)?;
-            let (unsupported_items, all_arrived) = self.classify(parse_result("item.get", items, &context)?);
+            let (unsupported_items, all_arrived) = self.classify(items);
             if all_arrived || polls == MAX_POLLS || self.stop.sleep(POLL_INTERVAL) {
                 return Ok(unsupported_items);
             }
@@ -175,16 +168,9 @@ mod tests {
         let item = |key: &str, state: &str, last: &str| json!({"key_": key, "state": state, "error": "no number", "lastclock": last, "hosts": [{"host": "h"}]});
         let items =
             json!([item("a", "1", "0"), item("b", "0", "6"), item("c", "1", "0"), item("d", "1", "0")]);
-        let parse = |items: Json| parse_result("item.get", items, "asking").unwrap();
+        let parse = |items| serde_json::from_value(items).unwrap();
         let (unsupported, all_arrived) = checker.classify(parse(items));
         assert_eq!((unsupported.len(), unsupported[0].key.as_str(), all_arrived), (1, "a", false));
         assert!(checker.classify(parse(json!([item("b", "0", "7")]))).1);
-    }
-
-    #[test]
-    fn an_item_without_a_state_fails_with_status_3() {
-        let error = parse_result::<Item>("item.get", json!([{"key_": "a"}]), "asking").unwrap_err();
-        assert!(error.to_string().ends_with("item.get: missing field `state`"));
-        assert_eq!(error.status(), 3);
     }
 }

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use host_records::HostEntry;
-use serde_json::{Value, json};
 use zabbix::Template;
 
 use crate::SyncOptions;
+use crate::entry::{Content, Entry};
 use crate::host::{Host, INTERFACE_TYPES, OWNER_TAG, Section};
 use crate::psk::{PSK_MACRO, Psk};
 
@@ -32,12 +32,12 @@ pub(crate) fn desired_host(
         if group.split('/').any(str::is_empty) {
             return Err(format!("the group `{group}` has an empty part"));
         }
-        host.insert(Section::Groups, &group, &Value::Null);
+        host.add(Section::Groups, &group);
     }
     for template in
         options.templates.iter().chain(options.bmc_templates.iter().filter(|_| record.bmc.is_some()))
     {
-        host.insert(Section::Templates, template, &Value::Null);
+        host.add(Section::Templates, template);
     }
     host.add_tag(OWNER_TAG, &record.cluster);
     for tag in &options.tags {
@@ -45,31 +45,24 @@ pub(crate) fn desired_host(
             host.add_tag(&tag.name, &value);
         }
     }
-    let secret =
-        if options.renew_secrets { json!({"secret": true, "renew": true}) } else { json!({"secret": true}) };
+    let secret = Entry { renew: options.renew_secrets, ..Content::Secret { secret: true }.into() };
     for (name, _) in options.snmp_v3.secrets() {
-        host.insert(Section::Macros, name, &secret);
+        host.insert(Section::Macros, name, secret.clone());
     }
     for user_macro in &options.macros {
-        let entry = match &user_macro.secret {
-            Some(_) => secret.clone(),
-            None => {
-                json!({"value": user_macro.value_template.render(|name| placeholder_value(record, name))})
-            }
-        };
-        host.insert(Section::Macros, &user_macro.name, &entry);
+        let value = user_macro.value_template.render(|name| placeholder_value(record, name));
+        let entry = if user_macro.secret.is_some() { secret.clone() } else { Content::Text { value }.into() };
+        host.insert(Section::Macros, &user_macro.name, entry);
     }
     if let Some(psk) = psk {
-        host.insert(Section::Macros, PSK_MACRO, &json!({"value": psk.fingerprint()}));
+        host.insert(Section::Macros, PSK_MACRO, Content::Text { value: psk.fingerprint() });
     }
     for &interface in &options.interfaces {
         let (kind, _, port) = INTERFACE_TYPES[interface as usize];
         if let Some(address) = interface_address(interface, record) {
-            let mut entry = json!({"address": address, "port": port});
-            if let Some(details) = options.snmp_v3.details().filter(|_| interface == InterfaceType::Snmp) {
-                entry["details"] = details;
-            }
-            host.add_interface(kind, true, &entry);
+            let details = options.snmp_v3.details().filter(|_| interface == InterfaceType::Snmp);
+            let entry = Content::Interface { address, port: port.to_owned() }.into();
+            host.add_interface(kind, true, Entry { details: details.unwrap_or_default(), ..entry });
         }
     }
     Ok(host)

@@ -2,8 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::{Map, Value, json};
+use cli::{Context, Result};
+use serde::Deserialize;
+use serde_json::{Value, json};
 
+use crate::entry::{Content, Entry, Fields};
 use crate::{psk, snmp_v3};
 
 /// The tag of managed hosts; its value is the cluster.
@@ -16,8 +19,6 @@ pub(crate) const UNLINKED_MACRO: &str = "{$BAREPLANE_UNLINKED}";
 /// The name, Zabbix's type and the usual port of the interfaces that zbx-sync creates.
 pub(crate) const INTERFACE_TYPES: [(&str, &str, &str); 3] =
     [("agent", "1", "10050"), ("snmp", "2", "161"), ("ipmi", "3", "623")];
-
-pub(crate) type Fields = Map<String, Value>;
 
 /// The lists of entries that a host has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -41,68 +42,69 @@ impl Section {
             Self::Tags => "tags",
         }
     }
+}
 
-    /// The fields of an entry that zbx-sync sets. All others belong to the administrator.
-    pub(crate) fn managed_fields(self) -> &'static [&'static str] {
-        match self {
-            Self::Groups | Self::Templates => &[],
-            Self::Macros => &["value", "secret", "vault"],
-            Self::Interfaces => &["address", "port"],
-            Self::Tags => &["tag", "value"],
-        }
-    }
+/// A section of a plan or journal: a map, or a list as earlier releases wrote it.
+#[derive(Deserialize)]
+#[serde(untagged, expecting = "its entries are malformed")]
+enum StoredSection {
+    Map(BTreeMap<String, Entry>),
+    Names(Vec<String>),
+    List(Vec<ListedEntry>),
+}
 
-    fn managed_fields_match(self, a: &Fields, b: &Fields) -> bool {
-        self.managed_fields().iter().all(|field| a.get(*field) == b.get(*field))
-    }
+/// A tag or an interface. A JMX interface has no type.
+#[derive(Deserialize)]
+struct ListedEntry {
+    r#type: Option<String>,
+    #[serde(flatten)]
+    content: Content,
 }
 
 /// A Zabbix host. Its entries are keyed by section and name, so that undo can revert one and keep the others.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Host {
-    entries: BTreeMap<(Section, String), Fields>,
+    entries: BTreeMap<(Section, String), Entry>,
     /// The host's own properties that differ from Zabbix's defaults. They are written only to restore a
     /// deleted host.
     pub(crate) settings: Fields,
 }
 
 impl Host {
-    /// Reads an object of a plan or journal. Sections may be maps, or lists as earlier releases wrote them.
-    pub(crate) fn from_value(object: &Value) -> Self {
-        let mut host = Self { settings: object_fields(&object["settings"]), ..Self::default() };
+    /// Reads an object of a plan or journal.
+    pub(crate) fn from_value(object: &Value) -> Result<Self> {
+        let settings = Option::deserialize(&object["settings"]).invalid("reading the settings of a host")?;
+        let mut host = Self { settings: settings.unwrap_or_default(), ..Self::default() };
         for section in Section::ALL {
-            let entries = &object[section.name()];
-            for (name, entry) in entries.as_object().into_iter().flatten() {
-                host.insert(section, name, entry);
-            }
-            for entry in entries.as_array().into_iter().flatten() {
-                let text_field = |field: &str| entry[field].as_str().unwrap_or_default();
-                match section {
-                    Section::Tags => host.add_tag(text_field("tag"), text_field("value")),
-                    Section::Interfaces => {
-                        let kind = entry["type"].as_str().unwrap_or("jmx");
-                        let is_default = host.get(section, kind).is_none();
-                        let entry = json!({"address": entry["address"], "port": entry["port"]});
-                        host.add_interface(kind, is_default, &entry);
-                    }
-                    _ => host.insert(section, entry.as_str().unwrap_or_default(), &Value::Null),
-                }
+            let context = format!("reading the {} of a host", section.name());
+            let Some(stored) = Option::deserialize(&object[section.name()]).invalid(context)? else {
+                continue;
+            };
+            let keyed = |(name, entry)| ((section, name), entry);
+            match stored {
+                StoredSection::Map(map) => host.entries.extend(map.into_iter().map(keyed)),
+                StoredSection::Names(names) => names.iter().for_each(|name| host.add(section, name)),
+                StoredSection::List(list) => list.into_iter().for_each(|entry| host.add_listed(entry)),
             }
         }
-        host
+        Ok(host)
+    }
+
+    fn add_listed(&mut self, ListedEntry { r#type, content }: ListedEntry) {
+        if let Content::Tag { tag, value } = &content {
+            return self.add_tag(tag, value);
+        }
+        let kind = r#type.as_deref().unwrap_or("jmx");
+        self.add_interface(kind, self.get(Section::Interfaces, kind).is_none(), content.into());
     }
 
     pub(crate) fn to_value(&self) -> Value {
-        let mut object = Fields::new();
-        for section in Section::ALL {
-            let entries = self.section(section).map(|(name, entry)| (name.to_owned(), entry.clone().into()));
-            object.insert(section.name().to_owned(), Value::Object(entries.collect()));
-        }
-        object.insert("settings".to_owned(), self.settings.clone().into());
-        object.into()
+        let entries = |section| self.section(section).collect::<BTreeMap<_, _>>();
+        let sections = Section::ALL.map(|section| (section.name(), json!(entries(section))));
+        sections.into_iter().chain([("settings", json!(self.settings))]).collect()
     }
 
-    pub(crate) fn section(&self, section: Section) -> impl Iterator<Item = (&str, &Fields)> {
+    pub(crate) fn section(&self, section: Section) -> impl Iterator<Item = (&str, &Entry)> {
         let entries = self.entries.iter().filter(move |((entry_section, _), _)| *entry_section == section);
         entries.map(|((_, name), entry)| (name.as_str(), entry))
     }
@@ -111,21 +113,31 @@ impl Host {
         self.section(section).map(|(name, _)| name).collect()
     }
 
-    pub(crate) fn get(&self, section: Section, name: &str) -> Option<&Fields> {
+    pub(crate) fn get(&self, section: Section, name: &str) -> Option<&Entry> {
         self.entries.get(&(section, name.to_owned()))
     }
 
-    pub(crate) fn insert(&mut self, section: Section, name: &str, entry: &Value) {
-        self.entries.insert((section, name.to_owned()), object_fields(entry));
+    /// Returns a setting; `None` if it has Zabbix's default.
+    pub(crate) fn setting(&self, name: &str) -> Option<&str> {
+        self.settings.get(name)?.as_str()
+    }
+
+    pub(crate) fn insert(&mut self, section: Section, name: &str, entry: impl Into<Entry>) {
+        self.entries.insert((section, name.to_owned()), entry.into());
+    }
+
+    /// Adds a group or a template.
+    pub(crate) fn add(&mut self, section: Section, name: &str) {
+        self.insert(section, name, Entry::default());
     }
 
     pub(crate) fn add_tag(&mut self, tag: &str, value: &str) {
         let name = format!("{}={value}", tag.replace('\\', "\\\\").replace('=', "\\="));
-        self.insert(Section::Tags, &name, &json!({"tag": tag, "value": value}));
+        self.insert(Section::Tags, &name, Content::Tag { tag: tag.to_owned(), value: value.to_owned() });
     }
 
     /// Adds an interface and returns its name: the type, with a number for all but the default one.
-    pub(crate) fn add_interface(&mut self, kind: &str, is_default: bool, entry: &Value) -> String {
+    pub(crate) fn add_interface(&mut self, kind: &str, is_default: bool, entry: Entry) -> String {
         let prefix = format!("{kind} ");
         let extra_count =
             self.section(Section::Interfaces).filter(|(name, _)| name.starts_with(&prefix)).count();
@@ -136,8 +148,11 @@ impl Host {
 
     /// Returns the values of the owner tag. An empty one hands a host over to any cluster.
     pub(crate) fn clusters(&self) -> BTreeSet<&str> {
-        let tags = self.section(Section::Tags).filter(|(_, tag)| field_text(tag, "tag") == OWNER_TAG);
-        tags.map(|(_, tag)| field_text(tag, "value")).collect()
+        let clusters = self.section(Section::Tags).filter_map(|(_, entry)| match &entry.content {
+            Some(Content::Tag { tag, value }) if tag == OWNER_TAG => Some(value.as_str()),
+            _ => None,
+        });
+        clusters.collect()
     }
 
     /// Whether the tag and the macros were copied from a host of another name, as the frontend's Clone does.
@@ -149,8 +164,10 @@ impl Host {
         self.macro_value(UNLINKED_MACRO).into_iter().flat_map(|names| names.split(',')).collect()
     }
 
-    fn macro_value(&self, name: &str) -> Option<&str> {
-        self.get(Section::Macros, name).map(|entry| field_text(entry, "value"))
+    /// Returns the text of a macro. It is empty for a secret.
+    pub(crate) fn macro_value(&self, name: &str) -> Option<&str> {
+        let content = &self.get(Section::Macros, name)?.content;
+        Some(if let Some(Content::Text { value }) = content { value } else { "" })
     }
 
     /// Returns whether zbx-sync manages an entry. A host without `MANAGED_MACRO` is either from an earlier
@@ -169,11 +186,11 @@ impl Host {
             }
     }
 
-    fn managed_entries(&self) -> impl Iterator<Item = (&(Section, String), &Fields)> {
+    fn managed_entries(&self) -> impl Iterator<Item = (&(Section, String), &Entry)> {
         self.entries.iter().filter(|((section, name), _)| self.is_managed(*section, name))
     }
 
-    fn manual_entries(&self) -> impl Iterator<Item = (&(Section, String), &Fields)> {
+    fn manual_entries(&self) -> impl Iterator<Item = (&(Section, String), &Entry)> {
         let entries = self.entries.iter().filter(|((section, name), _)| !is_bookkeeping(*section, name));
         entries.filter(|((section, name), _)| !self.is_managed(*section, name))
     }
@@ -182,9 +199,9 @@ impl Host {
     /// lacks.
     pub(crate) fn satisfies(&self, desired: &Self) -> bool {
         desired.managed_entries().all(|(key, entry)| {
-            self.entries.get(key).is_some_and(|live| {
-                key.0.managed_fields_match(live, entry) && snmp_v3::details_match(live, entry)
-            })
+            self.entries
+                .get(key)
+                .is_some_and(|live| live.content == entry.content && snmp_v3::details_match(live, entry))
         }) && self.managed_entries().all(|(key, _)| desired.entries.contains_key(key))
             && (psk::fingerprint(desired).is_none() || psk::is_enforced(self))
     }
@@ -196,21 +213,17 @@ impl Host {
         let mut hashes = vec![short_hash("host", name)];
         for (key @ (section, name), entry) in &desired.entries {
             let live_entry = self.entries.get(key);
-            let mut fields = live_entry.cloned().unwrap_or_default();
-            let is_up_to_date =
-                live_entry.is_some_and(|live_entry| section.managed_fields_match(live_entry, entry));
-            if !is_up_to_date {
-                fields.retain(|field, _| !section.managed_fields().contains(&field.as_str()));
-            }
-            snmp_v3::merge_details(&mut fields, entry);
-            fields.extend(entry.clone().into_iter().filter(|(field, _)| field != "details"));
-            merged_host.entries.insert(key.clone(), fields);
+            let is_up_to_date = live_entry.is_some_and(|live_entry| live_entry.content == entry.content);
+            let (content, renew) = (entry.content.clone(), entry.renew);
+            let mut merged_entry = Entry { content, renew, ..live_entry.cloned().unwrap_or_default() };
+            snmp_v3::merge_details(&mut merged_entry, entry);
+            merged_host.entries.insert(key.clone(), merged_entry);
             // An entry that the administrator added first stays unmanaged.
             if !is_up_to_date || self.is_managed(*section, name) {
                 hashes.push(short_hash(section.name(), name));
             }
         }
-        merged_host.insert(Section::Macros, MANAGED_MACRO, &json!({"value": hashes.join(" ")}));
+        merged_host.insert(Section::Macros, MANAGED_MACRO, Content::Text { value: hashes.join(" ") });
         merged_host.record_unlinked_templates(self);
         psk::update_settings(&mut merged_host, self);
         merged_host
@@ -232,17 +245,21 @@ impl Host {
         if names.is_empty() {
             self.entries.remove(&(Section::Macros, UNLINKED_MACRO.to_owned()));
         } else {
-            self.insert(Section::Macros, UNLINKED_MACRO, &json!({"value": names.join(",")}));
+            self.insert(Section::Macros, UNLINKED_MACRO, Content::Text { value: names.join(",") });
         }
     }
 
     /// Lists the entries, fields and settings that were set by hand, and would be lost with the host.
     pub(crate) fn manual_parts(&self) -> Vec<String> {
         let entries = self.manual_entries().map(|((section, name), _)| format!("{} {name}", section.name()));
-        let fields = self.managed_entries().flat_map(|((section, name), entry)| {
-            let fields = entry.keys().filter(|field| !section.managed_fields().contains(&field.as_str()));
-            let fields = fields.filter(|field| *field != "details" || !snmp_v3::is_managed(entry));
-            fields.map(move |field| format!("{field} of {name}"))
+        let fields = self.managed_entries().flat_map(|((_, name), entry)| {
+            let fields = [
+                entry.description.is_some().then_some("description"),
+                entry.dns.is_some().then_some("dns"),
+                entry.useip.is_some().then_some("useip"),
+                (!entry.details.is_empty() && !snmp_v3::is_managed(entry)).then_some("details"),
+            ];
+            fields.into_iter().flatten().map(move |field| format!("{field} of {name}"))
         });
         // New hosts get their inventory mode from Zabbix's settings.
         let is_managed = |name: &str| psk::fingerprint(self).is_some() && psk::TLS_SETTINGS.contains(&name);
@@ -253,10 +270,9 @@ impl Host {
 
     /// Returns the name of an entry that has only manually set fields, because undo removed the managed ones.
     pub(crate) fn orphaned_entry(&self) -> Option<&str> {
-        let is_orphaned = |section: Section, entry: &Fields| {
-            !entry.is_empty() && section.managed_fields().iter().all(|field| !entry.contains_key(*field))
-        };
-        let orphan = self.entries.iter().find(|((section, _), entry)| is_orphaned(*section, entry));
+        let orphan = self.entries.iter().find(|((section, _), entry)| {
+            entry.content.is_none() && !matches!(section, Section::Groups | Section::Templates)
+        });
         orphan.map(|((_, name), _)| name.as_str())
     }
 }
@@ -269,27 +285,18 @@ fn short_hash(kind: &str, name: &str) -> String {
     format!("{:.8}", files::sha256_hex(format!("{kind} {name}").as_bytes()))
 }
 
-fn object_fields(value: &Value) -> Fields {
-    value.as_object().cloned().unwrap_or_default()
-}
-
-/// Returns a text field; empty if it is missing.
-pub(crate) fn field_text<'a>(entry: &'a Fields, field: &str) -> &'a str {
-    entry.get(field).and_then(Value::as_str).unwrap_or_default()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     fn in_groups(cluster: &str, groups: &[&str]) -> Host {
-        Host::from_value(&json!({"groups": groups, "tags": [{"tag": OWNER_TAG, "value": cluster}]}))
+        Host::from_value(&json!({"groups": groups, "tags": [{"tag": OWNER_TAG, "value": cluster}]})).unwrap()
     }
 
     #[test]
     fn merge_removes_omitted_entries_and_keeps_manual_ones() {
         let mut live_host = Host::default().merged_with("w1", &in_groups("prod", &["a", "b"]));
-        live_host.insert(Section::Groups, "manual", &Value::Null);
+        live_host.add(Section::Groups, "manual");
         assert!(live_host.satisfies(&in_groups("prod", &["a", "b"])));
         assert!(!live_host.satisfies(&in_groups("prod", &["a"])));
         let with_manual_listed = live_host.merged_with("w1", &in_groups("prod", &["a", "manual"]));
@@ -317,6 +324,13 @@ mod tests {
         let mut host = Host::default();
         host.add_tag("a=b", "c");
         host.add_tag("a", "b=c");
-        assert_eq!(Host::from_value(&host.to_value()).section(Section::Tags).count(), 2);
+        assert_eq!(Host::from_value(&host.to_value()).unwrap().section(Section::Tags).count(), 2);
+    }
+
+    #[test]
+    fn a_stored_entry_is_never_completed_with_empty_texts() {
+        let read = |interfaces| Host::from_value(&json!({"interfaces": interfaces}));
+        assert!(read(json!([{"type": "agent", "port": "10050"}])).is_err());
+        assert_eq!(read(json!({"agent": {"port": "10050"}})).unwrap().orphaned_entry(), Some("agent"));
     }
 }

@@ -2,8 +2,11 @@
 
 use cli::{Context, Input, Result};
 use records::Change;
+use serde::Deserialize;
+use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
+use crate::entry::Fields;
 use crate::server::Server;
 
 const MAX_EXPORT_BYTES: u64 = 16 << 20;
@@ -15,6 +18,30 @@ const DEFAULTS_BEFORE_7: &[(&str, &str)] = &[("value_type", "UNSIGNED"), ("lifet
 pub(crate) struct Import {
     parameters: Value,
     context: String,
+}
+
+/// The result of `configuration.importcompare`. Zabbix omits every empty part.
+#[derive(Deserialize)]
+struct Comparison {
+    #[serde(default)]
+    templates: Changes,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Changes {
+    added: Vec<ChangedObject>,
+    removed: Vec<IgnoredAny>,
+    updated: Vec<ChangedObject>,
+}
+
+#[derive(Deserialize)]
+struct ChangedObject {
+    before: Option<Value>,
+    after: Value,
+    /// The [`Changes`] of its items, triggers and so on.
+    #[serde(flatten)]
+    children: Fields,
 }
 
 impl Import {
@@ -34,48 +61,36 @@ impl Import {
 
     /// Returns a change for each template that the import would create or update.
     pub(crate) fn changes(&self, server: &Server) -> Result<Vec<Change>> {
-        let comparison =
+        let Comparison { templates } =
             server.api.query("configuration.importcompare", &self.parameters).context(&self.context)?;
-        let of_kind = |kind| comparison["templates"][kind].as_array().into_iter().flatten();
         let defaults = if server.api.version() < (7, 0) { DEFAULTS_BEFORE_7 } else { DEFAULTS };
-        let templates =
-            of_kind("added").chain(of_kind("updated").filter(|template| has_difference(template, defaults)));
-        let change = |template: &Value| {
-            let name = template["after"]["template"].as_str().unwrap_or_default();
-            let before = template["before"]["template"].is_string().then_some("as in Zabbix");
-            let target = format!("template {name}");
-            Change {
-                path: None,
-                diff: None,
-                ..file_transaction::setting_change(&target, &target, before, Some("as in the file"))
-            }
+        let updated = templates.updated.iter().filter(|template| has_difference(template, defaults));
+        let change = |template: &ChangedObject| {
+            let target =
+                format!("template {}", template.after["template"].as_str().unwrap_or("without a name"));
+            let before = template.before.is_some().then_some("as in Zabbix");
+            let change = file_transaction::setting_change(&target, &target, before, Some("as in the file"));
+            Change { path: None, diff: None, before_sha256: None, after_sha256: None, ..change }
         };
-        Ok(templates
-            .map(change)
-            .map(|change| Change { before_sha256: None, after_sha256: None, ..change })
-            .collect())
+        Ok(templates.added.iter().chain(updated).map(change).collect())
     }
 
     pub(crate) fn apply(&self, server: &Server) -> Result<()> {
-        server.api.mutate("configuration.import", &self.parameters).context(&self.context).map(drop)
+        server.api.mutate::<IgnoredAny>("configuration.import", &self.parameters).context(&self.context)?;
+        Ok(())
     }
 }
 
 /// Whether an updated object of `configuration.importcompare`, or one below it, really differs. Zabbix also lists
 /// objects that differ only in a spelt-out default, or in the order of a filter's conditions.
-fn has_difference(object: &Value, defaults: &[(&str, &str)]) -> bool {
-    let is_listed = |objects: &Value| objects.as_array().is_some_and(|objects| !objects.is_empty());
-    let mut children = object.as_object().into_iter().flatten().map(|(_, kinds)| kinds);
-    normalised(&object["before"], defaults) != normalised(&object["after"], defaults)
-        || children.any(|kinds| {
-            is_listed(&kinds["added"])
-                || is_listed(&kinds["removed"])
-                || kinds["updated"]
-                    .as_array()
-                    .into_iter()
-                    .flatten()
-                    .any(|child| has_difference(child, defaults))
-        })
+fn has_difference(object: &ChangedObject, defaults: &[(&str, &str)]) -> bool {
+    let is_unchanged = |Changes { added, removed, updated }| {
+        added.is_empty() && removed.is_empty() && !updated.iter().any(|child| has_difference(child, defaults))
+    };
+    let mut children = object.children.values().filter(|child| child.is_object());
+    object.before.as_ref().map(|before| normalised(before, defaults))
+        != Some(normalised(&object.after, defaults))
+        || !children.all(|child| Changes::deserialize(child).is_ok_and(is_unchanged))
 }
 
 fn normalised(object: &Value, defaults: &[(&str, &str)]) -> Value {

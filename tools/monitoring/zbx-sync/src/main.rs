@@ -79,6 +79,7 @@
 // access to Zabbix's hosts: it reads them through `Server` and `reply`, merges in the managed entries
 // (`host`), and writes them with `request`.
 mod document;
+mod entry;
 mod host;
 mod import;
 mod psk;
@@ -235,14 +236,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             }
         }
         if pending.is_empty() {
-            store.server.templates(
-                &options
-                    .templates
-                    .iter()
-                    .chain(&options.bmc_templates)
-                    .map(String::as_str)
-                    .collect::<Vec<_>>(),
-            )?;
+            let names = options.templates.iter().chain(&options.bmc_templates).map(String::as_str);
+            store.server.templates(&names.collect::<Vec<_>>())?;
         }
         Ok(store)
     };

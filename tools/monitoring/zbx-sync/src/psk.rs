@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::host::{Host, Section, field_text};
+use crate::host::Host;
 
 /// The macro that marks a host whose encryption zbx-sync manages.
 pub(crate) const PSK_MACRO: &str = "{$BAREPLANE_PSK}";
@@ -43,12 +43,12 @@ impl Psk {
 
 /// Returns the fingerprint of the host's key; `None` if zbx-sync has not set one.
 pub(crate) fn fingerprint(host: &Host) -> Option<&str> {
-    host.get(Section::Macros, PSK_MACRO).map(|entry| field_text(entry, "value"))
+    host.macro_value(PSK_MACRO)
 }
 
 /// Whether the host accepts nothing but a pre-shared key.
 pub(crate) fn is_enforced(host: &Host) -> bool {
-    TLS_SETTINGS.iter().all(|name| field_text(&host.settings, name) == PSK_ONLY)
+    TLS_SETTINGS.iter().all(|name| host.setting(name) == Some(PSK_ONLY))
 }
 
 /// Makes the settings of a merged host follow its macro, so that a plan shows them.
@@ -66,7 +66,7 @@ pub(crate) fn update_settings(merged: &mut Host, live: &Host) {
 /// not at hand.
 pub(crate) fn parameters(desired: &Host, live: Option<&Host>, psk: Option<&Psk>) -> Option<Value> {
     let live_fingerprint = live.and_then(fingerprint);
-    let setting = |name| desired.settings.get(name).and_then(Value::as_str).unwrap_or(UNENCRYPTED);
+    let setting = |name| desired.setting(name).unwrap_or(UNENCRYPTED);
     let modes = json!({"tls_connect": setting("tls_connect"), "tls_accept": setting("tls_accept")});
     match fingerprint(desired) {
         None if live_fingerprint.is_none() => Some(json!({})),

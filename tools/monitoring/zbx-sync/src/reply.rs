@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::host::{Fields, Host, INTERFACE_TYPES, Section};
+use crate::entry::{Content, Entry, Fields};
+use crate::host::{Host, INTERFACE_TYPES, Section};
 
 /// Placeholder for a password in plans and journals.
 pub(crate) const REDACTED: &str = "(secret)";
@@ -32,13 +33,12 @@ const DEFAULT_SETTINGS: [(&str, &str); 15] = [
 #[derive(Debug, Deserialize)]
 pub(crate) struct HostReply {
     pub(crate) hostid: String,
-    #[serde(default)]
+    status: String,
+    /// Called `hostgroups` since 6.2.
+    #[serde(alias = "hostgroups")]
     groups: Vec<HostGroup>,
-    /// The name of `groups` since 6.2.
-    #[serde(default)]
-    hostgroups: Vec<HostGroup>,
     #[serde(rename = "parentTemplates")]
-    templates: Vec<Template>,
+    templates: Vec<HostName>,
     tags: Vec<Tag>,
     macros: Vec<Macro>,
     interfaces: Vec<Interface>,
@@ -47,19 +47,20 @@ pub(crate) struct HostReply {
 }
 
 #[derive(Debug, Deserialize)]
-struct HostGroup {
-    name: String,
+pub(crate) struct HostGroup {
+    pub(crate) name: String,
+    pub(crate) groupid: String,
 }
 
+/// The technical name of a host or template.
 #[derive(Debug, Deserialize)]
-struct Template {
-    host: String,
+pub(crate) struct HostName {
+    pub(crate) host: String,
 }
 
 #[derive(Debug, Deserialize)]
 struct Tag {
     tag: String,
-    #[serde(default)]
     value: String,
 }
 
@@ -68,13 +69,20 @@ struct Macro {
     hostmacroid: String,
     #[serde(rename = "macro")]
     name: String,
-    #[serde(rename = "type", default)]
-    kind: String,
-    /// Absent for a secret.
-    #[serde(default)]
-    value: String,
-    #[serde(default)]
+    #[serde(flatten)]
+    value: MacroValue,
     description: String,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(tag = "type")]
+enum MacroValue {
+    #[serde(rename = "0")]
+    Text { value: String },
+    #[serde(rename = "1")]
+    Secret,
+    #[serde(rename = "2")]
+    Vault { value: String },
 }
 
 #[derive(Debug, Deserialize)]
@@ -85,7 +93,6 @@ struct Interface {
     main: String,
     useip: String,
     ip: String,
-    #[serde(default)]
     dns: String,
     port: String,
     /// An empty list for all types but SNMP.
@@ -105,27 +112,26 @@ pub(crate) struct LiveHost {
 impl HostReply {
     pub(crate) fn into_live(mut self, name: &str) -> LiveHost {
         let (mut host, mut entry_ids) = (Host::default(), BTreeMap::new());
+        self.properties.insert("status".to_owned(), self.status.as_str().into());
         host.settings = self.settings(name);
-        for group in self.groups.iter().chain(&self.hostgroups) {
-            host.insert(Section::Groups, &group.name, &Value::Null);
-        }
-        for template in &self.templates {
-            host.insert(Section::Templates, &template.host, &Value::Null);
-        }
-        for tag in &self.tags {
-            host.add_tag(&tag.tag, &tag.value);
-        }
-        for user_macro in self.macros {
-            host.insert(Section::Macros, &user_macro.name, &user_macro.entry());
-            entry_ids.insert((Section::Macros, user_macro.name), user_macro.hostmacroid);
+        self.groups.iter().for_each(|group| host.add(Section::Groups, &group.name));
+        self.templates.iter().for_each(|template| host.add(Section::Templates, &template.host));
+        self.tags.iter().for_each(|tag| host.add_tag(&tag.tag, &tag.value));
+        for Macro { hostmacroid, name, value, description } in self.macros {
+            let content = match value {
+                MacroValue::Text { value } => Content::Text { value },
+                MacroValue::Secret => Content::Secret { secret: true },
+                MacroValue::Vault { value } => Content::Vault { vault: value },
+            };
+            let description = Some(description).filter(|text| !text.is_empty());
+            host.insert(Section::Macros, &name, Entry { description, ..content.into() });
+            entry_ids.insert((Section::Macros, name), hostmacroid);
         }
         self.interfaces.sort_by_key(|interface| interface.interfaceid.parse::<u64>().ok());
         for interface in self.interfaces {
-            let kind = INTERFACE_TYPES
-                .iter()
-                .find(|(_, kind, _)| interface.kind == *kind)
-                .map_or("jmx", |(name, ..)| name);
-            let name = host.add_interface(kind, interface.main == "1", &interface.entry());
+            let known_type = INTERFACE_TYPES.iter().find(|(_, kind, _)| interface.kind == *kind);
+            let kind = known_type.map_or("jmx", |(name, ..)| name);
+            let name = host.add_interface(kind, interface.main == "1", interface.entry());
             entry_ids.insert((Section::Interfaces, name), interface.interfaceid);
         }
         LiveHost { id: self.hostid, host, entry_ids }
@@ -153,37 +159,19 @@ impl HostReply {
     }
 }
 
-impl Macro {
-    fn entry(&self) -> Value {
-        let mut entry = match self.kind.as_str() {
-            "1" => json!({"secret": true}),
-            "2" => json!({"vault": self.value}),
-            _ => json!({"value": self.value}),
-        };
-        if !self.description.is_empty() {
-            entry["description"] = self.description.as_str().into();
-        }
-        entry
-    }
-}
-
 impl Interface {
-    fn entry(&self) -> Value {
-        let mut entry = json!({"address": self.ip, "port": self.port});
-        if !self.dns.is_empty() {
-            entry["dns"] = self.dns.as_str().into();
-        }
-        if self.useip != "1" {
-            entry["useip"] = self.useip.as_str().into();
-        }
+    fn entry(&self) -> Entry {
         let details = self.details.as_object().into_iter().flatten();
         let details = details.filter(|(name, value)| *name != "max_repetitions" || *value != "10");
         let details: Fields =
             details.map(|(name, value)| (name.clone(), redact_password(name, value))).collect();
-        if !details.is_empty() && default_snmp_details().as_object() != Some(&details) {
-            entry["details"] = details.into();
+        let is_default = default_snmp_details().as_object() == Some(&details);
+        Entry {
+            dns: Some(self.dns.clone()).filter(|name| !name.is_empty()),
+            useip: Some(self.useip.clone()).filter(|useip| useip != "1"),
+            details: if is_default { Fields::new() } else { details },
+            ..Content::Interface { address: self.ip.clone(), port: self.port.clone() }.into()
         }
-        entry
     }
 }
 
@@ -197,4 +185,24 @@ fn redact_password(field: &str, value: &Value) -> Value {
     let is_password = ["community", "authpassphrase", "privpassphrase", "ipmi_password"].contains(&field);
     let is_literal = |text: &str| !(text.is_empty() || text.starts_with("{$") && text.ends_with('}'));
     if is_password && value.as_str().is_some_and(is_literal) { REDACTED.into() } else { value.clone() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_host_needs_its_status_and_groups_and_only_a_secret_macro_has_no_value() {
+        let host = |kind: &str| {
+            let user_macro = json!({"hostmacroid": "2", "macro": "{$A}", "type": kind, "description": ""});
+            json!({"hostid": "1", "status": "0", "hostgroups": [], "parentTemplates": [], "tags": [],
+                "macros": [user_macro], "interfaces": []})
+        };
+        assert!(HostReply::deserialize(host("1")).is_ok() && HostReply::deserialize(host("0")).is_err());
+        for field in ["status", "hostgroups"] {
+            let mut host = host("1");
+            host.as_object_mut().unwrap().remove(field);
+            assert!(HostReply::deserialize(host).is_err(), "{field}");
+        }
+    }
 }

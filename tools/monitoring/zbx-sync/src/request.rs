@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use crate::host::{Fields, Host, INTERFACE_TYPES, Section, field_text};
+use crate::entry::{Content, Entry, Fields};
+use crate::host::{Host, INTERFACE_TYPES, Section};
 use crate::psk::{self, Psk};
 use crate::reply::{LiveHost, REDACTED, default_snmp_details};
 use crate::snmp_v3;
@@ -46,7 +47,7 @@ impl Request<'_> {
         }
         let host = self.desired_host;
         if self.has_changed(Section::Tags) {
-            parameters["tags"] = host.section(Section::Tags).map(|(_, tag)| tag.clone()).collect();
+            parameters["tags"] = host.section(Section::Tags).map(|(_, tag)| json!(tag)).collect();
         }
         if self.has_changed(Section::Macros) {
             let macros = host.section(Section::Macros);
@@ -54,7 +55,8 @@ impl Request<'_> {
         }
         if self.has_changed(Section::Interfaces) {
             let interfaces = host.section(Section::Interfaces);
-            parameters["interfaces"] = interfaces.map(|(name, entry)| self.interface(name, entry)).collect();
+            parameters["interfaces"] =
+                interfaces.filter_map(|(name, entry)| self.interface(name, entry)).collect();
         }
         parameters
     }
@@ -62,9 +64,8 @@ impl Request<'_> {
     fn new_host(&mut self, name: &str, has_key: bool) -> Value {
         let mut settings = self.desired_host.settings.clone();
         self.drop_redacted(&mut settings);
-        let uses_psk =
-            |field: &str| field_text(&settings, field).parse().is_ok_and(|bits: u8| bits & TLS_PSK != 0);
-        if !has_key && (uses_psk("tls_connect") || uses_psk("tls_accept")) {
+        let modes = psk::TLS_SETTINGS.map(|name| self.desired_host.setting(name)?.parse::<u8>().ok());
+        if !has_key && modes.into_iter().flatten().any(|bits| bits & TLS_PSK != 0) {
             // Enabled without its key, the host would accept unencrypted connections.
             settings.retain(|field, _| !field.starts_with("tls_"));
             settings.insert("status".to_owned(), "1".into());
@@ -80,37 +81,34 @@ impl Request<'_> {
 
     /// Builds a macro's parameters, or `None` if its secret is lost. An existing secret keeps its text unless
     /// the entry has `renew`.
-    fn user_macro(&mut self, name: &str, entry: &Fields) -> Option<Value> {
-        let mut params = json!({"macro": name, "description": field_text(entry, "description")});
+    fn user_macro(&mut self, name: &str, entry: &Entry) -> Option<Value> {
+        let mut params =
+            json!({"macro": name, "description": entry.description.as_deref().unwrap_or_default()});
         if let Some(id) = self.entry_id(Section::Macros, name) {
             params["hostmacroid"] = id.into();
         }
-        let (kind, value) = if entry.contains_key("secret") {
-            let live_macro = self.live_host.and_then(|live_macro| live_macro.host.get(Section::Macros, name));
-            if live_macro.is_some_and(|live_macro| live_macro.contains_key("secret"))
-                && !entry.contains_key("renew")
-            {
-                params["type"] = "1".into();
-                return Some(params);
-            }
-            let Some(secret) = self.secrets.get(name) else {
+        let live_macro = self.live_host.and_then(|live| live.host.get(Section::Macros, name));
+        let (kind, value) = match &entry.content {
+            Some(Content::Text { value }) => ("0", Some(value)),
+            Some(Content::Vault { vault }) => ("2", Some(vault)),
+            _ if !entry.renew && live_macro.is_some_and(|live| live.content == entry.content) => ("1", None),
+            _ if self.secrets.contains_key(name) => ("1", self.secrets.get(name)),
+            _ => {
                 self.lost_secrets.push(name.to_owned());
                 return None;
-            };
-            ("1", secret.as_str())
-        } else if entry.contains_key("vault") {
-            ("2", field_text(entry, "vault"))
-        } else {
-            ("0", field_text(entry, "value"))
+            }
         };
         params["type"] = kind.into();
-        params["value"] = value.into();
+        if let Some(value) = value {
+            params["value"] = value.as_str().into();
+        }
         Some(params)
     }
 
     /// Builds an interface's parameters. An existing interface keeps its ID, to which items refer, and every
     /// field but its address, its port and managed SNMP v3 settings.
-    fn interface(&mut self, name: &str, entry: &Fields) -> Value {
+    fn interface(&mut self, name: &str, entry: &Entry) -> Option<Value> {
+        let Some(Content::Interface { address, port }) = &entry.content else { return None };
         let kind =
             INTERFACE_TYPES.iter().find(|(kind, ..)| name.starts_with(kind)).map_or("4", |(_, kind, _)| kind);
         let live_interface =
@@ -119,27 +117,26 @@ impl Request<'_> {
         let mut params = json!({
             "type": kind,
             "main": if name.contains(' ') { "0" } else { "1" },
-            "useip": manual_fields.get("useip").unwrap_or(&json!("1")),
-            "dns": field_text(manual_fields, "dns"),
-            "ip": field_text(entry, "address"),
-            "port": field_text(entry, "port"),
+            "useip": manual_fields.useip.as_deref().unwrap_or("1"),
+            "dns": manual_fields.dns.as_deref().unwrap_or_default(),
+            "ip": address,
+            "port": port,
         });
         if let Some(id) = self.entry_id(Section::Interfaces, name) {
             params["interfaceid"] = id.into();
         }
         let needs_details = live_interface.is_none_or(|live| {
-            live.get("details") != entry.get("details")
-                && (snmp_v3::is_managed(live) || snmp_v3::is_managed(entry))
+            live.details != entry.details && (snmp_v3::is_managed(live) || snmp_v3::is_managed(entry))
         });
         if name.starts_with("snmp") && needs_details {
             params["details"] = default_snmp_details();
-            let mut details = entry.get("details").and_then(Value::as_object).cloned().unwrap_or_default();
+            let mut details = entry.details.clone();
             self.drop_redacted(&mut details);
             for (field, value) in details {
                 params["details"][field] = value;
             }
         }
-        params
+        Some(params)
     }
 
     fn drop_redacted(&mut self, fields: &mut Fields) {

@@ -1,15 +1,15 @@
 //! The requests to the Zabbix API.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use cli::{Context, Error, Result};
 use serde::Deserialize;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Value, json};
 use zabbix::Api;
 
-use crate::host::{Fields, OWNER_TAG, field_text};
-use crate::reply::{HostReply, LiveHost};
+use crate::host::OWNER_TAG;
+use crate::reply::{HostGroup, HostName, HostReply, LiveHost};
 
 /// The `resourcetype` of hosts in the audit log.
 const AUDIT_HOST: u8 = 4;
@@ -21,20 +21,34 @@ pub(crate) struct Server {
 }
 
 /// The items, triggers and web scenarios of a host or template.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
+#[derive(Debug, Deserialize)]
 struct Checks {
-    items: Vec<Fields>,
-    discoveries: Vec<Fields>,
-    triggers: Vec<Fields>,
+    host: String,
+    items: Option<Vec<Check>>,
+    discoveries: Option<Vec<Check>>,
+    triggers: Option<Vec<Check>>,
     #[serde(rename = "httpTests")]
-    http_tests: Vec<Fields>,
+    http_tests: Option<Vec<Check>>,
 }
 
-/// The requested field of a `host.get` result.
 #[derive(Debug, Deserialize)]
-struct HostName {
-    host: String,
+struct Check {
+    #[serde(alias = "key_", alias = "description")]
+    name: String,
+    /// `0` unless it is inherited.
+    templateid: String,
+    /// `4` for a discovered item or trigger.
+    flags: Option<String>,
+}
+
+#[derive(Debug, Deserialize)]
+struct CreatedGroup {
+    groupids: [String; 1],
+}
+
+#[derive(Debug, Deserialize)]
+struct AuditEntry {
+    clock: String,
 }
 
 /// The requested fields of a `template.get` result.
@@ -44,18 +58,9 @@ struct Template {
     templateid: String,
 }
 
-/// The requested fields of a `hostgroup.get` result.
-#[derive(Debug, Deserialize)]
-struct HostGroup {
-    name: String,
-    groupid: String,
-}
-
 impl Server {
     fn query_list<T: DeserializeOwned>(&self, method: &str, parameters: &Value) -> Result<Vec<T>> {
-        let context = format!("asking {}", self.url);
-        serde_json::from_value(self.api.query(method, parameters).context(&context)?)
-            .map_err(|error| Error::unavailable(context, format!("unexpected response to {method}: {error}")))
+        self.api.query(method, parameters).context(format!("asking {}", self.url))
     }
 
     /// Sends a change; returns Zabbix's reason if it rejects it.
@@ -65,62 +70,49 @@ impl Server {
         };
         match self.api.mutate(method, parameters) {
             Err(zabbix::Error::Rejected(reason)) if !is_denied(&reason) => Ok(Some(reason)),
-            changed => changed.map(|_| None).context(format!("changing host {host}")),
+            changed => changed.map(|_: IgnoredAny| None).context(format!("changing host {host}")),
         }
-    }
-
-    /// Fetches the fields `name` and `id` of the objects that have one of these names.
-    fn find_by_name<T: DeserializeOwned>(
-        &self,
-        method: &str,
-        name: &str,
-        id: &str,
-        names: &[&str],
-    ) -> Result<Vec<T>> {
-        if names.is_empty() {
-            return Ok(Vec::new());
-        }
-        self.query_list(method, &json!({"output": [name, id], "filter": {name: names}}))
     }
 
     /// Returns references to templates, all of which must exist.
     pub(crate) fn templates(&self, names: &[&str]) -> Result<Vec<Value>> {
-        let templates: Vec<Template> = self.find_by_name("template.get", "host", "templateid", names)?;
-        let template_refs: BTreeMap<_, _> = templates
-            .into_iter()
-            .map(|template| (template.host, json!({"templateid": template.templateid})))
-            .collect();
-        if let Some(name) = names.iter().find(|name| !template_refs.contains_key(**name)) {
-            return Err(Error::invalid(
-                "looking for the templates",
-                format!("Zabbix has no template `{name}`"),
-            )
-            .hint("`zbx-lld --template` prints `Bareplane machine`: give that file to --import"));
+        if names.is_empty() {
+            return Ok(Vec::new());
         }
-        Ok(template_refs.into_values().collect())
+        let parameters = json!({"output": ["host", "templateid"], "filter": {"host": names}});
+        let templates: Vec<Template> = self.query_list("template.get", &parameters)?;
+        if let Some(name) = names.iter().find(|name| templates.iter().all(|template| template.host != **name))
+        {
+            let error =
+                Error::invalid("looking for the templates", format!("Zabbix has no template `{name}`"));
+            return Err(
+                error.hint("`zbx-lld --template` prints `Bareplane machine`: give that file to --import")
+            );
+        }
+        Ok(templates.iter().map(|template| json!({"templateid": template.templateid})).collect())
     }
 
     /// Returns references to host groups, and creates those that are missing.
     pub(crate) fn groups(&self, names: &[&str]) -> Result<Vec<Value>> {
-        let groups: Vec<HostGroup> = self.find_by_name("hostgroup.get", "name", "groupid", names)?;
-        let mut group_refs: BTreeMap<_, _> =
-            groups.into_iter().map(|group| (group.name, json!({"groupid": group.groupid}))).collect();
-        for &name in names {
-            if !group_refs.contains_key(name) {
-                let create_response = self.api.mutate("hostgroup.create", &json!({"name": name}));
-                let create_response = create_response.context(format!("changing group {name}"))?;
-                group_refs.insert(name.to_owned(), json!({"groupid": create_response["groupids"][0]}));
+        let parameters = json!({"output": ["name", "groupid"], "filter": {"name": names}});
+        let groups: Vec<HostGroup> = self.query_list("hostgroup.get", &parameters)?;
+        let reference = |name: &&str| {
+            if let Some(group) = groups.iter().find(|group| group.name == *name) {
+                return Ok(json!({"groupid": group.groupid}));
             }
-        }
-        Ok(group_refs.into_values().collect())
+            let group = self.api.mutate("hostgroup.create", &json!({"name": name}));
+            let CreatedGroup { groupids: [id] } = group.context(format!("changing group {name}"))?;
+            Ok(json!({"groupid": id}))
+        };
+        names.iter().map(reference).collect()
     }
 
     pub(crate) fn host(&self, name: &str) -> Result<Option<LiveHost>> {
         let groups = if self.api.has_template_groups() { "selectHostGroups" } else { "selectGroups" };
         let parameters = json!({
-            "output": "extend", "filter": {"host": [name]}, groups: ["name"], "selectParentTemplates": ["host"],
-            "selectTags": ["tag", "value"], "selectMacros": "extend", "selectInterfaces": "extend",
-            "selectInventory": "extend",
+            "output": "extend", "filter": {"host": [name]}, groups: ["name", "groupid"],
+            "selectParentTemplates": ["host"], "selectTags": ["tag", "value"], "selectMacros": "extend",
+            "selectInterfaces": "extend", "selectInventory": "extend",
         });
         let replies: Vec<HostReply> = self.query_list("host.get", &parameters)?;
         Ok(replies.into_iter().next().map(|reply| reply.into_live(name)))
@@ -144,24 +136,24 @@ impl Server {
             "selectItems": ["key_", "templateid", "flags"], "selectDiscoveries": ["key_", "templateid"],
             "selectTriggers": ["description", "templateid", "flags"], "selectHttpTests": ["name", "templateid"],
         });
-        let is_defined_here = |check: &&Fields| {
-            method == "template.get"
-                || field_text(check, "templateid") == "0" && field_text(check, "flags") != "4"
+        let is_defined_here = |check: &Check| {
+            method == "template.get" || check.templateid == "0" && check.flags.as_deref() != Some("4")
         };
         let mut descriptions = BTreeSet::new();
-        for checks in self.query_list::<Checks>(method, &parameters)? {
-            for (kind, field, kind_checks) in [
-                ("item", "key_", checks.items),
-                ("discovery rule", "key_", checks.discoveries),
-                ("trigger", "description", checks.triggers),
-                ("web scenario", "name", checks.http_tests),
+        for Checks { host, items, discoveries, triggers, http_tests } in
+            self.query_list(method, &parameters)?
+        {
+            for (kind, checks) in [
+                ("item", items),
+                ("discovery rule", discoveries),
+                ("trigger", triggers),
+                ("web scenario", http_tests),
             ] {
-                descriptions.extend(
-                    kind_checks
-                        .iter()
-                        .filter(is_defined_here)
-                        .map(|check| format!("{kind} {}", field_text(check, field))),
-                );
+                if checks.is_none() {
+                    cli::warn(format!("{host}: {kind}s not checked: {method} did not list them"));
+                }
+                let checks = checks.into_iter().flatten().filter(is_defined_here);
+                descriptions.extend(checks.map(|check| format!("{kind} {}", check.name)));
             }
         }
         Ok(descriptions)
@@ -171,11 +163,12 @@ impl Server {
     /// super administrator.
     pub(crate) fn audited_changes(&self, host_id: &str) -> Result<Vec<u64>> {
         let filter = json!({"resourcetype": AUDIT_HOST, "resourceid": host_id});
-        let entries = match self.api.query("auditlog.get", &json!({"output": ["clock"], "filter": filter})) {
+        let parameters = json!({"output": ["clock"], "filter": filter});
+        let entries: Vec<AuditEntry> = match self.api.query("auditlog.get", &parameters) {
             Err(zabbix::Error::Rejected(_)) => return Ok(Vec::new()),
             entries => entries.context(format!("asking {}", self.url))?,
         };
-        let entries = entries.as_array().into_iter().flatten();
-        Ok(entries.filter_map(|entry| entry["clock"].as_str()?.parse().ok()).collect())
+        let context = "reading `clock` in the response to auditlog.get";
+        entries.iter().map(|entry| entry.clock.parse().unavailable(context)).collect()
     }
 }

@@ -1,10 +1,10 @@
 //! The SNMP v3 settings of a host's interface. The passwords are secret macros, to which the interface refers.
 
 use fault::SecretRef;
-use serde_json::{Value, json};
+use serde_json::json;
 use snmp::{AuthProtocol, PrivacyProtocol};
 
-use crate::host::Fields;
+use crate::entry::{Entry, Fields};
 
 /// The macro with the authentication password. An interface that refers to it is managed by zbx-sync.
 pub(crate) const AUTH_MACRO: &str = "{$BAREPLANE_SNMP_AUTH}";
@@ -40,7 +40,7 @@ impl SnmpV3Args {
     }
 
     /// Returns the interface's `details`, or `None` without `--snmp-user`.
-    pub(crate) fn details(&self) -> Option<Value> {
+    pub(crate) fn details(&self) -> Option<Fields> {
         let auth_protocol = match self.snmp_auth {
             AuthProtocol::Md5 => "0",
             AuthProtocol::Sha1 => "1",
@@ -66,36 +66,26 @@ impl SnmpV3Args {
             }
             .into();
         }
-        Some(details)
+        details.as_object().cloned()
     }
 }
 
 /// Whether zbx-sync has set the `details` of this interface.
-pub(crate) fn is_managed(interface: &Fields) -> bool {
-    interface.get("details").is_some_and(|details| details["authpassphrase"] == AUTH_MACRO)
+pub(crate) fn is_managed(interface: &Entry) -> bool {
+    interface.details.get("authpassphrase").is_some_and(|password| password == AUTH_MACRO)
 }
 
 /// Whether `live` has the details that `desired` names, and none that zbx-sync has set otherwise.
-pub(crate) fn details_match(live: &Fields, desired: &Fields) -> bool {
-    match desired.get("details").and_then(Value::as_object) {
-        Some(details) => {
-            details.iter().all(|(name, value)| live.get("details").is_some_and(|live| live[name] == *value))
-        }
-        None => !is_managed(live),
-    }
+pub(crate) fn details_match(live: &Entry, desired: &Entry) -> bool {
+    desired.details.iter().all(|(name, value)| live.details.get(name) == Some(value))
+        && !(desired.details.is_empty() && is_managed(live))
 }
 
 /// Updates the `details` of `interface` to those of `desired`. Tuning that was set by hand stays.
-pub(crate) fn merge_details(interface: &mut Fields, desired: &Fields) {
-    if details_match(interface, desired) {
-        return;
+pub(crate) fn merge_details(interface: &mut Entry, desired: &Entry) {
+    if !details_match(interface, desired) {
+        let mut tuning = std::mem::replace(&mut interface.details, desired.details.clone());
+        tuning.retain(|name, _| ["bulk", "max_repetitions", "contextname"].contains(&name.as_str()));
+        interface.details.extend(tuning.into_iter().filter(|_| !desired.details.is_empty()));
     }
-    let old_details = interface.shift_remove("details").unwrap_or_default();
-    let Some(mut details) = desired.get("details").cloned() else { return };
-    for name in ["bulk", "max_repetitions", "contextname"] {
-        if let Some(value) = old_details.get(name) {
-            details[name] = value.clone();
-        }
-    }
-    interface.insert("details".to_owned(), details);
 }

@@ -8,7 +8,7 @@ use plan_apply::{DesiredObject, ObjectServer, RefusedChange, ServerIdentity};
 use records::{Finding, Rule, Severity, Status};
 use serde_json::{Value, json};
 
-use crate::host::{Host, OWNER_TAG, Section, field_text};
+use crate::host::{Host, OWNER_TAG, Section};
 use crate::psk::Psk;
 use crate::request::Request;
 use crate::server::Server;
@@ -51,7 +51,7 @@ impl Store {
 
     /// Creates or updates a host. Returns a rejection if that fails or secrets were lost.
     fn upsert(&self, name: &str, object: &Value) -> Result<Option<RefusedChange>> {
-        let mut host = Host::from_value(object);
+        let mut host = Host::from_value(object)?;
         if let Some(entry) = host.orphaned_entry() {
             return Ok(Some(rejection(name, format!("{entry} was edited since"), "remove it in Zabbix")));
         }
@@ -108,7 +108,7 @@ impl Store {
     fn unlisted_hosts(&mut self, desired: &[DesiredObject]) -> Result<Vec<String>> {
         let mut clusters = BTreeSet::new();
         for object in desired.iter().filter_map(|entry| entry.object.as_ref()) {
-            clusters.extend(Host::from_value(object).clusters().into_iter().map(str::to_owned));
+            clusters.extend(Host::from_value(object)?.clusters().into_iter().map(str::to_owned));
         }
         let mut names = self.server.tagged_hosts(&clusters)?;
         for entry in desired {
@@ -183,10 +183,11 @@ impl ObjectServer for Store {
     }
 
     fn is_up_to_date(&self, live: &Value, desired: &Value) -> bool {
-        let desired = Host::from_value(desired);
-        let has_renewed_secret =
-            desired.section(Section::Macros).any(|(_, entry)| entry.contains_key("renew"));
-        Host::from_value(live).satisfies(&desired) && !(self.is_renewing && has_renewed_secret)
+        let (Ok(live), Ok(desired)) = (Host::from_value(live), Host::from_value(desired)) else {
+            return false;
+        };
+        let has_renewed_secret = desired.section(Section::Macros).any(|(_, entry)| entry.renew);
+        live.satisfies(&desired) && !(self.is_renewing && has_renewed_secret)
     }
 
     fn merge(
@@ -195,7 +196,10 @@ impl ObjectServer for Store {
         live: Option<&Value>,
         desired: &Value,
     ) -> std::result::Result<Value, RefusedChange> {
-        let (live, desired) = (live.map(Host::from_value).unwrap_or_default(), Host::from_value(desired));
+        let refuse =
+            |error: Error| RefusedChange { name: name.to_owned(), reason: error.to_string(), fix: None };
+        let live = live.map(Host::from_value).transpose().map_err(refuse)?.unwrap_or_default();
+        let desired = Host::from_value(desired).map_err(refuse)?;
         let mut owners = live.clusters();
         owners.remove("");
         if !owners.is_empty() && owners.is_disjoint(&desired.clusters()) {
@@ -214,7 +218,7 @@ impl ObjectServer for Store {
         let mut findings = Vec::new();
         for DesiredObject { name, .. } in desired {
             let Some(host) = self.cached_host(name)?.cloned() else { continue };
-            if field_text(&host.settings, "status") == "1" {
+            if host.setting("status") == Some("1") {
                 findings.push(
                     DISABLED_HOST_RULE.pass_if(name, false).with_current("disabled").with_expected("enabled"),
                 );
