@@ -3,23 +3,23 @@
 use serde::Deserialize;
 
 /// The parts of a response to a search or a count that say what was searched.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
+#[derive(Debug, Deserialize)]
 pub(crate) struct Coverage {
+    #[serde(default)]
     timed_out: bool,
     #[serde(rename = "_shards")]
     shards: Shards,
-    #[serde(rename = "_clusters")]
+    #[serde(rename = "_clusters", default)]
     clusters: Clusters,
 }
 
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
+#[derive(Debug, Deserialize)]
 struct Shards {
     total: u64,
     /// Includes the shards that were skipped because they cannot match.
-    successful: Option<u64>,
+    successful: u64,
     failed: u64,
+    #[serde(default)]
     failures: Vec<serde_json::Value>,
 }
 
@@ -36,7 +36,7 @@ impl Coverage {
     /// Describes what the response leaves out, if anything.
     pub(crate) fn gap(&self) -> Option<String> {
         let Shards { total, successful, failed, failures } = &self.shards;
-        let missing_shards = (*failed).max(total.saturating_sub(successful.unwrap_or(*total)));
+        let missing_shards = (*failed).max(total.saturating_sub(*successful));
         let missing_clusters = self.clusters.skipped + self.clusters.partial + self.clusters.failed;
         if missing_shards > 0 {
             let parts = ["/index", "/reason/type", "/reason/reason"]
@@ -66,11 +66,12 @@ mod tests {
             Some("1 of 2 shards did not respond: a: t".to_owned())
         );
         for json in [
-            r#"{"_shards":{"total":2,"successful":1}}"#,
-            r#"{"_clusters":{"skipped":1}}"#,
-            r#"{"timed_out":true}"#,
+            r#"{"_shards":{"total":2,"successful":1,"failed":0}}"#,
+            r#"{"_clusters":{"skipped":1},"_shards":{"total":1,"successful":1,"failed":0}}"#,
+            r#"{"timed_out":true,"_shards":{"total":1,"successful":1,"failed":0}}"#,
         ] {
             assert!(gap(json).is_some(), "{json}");
         }
+        assert!(serde_json::from_str::<Coverage>("{}").is_err());
     }
 }

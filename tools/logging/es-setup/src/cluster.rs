@@ -6,15 +6,40 @@ use cli::{Context, Error, Result};
 use http_options::{ApiClient, Request, percent_encode};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
-use crate::merge::{array_items, has_same_lifecycle};
-use crate::objects::{ISM_POLICY_PATH, from_response};
+use crate::merge::has_same_lifecycle;
+use crate::objects::ISM_POLICY_PATH;
 
 /// Keeps URLs short enough: a request line is limited to 4 kB, and an index name can have 255 bytes.
 const INDEXES_PER_REQUEST: usize = 15;
 
+/// The fields that the server sets on each write of a template.
+const DATE_FIELDS: [&str; 4] =
+    ["created_date", "created_date_millis", "modified_date", "modified_date_millis"];
+
 pub(crate) struct Cluster(pub(crate) ApiClient);
+
+/// An ILM policy, with what the server reports about it.
+#[derive(Deserialize)]
+pub(crate) struct StoredPolicy {
+    policy: Map<String, Value>,
+    /// Since Elasticsearch 7.14.
+    #[serde(default)]
+    pub(crate) in_use_by: PolicyUsers,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct PolicyUsers {
+    pub(crate) data_streams: Vec<String>,
+}
+
+#[derive(Deserialize)]
+struct FailedIndex {
+    index_name: String,
+    reason: Option<String>,
+}
 
 #[derive(Debug, Deserialize)]
 pub(crate) struct DataStream {
@@ -49,12 +74,44 @@ impl ManagedIndex {
 }
 
 impl Cluster {
-    /// Reads the template or policy at a path, in the form that [`Cluster::put`] takes.
+    /// Reads the template or policy at a path, in the form that [`Cluster::put`] takes: without the fields
+    /// that the server sets on each write.
     pub(crate) fn get(&self, path: &str) -> Result<Option<Value>> {
-        Ok(self.get_raw(path)?.map(|response| from_response(path, &response)))
+        let Some(response) = self.get_raw(path)? else { return Ok(None) };
+        let (api, name) = path.rsplit_once('/').unwrap_or(("", path));
+        if api == "_ilm/policy" {
+            return Ok(Some(json!({"policy": self.field::<StoredPolicy>(path, &response, name)?.policy})));
+        }
+        if let Some(kind) = api.strip_prefix('_').filter(|kind| kind.ends_with("_template")) {
+            let Some(entry) = self.field::<Vec<_>>(path, &response, &format!("{kind}s"))?.pop() else {
+                return Ok(None);
+            };
+            let mut template: Map<_, _> = self.field(path, &entry, kind)?;
+            template.retain(|name, _| !DATE_FIELDS.contains(&name.as_str()));
+            return Ok(Some(template.into()));
+        }
+        let mut policy: Map<_, _> = self.field(path, &response, "policy")?;
+        policy.retain(|name, _| !matches!(&**name, "policy_id" | "last_updated_time" | "schema_version"));
+        let templates = policy.get_mut("ism_template").and_then(Value::as_array_mut).into_iter().flatten();
+        for template in templates.filter_map(Value::as_object_mut) {
+            template.shift_remove("last_updated_time");
+        }
+        Ok(Some(json!({"policy": policy})))
     }
 
-    pub(crate) fn get_raw(&self, path: &str) -> Result<Option<Value>> {
+    /// Deserializes a required field of the response from a path.
+    pub(crate) fn field<T: DeserializeOwned>(&self, path: &str, response: &Value, field: &str) -> Result<T> {
+        let url = self.0.url_of(&format!("/{}", path.trim_start_matches('/')));
+        let field = http_client::decode_field(response, field).map_err(http_client::Error::InvalidBody);
+        field.context(format!("asking {url}"))
+    }
+
+    /// Like [`Cluster::get_optional`], but returns one required field of the response.
+    pub(crate) fn get_field<T: DeserializeOwned>(&self, path: &str, field: &str) -> Result<Option<T>> {
+        self.get_optional(path)?.map(|response| self.field(path, &response, field)).transpose()
+    }
+
+    fn get_raw(&self, path: &str) -> Result<Option<Value>> {
         self.0.find(&format!("/{path}")).map_err(|error| {
             // Neither server has the other's lifecycle API, so this error suggests a wrong `--kind`.
             let other_kind = if path.starts_with(ISM_POLICY_PATH) { "elasticsearch" } else { "opensearch" };
@@ -68,11 +125,15 @@ impl Cluster {
 
     pub(crate) fn put(&self, path: &str, object: &Value) -> Result<()> {
         // ISM replaces a policy only if the request names its current version.
-        let current_policy = if path.starts_with(ISM_POLICY_PATH) { self.get_raw(path)? } else { None };
-        let query = current_policy.map(|policy| {
-            format!("?if_seq_no={}&if_primary_term={}", policy["_seq_no"], policy["_primary_term"])
-        });
-        self.0.put(&format!("/{path}{}", query.unwrap_or_default()), object)
+        let mut query = String::new();
+        if path.starts_with(ISM_POLICY_PATH)
+            && let Some(policy) = self.get_raw(path)?
+        {
+            let [number, term] =
+                ["_seq_no", "_primary_term"].map(|name| self.field::<i64>(path, &policy, name));
+            query = format!("?if_seq_no={}&if_primary_term={}", number?, term?);
+        }
+        self.0.put(&format!("/{path}{query}"), object)
     }
 
     /// Reads from an API that some distributions lack. Returns `None` if the API or the object does not
@@ -96,14 +157,7 @@ impl Cluster {
     }
 
     pub(crate) fn data_streams(&self) -> Result<Vec<DataStream>> {
-        #[derive(Deserialize)]
-        struct Response {
-            data_streams: Vec<DataStream>,
-        }
-        Ok(self
-            .get_optional::<Response>("/_data_stream/*")?
-            .map(|response| response.data_streams)
-            .unwrap_or_default())
+        Ok(self.get_field("/_data_stream/*", "data_streams")?.unwrap_or_default())
     }
 
     /// Reads the ISM state of all indexes of a data stream, by index name.
@@ -113,10 +167,8 @@ impl Cluster {
         for names in names.chunks(INDEXES_PER_REQUEST) {
             let path = format!("/_plugins/_ism/explain/{}?show_policy=true", index_list(names));
             let response: Value = self.get_optional(&path)?.unwrap_or_default();
-            for (name, state) in names.iter().filter_map(|name| Some((*name, response.get(*name)?))) {
-                let state = ManagedIndex::deserialize(state)
-                    .unavailable(format!("asking {}", self.0.url_of(&path)))?;
-                indexes.insert(name.to_owned(), state);
+            for name in names.iter().filter(|name| response.get(name).is_some()) {
+                indexes.insert((*name).to_owned(), self.field(&path, &response, name)?);
             }
         }
         Ok(indexes)
@@ -133,15 +185,14 @@ impl Cluster {
             let attached_indexes = indexes.iter().filter(|(_, index)| index.policy_id.as_deref() == Some(id));
             let names: Vec<_> = attached_indexes.map(|(name, _)| name.as_str()).collect();
             for names in names.chunks(INDEXES_PER_REQUEST) {
-                let url = self.0.url_of(&format!("/_plugins/_ism/change_policy/{}", index_list(names)));
-                let request = Request::new("POST", &url).header("content-type", "application/json");
-                let response: Value = self.0.query(&request.body(json!({"policy_id": id}).to_string()))?;
-                let failure_messages = array_items(&response["failed_indices"]).filter_map(|failure| {
-                    let name = failure["index_name"].as_str()?;
-                    indexes.get(name)?.outdated_copy(policy)?;
-                    Some(format!("{name}: {}", failure["reason"].as_str().unwrap_or("no reason given")))
-                });
-                failures.extend(failure_messages);
+                let path = format!("/_plugins/_ism/change_policy/{}", index_list(names));
+                let request = Request::post_json(&self.0.url_of(&path), json!({"policy_id": id}).to_string());
+                let failed: Vec<FailedIndex> =
+                    self.field(&path, &self.0.query(&request)?, "failed_indices")?;
+                failures.extend(failed.iter().filter_map(|FailedIndex { index_name, reason }| {
+                    indexes.get(index_name)?.outdated_copy(policy)?;
+                    Some(format!("{index_name}: {}", reason.as_deref().unwrap_or("no reason given")))
+                }));
             }
         }
         if failures.is_empty() {

@@ -9,7 +9,7 @@ use records::{Finding, Rule, Severity, Status};
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::cluster::{Cluster, DataStream, has_status};
+use crate::cluster::{Cluster, DataStream, StoredPolicy, has_status};
 use crate::document::{Document, Stream, matches};
 use crate::merge::{array_items, field_names, flatten_fields, owner, uses_common_component};
 use crate::objects::{self, ID_PREFIX, ILM_POLICY_PATH, INDEX_TEMPLATE_PATH, ISM_POLICY_PATH, ServerKind};
@@ -63,50 +63,36 @@ struct Inspection<'a> {
     findings: Vec<Finding>,
 }
 
-/// The response to `GET /_index_template`.
-#[derive(Default, Deserialize)]
-struct GetIndexTemplateResponse {
-    index_templates: Vec<IndexTemplateItem>,
-}
-
-#[derive(Deserialize)]
-struct IndexTemplateItem {
-    name: String,
-    index_template: Value,
-}
-
-/// The response to `GET /_plugins/_ism/policies`.
-#[derive(Default, Deserialize)]
-struct GetPoliciesResponse {
-    policies: Vec<PolicyItem>,
-}
-
 #[derive(Deserialize)]
 struct PolicyItem {
     #[serde(rename = "_id")]
     id: String,
-    policy: Value,
+    policy: IsmPolicy,
+}
+
+#[derive(Deserialize)]
+struct IsmPolicy {
+    ism_template: Option<Vec<PatternClaim>>,
+}
+
+#[derive(Deserialize)]
+struct ResolvedIndex {
+    name: String,
+    data_stream: Option<String>,
 }
 
 /// The index patterns and priority of an index template, or of the `ism_template` of a policy.
+#[derive(Deserialize)]
 struct PatternClaim {
+    #[serde(skip)]
     id: String,
+    #[serde(rename = "index_patterns")]
     patterns: Vec<String>,
+    #[serde(default)]
     priority: u64,
 }
 
 impl PatternClaim {
-    fn new(id: &str, template: &Value) -> Self {
-        Self {
-            id: id.to_owned(),
-            patterns: array_items(&template["index_patterns"])
-                .filter_map(Value::as_str)
-                .map(str::to_owned)
-                .collect(),
-            priority: template["priority"].as_u64().unwrap_or_default(),
-        }
-    }
-
     fn covers(&self, name: &str) -> bool {
         self.patterns.iter().any(|pattern| matches(pattern, name))
     }
@@ -136,12 +122,12 @@ impl Inspection<'_> {
     }
 
     fn check_templates(&mut self) -> Result<()> {
-        let response: GetIndexTemplateResponse =
-            self.cluster.get_optional(&format!("/{INDEX_TEMPLATE_PATH}*"))?.unwrap_or_default();
+        let path = format!("/{INDEX_TEMPLATE_PATH}*");
+        let entries: Option<Vec<Value>> = self.cluster.get_field(&path, "index_templates")?;
         let mut claims = Vec::new();
-        for entry in &response.index_templates {
-            let template = &entry.index_template;
-            let claim = PatternClaim::new(&entry.name, template);
+        for entry in entries.iter().flatten() {
+            let (id, template) = (self.cluster.field(&path, entry, "name")?, &entry["index_template"]);
+            let claim = PatternClaim { id, ..self.cluster.field(&path, entry, "index_template")? };
             if self.is_in_document(&claim.id) {
                 continue;
             }
@@ -215,21 +201,15 @@ impl Inspection<'_> {
         let document = self.document;
         for (name, _) in document.active_streams() {
             let id = format!("{ID_PREFIX}{name}");
-            let response = self.cluster.get_raw(&format!("{ILM_POLICY_PATH}{id}"))?.unwrap_or_default();
-            let streams_using_policy =
-                array_items(&response[&id]["in_use_by"]["data_streams"]).filter_map(Value::as_str);
-            for data_stream in
-                streams_using_policy.filter(|data_stream| document.stream_for(data_stream).is_none())
-            {
-                self.report_unmatched_data_stream(
-                    data_stream,
-                    &id,
-                    format!("POST /{data_stream}/_ilm/remove"),
-                );
+            let policy: Option<StoredPolicy> =
+                self.cluster.get_field(&format!("/{ILM_POLICY_PATH}{id}"), &id)?;
+            let users = policy.iter().flat_map(|policy| &policy.in_use_by.data_streams);
+            for name in users.filter(|name| document.stream_for(name).is_none()) {
+                self.report_unmatched_data_stream(name, &id, format!("POST /{name}/_ilm/remove"));
             }
         }
-        let status: Value = self.cluster.get_optional("/_ilm/status")?.unwrap_or_default();
-        if let Some(mode) = status["operation_mode"].as_str().filter(|mode| *mode != "RUNNING") {
+        let mode: Option<String> = self.cluster.get_field("/_ilm/status", "operation_mode")?;
+        if let Some(mode) = mode.filter(|mode| mode != "RUNNING") {
             self.findings
                 .push(ILM_RUNNING.pass_if("_ilm/status", false).with_current(mode).with_expected("RUNNING"));
         }
@@ -237,12 +217,13 @@ impl Inspection<'_> {
     }
 
     fn check_ism(&mut self) -> Result<()> {
-        let response: GetPoliciesResponse =
-            self.cluster.get_optional("/_plugins/_ism/policies?size=10000")?.unwrap_or_default();
+        let policies: Option<Vec<PolicyItem>> =
+            self.cluster.get_field("/_plugins/_ism/policies?size=10000", "policies")?;
         // A policy of es-setup has the patterns and the priority of its template, which is checked already.
-        let foreign_policies = response.policies.iter().filter(|item| !item.id.starts_with(ID_PREFIX));
+        let foreign_policies = policies.into_iter().flatten().filter(|item| !item.id.starts_with(ID_PREFIX));
         let claims = foreign_policies.flat_map(|item| {
-            array_items(&item.policy["ism_template"]).map(|template| PatternClaim::new(&item.id, template))
+            let claims = item.policy.ism_template.into_iter().flatten();
+            claims.map(move |claim| PatternClaim { id: item.id.clone(), ..claim })
         });
         self.check_priorities(ISM_POLICY_PATH, &claims.collect::<Vec<_>>());
         Ok(())
@@ -258,13 +239,10 @@ impl Inspection<'_> {
         let document = self.document;
         for pattern in document.active_streams().flat_map(|(_, stream)| &stream.names) {
             let path = format!("/_resolve/index/{}", percent_encode(pattern, "*"));
-            let response: Value = self.cluster.get_optional(&path)?.unwrap_or_default();
-            let plain_indexes =
-                array_items(&response["indices"]).filter(|index| index.get("data_stream").is_none());
-            let names: Vec<_> = plain_indexes
-                .filter_map(|index| index["name"].as_str())
-                .filter(|name| matches(pattern, name))
-                .collect();
+            let indexes: Option<Vec<ResolvedIndex>> = self.cluster.get_field(&path, "indices")?;
+            let plain_indexes = indexes.iter().flatten().filter(|index| index.data_stream.is_none());
+            let names: Vec<_> =
+                plain_indexes.map(|index| &index.name).filter(|name| matches(pattern, name)).collect();
             if !names.is_empty() {
                 self.findings.push(
                     PLAIN_INDEX_RULE
@@ -340,6 +318,10 @@ impl Inspection<'_> {
         let target = &data_stream.name;
         let path = format!("/{}/_settings", percent_encode(target, ""));
         let Some(response) = self.cluster.get_optional::<Value>(&path)? else { return Ok(()) };
+        // An older index may have been deleted since it was listed.
+        if let Some(write_index) = data_stream.indices.last() {
+            self.cluster.field::<Value>(&path, &response, &write_index.index_name)?;
+        }
         let describe_differing_indexes = |pointer: &str, desired: &str, skipped: usize| {
             let indexes = data_stream.indices.iter().skip(skipped).filter_map(|index| {
                 let setting_value = response.get(&index.index_name)?["settings"]["index"].pointer(pointer);
@@ -396,8 +378,8 @@ impl Inspection<'_> {
     fn check_mapping(&mut self, data_stream: &DataStream, stream: &Stream) -> Result<()> {
         let Some(index) = data_stream.indices.last().map(|index| &index.index_name) else { return Ok(()) };
         let path = format!("/{}/_mapping", percent_encode(index, ""));
-        let Some(response) = self.cluster.get_optional::<Value>(&path)? else { return Ok(()) };
-        let mappings = &response[index]["mappings"];
+        let Some(response) = self.cluster.get_field(&path, index)? else { return Ok(()) };
+        let mappings = &self.cluster.field(&path, &response, "mappings")?;
         let (live_fields, desired_fields) =
             (flatten_fields(mappings), objects::index_fields(stream, self.kind));
         let type_of = |field: Option<&Value>| {
@@ -431,9 +413,6 @@ fn describe_retention(policy: &Value) -> String {
 fn summarize(items: &[impl AsRef<str>]) -> String {
     const MAX_SHOWN: usize = 3;
     let shown_items = items.iter().take(MAX_SHOWN).map(AsRef::as_ref).collect::<Vec<_>>().join(", ");
-    if items.len() > MAX_SHOWN {
-        format!("{shown_items} and {} more", items.len() - MAX_SHOWN)
-    } else {
-        shown_items
-    }
+    let omitted_count = items.len().saturating_sub(MAX_SHOWN);
+    if omitted_count > 0 { format!("{shown_items} and {omitted_count} more") } else { shown_items }
 }

@@ -1,5 +1,4 @@
-//! Renders templates and lifecycle policies for Elasticsearch and `OpenSearch`, and extracts them from
-//! responses.
+//! Renders templates and lifecycle policies for Elasticsearch and `OpenSearch`.
 
 use clap::ValueEnum;
 use plan_apply::DesiredObject;
@@ -167,34 +166,6 @@ pub(crate) fn ism_policy(stream: &Stream, owner: Option<&str>) -> Value {
 /// Formats the rollover size, such as `25gb`. Both servers use binary units, written without the `i`.
 fn format_rollover_size(stream: &Stream) -> String {
     stream.rollover_size.to_string().to_lowercase().replace('i', "")
-}
-
-/// Extracts an object from the response to a GET, without the fields that the server sets on each write.
-pub(crate) fn from_response(path: &str, response: &Value) -> Value {
-    const DATE_FIELDS: [&str; 4] =
-        ["created_date", "created_date_millis", "modified_date", "modified_date_millis"];
-    let without_keys = |value: &Value, names: &[&str]| {
-        let fields =
-            value.as_object().into_iter().flatten().filter(|(name, _)| !names.contains(&name.as_str()));
-        Value::Object(fields.map(|(name, value)| (name.clone(), value.clone())).collect())
-    };
-    let (api, name) = path.rsplit_once('/').unwrap_or(("", path));
-    match api {
-        "_component_template" => {
-            without_keys(&response["component_templates"][0]["component_template"], &DATE_FIELDS)
-        }
-        "_index_template" => without_keys(&response["index_templates"][0]["index_template"], &DATE_FIELDS),
-        "_ilm/policy" => json!({"policy": response[name]["policy"]}),
-        _ => {
-            let mut policy =
-                without_keys(&response["policy"], &["policy_id", "last_updated_time", "schema_version"]);
-            for template in policy.get_mut("ism_template").and_then(Value::as_array_mut).into_iter().flatten()
-            {
-                *template = without_keys(template, &["last_updated_time"]);
-            }
-            json!({"policy": policy})
-        }
-    }
 }
 
 #[cfg(test)]
