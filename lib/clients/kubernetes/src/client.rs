@@ -7,6 +7,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use http_client::{Request, Response, percent_encode};
 use process::{Retry, StopSignal};
+use kube_client::core::{ListMeta, Status};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -123,7 +124,7 @@ impl Client {
             let page: ListPage<T> =
                 self.get(&format!("{path}?limit={PAGE_SIZE}{selectors}{continue_param}"), deadline)?;
             objects.extend(page.items.unwrap_or_default());
-            continue_token = page.metadata.continue_token.unwrap_or_default();
+            continue_token = page.metadata.continue_.unwrap_or_default();
             if continue_token.is_empty() {
                 return Ok(objects);
             }
@@ -288,18 +289,19 @@ fn api_error(response: Response) -> Error {
         api_status.message
     };
     // Only the cause names the budget.
-    let budget_cause = api_status.details.causes.iter().find(|cause| cause.reason == "DisruptionBudget");
+    let mut causes = api_status.details.iter().flat_map(|details| &details.causes);
+    let budget_cause = causes.find(|cause| cause.reason == "DisruptionBudget");
     let message = format!("{message} {}", budget_cause.map_or("", |cause| &cause.message));
     let message: String = message.split_whitespace().collect::<Vec<_>>().join(" ");
     let message = message.chars().filter(|c| !c.is_control()).take(1000).collect();
     let is_blocked_by_budget = budget_cause.is_some();
-    let body_retry_after = api_status.details.retry_after_seconds.map(Duration::from_secs);
+    let retry_seconds = api_status.details.map(|details| details.retry_after_seconds).filter(|&n| n > 0);
     Error::Api {
         status,
         reason: api_status.reason,
         message,
         is_blocked_by_budget,
-        retry_after: retry_after.or(body_retry_after),
+        retry_after: retry_after.or(retry_seconds.map(|seconds| Duration::from_secs(seconds.into()))),
     }
 }
 
@@ -308,36 +310,8 @@ struct ListPage<T> {
     #[serde(default)]
     metadata: ListMeta,
     /// The Go server sometimes writes null for an empty list.
+    #[serde(deserialize_with = "Option::deserialize", bound = "T: Deserialize<'de>")]
     items: Option<Vec<T>>,
-}
-
-#[derive(Default, Deserialize)]
-struct ListMeta {
-    #[serde(rename = "continue")]
-    continue_token: Option<String>,
-}
-
-/// The `Status` object of an error response.
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Status {
-    message: String,
-    reason: String,
-    details: StatusDetails,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct StatusDetails {
-    retry_after_seconds: Option<u64>,
-    causes: Vec<StatusCause>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct StatusCause {
-    reason: String,
-    message: String,
 }
 
 #[cfg(test)]
@@ -355,11 +329,10 @@ mod tests {
     }
 
     #[test]
-    fn accepts_null_or_missing_list_items() {
-        for text in [r#"{"metadata": {}, "items": null}"#, "{}"] {
-            let page: ListPage<crate::Node> = serde_json::from_str(text).unwrap();
-            assert!(page.items.unwrap_or_default().is_empty());
-        }
+    fn list_items_may_be_null_but_not_missing() {
+        let parse = serde_json::from_str::<ListPage<crate::Node>>;
+        assert!(parse(r#"{"metadata": {}, "items": null}"#).is_ok_and(|page| page.items.is_none()));
+        assert!(parse("{}").is_err());
     }
 
     #[test]

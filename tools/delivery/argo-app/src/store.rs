@@ -31,11 +31,18 @@ const ORPHAN_FINALIZER: &str = "orphan";
 /// The delay between checks whether a deleted application set is gone.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// The field of a live object's metadata that a deletion needs as its precondition.
+/// The metadata of a live object. Updates and deletions need its version and UID as preconditions.
 #[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
 struct ObjectMeta {
     uid: String,
+    resource_version: String,
+    creation_timestamp: Option<String>,
+    #[serde(flatten)]
+    optional: kubernetes::ObjectMeta,
 }
+
+type LiveObject = (Value, ObjectMeta);
 
 pub(crate) struct ApplicationStore {
     client: Client,
@@ -86,27 +93,34 @@ impl ApplicationStore {
         format!("asking {}", self.client.server())
     }
 
-    fn get(&self, name: &str) -> Result<Option<Value>> {
-        match self.client.get(&object_path(name), self.request_deadline()) {
-            Err(error) if error.is_not_found() => Ok(None),
-            result => result.map(Some).context(self.error_context()),
-        }
+    fn get(&self, name: &str) -> Result<Option<LiveObject>> {
+        let object = match self.client.get(&object_path(name), self.request_deadline()) {
+            Err(error) if error.is_not_found() => return Ok(None),
+            result => result.context(self.error_context())?,
+        };
+        let metadata =
+            http_client::decode_field(&object, "metadata").map_err(http_client::Error::InvalidBody);
+        Ok(Some((object, metadata.unavailable(format!("reading {}", object_path(name)))?)))
     }
 
     /// Patches an application with the result of `build_patch` for its current state, and retries after
     /// conflicts. Returns that state, or `None` if there is no such application.
-    fn update(&self, name: &str, build_patch: impl Fn(&Value) -> Option<Value>) -> Result<Option<Value>> {
+    fn update(
+        &self,
+        name: &str,
+        build_patch: impl Fn(&Value) -> Option<Value>,
+    ) -> Result<Option<LiveObject>> {
         let mut conflicts = 0;
         loop {
-            let Some(live_object) = self.get(name)? else { return Ok(None) };
-            let Some(mut patch) = build_patch(&live_object) else { return Ok(Some(live_object)) };
+            let Some(live) = self.get(name)? else { return Ok(None) };
+            let Some(mut patch) = build_patch(&live.0) else { return Ok(Some(live)) };
             // A concurrent change must not be overwritten.
-            patch["metadata"]["resourceVersion"] = live_object["metadata"]["resourceVersion"].clone();
+            patch["metadata"]["resourceVersion"] = live.1.resource_version.as_str().into();
             match self.client.patch::<Value>(&object_path(name), &patch, self.request_deadline()) {
                 Err(kubernetes::Error::Api { status: 409, .. }) if conflicts < MAX_CONFLICTS => {
                     conflicts += 1;
                 }
-                patched => return patched.map(|_| Some(live_object)).context(format!("writing {name}")),
+                patched => return patched.map(|_| Some(live)).context(format!("writing {name}")),
             }
         }
     }
@@ -152,7 +166,7 @@ impl ObjectServer for ApplicationStore {
         if let Some(stored) = self.created.get(name) {
             return Ok(Some(strip_server_fields(stored)));
         }
-        Ok(self.get(name)?.map(|live| strip_server_fields(&live)))
+        Ok(self.get(name)?.map(|(live, _)| strip_server_fields(&live)))
     }
 
     fn write(&mut self, name: &str, object: &Value) -> Result<()> {
@@ -193,21 +207,19 @@ impl ObjectServer for ApplicationStore {
             (finalizers != metadata::finalizers(live))
                 .then(|| json!({"metadata": {"finalizers": finalizers}}))
         };
-        let Some(live_object) = self.update(name, without_cascade)? else { return Ok(()) };
+        let Some((live_object, meta)) = self.update(name, without_cascade)? else { return Ok(()) };
         if is_set {
             cli::warn(format!("{name}: removing the set without its applications, which keep running"));
         } else if without_cascade(&live_object).is_some() {
             cli::warn(format!("{name}: removing the application without its resources, which keep running"));
         }
-        let ObjectMeta { uid } = ObjectMeta::deserialize(&live_object["metadata"])
-            .unavailable(format!("reading the response to GET {}", object_path(name)))?;
-        match self.client.delete(&object_path(name), &uid, None, self.request_deadline()) {
+        match self.client.delete(&object_path(name), &meta.uid, None, self.request_deadline()) {
             Err(error) if error.is_not_found() => return Ok(()),
             result => result.context(format!("removing {name}"))?,
         }
         // The set stays until the garbage collector has released its applications.
         let deadline = self.request_deadline();
-        while is_set && self.get(name)?.is_some_and(|live| is_terminating(&live)) {
+        while is_set && self.get(name)?.is_some_and(|(_, meta)| meta.optional.deletion_timestamp.is_some()) {
             if Instant::now() + POLL_INTERVAL >= deadline {
                 return Err(Error::unavailable(
                     format!("removing {name}"),
@@ -307,9 +319,8 @@ impl ObjectServer for ApplicationStore {
 
     /// An application that this command has never written, or that is newer than the journal, is a copy.
     fn is_original(&mut self, name: &str, _live: &Value, applied_at: SystemTime) -> Result<bool> {
-        let Some(live_object) = self.get(name)? else { return Ok(true) };
-        let created_at =
-            live_object["metadata"]["creationTimestamp"].as_str().and_then(values::time::parse_system_time);
+        let Some((live_object, meta)) = self.get(name)? else { return Ok(true) };
+        let created_at = meta.creation_timestamp.as_deref().and_then(values::time::parse_system_time);
         let has_written = live_object["metadata"]["managedFields"].is_null()
             || metadata::own_field_sets(&live_object).next().is_some();
         Ok(has_written && created_at.is_none_or(|created_at| created_at <= applied_at + CLOCK_SKEW))

@@ -51,10 +51,10 @@ impl WorkloadKind {
 
 /// The fields that are read from a workload of any kind.
 #[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default)]
 struct WorkloadObject {
     metadata: ObjectMeta,
     spec: Spec,
+    #[serde(default)]
     status: Status,
 }
 
@@ -93,7 +93,7 @@ struct Status {
     replicas: u32,
     updated_replicas: u32,
     available_replicas: u32,
-    desired_number_scheduled: u32,
+    desired_number_scheduled: Option<u32>,
     current_number_scheduled: u32,
     updated_number_scheduled: u32,
     number_available: u32,
@@ -105,8 +105,7 @@ struct Status {
 }
 
 /// A revision of a daemon set's template.
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default)]
+#[derive(Clone, Debug, Deserialize)]
 struct ControllerRevision {
     metadata: ObjectMeta,
     revision: u64,
@@ -142,13 +141,9 @@ impl Workload {
         let observed_generation =
             observed_generation.or_else(|| status.observed_generation.as_str()?.parse().ok());
         let (desired_pods, current_pods, updated_pods, available_pods) = if kind == WorkloadKind::DaemonSet {
-            let current_pods = status.current_number_scheduled;
-            (
-                status.desired_number_scheduled,
-                current_pods,
-                status.updated_number_scheduled,
-                status.number_available,
-            )
+            let desired = status.desired_number_scheduled.unwrap_or_default();
+            let current = status.current_number_scheduled;
+            (desired, current, status.updated_number_scheduled, status.number_available)
         } else {
             let desired_pods = spec.replicas.unwrap_or(1);
             (desired_pods, status.replicas, status.updated_replicas, status.available_replicas)
@@ -159,7 +154,8 @@ impl Workload {
             conditions().find(|condition| condition.kind == "ReplicaFailure" && condition.status == "True");
         let is_rollout = kind == WorkloadKind::Rollout;
         Self {
-            is_observed: observed_generation.unwrap_or_default() >= metadata.generation,
+            is_observed: observed_generation.is_some_and(|observed| observed >= metadata.generation)
+                && (kind != WorkloadKind::DaemonSet || status.desired_number_scheduled.is_some()),
             desired_pods,
             // An Argo Rollout may keep its old pods for a while, without traffic.
             is_complete: if is_rollout {
@@ -332,6 +328,7 @@ mod tests {
                 && daemon_set.desired_pods == 3
                 && daemon_set.hold_reason.is_none()
         );
+        assert!(!workload(WorkloadKind::DaemonSet, &spec, &json!({"observedGeneration": 2})).is_observed);
         let daemon_set =
             workload(WorkloadKind::DaemonSet, &json!({"updateStrategy": {"type": "OnDelete"}}), &status(1));
         assert!(
