@@ -46,6 +46,6 @@ pub use credentials::{CredentialsProvider, instance_region};
 pub use error::{ApiError, EXPIRED_HINT, ErrorClass, is_expired_code, is_stale_credentials_code};
 pub use msk::{msk_region, msk_token};
 pub use partition::Partition;
-pub use response::{empty_as_default, parse_field, parse_response};
+pub use response::{parse_field, parse_optional_field, parse_response};
 pub use service::{Options, Service};
 pub use sign::UnsignedRequest;

@@ -33,7 +33,8 @@ fn flatten(name: &str, list_infix: &str, value: &Value, add_pair: &mut impl FnMu
 }
 
 /// Converts an XML response to JSON. An element whose children are all `member` or `item` becomes an array.
-/// An empty element becomes an empty string, because only the service's model knows its type.
+/// An empty field is omitted, because only the service's model knows its type; but EC2's `noDevice` is
+/// always empty.
 pub(crate) fn decode_response(text: &str) -> Option<Value> {
     let document = xml::parse(text).ok()?;
     let root = document.root_element();
@@ -49,9 +50,9 @@ fn element_to_json(node: Node) -> Value {
     if children.iter().all(|child| matches!(child.tag_name().name(), "member" | "item")) {
         return children.into_iter().map(element_to_json).collect();
     }
-    let json_fields =
-        children.into_iter().map(|child| (child.tag_name().name().to_owned(), element_to_json(child)));
-    Value::Object(json_fields.collect::<Map<_, _>>())
+    let fields = children.into_iter().map(|child| (child.tag_name().name(), element_to_json(child)));
+    let is_blank = |value: &Value| value.as_str().is_some_and(|text| text.trim().is_empty());
+    fields.filter(|(name, value)| *name == "noDevice" || !is_blank(value)).collect()
 }
 
 /// Converts an XML error to the shape of a JSON error. Services of every protocol respond in XML before they
@@ -89,10 +90,10 @@ mod tests {
     }
 
     #[test]
-    fn decodes_a_single_member_as_a_list() {
-        let response_xml = "<R xmlns='u'><RResult><Groups><member><Name>a</Name><Tags/></member></Groups></RResult>\
+    fn decodes_a_single_member_as_a_list_and_omits_empty_fields() {
+        let response_xml = "<R xmlns='u'><RResult><Groups><member><Name>a</Name><Tags> </Tags><noDevice/></member></Groups></RResult>\
                     <ResponseMetadata><RequestId>1</RequestId></ResponseMetadata></R>";
-        assert_eq!(decode_response(response_xml), Some(json!({"Groups": [{"Name": "a", "Tags": ""}]})));
+        assert_eq!(decode_response(response_xml), Some(json!({"Groups": [{"Name": "a", "noDevice": ""}]})));
         let ec2 = "<R><requestId>1</requestId><imagesSet><item><imageId>i</imageId></item></imagesSet></R>";
         assert_eq!(decode_response(ec2).unwrap()["imagesSet"][0]["imageId"], "i");
     }

@@ -1,54 +1,37 @@
 //! Deserializes successful responses into typed structs.
 
-use serde::de::{DeserializeOwned, Error};
-use serde::{Deserialize, Deserializer};
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::ApiError;
 
-/// Deserializes the response to `operation`, or a part of it such as the items of all pages.
+type Result<T> = std::result::Result<T, ApiError>;
+
+/// Deserializes the response to `operation`.
 ///
 /// # Errors
-/// Fails if a required field is missing or has another type. The error names the operation, and counts as
-/// an unavailable service.
-pub fn parse_response<T: DeserializeOwned>(
-    operation: &str,
-    response: impl Into<Value>,
-) -> Result<T, ApiError> {
-    serde_json::from_value(response.into()).map_err(|error| malformed_response_error(operation, &error))
+/// Fails if a required field is missing or has another type. The error names the operation and the field, and
+/// counts as an unavailable service.
+pub fn parse_response<T: DeserializeOwned>(operation: &str, response: &Value) -> Result<T> {
+    http_client::decode(response).map_err(|reason| malformed_response_error(operation, &reason))
 }
 
-/// Deserializes one required top-level field of the response to `operation`.
-///
-/// # Errors
-/// As [`parse_response`].
-pub fn parse_field<T: DeserializeOwned>(
-    operation: &str,
-    mut response: Value,
-    field: &'static str,
-) -> Result<T, ApiError> {
-    match response.get_mut(field) {
-        Some(value) => parse_response(operation, value.take()),
-        None => Err(malformed_response_error(operation, &Error::missing_field(field))),
-    }
+/// Like [`parse_response`], for one required top-level field.
+pub fn parse_field<T: DeserializeOwned>(operation: &str, response: &Value, field: &str) -> Result<T> {
+    http_client::decode_field(response, field).map_err(|reason| malformed_response_error(operation, &reason))
 }
 
-/// Deserializes a list or an optional structure of an XML response, for `#[serde(deserialize_with)]`.
-/// XML does not distinguish an empty list from an empty string, so an empty element yields the default.
-///
-/// # Errors
-/// Fails if the element is neither empty nor a valid `T`.
-pub fn empty_as_default<'de, D: Deserializer<'de>, T: DeserializeOwned + Default>(
-    deserializer: D,
-) -> Result<T, D::Error> {
-    match Value::deserialize(deserializer)? {
-        Value::String(text) if text.trim().is_empty() => Ok(T::default()),
-        value => serde_json::from_value(value).map_err(Error::custom),
-    }
+/// Like [`parse_field`], for a field that a service omits if it is empty.
+pub fn parse_optional_field<T>(operation: &str, response: &Value, field: &str) -> Result<T>
+where
+    T: DeserializeOwned + Default,
+{
+    let is_omitted = response.is_object() && response[field].is_null();
+    if is_omitted { Ok(T::default()) } else { parse_field(operation, response, field) }
 }
 
-fn malformed_response_error(operation: &str, error: &serde_json::Error) -> ApiError {
-    ApiError::network(format!("unexpected response to {operation}: {error}"))
+fn malformed_response_error(operation: &str, reason: &str) -> ApiError {
+    ApiError::network(format!("unexpected response to {operation}: {reason}"))
 }
 
 #[cfg(test)]
@@ -60,17 +43,16 @@ mod tests {
     #[test]
     fn a_missing_field_names_the_operation_and_counts_as_unavailable() {
         for response in [json!({}), json!(""), Value::Null] {
-            let error = parse_field::<String>("GetThing", response, "Name").unwrap_err();
+            let error = parse_field::<String>("GetThing", &response, "Name").unwrap_err();
             assert_eq!(error.to_string(), "unexpected response to GetThing: missing field `Name`");
             assert_eq!(error.kind(), FaultKind::Unavailable);
         }
     }
 
     #[test]
-    fn an_empty_xml_element_is_an_empty_list() {
-        let parse = |value: Value| empty_as_default::<_, Vec<String>>(value).ok();
-        assert_eq!(parse(json!("\n  ")), Some(Vec::new()));
-        assert_eq!(parse(json!(["a"])), Some(vec!["a".to_owned()]));
-        assert_eq!(parse(json!("a")), None);
+    fn an_omitted_list_is_empty_but_a_mistyped_one_is_an_error() {
+        let parse = |response| parse_optional_field::<Vec<u8>>("List", &response, "a").ok();
+        assert_eq!([json!({}), json!({"a": [7]})].map(parse), [Some(vec![]), Some(vec![7])]);
+        assert_eq!([Value::Null, json!({"a": {}})].map(parse), [None, None]);
     }
 }

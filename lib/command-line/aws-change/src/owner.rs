@@ -6,6 +6,7 @@ use aws::{ApiError, ErrorClass};
 use aws_options::ServiceClient;
 use cli::{Context, Result};
 use plan_apply::RefusedChange;
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 /// The tags of a resource, by key.
@@ -39,15 +40,24 @@ pub struct AdoptArgs {
     pub adopt: bool,
 }
 
-/// Reads tags in any of the API's forms: a map, or a list of `Key` and `Value` in either case.
+/// An item of a tag list. EC2 spells its fields in lower case.
+#[derive(Debug, Deserialize)]
+pub struct Tag {
+    #[serde(rename = "Key", alias = "key")]
+    key: String,
+    #[serde(rename = "Value", alias = "value", default)]
+    value: String,
+}
+
+/// Converts a tag list to a map.
+pub fn tag_map(tags: Vec<Tag>) -> Tags {
+    tags.into_iter().map(|tag| (tag.key, tag.value)).collect()
+}
+
+/// Reads the tags of an object in a plan or journal, which may have none.
 pub fn parse_tags(tags: &Value) -> Tags {
-    let pair = |key: Option<&str>, value: Option<&str>| Some((key?.to_owned(), value?.to_owned()));
-    let tags_from_map =
-        tags.as_object().into_iter().flatten().filter_map(|(key, value)| pair(Some(key), value.as_str()));
-    let tags_from_list = tags.as_array().into_iter().flatten().filter_map(|tag| {
-        pair(tag["Key"].as_str().or(tag["key"].as_str()), tag["Value"].as_str().or(tag["value"].as_str()))
-    });
-    tags_from_map.chain(tags_from_list).collect()
+    let tags = tags.as_object().into_iter().flatten();
+    tags.filter_map(|(key, value)| Some((key.clone(), value.as_str()?.to_owned()))).collect()
 }
 
 /// Names the tool that manages a resource, if its tags do.
@@ -81,7 +91,7 @@ pub fn refuse_owned(name: &str, owner: &str) -> RefusedChange {
 ///
 /// # Errors
 /// Fails if the request failed for another reason, such as a retryable error.
-pub fn optional_tags(response: std::result::Result<Value, ApiError>, name: &str) -> Result<Option<Value>> {
+pub fn optional_tags<T>(response: std::result::Result<T, ApiError>, name: &str) -> Result<Option<T>> {
     let context = format!("reading the tags of {name}");
     match response {
         Err(error) if matches!(error.class, ErrorClass::Auth | ErrorClass::Rejected) => {
@@ -98,8 +108,8 @@ pub fn optional_tags(response: std::result::Result<Value, ApiError>, name: &str)
 /// # Errors
 /// As [`optional_tags`].
 pub fn ssm_tags(client: &mut ServiceClient, kind: &str, id: &str) -> Result<Option<Tags>> {
-    let response = client.call("ListTagsForResource", &json!({"ResourceType": kind, "ResourceId": id}));
-    Ok(optional_tags(response, id)?.map(|response| parse_tags(&response["TagList"])))
+    let request = json!({"ResourceType": kind, "ResourceId": id});
+    Ok(optional_tags(client.call_paginated("ListTagsForResource", &request, "TagList"), id)?.map(tag_map))
 }
 
 #[cfg(test)]
@@ -108,9 +118,7 @@ mod tests {
 
     #[test]
     fn only_tags_that_name_a_managing_tool_indicate_an_owner() {
-        let is_owned = |key: &str, value: &str| {
-            foreign_owner(&parse_tags(&json!([{"Key": key, "Value": value}]))).is_some()
-        };
+        let is_owned = |key: &str, value: &str| foreign_owner(&parse_tags(&json!({key: value}))).is_some();
         assert!(is_owned("aws:cloudformation:stack-name", "web"));
         assert!(is_owned("ManagedBy", "Terraform") && is_owned("acme:managed_by", "aws-cdk"));
         assert!(is_owned("Terraform", "true") && is_owned("managed-by", "external-secrets"));

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use aws::{Api, ApiError, ErrorClass, Options, Partition, Service};
 use cli::{Error, Result, RunContext};
 use process::{Retry, StopSignal};
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::{AwsArgs, DefaultRegion};
@@ -20,6 +21,8 @@ pub struct AccountArgs {
     #[command(flatten)]
     aws: AwsArgs,
 }
+
+type ApiResult<T> = std::result::Result<T, ApiError>;
 
 /// The initial and the maximum delay between retries.
 const RETRY_DELAYS: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(10));
@@ -78,21 +81,24 @@ impl ServiceClient {
         }
         let sts = Service::new(aws::STS, options).ok()?.with_timeout(STS_TIMEOUT);
         let is_throttled = |error: &ApiError| error.class == ErrorClass::Throttled;
-        match self.request_retry().run_if(is_throttled, || sts.call("GetCallerIdentity", &Value::Null)) {
-            Ok(identity) => identity["Account"].as_str().map(str::to_owned),
-            Err(error) => {
-                cli::verbose(format!("asking STS for the account: {error}"));
-                None
-            }
-        }
+        let identity =
+            self.request_retry().run_if(is_throttled, || sts.call("GetCallerIdentity", &Value::Null));
+        let account =
+            identity.and_then(|identity| aws::parse_field("GetCallerIdentity", &identity, "Account"));
+        account.inspect_err(|error| cli::verbose(format!("asking STS for the account: {error}"))).ok()
     }
 
     /// Calls an idempotent operation, with retries. See [`Service::call`] for the request format.
     ///
     /// # Errors
     /// Fails if the service returns an error, or does not respond in time.
-    pub fn call(&mut self, operation: &str, body: &Value) -> std::result::Result<Value, ApiError> {
+    pub fn call(&mut self, operation: &str, body: &Value) -> ApiResult<Value> {
         self.call_with_retries(operation, body, |error| error.retry_reason().is_some())
+    }
+
+    /// Like [`ServiceClient::call`], but returns one required field of the response.
+    pub fn fetch<T: DeserializeOwned>(&mut self, operation: &str, body: &Value, field: &str) -> ApiResult<T> {
+        aws::parse_field(operation, &self.call(operation, body)?, field)
     }
 
     /// Calls an operation that is not idempotent. Retries only after throttling, when the service has done
@@ -100,7 +106,7 @@ impl ServiceClient {
     ///
     /// # Errors
     /// As [`ServiceClient::call`].
-    pub fn call_once(&mut self, operation: &str, body: &Value) -> std::result::Result<Value, ApiError> {
+    pub fn call_once(&mut self, operation: &str, body: &Value) -> ApiResult<Value> {
         self.call_with_retries(operation, body, |error| error.retry_reason() == Some("throttled"))
     }
 
@@ -109,25 +115,22 @@ impl ServiceClient {
     ///
     /// # Errors
     /// As [`ServiceClient::call`].
-    pub fn call_paginated(
+    pub fn call_paginated<T: DeserializeOwned>(
         &mut self,
         operation: &str,
         body: &Value,
         list_field: &str,
-    ) -> std::result::Result<Vec<Value>, ApiError> {
+    ) -> ApiResult<Vec<T>> {
         let (response_token, request_token) = self.service.pagination_fields();
         let (mut body, mut items) = (body.clone(), Vec::new());
         loop {
-            let mut page = self.call(operation, &body)?;
-            if let Value::Array(page_items) = page[list_field].take() {
-                items.extend(page_items);
+            let page = self.call(operation, &body)?;
+            items.append(&mut aws::parse_optional_field(operation, &page, list_field)?);
+            let next_token: String = aws::parse_optional_field(operation, &page, response_token)?;
+            if next_token.is_empty() || body[request_token] == *next_token {
+                return Ok(items);
             }
-            match page[response_token].take() {
-                Value::String(next_token) if !next_token.is_empty() && body[request_token] != *next_token => {
-                    body[request_token] = next_token.into();
-                }
-                _ => return Ok(items),
-            }
+            body[request_token] = next_token.into();
         }
     }
 
@@ -150,7 +153,7 @@ impl ServiceClient {
         operation: &str,
         body: &Value,
         should_retry: impl Fn(&ApiError) -> bool,
-    ) -> std::result::Result<Value, ApiError> {
+    ) -> ApiResult<Value> {
         self.request_retry().run_if(should_retry, || self.service.call(operation, body)).map_err(
             |mut error| {
                 if error.status == 0 {

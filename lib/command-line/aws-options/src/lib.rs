@@ -7,7 +7,7 @@
 //! ```no_run
 //! # fn example(account: &aws_options::AccountArgs, ctx: &cli::RunContext) -> Result<(), Box<dyn std::error::Error>> {
 //! let mut ssm = account.client(aws::SSM, ctx)?;
-//! let documents = ssm.call_paginated("ListDocuments", &serde_json::json!({}), "DocumentIdentifiers")?;
+//! let content: String = ssm.fetch("GetDocument", &serde_json::json!({"Name": "base"}), "Content")?;
 //! # Ok(())
 //! # }
 //! ```

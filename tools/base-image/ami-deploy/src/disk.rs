@@ -12,7 +12,6 @@ use crate::image::Image;
 pub(crate) struct BlockDeviceMapping {
     device_name: String,
     /// `None` for an instance store volume.
-    #[serde(default, deserialize_with = "aws::empty_as_default")]
     ebs: Option<EbsBlockDevice>,
 }
 
@@ -31,7 +30,7 @@ impl BlockDeviceMapping {
     }
 }
 
-/// Iterates over a list of block device mappings. An empty list arrives as an empty string.
+/// Iterates over a list of block device mappings.
 pub(crate) fn disks(mappings: &Value) -> impl Iterator<Item = &Value> {
     mappings.as_array().into_iter().flatten()
 }
@@ -143,7 +142,7 @@ mod tests {
         let expected = json!([
             {"DeviceName": "/dev/xvda", "Ebs": {"VolumeSize": "8"}},
             {"DeviceName": "/dev/sdf", "Ebs": {"SnapshotId": "snap-2"}}]);
-        assert_eq!(mappings_for_request(&template_data, Some(&image(&json!("")))), expected);
+        assert_eq!(mappings_for_request(&template_data, Some(&image(&json!([])))), expected);
     }
 
     #[test]
@@ -156,8 +155,8 @@ mod tests {
 
     #[test]
     fn reports_settings_for_a_root_device_that_the_new_image_lacks() {
-        let new_image = image(&json!(""));
-        let mut old_image = image(&json!(""));
+        let new_image = image(&json!([]));
+        let mut old_image = image(&json!([]));
         let is_orphaned = |devices: &[&str], old_image: Option<&Image>| {
             let mappings: Value = devices.iter().map(|name| json!({"deviceName": name, "ebs": {}})).collect();
             orphaned_root_device(&json!({"blockDeviceMappingSet": mappings}), &new_image, old_image).is_some()

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use aws_change::{foreign_owner, parse_tags};
+use aws_change::{Tag, foreign_owner, tag_map};
 use cli::{Context, Error};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -12,25 +12,26 @@ use crate::template::{LaunchTemplateVersion, TemplateRef};
 
 const DESCRIBE_GROUPS: &str = "DescribeAutoScalingGroups";
 
-#[derive(Debug, Deserialize)]
-struct DescribeGroupsResponse {
-    #[serde(rename = "AutoScalingGroups", deserialize_with = "aws::empty_as_default")]
-    groups: Vec<AutoScalingGroup>,
-}
-
 /// A group as Auto Scaling returns it.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct AutoScalingGroup {
-    #[serde(default, deserialize_with = "aws::empty_as_default")]
     launch_template: Option<LaunchTemplateSpecification>,
     /// Untyped, because an update has to send all of it back.
-    #[serde(default, deserialize_with = "aws::empty_as_default")]
     mixed_instances_policy: Option<Value>,
-    #[serde(default, deserialize_with = "aws::empty_as_default")]
+    #[serde(default)]
     instances: Vec<GroupInstance>,
     #[serde(default)]
-    tags: Value,
+    tags: Vec<Tag>,
+}
+
+/// The `LaunchTemplate` of a mixed instances policy, or one of its overrides.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+struct PolicyTemplate {
+    launch_template_specification: Option<LaunchTemplateSpecification>,
+    instance_type: Option<String>,
+    overrides: Vec<Self>,
 }
 
 /// The launch template and version that a group uses.
@@ -64,7 +65,7 @@ impl GroupInstance {
 /// An item of the response to `DescribeInstances`.
 #[derive(Debug, Deserialize)]
 struct Reservation {
-    #[serde(rename = "instancesSet", default, deserialize_with = "aws::empty_as_default")]
+    #[serde(rename = "instancesSet", default)]
     instances: Vec<Ec2Instance>,
 }
 
@@ -81,6 +82,7 @@ pub(crate) struct Group {
     /// The mixed instances policy, if the group names its template there.
     policy: Option<Value>,
     pub(crate) template: LaunchTemplateSpecification,
+    overrides: Vec<PolicyTemplate>,
     /// The IDs of the group's instances, without those that are terminating.
     instance_ids: Vec<String>,
     /// The number of instances that a refresh cannot replace.
@@ -104,16 +106,13 @@ impl Group {
 
     /// Returns the instance types that a mixed instances policy uses in place of the template's.
     pub(crate) fn instance_types(&self) -> BTreeSet<&str> {
-        let overrides =
-            self.policy.iter().filter_map(|policy| policy["LaunchTemplate"]["Overrides"].as_array());
-        overrides.flatten().filter_map(|entry| entry["InstanceType"].as_str()).collect()
+        self.overrides.iter().filter_map(|entry| entry.instance_type.as_deref()).collect()
     }
 
     /// Returns the version of the group, and then those of its overrides.
     fn versions(&self) -> impl Iterator<Item = &str> {
-        let overrides = self.policy.iter().flat_map(override_templates);
-        let override_versions = overrides.filter_map(|template| template["Version"].as_str());
-        self.template.version.as_deref().into_iter().chain(override_versions)
+        let overrides = self.overrides.iter().flat_map(|entry| &entry.launch_template_specification);
+        std::iter::once(&self.template).chain(overrides).filter_map(|template| template.version.as_deref())
     }
 }
 
@@ -142,46 +141,36 @@ fn with_version(mut policy: Value, number: &str) -> Value {
     policy
 }
 
-/// Returns the launch template specifications that a policy sets for single instance types.
-fn override_templates(policy: &Value) -> impl Iterator<Item = &Value> {
-    let overrides = policy["LaunchTemplate"]["Overrides"].as_array().into_iter().flatten();
-    overrides.map(|entry| &entry["LaunchTemplateSpecification"]).filter(|template| template.is_object())
-}
-
 /// Parses the response to `DescribeAutoScalingGroups`, and rejects a group without exactly one template.
-fn parse_group(response: Value, context: &str) -> cli::Result<Group> {
-    let response: DescribeGroupsResponse = aws::parse_response(DESCRIBE_GROUPS, response).context(context)?;
-    let mut group =
-        response.groups.into_iter().next().ok_or_else(|| Error::invalid(context, "none found"))?;
+fn parse_group(response: &Value, context: &str) -> cli::Result<Group> {
+    let groups: Vec<AutoScalingGroup> =
+        aws::parse_optional_field(DESCRIBE_GROUPS, response, "AutoScalingGroups").context(context)?;
+    let mut group = groups.into_iter().next().ok_or_else(|| Error::invalid(context, "none found"))?;
     // Replaced instances stay in the list while their lifecycle hooks run.
     group.instances.retain(|instance| !instance.lifecycle_state.starts_with("Terminat"));
     let policy = group.mixed_instances_policy;
-    let template = match &policy {
-        Some(policy) => {
-            let specification = policy["LaunchTemplate"]["LaunchTemplateSpecification"].clone();
-            aws::parse_response(DESCRIBE_GROUPS, specification).context(context)?
-        }
-        None => group.launch_template,
+    let PolicyTemplate { launch_template_specification, overrides, .. } = match &policy {
+        Some(policy) => aws::parse_field(DESCRIBE_GROUPS, policy, "LaunchTemplate").context(context)?,
+        None => PolicyTemplate { launch_template_specification: group.launch_template, ..Default::default() },
     };
-    let Some(template) = template else {
+    let Some(template) = launch_template_specification else {
         let hint = "move it to a launch template first: a launch configuration cannot be changed";
         return Err(Error::invalid(context, "it has no launch template").hint(hint));
     };
-    let is_other_template = |specification: &&Value| specification["LaunchTemplateId"] != *template.id;
-    if let Some(other_template) = policy.iter().flat_map(override_templates).find(is_other_template) {
-        let name =
-            other_template["LaunchTemplateName"].as_str().or(other_template["LaunchTemplateId"].as_str());
-        let reason =
-            format!("it starts some machines from another launch template, {}", name.unwrap_or_default());
+    let mut override_templates = overrides.iter().flat_map(|entry| &entry.launch_template_specification);
+    if let Some(other) = override_templates.find(|other| other.id != template.id) {
+        let name = other.name.as_ref().unwrap_or(&other.id);
+        let reason = format!("it starts some machines from another launch template, {name}");
         let hint = "two templates have two images: give each a group of its own";
         return Err(Error::invalid(context, reason).hint(hint));
     }
     Ok(Group {
         policy,
         template,
+        overrides,
         blocking_instances: group.instances.iter().filter(|instance| instance.blocks_refresh()).count(),
         instance_ids: group.instances.into_iter().map(|instance| instance.instance_id).collect(),
-        owner: foreign_owner(&parse_tags(&group.tags)),
+        owner: foreign_owner(&tag_map(group.tags)),
     })
 }
 
@@ -189,7 +178,7 @@ impl Fleet {
     pub(crate) fn group(&mut self, name: &str) -> cli::Result<Group> {
         let context = format!("looking for the group {name}");
         let request = json!({"AutoScalingGroupNames": [name]});
-        parse_group(self.autoscaling.call(DESCRIBE_GROUPS, &request).context(&context)?, &context)
+        parse_group(&self.autoscaling.call(DESCRIBE_GROUPS, &request).context(&context)?, &context)
     }
 
     /// Fetches the template version from which a group launches instances.
@@ -200,8 +189,7 @@ impl Fleet {
 
     /// Returns the images other than `image` with which a group launches some instance types.
     pub(crate) fn override_images(&mut self, group: &Group, image: &str) -> cli::Result<BTreeSet<String>> {
-        let versions: BTreeSet<_> =
-            group.versions().filter(|version| !version.is_empty() && *version != group.version()).collect();
+        let versions: BTreeSet<_> = group.versions().filter(|version| *version != group.version()).collect();
         let mut images = BTreeSet::new();
         for version in versions {
             images.insert(
@@ -214,19 +202,15 @@ impl Fleet {
 
     /// Counts the instances of a group by AMI ID.
     pub(crate) fn instances_by_image(&mut self, name: &str) -> cli::Result<BTreeMap<String, usize>> {
-        const OPERATION: &str = "DescribeInstances";
         let instance_ids = self.group(name)?.instance_ids;
         let mut counts_by_image = BTreeMap::new();
         if instance_ids.is_empty() {
             return Ok(counts_by_image);
         }
-        let context = format!("looking for the machines of {name}");
-        let reservation_set = self
-            .ec2
-            .call_paginated(OPERATION, &json!({"InstanceId": instance_ids}), "reservationSet")
-            .context(&context)?;
+        let request = json!({"InstanceId": instance_ids});
+        let reservations = self.ec2.call_paginated("DescribeInstances", &request, "reservationSet");
         let reservations: Vec<Reservation> =
-            aws::parse_response(OPERATION, reservation_set).context(&context)?;
+            reservations.context(format!("looking for the machines of {name}"))?;
         for instance in reservations.into_iter().flat_map(|reservation| reservation.instances) {
             *counts_by_image.entry(instance.image_id).or_default() += 1;
         }
@@ -279,7 +263,7 @@ mod tests {
     use super::*;
 
     fn parse(group: &Value) -> cli::Result<Group> {
-        parse_group(json!({"AutoScalingGroups": [group]}), "reading")
+        parse_group(&json!({"AutoScalingGroups": [group]}), "reading")
     }
 
     // druids/terraform-aws-asg-instance-refresh#15
@@ -292,7 +276,7 @@ mod tests {
                 {"InstanceType": "b", "LaunchTemplateSpecification": template(overridden)}]);
             json!({"LaunchTemplate": {"LaunchTemplateSpecification": template(version), "Overrides": overrides}})
         };
-        let group = |policy: Value| parse(&json!({"MixedInstancesPolicy": policy, "Instances": ""})).unwrap();
+        let group = |policy: Value| parse(&json!({"MixedInstancesPolicy": policy})).unwrap();
         assert_eq!(group(policy("$Default", "3")).version(), "3");
         assert_eq!(group(policy("$Default", "$Latest")).version(), "$Default");
         assert_eq!(with_version(policy("$Default", "3"), "4"), policy("$Default", "4"));
@@ -327,7 +311,11 @@ mod tests {
     fn an_instance_without_an_id_fails_with_status_3() {
         let instance = json!({"ProtectedFromScaleIn": "false", "LifecycleState": "InService"});
         let error = parse(&json!({"Instances": [instance]})).unwrap_err();
-        assert!(error.to_string().ends_with("DescribeAutoScalingGroups: missing field `InstanceId`"));
+        let message = error.to_string();
+        assert!(
+            message.contains("to DescribeAutoScalingGroups: ")
+                && message.ends_with("missing field `InstanceId`")
+        );
         assert_eq!(error.status(), 3);
     }
 }

@@ -39,34 +39,22 @@ const PLATFORM_RULE: Rule =
     Rule::new("ami-deploy", "image-platform", Severity::High, "the template is for another operating system")
         .fix("use another image, or another template");
 
-#[derive(Debug, Deserialize)]
-struct DescribeImagesResponse {
-    #[serde(rename = "imagesSet", default, deserialize_with = "aws::empty_as_default")]
-    images: Vec<Image>,
-}
-
 /// An AMI, as EC2 returns it.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Image {
     #[serde(rename = "imageState")]
     state: String,
-    #[serde(default, deserialize_with = "aws::empty_as_default")]
     pub(crate) architecture: Option<String>,
-    #[serde(default, deserialize_with = "aws::empty_as_default")]
     pub(crate) boot_mode: Option<String>,
-    #[serde(default, deserialize_with = "aws::empty_as_default")]
     pub(crate) virtualization_type: Option<String>,
     /// Whether the image has the ENA driver, as the string `true` or `false`.
-    #[serde(default, deserialize_with = "aws::empty_as_default")]
     pub(crate) ena_support: Option<String>,
     /// `windows`, or `None` for Linux.
-    #[serde(default, deserialize_with = "aws::empty_as_default")]
     platform: Option<String>,
-    #[serde(default, deserialize_with = "aws::empty_as_default")]
     deprecation_time: Option<String>,
     pub(crate) root_device_name: Option<String>,
-    #[serde(default, deserialize_with = "aws::empty_as_default")]
+    #[serde(default)]
     pub(crate) block_device_mapping: Vec<BlockDeviceMapping>,
 }
 
@@ -165,10 +153,9 @@ fn check_availability(image_id: &str, image: &Image, now: &str) -> Vec<Finding> 
 
 /// Fetches an AMI, even a deprecated one; `None` if it does not exist.
 pub(crate) fn describe_image(fleet: &mut Fleet, image_id: &str) -> cli::Result<Option<Image>> {
-    const OPERATION: &str = "DescribeImages";
-    let response = fleet.ec2.call(OPERATION, &json!({"ImageId": [image_id], "IncludeDeprecated": true}));
-    match response.and_then(|response| aws::parse_response(OPERATION, response)) {
-        Ok(DescribeImagesResponse { images }) => Ok(images.into_iter().next()),
+    let request = json!({"ImageId": [image_id], "IncludeDeprecated": true});
+    match fleet.ec2.call_paginated("DescribeImages", &request, "imagesSet") {
+        Ok(images) => Ok(images.into_iter().next()),
         Err(error) if error.code.ends_with("NotFound") || error.code == "InvalidAMIID.Unavailable" => {
             Ok(None)
         }

@@ -12,32 +12,21 @@ const BOOT_RULE: Rule =
     Rule::new("ami-deploy", "image-boot", Severity::High, "the template's machines cannot boot it")
         .fix("use another image, or another instance type");
 
-#[derive(Debug, Deserialize)]
-struct DescribeInstanceTypesResponse {
-    #[serde(rename = "instanceTypeSet", default, deserialize_with = "aws::empty_as_default")]
-    instance_types: Vec<InstanceType>,
-}
-
 /// An instance type, as EC2 returns it. An empty list means that the response does not say.
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(crate) struct InstanceType {
     #[serde(rename = "instanceType")]
     name: String,
-    #[serde(deserialize_with = "aws::empty_as_default")]
     processor_info: ProcessorInfo,
-    #[serde(deserialize_with = "aws::empty_as_default")]
     network_info: NetworkInfo,
-    #[serde(deserialize_with = "aws::empty_as_default")]
     supported_boot_modes: Vec<String>,
-    #[serde(deserialize_with = "aws::empty_as_default")]
     supported_virtualization_types: Vec<String>,
 }
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 struct ProcessorInfo {
-    #[serde(deserialize_with = "aws::empty_as_default")]
     supported_architectures: Vec<String>,
 }
 
@@ -51,12 +40,10 @@ struct NetworkInfo {
 impl InstanceType {
     /// Fetches an instance type. Returns `None` if EC2 does not report its architectures.
     pub(crate) fn describe(fleet: &mut Fleet, name: &str) -> cli::Result<Option<Self>> {
-        const OPERATION: &str = "DescribeInstanceTypes";
-        let response = fleet.ec2.call(OPERATION, &json!({"InstanceType": [name]}));
-        let response: DescribeInstanceTypesResponse = response
-            .and_then(|response| aws::parse_response(OPERATION, response))
-            .context(format!("asking for {name}"))?;
-        let mut instance_types = response.instance_types.into_iter();
+        let request = json!({"InstanceType": [name]});
+        let instance_types =
+            fleet.ec2.call_paginated::<Self>("DescribeInstanceTypes", &request, "instanceTypeSet");
+        let mut instance_types = instance_types.context(format!("asking for {name}"))?.into_iter();
         Ok(instance_types.find(|found| !found.processor_info.supported_architectures.is_empty()))
     }
 

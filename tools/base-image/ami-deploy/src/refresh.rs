@@ -12,12 +12,6 @@ use crate::fleet::Fleet;
 /// The initial and the maximum interval between polls of an instance refresh.
 const POLL_INTERVALS: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(20));
 
-#[derive(Debug, Deserialize)]
-struct DescribeRefreshesResponse {
-    #[serde(rename = "InstanceRefreshes", default, deserialize_with = "aws::empty_as_default")]
-    refreshes: Vec<InstanceRefresh>,
-}
-
 /// An instance refresh, as Auto Scaling returns it.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -62,9 +56,10 @@ impl Fleet {
         let context = format!("looking at the refresh of {name}");
         let request = json!({"AutoScalingGroupName": name, "MaxRecords": 1});
         let response = self.autoscaling.call(OPERATION, &request).context(&context)?;
-        let response: DescribeRefreshesResponse =
-            aws::parse_response(OPERATION, response).context(&context)?;
-        Ok(response.refreshes.into_iter().next())
+        Ok(aws::parse_optional_field::<Vec<_>>(OPERATION, &response, "InstanceRefreshes")
+            .context(&context)?
+            .into_iter()
+            .next())
     }
 
     /// Polls the most recent refresh until it ends, and returns its final state.
@@ -93,7 +88,7 @@ impl Fleet {
     /// refresh does not succeed.
     pub(crate) fn refresh(&mut self, name: &str, object: &Value) -> cli::Result<Option<RefusedChange>> {
         let context = format!("refreshing {name}");
-        let request = json!({"AutoScalingGroupName": name});
+        let mut request = json!({"AutoScalingGroupName": name});
         if self.newest_refresh(name)?.is_some_and(|refresh| refresh.is_running()) {
             if self.is_undo {
                 self.autoscaling.call("CancelInstanceRefresh", &request).context(&context)?;
@@ -106,7 +101,6 @@ impl Fleet {
                     .and_then(|refresh| refresh.failure(name)));
             }
         }
-        let mut request = request;
         request["Preferences"] = json!({"SkipMatching": true});
         self.autoscaling.call_once("StartInstanceRefresh", &request).context(&context)?;
         Ok(self.wait_for_refresh(name)?.and_then(|refresh| refresh.failure(name)))

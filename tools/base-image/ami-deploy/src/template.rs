@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use aws_change::{foreign_owner, optional_tags, parse_tags};
+use aws_change::{Tag, foreign_owner, optional_tags, tag_map};
 use cli::{Context, Error};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
@@ -35,11 +35,10 @@ pub(crate) struct LaunchTemplateVersion {
     pub(crate) data: Value,
 }
 
-/// The part of the response to `CreateLaunchTemplateVersion` that is used.
 #[derive(Debug, Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct CreatedVersion {
-    version_number: String,
+struct LaunchTemplate {
+    #[serde(rename = "tagSet", default)]
+    tags: Vec<Tag>,
 }
 
 impl LaunchTemplateVersion {
@@ -125,10 +124,8 @@ impl Fleet {
         };
         let context = format!("looking for the launch template {id_or_name}");
         let request = json!({id_field: id_or_name, "LaunchTemplateVersion": [version]});
-        let version_set =
+        let versions =
             self.ec2.call_paginated(OPERATION, &request, "launchTemplateVersionSet").context(&context)?;
-        let versions: Vec<LaunchTemplateVersion> =
-            aws::parse_response(OPERATION, version_set).context(&context)?;
         versions.into_iter().next().ok_or_else(|| Error::invalid(context, "none found"))
     }
 
@@ -137,18 +134,16 @@ impl Fleet {
     }
 
     pub(crate) fn default_and_latest(&mut self, name: &str) -> cli::Result<TemplateVersions> {
-        let default_version = self.default_version(name)?;
-        Ok(TemplateVersions {
-            default: default_version,
-            latest: self.template_version(TemplateRef::Name(name), "$Latest")?,
-        })
+        let default = self.default_version(name)?;
+        Ok(TemplateVersions { default, latest: self.template_version(TemplateRef::Name(name), "$Latest")? })
     }
 
     /// Returns the other tool that manages a template, according to its tags.
     pub(crate) fn template_owner(&mut self, name: &str) -> cli::Result<Option<String>> {
-        let response = self.ec2.call("DescribeLaunchTemplates", &json!({"LaunchTemplateName": [name]}));
-        let response = optional_tags(response, name)?.unwrap_or_default();
-        Ok(foreign_owner(&parse_tags(&response["launchTemplates"][0]["tagSet"])))
+        let request = json!({"LaunchTemplateName": [name]});
+        let templates = self.ec2.call_paginated("DescribeLaunchTemplates", &request, "launchTemplates");
+        let templates: Vec<LaunchTemplate> = optional_tags(templates, name)?.unwrap_or_default();
+        Ok(templates.into_iter().find_map(|template| foreign_owner(&tag_map(template.tags))))
     }
 
     /// Creates a copy of `source` that has `image`, and returns its number.
@@ -171,9 +166,7 @@ impl Fleet {
             "LaunchTemplateData": template_data,
         });
         let response = self.ec2.call_once(OPERATION, &request).context(context)?;
-        let created_version: CreatedVersion =
-            aws::parse_field(OPERATION, response, "launchTemplateVersion").context(context)?;
-        Ok(created_version.version_number)
+        aws::parse_field(OPERATION, &response["launchTemplateVersion"], "versionNumber").context(context)
     }
 
     /// Makes a version with `image` the default, or `restored_version` during an undo.
@@ -220,7 +213,7 @@ mod tests {
 
     #[test]
     fn a_version_requires_a_number_but_no_description() {
-        let parse = |item: Value| aws::parse_response::<LaunchTemplateVersion>("Describe", item);
+        let parse = |item: Value| aws::parse_response::<LaunchTemplateVersion>("Describe", &item);
         assert!(parse(json!({"launchTemplateId": "lt-1", "versionNumber": "1"})).is_ok());
         let error = parse(json!({"launchTemplateId": "lt-1"})).unwrap_err();
         assert!(error.to_string().ends_with("missing field `versionNumber`"));

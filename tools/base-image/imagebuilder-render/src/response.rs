@@ -86,7 +86,7 @@ mod tests {
 
     #[test]
     fn a_summary_requires_an_arn_but_no_tags() {
-        let parse = |item: Value| aws::parse_response::<ResourceSummary>("ListComponents", item);
+        let parse = |item: Value| aws::parse_response::<ResourceSummary>("ListComponents", &item);
         assert!(parse(json!({"arn": "arn:a", "name": "a", "tags": null})).is_ok());
         let error = parse(json!({"name": "a"})).unwrap_err();
         assert_eq!(error.to_string(), "unexpected response to ListComponents: missing field `arn`");

@@ -104,7 +104,7 @@ impl Store {
         let operation = format!("Create{}", kind.api_name);
         let response = self.send(&format!("PUT /{operation}"), request, reference)?;
         let arn: String =
-            aws::parse_field(&operation, response, kind.arn_field).context(format!("making {reference}"))?;
+            aws::parse_field(&operation, &response, kind.arn_field).context(format!("making {reference}"))?;
         self.check_arn(&arn)?;
         if let Some(hash) = hash {
             self.versions(kind, name)?
@@ -156,7 +156,7 @@ impl ObjectServer for Store {
     fn read(&mut self, reference: &str) -> cli::Result<Option<Value>> {
         let Some((kind, name, hash)) = parse_reference(reference) else { return Ok(None) };
         if let Some(hash) = hash {
-            let version = self.find_by_hash(kind, name, hash)?;
+            let version = self.find_version(kind, name, |own| own == hash)?;
             // Strip a component's build number, which list responses omit and other responses include.
             let arn = |version: Version| version.arn.split('/').take(3).collect::<Vec<_>>().join("/");
             return Ok(version.map(|version| json!({"arn": arn(version)})));

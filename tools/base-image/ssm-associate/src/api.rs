@@ -1,9 +1,7 @@
-//! Typed calls that read SSM documents, associations and their executions.
+//! The responses about SSM documents, associations and their executions.
 
-use aws::ApiError;
-use aws_options::ServiceClient;
 use serde::{Deserialize, Deserializer, de};
-use serde_json::{Map, Value, json};
+use serde_json::Value;
 
 /// An item of the response to `ListAssociations`.
 #[derive(Debug, Deserialize)]
@@ -12,6 +10,24 @@ pub(crate) struct Association {
     pub(crate) id: String,
     #[serde(rename = "AssociationName")]
     pub(crate) name: Option<String>,
+}
+
+/// The fields of an `AssociationDescription` that `status` needs.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct AssociationDescription {
+    pub(crate) association_version: String,
+    #[serde(default)]
+    pub(crate) apply_only_at_cron_interval: bool,
+    #[serde(default)]
+    pub(crate) targets: Vec<Target>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub(crate) struct Target {
+    pub(crate) key: String,
+    pub(crate) values: Vec<String>,
 }
 
 /// One version of an SSM document.
@@ -52,53 +68,14 @@ fn number_from_string<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64,
     String::deserialize(deserializer)?.parse().map_err(de::Error::custom)
 }
 
-pub(crate) fn list_associations(
-    client: &mut ServiceClient,
-    request: &Value,
-) -> Result<Vec<Association>, ApiError> {
-    const OPERATION: &str = "ListAssociations";
-    aws::parse_response(OPERATION, client.call_paginated(OPERATION, request, "Associations")?)
-}
-
-/// Returns the `AssociationDescription` untyped, because an update has to repeat its settings.
-pub(crate) fn describe_association(client: &mut ServiceClient, id: &str) -> Result<Value, ApiError> {
-    const OPERATION: &str = "DescribeAssociation";
-    let response = client.call(OPERATION, &json!({"AssociationId": id}))?;
-    aws::parse_field::<Map<_, _>>(OPERATION, response, "AssociationDescription").map(Value::Object)
-}
-
-pub(crate) fn get_document(
-    client: &mut ServiceClient,
-    request: &Value,
-) -> Result<GetDocumentResult, ApiError> {
-    const OPERATION: &str = "GetDocument";
-    aws::parse_response(OPERATION, client.call(OPERATION, request)?)
-}
-
-pub(crate) fn describe_executions(
-    client: &mut ServiceClient,
-    request: &Value,
-) -> Result<Vec<AssociationExecution>, ApiError> {
-    const OPERATION: &str = "DescribeAssociationExecutions";
-    aws::parse_response(OPERATION, client.call_paginated(OPERATION, request, "AssociationExecutions")?)
-}
-
-pub(crate) fn describe_execution_targets(
-    client: &mut ServiceClient,
-    execution: &AssociationExecution,
-) -> Result<Vec<AssociationExecutionTarget>, ApiError> {
-    const OPERATION: &str = "DescribeAssociationExecutionTargets";
-    let request = json!({"AssociationId": execution.association_id, "ExecutionId": execution.execution_id});
-    aws::parse_response(OPERATION, client.call_paginated(OPERATION, &request, "AssociationExecutionTargets")?)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde_json::json;
 
     #[test]
     fn a_document_requires_content_and_a_version_number() {
-        let parse = |response: Value| aws::parse_response::<GetDocumentResult>("GetDocument", response);
+        let parse = |response: Value| aws::parse_response::<GetDocumentResult>("GetDocument", &response);
         assert_eq!(parse(json!({"Content": "{}", "DocumentVersion": "12"})).unwrap().document_version, 12);
         let error = parse(json!({"DocumentVersion": "12"})).unwrap_err();
         assert_eq!(error.to_string(), "unexpected response to GetDocument: missing field `Content`");

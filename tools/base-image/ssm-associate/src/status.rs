@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use cli::{Answer, Context, Error, Out, Result};
 use records::{Finding, Rule, Severity, Status};
-use serde_json::{Value, json};
+use serde_json::json;
 
-use crate::api::{self, AssociationExecution, AssociationExecutionTarget};
+use crate::api::{AssociationDescription, AssociationExecution, AssociationExecutionTarget};
 use crate::store::{Store, ambiguous_name_message};
 
 const ASSOCIATION_DONE: Rule =
@@ -19,19 +19,21 @@ const POLL_INTERVALS: (Duration, Duration) = (Duration::from_millis(250), Durati
 /// Waits for the latest execution to end, and prints a finding for each instance.
 pub(crate) fn follow(store: &mut Store, name: &str, out: &mut Out) -> Result {
     let context = format!("following {name}");
-    let association = match store.find_association_ids(name)?.as_slice() {
-        [id] => store.describe_association(id)?,
+    let (id, association): (_, AssociationDescription) = match store.find_association_ids(name)?.as_slice() {
+        [id] => (id.clone(), store.describe_association(id)?),
         [] => return Err(Error::invalid(context, "there is no such association").hint("apply creates it")),
         ids => return out.emit_findings([ASSOCIATION_DONE.unknown(name, &ambiguous_name_message(ids))]),
     };
     let mut poll_count = 0;
     loop {
-        let request = json!({"AssociationId": association["AssociationId"]});
-        let executions = api::describe_executions(&mut store.client, &request).context(&context)?;
+        let request = json!({"AssociationId": id});
+        let executions =
+            store.client.call_paginated("DescribeAssociationExecutions", &request, "AssociationExecutions");
+        let executions = executions.context(&context)?;
         let execution = latest_execution(&executions, &association);
         let has_ended = execution.is_some_and(|execution| !is_in_progress(execution.status.as_deref()));
         if !has_ended {
-            if execution.is_none() && association["ApplyOnlyAtCronInterval"] == true {
+            if execution.is_none() && association.apply_only_at_cron_interval {
                 return out.emit_findings([
                     ASSOCIATION_DONE.unknown(name, "it waits for its schedule and has not run yet")
                 ]);
@@ -65,12 +67,12 @@ pub(crate) fn follow(store: &mut Store, name: &str, out: &mut Out) -> Result {
 /// its schedule, any version counts.
 fn latest_execution<'a>(
     executions: &'a [AssociationExecution],
-    association: &Value,
+    association: &AssociationDescription,
 ) -> Option<&'a AssociationExecution> {
-    let is_scheduled_only = association["ApplyOnlyAtCronInterval"] == true;
-    let is_current = |version: &str| association["AssociationVersion"] == version;
+    let is_current = |version: &str| association.association_version == version;
     let executions = executions.iter().filter(|execution| {
-        is_scheduled_only || execution.association_version.as_deref().is_none_or(is_current)
+        association.apply_only_at_cron_interval
+            || execution.association_version.as_deref().is_none_or(is_current)
     });
     let created_at = |execution: &AssociationExecution| execution.created_time.unwrap_or_default();
     executions.max_by(|a, b| created_at(a).total_cmp(&created_at(b)))
@@ -85,7 +87,9 @@ fn instance_findings(
     execution: &AssociationExecution,
     name: &str,
 ) -> Result<Vec<Finding>> {
-    let targets = api::describe_execution_targets(&mut store.client, execution);
+    let request = json!({"AssociationId": execution.association_id, "ExecutionId": execution.execution_id});
+    let (operation, field) = ("DescribeAssociationExecutionTargets", "AssociationExecutionTargets");
+    let targets = store.client.call_paginated(operation, &request, field);
     let targets = targets.context(format!("reading the results of {name}"))?;
     if targets.is_empty() {
         return Ok(vec![ASSOCIATION_DONE.unknown(name, "no machine fits its targets")]);
@@ -95,15 +99,14 @@ fn instance_findings(
 
 /// Reports the targeted instance IDs that have no finding: an execution succeeds without the instances that
 /// are not registered yet.
-fn missing_instance_findings(association: &Value, findings: &[Finding]) -> Vec<Finding> {
+fn missing_instance_findings(association: &AssociationDescription, findings: &[Finding]) -> Vec<Finding> {
     // If there are other targets too, a listed instance may not match them.
-    let instance_ids = match association["Targets"].as_array().map(Vec::as_slice) {
-        Some([target]) if target["Key"] == "InstanceIds" => target["Values"].as_array(),
-        _ => None,
+    let instance_ids = match association.targets.as_slice() {
+        [target] if target.key == "InstanceIds" => target.values.iter(),
+        _ => return Vec::new(),
     };
-    let instance_ids = instance_ids.into_iter().flatten().filter_map(Value::as_str);
     let missing_ids =
-        instance_ids.filter(|id| *id != "*" && findings.iter().all(|finding| finding.target != *id));
+        instance_ids.filter(|id| *id != "*" && findings.iter().all(|finding| finding.target != **id));
     missing_ids
         .map(|id| ASSOCIATION_DONE.unknown(id, "it was not part of the run: Systems Manager may not know it"))
         .collect()
@@ -138,6 +141,7 @@ mod tests {
         };
         let executions = [execution("old", "1", 2.0), execution("new", "2", 1.0)];
         let latest_id = |association| {
+            let association = serde_json::from_value(association).unwrap();
             latest_execution(&executions, &association).map(|execution| execution.execution_id.clone())
         };
         assert_eq!(latest_id(json!({"AssociationVersion": "2"})), Some("new".into()));
@@ -152,7 +156,9 @@ mod tests {
     #[test]
     fn a_listed_instance_without_a_result_is_unknown() {
         let findings_for = |ids: &[&str]| {
-            let association = json!({"Targets": [{"Key": "InstanceIds", "Values": ids}]});
+            let association =
+                json!({"AssociationVersion": "1", "Targets": [{"Key": "InstanceIds", "Values": ids}]});
+            let association = serde_json::from_value(association).unwrap();
             missing_instance_findings(&association, &[ASSOCIATION_DONE.pass_if("i-1", true)])
         };
         let findings = findings_for(&["i-1", "i-2"]);

@@ -8,9 +8,10 @@ use aws_change::{WriteTimes, foreign_owner, parse_epoch_time, refuse_owned, ssm_
 use aws_options::ServiceClient;
 use cli::{Context, Error, Result};
 use plan_apply::{DesiredObject, ObjectServer, RefusedChange, ServerIdentity};
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::api;
+use crate::api::{Association, GetDocumentResult};
 use crate::settings::{is_up_to_date, merge, updatable_fields};
 
 /// The maximum number of retries while a new document or association propagates.
@@ -61,20 +62,17 @@ pub(crate) fn ambiguous_name_message(ids: &[String]) -> String {
 
 impl Store {
     pub(crate) fn new(client: ServiceClient) -> Self {
-        let (target_version, triggered_association) = (String::new(), RefCell::new(None));
-        let (conflict, restored_content, modified_at, write_times) =
-            (None, None, None, WriteTimes::default());
         Self {
             client,
             should_warn: false,
             desired_content: None,
             latest_version: 0,
-            target_version,
-            triggered_association,
-            conflict,
-            restored_content,
-            modified_at,
-            write_times,
+            target_version: String::new(),
+            triggered_association: RefCell::new(None),
+            conflict: None,
+            restored_content: None,
+            modified_at: None,
+            write_times: WriteTimes::default(),
         }
     }
 
@@ -89,8 +87,10 @@ impl Store {
             resources.push(("Document", name.to_owned()));
         }
         for id in self.find_association_ids(name)? {
-            live_and_desired
-                .push((json!({"Name": self.describe_association(&id)?["Name"]}), json!({"Name": name})));
+            let document =
+                aws::parse_field::<String>("DescribeAssociation", &self.describe_association(&id)?, "Name");
+            let document = document.context(format!("reading the association {id}"))?;
+            live_and_desired.push((json!({"Name": document}), json!({"Name": name})));
             resources.push(("Association", id));
         }
         let merge_error =
@@ -112,7 +112,7 @@ impl Store {
     /// Fetches an association's settings. Its tags are included so that undo does not delete an association
     /// that others use.
     fn read_association(&mut self, id: &str) -> Result<Value> {
-        let description = self.describe_association(id)?;
+        let description = Value::Object(self.describe_association(id)?);
         self.modified_at = parse_epoch_time(&description["LastUpdateAssociationDate"])
             .or(parse_epoch_time(&description["Date"]));
         let mut object = updatable_fields(&description);
@@ -125,7 +125,8 @@ impl Store {
     /// Returns the IDs of the associations with this name, which need not be unique.
     pub(crate) fn find_association_ids(&mut self, name: &str) -> Result<Vec<String>> {
         let request = json!({"AssociationFilterList": [{"key": "AssociationName", "value": name}]});
-        let associations = api::list_associations(&mut self.client, &request);
+        let associations =
+            self.client.call_paginated::<Association>("ListAssociations", &request, "Associations");
         let associations = associations.context(format!("looking for {name}"))?;
         // The filter may also match a substring of a name.
         let named_associations =
@@ -133,8 +134,10 @@ impl Store {
         Ok(named_associations.map(|association| association.id).collect())
     }
 
-    pub(crate) fn describe_association(&mut self, id: &str) -> Result<Value> {
-        api::describe_association(&mut self.client, id).context(format!("reading the association {id}"))
+    pub(crate) fn describe_association<T: DeserializeOwned>(&mut self, id: &str) -> Result<T> {
+        let description =
+            self.client.fetch("DescribeAssociation", &json!({"AssociationId": id}), "AssociationDescription");
+        description.context(format!("reading the association {id}"))
     }
 
     /// Fetches the content and number of the SSM document version whose `field` equals `version`; `None` if
@@ -146,12 +149,13 @@ impl Store {
         version: &str,
     ) -> Result<Option<(Value, u64)>> {
         let request = json!({"Name": name, field: version, "DocumentFormat": "JSON"});
-        let document = match api::get_document(&mut self.client, &request) {
+        let response = match self.client.call("GetDocument", &request) {
             Err(error) if matches!(&*error.code, "InvalidDocument" | "InvalidDocumentVersion") => {
                 return Ok(None);
             }
-            response => response.context(format!("reading the document {name}"))?,
+            response => response.and_then(|body| aws::parse_response("GetDocument", &body)),
         };
+        let document: GetDocumentResult = response.context(format!("reading the document {name}"))?;
         self.modified_at = parse_epoch_time(&document.created_date);
         let content = serde_json::from_str(&document.content).unwrap_or_else(|_| document.content.into());
         Ok(Some((content, document.document_version)))
@@ -178,24 +182,25 @@ impl Store {
         let version = version_name(content);
         let mut body = json!({"Name": name, "Content": content.to_string(), "VersionName": version,
             "DocumentFormat": "JSON", "TargetType": "/"});
-        let write_result = if self.latest_version == 0 {
+        let operation = if self.latest_version == 0 {
             body["DocumentType"] = "Command".into();
-            self.client.call("CreateDocument", &body)
+            "CreateDocument"
         } else {
             body["DocumentVersion"] = "$LATEST".into();
-            self.client.call("UpdateDocument", &body)
+            "UpdateDocument"
         };
-        let version_number = match write_result {
-            Ok(response) => response["DocumentDescription"]["DocumentVersion"].as_str().map(str::to_owned),
-            // A version with this content may exist already, or an earlier attempt succeeded and its response
-            // was lost.
-            Err(error) => match self.get_document_version(name, "VersionName", &version)? {
-                Some((_, version_number)) => Some(version_number.to_string()),
-                None => return Err(error).context(format!("writing the document {name}")),
-            },
-        };
+        let description = self.client.fetch(operation, &body, "DocumentDescription");
+        self.target_version =
+            match description.and_then(|body| aws::parse_field(operation, &body, "DocumentVersion")) {
+                Ok(version_number) => version_number,
+                // A version with this content may exist already, or an earlier attempt succeeded and its response
+                // was lost.
+                Err(error) => match self.get_document_version(name, "VersionName", &version)? {
+                    Some((_, version_number)) => version_number.to_string(),
+                    None => return Err(error).context(format!("writing the document {name}")),
+                },
+            };
         self.restored_content = self.desired_content.is_none().then(|| content.clone());
-        self.target_version = version_number.unwrap_or_else(|| self.target_version.clone());
         Ok(())
     }
 
@@ -272,10 +277,9 @@ impl Store {
             }
         }
         let request = json!({"Filters": filters, "MaxResults": 50});
-        let instances = self
-            .client
-            .call_paginated("DescribeInstanceInformation", &request, "InstanceInformationList")
-            .ok()?;
+        let response =
+            self.client.call_paginated("DescribeInstanceInformation", &request, "InstanceInformationList");
+        let instances: Vec<Value> = response.ok()?;
         let online_count = instances.iter().filter(|instance| instance["PingStatus"] == "Online").count();
         Some((instances.len(), online_count))
     }
@@ -294,20 +298,9 @@ impl Store {
 
 /// Returns the `VersionName` for this content: a hash that does not depend on the order of the fields.
 fn version_name(content: &Value) -> String {
-    format!("sha256-{}", files::sha256_hex(sort_keys(content).to_string().as_bytes()))
-}
-
-fn sort_keys(value: &Value) -> Value {
-    match value {
-        Value::Object(fields) => {
-            let mut sorted_fields: Vec<_> =
-                fields.iter().map(|(name, value)| (name.clone(), sort_keys(value))).collect();
-            sorted_fields.sort_by(|a, b| a.0.cmp(&b.0));
-            Value::Object(sorted_fields.into_iter().collect())
-        }
-        Value::Array(items) => items.iter().map(sort_keys).collect(),
-        other => other.clone(),
-    }
+    let mut content = content.clone();
+    content.sort_all_objects();
+    format!("sha256-{}", files::sha256_hex(content.to_string().as_bytes()))
 }
 
 impl ObjectServer for Store {

@@ -10,9 +10,9 @@ use aws_options::ServiceClient;
 use cli::{Context, Error, Result};
 use plan_apply::{DesiredObject, ObjectServer, RefusedChange, ServerIdentity};
 use records::{Finding, Rule, Severity, Status};
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
-use crate::api::{self, ParameterMetadata};
+use crate::api::{Parameter, ParameterMetadata};
 use crate::document::Secret;
 use crate::name::Prefix;
 use crate::parameter::{ADVANCED_TIER, SECURE_STRING};
@@ -110,7 +110,12 @@ impl Store {
     ) -> std::result::Result<Vec<ParameterMetadata>, ApiError> {
         let path = json!({"Key": "Path", "Option": "Recursive", "Values": [self.prefix.to_string()]});
         let filters: Vec<_> = std::iter::once(path).chain(filter).collect();
-        api::describe_parameters(&mut self.client, &json!({"ParameterFilters": filters, "MaxResults": 50}))
+        let request = json!({"ParameterFilters": filters, "MaxResults": 50});
+        self.client.call_paginated("DescribeParameters", &request, "Parameters")
+    }
+
+    fn get_parameter(&mut self, request: &Value) -> std::result::Result<Parameter, ApiError> {
+        self.client.fetch("GetParameter", request, "Parameter")
     }
 
     /// Whether a listing, which is eventually consistent, includes the writes of this run.
@@ -132,9 +137,8 @@ impl Store {
         }
         let mut live_parameters = BTreeMap::new();
         for metadata in listing {
-            let settings = metadata.settings().filter(|(field, value)| *value != default_value(field));
-            let mut object: Map<_, _> =
-                settings.map(|(field, value)| (field.to_owned(), value.into())).collect();
+            let mut object = json!(metadata).as_object().cloned().unwrap_or_default();
+            object.retain(|field, value| !value.is_null() && *value != default_value(field));
             if metadata.r#type == SECURE_STRING {
                 object.insert("Version".to_owned(), metadata.version.into());
             }
@@ -143,7 +147,9 @@ impl Store {
             live_parameters.insert(metadata.name, Value::Object(object));
         }
         let request = json!({"Path": self.prefix.to_string(), "Recursive": true, "MaxResults": 10});
-        for parameter in api::get_parameters_by_path(&mut self.client, &request).context(&context)? {
+        let parameters =
+            self.client.call_paginated::<Parameter>("GetParametersByPath", &request, "Parameters");
+        for parameter in parameters.context(&context)? {
             // A parameter that was created between the two calls is picked up by the next run.
             if let Some(object) =
                 live_parameters.get_mut(&parameter.name).filter(|_| parameter.r#type != SECURE_STRING)
@@ -170,7 +176,8 @@ impl Store {
             secrets.keys().filter(|name| self.secret_version(name).is_some()).cloned().collect();
         for batch in names.chunks(MAX_NAMES_PER_REQUEST) {
             let request = json!({"Names": batch, "WithDecryption": true});
-            for parameter in api::get_parameters(&mut self.client, &request).context("comparing secrets")? {
+            let parameters = self.client.call_paginated::<Parameter>("GetParameters", &request, "Parameters");
+            for parameter in parameters.context("comparing secrets")? {
                 let secret = secrets.get(&parameter.name).filter(|secret| parameter.value == secret.value);
                 if let (Some(live), Some(secret)) = (self.live_parameters.get_mut(&parameter.name), secret) {
                     live["Secret"] = (&*secret.source).into();
@@ -189,8 +196,7 @@ impl Store {
     /// Fetches and decrypts one version of a secret.
     fn read_secret_version(&mut self, name: &str, version: u64) -> Result<String> {
         let request = json!({"Name": format!("{name}:{version}"), "WithDecryption": true});
-        let parameter = api::get_parameter(&mut self.client, &request);
-        Ok(parameter.context(format!("reading version {version} of {name}"))?.value)
+        Ok(self.get_parameter(&request).context(format!("reading version {version} of {name}"))?.value)
     }
 
     /// Writes a parameter and its tags.
@@ -252,7 +258,7 @@ impl Store {
             match error.class {
                 ErrorClass::Network if attempts < MAX_WRITE_ATTEMPTS => {
                     let request = json!({"Name": name, "WithDecryption": is_secret});
-                    match api::get_parameter(&mut self.client, &request) {
+                    match self.get_parameter(&request) {
                         Ok(current) if current.value == new_value => return Ok(None),
                         Err(read_error) if read_error.retry_reason().is_some() => {
                             return Err(read_error).context(&context);
@@ -317,7 +323,7 @@ impl Store {
     fn wait_for_image_validation(&mut self, name: &str, value: &str) -> Result<Option<RefusedChange>> {
         let mut polls = self.polls();
         loop {
-            match api::get_parameter(&mut self.client, &json!({"Name": name})) {
+            match self.get_parameter(&json!({"Name": name})) {
                 Ok(current) if current.value == value => return Ok(None),
                 Err(error) if error.code != "ParameterNotFound" => {
                     return Err(error).context(format!("reading {name}"));
@@ -490,13 +496,10 @@ impl ObjectServer for Store {
         let undeclared_names = self.undeclared_names(desired);
         if !self.options.prune && !undeclared_names.is_empty() {
             let filter = json!({"Key": format!("tag:{OWNER_TAG}"), "Values": [self.prefix.to_string()]});
-            let owned_names = self
-                .describe_parameters(Some(filter))
-                .map(|owned| owned.into_iter().map(|metadata| metadata.name).collect());
-            let owned_names =
-                aws_change::optional_tags(owned_names, &self.prefix.to_string())?.unwrap_or_default();
+            let owned =
+                aws_change::optional_tags(self.describe_parameters(Some(filter)), &self.prefix.to_string())?;
             let owned_names: BTreeSet<_> =
-                owned_names.as_array().into_iter().flatten().filter_map(Value::as_str).collect();
+                owned.into_iter().flatten().map(|metadata| metadata.name).collect();
             let orphans = undeclared_names.iter().filter(|name| owned_names.contains(name.as_str()));
             findings.extend(orphans.map(|name| ORPHAN_RULE.finding(name, Status::Warn)));
         }

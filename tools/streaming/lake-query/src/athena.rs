@@ -13,6 +13,7 @@ use aws_options::AwsConnection;
 use cli::{Context, Error};
 use process::{Retry, StopSignal};
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use values::time;
 
@@ -71,40 +72,36 @@ impl<'a> AthenaClient<'a> {
             }
             return Err(error);
         }
-        let (mut next_token, mut row, mut column_types) = (None, Row::default(), Vec::new());
+        let mut request = json!({"QueryExecutionId": query_id, "MaxResults": 1000});
+        let (mut row, mut column_types) = (Row::default(), None::<Vec<_>>);
         loop {
-            let page = self.call("GetQueryResults", &results_request(&query_id, next_token.as_ref()))?;
-            let result_set = &page["ResultSet"];
-            let mut rows = array_or_empty(&result_set["Rows"]);
-            if next_token.is_none() {
-                let columns = parse_columns(array_or_empty(&result_set["ResultSetMetadata"]["ColumnInfo"]))?;
-                column_types = columns.iter().map(|column| column.data_type.to_lowercase()).collect();
+            let ResultPage { result_set, next_token } = self.call("GetQueryResults", &request)?;
+            let mut rows = result_set
+                .rows
+                .iter()
+                .map(|row| row.data.iter().map(|datum| datum.text.as_deref()))
+                .peekable();
+            if column_types.is_none() {
+                let columns =
+                    aws::parse_field("GetQueryResults", &result_set.result_set_metadata, "ColumnInfo");
+                let columns: Vec<ColumnInfo> = columns.context(ATHENA_CONTEXT)?;
+                column_types = Some(columns.iter().map(|column| column.data_type.to_lowercase()).collect());
                 // The first row of the first page is a header with the column names.
-                let is_header = |row: &Value| {
-                    let cells =
-                        array_or_empty(&row["Data"]).iter().map(|datum| datum["VarCharValue"].as_str());
-                    !columns.is_empty() && cells.eq(columns.iter().map(|column| Some(column.name.as_str())))
-                };
-                rows = &rows[usize::from(rows.first().is_some_and(is_header))..];
+                let names = columns.iter().map(|column| Some(column.name.as_str()));
+                rows.next_if(|cells| !columns.is_empty() && cells.clone().eq(names));
                 writer.set_columns(deduplicate_names(columns.iter().map(result_column).collect()))?;
             }
-            for values in rows {
+            for cells in rows {
                 row.clear();
-                for (datum, column_type) in array_or_empty(&values["Data"]).iter().zip(&column_types) {
-                    row.push(|out| {
-                        datum["VarCharValue"]
-                            .as_str()
-                            .map_or(CellKind::Null, |text| write_value(text, column_type, out))
-                    });
+                for (cell, column_type) in cells.zip(column_types.iter().flatten()) {
+                    row.push(|out| cell.map_or(CellKind::Null, |text| write_value(text, column_type, out)));
                 }
                 if !writer.write_row(&row)? {
                     return Ok(());
                 }
             }
-            next_token = page.get("NextToken").filter(|token| token.is_string()).cloned();
-            if next_token.is_none() {
-                return Ok(());
-            }
+            let Some(next_token) = next_token else { return Ok(()) };
+            request["NextToken"] = next_token.into();
         }
     }
 
@@ -126,27 +123,26 @@ impl<'a> AthenaClient<'a> {
         // A signal does not interrupt this request: the query ID in its response is needed to cancel the
         // query.
         let response = self.call_with_retries(&self.service, "StartQueryExecution", &body)?;
-        let query_id = response["QueryExecutionId"].as_str();
-        query_id.map(str::to_owned).ok_or_else(unexpected_response)
+        aws::parse_field("StartQueryExecution", &response, "QueryExecutionId").context(ATHENA_CONTEXT)
     }
 
     /// Polls until the query has finished, and reports the scanned bytes, which determine its cost.
     fn wait_for_query(&self, id: &str) -> cli::Result<()> {
         let mut poll_interval = Duration::from_millis(100);
         loop {
-            let response = self.call("GetQueryExecution", &json!({"QueryExecutionId": id}))?;
-            let status = &response["QueryExecution"]["Status"];
-            match status["State"].as_str() {
-                Some("SUCCEEDED") => {
-                    let scanned_bytes = response["QueryExecution"]["Statistics"]["DataScannedInBytes"]
-                        .as_u64()
-                        .unwrap_or_default();
-                    cli::info(format!("Athena scanned {scanned_bytes} bytes for {id}"));
+            let response: Value = self.call("GetQueryExecution", &json!({"QueryExecutionId": id}))?;
+            let status = aws::parse_field("GetQueryExecution", &response["QueryExecution"], "Status");
+            let status: QueryStatus = status.context(ATHENA_CONTEXT)?;
+            match &*status.state {
+                "SUCCEEDED" => {
+                    let statistics = &response["QueryExecution"]["Statistics"];
+                    if let Some(scanned_bytes) = statistics["DataScannedInBytes"].as_u64() {
+                        cli::info(format!("Athena scanned {scanned_bytes} bytes for {id}"));
+                    }
                     return Ok(());
                 }
-                Some("QUEUED" | "RUNNING") => {}
-                Some(state) => return Err(query_error(state, status)),
-                None => return Err(unexpected_response()),
+                "QUEUED" | "RUNNING" => {}
+                _ => return Err(query_error(&status)),
             }
             if self.stop.sleep(poll_interval) {
                 return Err(Error::unavailable(ATHENA_CONTEXT, self.stop.reason()));
@@ -165,8 +161,9 @@ impl<'a> AthenaClient<'a> {
     }
 
     /// Calls an API action, retrying transient errors until the attempts are used up or a stop is requested.
-    fn call(&self, action: &str, body: &Value) -> cli::Result<Value> {
-        self.call_with_retries(&self.service.with_stop(self.stop), action, body)
+    fn call<T: DeserializeOwned>(&self, action: &str, body: &Value) -> cli::Result<T> {
+        let response = self.call_with_retries(&self.service.with_stop(self.stop), action, body)?;
+        aws::parse_response(action, &response).context(ATHENA_CONTEXT)
     }
 
     fn call_with_retries(&self, service: &Service, action: &str, body: &Value) -> cli::Result<Value> {
@@ -183,21 +180,6 @@ impl<'a> AthenaClient<'a> {
     }
 }
 
-fn unexpected_response() -> Error {
-    Error::unavailable(ATHENA_CONTEXT, "unexpected answer")
-}
-
-fn results_request(id: &str, next_token: Option<&Value>) -> Value {
-    match next_token {
-        None => json!({"QueryExecutionId": id, "MaxResults": 1000}),
-        Some(token) => json!({"QueryExecutionId": id, "MaxResults": 1000, "NextToken": token}),
-    }
-}
-
-fn array_or_empty(value: &Value) -> &[Value] {
-    value.as_array().map(Vec::as_slice).unwrap_or_default()
-}
-
 /// Returns a unique `ClientRequestToken` of 64 hexadecimal digits.
 fn client_request_token(sql: &str) -> String {
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
@@ -205,15 +187,12 @@ fn client_request_token(sql: &str) -> String {
 }
 
 /// Builds the error for a query that failed or was cancelled.
-fn query_error(state: &str, status: &Value) -> Error {
-    let reason = status["StateChangeReason"].as_str().unwrap_or(if state == "CANCELLED" {
-        "it was cancelled"
-    } else {
-        "no reason given"
-    });
+fn query_error(status: &QueryStatus) -> Error {
+    let is_cancelled = status.state == "CANCELLED";
+    let default_reason = if is_cancelled { "it was cancelled" } else { "no reason given" };
+    let reason = status.state_change_reason.as_deref().unwrap_or(default_reason);
     let reason: String = reason.chars().filter(|c| !c.is_control()).collect();
-    let is_retryable = status["AthenaError"]["Retryable"].as_bool().unwrap_or(state == "CANCELLED");
-    if is_retryable {
+    if status.athena_error["Retryable"].as_bool().unwrap_or(is_cancelled) {
         Error::unavailable(ATHENA_CONTEXT, reason)
     } else {
         Error::invalid(ATHENA_CONTEXT, reason)
@@ -233,11 +212,41 @@ struct ColumnInfo {
     data_type: String,
 }
 
-fn parse_columns(columns: &[Value]) -> cli::Result<Vec<ColumnInfo>> {
-    let columns: Result<Vec<_>, _> = columns.iter().map(ColumnInfo::deserialize).collect();
-    columns.map_err(|error| {
-        Error::unavailable(ATHENA_CONTEXT, format!("unexpected response to GetQueryResults: {error}"))
-    })
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct QueryStatus {
+    state: String,
+    state_change_reason: Option<String>,
+    #[serde(default)]
+    athena_error: Value,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct ResultPage {
+    result_set: ResultSet,
+    next_token: Option<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct ResultSet {
+    rows: Vec<ResultRow>,
+    /// Required only on the first page.
+    #[serde(default)]
+    result_set_metadata: Value,
+}
+
+#[derive(Deserialize)]
+struct ResultRow {
+    #[serde(rename = "Data", default)]
+    data: Vec<Datum>,
+}
+
+#[derive(Deserialize)]
+struct Datum {
+    #[serde(rename = "VarCharValue")]
+    text: Option<String>,
 }
 
 fn result_column(info: &ColumnInfo) -> Column {
@@ -323,7 +332,7 @@ mod tests {
         );
         let client = AthenaClient::new(aws_connection, &stop).unwrap();
         for _ in 0..2 {
-            let error = client.call("GetQueryResults", &json!({})).unwrap_err();
+            let error = client.call::<Value>("GetQueryResults", &json!({})).unwrap_err();
             assert_eq!(error.to_string(), "asking Athena: deadline: --timeout reached");
         }
     }

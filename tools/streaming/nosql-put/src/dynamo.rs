@@ -9,10 +9,12 @@ use std::time::Duration;
 
 use aws::{ApiError, DYNAMODB, Options, Service};
 use aws_options::AwsConnection;
-use cli::{Backoff, Error};
+use cli::{Backoff, Context, Error};
 use fault::Fault;
 use process::StopSignal;
 use records::RowError;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
 use serde_json::{Map, Value, json};
 use values::number;
@@ -67,6 +69,23 @@ struct KeyAttribute {
     max_bytes: usize,
 }
 
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct TableDescription {
+    table_status: Option<String>,
+    key_schema: Vec<KeyDescription>,
+    attribute_definitions: Vec<KeyDescription>,
+}
+
+#[derive(Deserialize)]
+struct KeyDescription {
+    #[serde(rename = "AttributeName")]
+    name: String,
+    /// `HASH` or `RANGE` in the key schema; `S`, `N` or `B` in a definition.
+    #[serde(rename = "KeyType", alias = "AttributeType")]
+    kind: String,
+}
+
 /// The outcome of writing one item.
 enum PutOutcome {
     Written,
@@ -118,22 +137,24 @@ impl Dynamo {
     }
 
     /// Returns the table's description, waiting while the table is being created.
-    fn describe_table(&mut self) -> cli::Result<Value> {
+    fn describe_table(&mut self) -> cli::Result<TableDescription> {
         loop {
-            let mut response = self.call_with_retries("DescribeTable", &json!({"TableName": self.table}))?;
-            if response["Table"]["TableStatus"] != "CREATING" {
-                return Ok(response["Table"].take());
+            let response = self.call_with_retries("DescribeTable", &json!({"TableName": self.table}))?;
+            let table: TableDescription =
+                aws::parse_field("DescribeTable", &response, "Table").context(&self.context)?;
+            if table.table_status.as_deref() != Some("CREATING") {
+                return Ok(table);
             }
             self.backoff.wait(&self.context, "throttled", "the table is being created", None)?;
         }
     }
 
     /// Calls an action that only reads, and retries it after transient errors.
-    fn call_with_retries(&mut self, action: &str, body: &Value) -> cli::Result<Value> {
+    fn call_with_retries<T: DeserializeOwned>(&mut self, action: &str, body: &Value) -> cli::Result<T> {
         loop {
             self.backoff.check_stop(&self.context)?;
             match self.call(action, body) {
-                Ok(response) => return Ok(response),
+                Ok(response) => return aws::parse_response(action, &response).context(&self.context),
                 Err(CallError::Transient(code, reason, retry_after)) => {
                     self.backoff.wait(&self.context, code, &reason, retry_after)?;
                 }
@@ -360,34 +381,27 @@ impl KeyAttribute {
 
 /// Returns the partition key and the sort key from a table's description.
 fn parse_key_schema(
-    table: &Value,
+    table: &TableDescription,
     config: &SinkConfig,
 ) -> Result<(KeyAttribute, Option<KeyAttribute>), String> {
-    let array_field = |name: &str| table[name].as_array().cloned().unwrap_or_default();
     let find_key = |key_type: &str, field: &str, max_bytes| {
-        let key = array_field("KeySchema").into_iter().find(|key| key["KeyType"] == key_type)?;
-        let name = key["AttributeName"].as_str()?.to_owned();
-        let definition = array_field("AttributeDefinitions")
-            .into_iter()
-            .find(|definition| definition["AttributeName"] == *name)?;
-        let attribute_type = definition["AttributeType"].as_str()?.to_owned();
-        Some((
-            KeyAttribute { name, is_number: attribute_type == "N", field: field.to_owned(), max_bytes },
-            attribute_type,
-        ))
-    };
-    let check_type = |(key, attribute_type): (KeyAttribute, String)| match &*attribute_type {
-        "S" | "N" => Ok(key),
-        _ => Err(format!("the table's {} is binary, which rows cannot have", key.name)),
-    };
-    let partition_key = find_key("HASH", &config.pk, 2048).ok_or("unexpected answer")?;
-    let sort_key = find_key("RANGE", config.sk.as_deref().unwrap_or_default(), 1024);
-    match (&sort_key, &config.sk) {
-        (Some((key, _)), None) => {
-            Err(format!("the table has a sort key {}: --sk FIELD is missing", key.name))
+        let Some(key) = table.key_schema.iter().find(|key| key.kind == key_type) else { return Ok(None) };
+        let name = key.name.clone();
+        match table.attribute_definitions.iter().find(|key| key.name == name).map(|key| &*key.kind) {
+            Some(kind @ ("S" | "N")) => {
+                Ok(Some(KeyAttribute { name, is_number: kind == "N", field: field.to_owned(), max_bytes }))
+            }
+            Some(_) => Err(format!("the table's {name} is binary, which rows cannot have")),
+            None => Err(format!("the response to DescribeTable does not define the key {name}")),
         }
+    };
+    let partition_key =
+        find_key("HASH", &config.pk, 2048)?.ok_or("the response to DescribeTable has no key")?;
+    let sort_key = find_key("RANGE", config.sk.as_deref().unwrap_or_default(), 1024)?;
+    match (&sort_key, &config.sk) {
+        (Some(key), None) => Err(format!("the table has a sort key {}: --sk FIELD is missing", key.name)),
         (None, Some(_)) => Err("the table has no sort key, but --sk names one".to_owned()),
-        _ => Ok((check_type(partition_key)?, sort_key.map(check_type).transpose()?)),
+        _ => Ok((partition_key, sort_key)),
     }
 }
 
@@ -532,6 +546,7 @@ mod tests {
             "KeySchema": [{"AttributeName": "k", "KeyType": "HASH"}, {"AttributeName": "s", "KeyType": "RANGE"}],
             "AttributeDefinitions": [{"AttributeName": "s", "AttributeType": "N"}, {"AttributeName": "k", "AttributeType": "S"}],
         });
+        let table = serde_json::from_value(table).unwrap();
         let (partition_key, sort_key) = parse_key_schema(&table, &config(Some("at"))).unwrap();
         assert_eq!(partition_key.encode(&Key::Number("1.50".into())).unwrap(), json!({"S": "1.50"}));
         assert!(partition_key.encode(&Key::Text("x".repeat(2049))).is_err());

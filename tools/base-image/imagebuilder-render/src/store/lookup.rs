@@ -10,41 +10,23 @@ use crate::response::{Resource, ResourceSummary, Version, is_not_found};
 impl Store {
     /// Fetches a resource; `None` if it does not exist.
     pub(super) fn get_resource(&mut self, kind: &Kind, arn: &str) -> cli::Result<Option<Resource>> {
-        let operation = format!("Get{}", kind.api_name);
-        let response = self.client.call(&format!("GET /{operation}"), &json!({kind.arn_field: arn}));
-        match response.and_then(|response| aws::parse_field(&operation, response, kind.response_field)) {
+        let operation = format!("GET /Get{}", kind.api_name);
+        match self.client.fetch(&operation, &json!({kind.arn_field: arn}), kind.response_field) {
             Err(error) if is_not_found(&error) => Ok(None),
             resource => resource.map(Some).context(format!("reading {arn}")),
         }
-    }
-
-    /// Lists the resources of a kind; `field` is the name of the list in the response.
-    fn list_resources(
-        &mut self,
-        kind: &Kind,
-        request: &Value,
-        field: &str,
-    ) -> Result<Vec<ResourceSummary>, aws::ApiError> {
-        let operation = format!("List{}s", kind.api_name);
-        aws::parse_response(
-            &operation,
-            self.client.call_paginated(&format!("POST /{operation}"), request, field)?,
-        )
     }
 
     /// Returns the ARN of a mutable resource; `None` if it does not exist.
     pub(super) fn find_by_name(&mut self, kind: &Kind, name: &str) -> cli::Result<Option<String>> {
         let cache_key = format!("{}/{name}", kind.prefix);
         if !self.arns.contains_key(&cache_key) {
-            let list_field = if kind.prefix == "pipeline" {
-                "imagePipelineList".to_owned()
-            } else {
-                format!("{}SummaryList", kind.response_field)
-            };
+            let suffix = if kind.prefix == "pipeline" { "List" } else { "SummaryList" };
+            let list_field = format!("{}{suffix}", kind.response_field);
             let request = json!({"filters": [{"name": "name", "values": [name]}]});
-            let summaries = self
-                .list_resources(kind, &request, &list_field)
-                .context(format!("looking for {cache_key}"))?;
+            let summaries =
+                self.client.call_paginated(&format!("POST /List{}s", kind.api_name), &request, &list_field);
+            let summaries: Vec<ResourceSummary> = summaries.context(format!("looking for {cache_key}"))?;
             let Some(summary) = summaries.into_iter().find(|summary| summary.name == name) else {
                 return Ok(None);
             };
@@ -61,25 +43,15 @@ impl Store {
             let list_field =
                 if kind.prefix == "component" { "componentVersionList" } else { "imageRecipeSummaryList" };
             let request = json!({"owner": "Self", "filters": [{"name": "name", "values": [name]}]});
-            let summaries = self
-                .list_resources(kind, &request, list_field)
-                .context(format!("looking for versions of {cache_key}"))?;
+            let summaries =
+                self.client.call_paginated(&format!("POST /List{}s", kind.api_name), &request, list_field);
+            let summaries = summaries.context(format!("looking for versions of {cache_key}"))?;
             let mut versions: Vec<_> =
                 summaries.iter().filter_map(|summary| Version::from_summary(summary, name)).collect();
             versions.sort_by_key(|version| std::cmp::Reverse(version.number));
             self.versions.insert(cache_key.clone(), versions);
         }
         Ok(self.versions.entry(cache_key).or_default())
-    }
-
-    /// Returns the newest version that has this content hash.
-    pub(super) fn find_by_hash(
-        &mut self,
-        kind: &Kind,
-        name: &str,
-        hash: &str,
-    ) -> cli::Result<Option<Version>> {
-        self.find_version(kind, name, |candidate| candidate == hash)
     }
 
     /// Returns the newest version whose hash satisfies `predicate`. A version is fetched if the list did
@@ -110,7 +82,9 @@ impl Store {
         Ok(match parse_reference(reference) {
             None => None,
             Some((kind, name, None)) => self.find_by_name(kind, name)?,
-            Some((kind, name, Some(hash))) => self.find_by_hash(kind, name, hash)?.map(|version| version.arn),
+            Some((kind, name, Some(hash))) => {
+                self.find_version(kind, name, |own| own == hash)?.map(|version| version.arn)
+            }
         })
     }
 

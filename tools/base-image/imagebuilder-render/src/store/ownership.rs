@@ -37,7 +37,8 @@ impl Store {
             let Some((kind, name, hash)) = parse_reference(&resource.name) else { continue };
             let arn = match hash {
                 Some(hash)
-                    if kind.prefix == "component" && self.find_by_hash(kind, name, hash)?.is_some() =>
+                    if kind.prefix == "component"
+                        && self.find_version(kind, name, |own| own == hash)?.is_some() =>
                 {
                     None
                 }

@@ -2,6 +2,8 @@
 
 use std::collections::HashMap;
 
+use cli::Error;
+use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use values::number;
 
@@ -11,6 +13,27 @@ use crate::store::{Found, ScanCursor};
 
 /// The most keys that one `BatchGetItem` takes.
 const MAX_KEYS_PER_REQUEST: usize = 100;
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct BatchGetItemOutput {
+    responses: HashMap<String, Vec<Value>>,
+    #[serde(default)]
+    unprocessed_keys: HashMap<String, Keys>,
+}
+
+#[derive(Deserialize)]
+struct Keys {
+    #[serde(rename = "Keys")]
+    keys: Vec<Value>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct ScanOutput {
+    items: Vec<Value>,
+    last_evaluated_key: Option<Map<String, Value>>,
+}
 
 impl Dynamo {
     pub(super) fn read_items(&mut self, keys: &[RowKey], with_rows: bool) -> cli::Result<Vec<Option<Found>>> {
@@ -26,14 +49,13 @@ impl Dynamo {
             if !with_rows {
                 self.project(&mut request, &[VERSION_ATTRIBUTE, POSITION_ATTRIBUTE, DELETED_ATTRIBUTE]);
             }
-            let response =
+            let BatchGetItemOutput { responses, unprocessed_keys } =
                 self.call_with_retries("BatchGetItem", &json!({"RequestItems": {&self.table: request}}))?;
-            for item in response["Responses"][&self.table].as_array().into_iter().flatten() {
-                found.insert(self.decode_key(item), decode_item(item, with_rows));
+            for item in responses.values().flatten() {
+                found.insert(Some(self.required_key("BatchGetItem", item)?), decode_item(item, with_rows));
             }
-            let unprocessed =
-                response["UnprocessedKeys"][&self.table]["Keys"].as_array().map_or(&[][..], Vec::as_slice);
-            pending.extend_from_slice(unprocessed);
+            let unprocessed: Vec<_> = unprocessed_keys.into_values().flat_map(|table| table.keys).collect();
+            pending.extend_from_slice(&unprocessed);
             if unprocessed.len() < key_count {
                 self.backoff.reset();
             } else {
@@ -53,12 +75,16 @@ impl Dynamo {
         if let Some(token) = &cursor.token {
             request["ExclusiveStartKey"] = serde_json::from_str(token).unwrap_or_default();
         }
-        let response = self.call_with_retries("Scan", &request)?;
+        let ScanOutput { items, last_evaluated_key } = self.call_with_retries("Scan", &request)?;
         self.backoff.reset();
-        cursor.advance(response.get("LastEvaluatedKey").filter(|key| key.is_object()).map(Value::to_string));
-        let items = response["Items"].as_array().into_iter().flatten();
-        let rows = items.filter(|item| item.get(DELETED_ATTRIBUTE).is_none());
-        Ok(Some(rows.filter_map(|item| self.decode_key(item)).collect()))
+        cursor.advance(last_evaluated_key.map(|key| Value::Object(key).to_string()));
+        let rows = items.iter().filter(|item| item.get(DELETED_ATTRIBUTE).is_none());
+        rows.map(|item| self.required_key("Scan", item).map(Some)).collect()
+    }
+
+    fn required_key(&self, action: &str, item: &Value) -> cli::Result<RowKey> {
+        let reason = || format!("unexpected response to {action}: an item lacks its key");
+        self.decode_key(item).ok_or_else(|| Error::unavailable(&self.context, reason()))
     }
 
     /// Limits a request to the key and the named attributes.

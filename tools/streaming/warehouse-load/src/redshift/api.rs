@@ -10,6 +10,8 @@ use aws::{REDSHIFT_DATA, Service};
 use aws_options::AwsConnection;
 use cli::{Backoff, Context, Error};
 use process::StopSignal;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
@@ -51,6 +53,24 @@ pub(crate) struct StatementFailure {
     pub(crate) query_id: Option<i64>,
 }
 
+/// The response to `DescribeStatement`, or one statement of a batch in it.
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Statement {
+    status: String,
+    error: Option<String>,
+    redshift_query_id: Option<i64>,
+    #[serde(default)]
+    sub_statements: Vec<Self>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct ResultPage {
+    records: Vec<Vec<Value>>,
+    next_token: Option<String>,
+}
+
 impl DataApiClient {
     pub(crate) fn new(
         endpoint: &Endpoint,
@@ -88,7 +108,7 @@ impl DataApiClient {
         let token = Sha256::digest(format!("{} {}", self.run_id, self.submission_count));
         body["ClientToken"] = json!(data_encoding::HEXLOWER.encode(&token));
         let response = self.call(context, operation, &body)?;
-        let statement_id = response["Id"].as_str().ok_or_else(|| unexpected_response(context))?.to_owned();
+        let statement_id = aws::parse_field(operation, &response, "Id").context(context)?;
         self.wait_for_statement(context, statement_id)
     }
 
@@ -107,21 +127,12 @@ impl DataApiClient {
         context: &str,
         statement_id: &str,
     ) -> cli::Result<Vec<Vec<Option<String>>>> {
-        let (mut rows, mut next_token) = (Vec::new(), None);
+        let (mut rows, mut body) = (Vec::new(), json!({"Id": statement_id}));
         loop {
-            let mut body = json!({"Id": statement_id});
-            if let Some(next_token) = next_token {
-                body["NextToken"] = next_token;
-            }
-            let mut page = self.call(context, "GetStatementResult", &body)?;
-            let records = page["Records"].as_array().ok_or_else(|| unexpected_response(context))?;
-            rows.extend(
-                records.iter().map(|row| row.as_array().into_iter().flatten().map(field_text).collect()),
-            );
-            match page["NextToken"].take() {
-                Value::String(token) if !token.is_empty() => next_token = Some(Value::String(token)),
-                _ => return Ok(rows),
-            }
+            let page: ResultPage = self.call(context, "GetStatementResult", &body)?;
+            rows.extend(page.records.iter().map(|row| row.iter().map(field_text).collect()));
+            let Some(token) = page.next_token.filter(|token| !token.is_empty()) else { return Ok(rows) };
+            body["NextToken"] = token.into();
         }
     }
 
@@ -129,19 +140,14 @@ impl DataApiClient {
     fn wait_for_statement(&mut self, context: &str, id: String) -> cli::Result<StatementOutcome> {
         let mut poll_interval = Duration::from_millis(20);
         loop {
-            let response = match self.call(context, "DescribeStatement", &json!({"Id": id})) {
-                Ok(response) => response,
-                Err(error) => {
-                    let _ = self.service.call("CancelStatement", &json!({"Id": id}));
-                    return Err(error);
-                }
-            };
-            match response["Status"].as_str() {
-                Some("FINISHED") => return Ok(StatementOutcome::Finished(id)),
-                Some("FAILED") => {
-                    return Ok(StatementOutcome::Failed(StatementFailure::from_response(&response)));
-                }
-                Some("ABORTED") => {
+            let request = json!({"Id": id});
+            let response = self.call(context, "DescribeStatement", &request);
+            let statement: Statement =
+                response.inspect_err(|_| drop(self.service.call("CancelStatement", &request)))?;
+            match &*statement.status {
+                "FINISHED" => return Ok(StatementOutcome::Finished(id)),
+                "FAILED" => return Ok(StatementOutcome::Failed(StatementFailure::from_response(&statement))),
+                "ABORTED" => {
                     return Err(Error::unavailable(context, "interrupted: the statement was cancelled"));
                 }
                 _ if self.stop.is_requested() => return self.cancel(context, id),
@@ -170,12 +176,12 @@ impl DataApiClient {
     }
 
     /// Calls an operation, retrying after transient errors.
-    fn call(&mut self, context: &str, operation: &str, body: &Value) -> cli::Result<Value> {
+    fn call<T: DeserializeOwned>(&mut self, context: &str, operation: &str, body: &Value) -> cli::Result<T> {
         loop {
             match self.service.call(operation, body) {
                 Ok(response) => {
                     self.backoff.reset();
-                    return Ok(response);
+                    return aws::parse_response(operation, &response).context(context);
                 }
                 Err(error) => match error.retry_reason() {
                     Some(code) => {
@@ -186,10 +192,6 @@ impl DataApiClient {
             }
         }
     }
-}
-
-fn unexpected_response(context: &str) -> Error {
-    Error::invalid(context, "unexpected answer")
 }
 
 /// Converts a result field, such as `{"longValue": 7}` or `{"isNull": true}`, to text.
@@ -216,20 +218,13 @@ const TRANSIENT_ERRORS: [&str; 8] = [
 ];
 
 impl StatementFailure {
-    fn from_response(response: &Value) -> Self {
-        let has_failed =
-            |statement: &&Value| matches!(statement["Status"].as_str(), Some("FAILED" | "ABORTED"));
-        let statements = response["SubStatements"].as_array().map(Vec::as_slice).unwrap_or_default();
-        let statement_index = statements.iter().position(|statement| has_failed(&statement));
+    fn from_response(response: &Statement) -> Self {
+        let statements = &response.sub_statements;
+        let statement_index = statements.iter().position(|one| matches!(&*one.status, "FAILED" | "ABORTED"));
         let statement = statement_index.map_or(response, |index| &statements[index]);
-        let raw_message =
-            statement["Error"].as_str().or_else(|| response["Error"].as_str()).unwrap_or_default();
+        let raw_message = statement.error.as_deref().or(response.error.as_deref()).unwrap_or_default();
         let message = raw_message.split_whitespace().collect::<Vec<_>>().join(" ");
-        Self {
-            statement_index,
-            message,
-            query_id: statement["RedshiftQueryId"].as_i64().filter(|id| *id > 0),
-        }
+        Self { statement_index, message, query_id: statement.redshift_query_id.filter(|id| *id > 0) }
     }
 
     /// Whether a retry could succeed.
@@ -265,7 +260,8 @@ mod tests {
     fn reports_the_failed_statement_of_a_batch() {
         let response = json!({"Status": "FAILED", "Error": "Query #2 failed", "SubStatements": [
             {"Status": "FINISHED"}, {"Status": "FAILED", "Error": "ERROR: no\n  such", "RedshiftQueryId": 9}, {"Status": "ABORTED"}]});
-        let failure = StatementFailure::from_response(&response);
+        let parse = |response| StatementFailure::from_response(&Statement::deserialize(response).unwrap());
+        let failure = parse(response);
         assert_eq!(
             failure,
             StatementFailure {
@@ -276,9 +272,9 @@ mod tests {
         );
         assert!(!failure.is_transient());
         let conflict_response = json!({"Status": "FAILED", "Error": "ERROR: 1023 DETAIL: Serializable isolation violation on table"});
-        assert!(StatementFailure::from_response(&conflict_response).is_transient());
+        assert!(parse(conflict_response).is_transient());
         let quoted_keyword =
             json!({"Status": "FAILED", "Error": "ERROR: column \"connection\" does not exist"});
-        assert!(!StatementFailure::from_response(&quoted_keyword).is_transient());
+        assert!(!parse(quoted_keyword).is_transient());
     }
 }
