@@ -29,10 +29,13 @@
 //! keepalived runs. Files of several nodes are compared with each other. Give all
 //! files of a machine together, so that port conflicts are found.
 //!
-//! A finding fails if a daemon refuses the file, if clients do not get through, if an
-//! outage would not end after a process or host dies, or if keepalived does not apply
-//! a failover setting. Slow failovers and unnoticed hangs are warnings. `lint` knows
-//! the common reasons for a refusal; `haproxy -c` and `keepalived -t` know all.
+//! `lint` judges whether clients keep their service. A finding fails if a daemon refuses
+//! the file, if clients do not get through, if the address never leaves a dead haproxy,
+//! or if keepalived does not apply a failover setting. So does what lengthens an outage:
+//! missing timeouts or `option redispatch`, a check that sends no request, or checks that
+//! need over 15 s, a controller's lease, to notice an unreachable server. Tuning and
+//! security are warnings. `lint` knows the common reasons for a refusal; `haproxy -c` and
+//! `keepalived -t` know all.
 //!
 //! To check a file:
 //!

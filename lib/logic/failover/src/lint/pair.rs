@@ -79,7 +79,7 @@ const MISSING_UNICAST_PEER: Rule = fail(
         "acassen/keepalived#2649",
     ],
 );
-const OWN_ADDRESS_AS_PEER: Rule = warn(
+const OWN_ADDRESS_AS_PEER: Rule = fail(
     "pair-self",
     High,
     [
@@ -99,7 +99,7 @@ const MISSING_UNICAST_SOURCE: Rule = warn(
         "keepalived.conf(5), unicast_src_ip",
     ],
 );
-const MULTIPLE_MASTERS: Rule = warn(
+const MULTIPLE_MASTERS: Rule = fail(
     "pair-masters",
     High,
     [

@@ -3,6 +3,7 @@
 use records::{Severity, Status};
 
 /// A lint rule: the expected setting, the reason for it, and the fix.
+#[derive(Clone, Copy)]
 pub(super) struct Rule {
     pub(super) check: &'static str,
     pub(super) status: Status,
@@ -14,13 +15,19 @@ pub(super) struct Rule {
     pub(super) reference: &'static str,
 }
 
-/// Defines a rule whose violation causes an outage, either immediately or without end after a process or host
-/// dies, or keeps a failover setting from taking effect.
+impl Rule {
+    /// Returns this rule, or only a warning if clients are not known to lose their service.
+    pub(super) fn failing_if(self, affects_clients: bool) -> Self {
+        if affects_clients { self } else { Self { status: Status::Warn, ..self } }
+    }
+}
+
+/// Defines a rule whose violation causes or lengthens an outage, or keeps a failover setting from taking effect.
 pub(super) const fn fail(check: &'static str, severity: Severity, texts: [&'static str; 4]) -> Rule {
     rule(check, Status::Fail, severity, texts)
 }
 
-/// Defines a rule whose violation makes a fault longer or harder to diagnose, although the pair survives it.
+/// Defines a rule for tuning, security or diagnosis. Clients get their service back without it.
 pub(super) const fn warn(check: &'static str, severity: Severity, texts: [&'static str; 4]) -> Rule {
     rule(check, Status::Warn, severity, texts)
 }

@@ -27,7 +27,7 @@ const CURL_INSECURE: Rule = warn(
         "curl(1), --insecure",
     ],
 );
-const CURL_WITHOUT_TIMEOUT: Rule = warn(
+const CURL_WITHOUT_TIMEOUT: Rule = fail(
     "script-deadline",
     High,
     [
@@ -130,8 +130,14 @@ pub(super) fn lint(file: &SourceFile, files: &ParsedFiles, report: &mut Report) 
     if let Some(problem) = interpreter_problem(&file.text).filter(|_| is_executed || !is_read_by_shell) {
         report.add_finding(&NO_INTERPRETER, Some(1), problem);
     }
-    for (line_number, line) in (1..).zip(file.text.lines().map(str::trim)) {
-        lint_command(line, line_number, report);
+    let mut lines = (1..).zip(file.text.lines().map(str::trim));
+    while let Some((line_number, line)) = lines.next() {
+        let mut command = line.to_owned();
+        while command.ends_with('\\') && !command.starts_with('#') {
+            command.pop();
+            command += lines.next().map_or("", |(_, continuation)| continuation);
+        }
+        lint_command(&command, &file.text, line_number, report);
     }
 }
 
@@ -165,11 +171,20 @@ pub(super) fn lint_invocation(statement: &Node, report: &mut Report) {
             problem,
         );
     }
-    lint_command(statement.word(1), statement.line, report);
+    lint_command(statement.word(1), "", statement.line, report);
 }
 
-/// Lints one line of a script, or a command given inline in keepalived.conf.
-fn lint_command(line: &str, line_number: u32, report: &mut Report) {
+/// Returns whether a variable in a command may hold curl's time limit, since the script assigns one.
+fn may_expand_to_deadline(command: &str, script_text: &str) -> bool {
+    let has_deadline = |value: &str| {
+        value.split([' ', '"', '\'', '(']).any(|word| word == "--max-time" || word.starts_with("-m"))
+    };
+    command.contains('$')
+        && script_text.lines().filter_map(|line| line.split_once('=')).any(|(_, value)| has_deadline(value))
+}
+
+/// Lints one command of a script, or one given inline in keepalived.conf.
+fn lint_command(line: &str, script_text: &str, line_number: u32, report: &mut Report) {
     if !line.starts_with('#') {
         let command_args: Vec<_> = line.split_whitespace().collect();
         // Matches `-s`, `--silent` and clusters such as `-fsS`.
@@ -191,7 +206,12 @@ fn lint_command(line: &str, line_number: u32, report: &mut Report) {
                 add_finding(&CURL_INSECURE);
             }
             if !has_option("--max-time", 'm') {
-                add_finding(&CURL_WITHOUT_TIMEOUT);
+                let has_target =
+                    ["://", "localhost", "127.0.0.1", "$"].iter().any(|part| line.contains(part));
+                let has_wrapper =
+                    command_args.iter().any(|word| word.rsplit(['/', '(']).next() == Some("timeout"));
+                let may_have_deadline = has_wrapper || may_expand_to_deadline(line, script_text);
+                add_finding(&CURL_WITHOUT_TIMEOUT.failing_if(has_target && !may_have_deadline));
             }
             if command_args
                 .iter()

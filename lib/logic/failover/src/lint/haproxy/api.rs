@@ -8,6 +8,9 @@ use super::proxy::{Proxy, split_endpoint};
 /// The usual port of API servers, and that of microk8s.
 const API_PORTS: [u16; 2] = [6443, 16443];
 
+/// Parts of the names of backends for other services of a cluster.
+const OTHER_SERVICE_NAMES: [&str; 3] = ["ingress", "dashboard", "worker"];
+
 /// Returns the proxies whose servers are API servers. If none is recognized, any TCP proxy with servers may be
 /// one.
 pub(in crate::lint) fn api_backends<'p, 'a>(proxies: &'p [Proxy<'a>]) -> Vec<&'p Proxy<'a>> {
@@ -44,6 +47,19 @@ pub(super) fn recognized_backends<'p, 'a>(proxies: &'p [Proxy<'a>]) -> Vec<&'p P
     candidates().filter(has_health_path).collect()
 }
 
+/// Returns whether a proxy's ports or name show that its servers are no API servers.
+pub(super) fn serves_other_service(proxy: &Proxy, proxies: &[Proxy]) -> bool {
+    let name = proxy.section.name().to_lowercase();
+    let is_recognized =
+        recognized_backends(proxies).iter().any(|other| std::ptr::eq(other.section, proxy.section));
+    let has_other_port = |server: &Line| {
+        let port = port_of(server.word(2));
+        is_other_service(port) || port == 443 && !name.contains("api")
+    };
+    !is_recognized
+        && (proxy.servers().any(has_other_port) || OTHER_SERVICE_NAMES.iter().any(|part| name.contains(part)))
+}
+
 /// Returns an endpoint's port, or 0 if it has none.
 fn port_of(endpoint: &str) -> u16 {
     split_endpoint(endpoint).and_then(|(_, port)| port.parse().ok()).unwrap_or_default()
@@ -61,5 +77,5 @@ fn has_api_name(name: &str) -> bool {
     (name == "apiservers"
         || name == "apiserver"
         || is_of_cluster && has_any(&["api", "master", "controlplane"]))
-        && !has_any(&["ingress", "dashboard", "worker"])
+        && !has_any(&OTHER_SERVICE_NAMES)
 }

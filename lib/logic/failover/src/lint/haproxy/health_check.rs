@@ -65,6 +65,12 @@ impl<'p, 'a> HealthCheck<'p, 'a> {
         self.option.is_some_and(|line| line.word(1) == "httpchk")
     }
 
+    /// Returns whether a check of another type than HTTP may still request the API server's readiness.
+    pub(super) fn may_request_readiness(&self) -> bool {
+        self.option.is_some_and(|line| line.word(1) == "external-check")
+            || self.rules.iter().any(|line| line.words().any(|word| word.contains("/readyz")))
+    }
+
     fn rule(&self, action: &str) -> Option<&'a Line> {
         self.rules.iter().copied().find(|line| line.word(1) == action)
     }

@@ -19,6 +19,10 @@ use super::{Report, SourceFile};
 
 const HOUR_MS: f64 = 3_600_000.0;
 
+/// The time after which kube-controller-manager and kube-scheduler lose a lease that they cannot renew
+/// (`--leader-elect-lease-duration`).
+const LEASE_DURATION_MS: f64 = 15_000.0;
+
 /// Reports a missing final newline, without which haproxy does not start.
 pub(super) fn lint_final_newline(file: &SourceFile, report: &mut Report) {
     if !file.text.ends_with('\n') {
@@ -32,7 +36,7 @@ pub(super) fn lint(config: &Config, local_addresses: &[IpAddr], report: &mut Rep
     syntax::lint(config, &proxies, report);
     proxies.retain(|proxy| !proxy.is_disabled());
     traffic::lint_ports(&proxies, report);
-    // Only advice is given for backends that merely may be API servers.
+    // The API's protocols are required only of backends that are known to be API servers.
     let recognized_backends = api::recognized_backends(&proxies);
     traffic::lint_api_route(&recognized_backends, &proxies, report);
     for proxy in &recognized_backends {
@@ -41,9 +45,10 @@ pub(super) fn lint(config: &Config, local_addresses: &[IpAddr], report: &mut Rep
     }
     let backends = api_backends(&proxies);
     for proxy in &backends {
-        lint_health_check(proxy, report);
+        let may_be_api = !api::serves_other_service(proxy, &proxies);
+        lint_health_check(proxy, may_be_api, report);
         lint_servers(proxy, report);
-        lint_detection_time(proxy, report);
+        lint_detection_time(proxy, !proxy.is_node_local(&proxies), report);
         lint_connections(proxy, report);
     }
     let api_frontends: Vec<_> = backends.iter().flat_map(|backend| backend.frontends(&proxies)).collect();
@@ -105,7 +110,7 @@ fn lint_check_response(proxy: &Proxy, report: &mut Report) {
 }
 
 /// Lints the type and path of the health check.
-fn lint_health_check(proxy: &Proxy, report: &mut Report) {
+fn lint_health_check(proxy: &Proxy, may_be_api: bool, report: &mut Report) {
     let check = HealthCheck::new(proxy);
     let httpchk = proxy.option("httpchk");
     if let Some(httpchk) = httpchk {
@@ -114,6 +119,10 @@ fn lint_health_check(proxy: &Proxy, report: &mut Report) {
             report.add_finding(&rules::CHECK_PATH, Some(line.number), path);
         }
     }
+    // Servers that track others have no check of their own to judge.
+    let has_own_check = proxy.enabled_servers().any(|server| proxy.server_has(server, "check"));
+    let shallow =
+        rules::CHECK_SHALLOW.failing_if(may_be_api && has_own_check && !check.may_request_readiness());
     match (httpchk, check.option) {
         _ if check.is_http() => {}
         (Some(httpchk), Some(option)) => {
@@ -121,10 +130,10 @@ fn lint_health_check(proxy: &Proxy, report: &mut Report) {
             report.add_finding(&rules::CHECK_OVERRIDDEN, Some(option.number), current_setting);
         }
         (None, Some(option)) => {
-            report.add_finding(&rules::CHECK_SHALLOW, Some(option.number), option.statement());
+            report.add_finding(&shallow, Some(option.number), option.statement());
         }
         (_, None) => {
-            report.add_finding(&rules::CHECK_SHALLOW, Some(proxy.section.header.number), "TCP connect");
+            report.add_finding(&shallow, Some(proxy.section.header.number), "TCP connect");
         }
     }
 }
@@ -142,13 +151,18 @@ fn lint_servers(proxy: &Proxy, report: &mut Report) {
     }
 }
 
-/// Lints how long an unreachable or hung server stays in rotation.
-fn lint_detection_time(proxy: &Proxy, report: &mut Report) {
-    let Some(server) = proxy.servers().find(|server| proxy.server_has(server, "check")) else { return };
-    let duration = |name: &str| proxy.server_value(server, name).and_then(parse_duration_ms);
-    let inter = duration("inter").unwrap_or(2000.0);
-    let fastinter = duration("fastinter").unwrap_or(inter);
-    let fall = proxy.server_value(server, "fall").and_then(|fall| fall.parse().ok()).unwrap_or(3.0_f64);
+/// Lints how long an unreachable or hung server stays in rotation, for the server with the rarest checks.
+fn lint_detection_time<'a>(proxy: &Proxy<'a>, is_shared: bool, report: &mut Report) {
+    let timers = |server: &'a Line| {
+        let duration = |name: &str| proxy.server_value(server, name).and_then(parse_duration_ms);
+        let inter = duration("inter").unwrap_or(2000.0);
+        let fall = proxy.server_value(server, "fall").and_then(|fall| fall.parse().ok()).unwrap_or(3.0_f64);
+        let pauses_ms = inter + (fall - 1.0).max(0.0) * duration("fastinter").unwrap_or(inter);
+        (server, inter, fall, pauses_ms)
+    };
+    let checked_servers = proxy.enabled_servers().filter(|server| proxy.server_has(server, "check"));
+    let slowest = checked_servers.map(timers).min_by(|(.., left), (.., right)| right.total_cmp(left));
+    let Some((server, inter, fall, pauses_ms)) = slowest else { return };
     let connect_timeout_ms =
         proxy.timeout("connect").map_or(inter, |(_, connect_timeout_ms)| connect_timeout_ms.min(inter));
     // A plain TCP check only connects and waits for no response.
@@ -166,11 +180,12 @@ fn lint_detection_time(proxy: &Proxy, report: &mut Report) {
     let per_check_ms = check_timeout.map_or(inter, |(_, check)| {
         if awaits_response { connect_timeout_ms + check } else { connect_timeout_ms }
     });
-    let pauses_ms = inter + (fall - 1.0).max(0.0) * fastinter;
     let total_ms = pauses_ms + fall * per_check_ms;
     if total_ms > 5000.0 {
         let line = check_timeout.filter(|_| awaits_response).map_or(server.number, |(line, _)| line.number);
-        report.add_finding(&rules::CHECK_SLOW, Some(line), format!("up to {:.1} s", total_ms / 1000.0));
+        let unreachable_ms = pauses_ms + fall * per_check_ms.min(connect_timeout_ms);
+        let rule = rules::CHECK_SLOW.failing_if(is_shared && unreachable_ms > LEASE_DURATION_MS);
+        report.add_finding(&rule, Some(line), format!("up to {:.1} s", total_ms / 1000.0));
     }
 }
 

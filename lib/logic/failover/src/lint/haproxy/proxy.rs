@@ -102,6 +102,16 @@ impl<'a> Proxy<'a> {
         })
     }
 
+    /// Returns whether only clients on the same host can connect, as with a proxy on every node.
+    pub(super) fn is_node_local(&self, proxies: &[Self]) -> bool {
+        let binds = self.frontends(proxies).flat_map(Self::binds);
+        let mut endpoints = binds.flat_map(|line| line.word(1).split(',')).peekable();
+        let is_loopback =
+            |(host, _): (&str, &str)| host.starts_with("127.") || matches!(host, "localhost" | "::1");
+        endpoints.peek().is_some()
+            && endpoints.all(|endpoint| split_endpoint(endpoint).is_some_and(is_loopback))
+    }
+
     pub(in crate::lint) fn servers(&self) -> impl Iterator<Item = &'a Line> + use<'a> {
         self.section.lines.iter().filter(|line| matches!(line.keyword(), "server" | "server-template"))
     }

@@ -15,7 +15,7 @@ pub(super) const CHECK_OVERRIDDEN: Rule = warn(
         "haproxy configuration manual, option ssl-hello-chk",
     ],
 );
-pub(super) const CHECK_SHALLOW: Rule = warn(
+pub(super) const CHECK_SHALLOW: Rule = fail(
     "check-shallow",
     High,
     [
@@ -65,7 +65,7 @@ pub(super) const CHECK_MISSING: Rule = fail(
         "haproxy configuration manual, check",
     ],
 );
-pub(super) const CHECK_SLOW: Rule = warn(
+pub(super) const CHECK_SLOW: Rule = fail(
     "check-slow",
     High,
     [
@@ -95,7 +95,7 @@ pub(super) const TIMEOUT_SHORT: Rule = warn(
         "kubernetes/kubeadm#1685",
     ],
 );
-pub(super) const TIMEOUT_MISSING: Rule = warn(
+pub(super) const TIMEOUT_MISSING: Rule = fail(
     "timeout-missing",
     High,
     [
@@ -115,7 +115,7 @@ pub(super) const CONNECT_SLOW: Rule = warn(
         "haproxy configuration manual, timeout connect",
     ],
 );
-pub(super) const REDISPATCH: Rule = warn(
+pub(super) const REDISPATCH: Rule = fail(
     "redispatch",
     High,
     [

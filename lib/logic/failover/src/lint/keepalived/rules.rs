@@ -35,7 +35,7 @@ pub(super) const DETECTION_SLOW: Rule = warn(
         "keepalived.conf(5), vrrp_script",
     ],
 );
-pub(super) const INTERVAL_FRACTION: Rule = warn(
+pub(super) const INTERVAL_FRACTION: Rule = fail(
     "interval-fraction",
     High,
     [

@@ -4,6 +4,7 @@
 //! The timers follow the manuals and sources of keepalived 2.2.7 and haproxy 2.6. Anything that the files do
 //! not determine is reported as unknown.
 
+mod dead_haproxy;
 mod election;
 mod node;
 mod probe;
@@ -17,53 +18,18 @@ use std::net::IpAddr;
 use std::path::Path;
 
 use conf::haproxy;
+pub(super) use dead_haproxy::lint as lint_dead_haproxy;
 use election::Outcome;
 use load_balancing_records::{FailoverOutcome, Prediction};
-use node::{DetectionTime, VrrpNode};
+use node::VrrpNode;
 use probe::HostInfo;
-use records::{Finding, Severity};
 use servers::{ClientImpact, ServerFailure};
 
-use super::keepalived::{Instance, Track};
+use super::keepalived::Instance;
 use super::pair::{self, RouterMember};
-use super::rule::{Rule, warn};
-use super::{ParsedFiles, Report, SourceFile};
+use super::{ParsedFiles, SourceFile};
 use crate::VrrpVersion;
 use crate::timing::round_ms;
-
-const BLIND_CHECK: Rule = warn(
-    "check-blind",
-    Severity::High,
-    [
-        "a check that fails when haproxy is dead",
-        "no check of this node looks at haproxy: the address stays where haproxy is dead",
-        "check the port on which haproxy listens, or use ha-vipcheck",
-        "keepalived.conf(5), vrrp_script",
-    ],
-);
-
-/// Reports each node that has a haproxy.cfg, and checks of which none notices that haproxy has died.
-pub(super) fn lint_blind_checks(tool: &str, parsed_files: &ParsedFiles, findings: &mut Vec<Finding>) {
-    for (file, config) in &parsed_files.keepalived_configs {
-        let Some(haproxy_config) = matching_haproxy_config(file, parsed_files) else { continue };
-        let instances = Instance::all_in_config(config);
-        let tracks: Vec<_> = instances.iter().flat_map(Track::all_of).collect();
-        let host = HostInfo {
-            ports: Some(servers::listen_ports(haproxy_config)),
-            addresses: instances.iter().flat_map(Instance::address_set).collect(),
-        };
-        let blindness = |track: &Track| match node::evaluate_track(track, &host, parsed_files).when_killed {
-            DetectionTime::Never(reason) if track.ignored_because.is_none() => {
-                Some((track.node.line, reason))
-            }
-            _ => None,
-        };
-        let reasons: Option<Vec<_>> = tracks.iter().map(blindness).collect();
-        if let Some((line, reason)) = reasons.into_iter().flatten().next() {
-            Report { tool, file: &file.name, findings }.add_finding(&BLIND_CHECK, Some(line), reason);
-        }
-    }
-}
 
 pub(super) fn predict_all(parsed_files: &ParsedFiles) -> Vec<Prediction> {
     let routers = pair::group_by_router(&parsed_files.keepalived_configs);
@@ -77,25 +43,13 @@ pub(super) fn predict_all(parsed_files: &ParsedFiles) -> Vec<Prediction> {
 /// Predicts the faults of one virtual router, which moves one or more addresses together.
 fn predict_router(members: &[RouterMember], parsed_files: &ParsedFiles) -> Vec<Prediction> {
     let member_names = node_names(members);
-    let addresses =
-        || members.iter().flat_map(|(_, instance)| instance.addresses()).map(|(_, address)| address);
     let mut vips: Vec<String> = Vec::new();
-    addresses().map(|address| address.to_string()).for_each(|vip| {
+    virtual_addresses(members).map(|address| address.to_string()).for_each(|vip| {
         if !vips.contains(&vip) {
             vips.push(vip);
         }
     });
-    let haproxy_configs: Vec<_> =
-        members.iter().map(|(file, _)| matching_haproxy_config(file, parsed_files)).collect();
-    let mut nodes = Vec::new();
-    for (index, (_, instance)) in members.iter().enumerate() {
-        let host = HostInfo {
-            ports: haproxy_configs[index].map(servers::listen_ports),
-            addresses: addresses().chain(instance.source_address()).collect(),
-        };
-        nodes.push(VrrpNode::new(&member_names[index], instance, &host, parsed_files));
-    }
-    let router = VirtualRouter { vips, nodes };
+    let router = VirtualRouter { vips, nodes: vrrp_nodes(members, parsed_files) };
     if let Some(rule) = split_brain_rule(members) {
         let explanation =
             format!("they do not get each other's adverts, so each holds the address: see {rule}");
@@ -111,7 +65,23 @@ fn predict_router(members: &[RouterMember], parsed_files: &ParsedFiles) -> Vec<P
             "their priorities are equal, and the source addresses, which then decide, are not in the files";
         return vec![router.unknown_prediction("none", None, None, explanation)];
     };
-    router.predictions(master, haproxy_configs[master])
+    router.predictions(master, matching_haproxy_config(members[master].0, parsed_files))
+}
+
+fn virtual_addresses(members: &[RouterMember]) -> impl Iterator<Item = IpAddr> {
+    members.iter().flat_map(|(_, instance)| instance.addresses()).map(|(_, address)| address)
+}
+
+/// Evaluates the timers and checks of each member of a virtual router.
+fn vrrp_nodes(members: &[RouterMember], parsed_files: &ParsedFiles) -> Vec<VrrpNode> {
+    let node = |((file, instance), name): (&RouterMember, String)| {
+        let host = HostInfo {
+            ports: matching_haproxy_config(file, parsed_files).and_then(servers::listen_ports),
+            addresses: virtual_addresses(members).chain(instance.source_address()).collect(),
+        };
+        VrrpNode::new(&name, instance, &host, parsed_files)
+    };
+    members.iter().zip(node_names(members)).map(node).collect()
 }
 
 /// A set of virtual addresses and the nodes that share them.

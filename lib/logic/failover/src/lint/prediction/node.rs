@@ -122,7 +122,7 @@ fn sync_group_timers(instance: &Instance) -> (f64, f64) {
     })
 }
 
-pub(super) fn evaluate_track(track: &Track, host: &HostInfo, parsed_files: &ParsedFiles) -> Check {
+fn evaluate_track(track: &Track, host: &HostInfo, parsed_files: &ParsedFiles) -> Check {
     let name = track.node.keyword().to_owned();
     let both = |detection: DetectionTime| (detection.clone(), detection);
     let (when_killed, when_hung) = match (&track.ignored_because, track.definition) {
@@ -231,7 +231,7 @@ fn process_detection(definition: &Statement) -> (DetectionTime, DetectionTime) {
     let check_name = definition.word(1);
     let tracked_process = definition.get("process").map_or("", |process| base_name(process.word(1)));
     if tracked_process != "haproxy" {
-        let explanation = format!("{check_name} follows another process than haproxy");
+        let explanation = format!("{check_name} follows `{tracked_process}`, not haproxy");
         return (DetectionTime::Never(explanation.clone()), DetectionTime::Never(explanation));
     }
     let delay = definition.get("terminate_delay").or_else(|| definition.get("delay"));

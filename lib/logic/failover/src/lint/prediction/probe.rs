@@ -68,6 +68,7 @@ impl Probe {
         let sends_signal_0 = program_args.iter().any(|word| word == "-0") || has_argument("-s0");
         match base_name(program) {
             "killall" | "pkill" | "kill" if sends_signal_0 => Some(if_about_haproxy(Self::process_check())),
+            "true" => Some(Self::same_for_both_faults(&ProbeResult::Passes("`true` always succeeds".into()))),
             "pidof" | "pgrep" => Some(if_about_haproxy(Self::process_check())),
             "systemctl" if has_argument("is-active") => Some(if_about_haproxy(Self::process_check())),
             "service" if has_argument("status") => Some(if_about_haproxy(Self::process_check())),
@@ -126,13 +127,14 @@ impl HostInfo {
                 address.is_loopback() || address.is_unspecified() || self.addresses.contains(&address)
             });
         match &self.ports {
+            Some(ports) if !ports.contains(&port) && (is_local || address.is_some()) => {
+                let reason = format!("it checks port {port}, where haproxy does not listen");
+                Probe::same_for_both_faults(&ProbeResult::Passes(reason))
+            }
             _ if !is_local => unknown_probe(format!("the files do not show whether {host} is this balancer")),
             None => {
                 unknown_probe(format!("without its haproxy.cfg, it is unknown what listens on port {port}"))
             }
-            Some(ports) if !ports.contains(&port) => Probe::same_for_both_faults(&ProbeResult::Passes(
-                format!("it checks port {port}, where haproxy does not listen"),
-            )),
             Some(_) => Probe { when_killed: ProbeResult::Fails(Some(0)), when_hung },
         }
     }

@@ -27,12 +27,21 @@ pub(super) struct ClientImpact {
     pub(super) explanation: String,
 }
 
-/// Returns the ports on which haproxy listens.
-pub(super) fn listen_ports(config: &Config) -> Vec<u16> {
+/// Returns the ports on which haproxy listens; `None` if a variable or a missing frontend leaves them open.
+pub(super) fn listen_ports(config: &Config) -> Option<Vec<u16>> {
     let proxies = Proxy::all_in_config(config);
     let binds = proxies.iter().flat_map(Proxy::binds);
     let endpoints = binds.flat_map(|line| line.word(1).split(','));
-    endpoints.filter_map(|endpoint| endpoint.rsplit(':').next()?.parse().ok()).collect()
+    let mut ports = Vec::new();
+    for port in endpoints.filter_map(|endpoint| endpoint.rsplit(':').next()) {
+        let (first, last) = port.split_once('-').unwrap_or((port, port));
+        match (first.parse::<u16>(), last.parse()) {
+            (Ok(first), Ok(last)) => ports.extend(first..=last),
+            _ if port.contains('/') => {}
+            _ => return None,
+        }
+    }
+    (!ports.is_empty()).then_some(ports)
 }
 
 /// Returns the addresses of the API servers.

@@ -16,7 +16,9 @@ pub(super) fn evaluate(text: &str, host: &HostInfo) -> Probe {
         .filter(|line| !line.is_empty() && !line.starts_with('#'))
         .map(str::to_owned)
         .collect();
-    let has_errexit = text.lines().next().is_some_and(|line| line.starts_with("#!") && line.contains(" -e"));
+    let has_errexit = text.lines().next().is_some_and(|line| {
+        line.starts_with("#!") && line.split(" -").skip(1).any(|options| options.contains('e'))
+    });
     let analysis = script.analyze(&lines, has_errexit);
     if let Err(line) = &analysis {
         let reason = format!("the effect of `{line}` in the script is unclear");
@@ -31,10 +33,30 @@ pub(super) fn evaluate(text: &str, host: &HostInfo) -> Probe {
         let no_check = || ProbeResult::Unknown("no known check of haproxy in the script".into());
         deciding_result.or(script.probes.iter().map(select).next_back()).cloned().unwrap_or_else(no_check)
     };
-    Probe {
-        when_killed: script_result(|probe| &probe.when_killed),
-        when_hung: script_result(|probe| &probe.when_hung),
-    }
+    let when_killed = if !has_errexit && always_succeeds(&lines) {
+        ProbeResult::Passes("the script ends with status 0 whatever it finds".into())
+    } else {
+        script_result(|probe| &probe.when_killed)
+    };
+    Probe { when_killed, when_hung: script_result(|probe| &probe.when_hung) }
+}
+
+/// Returns whether a script can only end with status 0, and does nothing else that may move the address.
+fn always_succeeds(lines: &[String]) -> bool {
+    let text = lines.join("\n");
+    let words: Vec<_> = text.split([' ', '\t', '\n', ';', '(', ')', '{', '}', '"', '\'']).collect();
+    let has_effect = |(index, word): (usize, &&str)| match base_name(word) {
+        "exit" => words.get(index + 1) != Some(&"0"),
+        "." | "source" | "set" | "exec" | "eval" | "trap" | "reboot" | "link" | "del" | "stop" => true,
+        name => {
+            name.contains("keepalived") || name.contains("start") || name.rsplit('.').next() == Some("sh")
+        }
+    };
+    let last_command = lines.last().and_then(|line| line.rsplit("||").next()).unwrap_or_default().trim();
+    let is_simple = !last_command.contains(['|', '&', ';', '>']);
+    let succeeds =
+        is_simple && matches!(last_command.split(' ').next(), Some("exit" | "true" | ":" | "echo"));
+    succeeds && !words.iter().enumerate().any(has_effect)
 }
 
 struct ScriptAnalyzer<'a> {
@@ -213,7 +235,7 @@ mod tests {
             "#!/bin/bash\nif ! pidof haproxy >/dev/null; then\n  exit 1\nfi\n",
             "#!/bin/sh\nkillall -0 haproxy\n",
             "#!/bin/sh\nif pgrep -x haproxy; then\n exit 0\nfi\nexit 1\n",
-            "#!/bin/sh\nset -e\npidof haproxy\necho well\n",
+            "#!/bin/sh\nset -e\npidof haproxy\necho well >/run/state\n",
             "#!/bin/sh\npidof haproxy || { logger gone; exit 2; }\nexit 0\n",
             "#!/bin/sh\nkillall -0 haproxy 2>/dev/null && exit 0\nexit 1\n",
         ] {

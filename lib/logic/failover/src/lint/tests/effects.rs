@@ -197,25 +197,84 @@ fn a_command_runs_without_a_shell() {
         assert_eq!(judge(command), ("script-command".into(), false), "{command}");
     }
     assert_eq!(judge("\"sh -c 'pidof haproxy || exit 1'\""), (String::new(), true));
-    assert_eq!(judge("\"curl -f https://localhost/\"").0, "", "keepalived kills a check that hangs");
 }
 
 #[test]
-fn warns_if_no_check_looks_at_haproxy() {
-    let is_blind = |port: &str| {
-        let conf = multicast_conf(9, 7, "10.0.0.9", "")
-            .replace("/c", &format!("\"curl -k https://localhost:{port}/\""));
-        has_finding(&[("k", &conf), ("h", &haproxy_cfg(&[("bind :6443", "bind :8443")]))], "check-blind")
+fn fails_if_no_check_looks_at_haproxy() {
+    let is_blind = |target: &str, bind: &str| {
+        let conf =
+            multicast_conf(9, 7, "10.0.0.9", "").replace("/c", &format!("\"curl -km1 https://{target}/\""));
+        failures(&[("k", &conf), ("h", &haproxy_cfg(&[("bind :6443", &format!("bind {bind}"))]))])
+            == "check-blind"
     };
-    assert!(is_blind("6443") && !is_blind("8443"));
+    assert!(is_blind("localhost:6443", ":8443") && is_blind("10.0.0.1:6443", ":8443"));
+    for bind in [":8443", ":8440-8450", "\":${PORT}\""] {
+        assert!(!is_blind("localhost:8443", bind), "{bind}");
+    }
+}
+
+#[test]
+fn fails_if_a_pair_keeps_the_address_on_a_dead_haproxy() {
+    let judge_script = |body: &str| judge_pair(&[], &[("c", &format!("#!/bin/sh\n{body}\n"))]);
+    for body in
+        ["pidof haproxyd-old\nexit 0", "pidof haproxy || true", "pidof haproxy || echo dead", "pidof sshd"]
+    {
+        assert_eq!(judge_script(body), ("check-blind".into(), false), "{body}");
+    }
+    for body in [
+        "pidof haproxy || exit 1\nexit 0",
+        "set -e\npidof haproxy\nexit 0",
+        "pidof haproxy || systemctl stop keepalived\nexit 0",
+        "pidof nginx",
+    ] {
+        assert_eq!(judge_script(body).0, "", "{body}");
+    }
+    let with_weight = |weight: &str| {
+        let scripts = format!(
+            "script \"pidof sshd\"\n}}\nvrrp_script h {{\n script \"pidof haproxy\"\n weight {weight}"
+        );
+        judge_pair(&[("script /c", &scripts), (" c\n }", " c\n h\n }")], &[])
+    };
+    assert_eq!(with_weight("-1"), ("pair-takeover".into(), false));
+    assert_eq!(with_weight("-2"), (String::new(), true));
+}
+
+#[test]
+fn fails_for_what_lengthens_an_outage() {
+    let tcp_check = (" option httpchk GET /readyz\n", "");
+    assert_haproxy(&[tcp_check], "check-shallow");
+    assert_haproxy(&[tcp_check, (":6443", ":7443")], "check-shallow");
+    assert_haproxy(&[tcp_check, (":6443", ":443")], "");
+    assert_haproxy(&[("httpchk GET /readyz", "tcp-check\n tcp-check send \"GET /readyz\"")], "");
+    assert_haproxy(&[(" timeout server 2h\n", "")], "timeout-missing");
+    assert_haproxy(&[(" option redispatch\n", "")], "redispatch");
+    assert_haproxy(&[("500ms", "2s")], "");
+    assert_haproxy(&[("500ms", "10s")], "check-slow");
+    assert_haproxy(&[("10.0.0.2:6443", "10.0.0.2:6443 inter 10s")], "check-slow");
+    let conf = |priority| multicast_conf(priority, 7, "10.0.0.9", "state MASTER");
+    assert_eq!(failures(&[("a", &conf(101)), ("b", &conf(100))]), "pair-masters");
+    assert_eq!(failures(&[("a", &conf(101).replace("/c", "/c\n interval 0.5"))]), "interval-fraction");
+}
+
+#[test]
+fn curl_needs_a_deadline_in_any_form() {
+    let judge = |body: &str| failures(&[("c", &format!("#!/bin/sh\n{body}\n"))]);
+    for body in ["curl -f https://localhost/", "URL=https://localhost/\ncurl -f \"$URL\""] {
+        assert_eq!(judge(body), "script-deadline", "{body}");
+    }
+    for body in [
+        "timeout 1 curl -f https://localhost/",
+        "curl -f https://localhost/ \\\n  --max-time 1",
+        "OPTIONS='-f -m 1'\ncurl $OPTIONS https://localhost/",
+        "command -v curl",
+    ] {
+        assert_eq!(judge(body), "", "{body}");
+    }
 }
 
 #[test]
 fn a_pair_may_differ_in_what_keepalived_tolerates() {
     let first = multicast_conf(101, 7, "10.0.0.9\n 10.0.0.10", "version 3\n state MASTER\n advert_int 0.5");
-    let second = multicast_conf(100, 7, "10.0.0.10\n 10.0.0.9", "version 3\n state MASTER");
-    assert_eq!(
-        failures(&[("a", &first), ("b", &second.replace("script /c", "script /c\n interval 0.5"))]),
-        ""
-    );
+    let second = multicast_conf(100, 7, "10.0.0.10\n 10.0.0.9", "version 3");
+    assert_eq!(failures(&[("a", &first), ("b", &second)]), "");
 }

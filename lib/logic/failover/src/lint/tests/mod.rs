@@ -98,8 +98,11 @@ fn a_pair_that_survives_faults_gets_only_warnings() {
         failed_checks(&[SourceFile::new("h", node_local_config)])
     );
     let shared_config = node_local_config.replace("127.0.0.1:6443", "*:6443");
-    assert!(has_finding(&[("h", &shared_config)], "check-slow"), "a minute without a third of the API");
-    assert!(failed_checks(&[SourceFile::new("h", &shared_config)]).is_empty(), "but that minute ends");
+    assert_eq!(
+        failed_checks(&[SourceFile::new("h", &shared_config)]),
+        ["check-slow"],
+        "a minute without a third of the API"
+    );
 }
 
 #[test]
