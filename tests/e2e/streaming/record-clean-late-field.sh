@@ -1,12 +1,13 @@
 #!/bin/bash
-# record-clean holds rows back until a mask rule has matched, and fails on an endless input in which it never matches.
+# record-clean holds back rows that may have a masked value under another name until the rule has matched, and fails on
+# an endless input in which it never matches.
 # Weight: 0.5
 # Suite: smoke
 . "$(dirname "$0")/../lib.sh"
 PATH=$BAREPLANE_BIN:$PATH
 cd "$WORK"
 
-seq 30000 | sed 's/.*/{"id":&,"note":"no pin yet"}/' >rows
+seq 30000 | sed 's/.*/{"id":&,"code":"1234 5678 9012"}/' >rows
 expect 2 record-clean --rule 'mask: {pin: 0}' rows
 [ ! -s "$OUT" ] || fail "rows were written although the mask matched nothing"
 echo '{"id":0,"pin":"2580"}' >>rows

@@ -122,10 +122,19 @@ impl Cleaner {
         self.steps.iter().filter_map(|step| step.dedupe_state.as_ref()).any(|state| state.has_overflowed)
     }
 
-    /// Returns the guard and rule name of the first `mask` or `hash` whose field all rows so far have lacked.
+    /// Returns the rule name and guard of each `mask` and `hash`.
+    pub(crate) fn guards(&self) -> impl Iterator<Item = (&'static str, &MaskGuard)> {
+        self.steps.iter().filter_map(|step| Some((step.rule.name(), step.guard.as_ref()?)))
+    }
+
+    pub(crate) fn set_source_columns(&mut self, columns: &streaming_records::SourceColumns) {
+        let guards = self.steps.iter_mut().filter_map(|step| step.guard.as_mut());
+        guards.for_each(|guard| guard.set_source_columns(columns));
+    }
+
+    /// Returns the first `mask` or `hash` whose field all rows so far have lacked, unless it seems just optional.
     pub(crate) fn unmatched_mask(&self) -> Option<(&'static str, &MaskGuard)> {
-        let mut guards = self.steps.iter().filter_map(|step| Some((step.rule.name(), step.guard.as_ref()?)));
-        guards.find(|(_, guard)| guard.is_unmatched())
+        self.guards().find(|(_, guard)| guard.is_likely_wrong(!self.is_plain_stream))
     }
 
     /// Applies all rules to a record. Rules remember a row only if it passes, so a rejected row does not make

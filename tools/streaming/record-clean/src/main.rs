@@ -56,7 +56,12 @@
 //!
 //! # Masks that match nothing
 //!
-//! If rows lack the field of a `mask` or `hash`, and no row has had it, they are held back. The run ends with
+//! If no row has the field of a `mask` or `hash`, it counts as optional, and a warning names it. But the rule is
+//! probably wrong if the source table lacks that column (by `BAREPLANE_COLUMNS`, or else by its change records), or
+//! if the rows seem to have the value elsewhere: under a similar name, nested, or as an unmasked email address or
+//! long number.
+//!
+//! Such rows are held back until one has the field. The run ends with
 //! status 2, without writing them, at the end of the input, after 64 MiB, or when it would have to wait more
 //! than 2 seconds for more rows. If the field is only rare, write it with a slash: `/phone`. Empty input, rows
 //! whose parent object is null, and deletes that have only a key do not stop the run. A delete does not say
@@ -91,7 +96,7 @@
 //! # Exit status
 //!
 //! 0 all rows are printed, filtered or in the file of `--reject`; 1 more rows were rejected than
-//! `--max-reject` allows; 2 invalid rule or document, a mask that matched nothing, or a bad row without
+//! `--max-reject` allows; 2 invalid rule or document, a mask that misses its field, or a bad row without
 //! `--reject`; 3 reading or writing failed, or interrupted: the rows read so far are printed.
 //!
 //! # Notes
@@ -134,6 +139,7 @@ use jiff::tz::Offset;
 use pipeline::SecretRef;
 use pipeline::clean::{Hash, Rule};
 use ring::hmac;
+use streaming_records::SourceColumns;
 
 use crate::cleaner::Cleaner;
 use crate::runner::{Counts, Runner};
@@ -223,7 +229,12 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 fn clean_input(args: &Args, rules: Vec<Rule>, out: &mut Out) -> cli::Result {
     let now = Offset::UTC.to_datetime(args.now.unwrap_or_else(Timestamp::now));
     let expected_fields = pipeline::clean::expected_fields(&rules);
-    let cleaner = Cleaner::new(rules, now, |hash| load_hash_key(args, hash))?;
+    let mut cleaner = Cleaner::new(rules, now, |hash| load_hash_key(args, hash))?;
+    let columns =
+        std::env::var(SourceColumns::VARIABLE).ok().and_then(|text| SourceColumns::parse(&text).ok());
+    if let Some(columns) = columns.filter(|columns| !columns.columns.is_empty()) {
+        cleaner.set_source_columns(&columns);
+    }
     let rejects = args.reject.as_deref().map(cli::RejectWriter::create).transpose()?;
     let mut runner = Runner::new(&args.rows, cleaner, expected_fields, rejects, out)?;
     let clean_result = runner.clean_all(&args.rows, &args.row_input);

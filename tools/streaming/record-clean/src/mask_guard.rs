@@ -2,6 +2,7 @@
 
 use ndjson::FieldNameChecker;
 use pipeline::clean::FieldPath;
+use streaming_records::SourceColumns;
 
 use crate::Violation;
 use crate::row::{Field, JsonKind, Row, json_kind};
@@ -19,6 +20,7 @@ pub(crate) enum ColumnEvidence {
 
 /// Tracks whether the field of one `mask` or `hash` step occurs in the input.
 #[derive(Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "independent observations")]
 pub(crate) struct MaskGuard {
     path: FieldPath,
     /// The fields that any rule hides.
@@ -30,6 +32,10 @@ pub(crate) struct MaskGuard {
     is_missing_in_row: bool,
     has_missed: bool,
     suggested_name: Option<String>,
+    /// Set if a row that lacks the field seems to have its value elsewhere.
+    has_seen_lookalike: bool,
+    /// Whether the source table has the field's column, if its columns are known.
+    is_source_column: Option<bool>,
 }
 
 impl MaskGuard {
@@ -42,7 +48,14 @@ impl MaskGuard {
             is_missing_in_row: false,
             has_missed: false,
             suggested_name: None,
+            has_seen_lookalike: false,
+            is_source_column: None,
         }
+    }
+
+    pub(crate) fn set_source_columns(&mut self, columns: &SourceColumns) {
+        let is_column = |path: &FieldPath| columns.type_of(path.top_level_name()).is_some();
+        self.is_source_column = Some(self.origins.iter().any(is_column));
     }
 
     /// Looks for the field in a row.
@@ -56,12 +69,14 @@ impl MaskGuard {
         }
         let path = self.path.clone();
         let names: Vec<_> = path.names().collect();
-        let is_absent = self.is_absent(row, &names).inspect_err(|_| self.has_missed = true);
+        let is_absent = self
+            .is_absent(row, &names)
+            .inspect_err(|_| (self.has_missed, self.has_seen_lookalike) = (true, true));
         if !is_absent.map_err(|reason| Violation::in_field(&self.path, reason))? || self.has_matched {
             return Ok(());
         }
         if self.suggested_name.is_none() && !self.has_missed && evidence != ColumnEvidence::None {
-            self.suggested_name = find_similar_field(row, &self.path);
+            self.suggested_name = find_similar_field(row, &self.path).filter(|name| !self.is_hidden(name));
         }
         self.is_missing_in_row |= match evidence {
             ColumnEvidence::Complete => true,
@@ -80,18 +95,17 @@ impl MaskGuard {
                 self.suggested_name = Some(format!("value.{}", self.path));
                 return Err("the value of this message is not a change record".to_owned());
             }
-            let is_hidden =
-                |other: &str| self.hidden_paths.iter().any(|path| path.names().any(|name| name == other));
             let is_variant = |field: &&Field| {
-                normalize_name(&field.name).eq(normalize_name(name)) && !is_hidden(&field.name)
+                normalize_name(&field.name).eq(normalize_name(name)) && !self.is_hidden(&field.name)
             };
-            return match row.fields.iter().find(is_variant).filter(|_| !self.path.is_rare()) {
-                Some(field) => {
-                    self.suggested_name = Some(field.name.to_string());
-                    Err(format!("this row spells it {}", field.name))
-                }
-                None => Ok(true),
-            };
+            if let Some(field) = row.fields.iter().find(is_variant).filter(|_| !self.path.is_rare()) {
+                self.suggested_name = Some(field.name.to_string());
+                return Err(format!("this row spells it {}", field.name));
+            }
+            if !self.has_matched && !self.has_seen_lookalike && !self.path.is_rare() {
+                self.has_seen_lookalike = self.has_lookalike(row, subpath.last().unwrap_or(name));
+            }
+            return Ok(true);
         };
         match json_kind(json) {
             JsonKind::Null => Ok(false),
@@ -103,6 +117,18 @@ impl MaskGuard {
             }
             _ => Ok(json != "[]"),
         }
+    }
+
+    /// Whether a field that no rule hides completely may hold the value that is expected under `name`.
+    fn has_lookalike(&self, row: &Row, name: &str) -> bool {
+        let is_covered = |field: &Field| {
+            self.hidden_paths.iter().any(|path| path.names().last().is_some_and(|last| last == field.name))
+        };
+        row.fields.iter().any(|field| may_stand_for(field, name) && !is_covered(field))
+    }
+
+    fn is_hidden(&self, field_name: &str) -> bool {
+        self.hidden_paths.iter().any(|path| path.names().any(|name| name == field_name))
     }
 
     /// Looks for the field in a rejected change record, which may not have reached this rule.
@@ -120,6 +146,16 @@ impl MaskGuard {
     /// Whether some rows lacked the field and no row had it.
     pub(crate) fn is_unmatched(&self) -> bool {
         self.has_missed && !self.has_matched && !self.path.is_rare()
+    }
+
+    /// Whether the rule more likely names a wrong field than an optional one. A change record has all columns.
+    pub(crate) fn is_likely_wrong(&self, is_change_stream: bool) -> bool {
+        let lacks_column = self.is_source_column.map_or(is_change_stream, |is_column| !is_column);
+        self.is_unmatched() && (lacks_column || self.has_seen_lookalike || self.suggested_name.is_some())
+    }
+
+    pub(crate) fn path(&self) -> &FieldPath {
+        &self.path
     }
 
     pub(crate) fn unmatched_error(&self, context: &str, rule: &str) -> cli::Error {
@@ -148,13 +184,33 @@ fn find_similar_field(row: &Row, path: &FieldPath) -> Option<String> {
     if let Err(misspelling) = name_checker.check_lines(row.json().as_bytes(), true) {
         return Some(misspelling.suggestion);
     }
-    let target_name: String = normalize_name(path.top_level_name()).collect();
-    let overlaps = |field: &&Field| {
-        let name: String = normalize_name(&field.name).collect();
-        let is_long = name.len().min(target_name.len()) >= 4;
-        is_long && name != target_name && (name.contains(&target_name) || target_name.contains(&name))
+    let overlaps = |field: &&Field| !may_be_key(field) && names_overlap(&field.name, path.top_level_name());
+    row.fields.iter().find(overlaps).map(|field| field.name.to_string())
+}
+
+fn names_overlap(first: &str, second: &str) -> bool {
+    let (first, second): (String, String) =
+        (normalize_name(first).collect(), normalize_name(second).collect());
+    first.len().min(second.len()) >= 4
+        && first != second
+        && (first.contains(&second) || second.contains(&first))
+}
+
+/// Whether a field may hold the value that a rule expects under `name`: it has a similar name, a member of that
+/// name, or a value of that kind.
+fn may_stand_for(field: &Field, name: &str) -> bool {
+    let has_such_value = if name.to_lowercase().contains("mail") {
+        field.json.contains('@')
+    } else {
+        is_long_number(&field.json)
     };
-    row.fields.iter().filter(|field| !may_be_key(field)).find(overlaps).map(|field| field.name.to_string())
+    let is_nested = field.json.contains('{') && has_member(&field.json, name);
+    !may_be_key(field) && (has_such_value || is_nested || names_overlap(&field.name, name))
+}
+
+/// Whether a JSON value is a string like a card, account or phone number.
+fn is_long_number(json: &str) -> bool {
+    json.starts_with('"') && json.bytes().filter(u8::is_ascii_digit).count() >= 9 && !json.contains(':')
 }
 
 fn is_uuid(text: &str) -> bool {
@@ -176,10 +232,7 @@ fn may_be_key(field: &Field) -> bool {
 /// numbers, a key may have one string or time, unless that looks like an email address or a card or phone
 /// number.
 pub(crate) fn has_more_than_a_key(row: &Row) -> bool {
-    let is_personal = |json: &str| {
-        let has_many_digits = json.bytes().filter(u8::is_ascii_digit).count() >= 9;
-        json.contains('@') || json.starts_with('"') && has_many_digits && !json.contains(':')
-    };
+    let is_personal = |json: &str| json.contains('@') || is_long_number(json);
     let non_key_fields: Vec<_> = row.fields.iter().filter(|field| !may_be_key(field)).collect();
     non_key_fields.len() > 1
         || row.fields.len() > 1 && non_key_fields.iter().any(|field| is_personal(&field.json))

@@ -106,6 +106,13 @@ impl<'a> Runner<'a> {
         }
         read_result?;
         cli::warn_missing_fields(&self.expected_fields);
+        // The input's fields do not show whether an earlier rule has removed or created the masked one.
+        for (rule, guard) in self.cleaner.guards().filter(|(_, guard)| guard.is_unmatched()) {
+            let path = guard.path().to_string();
+            if !self.expected_fields.missing_fields().any(|(_, field)| field == path) {
+                cli::warn(format!("{rule}: no row had a field {path}"));
+            }
+        }
         Ok(())
     }
 

@@ -280,6 +280,35 @@ fn a_mask_is_unmatched_if_rows_that_are_written_lack_its_field() {
 }
 
 #[test]
+fn an_optional_field_may_be_missing_unless_the_rows_have_a_lookalike() {
+    for (rule, row, is_wrong) in [
+        ("mask: {phone: 3}", json!({"id": 1, "email": "eva@example.org", "via": "phone"}), false),
+        ("mask: {phone: 3, phone_work: 3}", json!({"phone_work": "+49 30 1234567"}), false),
+        ("mask: {phone: 3}", json!({"phone_no": "n/a"}), true),
+        ("mask: {phone: 3}", json!({"mobile": "+49 170 1234567"}), true),
+        ("mask: {phone: 3}", json!({"customer": {"phone": "1"}}), true),
+        ("mask: {email: 0}", json!({"contact": "eva@example.org"}), true),
+    ] {
+        assert_eq!(is_unmatched(rule, &[json!({"id": 0}), row.clone()]), is_wrong, "{rule} {row}");
+    }
+}
+
+#[test]
+fn the_columns_of_the_source_tell_an_optional_field_from_a_wrong_one() {
+    let columns =
+        streaming_records::SourceColumns::parse(r#"{"columns":{"id":"int","meta":"json"}}"#).unwrap();
+    let row = json!({"id": 1, "meta": {}});
+    for (rule, is_wrong) in [("mask: {meta.phone: 3}", false), ("mask: {phone: 3}", true)] {
+        for record in [row.clone(), insert(&row)] {
+            let mut cleaner = cleaner(rule);
+            cleaner.set_source_columns(&columns);
+            clean_line(&mut cleaner, &record.to_string());
+            assert_eq!(cleaner.unmatched_mask().is_some(), is_wrong, "{rule} {record}");
+        }
+    }
+}
+
+#[test]
 fn a_value_that_a_mask_cannot_reach_is_rejected() {
     assert_eq!(apply_rules("mask: {iban: 2}", r#"{"IBAN":"1"}"#), "mask: iban: this row spells it IBAN");
     for row in [r#"{"a":[{"iban":"1"}]}"#, r#"{"a":"{\"iban\":\"1\"}"}"#] {
