@@ -13,12 +13,38 @@ use crate::{defaults, validators};
 /// Decodes one rule or a list of rules.
 pub(super) fn rules(field: &Field) -> Option<Vec<Rule>> {
     match field.value() {
-        Value::Map(_) => rule(field).map(|rule| vec![rule]),
+        Value::Map(_) | Value::Text(_) => rule(field).map(|rule| vec![rule]),
         _ => field.list(rule),
     }
 }
 
+/// Returns the rule that a text such as `mask email` probably means.
+fn suggested_rule(text: &str) -> Option<String> {
+    let mut words = text.split([' ', ',', ':', '=']).filter(|word| !word.is_empty());
+    let (name, fields) = (words.next()?, words.collect::<Vec<_>>());
+    let list = if fields.is_empty() { "FIELD".to_owned() } else { fields.join(", ") };
+    let first = fields.first().unwrap_or(&"FIELD");
+    let second = |default| fields.get(1).copied().unwrap_or(default);
+    Some(match name {
+        "require" | "keep" | "drop" | "trim" | "lower" | "upper" => format!("{name}: [{list}]"),
+        "mask" => format!(
+            "mask: {{{first}: {}}}",
+            Some(second("0")).filter(|n| n.parse::<u8>().is_ok()).unwrap_or("0")
+        ),
+        "hash" => format!("hash: {{fields: [{list}]}}"),
+        "cast" => format!("cast: {{{first}: {}}}", second("int")),
+        "rename" => format!("rename: {{{first}: {}}}", second("NEW")),
+        _ => return None,
+    })
+}
+
 pub(crate) fn rule(field: &Field) -> Option<Rule> {
+    if let Value::Text(text) = field.value() {
+        let example =
+            suggested_rule(text).unwrap_or_else(|| "NAME: SETTINGS, such as trim: [name]".to_owned());
+        field.report_with_hint("expected a rule, not text", format!("write {example}"));
+        return None;
+    }
     let entries = field.entries()?;
     let [(name, argument)] = entries.as_slice() else {
         field.report_with_hint("expected one rule", "each rule is an item of the list: - trim: [name]");
