@@ -25,10 +25,37 @@ impl Filter {
             _ if !self.projects.is_empty() && !matches_any(&self.projects, hook.project.as_deref()) => {
                 "project"
             }
-            _ if !self.allows_ref(&hook) => "ref",
+            _ if !self.allows_ref(&hook) => {
+                if let Some((message, hint)) = self.explain_near_miss(&hook) {
+                    cli::warn_with_hint(message, hint);
+                }
+                "ref"
+            }
             _ => return hook,
         };
         Webhook { action: BuildAction::Ignore(skip_reason), ..hook }
+    }
+
+    /// Returns a message and a hint for a skipped tag or merge request that `--allow-ref` seems to name.
+    fn explain_near_miss(&self, hook: &Webhook) -> Option<(String, String)> {
+        let (kind, name, option) = match &hook.merge_request {
+            Some(_) if !self.targets.is_empty() => return None,
+            Some(_) => ("a merge request into", hook.target_branch.as_deref()?, "--allow-merge-request "),
+            None => {
+                ("the tag", hook.git_ref.as_deref()?.strip_prefix("refs/tags/")?, "--allow-ref refs/tags/")
+            }
+        };
+        let pattern = self.refs.iter().find(|pattern| pattern.matches(name))?;
+        let project = hook.project.as_deref().unwrap_or_default().escape_debug();
+        Some((
+            format!(
+                "{project}: {kind} {} is not built: --allow-ref {pattern} does not cover it",
+                name.escape_debug()
+            ),
+            format!(
+                "to build it, add {option}{pattern}; to skip it silently, use --allow-ref refs/heads/{pattern}"
+            ),
+        ))
     }
 
     fn allows_ref(&self, hook: &Webhook) -> bool {
@@ -113,6 +140,27 @@ mod tests {
             assert_eq!(open_merge_request(options), BuildAction::Build, "{options}");
         }
         assert_eq!(push("--allow-merge-request main", "refs/heads/main"), SKIPPED_REF);
+    }
+
+    #[test]
+    fn a_skipped_tag_or_merge_request_of_an_allowed_name_is_explained() {
+        let hint = |options: &str, body: &Value| {
+            let args = Args::parse_from(["hook-recv"].into_iter().chain(options.split_whitespace()));
+            let hook = Webhook::parse(body.to_string().as_bytes()).unwrap();
+            args.filter.explain_near_miss(&hook).map(|(_, hint)| hint).unwrap_or_default()
+        };
+        let project = json!({"path_with_namespace": "shop/api"});
+        let tag =
+            json!({"object_kind": "tag_push", "ref": "refs/tags/live", "after": "a1", "project": project});
+        assert!(hint("--allow-ref live", &tag).contains("--allow-ref refs/tags/live"));
+        let attributes =
+            json!({"iid": 3, "action": "open", "target_branch": "live", "last_commit": {"id": "a1"}});
+        let request =
+            json!({"object_kind": "merge_request", "object_attributes": attributes, "project": project});
+        assert!(hint("--allow-ref live", &request).contains("--allow-merge-request live"));
+        for options in ["--allow-ref main", "--allow-ref refs/heads/live"] {
+            assert_eq!([hint(options, &tag), hint(options, &request)], ["", ""], "{options}");
+        }
     }
 
     #[test]

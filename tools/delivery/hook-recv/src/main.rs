@@ -32,7 +32,8 @@
 //!
 //! `--allow-ref` matches pushes, never merge requests. A plain name, `main`, is a branch. A pattern with a
 //! wildcard, `v*`, matches branches and tags. To tell them apart, give the full ref: `refs/heads/release/*`,
-//! `refs/tags/stable`.
+//! `refs/tags/stable`. Anyone who may push can create a tag `main` or a merge request into `main`, so
+//! `--allow-ref main` skips both, with a warning; `refs/heads/main` skips them silently.
 //!
 //! `--allow-merge-request` matches the target branch. The commit of such an event is not reviewed, and may
 //! come from a fork. Its `ref` is `refs/merge-requests/N/head`: check `ref` before you deploy.
