@@ -83,7 +83,7 @@ commit_pipeline <<'END'
 stages:
   - name: release
     parallel:
-      - {name: items, run: ['test -e installable && echo tested >>"$TRACE"', 'echo published >>"$TRACE"']}
+      - {name: items, run: ['ls installable && echo tested >>"$TRACE"', 'echo published >>"$TRACE"']}
       - {name: lines, run: "! echo checked >>\"$TRACE\"\necho published >>\"$TRACE\""}
   - {name: later, run: echo later >>"$TRACE"}
 END

@@ -54,6 +54,10 @@ pub struct Pipeline {
     pub pipefail: Pipefail,
     /// Whether `|| true` or `|| :` discards the exit status.
     pub is_status_ignored: bool,
+    /// Whether `!` inverts the exit status.
+    pub is_negated: bool,
+    /// The offset, in characters, after the `&&` that precedes the pipeline, if one does.
+    pub and_end: Option<usize>,
 }
 
 /// The state of the shell's `pipefail` option.

@@ -433,7 +433,7 @@ impl Parser {
         pipelines: &mut Vec<Pipeline>,
     ) -> Result<&'static str> {
         self.enter_nesting()?;
-        let mut follows_or = false;
+        let (mut follows_or, mut and_end) = (false, None);
         let outer_bypasses_errexit = self.bypasses_errexit;
         loop {
             self.skip_separators(pipelines.len())?;
@@ -458,7 +458,7 @@ impl Parser {
                 }
                 _ => {}
             }
-            let pipeline = self.parse_pipeline()?;
+            let pipeline = Pipeline { and_end: and_end.take(), ..self.parse_pipeline()? };
             if let ([stage], Some(last), true) = (&pipeline.stages[..], pipelines.last_mut(), follows_or) {
                 last.is_status_ignored =
                     matches!(stage.words.first().map(String::as_str), Some("true" | ":"));
@@ -466,6 +466,7 @@ impl Parser {
             pipelines.push(pipeline);
             follows_or = self.accept("||")?;
             if follows_or || self.accept("&&")? {
+                and_end = (!follows_or).then_some(self.position);
                 self.bypasses_errexit = !follows_or || (self.depth > 1 && self.bypasses_errexit);
                 while *self.peek()? == Token::Newline {
                     self.lookahead = None;
@@ -497,9 +498,10 @@ impl Parser {
     }
 
     fn parse_pipeline(&mut self) -> Result<Pipeline> {
+        let mut is_negated = false;
         loop {
             if self.accept("!")? {
-                self.bypasses_errexit = true;
+                (self.bypasses_errexit, is_negated) = (true, true);
             } else if !self.accept("time")? {
                 break;
             }
@@ -510,6 +512,8 @@ impl Parser {
             stages: Vec::new(),
             pipefail: self.pipefail,
             is_status_ignored: false,
+            is_negated,
+            and_end: None,
         };
         loop {
             pipeline.stages.push(self.parse_stage()?);

@@ -14,6 +14,8 @@
 //! stages: [build, test, image, deploy]
 //! ```
 //!
+//! A release that corrects the rendering makes `--check` fail until you render the file again.
+//!
 //! # Document
 //! Unknown keys, and stages that could never run, are errors.
 //!
@@ -68,7 +70,8 @@
 //!
 //! # Commands
 //! The shell is bash if the image or machine has it, otherwise sh. A failure stops the stage, also in a pipe,
-//! after `!` and to the left of `&&`: for a condition, use `if`. `TEST && exit` does not count as a failure.
+//! after `!` and to the left of `&&`. `COMMAND && exit` does not count as a failure. Neither does a false `[`, `[[`
+//! or `test` before `&&`, unless it ends the stage; a warning recommends `if`.
 //! Inside loops, functions and other compound commands, the rules of `set -e` apply.
 //!
 //! Both systems set `CI_COMMIT_SHA`, `CI_COMMIT_SHORT_SHA`, `CI_COMMIT_BRANCH` (not for a tag),
@@ -171,6 +174,10 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             &existing_text,
             &rendered_text,
         ))?;
+        cli::warn_with_hint(
+            format!("{} differs: the document or the release of ci-render has changed", path.display()),
+            format!("render it again with --out {}, and commit it", path.display()),
+        );
         return Ok(Answer::No);
     }
     match &args.out {

@@ -1,7 +1,7 @@
 //! Prepares a stage's commands so that they stop at the first failure in both CI systems.
 //!
 //! Both run them with `set -e`, which ignores a failure after `!` or to the left of `&&`. A status check
-//! follows each such command.
+//! follows each such command. `[ … ] && COMMAND` remains a condition, as in any shell.
 
 use shell_script::{Pipeline, Separator};
 
@@ -33,16 +33,22 @@ impl Script {
             for character in item.chars().chain(['\n']) {
                 command.push(character);
                 offset += 1;
+                let group_start = separators.peek().and_then(|it| conditional_start(it, &parsed.pipelines));
+                if group_start == Some(offset) {
+                    command += " {";
+                }
                 let separator = separators.next_if(|separator| separator.end == offset);
                 is_complete = separator.is_some();
-                let Some(separator) = separator.filter(|it| needs_check(it, &parsed.pipelines)) else {
-                    continue;
-                };
-                command += &match separator.symbol {
-                    ';' => format!(" {STATUS_CHECK};"),
-                    _ => format!("{STATUS_CHECK}\n"),
-                };
-                script.warnings.extend(condition_warning(&parsed.pipelines[separator.pipelines.clone()]));
+                let Some(separator) = separator else { continue };
+                script.warnings.extend(condition_warning(separator, &parsed.pipelines));
+                if needs_check(separator, &parsed.pipelines) {
+                    for closing in [STATUS_CHECK].into_iter().chain(group_start.map(|_| "}")) {
+                        command += &match separator.symbol {
+                            ';' => format!(" {closing};"),
+                            _ => format!("{closing}\n"),
+                        };
+                    }
+                }
             }
             // GitLab's `echo` between two commands would overwrite the status.
             let reads_status =
@@ -62,10 +68,36 @@ impl Script {
 }
 
 fn needs_check(separator: &Separator, pipelines: &[Pipeline]) -> bool {
-    // With a check after `TEST && exit 1`, the commands that follow could never run.
     let list = &pipelines[separator.pipelines.clone()];
-    let is_guard_clause = list.len() > 1 && ends_with_exit(list) && separator.pipelines.end < pipelines.len();
-    separator.bypasses_errexit && !is_guard_clause
+    let is_last = separator.pipelines.end == pipelines.len();
+    // With a check after `COMMAND && exit 1`, the commands that follow could never run.
+    let is_guard_clause = list.len() > 1 && ends_with_exit(list);
+    separator.bypasses_errexit && (is_last || !is_guard_clause && hides_failure(list))
+}
+
+/// Whether a pipeline only tests a condition. The parser keeps no words of `[[ … ]]`.
+fn is_test(pipeline: &Pipeline) -> bool {
+    let [command] = &pipeline.stages[..] else { return false };
+    command.words.first().map_or(command.nested.is_empty(), |name| name == "[" || name == "test")
+}
+
+/// Whether `set -e` would ignore the failure of a command other than a test before `&&`.
+fn hides_failure(list: &[Pipeline]) -> bool {
+    list.iter().enumerate().any(|(index, pipeline)| {
+        if list.get(index + 1).is_some_and(|next| next.and_end.is_some()) {
+            return !is_test(pipeline);
+        }
+        pipeline.is_negated || pipeline.stages.iter().any(|stage| hides_failure(&stage.nested))
+    })
+}
+
+/// Returns the offset of `A && B` in `TEST && A && B`, where a group keeps the status check from the test.
+fn conditional_start(separator: &Separator, pipelines: &[Pipeline]) -> Option<usize> {
+    let list = &pipelines[separator.pipelines.clone()];
+    let commands = &list[list.iter().position(|pipeline| !is_test(pipeline))?..];
+    let is_chain = commands.iter().all(|pipeline| pipeline.and_end.is_some());
+    let is_last = separator.pipelines.end == pipelines.len();
+    commands[0].and_end.filter(|_| is_chain && !is_last && needs_check(separator, pipelines))
 }
 
 fn ends_with_exit(list: &[Pipeline]) -> bool {
@@ -74,17 +106,20 @@ fn ends_with_exit(list: &[Pipeline]) -> bool {
     })
 }
 
-/// Warns about `[ … ] && COMMAND`, which is usually meant as a condition.
-fn condition_warning(list: &[Pipeline]) -> Option<String> {
+/// Warns about `TEST && COMMAND`, which may be meant as a condition or as an assertion.
+fn condition_warning(separator: &Separator, pipelines: &[Pipeline]) -> Option<String> {
+    let list = &pipelines[separator.pipelines.clone()];
     let [first, _, ..] = list else { return None };
-    // The parser keeps no words of `[[ … ]]`.
-    let command = first.stages.first()?;
-    command.words.first().map_or(command.nested.is_empty(), |name| name == "[").then(|| {
-        format!(
-            "line {} of `run`: a false test before && fails the stage; use `if` for a condition",
-            first.line
-        )
-    })
+    let is_lookup =
+        matches!(first.stages.first()?.words.first().map(String::as_str), Some("command" | "which" | "type"));
+    let effect = if needs_check(separator, pipelines) && conditional_start(separator, pipelines).is_none() {
+        (is_test(first) || is_lookup).then_some("fails the stage; use `if` for a condition")?
+    } else {
+        let is_condition = separator.bypasses_errexit && is_test(first) && !ends_with_exit(list);
+        is_condition
+            .then_some("does not fail the stage; use `if` for a condition, or the test alone to fail")?
+    };
+    Some(format!("line {} of `run`: a false test before && {effect}", first.line))
 }
 
 fn has_pipe(pipelines: &[Pipeline]) -> bool {
@@ -136,6 +171,32 @@ mod tests {
             let script = script(&[command]);
             assert_eq!((script.commands, script.warnings), (vec![command.to_owned()], Vec::new()));
         }
+    }
+
+    #[test]
+    fn a_false_test_is_a_condition_and_any_other_failure_stops_the_shell() {
+        for (command, should_continue) in [
+            ("[ -f /none ] && . /none", true),
+            ("test -d /none && cd /none && false # never", true),
+            ("! [ -d / ] && false; :", true),
+            ("[ -f /none ] && false && true; :", true),
+            ("[ -f /none ] || [ -d /none ] &&\n  ! true", true),
+            ("for f in a b; do [ -f /$f.none ] && false; done", true),
+            ("[ -d / ] && false", false),
+            ("[ -d / ] && false && true", false),
+            ("[ -d / ] && ! true", false),
+            ("false && [ -d / ] && true", false),
+            ("[ -f /none ]", false),
+        ] {
+            let text = script(&[command, "echo continued"]).commands.join("\n");
+            let output = std::process::Command::new("sh").args(["-ec", &text]).output().unwrap();
+            assert_eq!(
+                (output.stdout == b"continued\n", output.stderr),
+                (should_continue, Vec::new()),
+                "{text}"
+            );
+        }
+        assert!(script(&["[ -f x ] && a", "b"]).warnings[0].contains("does not fail"));
     }
 
     #[test]
