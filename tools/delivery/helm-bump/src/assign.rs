@@ -24,12 +24,22 @@ impl Assignment {
         let Self { path, new_value, is_literal } = self;
         let reason = match new_value.trim() {
             _ if *is_literal => return Ok(()),
+            "" if !unset::selects_release(path, old) => return Ok(()),
             "" => "the value is empty".to_owned(),
             _ if unset::lacks_part(path, old, new_value) => format!("`{new_value}` is incomplete"),
             _ => return Ok(()),
         };
         Err(Error::invalid(format!("reading --set {path}"), format!("{reason}: is a variable unset?"))
             .hint(format!("if you mean it, use --set-literal {path}={new_value}")))
+    }
+
+    /// Warns about an empty value that [`Self::check`] has accepted.
+    pub(crate) fn warn_if_empty(&self) {
+        let Self { path, new_value, is_literal } = self;
+        if !is_literal && new_value.trim().is_empty() {
+            let message = format!("the value of {path} is empty: is a variable unset?");
+            cli::warn_with_hint(message, format!("if you mean it, use --set-literal {path}={new_value}"));
+        }
     }
 
     /// Returns the value as Helm's templates print it, if that differs: Helm reads numbers as floats, so 20260131

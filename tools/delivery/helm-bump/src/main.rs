@@ -70,8 +70,9 @@
 //! ```
 //!
 //! # Unset variables
-//! An empty value is refused. So is a version or image with a missing part, such as `v`, `main-`, `null`,
-//! `shop/api:` or `shop/api@`. To set such a value on purpose, use `--set-literal`: `--set-literal image.digest=`.
+//! A version or image that is empty or lacks a part is refused, such as `v`, `main-`, `null`, `shop/api:` or
+//! `shop/api@`. Any other empty value gets a warning. To set such a value on purpose, use `--set-literal`:
+//! `--set-literal image.tag=`.
 //!
 //! # Refused edits
 //! A file that SOPS has encrypted is never changed, since SOPS could no longer decrypt it. Neither is a pod
@@ -114,6 +115,7 @@ mod probe;
 mod readers;
 mod rendering;
 mod scope;
+mod suggest;
 mod unset;
 mod values;
 mod verify;

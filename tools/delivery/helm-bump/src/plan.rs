@@ -12,10 +12,12 @@ use crate::file::{EditedFile, split_bom};
 use crate::helm::{Helm, Overrides};
 use crate::image::{self, ImageRequest, Outcome};
 use crate::key::{self, Role};
+use crate::path::Path;
 use crate::place::{DIGEST_DIGITS, Place};
 use crate::policy::Policy;
 use crate::readers;
 use crate::rendering::image_name;
+use crate::suggest;
 use crate::values::Values;
 
 /// The requested edits of values.
@@ -40,6 +42,7 @@ pub(crate) fn edit_files(
     let names: Vec<_> = files.iter().map(|file| file.name.as_str()).collect();
     let planner = Planner { context: format!("looking in {}", names.join(", ")), edits, chart_edits, helm };
     let sets_chart_version = planner.set_values(files)?;
+    edits.assignments.iter().for_each(Assignment::warn_if_empty);
     edits.assignments.iter().try_for_each(|assignment| planner.quote_long_number(files, assignment))?;
     edits.policies.iter().try_for_each(|policy| planner.set_policy(files, policy))?;
     edits.images.iter().try_for_each(|image| planner.set_image(files, image))?;
@@ -107,7 +110,13 @@ impl Planner<'_> {
                 assignment.create(file)?;
             } else {
                 let reason = format!("no key {}; {}", assignment.path, assignment.describe_missing(file)?);
-                return Err(Error::invalid(&self.context, reason).hint("add a missing key with --create"));
+                let similar_keys = suggest::similar_keys(files, &assignment.path)?;
+                let hint = if similar_keys.is_empty() {
+                    "if the chart reads this key, add it with --create".to_owned()
+                } else {
+                    format!("did you mean {}?", similar_keys.join(" or "))
+                };
+                return Err(Error::invalid(&self.context, reason).hint(hint));
             }
         }
         Ok(sets_chart_version)
@@ -179,10 +188,19 @@ impl Planner<'_> {
                 return Ok(());
             }
         }
-        Err(errors.into_iter().next().unwrap_or_else(|| {
-            Error::invalid(&self.context, format!("no value has the image {}", image_name(image)))
-                .hint("give its place with --set image.tag=…; add --create if the key is new")
-        }))
+        if let Some(error) = errors.into_iter().next() {
+            return Err(error);
+        }
+        let similar_images = suggest::similar_images(files, image)?;
+        let hint = if similar_images.is_empty() {
+            let tag_keys = suggest::similar_keys(files, &Path::default().join_key("tag"))?;
+            let known_keys =
+                if tag_keys.is_empty() { String::new() } else { format!(": {}", tag_keys.join(", ")) };
+            format!("check the name, or give the key of its tag with --set{known_keys}")
+        } else {
+            format!("give the full name, with its registry; there is {}", similar_images.join(", "))
+        };
+        Err(Error::invalid(&self.context, format!("no value has the image {}", image_name(image))).hint(hint))
     }
 
     /// Returns the files as a chart is to be rendered with them: as edited so far, and with the new `appVersion`.

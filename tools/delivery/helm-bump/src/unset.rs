@@ -23,6 +23,12 @@ pub(crate) fn lacks_part(path: &Path, old: Option<&str>, text: &str) -> bool {
     (replaces_image || key_ends_with(path, &["image", "repository"])) && is_incomplete_image(text)
 }
 
+/// Whether an empty value would release another image or version. An empty digest only removes a pin.
+pub(crate) fn selects_release(path: &Path, old: Option<&str>) -> bool {
+    !key_ends_with(path, &["digest", "sha"])
+        && (lacks_part(path, old, "") || key_ends_with(path, &["release"]))
+}
+
 /// Whether an image reference has an empty component, or an incomplete tag or digest.
 pub(crate) fn is_incomplete_image(text: &str) -> bool {
     // The repository of a chart is a URL or an `@alias`.
