@@ -92,10 +92,11 @@ class Layout(ChangeCommand):
     def empty_value(self, rng):
         self.reset()
         command = [self.command, "apply", self.image(), rng.choice(["--set", "--annotation"]), "team="]
-        refused = run(command, cwd=self.work)
-        require(refused.status == 2 and not self.managed_state(), f"an empty value is accepted{refused}")
+        warned = run(command, cwd=self.work)
+        require(warned.status == 0 and "--allow-empty" in warned.stderr, f"an empty value gets no warning{warned}")
+        require(set(self.managed_state().values()) == {""}, f"an empty value is not set{warned}")
         allowed = run([*command, "--allow-empty"], cwd=self.work)
-        require(set(self.managed_state().values()) == {""}, f"--allow-empty sets nothing{allowed}")
+        require(allowed.status == 0 and "--allow-empty" not in allowed.stderr, f"--allow-empty still warns{allowed}")
 
 
 class Archive(Layout):

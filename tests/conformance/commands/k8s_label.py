@@ -114,5 +114,6 @@ class K8sLabel(ManifestCommand):
 
     def empty_value(self, rng):
         self.reset()
-        refused = run([self.command, "apply", rng.choice(["--set", "--annotation"]), "team=", self.directory])
-        require(refused.status == 2 and not self.managed_state(), f"an empty value is accepted{refused}")
+        warned = run([self.command, "apply", rng.choice(["--set", "--annotation"]), "team=", self.directory])
+        require(warned.status == 0 and "--allow-empty" in warned.stderr, f"an empty value gets no warning{warned}")
+        require(set(self.managed_state().values()) == {""}, f"an empty value is not set{warned}")

@@ -18,4 +18,7 @@ expect 2 build --param RUN=7 --param END=FAILURE
 assert_stderr 'has another END'
 expect 0 build --param RUN=8 --empty-param END
 grep -qx 'RUN=8&END=' "$JENKINS_STATE/built" || fail "the empty parameter is not sent"
+expect 0 build --param RUN=9 --param END=
+assert_stderr '--empty-param END'
+grep -qx 'RUN=9&END=' "$JENKINS_STATE/built" || fail "the empty value of --param is not sent"
 proved "a build with the same key but other parameters is not mistaken for the requested build"

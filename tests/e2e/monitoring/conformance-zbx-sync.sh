@@ -34,12 +34,12 @@ for zabbix in "$ZABBIX_6" "$ZABBIX_7"; do
   hosts db1 >one && hosts db1 db2 >two
   expect 2 apply --group 'Racks/{rack}' two
   assert_stderr 'db2: the group `Racks/` has an empty part'
-  expect 2 apply --macro '{$BMC}=' one
   BMC='' expect 2 apply --macro '{$BMC}=env:BMC' one
   [ "$(api host.get '{"filter": {"host": "db1"}}')" = '[]' ] || fail "a refused apply has created a host"
   proved "${zabbix##*/}: empty values are refused before anything is changed"
 
-  BMC=first expect 0 apply --macro '{$BMC}=env:BMC' --macro '{$EMPTY}' one
+  BMC=first expect 0 apply --macro '{$BMC}=env:BMC' --macro '{$EMPTY}' --macro '{$UNSET}=' one
+  assert_stderr 'the value of {$UNSET} is empty'
   BMC=second expect 0 apply --macro '{$BMC}=env:BMC' one
   [ "$(secret)" = first ] || fail "a secret is written that the plan does not show"
   BMC=second expect 0 apply --macro '{$BMC}=env:BMC' --renew-secrets one

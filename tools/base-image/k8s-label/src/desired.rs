@@ -33,7 +33,7 @@ pub(crate) struct LabelArgs {
     /// Set an annotation; may be repeated
     #[arg(long = "annotation", value_name = "KEY=VALUE")]
     annotations: Vec<KeyValue>,
-    /// Accept empty values, which are otherwise taken for unset variables
+    /// Do not warn about empty values, which often come from unset variables
     #[arg(long)]
     allow_empty: bool,
     /// Copy version, revision and source from the labels of this image
@@ -68,11 +68,10 @@ impl LabelArgs {
         if !problems.is_empty() {
             return Err(Error::invalid_all("reading arguments", problems));
         }
-        let mut pairs = self.labels.iter().chain(&self.annotations);
-        if let Some(KeyValue(key, _)) = pairs.find(|KeyValue(_, value)| value.is_empty() && !self.allow_empty)
-        {
-            let error = Error::invalid("reading arguments", format!("the value of {key} is empty"));
-            return Err(error.hint("is a variable unset? To set an empty value, add --allow-empty"));
+        let pairs = self.labels.iter().chain(&self.annotations);
+        for KeyValue(key, _) in pairs.filter(|KeyValue(_, value)| value.is_empty() && !self.allow_empty) {
+            let message = format!("the value of {key} is empty: is a variable unset?");
+            cli::warn_with_hint(message, "if you mean it, add --allow-empty");
         }
         let mut desired_metadata = self
             .image_from

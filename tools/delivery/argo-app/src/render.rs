@@ -104,7 +104,7 @@ impl FromStr for Source {
         for part in text.split(',') {
             let (key, text) = parse_key_value(part)?;
             if text.is_empty() {
-                return Err(format!("{key} is empty: is a variable unset?"));
+                return Err(format!("{key} is empty: is a variable unset? If not, leave it out"));
             }
             match key.as_str() {
                 "repo" => source.repo = text,

@@ -31,7 +31,7 @@
 //! # Parameters
 //! `--param` accepts only parameters that the job has; Jenkins would silently drop others. A choice must be one
 //! of the job's choices, and a boolean `true` or `false`. An empty value, which mostly comes from an unset
-//! variable, is refused: use `--empty-param`. Only the server can validate a parameter whose type comes from a
+//! variable, gets a warning, unlike `--empty-param`. Only the server can validate a parameter whose type comes from a
 //! plugin: if you set one, the response 500 counts as an invalid value.
 //!
 //! # Exit status
@@ -104,8 +104,9 @@ impl Args {
 /// Parses a job name. Empty parts are rejected, since `$FOLDER/api` with an unset variable would name another
 /// job.
 fn parse_job(text: &str) -> Result<String, &'static str> {
+    let text = text.strip_suffix('/').unwrap_or(text);
     if text.split('/').any(str::is_empty) {
-        return Err("a part of the name is empty: is a variable unset?");
+        return Err("a part of the name is empty: is a variable unset? If not, remove the extra slash");
     }
     if text.split('/').any(|part| matches!(part, "." | "..")) {
         return Err("name the job by its full path, without . or ..");
@@ -115,9 +116,6 @@ fn parse_job(text: &str) -> Result<String, &'static str> {
 
 fn parse_parameter(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
-        Some((name, value)) if !name.is_empty() && value.trim().is_empty() => {
-            Err(format!("the value is empty: is a variable unset? If you mean it, use --empty-param {name}"))
-        }
         Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
         _ => Err("use NAME=TEXT".to_owned()),
     }
@@ -128,5 +126,9 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
+    for (name, _) in args.parameters.iter().filter(|(_, value)| value.trim().is_empty()) {
+        let message = format!("the value of {name} is empty: is a variable unset?");
+        cli::warn_with_hint(message, format!("if you mean it, use --empty-param {name}"));
+    }
     run::run(args, out)
 }

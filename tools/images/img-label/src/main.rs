@@ -120,7 +120,7 @@ struct EditArgs {
     /// Remove the label and the annotation with this key
     #[arg(long, value_name = "KEY")]
     remove: Vec<String>,
-    /// Accept empty values, which are otherwise taken for unset variables
+    /// Do not warn about empty values, which often come from unset variables
     #[arg(long)]
     allow_empty: bool,
     /// Key that must be present after the change; can be repeated
@@ -200,11 +200,10 @@ impl EditArgs {
         if !problems.is_empty() {
             return Err(Error::invalid_all("reading arguments", problems));
         }
-        let mut pairs = self.set.iter().chain(&self.annotation);
-        if let Some(KeyValue(key, _)) = pairs.find(|KeyValue(_, value)| value.is_empty() && !self.allow_empty)
-        {
-            let error = Error::invalid("reading arguments", format!("the value of {key} is empty"));
-            return Err(error.hint("is a variable unset? To set an empty value, add --allow-empty"));
+        let pairs = self.set.iter().chain(&self.annotation);
+        for KeyValue(key, _) in pairs.filter(|KeyValue(_, value)| value.is_empty() && !self.allow_empty) {
+            let message = format!("the value of {key} is empty: is a variable unset?");
+            cli::warn_with_hint(message, "if you mean it, add --allow-empty");
         }
         if self.set.is_empty() && self.annotation.is_empty() && self.remove.is_empty() {
             let reason = "nothing to change: use --set, --annotation or --remove";

@@ -104,7 +104,7 @@ fn parse_limit(field: &Field) -> Option<Limit> {
 fn report_empty_values(mapping: &Field, keys: &[&str]) {
     for (key, field) in mapping.entries().unwrap_or_default() {
         if keys.contains(&key) && *field.value() == Value::Null {
-            field.report("has no value");
+            field.report_with_hint("has no value", "give one, or remove the key");
         }
     }
 }

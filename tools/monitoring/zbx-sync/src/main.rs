@@ -48,8 +48,8 @@
 //!
 //! # Placeholders
 //! Groups, tags and macros can contain fields of the record: `{name}`, `{cluster}`, `{role}`, `{os}`
-//! and any label. A group or tag with `{role}` exists once per role. An empty macro value is
-//! refused, since it usually comes from an unset variable; `--macro NAME`, without `=`, sets one. Braces around
+//! and any label. A group or tag with `{role}` exists once per role. An empty macro value gets
+//! a warning, since it usually comes from an unset variable; `--macro NAME`, without `=`, gets none. Braces around
 //! anything but a name, as in `[a-z]{12}`, are text; write `{{name}}` for the text `{name}`.
 //!
 //! # Secrets
@@ -207,7 +207,8 @@ fn parse_macro(text: &str) -> Result<Assignment, String> {
         return Err("zbx-sync sets this macro itself".to_owned());
     }
     if text.len() == assignment.name.len() + 1 {
-        return Err("the value is empty; if that is intended, give the name without `=`".to_owned());
+        let message = format!("the value of {} is empty: is a variable unset?", assignment.name);
+        cli::warn_with_hint(message, "if you mean it, give --macro the name without `=`");
     }
     Ok(assignment)
 }
