@@ -38,6 +38,11 @@ assert_records '.[0].error == "no_series"'
 proved "a variant is followed by the same variant, and a pre-release by its release"
 
 push 2026-02-01 1.6.0
+assert_selected 1.5 "$api:1.5"
+assert_stderr '1.6.0 is newer than 1.5'
+assert_selected 1.6.0 --any-series "$api:1.5"
+proved "a newer version with another count of numbers is named"
+
 push 2026-02-03 1.7.0
 assert_selected 1.5.0 --min-age 3d --at 2026-02-03T12:00:00Z "$api:1.5.0"
 assert_records '.[0] | .skipped.too_new == 2 and (.changed | not)'

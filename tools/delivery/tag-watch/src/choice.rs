@@ -119,6 +119,8 @@ impl TagSelector<'_> {
         };
         let current_tag = self.choice.current.clone();
         let series = self.running_series(&tags)?;
+        let outsider =
+            series.as_ref().and_then(|series| self.options.rules.best_of_other_length(&tags, series));
         let mut candidates = self.candidates(tags, series.as_ref());
         let running_rank = if self.options.rules.strategy == Strategy::Newest {
             candidates = self.with_creation_times(repository, candidates)?;
@@ -188,6 +190,15 @@ impl TagSelector<'_> {
                     self.choice.image, best_candidate.tag
                 );
                 cli::warn_with_hint(message, "select the part to compare with --extract");
+            }
+            // A tag such as 1.4 usually is another name of the newest 1.4.x.
+            if let Some((_, tag)) = outsider.as_ref().filter(|(rank, _)| *rank > best_candidate.rank)
+                && repository.digest(tag).ok().flatten().is_some_and(|other| other.as_str() != digest)
+            {
+                let (image, selected_tag) = (&self.choice.image, &best_candidate.tag);
+                let message =
+                    format!("{image}: {tag} is newer than {selected_tag}, but has another count of numbers");
+                cli::warn_with_hint(message, "to follow such tags, use --any-series");
             }
             self.choice.selected = Some(best_candidate.tag);
             self.choice.digest = Some(digest);

@@ -34,7 +34,8 @@
 //!
 //! # Series
 //! The next tag has the same variant and the same count of numbers as the running one, as in Renovate:
-//! - `1.4.1` is followed by `1.5.0`, not by `1.6`, the build `87` or the date `2026.01.31`.
+//! - `1.4.1` is followed by `1.5.0`, not by `1.6`, the build `87` or the date `2026.01.31`. A warning
+//!   names a newer image that only its count of numbers excludes.
 //! - `8.2.10-fpm` is followed by `8.2.11-fpm`, and `3.1.0-jdk17` never by `3.2.0-jdk21`. A constraint applies
 //!   to the version without the variant.
 //! - A last part that counts builds may rise: `7.4.1-debian-12-r3`, `17.2.0-ce.0`, `3.5.12-0`.

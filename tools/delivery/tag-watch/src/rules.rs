@@ -83,6 +83,16 @@ impl Rules {
         self.to_rank(&comparable_part, version)
     }
 
+    /// Returns the best allowed tag that only its count of numbers keeps out of the series.
+    pub(crate) fn best_of_other_length(&self, tags: &[String], series: &Series) -> Option<(Rank, String)> {
+        let rank = |tag: &String| {
+            let comparable_part = self.extract_part(tag)?;
+            series.version_of_other_length(&comparable_part)?;
+            Some((self.rank(tag, Series::of_version(&comparable_part).as_ref()).ok()?, tag.clone()))
+        };
+        tags.iter().filter_map(rank).max()
+    }
+
     /// Returns the rank of the running tag, even if the rules exclude it; `None` if it cannot be compared.
     pub(crate) fn rank_current(&self, tag: &str) -> Option<Rank> {
         let comparable_part = self.extract_part(tag).unwrap_or(tag.into());

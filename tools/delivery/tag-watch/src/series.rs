@@ -67,6 +67,15 @@ impl Series {
         if is_member { Ok(Some(version)) } else { Err("series") }
     }
 
+    /// Returns the version of a tag that is outside this series only by its count of numbers, as `1.5.0` is for `1.4`.
+    pub(crate) fn version_of_other_length(&self, tag: &str) -> Option<Version> {
+        let Self::Versions(own_variant, running) = self else { return None };
+        let (version, variant) = tag::split(tag)?;
+        let has_other_length = version.number_count() > 1 && version.number_count() != running.number_count();
+        (variant == *own_variant && has_other_length && !is_other_scheme(running, &version))
+            .then_some(version)
+    }
+
     /// Whether the version is a numbered build like the running one, as `3.5.13-0` is after `3.5.12-0`. Semver
     /// calls both pre-releases.
     pub(crate) fn is_rebuild(&self, version: &Version) -> bool {
