@@ -22,10 +22,15 @@ expect 0 img-scan --db all.db tree:java
 assert_records '[.[].check // empty] == ["CVE-4"]'
 expect 3 img-scan --db pypi.db tree:java
 assert_stderr 'the feed bitnami'
+cp -r java mixed
+printf 'Name: idna\nVersion: 3.6\n' | put mixed/usr/lib/python3/site-packages/idna-3.6.dist-info/METADATA
+expect 0 img-scan --db pypi.db tree:mixed
+assert_stderr 'the feed bitnami'
+assert_records '[.[].check // empty] == ["CVE-2"] and (.[-1].unread | length) == 1'
 echo 'JAVA_VERSION="1.8.0_462"' | put java/opt/java/release
 expect 0 img-scan --db all.db tree:java
 assert_records '.[0].findings == 0'
-proved "a Java runtime is compared by its update number, and is a gap without Bitnami's feed"
+proved "a Java runtime is compared by its update number, and is named as unchecked without Bitnami's feed"
 
 conda_package pytorch 2.1.0 py312_0
 printf 'Name: torch\nVersion: 2.1.0\n' | put conda/opt/conda/lib/python3.12/site-packages/torch-2.1.0.dist-info/METADATA
@@ -36,5 +41,6 @@ expect 0 img-scan --db all.db tree:conda
 assert_records '[.[].check // empty] | sort == ["CVE-1", "CVE-2", "CVE-5"]'
 assert_stderr 'no feed covers them: zlib$'
 expect 0 img-scan --db pypi.db tree:conda
-assert_stderr 'no feed covers them: python, zlib$'
+assert_stderr 'no feed covers them: zlib$'
+assert_stderr 'lacks the feed bitnami .*: python$'
 proved "a conda environment is scanned, and the packages without a feed are named"

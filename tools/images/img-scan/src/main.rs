@@ -48,7 +48,8 @@
 //!
 //! Node.js, Python, Java, nginx and Redis outside any package are matched with Bitnami's feed. conda has no
 //! feed: its Python packages are matched with that of `PyPI`, and its runtimes with Bitnami's. Its other
-//! packages are named in a warning and in `unread`, and leave the status 0.
+//! packages are named in a warning and in `unread`, and leave the status 0. So are runtimes, R and Julia
+//! packages if the database lacks the feed `bitnami`, `cran` or `julia`.
 //!
 //! # Severity
 //! The first of these that exists:
@@ -108,7 +109,7 @@ use std::time::SystemTime;
 
 use clap::Parser;
 use cli::{Answer, Context, Error, Input, Out};
-use image_records::{Coverage, CoveredSet, DataState, PackageType};
+use image_records::{Coverage, CoveredSet, DataState};
 use oci::{ImageLocation, Platform};
 use sbom::Bom;
 
@@ -268,19 +269,12 @@ fn exit_status(coverage: &Coverage, bom: &Bom) -> cli::Result {
             let unchecked_sets = coverage.sets.iter().filter(|set| set.data != DataState::Ok);
             let unchecked_sets: Vec<_> = unchecked_sets.map(|set| describe_gap(set, bom)).collect();
             if unchecked_sets.is_empty() {
-                return Err(Error::unavailable(context, format!("{error}: no package in it"))
+                return Err(Error::unavailable(context, format!("{error}: no package in it can be checked"))
                     .hint("some programs do not record their packages; continue with --allow-gaps"));
             }
             let hint = match error {
                 "stale_data" => {
                     "rebuild the database (with --as-of for a feed that rarely changes), or raise --max-db-age; releases past their end of life get no new data"
-                }
-                _ if coverage
-                    .sets
-                    .iter()
-                    .any(|set| set.kind == PackageType::Generic && set.data == DataState::None) =>
-                {
-                    "runtimes are in the feed bitnami: add it with vulndb-build --fetch, or continue with --allow-gaps"
                 }
                 _ => "add the missing feed with vulndb-build, or continue with --allow-gaps",
             };

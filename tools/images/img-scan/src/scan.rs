@@ -8,7 +8,7 @@ use image_records::{Coverage, CoveredSet, DataState, Package, PackageType, Unrea
 use records::{Finding, Severity, Status};
 use sbom::Bom;
 
-use crate::upstream::{InstalledProjects, database_identity};
+use crate::upstream::{InstalledProjects, database_identity, optional_feed};
 
 /// The database and settings of a scan.
 pub(crate) struct Scanner<'a> {
@@ -138,24 +138,29 @@ impl Scanner<'_> {
         Ok(unmatchable_packages)
     }
 
-    /// Returns the type of the advisories that a package is matched against. It is `None` for a conda package
-    /// that the database cannot know: conda has no feed, so that is no gap that the user could close.
+    /// Returns the type of the advisories that a package is matched against. It is `None` if no feed knows the
+    /// package, or if the database lacks its optional feed.
     fn advisory_type(&self, package: &Package) -> Option<PackageType> {
         let kind = database_identity(package)?.kind;
         let has_data = || self.database.data_state(kind, None, self.now, self.max_age).0 != DataState::None;
-        (package.kind != PackageType::Conda || kind == PackageType::Pypi || has_data()).then_some(kind)
+        (optional_feed(package).is_none() || has_data()).then_some(kind)
     }
 
     /// Names the packages that no feed covers, by directory.
     pub(crate) fn packages_without_feed(&self, bom: &Bom) -> Vec<UnreadableFile> {
-        let mut names_by_dir: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+        let mut names_by_dir: BTreeMap<_, Vec<&str>> = BTreeMap::new();
         for package in bom.packages.iter().filter(|package| self.advisory_type(package).is_none()) {
-            let dir = package.location.rsplit_once('/').map_or("conda", |(dir, _)| dir);
-            names_by_dir.entry(dir).or_default().push(&package.name);
+            let dir = package.location.rsplit_once('/').map_or(package.kind.as_str(), |(dir, _)| dir);
+            names_by_dir.entry((dir, optional_feed(package))).or_default().push(&package.name);
         }
-        let to_note = |(dir, names): (&str, Vec<&str>)| UnreadableFile {
-            location: dir.to_owned(),
-            why: format!("not checked, because no feed covers them: {}", names.join(", ")),
+        let to_note = |((dir, feed), names): ((&str, Option<&str>), Vec<&str>)| {
+            let cause = feed.map_or("no feed covers them".to_owned(), |feed| {
+                format!("the database lacks the feed {feed} (vulndb-build --fetch {feed})")
+            });
+            UnreadableFile {
+                location: dir.to_owned(),
+                why: format!("not checked, because {cause}: {}", names.join(", ")),
+            }
         };
         names_by_dir.into_iter().map(to_note).collect()
     }

@@ -22,6 +22,16 @@ pub(crate) fn database_identity(package: &Package) -> Option<Cow<'_, Package>> {
     Some(Cow::Owned(identity))
 }
 
+/// Returns the feed for a package if a database may lack it, as those built for earlier releases do.
+pub(crate) fn optional_feed(package: &Package) -> Option<&'static str> {
+    match (package.kind, database_identity(package)?.kind) {
+        (PackageType::Cran, _) => Some("cran"),
+        (PackageType::Julia, _) => Some("julia"),
+        (PackageType::Conda | PackageType::Generic, PackageType::Bitnami) => Some("bitnami"),
+        _ => None,
+    }
+}
+
 /// The Python packages and runtimes of a list, by version.
 pub(crate) struct InstalledProjects<'a>(HashMap<String, Vec<&'a Package>>);
 
