@@ -109,9 +109,28 @@ fn main() -> ExitCode {
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let limits = RunContext::with_timeout(*args.timeout)?;
     let client = args.server.client(&limits)?;
+    warn_about_level(args.query.as_deref().unwrap_or_default());
     match args.expect {
         Some(expect) => wait_for_count(args, expect, &client, &limits),
         None => print_documents(args, &client, out),
+    }
+}
+
+/// Warns about a search for a level in a spelling that log-parse replaces.
+fn warn_about_level(query: &str) {
+    for level in query.split([' ', '(', ')']).filter_map(|term| term.strip_prefix("log.level:")) {
+        let level = level.trim_matches('"');
+        let name = match level.to_lowercase().as_str() {
+            "warn" => "warning".to_owned(),
+            "err" => "error".to_owned(),
+            "fatal" | "crit" | "panic" => "critical".to_owned(),
+            "trace" => "debug".to_owned(),
+            lowercase => lowercase.to_owned(),
+        };
+        if name != level && !query.contains(&format!("log.level:{name}")) {
+            let message = format!("log-parse writes the level {level} as {name}");
+            cli::warn_with_hint(message, format!("search for log.level:({level} OR {name})"));
+        }
     }
 }
 

@@ -25,6 +25,7 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
         (Some(path), Some(batch)) => {
             let (checkpoint, saved_state) = BatchState::open(path, &batch)?;
             if let Some(saved_state) = saved_state {
+                warn_about_former_levels(&String::from_utf8_lossy(&saved_state));
                 parser.restore(
                     serde_json::from_slice(&saved_state).invalid(format!("reading {}", path.display()))?,
                 );
@@ -50,6 +51,16 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
     out.write_rows(&rows)?;
     out.flush()?;
     parse_result.and_then(|()| report_counts(args, parser.counts()))
+}
+
+/// Warns after an upgrade from a release that copied levels unchanged. Its unfinished events lack `standing`.
+fn warn_about_former_levels(saved_state: &str) {
+    if saved_state.contains("\"begun\":[{") && !saved_state.contains("\"standing\":") {
+        cli::warn_with_hint(
+            "since this release, log.level has syslog's names, and message has no header",
+            "search for log.level:warning in place of warn; app.level still has a JSON line's own spelling",
+        );
+    }
 }
 
 /// Parses all input lines. The caller must write the events that remain in `rows`.
