@@ -122,4 +122,7 @@ expect 0 sha256sum --check SHA256SUMS
 jq -e 'any(.components[]; .name == "clap") and all(.components[]; .name != "rdkafka")' ./*.cdx.json >/dev/null || fail "the SBOM is not that of the package"
 tar -xf ./*.tar.gz -C "$TREE/usr/local" --strip-components=1
 expect 0 in_tree "$TREE" sh -c 'retry -- bareplane inventory validate /usr/local/share/bareplane/examples/platform.yaml'
+apt install "$(files 'retry_*')"
+expect 7 in_tree "$TREE" /usr/local/bin/retry --timeout 1m -- sh -c 'exit 7'
+expect 0 in_tree "$TREE" /usr/local/bin/retry --times 1 -- true
 proved "a release has signed checksums, and its tar file works below /usr/local"
