@@ -36,7 +36,13 @@ choose_parts() {
 stage_sections() {
   local name absent=() status=0
   for name in $({ section_commands && addon_commands; } | xargs -n 1 | sort -u); do command -v "$name" >/dev/null || absent+=("$name"); done
-  [ ${#absent[@]} = 0 ] || { say "not in the PATH: ${absent[*]}; \`bareplane NAME\` names the package of ours" && return 2; }
+  for name in "${absent[@]}"; do
+    case $name in
+      helm | curl | kubectl) say "not in the PATH: $name; install $name on this machine" ;;
+      *) say "not in the PATH: $name; \`bareplane $name\` names its package" ;;
+    esac
+  done
+  [ ${#absent[@]} = 0 ] || return 2
   stage_addons || status=$?
   stage_agents || status=$?
   return $status
