@@ -209,6 +209,7 @@ image *args:
 ci-image *args:
     scripts/image --ci {{args}}
 
-# Build packages, tar files and SBOMs for amd64 and arm64, with signed checksums: just release --key release.key DIR
+# Replay earlier releases; build packages, tar files and SBOMs for amd64 and arm64, with signed checksums: just release --key release.key DIR
 release *args:
+    CI=true scripts/test --replay
     scripts/release {{args}}

@@ -29,13 +29,21 @@ const REQUIREMENTS: &[(&str, &str, Requirement)] = &[
     ("ssh-fan", "too-many-failed", Requirement::Program("ssh")),
 ];
 
+pub(crate) const AWS_RESPONSES: &str = "tests/fixtures/answers.ndjson";
+
 #[test]
 fn recorded_runs_match() {
-    let root = common::root();
+    cases(&common::root()).run();
+}
+
+/// Returns the recorded runs of a source tree, which may be that of an earlier release.
+pub(crate) fn cases(root: &Path) -> trycmd::TestCases {
     let cases = trycmd::TestCases::new();
     for tool in common::tools() {
         cases.register_bin(tool.name.clone(), trycmd::schema::Bin::Path(common::binary(&tool.name)));
-        cases.case(tool.path.join("tests/cmd/*.toml"));
+        let directory =
+            root.join(tool.path.strip_prefix(common::root()).expect("the command is in the checkout"));
+        cases.case(directory.join("tests/cmd/*.toml"));
         for (name, run, requirement) in REQUIREMENTS.iter().filter(|(name, ..)| *name == tool.name) {
             let reason = match requirement {
                 Requirement::Root if !test_support::is_root() => "needs root".to_owned(),
@@ -45,7 +53,7 @@ fn recorded_runs_match() {
                 _ => continue,
             };
             test_support::skip(&format!("{name}/{run}: {reason}"));
-            cases.skip(tool.path.join(format!("tests/cmd/{run}.toml")));
+            cases.skip(directory.join(format!("tests/cmd/{run}.toml")));
         }
     }
     let fixtures = root.join("tests/fixtures");
@@ -56,10 +64,10 @@ fn recorded_runs_match() {
     }
     // Nor may a run find their cluster.
     cases.env("KUBECONFIG", "").env("KUBERNETES_SERVICE_HOST", "");
-    cases.env("AWS_ENDPOINT_URL", aws_stub::serve(&fixtures.join("answers.ndjson")));
+    cases.env("AWS_ENDPOINT_URL", aws_stub::serve(&root.join(AWS_RESPONSES)));
     cases.env("AWS_EC2_METADATA_DISABLED", "true");
     cases.env("AWS_CONFIG_FILE", "/dev/null").env("AWS_SHARED_CREDENTIALS_FILE", "/dev/null");
-    cases.run();
+    cases
 }
 
 /// Commands that are covered by the end-to-end test of a whole workflow, instead of one named after them.
