@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use http_client::{Request, Response, percent_encode};
-use process::{Retry, StopSignal};
 use kube_client::core::{ListMeta, Status};
+use process::{Retry, StopSignal};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};

@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use http_client::{Client, Request};
+use http_client::{Client, Options, Request};
 use process::{Retry, StopSignal};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -15,21 +15,6 @@ use crate::{Error, Result};
 const MAX_RESPONSE_BYTES: u64 = 256 << 20;
 /// The initial and the maximum delay between retries.
 const BACKOFF_RANGE: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(5));
-
-/// The credentials for the API.
-#[derive(Clone)]
-pub enum Login {
-    /// An API token.
-    Token(String),
-    /// A user name and a password.
-    Password(String, String),
-}
-
-impl fmt::Debug for Login {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Login")
-    }
-}
 
 /// The timeouts and retry limit of API calls.
 #[derive(Clone, Debug)]
@@ -81,11 +66,23 @@ struct RpcError {
 }
 
 impl Api {
-    /// Queries the version of the front end at `url`, and logs in.
+    /// Queries the version of the front end at `url`, and logs in with a user and password, or else with the
+    /// token.
     ///
     /// # Errors
-    /// Fails if the server does not respond, is older than 6.0, or rejects the login.
-    pub fn open(client: Client, url: &str, login: Login, retry_policy: RetryPolicy) -> Result<Self> {
+    /// Fails if both are missing, or if the server does not respond, is older than 6.0, or rejects the login.
+    pub fn open(
+        url: &str,
+        options: Options,
+        login: Option<(String, String)>,
+        token: Option<String>,
+        retry_policy: RetryPolicy,
+    ) -> Result<Self> {
+        if login.is_none() && token.is_none() {
+            return Err(Error::NoLogin);
+        }
+        // The way to send the token differs between Zabbix versions, so the HTTP client must not add it.
+        let client = Client::new(&Options { token: None, ..options })?.with_stop(&retry_policy.stop);
         let url = format!("{url}/api_jsonrpc.php");
         let mut api = Self { client, url, retry_policy, version: (0, 0), token: Token::None };
         let version: String = api.query("apiinfo.version", &json!({}))?;
@@ -95,8 +92,8 @@ impl Api {
             return Err(Error::Rejected(format!("Zabbix {version}: only 6.0 and later are supported")));
         }
         api.token = match login {
-            Login::Token(token) => Token::Api(token),
-            Login::Password(user, password) => {
+            None => token.map_or(Token::None, Token::Api),
+            Some((user, password)) => {
                 Token::Session(api.query("user.login", &json!({"username": user, "password": password}))?)
             }
         };

@@ -30,6 +30,9 @@ pub enum Error {
     /// The result of an API method lacks a field, or has one of another type. Holds the method and the reason.
     #[error("unexpected response to {0}: {1}")]
     UnexpectedResult(String, String),
+    /// Neither a token nor a password was given.
+    #[error("Zabbix needs a login")]
+    NoLogin,
     /// The server rejected the whole request. Holds its message.
     #[error("{0}")]
     Rejected(String),
@@ -52,9 +55,11 @@ impl Fault for Error {
         match self {
             Self::Network(_) | Self::UnexpectedResult(..) => FaultKind::Unavailable,
             Self::Http(error) => error.kind(),
-            Self::Tls(_) | Self::Certificate { .. } | Self::MalformedResponse(_) | Self::Rejected(_) => {
-                FaultKind::Invalid
-            }
+            Self::Tls(_)
+            | Self::Certificate { .. }
+            | Self::MalformedResponse(_)
+            | Self::Rejected(_)
+            | Self::NoLogin => FaultKind::Invalid,
         }
     }
 
@@ -68,6 +73,7 @@ impl Fault for Error {
             Self::Tls(_) => Some(
                 "Zabbix needs a client certificate of its CA, or a key that it knows: see its log".to_owned(),
             ),
+            Self::NoLogin => Some("use --token, or --user with --password".to_owned()),
             Self::Certificate { hint, .. } => Some(hint.clone()),
             Self::Http(error) => error.hint(),
             _ => None,

@@ -23,7 +23,7 @@ mod tls;
 mod value;
 mod verify;
 
-pub use api::{Api, Login, RetryPolicy};
+pub use api::{Api, RetryPolicy};
 pub use bisect::find_rejected;
 pub use error::{Error, Result};
 pub use frame::{Counts, Reply, encode_frame, read_frame};

@@ -11,7 +11,7 @@ use monitoring_records::ZabbixItem;
 use process::StopSignal;
 use serde::Deserialize;
 use serde_json::json;
-use zabbix::Value;
+use zabbix::{Api, RetryPolicy, Value};
 
 /// Maximum number of polls. Values usually reach the database within two seconds, but some never do: an item
 /// may keep no history, or discard unchanged values.
@@ -90,12 +90,16 @@ impl SupportChecker {
 
     fn poll_unsupported(&self) -> Result<Vec<ZabbixItem>> {
         let context = format!("asking {}", self.url);
-        let api = zabbix_options::connect(
-            &self.url,
-            &self.connection_args,
-            Instant::now() + API_TIMEOUT,
-            &self.stop,
-        )?;
+        let (access, deadline, stop) =
+            (&self.connection_args, Instant::now() + API_TIMEOUT, Arc::clone(&self.stop));
+        let policy = RetryPolicy {
+            request_timeout: *access.request_timeout,
+            max_attempts: access.tries,
+            deadline,
+            stop,
+        };
+        let api = Api::open(&self.url, access.client_options()?, access.login()?, access.token()?, policy)
+            .context(&context)?;
         let names: Vec<_> = self.sent_clocks.keys().collect();
         let hosts = api.query("host.get", &json!({"output": ["hostid"], "filter": {"host": names}}));
         let hosts: Vec<Host> = hosts.context(&context)?;

@@ -94,7 +94,7 @@ use std::process::ExitCode;
 use std::str::FromStr;
 
 use clap::{Args as Group, Parser};
-use cli::{Answer, Error, Input, Out, read_secret};
+use cli::{Answer, Context, Error, Input, Out, read_secret};
 use fault::SecretRef;
 use host_records::HostEntry;
 use http_options::{ConnectionArgs, Url};
@@ -267,8 +267,15 @@ fn open_store(options: &SyncOptions, cycle: &cli::RunContext, is_undoing: bool) 
         }
         secrets.insert(name.to_owned(), secret_text);
     }
-    let server =
-        Server { api: zabbix_options::connect(&url, &options.access, cycle.deadline, &cycle.stop)?, url };
+    let (access, deadline, stop) = (&options.access, cycle.deadline, cycle.stop.clone());
+    let policy = zabbix::RetryPolicy {
+        request_timeout: *access.request_timeout,
+        max_attempts: access.tries,
+        deadline,
+        stop,
+    };
+    let api = zabbix::Api::open(&url, access.client_options()?, access.login()?, access.token()?, policy);
+    let server = Server { api: api.context(format!("asking {url}"))?, url };
     let (is_renewing, is_pruning) = (options.renew_secrets && !is_undoing, options.prune);
     Ok(Store {
         server,
