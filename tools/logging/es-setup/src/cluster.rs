@@ -14,10 +14,6 @@ use crate::objects::ISM_POLICY_PATH;
 /// Keeps URLs short enough: a request line is limited to 4 kB, and an index name can have 255 bytes.
 const INDEXES_PER_REQUEST: usize = 15;
 
-/// The fields that the server sets on each write of a template.
-const DATE_FIELDS: [&str; 4] =
-    ["created_date", "created_date_millis", "modified_date", "modified_date_millis"];
-
 pub(crate) struct Cluster(pub(crate) ApiClient);
 
 /// An ILM policy, with what the server reports about it.
@@ -87,7 +83,8 @@ impl Cluster {
                 return Ok(None);
             };
             let mut template: Map<_, _> = self.field(path, &entry, kind)?;
-            template.retain(|name, _| !DATE_FIELDS.contains(&name.as_str()));
+            template
+                .retain(|name, _| !name.starts_with("created_date") && !name.starts_with("modified_date"));
             return Ok(Some(template.into()));
         }
         let mut policy: Map<_, _> = self.field(path, &response, "policy")?;
