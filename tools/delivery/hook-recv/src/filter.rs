@@ -52,9 +52,7 @@ impl Filter {
                 "{project}: {kind} {} is not built: --allow-ref {pattern} does not cover it",
                 name.escape_debug()
             ),
-            format!(
-                "to build it, add {option}{pattern}; to skip it silently, use --allow-ref refs/heads/{pattern}"
-            ),
+            format!("to build it, add {option}{pattern}; patterns that start with refs/ skip it silently"),
         ))
     }
 
