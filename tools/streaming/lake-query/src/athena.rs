@@ -87,8 +87,10 @@ impl<'a> AthenaClient<'a> {
                 let columns: Vec<ColumnInfo> = columns.context(ATHENA_CONTEXT)?;
                 column_types = Some(columns.iter().map(|column| column.data_type.to_lowercase()).collect());
                 // The first row of the first page is a header with the column names.
-                let names = columns.iter().map(|column| Some(column.name.as_str()));
-                rows.next_if(|cells| !columns.is_empty() && cells.clone().eq(names));
+                let names: Vec<_> = columns.iter().map(|column| Some(column.name.clone())).collect();
+                rows.next_if(|cells| {
+                    !columns.is_empty() && cells.clone().map(|cell| cell.map(str::to_owned)).eq(names)
+                });
                 writer.set_columns(deduplicate_names(columns.iter().map(result_column).collect()))?;
             }
             for cells in rows {
