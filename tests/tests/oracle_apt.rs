@@ -29,7 +29,6 @@ const SOURCES_LIST_LINES: [&str; 11] = [
     "deb https://mirrors.example/kubernetes/apt kubernetes-xenial main\n",
 ];
 
-/// Stanzas of a deb822 file.
 const DEB822_STANZAS: [&str; 6] = [
     "Types: deb deb-src\nURIs: http://deb.example/one http://deb.example/two\nSuites: bookworm\nComponents: main\n\n",
     "# ours\ntypes: deb\nuris: https://pkgs.k8s.io/core:/stable:/v1.35/deb/\n# between\nsuites: /\nSigned-By: /etc/apt/keyrings/old.gpg\n\n",

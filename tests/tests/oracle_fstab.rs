@@ -179,7 +179,6 @@ fn find_generator() -> Option<PathBuf> {
     usable_generator
 }
 
-/// Returns the number of swap entries that the generator finds in an fstab.
 fn systemd_swap_count(generator: &Path, fstab: &Path) -> usize {
     let out = tempfile::tempdir().expect("a temporary folder");
     let output = Command::new(generator)

@@ -184,7 +184,6 @@ fn render(dir: &Path, node: &str, kind: &str) -> String {
     String::from_utf8(render_output.stdout).expect("a configuration is text")
 }
 
-/// Runs the daemon's own configuration check on the text.
 fn run_config_check(dir: &Path, kind: &str, text: &str) -> Output {
     let file = dir.join(format!("{kind}.conf"));
     std::fs::write(&file, text).expect("a file is written");

@@ -237,7 +237,6 @@ fn ignores_unknown_findings(directory: &Path) -> bool {
         .any(|needle| any_file_contains(directory, needle))
 }
 
-/// Whether any file below the directory contains the text.
 fn any_file_contains(directory: &Path, needle: &str) -> bool {
     fs::read_dir(directory).into_iter().flatten().flatten().any(|entry| {
         let path = entry.path();

@@ -39,7 +39,6 @@ const E2E_TEMPLATE: &str = "e2e.sh";
 /// The template that becomes the command's plug-in for the conformance suites.
 const PLUGIN_TEMPLATE: &str = "conformance.py";
 
-/// The templates of each kind of command.
 const TEMPLATES_BY_KIND: &[(&str, &[Template])] = &[
     (
         "text",

@@ -7,7 +7,6 @@ use crate::Result;
 /// Maps a page's name and section to the path of its Markdown version, if it has one.
 pub(crate) type Linker<'a> = &'a dyn Fn(&str, &str) -> Option<String>;
 
-/// Escape sequences for single characters.
 const CHARACTER_ESCAPES: [(&str, &str); 16] = [
     ("-", "-"),
     ("e", "\\"),

@@ -7,14 +7,12 @@ use serde_json::Value;
 
 use crate::Result;
 
-/// The Cargo workspace of the project.
 pub(crate) struct Workspace {
     pub(crate) root: PathBuf,
     pub(crate) target_dir: PathBuf,
     pub(crate) packages: Vec<Package>,
 }
 
-/// One crate of the workspace.
 pub(crate) struct Package {
     pub(crate) name: String,
     pub(crate) description: String,
@@ -68,7 +66,6 @@ impl Workspace {
         self.packages.iter().filter(|package| package.is_tool())
     }
 
-    /// Returns the path of a command's debug build.
     pub(crate) fn binary(&self, name: &str) -> PathBuf {
         self.target_dir.join("debug").join(name)
     }

@@ -12,7 +12,6 @@ use std::thread;
 /// Commands outside the workspace's default members, each built with its own features.
 pub(crate) const BUILT_SEPARATELY: &[&str] = &["lake-query"];
 
-/// One command of the project.
 #[derive(Debug)]
 pub(crate) struct Tool {
     /// The name of the executable.
@@ -44,7 +43,6 @@ pub(crate) fn tools() -> Vec<Tool> {
     tools
 }
 
-/// Returns the names of the flows in `scripts`.
 pub(crate) fn flows() -> Vec<String> {
     let list = std::fs::read_to_string(root().join("scripts/flows")).expect("the list of flows exists");
     list.lines()

@@ -25,7 +25,6 @@ use crate::{Credentials, ErrorClass, SharedConfig};
 
 /// The default timeout of a request to the instance metadata service, which is either local or absent.
 const METADATA_TIMEOUT: Duration = Duration::from_secs(2);
-/// The timeout of a request to the container's agent.
 const AGENT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time left for a lookup after a stop request: a command may need credentials to finish its step.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(3);

@@ -110,7 +110,6 @@ pub(crate) fn file_keys(config: &SharedConfig) -> Result<Credentials, FailureRea
 
 /// The selected profile and those that it gets its credentials from, as `aws-config` needs them.
 pub(crate) struct ProfileChain {
-    /// The name of the selected profile.
     pub(crate) name: String,
     pub(crate) profiles: BTreeMap<String, Settings>,
     /// The `sso-session` and `services` sections, as text.

@@ -48,7 +48,6 @@ pub(crate) fn arguments(sql_type: &str) -> Vec<i32> {
     list.split(',').map_while(|number| number.trim().parse().ok()).collect()
 }
 
-/// Returns the type of a decimal column from its declaration.
 pub(crate) fn declared_decimal(sql_type: &str) -> String {
     match arguments(sql_type)[..] {
         [precision] => decimal(precision, 0),

@@ -20,7 +20,6 @@ const JSON_ESCAPES: [u8; 256] = {
     escapes
 };
 
-/// Writes UTF-8 text as a JSON string.
 pub(crate) fn write_string(text: &[u8], out: &mut Vec<u8>) {
     out.push(b'"');
     write_escaped(text, out);

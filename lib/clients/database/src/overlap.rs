@@ -8,7 +8,6 @@ use crate::scalar::Scalar;
 use crate::time::{self, TextTimestamp};
 use crate::{Error, Result};
 
-/// The maximum number of rows remembered in the overlap.
 const MAX_OVERLAP_ROWS: usize = 1_000_000;
 
 /// A row that was already emitted: its cursor time in microseconds and the first half of its line's SHA-256.
@@ -56,7 +55,6 @@ struct CursorGroup {
     next_value: Vec<u8>,
     /// The offset of the group's first line in the batch.
     start_offset: usize,
-    /// Whether the group started in this batch.
     started_in_batch: bool,
     /// Counts, by hash, of the group's already emitted rows that this run has not fetched yet.
     unmatched_rows: HashMap<u128, u32>,
@@ -369,7 +367,6 @@ mod tests {
         CursorRow(Scalar::Text(text.into()))
     }
 
-    /// Reads `rows` as one batch and returns for each whether it is new.
     fn read_batch(overlap: &mut Overlap, rows: &[(&str, &str)]) -> Vec<bool> {
         let mut lines = Vec::new();
         let mut verdicts = Vec::new();

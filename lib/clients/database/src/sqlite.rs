@@ -83,11 +83,9 @@ struct PageEncoder {
 #[derive(Debug, Default)]
 struct Page {
     lines: Vec<u8>,
-    /// The end offset of each line.
     line_ends: Vec<usize>,
     /// The concatenated positions of all rows, if they are recorded.
     positions: Vec<Scalar>,
-    /// The position of the last row.
     last_position: Vec<Scalar>,
     is_last: bool,
 }
@@ -335,7 +333,6 @@ fn stream_pages(
 }
 
 impl PageEncoder {
-    /// Encodes the next page of a result set.
     fn encode_page(&self, rows: &mut Rows, lines: Vec<u8>) -> Result<Page> {
         let mut page = Page { lines, ..Page::default() };
         let output_column_count = self.field_prefixes.len();
@@ -357,7 +354,6 @@ impl PageEncoder {
         Ok(page)
     }
 
-    /// Writes one row as a JSON line.
     fn write_row(&self, row: &Row, out: &mut Vec<u8>) -> Result<()> {
         for (index, (prefix, is_json)) in self.field_prefixes.iter().zip(&self.is_json).enumerate() {
             out.extend_from_slice(prefix);

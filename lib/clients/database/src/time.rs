@@ -10,7 +10,6 @@ pub(crate) struct TextTimestamp<'a> {
     /// `T` or a space; `None` for a date without a time.
     separator: Option<char>,
     has_seconds: bool,
-    /// The number of fractional digits.
     fraction_digits: usize,
     /// The time zone suffix, verbatim.
     zone: &'a str,

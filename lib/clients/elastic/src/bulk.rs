@@ -104,7 +104,6 @@ impl Bulk {
         self.body = body.into();
     }
 
-    /// Returns a request body with the documents at `indices`.
     pub(crate) fn request_body(&self, body: &Bytes, indices: &[usize]) -> Bytes {
         if indices.len() == self.documents.len() {
             return body.clone();

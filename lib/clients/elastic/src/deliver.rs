@@ -98,7 +98,6 @@ pub struct Index {
     url: String,
     /// Whether each document names its index.
     is_routed: bool,
-    /// The timeout of one request.
     request_timeout: Duration,
     /// The longest time to retry without progress.
     retry_timeout: Duration,

@@ -193,7 +193,6 @@ enum Bucket {
     Root,
     /// The `key` bucket, which has every revision of every key.
     Revisions,
-    /// Any other bucket.
     Other,
 }
 

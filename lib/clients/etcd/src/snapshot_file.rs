@@ -7,7 +7,6 @@ use std::ops::Range;
 use crate::bolt::ReadAt;
 use crate::{SnapshotDigest, SnapshotHasher};
 
-/// Size of the buffer for hashing.
 const READ_BUFFER_BYTES: usize = 1 << 20;
 
 /// A snapshot in a range of a file: all of it, or an entry of an archive.

@@ -47,7 +47,6 @@ struct ParseState {
     in_programs: bool,
 }
 
-/// Parses the line of one process.
 fn parse_row(line: &str, state: &ParseState) -> Option<LbWorker> {
     let around_old_pid =
         line.split_once("[was:").and_then(|(before, after)| Some((before, after.split_once(']')?.1)));

@@ -22,7 +22,6 @@ pub(crate) struct ChannelBody {
     remaining_bytes: u64,
 }
 
-/// Creates a body of `length` bytes and the sender that feeds it.
 pub(crate) fn channel_body(length: u64) -> (Sender<Bytes>, reqwest::Body) {
     let (sender, chunks) = channel(MAX_QUEUED_CHUNKS);
     (sender, reqwest::Body::wrap(ChannelBody { chunks, remaining_bytes: length }))

@@ -58,7 +58,6 @@ impl Cipher {
     }
 }
 
-/// The integrity and encryption keys of a session.
 pub(crate) struct SessionKeys {
     cipher: Cipher,
     integrity_key: hmac::Key,

@@ -21,7 +21,6 @@ const NAME_ONLY_LOOKUP: u8 = 0x10;
 /// The status "invalid integrity check value", which RAKP 3 carries to abort a login.
 const STATUS_INVALID_INTEGRITY_CHECK: u8 = 0x0f;
 
-/// The state of an established session.
 pub(crate) struct Session {
     /// The session ID that the BMC assigned.
     pub(crate) bmc_id: u32,

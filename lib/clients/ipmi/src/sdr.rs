@@ -35,7 +35,6 @@ impl SdrCache {
     }
 }
 
-/// A sensor, as its record describes it.
 #[derive(Clone, Debug, PartialEq)]
 #[expect(clippy::struct_field_names, reason = "the IPMI specification names the field sensor type")]
 pub(crate) struct Sensor {
@@ -52,7 +51,6 @@ pub(crate) struct Sensor {
     pub(crate) conversion: Option<Conversion>,
     /// The three sensor unit bytes of the record.
     pub(crate) unit: [u8; 3],
-    /// Whether the thresholds are readable.
     pub(crate) has_thresholds: bool,
     /// Whether the sensor can be read, as opposed to only generating events.
     pub(crate) is_readable: bool,

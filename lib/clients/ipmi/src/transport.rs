@@ -32,7 +32,6 @@ const RESOLVE_POLL_INTERVAL: Duration = Duration::from_millis(100);
 pub(crate) struct Transport<'a> {
     options: &'a SessionOptions,
     socket: UdpSocket,
-    /// The number of datagrams sent.
     pub(crate) datagrams_sent: u64,
     /// The number of requests that timed out since the last response.
     consecutive_timeouts: u32,

@@ -14,7 +14,6 @@ pub(crate) struct MetricUnit {
 /// The sensor type of fans (table 42-3).
 const FAN_SENSOR_TYPE: u8 = 0x04;
 
-/// Returns the metric name and unit for a sensor.
 pub(crate) fn metric_unit(sensor: &Sensor) -> MetricUnit {
     let [flags, base_unit, modifier_unit] = sensor.unit;
     let metric = |name, unit| MetricUnit { name, unit, scale: 1.0, offset: 0.0 };

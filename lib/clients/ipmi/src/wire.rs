@@ -20,7 +20,6 @@ const CONSOLE_ADDRESS: u8 = 0x81;
 /// The header of an IPMI request, which also identifies the matching response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct MessageHeader {
-    /// The responder's address.
     pub(crate) responder: u8,
     /// The responder's logical unit number.
     pub(crate) lun: u8,
@@ -70,7 +69,6 @@ pub(crate) fn sessionless_packet(message: &[u8]) -> Vec<u8> {
     [&RMCP_HEADER[..], &[0; 9], &[length], message].concat()
 }
 
-/// A parsed RMCP packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Packet<'a> {
     /// The payload type, without its flags.

@@ -215,7 +215,6 @@ impl Admin {
     }
 }
 
-/// Waker that unparks the blocked thread.
 struct ThreadWaker(Thread);
 
 impl Wake for ThreadWaker {

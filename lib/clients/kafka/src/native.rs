@@ -151,13 +151,11 @@ pub(crate) struct Queue(Owned<c::rd_kafka_queue_t>);
 // SAFETY: librdkafka's queues are thread-safe.
 unsafe impl Send for Queue {}
 
-/// An event read from a [`Queue`].
 pub(crate) enum QueueEvent<'a> {
     Message(Message<'a>),
     PartitionEof(TopicPartition, i64),
     Assign(Vec<TopicPartition>),
     Revoke(Vec<TopicPartition>),
-    /// Delivery reports for produced messages.
     Delivered(DeliveryReports),
     Error(Code, String),
     Log(String, String),
@@ -165,7 +163,6 @@ pub(crate) enum QueueEvent<'a> {
 }
 
 impl Queue {
-    /// Returns the queue of a consumer.
     pub(crate) fn consumer(client: &NativeClient) -> Option<Self> {
         // SAFETY: the client is alive, and its queue is reference-counted.
         Owned::new(unsafe { c::rd_kafka_queue_get_consumer(client.ptr()) }, c::rd_kafka_queue_destroy)
@@ -244,7 +241,6 @@ impl Queue {
 #[derive(Debug)]
 pub(crate) struct OwnedEvent(Owned<c::rd_kafka_event_t>);
 
-/// A batch of delivery reports.
 pub(crate) struct DeliveryReports(OwnedEvent);
 
 impl DeliveryReports {
@@ -292,7 +288,6 @@ unsafe fn read_partition(partition: &c::rd_kafka_topic_partition_t) -> TopicPart
     TopicPartition { topic: unsafe { string_from_c(partition.topic) }, partition: partition.partition }
 }
 
-/// A librdkafka handle for producing to one topic.
 pub(crate) struct TopicHandle(Owned<c::rd_kafka_topic_t>);
 
 // SAFETY: librdkafka's topic handles are thread-safe.

@@ -71,7 +71,6 @@ impl Daemon {
         dump::instances(self, timeout)
     }
 
-    /// Returns the path of a file in the daemon's `/proc` directory.
     pub(crate) fn proc_path(&self, name: &str) -> PathBuf {
         PathBuf::from(format!("/proc/{}/{name}", self.pid))
     }

@@ -269,7 +269,6 @@ fn jitter(wait: Duration) -> Duration {
     wait / 4 * random_permille / 1_000
 }
 
-/// Builds `DeleteOptions` with a precondition on the UID.
 fn delete_options(uid: &str, grace_period_secs: Option<u32>) -> Value {
     let mut options = json!({"apiVersion": "v1", "kind": "DeleteOptions", "preconditions": {"uid": uid}});
     if let Some(seconds) = grace_period_secs {

@@ -17,7 +17,6 @@ use crate::{Error, Overrides, Result};
 /// The interval at which a waiting request checks for shutdown.
 const STOP_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The credentials for one request.
 #[derive(Clone, Default)]
 pub(crate) struct Credentials {
     /// The value of the `Authorization` header.

@@ -44,7 +44,6 @@ pub struct ParameterContext {
     pub description: String,
     /// The parameters by name.
     pub parameters: BTreeMap<String, Value>,
-    /// The process groups that are bound to the context.
     bound_groups: Vec<Value>,
 }
 

@@ -91,7 +91,6 @@ pub struct ConnectionStatusSnapshot {
     pub percent_use_bytes: Option<i64>,
 }
 
-/// Deserializes the items of the response to `GET path`.
 pub(crate) fn parse_items<T: DeserializeOwned>(path: &str, items: Vec<Value>) -> Result<Vec<T>> {
     serde_json::from_value(items.into())
         .map_err(|error| Error::MalformedResponse(path.to_owned(), error.to_string()))

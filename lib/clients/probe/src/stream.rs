@@ -71,7 +71,6 @@ impl Write for Stream {
     }
 }
 
-/// A TCP socket with a deadline.
 #[derive(Debug)]
 pub(crate) struct DeadlineSocket {
     socket: TcpStream,

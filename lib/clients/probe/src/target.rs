@@ -119,7 +119,6 @@ impl Target {
         Ok(session.peer_certificates().unwrap_or_default().iter().map(|der| der.to_vec()).collect())
     }
 
-    /// Returns the request that [`Target::get`] sends.
     pub(crate) fn request(&self) -> &[u8] {
         &self.request
     }

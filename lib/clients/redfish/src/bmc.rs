@@ -22,7 +22,6 @@ use crate::tree::parse_body;
 /// The service root and the session collection (DSP0266).
 const ROOT_PATH: &str = "/redfish/v1/";
 const SESSIONS_PATH: &str = "/redfish/v1/SessionService/Sessions";
-/// The size limit for one resource.
 const MAX_RESOURCE_BYTES: u64 = 32 << 20;
 /// The initial and the maximum delay between retries.
 const BACKOFF_RANGE: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(5));

@@ -82,7 +82,6 @@ pub(crate) enum LinkKind {
     Optional,
     /// A subordinate resource, which the BMC may not implement.
     Child,
-    /// A member of a collection.
     Member,
 }
 

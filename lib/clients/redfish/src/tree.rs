@@ -8,7 +8,6 @@ use serde_json::Value;
 use crate::error::{Error, Result};
 use crate::source::Source;
 
-/// The size limit for one resource.
 const MAX_RESOURCE_BYTES: u64 = 32 << 20;
 
 /// Saved responses on disk, in one of two layouts: a directory with an `index.json` per resource, as the

@@ -94,7 +94,6 @@ pub type SeenEntries = BTreeSet<String>;
 /// Limits the pages of a collection, so that circular `nextLink`s cannot loop forever.
 const MAX_PAGES: usize = 1000;
 
-/// The BMC's support for the `$expand` query.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ExpandSupport {
     mode: char,

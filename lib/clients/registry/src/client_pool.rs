@@ -14,7 +14,6 @@ pub(crate) struct ClientPool {
     idle_clients: Mutex<Vec<Client>>,
     /// The minimum interval between two requests.
     min_interval: Duration,
-    /// The earliest time for the next request.
     next_request_at: Arc<Mutex<Instant>>,
 }
 

@@ -32,7 +32,6 @@ pub(crate) struct Endpoint {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct EndpointTls {
     pub(crate) ca_files: Vec<PathBuf>,
-    /// The files of the client certificate and of its key.
     pub(crate) client_files: Option<(PathBuf, PathBuf)>,
     pub(crate) skip_verify: bool,
 }

@@ -36,7 +36,6 @@ pub enum BlobOutcome {
 /// A function that opens a blob's content at a byte offset.
 pub type BlobOpener<'a> = &'a dyn Fn(u64) -> oci::Result<Box<dyn Read + 'a>>;
 
-/// An upload session on the registry.
 struct Upload {
     url: Url,
     /// The number of bytes that the registry has received.

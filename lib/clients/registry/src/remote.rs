@@ -24,7 +24,6 @@ const ACCEPTED_MANIFEST_TYPES: [&str; 4] =
     [media_type::INDEX, media_type::MANIFEST, media_type::DOCKER_INDEX, media_type::DOCKER_MANIFEST];
 /// The maximum number of times that a request is retried with new credentials after a 401.
 const MAX_AUTH_RETRIES: u32 = 2;
-/// The limit on a chain of redirects.
 pub(crate) const MAX_REDIRECTS: usize = 5;
 /// The page limit of a listing, above the length of any real one.
 const MAX_PAGES: usize = 10_000;
@@ -50,7 +49,6 @@ impl fmt::Debug for Remote {
     }
 }
 
-/// One request to the registry API.
 #[derive(Clone, Debug)]
 pub(crate) struct ApiCall<'a> {
     pub(crate) method: &'a str,

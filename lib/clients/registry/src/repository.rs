@@ -287,7 +287,6 @@ impl Repository {
 
 /// The outcome of asking all servers in vain.
 pub(crate) struct RoundFailure {
-    /// The error of the registry.
     pub(crate) error: Error,
     /// Whether any server may do better next time.
     pub(crate) is_retryable: bool,

@@ -67,7 +67,6 @@ impl BufferedResponse {
         if (200..300).contains(&self.status) { Ok(self) } else { Err(self.into_error()) }
     }
 
-    /// Converts the response into a status error.
     pub(crate) fn into_error(self) -> http_client::Error {
         let body_text = String::from_utf8_lossy(&self.body);
         let body_text = body_text.split_whitespace().collect::<Vec<_>>().join(" ");

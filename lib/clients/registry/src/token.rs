@@ -22,7 +22,6 @@ const EXPIRY_MARGIN: Duration = Duration::from_secs(10);
 /// An `Authorization` header and its expiry time.
 #[derive(Clone)]
 pub(crate) struct Authorization {
-    /// The value of the `Authorization` header.
     pub(crate) header: String,
     expires_at: Option<Instant>,
 }
@@ -48,13 +47,11 @@ impl Authorization {
         self.expires_at.is_some_and(|expires_at| expires_at <= Instant::now())
     }
 
-    /// Creates a basic authorization from a user name and password.
     pub(crate) fn basic(user: &str, password: &str) -> Self {
         let encoded_login = BASE64.encode(format!("{user}:{password}").as_bytes());
         Self { header: format!("Basic {encoded_login}"), expires_at: None }
     }
 
-    /// Creates a bearer authorization from an existing token.
     pub(crate) fn bearer(token: &str) -> Self {
         Self { header: format!("Bearer {token}"), expires_at: None }
     }

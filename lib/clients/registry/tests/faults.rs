@@ -30,7 +30,6 @@ fn push_content(repository: &Repository, content: &[u8]) -> (registry::Result<Bl
     (outcome, transferred.into_inner())
 }
 
-/// Reads a blob and verifies its digest.
 fn read_verified(repository: &Repository, blob: &Descriptor) -> Result<Vec<u8>, oci::Error> {
     let mut content = Vec::new();
     VerifyingReader::new(repository.blob(blob, 0)?, blob).read_to_end(&mut content)?;
@@ -362,7 +361,6 @@ fn verifies_a_blob_before_committing_it() {
     }
 }
 
-/// Returns one page of a referrers listing.
 fn referrers_page(names: &[&str]) -> Vec<u8> {
     let descriptor = |name: &&str| Descriptor::from_content(media_type::MANIFEST, name.as_bytes());
     to_json(&Index::new(names.iter().map(descriptor).collect())).unwrap()

@@ -20,7 +20,6 @@ pub(crate) const MAX_REFERENCES: usize = 200;
 /// The error codes for a subject, a version and a schema that do not exist.
 const NOT_FOUND_CODES: [u32; 3] = [40401, 40402, 40403];
 
-/// The language of a schema.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "UPPERCASE")]
 pub(crate) enum SchemaType {
@@ -51,7 +50,6 @@ pub(crate) struct Reference {
     pub(crate) version: i64,
 }
 
-/// A version of a subject.
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct Version {
     pub(crate) id: u32,
@@ -73,7 +71,6 @@ struct ErrorBody {
     message: String,
 }
 
-/// A compiled schema.
 #[derive(Debug)]
 pub(crate) enum Codec {
     Avro(avro_json::Schema),
@@ -131,7 +128,6 @@ impl Registry {
         self.find(&format!("/subjects/{}/versions/latest", percent_encode(subject, "")), None)
     }
 
-    /// Returns the version of a subject that has this schema.
     pub(crate) fn look_up(&self, subject: &str, text: &SchemaText) -> Result<Option<Version>, FailureReason> {
         self.find(&format!("/subjects/{}", percent_encode(subject, "")), Some(text))
     }
@@ -146,7 +142,6 @@ impl Registry {
         registration.map(|Registration { id }| id).ok_or_else(absent)
     }
 
-    /// Compiles a schema of the registry with the schemas that it refers to.
     pub(crate) fn compile(&self, id: u32, text: &SchemaText) -> Result<Codec, FailureReason> {
         let (schema_type, mut references) = (text.schema_type.unwrap_or_default(), Vec::new());
         if schema_type != SchemaType::Json {

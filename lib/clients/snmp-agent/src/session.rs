@@ -70,7 +70,6 @@ impl Session {
         matches!(self, Self::User(user) if !user.engine_id.is_empty())
     }
 
-    /// Encodes a request.
     pub(crate) fn encode(&mut self, request: &Pdu) -> Vec<u8> {
         match self {
             Self::Community(community, version) => {

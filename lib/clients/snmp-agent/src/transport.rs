@@ -14,7 +14,6 @@ use values::Address;
 use crate::session::{Incoming, Session};
 use crate::{AgentConfig, Error, Result};
 
-/// The default port of SNMP agents.
 const DEFAULT_PORT: u16 = 161;
 
 /// The maximum number of engine discovery and time synchronization reports per request.

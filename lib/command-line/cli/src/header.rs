@@ -3,7 +3,6 @@
 //! A header consists of a summary line, paragraphs, sections (`# Name`) and examples (code fences with a `$ `
 //! prompt). The man page prints all of it, and `--help` prints the examples.
 
-/// One block of a header.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Block<'a> {
     /// A section heading: `# Name`.

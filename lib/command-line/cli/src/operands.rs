@@ -104,7 +104,6 @@ fn operand_for_option(command: &Command) -> Option<(&Arg, &'static str)> {
     find_option(command, &format!("--{long}")).is_none().then_some((operand, long))
 }
 
-/// Returns the option that an operand stands for, in a command that has no operands.
 fn option_for_operand(command: &Command) -> Option<(&Arg, &'static str)> {
     let mut candidates =
         ["in", "pipeline"].into_iter().filter(|_| command.get_positionals().next().is_none());

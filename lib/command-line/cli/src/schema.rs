@@ -8,7 +8,6 @@ pub(crate) type Schemas = &'static [(&'static str, &'static str)];
 
 const DRAFT: &str = "https://json-schema.org/draft/2020-12/schema";
 
-/// Returns the schema of a line that is one of the records.
 pub(crate) fn union(title: &str, records: Schemas) -> serde_json::Result<Value> {
     let mut alternatives = Vec::new();
     for (name, text) in records {

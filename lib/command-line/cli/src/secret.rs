@@ -6,7 +6,6 @@ use fault::SecretRef;
 
 use crate::{Context, Error, Result};
 
-/// The maximum size of a secret file.
 const MAX_SECRET_BYTES: u64 = 64 << 10;
 
 /// Reads a secret, without its trailing line break. Errors name the reference, never the secret.

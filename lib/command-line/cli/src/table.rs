@@ -140,7 +140,6 @@ pub(crate) fn wrap(text: &str, columns: usize) -> String {
     wrapped_text
 }
 
-/// Indents every line by `spaces` spaces.
 pub(crate) fn indent(text: &str, spaces: usize) -> String {
     text.lines().map(|line| format!("{:spaces$}{line}\n", "")).collect()
 }

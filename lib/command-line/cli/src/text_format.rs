@@ -14,7 +14,6 @@ use crate::text_records;
 /// The width at which text is wrapped if the output is not a terminal.
 const DEFAULT_COLUMNS: usize = 100;
 
-/// The maximum number of findings that are buffered for sorting.
 const MAX_BUFFERED_FINDINGS: usize = 10_000;
 
 /// Buffers records and renders them as human-readable text.

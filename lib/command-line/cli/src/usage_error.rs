@@ -100,7 +100,6 @@ fn redact_secret(error: &clap::Error, text: &str) -> String {
     text.to_owned()
 }
 
-/// Whether the text is a URL that contains a password.
 fn has_password(text: &str) -> bool {
     let authority = text.split_once("://").and_then(|(_, rest)| rest.split(['/', '?', '#']).next());
     authority

@@ -106,7 +106,6 @@ fn explain_failure(gate: &str, cases: &[TestCase]) -> Vec<String> {
     lines
 }
 
-/// Converts the gate's result into its verdict case.
 fn verdict_case(gate: &str, gate_result: &Result) -> TestCase {
     let outcome = match gate_result {
         Ok(Answer::Yes) => Outcome::Passed(String::new()),

@@ -48,7 +48,6 @@ pub fn document_directory(document: Option<&cli::Input>) -> &Path {
     }
 }
 
-/// The maximum timeout for one request to the brokers.
 const REQUEST_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(30);
 
 impl BrokerArgs {

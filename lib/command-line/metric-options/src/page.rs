@@ -66,7 +66,6 @@ impl PageCache {
         self.lock().insert(scrape.target.clone(), families);
     }
 
-    /// Returns the page of one target, or of all.
     pub(crate) fn render(&self, only_target: Option<&str>) -> String {
         let is_selected = |name: &str| only_target.is_none_or(|target| target == name);
         let targets: Vec<_> = self
@@ -84,7 +83,6 @@ impl PageCache {
     }
 }
 
-/// Returns the samples of one scrape, by family.
 fn samples(metrics: &[Metric], scrape: &Scrape) -> BTreeMap<String, Vec<(Labels, f64)>> {
     let mut families = BTreeMap::<String, Vec<_>>::new();
     let mut add =

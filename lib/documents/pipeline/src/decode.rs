@@ -27,7 +27,6 @@ const WEEKDAYS: [(&str, Weekday); 7] = [
     ("sunday", Weekday::Sunday),
 ];
 
-/// The URL schemes of source databases.
 const DATABASE_SCHEMES: [&str; 3] = ["sqlite", "postgres", "mysql"];
 const WAREHOUSE_SCHEMES: [&str; 3] = ["postgres", "redshift", "redshift-serverless"];
 
@@ -132,7 +131,6 @@ fn decode_registry(field: &Field) -> Option<Registry> {
     Some(registry)
 }
 
-/// Decodes a mapping of Kafka configuration properties.
 fn decode_kafka_config(field: &Field) -> Option<BTreeMap<String, String>> {
     decode_named_entries(field, |name, f| {
         let is_allowed =

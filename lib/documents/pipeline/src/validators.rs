@@ -21,13 +21,11 @@ pub(crate) fn label(field: &Field) -> Option<String> {
     is_valid.then_some(label)
 }
 
-/// Whether Kafka accepts the text as a topic name.
 pub(crate) fn is_topic_name(text: &str) -> bool {
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
     (1..=249).contains(&text.len()) && text.chars().all(is_allowed) && !matches!(text, "." | "..")
 }
 
-/// Decodes a topic name.
 pub(crate) fn topic(field: &Field) -> Option<String> {
     let topic_name = field.text()?;
     let is_valid = is_topic_name(&topic_name);
@@ -37,7 +35,6 @@ pub(crate) fn topic(field: &Field) -> Option<String> {
     is_valid.then_some(topic_name)
 }
 
-/// Whether the text is a valid name for a field of a row.
 pub(crate) fn is_field_name(text: &str) -> bool {
     (1..=256).contains(&text.len()) && !text.chars().any(char::is_control)
 }
@@ -75,7 +72,6 @@ pub(crate) fn non_empty_list<'a, T>(
     Some(items)
 }
 
-/// Decodes a file path.
 pub(crate) fn file(field: &Field) -> Option<String> {
     let file_path = field.text()?;
     let is_valid = (1..=4096).contains(&file_path.len()) && !file_path.chars().any(char::is_control);

@@ -2,7 +2,6 @@
 
 use crate::model::{Host, Platform, Role};
 
-/// Fills in the derived values.
 pub(crate) fn fill_derived(platform: &mut Platform) {
     add_stacked_etcd_roles(&mut platform.hosts);
     fill_balancer_settings(platform);

@@ -69,7 +69,6 @@ fn key_values(host: &HostEntry, key: &str) -> Vec<String> {
     }
 }
 
-/// Maximum nesting depth of an expression.
 const MAX_DEPTH: usize = 64;
 
 impl FromStr for Selector {

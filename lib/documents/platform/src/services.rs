@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-/// The names that `logins` accepts.
 pub(crate) const LOGIN_NAMES: [&str; 11] = [
     "airflow",
     "argocd",

@@ -107,7 +107,6 @@ fn verify_checksums(list: &str, actual: &BTreeMap<String, String>) -> Result<Str
     }
 }
 
-/// The header of a regular file.
 struct Header {
     name: String,
     mode: u32,

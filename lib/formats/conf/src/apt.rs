@@ -223,7 +223,6 @@ impl SourcesFile {
         self.parse_line(index, self.line_ranges().get(index)?)
     }
 
-    /// Parses a line of the one-line format.
     fn parse_line(&self, index: usize, line: &Range<usize>) -> Option<ListEntry> {
         let end = line.start + uncommented_len(&self.contents[line.clone()]);
         let mut position = line.start;

@@ -8,7 +8,6 @@ use std::fmt::{self, Display};
 
 use crate::{Error, Problem};
 
-/// The keywords that start a section.
 const SECTION_KEYWORDS: [&str; 21] = [
     "global",
     "defaults",

@@ -12,7 +12,6 @@ use conf::hosts::Hosts;
 use proptest::prelude::*;
 use proptest::test_runner::{Config, TestRunner};
 
-/// The host names to resolve.
 const HOST_NAMES: [&str; 4] = ["alpha", "beta", "Gamma", "alpha.example"];
 
 /// A regular expression that generates realistic lines of a hosts file.

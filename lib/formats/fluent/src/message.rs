@@ -38,7 +38,6 @@ pub struct Events<'a> {
 /// events because each repeats the tag.
 const MAX_EXPANSION_FACTOR: usize = 4;
 
-/// The layout of the encoded events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Layout {
     /// One time followed by one record.

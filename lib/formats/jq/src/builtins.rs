@@ -79,7 +79,6 @@ fn limit_filters() -> [Fun<BoundedData>; 5] {
     ]
 }
 
-/// Returns the approximate current stack address.
 pub(crate) fn stack_address() -> usize {
     let marker = 0_u8;
     std::ptr::from_ref(&marker).addr()

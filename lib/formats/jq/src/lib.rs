@@ -156,7 +156,6 @@ impl Filter {
     }
 }
 
-/// Describes the first syntax error and its position.
 fn describe_syntax_error<P>(errors: load::Errors<&str, P>, text: &str) -> String {
     let describe_position = |token: &str| match load::span(text, token).start {
         _ if token.is_empty() => "at its end".to_owned(),

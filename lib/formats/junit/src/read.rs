@@ -161,7 +161,6 @@ fn parse_strict(text: &str) -> Result<Report, Error> {
 
 struct Suite<'a, 'b> {
     node: Node<'a, 'b>,
-    /// The index of the enclosing suite.
     parent_index: Option<usize>,
     /// The counts of this suite's own test cases, excluding nested suites.
     direct_counts: Counts,

@@ -100,7 +100,6 @@ impl Level {
         [Emergency, Alert, Critical, Error, Warning, Notice, Info, Debug][usize::from(priority & 7)]
     }
 
-    /// Returns the level of a request by the status of its response.
     pub(crate) fn from_http_status(status: &str) -> Self {
         match status.as_bytes().first() {
             Some(b'5') => Self::Error,

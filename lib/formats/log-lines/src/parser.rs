@@ -62,7 +62,6 @@ pub struct Counts {
     pub last_format: Option<Format>,
 }
 
-/// The parser's state for one log file.
 #[derive(Debug, Default)]
 struct LogState {
     pending: PendingEvents,
@@ -366,7 +365,6 @@ impl LogParser {
         json.flatten().unwrap_or_else(|| formats::parse(line, &self.clock, out))
     }
 
-    /// Applies the filters to a new event, and counts it.
     #[inline]
     fn count_event(&mut self, entry: &Entry, line: &str) -> Standing {
         self.counts.last_format = Some(entry.format);

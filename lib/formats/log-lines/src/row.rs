@@ -2,7 +2,6 @@
 
 use crate::Level;
 
-/// Writes a field with a string value.
 #[inline]
 pub(crate) fn write_string(name: &str, value: &str, out: &mut Vec<u8>) {
     write_key(name, out);

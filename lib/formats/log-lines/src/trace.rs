@@ -18,7 +18,6 @@ pub(crate) enum Trace {
     Source,
     /// After Node's caret, or its unindented line of source.
     Thrown,
-    /// A Ruby backtrace.
     Ruby,
     /// Among the frames of any other trace, or after its end.
     Frames,

@@ -214,7 +214,6 @@ fn render_flow_mapping(parent_keys: &[&str], entries: &[(String, String)], is_js
     parent_keys.iter().rev().fold(innermost_mapping, |nested, key| format!("{{{}: {nested}}}", quote(key)))
 }
 
-/// Renders entries as the lines of a block mapping.
 fn render_block_mapping(indent: usize, parent_keys: &[&str], entries: &[(String, String)]) -> String {
     let indentation = |depth: usize| " ".repeat(indent + 2 * depth);
     let parent_lines = parent_keys

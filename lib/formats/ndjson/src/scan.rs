@@ -149,7 +149,6 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    /// Skips an unselected key and its colon.
     #[inline]
     fn skip_key(&mut self) -> Result<(), ScanFailed> {
         if !self.consume_if(b'"') {
@@ -194,7 +193,6 @@ impl<'a> Scanner<'a> {
         Ok(())
     }
 
-    /// Scans and returns a complete value.
     #[inline]
     fn scan_value(&mut self, level: u32) -> Result<Value<'a>, ScanFailed> {
         let start = self.pos;

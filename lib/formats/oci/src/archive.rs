@@ -107,7 +107,6 @@ impl Archive {
         Ok(self.find_extent(name)?.1)
     }
 
-    /// Opens a file of the archive for reading from `offset`.
     pub(crate) fn open_file(&self, name: &str, offset: u64) -> Result<Box<dyn Read + Send>> {
         let (start, size) = self.find_extent(name)?;
         let offset = offset.min(size);

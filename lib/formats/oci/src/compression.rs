@@ -9,7 +9,6 @@ use crate::{Error, Result};
 /// A stream with its peeked bytes put back in front.
 type Peeked<R> = io::Chain<Cursor<Vec<u8>>, R>;
 
-/// The compression format of a stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Compression {
     Uncompressed,

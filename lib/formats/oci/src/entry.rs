@@ -86,7 +86,6 @@ pub struct Limits {
 const RATIO_EXEMPT_BYTES: u64 = 4 << 30;
 
 impl Limits {
-    /// Returns the maximum uncompressed size allowed for a compressed size.
     pub(crate) fn max_uncompressed_bytes(&self, compressed_bytes: u64) -> u64 {
         self.max_bytes
             .min(compressed_bytes.saturating_mul(self.max_compression_ratio).max(RATIO_EXEMPT_BYTES))

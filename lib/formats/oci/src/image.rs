@@ -41,7 +41,6 @@ pub struct Layer {
     origin: LayerOrigin,
 }
 
-/// The storage that a layer is read from.
 #[derive(Clone, Debug)]
 enum LayerOrigin {
     Store(Arc<dyn BlobStore>),

@@ -9,7 +9,6 @@ pub(crate) const REF_NAME_ANNOTATION: &str = "org.opencontainers.image.ref.name"
 /// The annotation with the full reference, in layouts written by containerd or Docker.
 const IMAGE_NAME_ANNOTATION: &str = "io.containerd.image.name";
 
-/// An image with its names.
 pub(crate) struct NamedImage<T> {
     pub(crate) names: Vec<String>,
     pub(crate) image: T,

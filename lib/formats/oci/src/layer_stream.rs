@@ -12,7 +12,6 @@ use crate::{BlobStore, Descriptor, Digest, Error, Hasher, LayerOutline, Result, 
 
 /// The size of the chunks passed between the threads.
 const CHUNK_BYTES: usize = 256 << 10;
-/// The capacity of the chunk channel.
 const MAX_QUEUED_CHUNKS: usize = 4;
 
 /// Walks a layer blob of a store. On success, both the blob digest and the diff ID are verified.

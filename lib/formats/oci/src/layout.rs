@@ -16,7 +16,6 @@ use crate::{
     parse_json, to_json,
 };
 
-/// The content of the `oci-layout` file.
 pub(crate) const OCI_LAYOUT_JSON: &[u8] = br#"{"imageLayoutVersion":"1.0.0"}"#;
 
 /// An OCI image layout: a directory with `oci-layout`, `index.json` and `blobs/ALGORITHM/HEX`.

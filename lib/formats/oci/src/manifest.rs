@@ -32,7 +32,6 @@ const MANIFEST_FIELDS: [&str; 15] = [
     "os.version",
     "variant",
 ];
-/// The field names that are read from configs.
 const CONFIG_FIELDS: [&str; 13] = [
     "created",
     "architecture",

@@ -47,7 +47,6 @@ struct Link {
     is_hard: bool,
 }
 
-/// Builds a [`LayerOutline`] from the entries of a layer.
 #[derive(Debug)]
 pub(crate) struct OutlineBuilder {
     outline: LayerOutline,

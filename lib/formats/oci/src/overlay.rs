@@ -133,7 +133,6 @@ fn hides_any(outline: &LayerOutline, directories: &[u64]) -> bool {
     directories.iter().any(|directory| outline.flags(*directory) & HIDES_LOWER != 0)
 }
 
-/// Returns the components of a path in reverse order.
 fn reversed_components(path: &[u8]) -> Vec<Vec<u8>> {
     let components = path.split(|&byte| byte == b'/').filter(|name| !matches!(*name, b"" | b"."));
     components.rev().map(<[u8]>::to_owned).collect()

@@ -200,7 +200,6 @@ fn update_saved_configs(
     Ok(())
 }
 
-/// Returns the digests of all documents reachable from `roots`.
 fn reachable_documents(archive: &Archive, revisions: &[Revision], roots: &[Descriptor]) -> HashSet<Digest> {
     let mut reachable_digests = HashSet::new();
     let mut pending_documents = roots.to_vec();

@@ -14,7 +14,6 @@ use oci::{
 };
 use serde_json::json;
 
-/// Archives a directory with GNU tar.
 fn archive_with_gnu_tar(directory: &Path, options: &[&str]) -> Vec<u8> {
     let mut command = Command::new("tar");
     command.arg("-C").arg(directory).args(["--sort=name", "--owner=0", "--group=0"]).args(options);
@@ -316,7 +315,6 @@ fn raw_header(name: &str, size: u64, flag: u8) -> [u8; 512] {
     header
 }
 
-/// Recomputes the checksum of a header.
 fn set_checksum(header: &mut [u8]) {
     header[148..156].fill(b' ');
     let checksum: u32 = header.iter().map(|&byte| u32::from(byte)).sum();

@@ -23,7 +23,6 @@ pub(crate) fn decode_blocks(bytes: &[u8]) -> Result<Vec<Vec<u8>>, Error> {
     if blocks.is_empty() { Err(Error::NotAKey) } else { Ok(blocks) }
 }
 
-/// Encodes packets as one armoured block.
 pub(crate) fn encode_block(content: &[u8]) -> String {
     let base64_text = BASE64.encode(content);
     let lines: Vec<&str> =

@@ -2,7 +2,6 @@
 
 use crate::Error;
 
-/// A packet of a keyring.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Packet<'a> {
     pub(crate) offset: usize,

@@ -71,7 +71,6 @@ impl Signature {
         Some(())
     }
 
-    /// Returns whether the signature names this key as its issuer.
     pub(crate) fn is_issued_by(&self, fingerprint: &[u8], key_id: [u8; 8]) -> bool {
         match (&self.issuer_fingerprint, self.issuer_key_id) {
             (Some(issuer), _) => issuer == fingerprint,

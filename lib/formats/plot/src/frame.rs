@@ -136,7 +136,6 @@ impl Frame {
         self.draw_x_name(name);
     }
 
-    /// Draws the name of the x axis.
     pub(crate) fn draw_x_name(&mut self, name: &str) {
         if !name.is_empty() {
             self.draw_text(
@@ -174,7 +173,6 @@ impl Frame {
     }
 }
 
-/// Returns the width of the widest tick label.
 fn max_label_width(ticks: &[Tick]) -> f64 {
     ticks.iter().fold(0.0, |max, tick| text_width(&tick.label, 13.0).max(max))
 }

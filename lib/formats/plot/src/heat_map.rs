@@ -156,7 +156,6 @@ fn axis_categories(mut values: Vec<&Value>, kind: ColumnKind) -> Vec<Value> {
     }
 }
 
-/// Draws the colour legend.
 fn draw_colour_legend(frame: &mut Frame, name: &str, min: f64, max: f64) {
     let label = ellipsize(name, 300.0, 13.0);
     let (min_label, max_label) = (scale::format_number(min), scale::format_number(max));

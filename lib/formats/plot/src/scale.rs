@@ -2,7 +2,6 @@
 
 use values::time;
 
-/// A labelled tick on an axis.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Tick {
     pub(crate) value: f64,
@@ -140,7 +139,6 @@ fn format_tick_labels(ticks: &[f64], step: f64) -> Vec<String> {
     ticks.iter().map(format_tick).collect()
 }
 
-/// Formats a single number for display.
 pub(crate) fn format_number(value: f64) -> String {
     let magnitude = value.abs();
     if magnitude != 0.0 && !(1e-4..1e15).contains(&magnitude) {

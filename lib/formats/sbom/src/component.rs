@@ -94,7 +94,6 @@ pub(crate) struct DeclaredPackage<'a> {
     pub(crate) properties: &'a [Property],
     /// The distribution release of the image.
     pub(crate) distro: Option<&'a str>,
-    /// The layers of the image.
     pub(crate) layers: &'a [PackageLayer],
 }
 

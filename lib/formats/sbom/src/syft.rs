@@ -53,7 +53,6 @@ struct Distro {
     version_id: String,
 }
 
-/// Returns whether the document is Syft JSON.
 pub(crate) fn matches_format(document: &Value) -> bool {
     document["artifacts"].is_array() && document.get("matches").is_none()
 }

@@ -85,7 +85,6 @@ pub(crate) struct Head {
     pub(crate) is_utf16: bool,
 }
 
-/// The kind of a text.
 pub(crate) enum Text {
     Table(Head),
     /// JSON, or another format that the JSON reader names.

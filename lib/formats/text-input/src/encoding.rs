@@ -2,7 +2,6 @@
 
 use crate::{Error, Result};
 
-/// A text encoding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Encoding {
     Utf8,

@@ -145,7 +145,6 @@ fn parse_conjunction(text: &str) -> Result<Conjunction, ParseError> {
     }
 }
 
-/// Parses the version at the start of `text`, and returns it with the remaining text.
 fn parse_version(text: &str) -> Result<(SemanticVersion, &str), ParseError> {
     let (token, remaining_text) = split_while(text.trim_start(), |c| !c.is_whitespace() && c != ',');
     if token.is_empty() {

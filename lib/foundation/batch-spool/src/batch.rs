@@ -88,7 +88,6 @@ impl Batch {
     }
 }
 
-/// Returns the size in bytes and the CRC-32 of `rows`.
 fn size_and_checksum(mut rows: impl Read) -> io::Result<(u64, u32)> {
     let (mut crc, mut bytes, mut buffer) = (crc32fast::Hasher::new(), 0, vec![0; 256 << 10]);
     loop {

@@ -80,7 +80,6 @@ struct SharedState {
     state_path: PathBuf,
     shell: Shell,
     batch_id_variable: &'static str,
-    /// The number of this run's first batch.
     first_batch_number: u64,
     queue: Mutex<BatchQueue>,
     queue_changed: Condvar,

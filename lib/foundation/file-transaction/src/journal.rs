@@ -72,7 +72,6 @@ pub(crate) struct SettingEntry {
 }
 
 impl Journal {
-    /// Creates the journal of a plan that is about to be applied.
     pub(crate) fn from_plan(plan: &Plan, tree: &FileTree) -> Self {
         let mut directories: Vec<PathBuf> = Vec::new();
         for file in plan.files.iter().filter(|file| file.after.is_some()) {

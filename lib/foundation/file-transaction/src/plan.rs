@@ -232,7 +232,6 @@ pub struct Plan {
     pub(crate) settings: Vec<PlannedSetting>,
 }
 
-/// The planned change of one setting.
 #[derive(Clone, Debug)]
 pub(crate) struct PlannedSetting {
     pub(crate) name: String,

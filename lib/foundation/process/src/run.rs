@@ -195,12 +195,10 @@ fn wait_with_timeout(
     }
 }
 
-/// Returns the process group ID of a child.
 pub(crate) fn process_group(child: &Child) -> Pid {
     Pid::from_raw(i32::try_from(child.id()).unwrap_or(i32::MAX))
 }
 
-/// Kills a program with its process group.
 pub(crate) fn kill_group(child: &mut Child) {
     let _ = killpg(process_group(child), Signal::SIGKILL);
     wait_for_exit(child, KILL_TIMEOUT);

@@ -9,7 +9,6 @@ use std::time::{Duration, Instant};
 
 use crate::StopSignal;
 
-/// The timeout for connecting to one address.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The default timeout for one read or write.

@@ -95,7 +95,6 @@ impl<W: AsFd> InterruptibleWriter<W> {
         Ok(())
     }
 
-    /// Waits until the pipe is writable.
     fn wait_until_writable(&self) -> io::Result<()> {
         loop {
             match poll(&mut [PollFd::new(self.output.as_fd(), PollFlags::POLLOUT)], STOP_POLL_INTERVAL_MS) {

@@ -151,7 +151,6 @@ pub enum RangeEnd {
 }
 
 impl VersionRange {
-    /// Creates the range of all versions up to `end`.
     pub(crate) fn up_to(end: RangeEnd) -> Self {
         Self { introduced: String::new(), end }
     }

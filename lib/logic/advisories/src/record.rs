@@ -181,7 +181,6 @@ pub(crate) struct PackageEntry<'a> {
     pub(crate) versions: Vec<&'a str>,
 }
 
-/// The stored form of a [`VersionRange`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct StoredRange<'a> {
     introduced: &'a str,
@@ -269,7 +268,6 @@ impl<'a> PackageEntry<'a> {
         (self.vulnerability_extent, &self.id, self.severity, self.fixed_since, &self.ranges, &self.versions)
     }
 
-    /// Returns the fixed versions that the entry lists.
     pub(crate) fn fixed_versions(&self) -> impl Iterator<Item = &'a str> {
         self.ranges.iter().filter_map(StoredRange::fixed_version)
     }

@@ -11,7 +11,6 @@ pub(crate) fn cvss_severity(vector: &str) -> Severity {
     if vector.starts_with("CVSS:") { severity } else { severity.min(Severity::High) }
 }
 
-/// Returns the qualitative severity of a CVSS score.
 pub(crate) fn score_severity(score: f64) -> Severity {
     match score {
         0.0 => Severity::Info,
@@ -49,7 +48,6 @@ pub(crate) fn rating_from_title(title: &str) -> Severity {
     first_known_severity(prefixes.chain(suffix).map(parse_rating))
 }
 
-/// Returns the first severity that is not unknown.
 pub(crate) fn first_known_severity(severities: impl IntoIterator<Item = Severity>) -> Severity {
     severities.into_iter().find(|severity| *severity != Severity::Unknown).unwrap_or_default()
 }

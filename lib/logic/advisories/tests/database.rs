@@ -53,7 +53,6 @@ fn build_database(order: &[&str], should_reverse: bool) -> Vec<u8> {
     builder.build().bytes
 }
 
-/// Writes a database to a new temporary directory.
 fn write_temp_database(bytes: &[u8]) -> (tempfile::TempDir, PathBuf) {
     let dir = tempfile::tempdir().expect("the directory is created");
     let path = dir.path().join("v.db");
@@ -89,7 +88,6 @@ fn scan_with(bytes: &[u8], package: &Package) -> Vec<VulnerabilityMatch> {
         .expect("the database is valid")
 }
 
-/// Builds a database from one OSV entry.
 fn database_from_entry(entry: &str) -> Vec<u8> {
     let mut builder = Builder::default();
     builder.start_feed(feed_named("osv", "2026-11-20"), false);
@@ -322,7 +320,6 @@ proptest! {
     }
 }
 
-/// Builds a database from OSV entries, one per line.
 fn database_from_lines(entries: &str) -> Vec<u8> {
     let mut builder = Builder::default();
     builder.start_feed(feed_named("osv", "2026-11-20"), false);

@@ -22,7 +22,6 @@ pub struct DesiredSettings {
     pub block_size6: Option<u8>,
 }
 
-/// Calico's default autodetection method.
 const DEFAULT_AUTODETECT_METHOD: &str = "first-found";
 
 impl DesiredSettings {

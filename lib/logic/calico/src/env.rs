@@ -80,7 +80,6 @@ pub(crate) fn find_settings<'s>(
     settings.collect()
 }
 
-/// The `env` list of a container.
 struct EnvList<'s, 't> {
     stream: &'s Stream<'t>,
     list_node: &'s Node,
@@ -251,14 +250,12 @@ impl EnvVar<'_> {
     }
 }
 
-/// Parses a line `- name: X`, and returns the name and the rest of the line.
 fn parse_name_line(line: &str) -> Option<(String, String)> {
     let stream = Stream::parse(line).ok()?;
     let name = stream.documents.first()?.root.items().first()?.get("name")?;
     Some((name.text()?.to_owned(), line[name.range.end..].to_owned()))
 }
 
-/// Parses a line `value: X`, and returns the value and the rest of the line.
 fn parse_value_line(line: &str) -> Option<(String, String)> {
     let stream = Stream::parse(line).ok()?;
     let value = stream.documents.first()?.root.get("value")?;

@@ -8,7 +8,6 @@ use message::change::{Op, Position, json_text};
 use crate::version::{Age, Copied};
 use crate::{Line, NewRow, State, Stored, Version, Write};
 
-/// A change to one row.
 #[derive(Debug)]
 pub(crate) struct Change<K> {
     pub(crate) kind: Kind,
@@ -71,7 +70,6 @@ impl<K> Change<K> {
 }
 
 impl<K: PartialEq> Change<K> {
-    /// Returns the position at which the change affects one of its keys.
     fn position_of(&self, key: &K) -> &Position {
         match &self.old_key_removal {
             OldKeyRemoval::Paired(position) if *key != self.key => position,
@@ -80,7 +78,6 @@ impl<K: PartialEq> Change<K> {
     }
 }
 
-/// The outcome of one change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {
     Inserted,

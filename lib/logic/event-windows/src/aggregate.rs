@@ -67,7 +67,6 @@ impl Aggregate {
     }
 }
 
-/// Converts an aggregate of the pipeline document.
 impl From<&pipeline::Aggregate> for Aggregate {
     fn from(spec: &pipeline::Aggregate) -> Self {
         use pipeline::{Aggregate as Spec, Function};

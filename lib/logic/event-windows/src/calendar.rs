@@ -12,7 +12,6 @@ use values::time::MICROS_PER_DAY;
 #[derive(Debug)]
 pub(crate) struct CalendarWindows {
     zone: TimeZone,
-    /// The length of a window in days.
     length_days: i64,
     /// A day on which a window starts, counted from 1970-01-01.
     anchor_day: i64,

@@ -50,7 +50,6 @@ impl WindowAssigner {
         Self { size_us, hop_us, calendar, cached_start: 0 }
     }
 
-    /// Returns the start of the latest window that contains `time_us`.
     #[inline]
     fn latest_start(&self, time_us: i64) -> i64 {
         match &self.calendar {
@@ -74,7 +73,6 @@ impl WindowAssigner {
         self.cached_start
     }
 
-    /// Returns the end of the window that starts at `start`.
     #[inline]
     fn end(&self, start: i64) -> i64 {
         match &self.calendar {
@@ -83,7 +81,6 @@ impl WindowAssigner {
         }
     }
 
-    /// Returns the start of the window before the one that starts at `start`.
     #[inline]
     fn previous_start(&self, start: i64) -> Option<i64> {
         match &self.calendar {
@@ -713,7 +710,6 @@ fn get_or_open_pane<'a>(
     })
 }
 
-/// Merges later accumulators into earlier ones.
 pub(crate) fn merge_accumulators(earlier: &mut [Accumulator], later: Box<[Accumulator]>) {
     for (target, source) in earlier.iter_mut().zip(later) {
         target.merge(source);

@@ -66,7 +66,6 @@ impl Windows {
     }
 }
 
-/// Converts a window shape of the pipeline document.
 impl From<&pipeline::Shape> for Windows {
     fn from(shape: &pipeline::Shape) -> Self {
         match shape {

@@ -1,6 +1,5 @@
 //! Bounds-checked reads of integers from byte slices.
 
-/// The endianness of an integer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ByteOrder {
     Little,

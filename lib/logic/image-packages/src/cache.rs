@@ -38,7 +38,6 @@ pub(crate) fn load(dir: &Path, diff_id: &Digest) -> Option<LayerScan> {
     Some(LayerScan { outline: LayerOutline::from_bytes(outline).ok()?, files, ..LayerScan::default() })
 }
 
-/// Saves a layer's scan.
 pub(crate) fn store(dir: &Path, diff_id: &Digest, scan: &LayerScan) -> Result<()> {
     // A path can hold arbitrary bytes, so each byte is encoded as one character.
     let encode_path = |path: &[u8]| path.iter().copied().map(char::from).collect::<String>();

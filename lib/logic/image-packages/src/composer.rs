@@ -21,7 +21,6 @@ enum PackageList {
     Array(Vec<Value>),
 }
 
-/// Returns the installed packages.
 pub(crate) fn parse_installed(path: &str, text: &[u8]) -> FileScan {
     let packages = match serde_json::from_slice(text) {
         Ok(PackageList::Object { packages } | PackageList::Array(packages)) => packages,

@@ -12,7 +12,6 @@ struct PrefixRecord {
     build: String,
 }
 
-/// Returns the package of a record.
 pub(crate) fn parse_record(path: &str, text: &[u8]) -> Result<Vec<Package>, String> {
     let PrefixRecord { name, version, build } =
         serde_json::from_slice(text).map_err(|error| error.to_string())?;

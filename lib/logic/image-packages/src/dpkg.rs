@@ -9,7 +9,6 @@ use sbom::Purl;
 use crate::file_scan::FileScan;
 use crate::owners::FileOwners;
 
-/// Returns the installed packages.
 pub(crate) fn parse_status(path: &str, text: &str) -> FileScan {
     let paragraphs = text.split("\n\n").filter(|paragraph| !paragraph.trim().is_empty());
     let package_fields = paragraphs.map(|paragraph| {

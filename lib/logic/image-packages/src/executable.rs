@@ -102,7 +102,6 @@ pub(crate) fn scan_in_memory(path: &str, file: &[u8]) -> FileScan {
 struct Window<'a, R> {
     content: &'a mut R,
     bytes: Vec<u8>,
-    /// The offset of `bytes` in the file.
     offset: u64,
     is_at_eof: bool,
 }

@@ -20,7 +20,6 @@ use crate::new_package;
 use identity::IdentityHints;
 use pom::Pom;
 
-/// The file extensions of Java archives.
 const JAVA_EXTENSIONS: [&str; 9] = ["jar", "war", "ear", "par", "sar", "nar", "jpi", "hpi", "lpkg"];
 /// The extensions that Java archives share with other formats: Android libraries and Axis services, Felix
 /// and Karaf features, resource adapters, `OSGi` subsystems, ZAP add-ons.
@@ -34,7 +33,6 @@ const MAX_UNPACKED_BYTES: u64 = 512 << 20;
 /// The number of unreadable entries at which the scan of an archive stops.
 const MAX_ERRORS: usize = 20;
 
-/// Returns the packages in an archive and in the archives nested in it.
 pub(crate) fn scan_archive(path: &str, archive: &[u8]) -> FileScan {
     let mut scanner = ArchiveScanner::new(archive);
     scanner.scan(path, archive, 1);

@@ -18,7 +18,6 @@ use crate::{golang, release, rpm, runtime};
 /// The size of the largest executable that is loaded into memory.
 const MAX_EXECUTABLE_BYTES: u64 = 1 << 30;
 
-/// The result of scanning one layer.
 #[derive(Debug, Default)]
 pub(crate) struct LayerScan {
     /// The layer's file tree.
@@ -31,7 +30,6 @@ pub(crate) struct LayerScan {
     pub(crate) denied: Vec<UnreadableFile>,
 }
 
-/// The information extracted from one file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum FileInfo {

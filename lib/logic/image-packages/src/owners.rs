@@ -15,7 +15,6 @@ impl FileOwners {
         self.package_names.push(name.to_owned());
     }
 
-    /// Adds a file, given as directory and name, to the current package.
     pub(crate) fn add(&mut self, dir: &[u8], name: &[u8]) {
         let owner = u32::try_from(self.package_names.len()).unwrap_or(u32::MAX).saturating_sub(1);
         self.owner_by_path_hash.insert(path_hash(&[dir, b"/", name]), owner);

@@ -12,7 +12,6 @@ use crate::key::{KeyError, PrivateKey, PublicKey};
 
 /// Media type of a bundle, and artifact type of the manifest that attaches it to the image.
 pub(crate) const BUNDLE_MEDIA_TYPE: &str = "application/vnd.dev.sigstore.bundle.v0.3+json";
-/// Media type prefix that all bundle versions share.
 pub(crate) const BUNDLE_MEDIA_TYPE_PREFIX: &str = "application/vnd.dev.sigstore.bundle";
 /// Predicate type of an image signature. Other predicate types attest provenance or contents.
 pub(crate) const SIGN_PREDICATE_TYPE: &str = "https://sigstore.dev/cosign/sign/v1";

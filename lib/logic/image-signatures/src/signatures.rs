@@ -14,7 +14,6 @@ use crate::bundle::{self, BUNDLE_MEDIA_TYPE, BUNDLE_MEDIA_TYPE_PREFIX, SIGN_PRED
 use crate::key::{PrivateKey, PublicKey};
 use crate::payload;
 
-/// Media type of a simple signing payload.
 const PAYLOAD_MEDIA_TYPE: &str = "application/vnd.dev.cosign.simplesigning.v1+json";
 /// Artifact type of a signature manifest that refers to the image.
 const SIGNATURE_ARTIFACT_TYPE: &str = "application/vnd.dev.cosign.artifact.sig.v1+json";
@@ -107,7 +106,6 @@ impl<'a> Signatures<'a> {
         Ok(signatures)
     }
 
-    /// Returns whether `key` has signed the image in a bundle.
     fn has_bundle(&self, key: &PublicKey) -> Result<bool> {
         for (_, manifest) in self.referrers()? {
             if manifest.layers.iter().any(is_bundle) && self.is_signed(&manifest, key)? {

@@ -33,7 +33,6 @@ pub struct Credentials {
     pub certificate_key_expires: Option<SystemTime>,
 }
 
-/// The JSON format of a credentials file.
 #[derive(Serialize, Deserialize)]
 struct CredentialsFile {
     endpoint: String,

@@ -31,7 +31,6 @@ impl Token {
         &self.id
     }
 
-    /// Returns the token's secret part.
     pub(crate) fn secret(&self) -> &str {
         &self.secret
     }

@@ -19,7 +19,6 @@ use parquet::file::statistics::{Statistics, ValueStatistics};
 use parquet::file::writer::{SerializedPageWriter, TrackedWrite};
 use parquet::schema::types::ColumnDescPtr;
 
-/// The compression level of all pages.
 pub(crate) const ZSTD_LEVEL: i32 = 1;
 /// The limits that the `parquet` crate has by default.
 const MAX_DICTIONARY_BYTES: usize = 1 << 20;
@@ -28,7 +27,6 @@ const MAX_BOUND_BYTES: usize = 64;
 
 /// A value of a column that can have a dictionary.
 pub(crate) trait DictionaryValue: Copy + Hash + Ord {
-    /// Appends the value in the encoding `PLAIN`.
     fn write_plain(self, out: &mut Vec<u8>);
     fn statistics(min: Self, max: Self, null_count: u64) -> Statistics;
 }

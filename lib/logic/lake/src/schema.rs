@@ -301,7 +301,6 @@ pub struct SchemaSampler {
 /// Statistics on the sampled values of one field.
 #[derive(Debug, Default)]
 pub(crate) struct FieldStats {
-    /// The type that the source declares.
     declared: Option<ColumnType>,
     /// Whether a value does not fit that type.
     has_misfit: bool,

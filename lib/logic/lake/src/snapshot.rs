@@ -26,7 +26,6 @@ pub(crate) struct Snapshot {
     indices: HashMap<String, usize>,
 }
 
-/// A file that the log lists.
 #[derive(Debug)]
 pub(crate) struct LoggedFile {
     pub(crate) topic: String,

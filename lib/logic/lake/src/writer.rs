@@ -37,7 +37,6 @@ pub struct WriterOptions {
 /// memory.
 const MAX_OPEN_FILES: usize = 64;
 
-/// The maximum number of bytes of a row that are hashed.
 const MAX_HASHED_BYTES: usize = 4096;
 
 /// Returns the hash of a row, by which an input is recognized on resume.
@@ -91,11 +90,8 @@ pub struct PartitionWriter {
     /// Whether the lake has nothing of this partition yet, so that its range starts at the first row's
     /// offset.
     is_new_partition: bool,
-    /// The offset of the partition's first row in the lake.
     first_offset: u64,
-    /// The offset of the first uncommitted row.
     uncommitted_offset: u64,
-    /// The offset of the next row.
     next_offset: u64,
     rejected_rows: u64,
     /// The intent of a commit that a crash interrupted. The commit is replayed with the same rows.
@@ -117,7 +113,6 @@ pub struct PartitionWriter {
     /// The size of the rows that are not yet written.
     buffered_bytes: usize,
     written_bytes: u64,
-    /// The number of files that are open on disk.
     spilled_file_count: usize,
     background_write: Option<BackgroundWrite>,
     /// Scratch buffers that are reused for each row.
@@ -288,7 +283,6 @@ impl PartitionWriter {
         self.identity.topic_id = Some(topic_id.to_owned());
     }
 
-    /// Finishes all open files.
     fn finish_open_files(&mut self) -> Result<()> {
         self.join_background_write()?;
         for (directory, open_file) in std::mem::take(&mut self.open_files) {

@@ -10,9 +10,7 @@ use files::Attributes;
 
 use crate::Result;
 
-/// Maximum size of a file that is read.
 const MAX_FILE_BYTES: u64 = 16 << 20;
-/// Directory of the administrator's systemd units.
 pub(crate) const ADMIN_UNIT_DIR: &str = "/etc/systemd/system";
 /// Directories of systemd units, in order of precedence.
 pub(crate) const UNIT_DIRECTORIES: [&str; 4] =
@@ -154,7 +152,6 @@ impl Machine {
             })
     }
 
-    /// Returns whether a unit is masked.
     pub(crate) fn is_masked(&self, unit: &str) -> bool {
         self.read_link(&format!("{ADMIN_UNIT_DIR}/{unit}"))
             .is_some_and(|target| target == Path::new("/dev/null"))
@@ -167,7 +164,6 @@ impl Machine {
     }
 }
 
-/// Returns the link that masks a unit.
 pub(crate) fn mask_unit(unit: &str) -> DesiredEntry {
     DesiredEntry::link(format!("{ADMIN_UNIT_DIR}/{unit}"), "/dev/null")
 }

@@ -23,10 +23,8 @@ pub const REQUIRED_MODULES: [(&str, &str); 3] = [
     ("nf_conntrack", "kube-proxy keeps track of connections"),
 ];
 
-/// The availability of a module in a kernel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ModuleState {
-    /// The module is active in the running kernel.
     Active,
     /// The module is built into the kernel.
     BuiltIn,

@@ -13,7 +13,6 @@ use crate::{Machine, Requirements, Result, cgroup};
 use file_transaction::InspectionReport;
 use records::Status;
 
-/// Prefix that comments out a line.
 const DISABLED_LINE_PREFIX: &str = "#node-prep: no swap on Kubernetes nodes# ";
 /// A drop-in whose condition is never true, so that its unit never starts.
 const NEVER_START_DROP_IN: &str =

@@ -381,7 +381,6 @@ fn reference_url(tunable: &Tunable) -> &'static str {
     }
 }
 
-/// Checks the value in the running kernel.
 fn check_live_value(tunable: &Tunable, machine: &Machine, report: &mut InspectionReport) -> Result<()> {
     if !machine.is_running() {
         return Ok(());

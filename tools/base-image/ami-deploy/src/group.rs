@@ -69,7 +69,6 @@ struct Reservation {
     instances: Vec<Ec2Instance>,
 }
 
-/// The `Instance` of the EC2 API.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Ec2Instance {
@@ -181,7 +180,6 @@ impl Fleet {
         parse_group(&self.autoscaling.call(DESCRIBE_GROUPS, &request).context(&context)?, &context)
     }
 
-    /// Fetches the template version from which a group launches instances.
     pub(crate) fn group_version(&mut self, group: &Group) -> cli::Result<LaunchTemplateVersion> {
         let version = if group.version().is_empty() { "$Default" } else { group.version() };
         self.template_version(TemplateRef::Id(&group.template.id), version)

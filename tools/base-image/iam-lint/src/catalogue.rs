@@ -53,11 +53,9 @@ pub(crate) struct Catalogue {
 #[derive(Debug)]
 struct Action {
     name: String,
-    /// Whether the action supports resource-level permissions.
     supports_resources: bool,
 }
 
-/// A service in the AWS service reference.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct Service {
@@ -181,7 +179,6 @@ impl Catalogue {
             .or_else(wildcard_only)
     }
 
-    /// Returns the actions that an API operation requires.
     pub(crate) fn required_actions(&self, service: &str, operation: &str) -> Option<&[String]> {
         let action_names = self.operations.get(&format!("{service}:{}", operation.to_ascii_lowercase()))?;
         Some(action_names).filter(|actions| !actions.is_empty()).map(Vec::as_slice)

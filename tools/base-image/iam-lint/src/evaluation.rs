@@ -63,7 +63,6 @@ impl Request<'_> {
         reach.max().map(|reach| if is_limited { Reach::Limited } else { reach })
     }
 
-    /// Returns the reach that a Deny leaves on a resource pattern.
     fn limit_by(&self, deny: &Statement, resource: &str) -> Option<Reach> {
         let is_exception =
             |condition: &Condition| self.is_limiting_key(&condition.key) && is_narrow_exception(condition);
@@ -173,7 +172,6 @@ fn covers_resource(denied: &str, resource: &str) -> bool {
     !denied.ends_with("${}") && pattern::covers(denied, resource)
 }
 
-/// Whether a list of actions matches everything that a pattern matches.
 fn covers_action(actions: &PatternList, action: &str) -> bool {
     if actions.is_negated {
         !actions.patterns.iter().any(|term| pattern::overlaps(&term.text, action))

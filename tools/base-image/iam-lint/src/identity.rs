@@ -12,7 +12,6 @@ pub(crate) struct Identity<'a> {
     pub(crate) name: String,
     /// The identity's policies, each with the name of its file.
     pub(crate) policies: Vec<(&'a str, &'a Policy)>,
-    /// The permissions boundary.
     pub(crate) boundary: Option<&'a Policy>,
     /// The identity itself, its groups and its managed policies, such as `role/deploy`.
     pub(crate) own_resources: &'a [String],

@@ -134,7 +134,6 @@ impl<'a> StatementChecker<'a> {
         }
     }
 
-    /// Checks a statement of an identity-based policy.
     fn check_identity_policy(&mut self) {
         let Statement { actions, resources, conditions, .. } = self.statement;
         let is_any_resource = resources.matches_all() && !resources.is_negated;
@@ -308,7 +307,6 @@ fn starts_with_any(text: &str, prefixes: &[&str]) -> bool {
         .any(|prefix| text.get(..prefix.len()).is_some_and(|head| head.eq_ignore_ascii_case(prefix)))
 }
 
-/// Returns whether a condition limits the resources by tag.
 fn restricts_by_tag(conditions: &[Condition]) -> bool {
     condition::restricts(conditions, |key| key.contains("resourcetag/"))
 }

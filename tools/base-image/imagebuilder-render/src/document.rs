@@ -23,7 +23,6 @@ pub(crate) struct Image {
     pub(crate) tags: Vec<(String, String)>,
 }
 
-/// A component of the image recipe.
 #[derive(Debug)]
 pub(crate) struct Component {
     pub(crate) origin: Origin,
@@ -37,7 +36,6 @@ pub(crate) enum Origin {
     Custom(CustomComponent),
 }
 
-/// A component that this tool creates.
 #[derive(Debug)]
 pub(crate) struct CustomComponent {
     pub(crate) name: String,

@@ -7,7 +7,6 @@ use serde_json::Value;
 
 use crate::kind::{Kind, parse_reference};
 
-/// The account and region that a document is for.
 #[derive(Clone, Debug)]
 pub(crate) struct AccountRegion {
     pub(crate) region: String,

@@ -17,7 +17,6 @@ use crate::validate;
 const SEALING_SCOPES: [&str; 2] =
     ["sealedsecrets.bitnami.com/cluster-wide", "sealedsecrets.bitnami.com/namespace-wide"];
 
-/// The result of relabelling one file.
 #[derive(Debug, Default)]
 pub(crate) struct RelabelledFile {
     /// The new text of the file.

@@ -66,7 +66,6 @@ pub(crate) fn label_sets<'n>(
 }
 
 impl<'n> LabelSet<'n> {
-    /// Returns the current labels.
     pub(crate) fn labels(&self, values: &ResolvedDocument<'n>) -> Labels {
         let labels =
             values.get_path(self.owner, &["metadata", "labels"]).map(|labels| values.entries(labels));

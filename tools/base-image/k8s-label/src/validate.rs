@@ -15,7 +15,6 @@ const RECOMMENDED_LABELS_URL: &str =
 const NON_STRING_MESSAGE: &str =
     "without quotes this is a number, a boolean or null, which the API server rejects";
 
-/// Name of the check for required labels.
 pub(crate) const REQUIRED_CHECK: &str = "label-required";
 const REQUIRED_RULE: Rule =
     Rule::new(TOOL, REQUIRED_CHECK, Severity::Medium, "it is set").reference(RECOMMENDED_LABELS_URL);
@@ -137,7 +136,6 @@ pub(crate) fn refused_change(file: &str, line: u32, target: &str, reason: &str) 
     Finding { why: format!("left as it is: {object}{reason}"), ..finding }
 }
 
-/// Builds the finding for a template file, which cannot be checked.
 pub(crate) fn unrendered_template(file: &str, line: u32) -> Finding {
     let mut finding = READ_RULE.unknown(file, "a template: only its rendered output is a manifest");
     finding.file(file).line(line).fix("`helm template CHART | k8s-label check -`");
@@ -155,7 +153,6 @@ pub(crate) fn custom_kind_pods(file: &str, line: u32, object: &Object) -> Findin
     finding
 }
 
-/// Builds the finding for a file that cannot be parsed.
 pub(crate) fn unparsable_file(file: &str, error: &cli::Error) -> Finding {
     let mut finding = READ_RULE.finding(file, Status::Fail);
     finding.file(file);
@@ -169,7 +166,6 @@ pub(crate) fn added_by_kustomize(file: &str, line: u32) -> Finding {
     finding
 }
 
-/// Builds the finding for a file without Kubernetes objects.
 pub(crate) fn no_object(file: &str) -> Finding {
     let mut finding = READ_RULE.not_applicable(file, "no Kubernetes object in it");
     finding.file(file);

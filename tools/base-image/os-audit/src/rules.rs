@@ -58,7 +58,6 @@ pub(crate) struct Rule {
     pub(crate) check: Check,
 }
 
-/// The condition that a rule checks.
 #[derive(Clone, Debug)]
 pub(crate) enum Check {
     /// Mode and owner of the files at some paths.
@@ -242,7 +241,6 @@ pub(crate) struct ValueConstraint {
 }
 
 impl ValueConstraint {
-    /// Whether a value meets the conditions.
     pub(crate) fn accepts(&self, value: &str) -> bool {
         self.scale.accepts(&self.accepted_values(), value)
     }

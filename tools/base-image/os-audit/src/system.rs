@@ -59,7 +59,6 @@ pub(crate) enum NodeKind {
     /// A regular file, with its content if that was stored from an image.
     File(Option<Arc<[u8]>>),
     Directory,
-    /// A symbolic link, with its target.
     Link(String),
     /// A device, pipe or socket.
     Special,

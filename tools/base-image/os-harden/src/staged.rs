@@ -96,7 +96,6 @@ impl StagedSystem {
         id.ok_or_else(|| Error::invalid(format!("{file} has no {name}")))
     }
 
-    /// Returns a parameter's value in the running kernel.
     pub(crate) fn running_parameter(&self, key: &str) -> Option<String> {
         let name = sysctl::normalize_key(key);
         // In a container, only `net.*` parameters are namespaced; the others belong to the host.

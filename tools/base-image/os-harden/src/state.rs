@@ -41,7 +41,6 @@ impl<'a> Requirement<'a> {
     }
 }
 
-/// Whether the check that produced a remedy passes on this system.
 pub(crate) fn passes(tree: &StagedSystem, remedy: &Remedy) -> Result<bool> {
     let read_text = |path: &str| tree.read_text(path).map(Option::unwrap_or_default);
     Ok(match remedy {

@@ -8,9 +8,7 @@ use yaml_edit::Node;
 pub(crate) struct Image<'n> {
     /// Title of the object that contains the image. `None` in Helm values.
     pub(crate) object: Option<String>,
-    /// Path of the image in the document.
     pub(crate) field_path: String,
-    /// Line of the image's name.
     pub(crate) line: u32,
     /// The nodes that make up the image's name.
     pub(crate) name: ImageName<'n>,
@@ -24,7 +22,6 @@ pub(crate) struct Image<'n> {
     pub(crate) defaulted_by: DefaultedBy,
 }
 
-/// The representation of an image's name in YAML.
 #[derive(Clone, Debug)]
 pub(crate) enum ImageName<'n> {
     /// A single string.
@@ -62,7 +59,6 @@ pub(crate) enum ParsedName {
     Placeholder,
     /// The name is invalid, for this reason.
     Invalid(String),
-    /// There is no name.
     Missing,
 }
 
@@ -149,7 +145,6 @@ impl Image<'_> {
         }
     }
 
-    /// Returns whether the name has an explicit tag.
     pub(crate) fn has_explicit_tag(&self) -> bool {
         let name = self.written_name().unwrap_or_default();
         let last_segment = name.split('@').next().and_then(|name| name.rsplit('/').next());

@@ -105,7 +105,6 @@ fn nodes_at<'n>(
     nodes
 }
 
-/// Returns the images of a pod spec.
 fn pod_images<'n>(values: &ResolvedDocument<'n>, object: &str, path: &str, spec: &'n Node) -> Vec<Image<'n>> {
     let image = |map: &'n Node, field: String, name: &str, key| {
         let node = values.get(map, name).filter(|node| !node.is_null());

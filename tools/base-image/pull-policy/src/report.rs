@@ -13,16 +13,13 @@ use crate::pods::UncheckedContainers;
 use crate::rules::{self, Rules};
 use crate::{pods, values};
 
-/// The images and findings of one file.
 #[derive(Debug, Default)]
 pub(crate) struct FileReport {
     pub(crate) images: Vec<PodImage>,
     pub(crate) findings: Vec<Finding>,
-    /// The kinds of the file's objects.
     pub(crate) kinds: BTreeSet<String>,
 }
 
-/// The images and unchecked containers of one document.
 pub(crate) struct DocumentImages<'n> {
     pub(crate) images: Vec<Image<'n>>,
     pub(crate) unchecked_containers: Vec<UncheckedContainers>,

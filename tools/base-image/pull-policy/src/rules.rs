@@ -224,7 +224,6 @@ pub(crate) fn refused_change(file: &str, line: u32, target: &str, reason: &str) 
     finding
 }
 
-/// Builds the finding for a file that cannot be parsed.
 pub(crate) fn unparsable_file(file: &str, error: &cli::Error) -> Finding {
     let mut finding = with_reason(READ_RULE.finding(file, Status::Fail), &error.to_string());
     finding.file(file);

@@ -6,7 +6,6 @@ use std::path::Path;
 /// Limit for following a value through variables and named templates.
 const MAX_DEPTH: usize = 4;
 
-/// A line of a template.
 #[derive(Debug)]
 pub(crate) struct Line {
     pub(crate) file: String,
@@ -43,7 +42,6 @@ impl ValueUse<'_> {
         strips_digest || self.prefix().ends_with(':') || (is_formatted && !line_text.contains("replace"))
     }
 
-    /// Whether the template appends a tag to the value.
     pub(crate) fn appends_tag(&self) -> bool {
         self.line.text[self.offset..].split_once("}}").is_some_and(|(_, rest)| rest.starts_with(':'))
     }

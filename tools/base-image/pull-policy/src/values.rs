@@ -15,10 +15,8 @@ use crate::image::{DefaultedBy, DigestKey, Image, ImageName};
 /// The keys that charts use for a pull policy.
 const POLICY_KEYS: [&str; 2] = ["pullPolicy", "imagePullPolicy"];
 
-/// The keys that charts use for a digest.
 const DIGEST_KEYS: [&str; 5] = ["digest", "sha", "sha256", "imageDigest", "imageSha"];
 
-/// Returns every image in the values.
 pub(crate) fn images<'n>(values: &ResolvedDocument<'n>) -> Vec<Image<'n>> {
     let global_registry = values
         .get_path(values.root, &["global"])

@@ -30,7 +30,6 @@ pub(crate) struct Target {
     pub(crate) values: Vec<String>,
 }
 
-/// One version of an SSM document.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct GetDocumentResult {
@@ -43,7 +42,6 @@ pub(crate) struct GetDocumentResult {
     pub(crate) created_date: Value,
 }
 
-/// One run of an association.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct AssociationExecution {
@@ -55,7 +53,6 @@ pub(crate) struct AssociationExecution {
     pub(crate) created_time: Option<f64>,
 }
 
-/// The result of an execution on one instance.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct AssociationExecutionTarget {

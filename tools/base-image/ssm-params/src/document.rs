@@ -138,7 +138,6 @@ pub(crate) struct Secret {
     pub(crate) value: String,
 }
 
-/// Loads the secrets of a document, by parameter name.
 pub(crate) fn load_secrets(parameters: &[Parameter]) -> Result<BTreeMap<String, Secret>> {
     let mut secrets = BTreeMap::new();
     for parameter in parameters {

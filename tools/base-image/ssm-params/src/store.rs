@@ -29,7 +29,6 @@ const ORPHAN_RULE: Rule =
     Rule::new("ssm-params", "in-document", Severity::Low, "the document no longer names it")
         .fix("remove it with --prune");
 
-/// The maximum number of names in one `GetParameters` request.
 const MAX_NAMES_PER_REQUEST: usize = 10;
 /// The maximum number of attempts for a write whose response is lost.
 const MAX_WRITE_ATTEMPTS: u32 = 4;
@@ -188,12 +187,10 @@ impl Store {
         Ok(())
     }
 
-    /// Returns the live version of a secret.
     fn secret_version(&self, name: &str) -> Option<u64> {
         self.live_parameters.get(name)?["Version"].as_u64()
     }
 
-    /// Fetches and decrypts one version of a secret.
     fn read_secret_version(&mut self, name: &str, version: u64) -> Result<String> {
         let request = json!({"Name": format!("{name}:{version}"), "WithDecryption": true});
         Ok(self.get_parameter(&request).context(format!("reading version {version} of {name}"))?.value)

@@ -34,7 +34,6 @@ pub(crate) fn applies_to_set(finding: &Finding) -> bool {
 }
 
 impl Manifest<'_, '_> {
-    /// Runs all checks on the manifest.
     pub(crate) fn findings(&self) -> Vec<Finding> {
         let mut findings = Vec::new();
         for setting in self.settings {

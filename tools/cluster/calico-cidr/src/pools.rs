@@ -9,7 +9,6 @@ use serde::Deserialize;
 
 use crate::check::Manifest;
 
-/// A Calico `IPPool` object.
 #[derive(Debug, Deserialize)]
 pub(crate) struct IpPool {
     metadata: Metadata,

@@ -316,7 +316,6 @@ fn is_local_host(host: &str) -> bool {
     host == "localhost" || host.parse::<IpAddr>().is_ok_and(is_local)
 }
 
-/// Returns instructions for renewing the certificate.
 fn renewal_hint(entry: &ChainEntry, certificate: &Certificate) -> String {
     let path = match &entry.origin {
         Origin::File { path, .. } | Origin::Kubeconfig { path, .. } => path.as_path(),

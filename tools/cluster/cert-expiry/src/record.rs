@@ -4,7 +4,6 @@ use std::time::SystemTime;
 
 use crate::source::{ChainEntry, Origin};
 
-/// Returns a record for each certificate of each chain.
 pub(crate) fn certificate_records<'a>(
     chains: impl Iterator<Item = &'a ChainEntry>,
     now: SystemTime,

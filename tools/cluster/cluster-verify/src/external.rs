@@ -58,7 +58,6 @@ fn read_etcd_records(input: &Input) -> cli::Result<(Vec<EtcdMember>, Vec<Finding
     Ok((members, findings))
 }
 
-/// Deserializes `value` if its record type is `name`.
 fn parse_record<T: for<'de> Deserialize<'de>>(value: &Value, name: &str) -> Option<T> {
     (value["record"] == name).then(|| T::deserialize(value).ok()).flatten()
 }

@@ -12,7 +12,6 @@ use etcd::bolt::{self, Origin};
 pub(crate) struct BackupOrigin {
     /// The IDs of the cluster's current and former members.
     members: Option<BTreeSet<Vec<u8>>>,
-    /// The identity in an archive.
     identity: Option<ClusterIdentity>,
 }
 

@@ -11,7 +11,6 @@ use platform::{Host, Role};
 
 use crate::survey;
 
-/// etcd's client port.
 const CLIENT_PORT: u16 = 2379;
 /// Number of requests made to obtain a server's TLS alert.
 const TLS_PROBE_ATTEMPTS: usize = 5;

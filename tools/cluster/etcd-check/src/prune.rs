@@ -14,7 +14,6 @@ use records::{Action, Change};
 use crate::cluster::BackupOrigin;
 use crate::verify;
 
-/// The retention policy for backups.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Retention {
     /// Number of valid backups to keep; at least one.

@@ -28,7 +28,6 @@ pub(crate) struct NodeState {
     pub(crate) host: Option<String>,
     /// The URL that was queried.
     pub(crate) endpoint: Option<String>,
-    /// The member's state, if it responded.
     pub(crate) response: Option<MemberResponse>,
     /// The error code and message, if the query failed.
     pub(crate) failure: Option<(&'static str, String)>,
@@ -193,7 +192,6 @@ pub(crate) fn fetch_metrics(client: &http_client::Client, url: &str, deadline: I
     Some(Metrics::parse(&response.text(MAX_METRICS_BYTES).ok()?))
 }
 
-/// Returns the name of an alarm kind as used in records.
 pub(crate) fn alarm_name(kind: AlarmKind) -> String {
     match kind {
         AlarmKind::Nospace => "nospace".to_owned(),

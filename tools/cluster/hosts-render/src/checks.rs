@@ -18,7 +18,6 @@ const LOCALHOST_LINES: &str = "127.0.0.1 localhost\n::1 localhost ip6-localhost 
 
 const MARKERS_CHECK: &str = "hosts-marks";
 
-/// Returns the lines of the managed block.
 pub(crate) fn block_lines(platform: &Platform) -> Vec<String> {
     all_names(platform).map(|line| line.to_string()).collect()
 }

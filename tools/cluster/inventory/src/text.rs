@@ -21,7 +21,6 @@ pub(crate) fn render_hosts_file(platform: &Platform, select: Option<&Selector>) 
     lines.chain(api_lines).map(|line| format!("{line}\n")).collect()
 }
 
-/// Renders an `ssh_config` entry for each host.
 pub(crate) fn render_ssh_config(hosts: &[HostEntry]) -> String {
     let mut config_text = String::new();
     for host in hosts {

@@ -68,7 +68,6 @@ impl Backup {
         Err(Error::invalid(&self.context, "the snapshot does not match its hash"))
     }
 
-    /// Returns a reader of the snapshot.
     pub(crate) fn snapshot(&self) -> io::Result<impl Read> {
         let mut file = &self.file;
         file.seek(SeekFrom::Start(self.snapshot_range.start))?;

@@ -115,7 +115,6 @@ impl DocumentArgs {
         self.only.map_or_else(|| Kind::ALL.to_vec(), |kind| vec![kind])
     }
 
-    /// Returns the directory to which paths in the document are relative.
     fn directory(&self) -> &Path {
         match &self.file {
             Input::File(path) => path.parent().unwrap_or(Path::new(".")),

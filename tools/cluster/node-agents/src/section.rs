@@ -16,7 +16,6 @@ impl Kind {
     pub(crate) const ALL: [Self; 2] = [Self::Monitoring, Self::Logging];
 }
 
-/// The inputs of rendering.
 pub(crate) struct Setting<'a> {
     pub(crate) platform: &'a Platform,
     pub(crate) host: &'a Host,

@@ -113,7 +113,6 @@ impl Step {
     }
 }
 
-/// Decides what a unit in this state needs.
 fn decide(unit: &Unit, state: &str, is_wanted: bool, is_stale: bool) -> Option<Action> {
     let is_stopped = ["inactive", "failed"].contains(&state);
     match (is_wanted, unit.is_packaged) {

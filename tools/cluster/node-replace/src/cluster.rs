@@ -35,9 +35,7 @@ pub(crate) struct ClusterState {
     pub(crate) cluster_id: String,
     /// The host's node; `None` if it is not registered.
     pub(crate) node: Option<Node>,
-    /// The pods on the node.
     pub(crate) pods: Vec<Pod>,
-    /// Number of other control planes that are ready.
     pub(crate) other_ready_control_planes: usize,
     /// The state of etcd; `None` if the host runs no etcd.
     pub(crate) etcd: Option<EtcdState>,
@@ -147,7 +145,6 @@ impl<'a> ClusterClient<'a> {
         })
     }
 
-    /// Fetches the state of etcd.
     pub(crate) fn fetch_etcd_state(&self, deadline: Instant) -> cli::Result<EtcdState> {
         // An unusable endpoint is an error of the arguments.
         self.etcd_urls.iter().try_for_each(|url| self.etcd_client(url).map(drop))?;

@@ -16,7 +16,6 @@ pub(crate) enum State {
     /// Some steps remain.
     #[serde(rename = "begun")]
     InProgress,
-    /// All steps are complete.
     Finished,
     /// The replacement was reverted by `undo`.
     Undone,
@@ -105,7 +104,6 @@ impl Journal {
     }
 }
 
-/// The store of a replacement's journal.
 #[derive(Debug)]
 pub(crate) struct JournalStore(maintenance::JournalStore);
 

@@ -25,7 +25,6 @@ impl<'a> Programs<'a> {
         }
     }
 
-    /// Checks that the host has a value for each placeholder.
     pub(crate) fn check_placeholders(&self, host: &str) -> Result {
         self.step_args(host)?;
         let reboot_check = if let Reboot::If(line) = &self.operation.reboot { Some(line) } else { None };
@@ -85,7 +84,6 @@ fn invalid(reason: String) -> Failure {
     Failure::new(Kind::Invalid, "invalid", reason).within("filling in the command")
 }
 
-/// Returns whether a check has found that the host is due.
 pub(crate) fn is_due(host: &str, outcome: &Outcome) -> Result<bool> {
     match outcome.status {
         Some(0) => Ok(false),

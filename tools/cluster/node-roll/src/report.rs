@@ -12,7 +12,6 @@ use serde_json::{Map, Value};
 use crate::failure::Result;
 use crate::protocol::Outcome;
 
-/// The destination of records.
 pub(crate) trait Sink: Sync {
     fn write(&self, record: &Value) -> cli::Result<()>;
 }

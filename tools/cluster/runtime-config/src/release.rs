@@ -36,7 +36,6 @@ impl Release {
         self >= Self::new(2, 3)
     }
 
-    /// Returns whether this release reads `cni.bin_dirs`.
     pub(crate) fn has_cni_bin_dirs(self) -> bool {
         self >= Self::new(2, 1)
     }
@@ -68,7 +67,6 @@ impl Release {
         }
     }
 
-    /// Returns the newest config version that this release reads.
     pub(crate) fn newest_config_version(self) -> i64 {
         match self {
             Self { major: 0 | 1, .. } => 2,

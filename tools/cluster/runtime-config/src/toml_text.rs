@@ -7,7 +7,6 @@ use std::ops::Range;
 
 use toml_edit::{Array, Document, Item, Value};
 
-/// A TOML syntax error.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ParseError {
     pub(crate) line: u32,
@@ -50,12 +49,10 @@ impl TomlText {
         self.document.as_item()
     }
 
-    /// Returns the item at `path`, if any.
     pub(crate) fn get(&self, path: &[&str]) -> Option<&Item> {
         path.iter().try_fold(self.document.as_item(), |item, key| item.get(key))
     }
 
-    /// Returns the line number on which an item starts.
     pub(crate) fn line(&self, item: &Item) -> Option<u32> {
         item.span().map(|span| line_number(self.as_str(), span.start))
     }

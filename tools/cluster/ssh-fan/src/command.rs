@@ -22,7 +22,6 @@ pub(crate) struct RemoteCommand {
     /// Whether `args` form a shell command line, which is neither quoted nor expanded.
     is_raw: bool,
     stdin_bytes: Arc<Vec<u8>>,
-    /// Whether records that the command prints are forwarded.
     forwards_records: bool,
 }
 

@@ -15,7 +15,6 @@ use crate::session::{self, SessionConfig, Task};
 
 /// A sequence of tasks to run on each host.
 pub(crate) trait Operation {
-    /// Returns the first task for a host.
     fn first_task(&mut self, host: &HostEntry) -> Task;
     /// Returns the task that follows `result`, or `None` if the host is done. May modify `result`.
     fn next_task(&mut self, host: &HostEntry, result: &mut SshResult) -> Option<Task>;

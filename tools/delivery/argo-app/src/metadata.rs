@@ -135,7 +135,6 @@ pub(crate) fn is_in_sync(live: &Value, desired: &Value) -> bool {
         && recorded_keys(live).is_none_or(|recorded| recorded.is_subset(&keys))
 }
 
-/// Returns the document with the annotation that lists its keys.
 pub(crate) fn with_managed_keys(document: &Value) -> Value {
     let mut annotated_document = document.clone();
     record_keys(&mut annotated_document, &present_keys(document));

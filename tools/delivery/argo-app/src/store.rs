@@ -16,7 +16,6 @@ use crate::{metadata, owner};
 
 const APPLICATIONS: &str = "applications";
 const SETS: &str = "applicationsets";
-/// The timeout of one request to the API server.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Argo CD's controller writes the status at any time, which makes a patch conflict.
 const MAX_CONFLICTS: u32 = 5;

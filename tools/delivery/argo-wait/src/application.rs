@@ -63,7 +63,6 @@ pub(crate) struct Health {
     pub(crate) message: String,
 }
 
-/// The state of the latest sync operation.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct OperationState {
@@ -196,7 +195,6 @@ impl Application {
         automated.is_object() && automated["enabled"] != false
     }
 
-    /// Builds the output record for the application.
     pub(crate) fn to_record(&self, target: &str) -> App {
         App {
             target: target.to_owned(),

@@ -31,7 +31,6 @@ pub(crate) struct Conditions {
 /// The result of comparing an application's status with the conditions to wait for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Progress {
-    /// All conditions hold.
     Reached,
     /// The hydration or the sync of the requested revision has failed.
     Failed(String),
@@ -137,7 +136,6 @@ pub(crate) fn is_same_revision(actual: &str, requested: &str) -> bool {
         || is_commit(requested) && is_commit(actual) && actual.starts_with(&requested.to_lowercase())
 }
 
-/// Compares the application's status with the conditions.
 pub(crate) fn evaluate(app: &Application, conditions: &Conditions) -> Progress {
     let status = &app.status;
     let revisions = status.sync.revisions();

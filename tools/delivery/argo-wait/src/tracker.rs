@@ -23,7 +23,6 @@ pub(crate) struct Tracker<'a> {
     needs_refresh: bool,
     sync: SyncState,
     degraded_since: Option<Instant>,
-    /// The record that was printed last.
     last_record: Option<App>,
     /// The reason why the conditions do not hold yet, for the timeout message.
     pub(crate) pending_reason: String,

@@ -53,7 +53,6 @@ pub(crate) struct Git<'a> {
 }
 
 impl Git<'_> {
-    /// Creates an empty repository.
     pub(crate) fn init(&self) -> Result<(), FailureReason> {
         self.run_local(&["init", "--quiet"]).map(drop)
     }
@@ -122,7 +121,6 @@ impl Git<'_> {
         if conflicts.is_empty() { Err(reason) } else { Ok(conflicts) }
     }
 
-    /// Returns the commit at `HEAD`.
     pub(crate) fn head(&self) -> Result<String, FailureReason> {
         self.run_local_text(&["rev-parse", "HEAD"])
     }
@@ -171,7 +169,6 @@ impl Git<'_> {
         self.run_with_input(&args, input).map(drop)
     }
 
-    /// Pushes `HEAD` to a branch of the remote.
     pub(crate) fn push(&self, branch: &str) -> Result<PushResult, FailureReason> {
         let refspec = format!("HEAD:refs/heads/{branch}");
         let output =

@@ -2,7 +2,6 @@
 
 use fault::FailureReason;
 
-/// The server's response to a push.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum PushResult {
     /// The branch has the commit.
@@ -62,7 +61,6 @@ pub(crate) fn parse_push(success: bool, stdout: &str, stderr: &str) -> Result<Pu
     Ok(PushResult::Rejected(reason))
 }
 
-/// Classifies a failure of Git by its standard error.
 pub(crate) fn classify_error(stderr: &str) -> FailureReason {
     const AUTH_ERRORS: [&str; 8] = [
         "Authentication failed",

@@ -12,7 +12,6 @@ const MAX_RESPONSE_BYTES: u64 = 16 << 20;
 /// GitLab rejects a longer title.
 const MAX_TITLE_CHARS: usize = 255;
 
-/// A client for the merge requests of one project.
 pub(crate) struct MergeRequestClient<'a> {
     client: Client,
     url: String,

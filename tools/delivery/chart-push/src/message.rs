@@ -11,7 +11,6 @@ pub(crate) struct Template {
 
 const PLACEHOLDERS: [&str; 2] = ["{files}", "{changes}"];
 
-/// Parses the value of `--message`.
 pub(crate) fn parse_text(text: &str) -> Result<String, &'static str> {
     match text.trim() {
         "" => Err("the commit message is empty"),

@@ -29,11 +29,9 @@ enum PushOutcome {
     Pushed(Commit),
     /// The commit would be pushed without `--plan`.
     Planned(Commit),
-    /// There is nothing to push.
     Unchanged,
     /// The closed merge request at this URL has the edit.
     Closed(String),
-    /// The command failed with this status.
     CommandFailed(u8),
     /// The server or a safety check rejected the edit.
     Rejected { error: &'static str, reason: String, hint: Option<&'static str> },
@@ -46,7 +44,6 @@ struct Edit {
     stdout: Vec<u8>,
 }
 
-/// The failure of one attempt.
 enum AttemptError {
     /// Another writer pushed first.
     LostRace(String),
@@ -59,7 +56,6 @@ impl From<FailureReason> for AttemptError {
     }
 }
 
-/// A commit that this run created.
 #[derive(Clone, Debug)]
 struct Commit {
     id: String,

@@ -14,9 +14,7 @@ const NUMBER_SEPARATOR: &str = "--";
 /// The commits that an edit starts from.
 #[derive(Clone, Debug)]
 pub(crate) struct StartPoint {
-    /// The branch to push to.
     pub(crate) branch: String,
-    /// The tip of the target branch.
     pub(crate) target_tip: String,
     /// The tip of the source branch, if it holds changes that still wait to be merged.
     pub(crate) unmerged_tip: Option<String>,

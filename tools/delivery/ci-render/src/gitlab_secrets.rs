@@ -7,7 +7,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::pipeline::{Pipeline, Secret, Stage};
 
-/// The project variables that a pipeline reads.
 pub(crate) struct ProjectVariables {
     /// The variable names that different secrets set.
     ambiguous_names: BTreeSet<String>,

@@ -8,7 +8,6 @@ use crate::unset;
 
 const INCOMPLETE_MESSAGE: &str = "it is incomplete: is a variable unset?";
 
-/// Parses the `PATH=TEXT` of `--set` and `--set-literal`.
 pub(crate) fn parse_assignment(text: &str) -> Result<(Path, String), String> {
     // An equals sign in brackets belongs to the path, as in `containers[name=api].image`.
     let (mut is_escaped, mut is_in_brackets) = (false, false);

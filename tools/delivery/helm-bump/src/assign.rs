@@ -130,7 +130,6 @@ impl Assignment {
     }
 }
 
-/// The options of [`Assignment::apply`].
 #[derive(Clone, Copy)]
 pub(crate) struct SetOptions {
     /// Whether to change every source of an application, instead of requiring exactly one.

@@ -19,14 +19,12 @@ pub(crate) enum Bump {
     Patch,
 }
 
-/// The requested edits of `Chart.yaml`.
 #[derive(Clone, Copy)]
 pub(crate) struct ChartEdits<'a> {
     pub(crate) app_version: Option<&'a str>,
     pub(crate) bump: Option<Bump>,
 }
 
-/// Whether the text is a `Chart.yaml`.
 pub(crate) fn is_chart(text: &str) -> bool {
     // Saves parsing a long values file twice.
     let is_api_version = |line: &str| line.trim_start_matches(['"', '\'']).starts_with("apiVersion");

@@ -5,7 +5,6 @@
 
 use yaml_edit::{Node, Stream, Style, Value};
 
-/// The documents of a file.
 pub(crate) struct Documents<'t> {
     /// The file as a YAML parser reads it.
     pub(crate) stream: Stream<'t>,

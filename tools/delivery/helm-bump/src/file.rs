@@ -25,7 +25,6 @@ pub(crate) struct EditedFile {
     pub(crate) original_text: Rc<str>,
     pub(crate) edited_text: Rc<str>,
     pub(crate) changed_values: Vec<ChartValue>,
-    /// Whether it is a `Chart.yaml`.
     pub(crate) is_chart: bool,
     /// Whether a requested edit applies to it, even if the value was already right.
     pub(crate) is_matched: bool,

@@ -28,7 +28,6 @@ pub(crate) struct ImageRequest<'a> {
     pub(crate) overrides_defaults: bool,
 }
 
-/// The result for one file.
 pub(crate) enum Outcome {
     /// The file now has the version, or had it before.
     Updated(EditedFile),

@@ -87,28 +87,23 @@ impl fmt::Display for Path {
     }
 }
 
-/// Escapes a key for use in a path.
 pub(crate) fn escape_key(key: &str) -> String {
     key.replace('\\', "\\\\").replace('.', "\\.").replace('[', "\\[")
 }
 
 impl Path {
-    /// Returns this path extended by one step.
     pub(crate) fn join(&self, step: Step) -> Self {
         Self(self.0.iter().cloned().chain([step]).collect())
     }
 
-    /// Returns this path extended by a key.
     pub(crate) fn join_key(&self, key: &str) -> Self {
         self.join(Step::Key(key.to_owned()))
     }
 
-    /// Returns this path followed by another.
     pub(crate) fn concat(&self, rest: &Self) -> Self {
         Self([self.0.as_slice(), &rest.0].concat())
     }
 
-    /// Returns the last step, if it is a key.
     pub(crate) fn last_key(&self) -> Option<&str> {
         if let Some(Step::Key(key)) = self.0.last() { Some(key) } else { None }
     }
@@ -123,7 +118,6 @@ impl Path {
         matches!(self.0.first(), Some(Step::Key(key)) if keys.contains(&key.as_str()))
     }
 
-    /// Returns the node at this path below `root`.
     pub(crate) fn find<'n>(&self, root: &'n Node) -> Result<&'n Node, LookupError<'n>> {
         let mut node = root;
         for (position, step) in self.0.iter().enumerate() {
@@ -162,7 +156,6 @@ impl Path {
     }
 }
 
-/// A node with its path in the document.
 pub(crate) type LocatedNode<'n> = (Path, &'n Node);
 
 /// Returns the values of a mapping or the items of a list, each with its step.

@@ -20,14 +20,12 @@ use crate::rendering::image_name;
 use crate::suggest;
 use crate::values::Values;
 
-/// The requested edits of values.
 pub(crate) struct ValueEdits {
     pub(crate) assignments: Vec<Assignment>,
     pub(crate) images: Vec<Reference>,
     pub(crate) policies: Vec<Policy>,
     /// Whether to change every occurrence of an image, instead of requiring exactly one.
     pub(crate) all_occurrences: bool,
-    /// Whether to create missing keys.
     pub(crate) create_missing: bool,
 }
 

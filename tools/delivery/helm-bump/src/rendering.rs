@@ -141,7 +141,6 @@ impl Rendering {
     }
 }
 
-/// Splits a tag at its first hyphen.
 fn split_variant(tag: Option<&str>) -> (&str, &str) {
     let tag = tag.unwrap_or_default();
     tag.split_once('-').unwrap_or((tag, ""))

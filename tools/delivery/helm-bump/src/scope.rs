@@ -8,7 +8,6 @@ use crate::path::{LocatedNode, LookupError, Path, Step, walk};
 pub(crate) struct Scope<'n> {
     /// The path of Argo CD's `helm`, or of the values of another manifest.
     pub(crate) path: Path,
-    /// The mapping of values.
     pub(crate) values: Option<LocatedNode<'n>>,
     /// The list of names and values, which override the mapping.
     pub(crate) parameters: Option<LocatedNode<'n>>,
@@ -43,7 +42,6 @@ impl<'n> Scope<'n> {
     }
 }
 
-/// Returns the path of a parameter's value in its list.
 pub(crate) fn parameter_path(name: &str) -> Path {
     Path(vec![Step::Selector("name".into(), name.into()), Step::Key("value".into())])
 }

@@ -14,7 +14,6 @@ const MAX_MERGED_MAPPINGS: usize = 64;
 
 /// One tree of values: a document, or a scope in it.
 pub(crate) struct Values<'n> {
-    /// The index of the document in the file.
     pub(crate) document: usize,
     /// The index of the scope in the document, if the values are those of a scope.
     pub(crate) scope: Option<usize>,
@@ -172,12 +171,10 @@ impl<'n> Section<'n> {
         self.scalars.get(key).map_or("", |scalar| scalar.text)
     }
 
-    /// Whether the edited file sets the key.
     pub(crate) fn is_set_in_file(&self, key: &str) -> bool {
         self.scalars.get(key).is_some_and(|scalar| scalar.node.is_some())
     }
 
-    /// Returns the path of a key in the tree.
     pub(crate) fn path_of(&self, key: &str) -> Path {
         match key.parse() {
             Ok(index) if self.is_list => self.path.join(Step::Index(index)),

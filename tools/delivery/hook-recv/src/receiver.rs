@@ -44,7 +44,6 @@ const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
 
 type JsonResponse = Response<Full<Bytes>>;
 
-/// The request counters for the metrics.
 #[derive(Debug, Default)]
 pub(crate) struct Counters {
     accepted: AtomicU64,

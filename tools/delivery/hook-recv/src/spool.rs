@@ -53,7 +53,6 @@ const EVENT_COLUMNS: &str =
 /// A received webhook, which must be stored before it is acknowledged.
 #[derive(Debug)]
 pub(crate) struct Delivery {
-    /// The key that identifies duplicates.
     pub(crate) deduplication_key: String,
     pub(crate) hook: Webhook,
     pub(crate) payload: Vec<u8>,
@@ -75,7 +74,6 @@ pub(crate) struct ClaimedEvent {
     pub(crate) payload: Vec<u8>,
 }
 
-/// The result of running an event's command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct CommandResult {
     pub(crate) state: HookState,
@@ -93,7 +91,6 @@ pub(crate) struct Spool {
     wal_pages: Arc<AtomicU32>,
 }
 
-/// Returns the time since the Unix epoch.
 pub(crate) fn unix_time() -> Duration {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
 }
@@ -133,7 +130,6 @@ impl Spool {
         }
     }
 
-    /// Opens a spool without creating it.
     pub(crate) fn open_existing(path: &Path) -> cli::Result<Self> {
         if path.exists() {
             return Self::open(path);
@@ -298,7 +294,6 @@ impl Spool {
         run_checkpoint()
     }
 
-    /// Returns the number of pending events.
     pub(crate) fn pending_count(&self) -> rusqlite::Result<u32> {
         self.database.query_row("select count(*) from events where state = 'pending'", [], |row| row.get(0))
     }

@@ -16,7 +16,6 @@ use crate::job::{JOB_FIELDS, Job, is_same_job};
 /// The initial and the maximum delay between retries while the server is unavailable.
 const RETRY_BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(15));
 
-/// A client for one job on a Jenkins server.
 pub(crate) struct JenkinsClient<'a> {
     pub(crate) client: ApiClient,
     pub(crate) stop: &'a StopSignal,
@@ -26,7 +25,6 @@ pub(crate) struct JenkinsClient<'a> {
     pub(crate) job_path: String,
 }
 
-/// A parameter of a build, with its value.
 #[derive(Debug, Deserialize)]
 struct Parameter {
     name: String,
@@ -38,7 +36,6 @@ struct Action {
     parameters: Option<Vec<Parameter>>,
 }
 
-/// The state of a queue item.
 #[derive(Debug, Deserialize)]
 pub(crate) struct QueueItem {
     pub(crate) cancelled: Option<bool>,
@@ -103,7 +100,6 @@ impl Build {
     }
 }
 
-/// The server's response to a build request.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum TriggerResponse {
     /// The build is queued with this item ID.
@@ -194,7 +190,6 @@ impl JenkinsClient<'_> {
             .ok_or_else(|| Error::invalid(format!("asking {}", self.client.url_of(path)), "not found"))
     }
 
-    /// Fetches the job's definition.
     pub(crate) fn job(&self) -> Result<Job> {
         let path = format!("{}/api/json?tree={JOB_FIELDS}", self.job_path);
         let job = self.find(&path)?;
@@ -279,7 +274,6 @@ impl JenkinsClient<'_> {
         self.get(&path).map(|BuildList { builds }| builds)
     }
 
-    /// Returns the number of the build that came from this queue item.
     pub(crate) fn build_for_queue_item(&self, id: u64) -> Result<Option<u64>> {
         Ok(self.builds()?.iter().find(|build| build.queue_id == Some(id)).map(|build| build.number))
     }
@@ -311,7 +305,6 @@ impl JenkinsClient<'_> {
         }))
     }
 
-    /// Fetches the state of a build.
     pub(crate) fn build(&self, number: u64) -> Result<Build> {
         let path =
             format!("{}/{number}/api/json?tree=number,url,queueId,building,result,duration", self.job_path);

@@ -22,7 +22,6 @@ pub(crate) struct LogFollower {
 pub(crate) enum LogStatus {
     /// The log may still grow.
     More,
-    /// The log is complete.
     Complete,
     /// The build has no log yet.
     Missing,

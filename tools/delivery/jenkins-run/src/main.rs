@@ -94,7 +94,6 @@ struct Args {
 }
 
 impl Args {
-    /// The parameters of `--param` and `--empty-param`.
     fn all_parameters(&self) -> Vec<(String, String)> {
         let empty_pairs = self.empty_parameters.iter().map(|name| (name.clone(), String::new()));
         self.parameters.iter().cloned().chain(empty_pairs).collect()

@@ -134,7 +134,6 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
     unread_reports.answer(counts.pass)
 }
 
-/// Returns the modification time of a file.
 fn modified_at(file: &Path) -> cli::Result<SystemTime> {
     fs::metadata(file).and_then(|metadata| metadata.modified()).context(format!("reading {}", file.display()))
 }

@@ -16,7 +16,6 @@ use crate::workload::{Workload, WorkloadKind};
 
 /// The delay between polls of the cluster.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// The timeout of one poll of the cluster.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The connections and deadlines that the checks of all workloads share.

@@ -87,7 +87,6 @@ impl Evidence {
     }
 }
 
-/// Describes the missing evidence, for a warning.
 pub(crate) fn describe_missing(rollout: &Rollout) -> String {
     let checks = [
         (rollout.pushed, "no record says that it was pushed"),

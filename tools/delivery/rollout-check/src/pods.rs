@@ -20,7 +20,6 @@ pub(crate) struct Snapshot {
     workload: Option<Workload>,
     /// The pods of the newest template, without terminating and finished ones.
     pods: Vec<Pod>,
-    /// The pods of older templates.
     old_pods: Vec<Pod>,
 }
 

@@ -22,7 +22,6 @@ pub(crate) enum WorkloadKind {
     Deployment,
     StatefulSet,
     DaemonSet,
-    /// A Rollout of Argo Rollouts.
     Rollout,
 }
 
@@ -261,7 +260,6 @@ impl Workload {
         Ok(objects.iter().map(|object| (object.metadata.name.clone(), Self::new(kind, object))).collect())
     }
 
-    /// Returns the other kinds that have an object of this name.
     pub(crate) fn kinds_with_name(
         client: &Client,
         kind: WorkloadKind,

@@ -84,7 +84,6 @@ enum Verdict {
     Fail,
 }
 
-/// The hint for a missing `report-task.txt`.
 const REPORT_TASK_HINT: &str =
     "it is in target/sonar (Maven), build/sonar (Gradle) or .scannerwork, where the scanner ran";
 

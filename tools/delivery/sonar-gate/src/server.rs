@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use delivery_records::{GateCondition, QualityGate};
 use serde::Deserialize;
 
-/// The content of `report-task.txt`.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct ReportTask {
     pub(crate) task_id: String,

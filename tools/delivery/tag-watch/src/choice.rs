@@ -32,7 +32,6 @@ pub(crate) struct SelectOptions<'a> {
 pub(crate) enum SelectError {
     /// No tag matches, or a safety check rejects the best one.
     NoTag { code: &'static str, reason: String, hint: &'static str },
-    /// The request to the registry failed.
     Registry(registry::Error),
     /// The registry was unavailable for another image, and is not queried again.
     Skipped,
@@ -45,7 +44,6 @@ impl From<registry::Error> for SelectError {
 }
 
 impl SelectError {
-    /// Returns the error code for the record.
     pub(crate) fn code(&self) -> &'static str {
         match self {
             Self::NoTag { code, .. } => code,

@@ -25,12 +25,10 @@ pub(crate) enum Series {
 }
 
 impl Series {
-    /// Returns the series of a tag that has a version.
     pub(crate) fn of_version(tag: &str) -> Option<Self> {
         tag::split(tag).map(|(version, variant)| Self::Versions(variant, version))
     }
 
-    /// Returns the series of a tag that has a version with a variant.
     pub(crate) fn of_variant(tag: &str) -> Option<Self> {
         let (version, variant) = tag::split(tag)?;
         (version.number_count() > 1 && variant != Variant::default()).then_some(Self::Variant(variant))

@@ -38,7 +38,6 @@ impl WatchState {
     }
 }
 
-/// The saved state of one series of an image.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct ImageState {
     /// The watched tag of `--strategy digest`, or else the rules and the series of the given tag. Releases
@@ -60,7 +59,6 @@ pub(crate) struct ImageState {
 /// The metadata read from an image's config.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ImageInfo {
-    /// Whether the image supports the requested platform.
     #[serde(rename = "fits")]
     pub(crate) supports_platform: bool,
     /// The creation time in RFC 3339; null if the image has none.

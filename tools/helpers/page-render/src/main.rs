@@ -66,7 +66,6 @@ struct Args {
     out: Option<PathBuf>,
 }
 
-/// Size limit of the input.
 const MAX_INPUT_BYTES: u64 = 64 << 20;
 
 fn main() -> ExitCode {

@@ -15,7 +15,6 @@ pub(crate) struct Part {
     pub(crate) rows: Vec<Vec<Cell>>,
 }
 
-/// A column of a table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Column {
     pub(crate) name: String,
@@ -39,7 +38,6 @@ pub(crate) enum Cell {
 /// Limit for rows times columns, which rows without common fields would make grow quadratically.
 const MAX_CELLS: usize = 1 << 24;
 
-/// The fields of a `page-part` record.
 const PART_FIELDS: [&str; 4] = ["title", "text", "status", "draw"];
 
 /// The fields shown for scan findings, which have a dozen more.

@@ -53,7 +53,6 @@ use cli::{Input, Out};
 
 use catalog::Catalog;
 
-/// Size limit of a script.
 const MAX_SCRIPT_BYTES: u64 = 1 << 20;
 
 /// Check that the commands in a script's pipelines are compatible

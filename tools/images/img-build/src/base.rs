@@ -12,7 +12,6 @@ use crate::recipe::KeyValue;
 const BASE_NAME_ANNOTATION: &str = "org.opencontainers.image.base.name";
 const BASE_DIGEST_ANNOTATION: &str = "org.opencontainers.image.base.digest";
 
-/// The base image of a build.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct BaseImage {
     pub(crate) name: Reference,

@@ -19,7 +19,6 @@ use crate::output::{READ_CONTEXT, single_image};
 use crate::recipe::{Driver, Recipe, command_line};
 use crate::registries::PullSettings;
 
-/// Size limit of a build file.
 const MAX_BUILD_FILE_BYTES: u64 = 16 << 20;
 /// Time that a builder gets to clean up after SIGTERM. Also the timeout of queries to the builder.
 const GRACE_PERIOD: Duration = Duration::from_secs(8);

@@ -119,7 +119,6 @@ struct Args {
 }
 
 impl Args {
-    /// Returns whether the build cache is disabled.
     fn is_cache_disabled(&self) -> bool {
         self.no_cache || self.verify_reproducible
     }

@@ -50,7 +50,6 @@ impl fmt::Display for KeyValue {
 }
 
 impl KeyValue {
-    /// Returns whether the name suggests a secret value.
     pub(crate) fn looks_secret(&self) -> bool {
         let name = self.name.to_ascii_uppercase();
         ["PASSWORD", "PASSWD", "SECRET", "TOKEN", "PRIVATE_KEY", "API_KEY"]
@@ -101,7 +100,6 @@ impl Secret {
     }
 }
 
-/// The inputs and options of a build.
 pub(crate) struct Recipe<'a> {
     pub(crate) args: &'a Args,
     /// Absolute path of the Containerfile or Dockerfile.

@@ -13,10 +13,8 @@ use similar::TextDiff;
 use crate::validate::Labels;
 use crate::{ImageArgs, KeyValue};
 
-/// Limit for the nesting of indexes.
 const MAX_INDEX_DEPTH: usize = 4;
 
-/// The requested changes to labels and annotations.
 pub(crate) struct LabelChanges<'a> {
     pub(crate) labels: &'a [KeyValue],
     pub(crate) annotations: &'a [KeyValue],
@@ -32,7 +30,6 @@ pub(crate) struct EditedImage {
     pub(crate) labels: Vec<(String, Labels)>,
     changes: Vec<Change>,
     images: Vec<image_records::Image>,
-    /// The platforms that `--platform` excluded.
     skipped_platforms: Vec<String>,
     /// Whether a changed index has attestations, which refer to the old digests.
     has_attestations: bool,

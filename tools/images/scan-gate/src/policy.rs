@@ -11,7 +11,6 @@ use yaml::{Field, Problem, Problems, Value};
 pub(crate) struct Policy {
     /// Rules for the application's packages, and for all packages if the scan does not mark the base image.
     pub(crate) app_rules: Rules,
-    /// Rules for the packages of the base image.
     pub(crate) base_rules: Rules,
     /// Whether an image with unchecked packages passes. `None` leaves the verdict undecided.
     pub(crate) allow_incomplete: Option<bool>,

@@ -50,7 +50,6 @@ pub(crate) fn summary(verdict: &Verdict, max_upgrades: usize) -> Vec<String> {
     std::iter::once(headline(verdict)).chain(upgrades).chain(rest).collect()
 }
 
-/// Renders a verdict for `--format text`.
 pub(crate) fn render_text(verdict: &Verdict) -> String {
     let columns = cli::terminal_columns().unwrap_or(80);
     let upgrades = verdict.upgrades.iter().map(|upgrade| cli::wrap_text("  ", &describe(upgrade), columns));
@@ -59,7 +58,6 @@ pub(crate) fn render_text(verdict: &Verdict) -> String {
     std::iter::once(cli::wrap_text("", &headline(verdict), columns)).chain(upgrades).chain([rest]).collect()
 }
 
-/// Returns the verdict in one line.
 fn headline(verdict: &Verdict) -> String {
     let target = verdict.target.as_deref().unwrap_or("the image");
     let mut line = match (verdict.pass, verdict.violations.len()) {
@@ -77,7 +75,6 @@ fn headline(verdict: &Verdict) -> String {
     line
 }
 
-/// Returns an upgrade in one line.
 fn describe(upgrade: &PackageUpgrade) -> String {
     let PackageUpgrade { package, current, want, severity, violations, unfixed } = upgrade;
     let (action, rest) = match (want, unfixed) {

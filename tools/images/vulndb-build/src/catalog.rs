@@ -7,7 +7,6 @@ use cli::{Context, Error, Result};
 use crate::download::FeedCache;
 use crate::entries::FeedFormat;
 
-/// A feed that can be downloaded.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PublicFeed {
     /// The name in `--fetch` and in the database.

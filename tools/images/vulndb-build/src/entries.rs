@@ -21,7 +21,6 @@ const MAX_ENTRY_BYTES: u64 = 16 << 20;
 /// Size limit of a file with many entries that is read into memory, such as the Debian tracker's.
 pub(crate) const MAX_FILE_BYTES: u64 = 1 << 30;
 
-/// The file format of a feed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FeedFormat {
     Announcements,
@@ -44,7 +43,6 @@ impl FeedFormat {
     }
 }
 
-/// The entries and checksum of one file.
 pub(crate) struct ParsedFile {
     pub(crate) sha256: String,
     pub(crate) entries: Vec<Entry>,
@@ -256,7 +254,6 @@ pub(crate) fn read_decoded(path: &Path, limit: u64) -> Result<(Vec<u8>, String)>
     Ok((decoded_bytes, sha256))
 }
 
-/// Removes a compression suffix from a file name.
 pub(crate) fn strip_compression_suffix(name: &str) -> &str {
     let stripped_name = [".gz", ".zst", ".xz", ".bz2"].iter().find_map(|suffix| name.strip_suffix(suffix));
     stripped_name.unwrap_or(name)
@@ -275,7 +272,6 @@ pub(crate) fn is_osv(extension: &str) -> bool {
     is_single_entry(extension) || matches!(extension, "ndjson" | "jsonl" | "zip")
 }
 
-/// Returns whether a file with this extension holds a single entry.
 fn is_single_entry(extension: &str) -> bool {
     matches!(extension, "json" | "yaml" | "yml")
 }

@@ -70,7 +70,6 @@ pub(crate) fn from_args(args: &Args, public: &[PublicFeed]) -> Result<Vec<Feed>>
     Ok(feeds)
 }
 
-/// Numbers of entries by outcome.
 #[derive(Debug, Default)]
 pub(crate) struct Counts {
     added_count: u64,

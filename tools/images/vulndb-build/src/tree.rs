@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 
 use cli::{Context, Result};
 
-/// A file of a feed.
 #[derive(Clone, Debug)]
 pub(crate) struct FeedFile {
     pub(crate) path: PathBuf,

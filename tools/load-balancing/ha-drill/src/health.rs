@@ -15,7 +15,6 @@ use crate::holder::{Node, find_holders};
 const MIN_GOOD_RESPONSES: u32 = 8;
 const PROBE_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Timeout for each lab command.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The target, nodes and readiness command that decide whether the service is healthy.

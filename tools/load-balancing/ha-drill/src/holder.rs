@@ -129,7 +129,6 @@ pub(crate) fn duplicate_time(nodes: &[Vec<Observation>]) -> Duration {
     total_overlap
 }
 
-/// Returns the holder's index in `nodes` if there is exactly one holder.
 pub(crate) fn sole_holder_index(nodes: &[Node], holders: Option<&[String]>) -> Option<usize> {
     let [holder] = holders? else { return None };
     nodes.iter().position(|node| node.name == *holder)

@@ -121,7 +121,6 @@ pub(crate) struct Options {
 }
 
 impl Options {
-    /// Validates the options and builds the drill.
     pub(crate) fn build_drill(&self) -> Result<Drill> {
         let load_config = self.load_config()?;
         let target = self.target()?;

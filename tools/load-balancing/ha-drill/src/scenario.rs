@@ -54,7 +54,6 @@ pub(crate) struct Commands {
 }
 
 impl Scenario {
-    /// Returns the scenario's name on the command line.
     pub(crate) fn name(self) -> String {
         self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
     }

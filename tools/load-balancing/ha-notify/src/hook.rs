@@ -34,7 +34,6 @@ impl FromStr for Hook {
 }
 
 impl Hook {
-    /// Returns whether `event` triggers this hook.
     pub(crate) fn matches(&self, event: &VrrpEvent) -> bool {
         self.trigger.is_none_or(|trigger| trigger == event.to)
     }

@@ -13,7 +13,6 @@ use crate::stats_socket::HaproxyCheck;
 use crate::urls::{UrlChecker, is_local_address};
 use crate::{ApiDownPolicy, Args, track, verdict};
 
-/// All configured checks.
 #[derive(Debug)]
 pub(crate) struct Checker {
     urls: UrlChecker,

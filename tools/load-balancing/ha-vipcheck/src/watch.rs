@@ -27,7 +27,6 @@ const MAX_ROUNDS_IN_FLIGHT: usize = 16;
 /// Delay before a round is retried ahead of the regular interval.
 const RETRY_DELAY: Duration = Duration::from_millis(10);
 
-/// Interval between scans for new processes.
 const PROCESS_REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
 struct Watcher<'a> {
@@ -183,7 +182,6 @@ impl Watcher<'_> {
         self.handle_result(Ok(RoundResult { verdict, started_at, overrun: None, is_conclusive: true }), out);
     }
 
-    /// Starts a round on a new thread.
     fn start_round(&mut self) {
         if self.rounds_in_flight >= MAX_ROUNDS_IN_FLIGHT || self.all_processes_exited() {
             return;
@@ -287,7 +285,6 @@ impl Watcher<'_> {
     }
 }
 
-/// Builds an unhealthy verdict from one failed check.
 fn unhealthy_verdict(check: Check) -> VipCheck {
     let failure = verdict::failure_reason(&check);
     VipCheck {

@@ -40,7 +40,6 @@ impl<'a> StepDeadline<'a> {
         !remaining_time.is_zero()
     }
 
-    /// Returns the time until the deadline.
     pub(crate) fn remaining(&self) -> Duration {
         self.expires_at.saturating_duration_since(Instant::now())
     }

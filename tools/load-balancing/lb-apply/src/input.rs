@@ -7,7 +7,6 @@ use cli::{Context, Error, Input};
 use file_transaction::DesiredEntry;
 use records::FileRecord;
 
-/// The files to install on one node.
 pub(crate) struct FileSet {
     pub(crate) node: String,
     pub(crate) files: Vec<DesiredEntry>,

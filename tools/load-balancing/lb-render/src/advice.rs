@@ -5,7 +5,6 @@ use records::{Finding, Severity, Status};
 
 use crate::setup::BalancerSetup;
 
-/// Recommended VRRP advertisement intervals.
 const RECOMMENDED_ADVERT_INTERVALS: &str = "100 ms; 50 ms on hardware of their own, 30 ms if they share a switch as well; \
                        300 ms and more where machines are paused";
 

@@ -81,7 +81,6 @@ impl Renderer {
         Ok(Self(environment))
     }
 
-    /// Renders the file of one kind.
     pub(crate) fn render_file(&self, setup: &BalancerSetup, kind: FileKind) -> Result<FileRecord, Error> {
         let template = match kind {
             FileKind::Haproxy => &HAPROXY_TEMPLATE,
@@ -91,7 +90,6 @@ impl Renderer {
         self.render(setup, template)
     }
 
-    /// Renders all files of a balancer.
     pub(crate) fn render_all(&self, setup: &BalancerSetup) -> Result<Vec<FileRecord>, Error> {
         let launchers = if setup.static_pod { &POD_TEMPLATES } else { &SERVICE_TEMPLATES };
         let watcher = setup.watch.then_some(&VIPCHECK_TEMPLATE);

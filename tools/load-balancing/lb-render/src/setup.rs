@@ -194,7 +194,6 @@ pub(crate) struct Paths {
 }
 
 impl BalancerSetup {
-    /// Builds the setup of the balancer called `name`.
     pub(crate) fn new(platform: &Platform, name: &str, options: &Options) -> Result<Self, SetupError> {
         let missing_error = |field: &str| SetupError::Missing(field.to_owned());
         let balancing = platform.load_balancing.as_ref().ok_or_else(|| missing_error("load_balancing"))?;
@@ -336,7 +335,6 @@ impl Paths {
     }
 }
 
-/// Parses `args` as rendering options, for tests.
 #[cfg(test)]
 pub(crate) fn parse_options(args: &[&str]) -> Options {
     use clap::Parser;

@@ -277,7 +277,6 @@ impl Haproxy {
     }
 }
 
-/// Reads the servers from saved `show stat` output.
 fn read_saved_stats(input: &cli::Input) -> cli::Result<Vec<LbServer>> {
     haproxy::parse_servers(&input.read_text(MAX_SAVED_STATS_BYTES)?).invalid(format!("reading {input}"))
 }

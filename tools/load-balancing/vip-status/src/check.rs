@@ -142,7 +142,6 @@ fn base_record(
     })
 }
 
-/// Adds keepalived's state and the verdict to `record`.
 pub(crate) fn add_verdict(record: Vip, options: &CheckArgs, keepalived: &LocalKeepalived) -> Vip {
     let instance = keepalived.instance(record.vip);
     let name = instance.map(|instance| instance.name.clone());

@@ -39,7 +39,6 @@ impl LocalKeepalived {
         Self { includes_all: true, ..self }
     }
 
-    /// Finds the selected processes that are running.
     pub(crate) fn find_running(&self) -> Result<Vec<Daemon>> {
         let mut running_daemons = if self.includes_all {
             Daemon::find_all().unavailable("looking for keepalived")?

@@ -49,7 +49,6 @@ pub(crate) fn run(
     Ok(Answer::from(apply))
 }
 
-/// Returns the local addresses that match `selection`.
 fn select_addresses(selection: &Selection, all_addresses: &[LocalAddress]) -> Result<Vec<LocalAddress>> {
     if selection.vips.is_empty() {
         let error = Error::invalid("reading arguments", "no --vip given");

@@ -15,7 +15,6 @@ use crate::Args;
 use crate::routing::IndexTemplate;
 use crate::worker_pool::WorkerPool;
 
-/// Maximum size of one event.
 pub(crate) const MAX_LINE_BYTES: usize = 16 << 20;
 
 const SEND_CONTEXT: &str = "sending events";

@@ -134,7 +134,6 @@ fn warn_about_level(query: &str) {
     }
 }
 
-/// Builds the query from `QUERY` and `--since`.
 fn build_query(args: &Args) -> Value {
     let mut filter = Vec::new();
     if let Some(query) = &args.query {

@@ -225,7 +225,6 @@ fn managed_fields(mappings: &Value) -> Fields {
     fields
 }
 
-/// Nests fields as the `properties` of a mapping.
 pub(crate) fn nest_as_properties(fields: Fields) -> Value {
     let mut mappings = json!({"properties": {}});
     // An object sorts before its fields.

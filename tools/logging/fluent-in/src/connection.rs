@@ -92,7 +92,6 @@ impl SharedState {
     }
 }
 
-/// The state of one sender's connection.
 pub(crate) struct Connection<'a> {
     shared: &'a SharedState,
     transport: Transport,

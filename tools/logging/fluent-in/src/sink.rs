@@ -19,7 +19,6 @@ const MAX_STATE_BYTES: u64 = 16 << 20;
 
 const SPOOL_CONTEXT: &str = "keeping events for --into";
 
-/// The content of the state file.
 #[derive(Serialize)]
 struct State<'a> {
     version: u64,

@@ -87,7 +87,6 @@ enum Handshake {
     ClosedAfterPing,
 }
 
-/// An established connection to a receiver.
 pub(crate) struct Connection {
     transport: Box<dyn Transport>,
     error_context: String,

@@ -15,7 +15,6 @@ use sha2::{Digest, Sha256};
 use crate::sender::{PendingMessage, Sender};
 use crate::{Args, connection};
 
-/// Maximum size of one event.
 const MAX_LINE_BYTES: usize = 16 << 20;
 /// Maximum number of tags with an open chunk. One more tag flushes all chunks.
 const MAX_OPEN_CHUNKS: usize = 64;
@@ -133,7 +132,6 @@ impl Forwarder<'_> {
         if self.chunks.len() > MAX_OPEN_CHUNKS { self.send_all() } else { Ok(()) }
     }
 
-    /// Sends all open chunks.
     fn send_all(&mut self) -> cli::Result<()> {
         while let Some((tag, chunk)) = self.chunks.pop_first() {
             self.send(&tag, &chunk)?;

@@ -21,7 +21,6 @@ const MAX_BACKOFF: Duration = Duration::from_secs(20);
 
 /// A message that is not acknowledged yet.
 pub(crate) struct PendingMessage {
-    /// The chunk ID that the acknowledgement refers to.
     pub(crate) chunk_id: String,
     pub(crate) bytes: Vec<u8>,
     /// Number of events in the message.

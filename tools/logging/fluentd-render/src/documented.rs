@@ -174,7 +174,6 @@ fn renders_only_documented_fluentd_options() {
     }
 }
 
-/// The entries of a mapping.
 fn entries(node: &Node) -> Vec<(&str, &Node)> {
     match &node.value {
         Value::Map(entries) => entries.iter().map(|entry| (entry.key.as_str(), &entry.node)).collect(),

@@ -30,14 +30,12 @@ const TEMPLATES: [(&str, &str); 9] = [
     template!("fluent-bit.conf.yaml"),
 ];
 
-/// A file of the `ConfigMap`.
 #[derive(Debug, Serialize)]
 struct ConfigMapFile {
     name: &'static str,
     content: String,
 }
 
-/// The variables of the manifest templates.
 #[derive(Serialize)]
 struct ManifestContext<'a> {
     #[serde(flatten)]

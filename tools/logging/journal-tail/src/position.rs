@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 /// Current format version of the state file.
 pub(crate) const STATE_VERSION: u32 = 1;
 
-/// The content of the state file.
 #[derive(Serialize)]
 pub(crate) struct StateContent<'a> {
     version: u32,

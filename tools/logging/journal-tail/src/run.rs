@@ -28,7 +28,6 @@ pub(crate) struct Tailer<'a> {
     counts: Counts,
     /// The units of `--unit` that no entry has matched so far.
     unmatched_units: Vec<&'a str>,
-    /// The warnings that were already logged.
     logged_warnings: BTreeSet<String>,
     /// Whether journalctl has succeeded at least once.
     has_succeeded: bool,

@@ -9,7 +9,6 @@ use serde_json::{Value, json};
 
 use crate::object::{array_items, from_wire, str_field, to_wire};
 
-/// Maximum size of an export response.
 const MAX_EXPORT_BYTES: u64 = 256 << 20;
 /// A server can import the exports of older versions, but not those of newer ones.
 const NEWER_EXPORT_HINT: &str = "export them from a server that is not newer than this one";
@@ -82,7 +81,6 @@ impl Client {
         objects.collect::<Result<_>>().map(Some)
     }
 
-    /// Lists all objects of a type in the space.
     pub(crate) fn list_objects(&self, kind: &str) -> Result<Vec<Value>> {
         match self.export(&json!({"type": [kind], "excludeExportDetails": true})) {
             // The server has no such type.

@@ -26,7 +26,6 @@ impl Measure {
         json!({"id": "1", "enabled": true, "type": kind, "schema": "metric", "params": params})
     }
 
-    /// Returns the label of the value axis.
     pub(crate) fn label(&self) -> String {
         match self {
             Self::Count => "Count".to_owned(),

@@ -180,7 +180,6 @@ fn remove_key(value: &mut Value, name: &str) {
 /// was written.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Mark {
-    /// The name of the document.
     pub(crate) document: String,
     /// A hash of the document's name and space, as a single word that the server's search can find.
     pub(crate) token: String,

@@ -13,7 +13,6 @@ use crate::object::{CHART_TYPE, DASHBOARD_TYPE, Mark, SEARCH_TYPE, VIEW_TYPE, sh
 /// The `migrationVersion` of each type: the last version up to 7.10 that changed its format.
 const MIGRATION_VERSIONS: [(&str, &str); 4] =
     [(VIEW_TYPE, "7.6.0"), (SEARCH_TYPE, "7.9.3"), (CHART_TYPE, "7.10.0"), (DASHBOARD_TYPE, "7.9.3")];
-/// The format version of dashboard panels.
 const PANEL_VERSION: &str = "7.10.0";
 /// Name of the reference from an object to its data view.
 const INDEX_REF_NAME: &str = "kibanaSavedObjectMeta.searchSourceJSON.index";

@@ -44,7 +44,6 @@ struct CachedPods {
     /// Time at which the cache was last known to be current, in seconds since the Unix epoch.
     #[serde(rename = "asked")]
     refreshed_at: u64,
-    /// Whether the last request failed.
     #[serde(default)]
     has_failed: bool,
     /// The `--node` and `--labels` of that request; absent in the states of early releases.

@@ -20,7 +20,6 @@ const MAX_LINE_BYTES: usize = 2 << 20;
 /// Reads an input as blocks of complete lines.
 pub(crate) struct BlockReader<R> {
     input: R,
-    /// Name of the input in error messages.
     input_name: String,
     buffer: Vec<u8>,
     /// The bytes of `buffer` from `start` to `end` are read, but not returned yet.

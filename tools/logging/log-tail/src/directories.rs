@@ -12,7 +12,6 @@ use crate::segment::Inode;
 /// The number of sibling directories that are searched for a moved file.
 const MAX_SIBLINGS: usize = 64;
 
-/// A file of a log.
 #[derive(Clone, Debug)]
 pub(crate) struct ListedFile {
     pub(crate) age: Age,

@@ -58,7 +58,6 @@ pub(crate) struct Log {
 /// Settings for one scan of a log's files.
 #[derive(Debug)]
 pub(crate) struct ScanOptions<'a> {
-    /// Name of this host.
     pub(crate) host: &'a str,
     /// Directory for the temporary files that hold decompressed logs.
     pub(crate) temp_dir: &'a Path,
@@ -115,7 +114,6 @@ impl Log {
         self.segments.splice(0..0, other.segments.drain(..));
     }
 
-    /// Returns the identities of its files.
     pub(crate) fn identities(&self) -> impl Iterator<Item = Inode> {
         self.segments.iter().map(|segment| segment.inode.identity())
     }

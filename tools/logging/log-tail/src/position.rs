@@ -23,7 +23,6 @@ pub(crate) struct Position {
 }
 
 impl Position {
-    /// Computes the position at `offset` in a file.
     pub(crate) fn at_offset(file: &File, offset: u64) -> io::Result<Self> {
         let tail_length = saturating_usize(offset).min(TAIL_BYTES);
         let head = checksum(file, 0, saturating_usize(offset).min(HEAD_BYTES))?;

@@ -35,7 +35,6 @@ pub(crate) struct Tailer<'a> {
     sink: Sink<'a>,
     counts: Counts,
     losses: Losses,
-    /// The warnings that were already logged.
     logged_warnings: BTreeSet<String>,
     watcher: Watcher,
     scanner: Arc<Scanner>,

@@ -22,7 +22,6 @@ use crate::watcher::Watcher;
 /// Interval between directory scans, even if inotify reports no change.
 pub(crate) const SCAN_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A log file that the scanner has opened.
 #[derive(Debug)]
 pub(crate) struct OpenedFile {
     pub(crate) age: Age,

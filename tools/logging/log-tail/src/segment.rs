@@ -96,7 +96,6 @@ impl Inode {
     }
 }
 
-/// The outcome of one read from a segment.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum ReadOutcome {
     /// Complete lines, at `start..end` in the buffer and at `offset` in the file.

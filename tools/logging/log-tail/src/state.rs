@@ -12,7 +12,6 @@ const MAX_STATE_BYTES: u64 = 64 << 20;
 /// Current format version of the state file.
 const STATE_VERSION: u64 = 1;
 
-/// The content of the state file.
 #[derive(Debug, Serialize)]
 pub(crate) struct StateContent<'a> {
     version: u64,

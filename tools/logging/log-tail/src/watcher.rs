@@ -29,7 +29,6 @@ impl Watcher {
         Self::new(WatchFlags::CREATE | WatchFlags::MOVE | WatchFlags::DELETE)
     }
 
-    /// Creates a watcher for writes to files.
     pub(crate) fn for_writes() -> io::Result<Self> {
         Self::new(WatchFlags::MODIFY)
     }

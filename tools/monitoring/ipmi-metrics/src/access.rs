@@ -35,7 +35,6 @@ pub(crate) struct Options {
     tries: u32,
 }
 
-/// The secrets that the options name.
 pub(crate) struct Secrets {
     password: Option<String>,
     kg: Option<String>,

@@ -52,7 +52,6 @@ impl Access {
         Ok(Self { http, shared })
     }
 
-    /// Returns the settings of one machine.
     pub(crate) fn connect_options(&self, login: &TargetLogin) -> Result<ConnectOptions> {
         let credentials = self.credentials(login)?;
         let replaces_token = credentials.is_some() && self.http.token.is_some();

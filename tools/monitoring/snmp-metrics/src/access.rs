@@ -61,7 +61,6 @@ impl Options {
         }
     }
 
-    /// Builds the agent settings for one collection cycle.
     pub(crate) fn to_agent_config(&self, credentials: Credentials, cycle: &RunContext) -> AgentConfig {
         AgentConfig {
             credentials,

@@ -11,7 +11,6 @@ macro_rules! profiles {
 const PROFILES: &[(&str, &str)] = profiles!("host" "ucd" "interfaces" "entity" "entity-sensor" "cisco-sensor" "ups" "apc-ups" "eaton-ups"
         "apc-pdu" "apc-pdu-old" "eaton-pdu" "raritan" "sentry3" "sentry4" "hpe" "dell" "lenovo" "lenovo-imm" "supermicro");
 
-/// Returns the YAML text of the bundled profile `name`.
 pub(crate) fn profile_yaml(name: &str) -> Result<&'static str> {
     PROFILES.iter().find(|(candidate, _)| *candidate == name).map(|(_, text)| *text).ok_or_else(|| {
         let names: Vec<_> = PROFILES.iter().map(|(name, _)| *name).collect();
@@ -21,7 +20,6 @@ pub(crate) fn profile_yaml(name: &str) -> Result<&'static str> {
     })
 }
 
-/// Parses all bundled profiles.
 pub(crate) fn parse_all_profiles() -> Result<Vec<Profile>> {
     PROFILES.iter().map(|(name, text)| Profile::parse(name, text)).collect()
 }

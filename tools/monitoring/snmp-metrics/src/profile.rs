@@ -65,7 +65,6 @@ pub(crate) enum MappedValue {
     Text(String),
 }
 
-/// Definition of one metric in a profile.
 #[derive(Clone, Debug)]
 pub(crate) struct MetricSpec {
     pub(crate) name: String,

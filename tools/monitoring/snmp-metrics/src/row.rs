@@ -203,7 +203,6 @@ fn apply_scale(number: f64, scale: f64) -> f64 {
     if scale < 1.0 && (1.0 / scale - divisor).abs() < 1e-6 { number / divisor } else { number * scale }
 }
 
-/// Formats an SNMP value as text.
 fn value_text(value: &Value) -> Option<String> {
     match value {
         Value::Integer(number) => Some(number.to_string()),

@@ -143,7 +143,6 @@ struct LimitChecker<'a> {
     args: &'a Args,
     limits: &'a Limits,
     alarms: &'a mut AlarmState,
-    /// Whether each entry of `limits` has matched a metric.
     entry_has_matched: Vec<bool>,
     unchecked_metrics: u64,
     dropped_events: u64,

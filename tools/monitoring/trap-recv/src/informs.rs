@@ -12,7 +12,6 @@ use crate::receiver::Notification;
 const INFORM_TTL: Duration = Duration::from_mins(2);
 const MAX_INFORMS: usize = 100_000;
 
-/// Delivery state of an inform.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum DeliveryState {
     New,

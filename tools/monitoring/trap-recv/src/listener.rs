@@ -21,7 +21,6 @@ const RECV_BUFFER_BYTES: usize = 8 << 20;
 /// Number of datagrams per socket that are read before the outputs are flushed.
 const MAX_BATCH_PER_SOCKET: usize = 512;
 
-/// A received datagram and its sender.
 #[derive(Clone, Debug)]
 pub(crate) struct Datagram {
     pub(crate) sender: SocketAddr,
@@ -42,7 +41,6 @@ enum LocalAddress {
 
 #[cfg(test)]
 impl Datagram {
-    /// Builds a datagram from a fixed test address.
     pub(crate) fn for_test(bytes: Vec<u8>) -> Self {
         let from = SocketAddr::from(([10, 0, 0, 5], 4242));
         Self { sender: from, bytes, socket_index: 0, reply_to: from, reply_from: None }

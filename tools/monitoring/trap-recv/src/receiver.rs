@@ -62,7 +62,6 @@ impl Receiver {
         }
     }
 
-    /// Decodes and authenticates one datagram.
     pub(crate) fn decode(&mut self, datagram: &Datagram) -> Decoded {
         let bytes = &datagram.bytes;
         match snmp::peek_version(bytes) {

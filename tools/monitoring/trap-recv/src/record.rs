@@ -30,7 +30,6 @@ fn platform_event(enterprise: &Oid, specific: u32, octets: &[u8]) -> Option<Hard
         .map(|trap| trap.hardware_event())
 }
 
-/// Builds the record of a notification that was received from `from` at `now`.
 pub(crate) fn trap_record(notification: &Notification, from: SocketAddr, now: SystemTime) -> Trap {
     let (trap_oid, ticks, agent, bindings, is_inform) = match &notification.body {
         Body::V1Trap(trap) => {

@@ -51,14 +51,12 @@ impl Users {
         Ok(Self { communities, logins })
     }
 
-    /// Returns whether messages with `community` are accepted.
     pub(crate) fn accepts_community(&self, community: &[u8]) -> bool {
         self.communities
             .as_ref()
             .is_none_or(|accepted| accepted.iter().any(|accepted| accepted.as_bytes() == community))
     }
 
-    /// Returns the credentials of the user `name`.
     pub(crate) fn login(&self, name: &[u8]) -> Option<&UsmUser> {
         self.logins.get(name)
     }

@@ -13,7 +13,6 @@ use crate::sensor_health::SensorHealths;
 /// Result of parsing one input line.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum ParsedLine {
-    /// A value to send.
     Value(Value),
     /// A metric of a part that is absent or switched off.
     Absent,

@@ -17,7 +17,6 @@ use zabbix::{Api, RetryPolicy, Value};
 /// may keep no history, or discard unchanged values.
 const MAX_POLLS: u32 = 6;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// Timeout for all API requests of one check.
 const API_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// The requested fields of an `item.get` result. Zabbix sends numbers as strings.

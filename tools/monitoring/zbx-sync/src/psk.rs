@@ -6,7 +6,6 @@ use crate::host::Host;
 
 /// The macro that marks a host whose encryption zbx-sync manages.
 pub(crate) const PSK_MACRO: &str = "{$BAREPLANE_PSK}";
-/// The settings for connections to and from a host.
 pub(crate) const TLS_SETTINGS: [&str; 2] = ["tls_connect", "tls_accept"];
 /// The value of these settings for a pre-shared key alone.
 const PSK_ONLY: &str = "2";

@@ -18,7 +18,6 @@ pub(crate) struct AirflowClient {
     /// The URL of the API, such as `https://airflow.lan/api/v2`.
     pub(crate) base_url: String,
     pub(crate) dag: String,
-    /// The time limit for one request.
     pub(crate) request_timeout: Duration,
     /// The deadline of the whole command, which also cuts requests short.
     pub(crate) deadline: Instant,
@@ -27,13 +26,11 @@ pub(crate) struct AirflowClient {
 /// The result of triggering a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TriggerOutcome {
-    /// Airflow created the run.
     Created,
     /// A run with this ID existed already.
     AlreadyExists,
 }
 
-/// A DAG run, as Airflow returns it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub(crate) struct Run {
     pub(crate) state: Option<String>,
@@ -48,7 +45,6 @@ pub(crate) struct Times {
     pub(crate) end_date: Option<String>,
 }
 
-/// A task instance of a DAG run.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub(crate) struct TaskInstance {
     #[serde(rename = "task_id")]
@@ -83,7 +79,6 @@ impl AirflowClient {
         self.deadline.min(Instant::now() + self.request_timeout)
     }
 
-    /// Triggers a run with this ID.
     pub(crate) fn trigger(&self, run_id: &str, conf: &Value) -> Result<TriggerOutcome> {
         let body = json!({"dag_run_id": run_id, "logical_date": null, "conf": conf}).to_string();
         let response =
@@ -104,7 +99,6 @@ impl AirflowClient {
         Ok(dag.is_paused)
     }
 
-    /// Fetches the state of a run.
     pub(crate) fn get_run(&self, run_id: &str) -> Result<Run> {
         let url = self.url(&format!("/dagRuns/{}", percent_encode(run_id, "")));
         self.http.get(&url, self.request_deadline())?.error_for_status()?.json(MAX_RESPONSE_BYTES)

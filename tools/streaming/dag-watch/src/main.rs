@@ -165,12 +165,10 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     Watcher::new(&api, run_state, state_file, &stop, args).follow(out)
 }
 
-/// Derives the run ID from a DAG and a `--key`.
 fn run_id_for_key(dag: &str, key: &str) -> String {
     format!("bareplane-{}", &files::sha256_hex(format!("{dag}\0{key}").as_bytes())[..24])
 }
 
-/// Generates a unique run ID.
 fn unique_run_id(dag: &str) -> String {
     run_id_for_key(dag, &format!("{:?} {}", SystemTime::now(), std::process::id()))
 }

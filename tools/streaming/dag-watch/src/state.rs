@@ -11,7 +11,6 @@ const MAX_STATE_BYTES: u64 = 1 << 20;
 /// The newest state format that this release can read.
 const FORMAT_VERSION: u64 = 1;
 
-/// The persisted state of a followed run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct RunState {
     pub(crate) dag: String,

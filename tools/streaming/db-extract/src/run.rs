@@ -17,7 +17,6 @@ use crate::job::Job;
 use crate::state::State;
 use crate::{Args, Mode, columns};
 
-/// The row counts of a run.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Counts {
     pub(crate) delivered_rows: u64,

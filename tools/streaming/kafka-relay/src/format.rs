@@ -2,7 +2,6 @@
 
 use std::borrow::Cow;
 
-/// The representation of a message as a line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LineFormat {
     /// A JSON record with key, headers and timestamp.
@@ -15,7 +14,6 @@ pub(crate) enum LineFormat {
 
 pub(crate) type Bytes<'a> = Cow<'a, [u8]>;
 
-/// A message to be produced.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ProducerRecord<'a> {
     pub(crate) partition: Option<i32>,
@@ -51,7 +49,6 @@ impl std::fmt::Display for InvalidMessage {
     }
 }
 
-/// Parses a line in the given format.
 pub(crate) fn parse_line(format: LineFormat, line: &[u8]) -> Result<ProducerRecord<'_>, InvalidMessage> {
     let decode_result = match format {
         LineFormat::Raw => {

@@ -54,7 +54,6 @@ pub(crate) struct Job {
     /// The primary key of the source table, if db-extract names it.
     pub(crate) source_key: Vec<String>,
     pub(crate) group: Option<String>,
-    /// Whether `--state` stores the progress in a file.
     pub(crate) has_state_file: bool,
     pub(crate) txn_id: Option<String>,
     pub(crate) key_paths: Vec<String>,
@@ -258,7 +257,6 @@ pub(crate) struct Header {
     pub(crate) value: HeaderValue,
 }
 
-/// The value of an added header.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum HeaderValue {
     /// The same text for every message, from `--header NAME=TEXT`.

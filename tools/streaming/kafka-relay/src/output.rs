@@ -25,7 +25,6 @@ pub(crate) struct Output<'a> {
 }
 
 impl Output<'_> {
-    /// Writes one line and appends a line feed.
     #[inline]
     pub(crate) fn write_line(&mut self, line: &[u8]) -> Result<()> {
         if self.into_spool.is_none() {

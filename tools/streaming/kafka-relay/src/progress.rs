@@ -62,9 +62,7 @@ pub(crate) struct Progress {
     pub(crate) added_count: u64,
     pub(crate) written_count: u64,
     pub(crate) rejected_count: u64,
-    /// The offset range read from each partition.
     pub(crate) consumed_ranges: BTreeMap<TopicPartition, OffsetRange>,
-    /// The offset range written to each partition.
     pub(crate) produced_ranges: BTreeMap<TopicPartition, OffsetRange>,
 }
 

@@ -12,7 +12,6 @@ use serde::{Deserialize, Serialize};
 /// The offset of the next message, by `TOPIC/PARTITION`.
 type NextOffsets = BTreeMap<String, i64>;
 
-/// The maximum size of a state file.
 const MAX_STATE_BYTES: u64 = 4 << 20;
 /// The newest state format version that this release reads.
 const STATE_FORMAT_VERSION: u64 = 1;

@@ -164,7 +164,6 @@ impl Target {
         self.producer.commit()
     }
 
-    /// Aborts the open transaction.
     pub(crate) fn abort(&mut self) -> std::result::Result<(), kafka::Error> {
         self.producer.abort()
     }

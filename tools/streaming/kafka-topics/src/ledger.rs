@@ -60,7 +60,6 @@ pub(crate) struct Ledger {
     /// The claims as they are stored; [`Ledger::claims`] adds those of an unfinished apply.
     pub(crate) stored_claims: Claims,
     pub(crate) last_apply: Option<Journal>,
-    /// The ledgers of the other pipelines.
     other_pipelines: BTreeMap<String, Ledger>,
 }
 
@@ -112,7 +111,6 @@ impl Ledger {
         claims
     }
 
-    /// Returns the claims of the other pipelines on a topic, by pipeline.
     pub(crate) fn other_claims(&self, name: &str, topic: &TopicState) -> BTreeMap<String, Claim> {
         let claims = self.other_pipelines.iter().filter_map(|(pipeline, ledger)| {
             Some((pipeline.clone(), ledger.claims().remove(name).filter(|claim| claim.is_for(topic))?))
@@ -260,7 +258,6 @@ pub(crate) fn merge_journal(
     Journal { began_ms, done: false, changes: merged_changes, cluster_id: None }
 }
 
-/// Returns the error for an `undo` without a journal.
 pub(crate) fn nothing_to_undo() -> Error {
     Error::invalid("undoing", "nothing to undo").hint("only the last apply can be undone, and only once")
 }

@@ -31,13 +31,11 @@ impl TopicSpec {
     }
 }
 
-/// A topic's current state on the brokers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct TopicState {
     pub(crate) spec: TopicSpec,
     /// The effective value of every setting, including broker defaults.
     pub(crate) effective_config: BTreeMap<String, String>,
-    /// The number of messages in the topic.
     pub(crate) message_count: u64,
     /// `None` on brokers older than 2.8.
     pub(crate) id: Option<String>,
@@ -70,7 +68,6 @@ pub(crate) struct TopicChange {
 }
 
 impl TopicChange {
-    /// Returns the change as an output record with a diff.
     pub(crate) fn to_record(&self) -> Change {
         let spec_texts = [&self.before, &self.after].map(|spec| spec.as_ref().map(TopicSpec::render));
         let [old_text, new_text] = spec_texts.clone().map(Option::unwrap_or_default);

@@ -39,7 +39,6 @@ pub(crate) struct Athena {
     output: Option<String>,
 }
 
-/// A client of the Athena API.
 pub(crate) struct AthenaClient<'a> {
     service: Service,
     max_attempts: u32,
@@ -56,7 +55,6 @@ impl<'a> AthenaClient<'a> {
         Ok(Self { service, max_attempts: access.max_attempts, stop })
     }
 
-    /// Runs a query and prints its rows.
     pub(crate) fn run_query(
         &self,
         options: &Athena,

@@ -174,7 +174,6 @@ fn text_summary(table: &LakeTable) -> Value {
     })
 }
 
-/// Prints the DDL statements that create the tables in Athena.
 pub(crate) fn print_ddl(selection: &TableSelection, stop: &Arc<StopSignal>, out: &mut Out) -> cli::Result {
     let (url, topics) = selection.topics(stop)?;
     for topic in topics {

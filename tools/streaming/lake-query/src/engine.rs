@@ -30,7 +30,6 @@ use crate::{overflow, parameter, partial_aggregate};
 /// A query with its parameter values and memory limit.
 pub(crate) struct QueryRequest {
     pub(crate) query: Query,
-    /// The parameter values, by name.
     pub(crate) parameters: BTreeMap<String, String>,
     /// The memory limit for sorting, joins and grouping. Beyond it, operators spill to disk or the query
     /// fails.
@@ -189,7 +188,6 @@ fn register_tables(session: &SessionContext, tables: &[SourceTable]) -> datafusi
     Ok(())
 }
 
-/// Checks that every table in the statement exists.
 fn check_tables_exist(
     session: &SessionContext,
     statement: &Statement,

@@ -27,7 +27,6 @@ use lake::iceberg::{ScanFile, Table};
 use crate::iceberg_types::{Conversion, find_field, table_field};
 use crate::store::LakeObjectStore;
 
-/// The current snapshot of an Iceberg table.
 #[derive(Debug)]
 pub(crate) struct IcebergTable {
     schema: SchemaRef,

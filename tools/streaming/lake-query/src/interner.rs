@@ -37,7 +37,6 @@ impl StringInterner {
         self.views.len()
     }
 
-    /// Returns the approximate memory usage in bytes.
     pub(crate) fn memory_bytes(&self) -> usize {
         self.count() * ENTRY_OVERHEAD_BYTES + 2 * self.string_bytes
     }

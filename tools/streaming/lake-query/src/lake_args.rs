@@ -26,9 +26,7 @@ pub(crate) struct LakeArgs {
     catalog: lake_options::CatalogArgs,
 }
 
-/// The tables of a lake.
 pub(crate) enum Tables {
-    /// The topics of a Parquet lake.
     Parquet(Box<Lake>, Vec<Topic>),
     /// A catalog, and the names under which it may have a table. Only those that are used get loaded.
     Iceberg(Catalog, Vec<String>),

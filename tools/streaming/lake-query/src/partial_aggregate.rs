@@ -139,7 +139,6 @@ impl ExecutionPlan for StringAggregateExec {
     }
 }
 
-/// The aggregation state of one partition.
 struct GroupState {
     aggregate: Arc<AggregateExec>,
     memory: MemoryReservation,

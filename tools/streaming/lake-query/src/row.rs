@@ -13,7 +13,6 @@ use values::time;
 
 use crate::table_provider::JSON_METADATA_KEY;
 
-/// A column of a query result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Column {
     pub(crate) name: String,
@@ -75,7 +74,6 @@ pub(crate) fn deduplicate_names(mut columns: Vec<Column>) -> Vec<Column> {
     columns
 }
 
-/// Returns the result columns of an Arrow schema.
 pub(crate) fn columns(schema: &Schema) -> Vec<Column> {
     let to_column = |field: &datafusion::arrow::datatypes::FieldRef| Column {
         name: field.name().clone(),
@@ -284,7 +282,6 @@ fn write_map(entries: &StructArray, out: &mut String) -> CellKind {
     CellKind::Raw
 }
 
-/// Writes a part of a nested value as JSON.
 fn write_nested(values: &dyn Array, is_json: bool, index: usize, out: &mut String) {
     let start = out.len();
     match write_field(values, is_json, index, out) {
@@ -297,7 +294,6 @@ fn write_nested(values: &dyn Array, is_json: bool, index: usize, out: &mut Strin
     }
 }
 
-/// Appends `text` as a JSON string.
 pub(crate) fn write_json_string(text: &str, out: &mut String) {
     out.push_str(&serde_json::Value::from(text).to_string());
 }

@@ -18,7 +18,6 @@ pub(crate) struct Sources {
     pub(crate) store_url: ObjectStoreUrl,
     pub(crate) store: LakeObjectStore,
     pub(crate) tables: Vec<SourceTable>,
-    /// The names of all tables of the lake, for hints.
     pub(crate) table_names: Vec<String>,
 }
 

@@ -9,7 +9,6 @@ use datafusion::sql::sqlparser::dialect::GenericDialect;
 use datafusion::sql::sqlparser::parser::Parser;
 use datafusion::sql::sqlparser::tokenizer::{Token, Tokenizer, Whitespace};
 
-/// A tokenized SQL query.
 #[derive(Clone, Debug)]
 pub(crate) struct Query {
     tokens: Vec<Token>,
@@ -20,7 +19,6 @@ pub(crate) struct Query {
 /// The context that prefixes errors about an invalid query.
 pub(crate) const PARSE_CONTEXT: &str = "reading the query";
 
-/// The keywords with which a query may start.
 const QUERY_KEYWORDS: [&str; 5] = ["SELECT", "WITH", "VALUES", "TABLE", "EXPLAIN"];
 
 /// Reserved words. As in PostgreSQL, they name a column only when quoted.

@@ -56,7 +56,6 @@ impl LakeObjectStore {
         Self { storage: Storage::Iceberg(io), files: HashMap::new(), first_error: FirstError::default() }
     }
 
-    /// Adds a file of an Iceberg table, and returns its path in this store.
     pub(crate) fn add_iceberg_file(&mut self, uri: &str, bytes: u64) -> String {
         let file_name = uri
             .rsplit('/')

@@ -25,7 +25,6 @@ pub(crate) struct Job {
     pub(crate) retain: Option<Span>,
     /// The topic of all rows; `None` if each message names its own.
     pub(crate) topic: Option<String>,
-    /// The topics of the step.
     pub(crate) topics: Vec<String>,
     pub(crate) kafka: Option<Kafka>,
     pub(crate) schema: Option<Schema>,

@@ -18,7 +18,6 @@ use crate::job::{RowSource, declared_columns};
 use crate::loader::{CommitTrigger, Counts, Loader, RunState};
 use crate::row::{Row, RowOrigin};
 
-/// The maximum length of a line.
 const MAX_LINE_BYTES: usize = 16 << 20;
 
 /// Loads all lines of the input into the lake.
@@ -309,7 +308,6 @@ enum Wakeup {
     Signal,
 }
 
-/// Waits for input, a signal or the timeout.
 fn wait_for_input(input: BorrowedFd, stop: &StopSignal, timeout: Option<Duration>) -> nix::Result<Wakeup> {
     let mut poll_fds = [PollFd::new(input, PollFlags::POLLIN), PollFd::new(stop.as_fd(), PollFlags::POLLIN)];
     let timeout = timeout.map_or(PollTimeout::NONE, |timeout| {

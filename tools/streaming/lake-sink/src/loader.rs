@@ -87,7 +87,6 @@ pub(crate) trait Loader<'a> {
 pub(crate) enum CommitTrigger {
     /// The run reached `--roll-age`, received a signal or met a bad row.
     Early,
-    /// The input has ended.
     End,
 }
 
@@ -113,7 +112,6 @@ pub(crate) struct RunState<'a> {
     source_types: BTreeMap<String, SourceTypes>,
     /// The types of a topic whose source declares none.
     default_types: SourceTypes,
-    /// The key that the source declares.
     pub(crate) source_key: Vec<String>,
     /// The ID of each Kafka topic that has one.
     pub(crate) topic_ids: BTreeMap<String, String>,

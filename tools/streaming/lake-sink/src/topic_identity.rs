@@ -12,7 +12,6 @@ use crate::loader::Loader;
 use crate::row::recreated_error;
 use crate::topics::map_kafka_error;
 
-/// Returns the fingerprint of a consumed message.
 #[inline]
 pub(crate) fn fingerprint(message: &kafka::Message) -> MessageFingerprint {
     let offset = u64::try_from(message.offset()).unwrap_or_default();

@@ -19,7 +19,6 @@ use crate::topic_identity::{require_same_id, require_same_messages};
 /// The maximum number of messages polled between two checks of the timers.
 const MAX_POLL_MESSAGES: u32 = 1000;
 
-/// The read position in one partition.
 struct PartitionState {
     name: String,
     next_offset: i64,

@@ -23,7 +23,6 @@ impl DatabaseKind {
         }
     }
 
-    /// Returns the class name of the JDBC driver.
     pub(crate) fn driver_class(self) -> &'static str {
         match self {
             Self::Postgres => "org.postgresql.Driver",

@@ -32,12 +32,10 @@ fn is_busy(processor: &ProcessorEntity) -> bool {
     processor.active_threads() > Some(0)
 }
 
-/// Returns the readable processors of a group.
 fn processor_components(api: &Api, group_id: &str) -> nifi::Result<impl Iterator<Item = Component>> {
     Ok(api.processor_statuses(group_id)?.into_iter().filter_map(|processor| processor.component))
 }
 
-/// Returns the readable controller services of a group.
 fn service_components(api: &Api, group_id: &str) -> nifi::Result<impl Iterator<Item = Component>> {
     Ok(api.service_statuses(group_id)?.into_iter().filter_map(|service| service.component))
 }

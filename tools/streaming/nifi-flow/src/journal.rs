@@ -59,7 +59,6 @@ impl<'a> LiveState<'a> {
         live_state
     }
 
-    /// Returns the settings of another flow, for comparison with the live ones.
     pub(crate) fn settings_of(&self, flow: Option<&Value>) -> FlowSettings {
         flow.map_or_else(FlowSettings::new, |flow| {
             nifi::flatten_settings(&nifi::rendered_part(flow), self.defaults)

@@ -57,7 +57,6 @@ pub(crate) fn value(parameter: Option<&Value>) -> &Value {
     parameter.map_or(&Value::Null, |parameter| &parameter["value"])
 }
 
-/// Returns a parameter's value as plans show it.
 pub(crate) fn display_value(parameter: Option<&Value>) -> Option<String> {
     let display_text = match (value(parameter).as_str(), parameter?["sensitive"] == true) {
         (None, _) => "(no value)",
@@ -67,7 +66,6 @@ pub(crate) fn display_value(parameter: Option<&Value>) -> Option<String> {
     Some(display_text.to_owned())
 }
 
-/// Returns the fields of a parameter that can be written.
 pub(crate) fn writable_fields(parameter: &Value) -> Value {
     let field_names = ["name", "description", "sensitive", "value"];
     field_names.into_iter().map(|field| (field, parameter[field].clone())).collect()
@@ -90,7 +88,6 @@ pub(crate) fn holds_secret(parameter: &Value) -> bool {
     !parameter["value"].is_null() && (parameter["sensitive"] == true || is_setting)
 }
 
-/// Returns the parameters of a rendered flow, by name.
 pub(crate) fn rendered_parameters<'a>(flow: &'a Value, pipeline: &Pipeline) -> BTreeMap<&'a str, &'a Value> {
     let parameters = flow["parameterContexts"][&pipeline.name]["parameters"].as_array().into_iter().flatten();
     parameters.filter_map(|parameter| Some((parameter["name"].as_str()?, parameter))).collect()

@@ -21,7 +21,6 @@ pub(crate) struct Services {
 const ROW_SPACING: i32 = 216;
 const COLUMN_SPACING: i32 = 560;
 
-/// The maximum number of rows in a `FlowFile`.
 const ROWS_PER_FLOW_FILE: &str = "10000";
 
 /// The run interval for a source without a schedule: so long that the table is read only once each time the

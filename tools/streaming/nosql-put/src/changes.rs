@@ -38,7 +38,6 @@ pub(crate) fn validate(
     Ok(new_row.and_then(|row| String::from_utf8(row.into()).ok()))
 }
 
-/// Parses the key of a tombstone.
 pub(crate) fn tombstone_key(key: &str, parser: &ItemParser) -> Result<RowKey, RowError> {
     let mut key = parser.parse_message_key(key.as_bytes())?;
     if let Key::Ambiguous(text) = key.pk {
@@ -57,7 +56,6 @@ pub(crate) fn has_state(store: &mut dyn Store, parser: &ItemParser) -> cli::Resu
     }
 }
 
-/// A store as the target of one flush.
 pub(crate) struct StoreTarget<'a> {
     store: &'a mut dyn Store,
     rejects: &'a mut Rejects,

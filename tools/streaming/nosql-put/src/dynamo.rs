@@ -23,7 +23,6 @@ use crate::config::SinkConfig;
 use crate::item::{Item, Key, RowKey};
 use crate::store::{Found, PutOutcomes, ScanCursor, Store, put_newest_first};
 
-/// The number of items in a batch.
 const BATCH_SIZE: usize = 256;
 
 /// The maximum number of concurrent requests.
@@ -32,13 +31,10 @@ const MAX_CONCURRENCY: usize = 16;
 /// The maximum size of an item, as `DynamoDB` calculates it.
 const MAX_ITEM_BYTES: usize = 400 << 10;
 
-/// The maximum nesting depth of an item's attributes.
 const MAX_NESTING_DEPTH: usize = 32;
 
-/// The attribute that holds an item's version.
 const VERSION_ATTRIBUTE: &str = "_v";
 
-/// The attribute that marks a tombstone.
 const DELETED_ATTRIBUTE: &str = "_deleted";
 
 /// The attribute that holds the position of a change at its source.
@@ -86,7 +82,6 @@ struct KeyDescription {
     kind: String,
 }
 
-/// The outcome of writing one item.
 enum PutOutcome {
     Written,
     /// The table has the same version; holds whether its item differs.
@@ -99,7 +94,6 @@ enum PutOutcome {
     Failed(Error),
 }
 
-/// A failed API call.
 enum CallError {
     /// The condition failed. Holds the stored item, which has the same or a newer version, or none at all.
     ConditionFailed(Value),

@@ -26,7 +26,6 @@ pub(crate) struct Item {
 }
 
 impl Item {
-    /// Creates the item that change records lead to.
     pub(crate) fn from_change(
         RowKey { pk, sk }: RowKey,
         version: u64,
@@ -157,7 +156,6 @@ impl ItemParser {
         })
     }
 
-    /// Returns the columns that the key is taken from.
     pub(crate) fn key_columns(&self) -> Vec<String> {
         let paths = std::iter::once(&self.pk).chain(&self.sk);
         paths.filter_map(|(path, _)| ndjson::path_segments(path).ok()?.into_iter().next()).collect()
@@ -197,7 +195,6 @@ impl ItemParser {
         Ok(RowKey { pk, sk })
     }
 
-    /// Parses a row.
     pub(crate) fn parse_row(&self, line: u64, row: &[u8]) -> Result<Item, RowError> {
         self.parse_item(line, row, None)
     }

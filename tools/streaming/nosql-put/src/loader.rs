@@ -19,10 +19,8 @@ use crate::rejects::Rejects;
 use crate::source_key;
 use crate::store::{PutOutcomes, Store};
 
-/// The maximum length of an input line.
 pub(crate) const MAX_LINE_BYTES: usize = 16 << 20;
 
-/// The row counts of a run.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Counts {
     pub(crate) read_rows: u64,

@@ -22,7 +22,6 @@ use crate::config::SinkConfig;
 use crate::item::{Item, RowKey};
 use crate::store::{Found, PutOutcomes, ScanCursor, Store, put_newest_first};
 
-/// The number of items in a batch.
 const BATCH_SIZE: usize = 1000;
 
 /// The most bytes of keys and documents in one command, unless it has a single item. A command may be only
@@ -50,7 +49,6 @@ pub(crate) struct Mongo {
     shard_backoff: Backoff,
 }
 
-/// An item with its BSON encoding.
 struct EncodedItem {
     item: Item,
     encoding: Encoding,

@@ -31,7 +31,6 @@ use self::primary::{Ledger, Primary, WriteMode};
 use crate::item::{Item, RowKey};
 use crate::store::{Found, PutOutcomes, ScanCursor, Store};
 
-/// The number of items in a batch.
 const BATCH_SIZE: usize = 128;
 
 /// While most keys exist, one batch in this many still uses `SET … NX`, to detect that keys are new again.
@@ -140,7 +139,6 @@ impl Redis {
         }
     }
 
-    /// Returns the index of the shard that serves a key.
     fn shard_of(&self, key: &[u8]) -> Option<usize> {
         self.topology.slots.as_ref().map_or(Some(0), |slots| slots.get(&Slot::for_key(key)).copied())
     }

@@ -8,7 +8,6 @@ use cli::Error;
 use crate::item::{Item, ItemParser, RowKey};
 use crate::store::{ScanCursor, Store};
 
-/// Returns the key and the row of those of `keys` that have a row.
 fn read_rows(store: &mut dyn Store, keys: &[RowKey]) -> cli::Result<Vec<(RowKey, String)>> {
     let mut rows = Vec::new();
     for keys in keys.chunks(store.batch_size()) {
@@ -20,7 +19,6 @@ fn read_rows(store: &mut dyn Store, keys: &[RowKey]) -> cli::Result<Vec<(RowKey,
     Ok(rows)
 }
 
-/// Returns any row of the table.
 pub(crate) fn any_row(store: &mut dyn Store, parser: &ItemParser) -> cli::Result<Option<String>> {
     let mut cursor = ScanCursor::default();
     while let Some(keys) = store.scan(&mut cursor, parser.has_sk())? {

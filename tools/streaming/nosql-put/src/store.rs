@@ -80,7 +80,6 @@ pub(crate) trait Store {
         Ok(())
     }
 
-    /// Returns the number of items in a batch.
     fn batch_size(&self) -> usize;
 
     fn is_batch_full(&self, item_count: usize, bytes: usize) -> bool {

@@ -176,7 +176,6 @@ impl Change {
             .chain(self.message_parts.iter_mut().flat_map(MessagePart::rows))
     }
 
-    /// Turns an update into the delete of its row.
     pub(crate) fn turn_into_delete(&mut self) {
         self.format.op = Op::Delete;
         self.markers.mark_deleted();

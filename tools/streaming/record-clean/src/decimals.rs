@@ -7,7 +7,6 @@ use crate::change::{Change, is_unavailable};
 use crate::row::{JsonKind, json_kind};
 use crate::step::{Step, Violation};
 
-/// A decimal that was decoded for one step.
 #[derive(Debug)]
 pub(crate) struct DecodedDecimal<'a> {
     column: &'a Value,

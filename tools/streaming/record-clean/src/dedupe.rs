@@ -14,7 +14,6 @@ use crate::step;
 /// The keys that a `dedupe` rule has seen.
 #[derive(Debug)]
 pub(crate) struct DedupeState {
-    /// The maximum number of keys that are remembered.
     max_keys: usize,
     key_window: KeyWindow,
     /// The key and time of the current row, until the row is written or dropped.
@@ -34,7 +33,6 @@ enum KeyWindow {
 }
 
 impl DedupeState {
-    /// Creates the empty state for a rule.
     pub(crate) fn new(rule: &Dedupe) -> Self {
         let key_window = match rule.within {
             None => KeyWindow::Last(HashMap::new(), BTreeMap::new()),

@@ -10,7 +10,6 @@ use crate::row::Row;
 /// too.
 const PROBE_VALUES: [&str; 5] = ["null", "\"1\"", "\"22\"", "1", "22"];
 
-/// A compiled `jq` rule.
 #[derive(Debug)]
 pub(crate) struct JqExpression {
     pub(crate) filter: jq::Filter,

@@ -57,7 +57,6 @@ impl Markers {
         (Self(markers), Row { fields: columns.into_iter().map(|(_, field)| field).collect() })
     }
 
-    /// Makes the markers those of a delete.
     pub(crate) fn mark_deleted(&mut self) {
         for (_, field) in &mut self.0 {
             field.json = match (&*field.name, field.json.starts_with('"')) {

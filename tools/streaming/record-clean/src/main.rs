@@ -293,7 +293,6 @@ fn load_rules(args: &Args) -> cli::Result<Vec<Rule>> {
 /// The minimum length of an HMAC key, so that it cannot be guessed.
 const MIN_KEY_BYTES: usize = 16;
 
-/// Reads the HMAC key of a `hash` rule.
 fn load_hash_key(args: &Args, hash: &Hash) -> cli::Result<hmac::Key> {
     let key_file = args.key_file.as_ref().map(|path| SecretRef::File(path.display().to_string()));
     let Some(secret) = hash.key.clone().or(key_file) else {

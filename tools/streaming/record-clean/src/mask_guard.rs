@@ -10,7 +10,6 @@ use crate::row::{Field, JsonKind, Row, json_kind};
 /// The extent to which a row shows which columns its table has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ColumnEvidence {
-    /// The row has all columns.
     Complete,
     /// The row may have only the key columns.
     Partial,

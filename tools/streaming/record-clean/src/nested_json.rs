@@ -10,7 +10,6 @@ use crate::row::{quoted, unquote};
 pub(crate) enum TraversalError {
     /// A name on the path occurs twice in its object.
     DuplicateName,
-    /// A parent on the path is not an object.
     NotAnObject,
 }
 
@@ -157,7 +156,6 @@ fn skip_whitespace(bytes: &[u8], pos: usize) -> usize {
     pos + remaining_bytes.iter().take_while(|byte| byte.is_ascii_whitespace()).count()
 }
 
-/// Returns the end offset of the string that starts at `pos`.
 fn string_end(bytes: &[u8], pos: usize) -> usize {
     let mut end = pos + 1;
     while let Some(byte) = bytes.get(end) {
@@ -170,7 +168,6 @@ fn string_end(bytes: &[u8], pos: usize) -> usize {
     bytes.len()
 }
 
-/// Returns the end offset of the value that starts at `pos`.
 fn value_end(bytes: &[u8], pos: usize) -> usize {
     let (mut end, mut depth) = (pos, 0_usize);
     while let Some(byte) = bytes.get(end) {

@@ -34,7 +34,6 @@ pub(crate) struct Field<'a> {
     pub(crate) json: Cow<'a, str>,
 }
 
-/// The type of a JSON value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum JsonKind {
     Null,
@@ -181,7 +180,6 @@ impl<'a> Row<'a> {
         self.find_field(name).map(|field| &*field.json)
     }
 
-    /// Sets a top-level field.
     pub(crate) fn set_field(&mut self, name: &str, json: String) {
         match self.fields.iter_mut().find(|field| field.name == name) {
             Some(field) => field.json = json.into(),

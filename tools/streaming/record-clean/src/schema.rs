@@ -10,7 +10,6 @@ use serde_json::Value;
 use crate::Violation;
 use crate::cast::abbreviate;
 
-/// A compiled JSON Schema.
 #[derive(Debug)]
 pub(crate) struct Schema {
     validator: Validator,
@@ -20,7 +19,6 @@ pub(crate) struct Schema {
 }
 
 impl Schema {
-    /// Reads and compiles a schema file.
     pub(crate) fn read(file: &Path) -> cli::Result<Self> {
         let context = format!("reading the schema {}", file.display());
         let schema: Value =

@@ -68,7 +68,6 @@ pub(crate) struct Step {
     pub(crate) dedupe_state: Option<DedupeState>,
     /// For `jq`: the compiled expression.
     pub(crate) expression: Option<JqExpression>,
-    /// For `schema`: the compiled JSON Schema.
     pub(crate) schema: Option<Schema>,
     /// A reused buffer for the serialized row, for `jq` and `schema`.
     json_buffer: Vec<u8>,
@@ -147,7 +146,6 @@ impl Step {
         }
     }
 
-    /// Applies the rule to a row.
     pub(crate) fn apply(&mut self, row: &mut Row, now: DateTime) -> Result<Verdict, Violation> {
         self.apply_rule(row, now).map_err(|violation| match (&self.rule, &self.paths[..]) {
             _ if !self.is_sensitive => violation,

@@ -17,12 +17,10 @@ use serde::Deserialize;
 use crate::TimeUnit;
 use crate::step::Step;
 
-/// The results that one engine computes from a sample.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct SampleResults {
     /// The remaining fields of each output row, by its window and keys.
     rows: BTreeMap<String, Vec<(String, String)>>,
-    /// The line numbers of late rows.
     late_lines: BTreeSet<u64>,
     /// The line numbers of invalid rows.
     rejected_lines: BTreeSet<u64>,
@@ -110,7 +108,6 @@ impl SampleResults {
     }
 }
 
-/// Serializes a value as JSON.
 fn to_json(value: &Value) -> String {
     match value {
         Value::Missing | Value::Null => "null".to_owned(),

@@ -14,7 +14,6 @@ pub(crate) struct Step {
     pub(crate) name: String,
     /// The step as the document defines it.
     pub(crate) windows: Windows,
-    /// The names of the key fields in the output.
     pub(crate) key_names: Vec<String>,
     /// The source of the Kafka client's security settings, if there are any.
     pub(crate) security: Option<pipeline::SecretRef>,

@@ -14,7 +14,6 @@ use crate::Args;
 use crate::checkpoint::{self, Header};
 use crate::parse::MAX_LINE_BYTES;
 
-/// The lines of the input.
 pub(crate) enum Source {
     /// Input in any format, read from its start.
     Rows(Box<Rows>),

@@ -28,11 +28,9 @@ pub(crate) struct RowParser {
     pub(crate) time_fields: [FieldRef; 2],
     pub(crate) unit: Option<Unit>,
     pub(crate) key_fields: Vec<FieldRef>,
-    /// The input of each aggregate.
     pub(crate) inputs: Vec<AggregateInput>,
     /// The fields that identify duplicates; empty without `--dedupe`.
     pub(crate) dedupe_key: Vec<FieldRef>,
-    /// The join key fields on each side.
     pub(crate) join_keys: [Vec<FieldRef>; 2],
     /// The topic and partition fields, if lines are Kafka message records (`--envelope`).
     pub(crate) envelope: Option<[FieldRef; 2]>,
@@ -42,7 +40,6 @@ pub(crate) struct RowParser {
     pub(crate) joined_topic: Option<String>,
 }
 
-/// A reference to an extracted field.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct FieldRef {
     /// The row that has the field: 0 for the main row, 1 for its join partner.
@@ -52,14 +49,11 @@ pub(crate) struct FieldRef {
     pub(crate) path: String,
 }
 
-/// The source of an aggregate's values.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum AggregateInput {
     /// No field: the aggregate counts rows.
     Row,
-    /// A numeric field.
     Number(FieldRef),
-    /// A field of any type.
     Any(FieldRef),
     /// The same input as the earlier aggregate with this index.
     SameAs(usize),
@@ -98,7 +92,6 @@ impl RowError {
 #[derive(Debug, Default)]
 pub(crate) struct Batch {
     pub(crate) events: Vec<ParsedLine>,
-    /// The number of lines parsed.
     pub(crate) line_count: usize,
     /// The text that the events' spans point into.
     span_text: String,
@@ -115,7 +108,6 @@ pub(crate) struct ParsedLine {
 }
 
 impl ParsedLine {
-    /// Returns the original line.
     #[inline]
     pub(crate) fn line<'a>(&self, block: &'a LineBlock) -> Line<'a> {
         let [index, start, length] = self.line;
@@ -279,7 +271,6 @@ impl RowParser {
         consume(batch);
     }
 
-    /// Parses a line. Returns `None` if it is blank.
     pub(crate) fn parse_line(
         &self,
         line: &Line,
@@ -320,7 +311,6 @@ impl RowParser {
         parse_result
     }
 
-    /// Builds the event of a row from its extracted fields.
     #[inline(always)]
     fn build_event(
         &self,
@@ -341,7 +331,6 @@ impl RowParser {
         Ok(event)
     }
 
-    /// Parses a row of the joined topic.
     pub(crate) fn parse_joined_row(
         &self,
         line: &[u8],

@@ -35,7 +35,6 @@ pub(crate) struct Counts {
     #[serde(default)]
     pub(crate) skipped: u64,
     pub(crate) rejected: u64,
-    /// The number of result rows written.
     pub(crate) rows: u64,
     /// The number of result rows for windows that were closed without waiting for an idle source.
     #[serde(default)]
@@ -232,12 +231,10 @@ struct Aggregator<'a> {
     reject_file: Option<ResumableFile>,
     /// The input, if checkpoints refer to positions in it.
     input_file: Option<CheckpointedFile>,
-    /// The header of the last checkpoint.
     header: Header,
     stop: Arc<StopSignal>,
     context: String,
     counts: Counts,
-    /// The buffered output rows.
     output_buffer: String,
     /// The bytes and lines of input that have been processed.
     position: (u64, u64),
@@ -465,7 +462,6 @@ impl Aggregator<'_> {
         reject.write(&json)
     }
 
-    /// Writes the buffered rows to the output.
     fn write_buffered_rows(&mut self) -> cli::Result<()> {
         match &mut self.out_file {
             Some(file) => file.write(self.output_buffer.as_bytes())?,

@@ -229,7 +229,6 @@ impl Spill {
         Ok(())
     }
 
-    /// Whether the watermark has passed a spilled window.
     #[inline]
     pub(crate) fn has_closed_window(&self, watermark_us: i64) -> bool {
         self.windows
@@ -277,7 +276,6 @@ impl<'a> SortedRun<'a> {
     }
 }
 
-/// A reader for a byte range of a file.
 struct RangeReader<'a> {
     file: &'a File,
     position: u64,

@@ -90,7 +90,6 @@ impl<'a> Stage<'a> {
         self.partitions.iter().position(is_match).unwrap_or_default()
     }
 
-    /// Returns the partition index of an event.
     #[inline]
     pub(crate) fn event_partition_index(&mut self, batch: &Batch, event: &RowEvent) -> usize {
         match self.job.parser.envelope {

@@ -14,7 +14,6 @@ pub(crate) struct Topics {
     pub(crate) to: String,
     /// The document, with `--kafka`.
     pub(crate) document: Option<pipeline::Pipeline>,
-    /// The partitioner of the results.
     pub(crate) partitioner: Partitioner,
     pub(crate) late: Option<String>,
     pub(crate) reject: Rejects,
@@ -26,7 +25,6 @@ pub(crate) struct Topics {
     /// The maximum number of messages in a transaction.
     pub(crate) commit_rows: u64,
     pub(crate) idle_timeout: Option<Duration>,
-    /// The deadline of the whole run.
     pub(crate) deadline: Option<Instant>,
     /// Whether the run stops at the current end offsets.
     pub(crate) until_end: bool,

@@ -29,7 +29,6 @@ impl<T, R> WorkerPool<T, R> {
         Self { state: Mutex::new(state), state_changed: Condvar::new() }
     }
 
-    /// Queues a task.
     pub(crate) fn submit(&self, task: T) {
         let mut state = self.state();
         let task_number = state.submitted_count;

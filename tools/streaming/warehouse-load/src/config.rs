@@ -25,7 +25,6 @@ pub(crate) enum Warehouse {
     Redshift(Endpoint),
 }
 
-/// The source of the rows.
 #[derive(Clone, Debug)]
 pub(crate) enum RowSource {
     /// A file or standard input, with one JSON object per line.

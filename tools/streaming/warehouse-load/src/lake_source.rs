@@ -11,7 +11,6 @@ use process::StopSignal;
 use sha2::{Digest, Sha256};
 use streaming_records::Load;
 
-/// Opens the lake at a URL.
 pub(crate) fn open(url: &str, aws: &AwsArgs, stop: &Arc<StopSignal>) -> cli::Result<Lake> {
     let context = format!("opening the lake {url}");
     let aws_connection = url.starts_with("s3://").then(|| aws.connection(aws::S3)).transpose()?;
@@ -94,7 +93,6 @@ pub(crate) fn with_deleted(load: Load) -> Load {
     Load { deleted: load.rows.saturating_sub(others), ..load }
 }
 
-/// Adds the counts of a load to the total.
 pub(crate) fn add_counts(total: &mut Load, load: &Load) {
     total.already &= load.already;
     total.rows += load.rows;

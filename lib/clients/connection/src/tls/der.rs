@@ -18,7 +18,6 @@ pub(super) struct Element<'a> {
 }
 
 impl<'a> Element<'a> {
-    /// Returns the element if it has this tag.
     pub(super) fn with_tag(self, tag: u8) -> Option<Self> {
         (self.tag == tag).then_some(self)
     }

@@ -53,7 +53,6 @@ pub(super) fn certificates(content: &[u8]) -> Result<Vec<CertificateDer<'static>
     })
 }
 
-/// Returns the first private key in a file's content.
 pub(super) fn private_key(content: &[u8]) -> Result<PrivateKeyDer<'static>> {
     let blocks = blocks(content);
     let is_key = |block: &&Block| block.label.is_empty() || block.label.ends_with("PRIVATE KEY");

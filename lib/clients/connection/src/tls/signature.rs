@@ -43,7 +43,6 @@ pub(super) fn verify_tls13(
     verify_tls13_signature_with_raw_key(message, &signer.key_info.into(), signed, &ALGORITHMS)
 }
 
-/// Verifies that the key of `issuer` signed `certificate`.
 pub(super) fn verify_issuer(certificate: &Certificate, issuer: &Certificate) -> Result<(), CertificateError> {
     let algorithms = ALGORITHMS
         .all

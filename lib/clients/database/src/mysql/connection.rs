@@ -157,7 +157,6 @@ impl Connection {
         Ok(self.wait_policy.wait(&self.runtime, conn.query(sql))??)
     }
 
-    /// Runs a query and returns the names of its columns.
     pub(super) fn query_column_names(&mut self, sql: &str) -> Result<Vec<String>> {
         let conn = self.conn.as_mut().ok_or_else(in_use_error)?;
         let query = async {
@@ -243,12 +242,10 @@ pub(super) fn unreadable_event_error(error: std::io::Error) -> Error {
     Error::invalid(format!("cannot read an event of the log: {error}"))
 }
 
-/// Quotes an SQL identifier.
 pub(crate) fn quote_identifier(name: &str) -> String {
     format!("`{}`", name.replace('`', "``"))
 }
 
-/// Quotes an SQL string literal.
 pub(crate) fn quote_literal(text: &str) -> String {
     format!("'{}'", text.replace('\\', "\\\\").replace('\'', "''"))
 }

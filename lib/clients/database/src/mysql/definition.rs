@@ -54,7 +54,6 @@ impl Definition {
         self.0.iter().all(|(_, column)| column.is_some())
     }
 
-    /// Returns the columns whose type is known.
     pub(super) fn known_columns(&self) -> impl Iterator<Item = &Column> {
         self.0.iter().filter_map(|(_, column)| column.as_ref())
     }

@@ -59,7 +59,6 @@ pub(super) fn check_settings(connection: &mut Connection) -> Result<()> {
     Ok(())
 }
 
-/// Returns all gaps in the binlog's coverage of a table.
 pub(crate) fn find_gaps(connection: &mut Connection, schema: &str, table: &str) -> Result<Vec<Gap>> {
     let mut gaps = filter_gaps(connection, schema, table)?;
     gaps.extend(replica_gap(connection)?);
@@ -174,7 +173,6 @@ fn cascading_foreign_keys(ddl: &str) -> Vec<String> {
     foreign_keys.filter(modifies_rows).map(|line| line.replace('`', "")).collect()
 }
 
-/// Returns the table's `CREATE TABLE` statement.
 pub(crate) fn show_create_table(connection: &mut Connection, schema: &str, table: &str) -> Result<String> {
     let sql = format!("SHOW CREATE TABLE {}.{}", quote_identifier(schema), quote_identifier(table));
     let row = connection.query_rows(&sql)?.into_iter().next().unwrap_or_default();

@@ -6,7 +6,6 @@ use std::fmt;
 use mysql_async::Sid;
 use mysql_async::binlog::events::{Event, GtidEvent, PreviousGtidsEvent};
 
-/// The ID of one transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Gtid {
     /// The source, `UUID` or `UUID:TAG`, and the transaction's number there.

@@ -53,7 +53,6 @@ impl BinlogPosition {
     }
 }
 
-/// Queries the current end of the binlog.
 pub(super) fn current_position(connection: &mut Connection) -> Result<BinlogPosition> {
     let row = gaps::binlog_status(connection)?;
     match (row.first().cloned().flatten(), row.get(1).cloned().flatten().and_then(|text| text.parse().ok())) {

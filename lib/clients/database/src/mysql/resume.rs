@@ -7,17 +7,14 @@ use super::gtid::GtidSet;
 use super::position::BinlogPosition;
 use crate::{Error, Result};
 
-/// The server behind a connection.
 #[derive(Clone, Debug)]
 pub(super) struct ServerInfo {
     /// The UUID, or the server ID of `MariaDB`. Binlog positions belong to one server.
     pub(super) identity: String,
     pub(super) is_mariadb: bool,
-    /// Whether every transaction has a GTID.
     pub(super) has_gtids: bool,
 }
 
-/// The point at which a stream starts.
 pub(super) enum Start {
     Snapshot,
     /// A position, with the transactions before it if they are known.
@@ -109,7 +106,6 @@ impl ServerInfo {
 const OTHER_SERVER_HINT: &str =
     "--resnapshot reads all rows again; with gtid_mode=ON, capture continues after a failover";
 
-/// Lists the server's binlog files.
 pub(super) fn binlog_files(connection: &mut Connection) -> Result<Vec<String>> {
     let rows = connection.query_rows("SHOW BINARY LOGS")?;
     Ok(rows.into_iter().filter_map(|row| row.into_iter().next().flatten()).collect())

@@ -25,7 +25,6 @@ pub(super) enum Bounds {
     Between(GtidSet, BinlogPosition),
 }
 
-/// The table of which a snapshot is taken.
 pub(super) struct SnapshotRequest<'a> {
     pub(super) server: &'a ServerInfo,
     pub(super) schema: &'a str,
@@ -125,7 +124,6 @@ impl Corrections {
         Self { key_columns, rows: BTreeMap::new() }
     }
 
-    /// Records a batch of change records.
     pub(super) fn record(&mut self, changes: &Batch) -> Result<()> {
         for line in changes.lines.split_inclusive(|byte| *byte == b'\n') {
             let (mut before, mut after) = (None, None);

@@ -6,7 +6,6 @@ use super::alter::{self, Alteration};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Statement {
     Begin,
-    /// Commits the transaction.
     Commit,
     /// Rolls the transaction back. The server logs such a transaction only if part of it cannot be undone.
     Rollback,

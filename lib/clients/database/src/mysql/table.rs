@@ -323,7 +323,6 @@ impl RowSource for Reader {
     }
 }
 
-/// Extracts the value of a sort column from a row.
 fn sort_value(sort_column: &SortColumn, row: &Row) -> Result<Scalar> {
     let Some(Value::Bytes(bytes)) = row.as_ref(sort_column.field_index) else {
         return Err(Error::invalid(format!("{} is null", sort_column.column.name)));

@@ -85,7 +85,6 @@ enum Phase {
     Streaming(Pin<Box<RowStream>>),
 }
 
-/// The transaction that is being read.
 #[derive(Debug, Default)]
 struct Transaction {
     xid: u32,
@@ -354,7 +353,6 @@ impl SlotSource {
         })
     }
 
-    /// Advances the slot to `durable_lsn`.
     fn advance_slot(&mut self, connection: &Connection) -> Result<()> {
         let lsn = self.durable_lsn;
         if lsn <= self.confirmed_lsn {
@@ -429,7 +427,6 @@ impl ChangeSource for SlotSource {
     }
 }
 
-/// Queries the current WAL flush LSN.
 fn current_flush_lsn(connection: &Connection) -> Result<u64> {
     let rows = connection.query_rows("SELECT pg_current_wal_flush_lsn()::text", &[])?;
     rows.first().and_then(|row| pgoutput::parse_lsn(row.get(0))).ok_or_else(unexpected_response)

@@ -2,11 +2,9 @@
 
 use crate::{Error, Result};
 
-/// A logical replication message.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Message<'a> {
     Begin {
-        /// The LSN of the transaction's commit record.
         commit_lsn: u64,
         /// The commit time in microseconds since 2000-01-01.
         commit_time_us: i64,
@@ -38,7 +36,6 @@ pub(crate) struct Relation {
     pub(crate) columns: Vec<RelationColumn>,
 }
 
-/// A column of a [`Relation`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RelationColumn {
     pub(crate) is_key: bool,
@@ -65,7 +62,6 @@ pub(crate) enum Value<'a> {
     Text(&'a [u8]),
 }
 
-/// Parses one message.
 pub(crate) fn parse(bytes: &[u8]) -> Result<Message<'_>> {
     Decoder(bytes).message().ok_or_else(|| {
         let tag = bytes.first().map_or('?', |byte| char::from(*byte));
@@ -196,7 +192,6 @@ pub(crate) fn parse_lsn(text: &str) -> Option<u64> {
     Some(parse_half(high)? << 32 | parse_half(low)?)
 }
 
-/// Formats an LSN as the server does.
 pub(crate) fn format_lsn(lsn: u64) -> String {
     format!("{:X}/{:X}", lsn >> 32, lsn & 0xffff_ffff)
 }

@@ -127,7 +127,6 @@ impl Relations {
     }
 }
 
-/// The table's key as the catalog has it now.
 #[derive(Debug, PartialEq, Eq)]
 struct CatalogKey {
     /// The replica identity, or else the primary key or another unique index. `None` if the table was dropped.

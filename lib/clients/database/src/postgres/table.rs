@@ -18,7 +18,6 @@ use crate::scalar::Scalar;
 use crate::url::{Server, TargetSession};
 use crate::{Batch, Error, Overlap, ReadOptions, Result, column_types, json};
 
-/// A column of a table.
 #[derive(Clone, Debug)]
 pub(crate) struct Column {
     pub(crate) name: String,
@@ -374,7 +373,6 @@ fn row_security_warnings(connection: &Connection, table: &Table) -> Result<Vec<W
     Ok(rows.first().is_some_and(|row| row.get(0)).then(warning).into_iter().collect())
 }
 
-/// A table resolved in the catalog.
 #[derive(Debug)]
 pub(crate) struct Table {
     pub(crate) oid: u32,

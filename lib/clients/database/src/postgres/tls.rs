@@ -54,10 +54,8 @@ impl ConnectorFactory {
     }
 }
 
-/// A TLS connector for one server name.
 pub(super) struct Connector(ConnectorFactory, ServerName<'static>);
 
-/// An established TLS stream.
 pub(super) struct Stream<S>(TlsStream<S>);
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> MakeTlsConnect<S> for ConnectorFactory {

@@ -83,7 +83,6 @@ struct TlsParameters {
     is_prisma: bool,
 }
 
-/// Parses the text after `mysql:`.
 pub(super) fn parse(text: &str, is_jdbc: bool, is_mariadb: bool) -> Result<ParsedUrl, String> {
     // JDBC names the use of several hosts before them: `jdbc:mariadb:sequential://`.
     let (policy, text) =

@@ -28,7 +28,6 @@ pub(super) struct Element {
     pub(super) child: u64,
     /// Whether the value is a bucket, for a leaf element.
     pub(super) is_bucket: bool,
-    /// The offset of the key in the page.
     key_offset: u64,
     key_bytes: u32,
     value_bytes: u32,
@@ -73,7 +72,6 @@ impl Page {
         self.flags == BRANCH_PAGE_FLAG
     }
 
-    /// Parses the element at `index`.
     pub(super) fn element<F: ReadAt + ?Sized>(&self, file: &F, index: u16) -> Result<Element, CheckError> {
         let start = PAGE_HEADER_BYTES + u64::from(index) * ELEMENT_BYTES;
         let element_bytes = self.read_range(file, start, 16)?;

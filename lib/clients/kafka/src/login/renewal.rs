@@ -17,14 +17,12 @@ use crate::{Error, Result, native};
 
 /// The initial and the maximum delay after a failed request.
 const RETRY_DELAYS: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(5));
-/// The attempts to get the first token.
 const FIRST_TOKEN_ATTEMPTS: u32 = 4;
 /// The interval at which the wall clock is compared with the time of the next renewal.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The time after a lapse for which it explains a broker's rejection. Clients report those with a delay.
 const LAPSE_MEMORY: Duration = Duration::from_mins(5);
 
-/// A bearer token.
 pub(crate) struct Token {
     pub(crate) value: String,
     pub(crate) expires_at: SystemTime,

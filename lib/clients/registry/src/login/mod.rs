@@ -56,7 +56,6 @@ pub struct RegistryConfig {
 }
 
 impl RegistryConfig {
-    /// Returns the retries of one operation.
     pub(crate) fn retry(&self) -> Retry {
         Retry::new(INITIAL_BACKOFF, MAX_BACKOFF).max_attempts(self.max_attempts).deadline(self.deadline)
     }

@@ -47,7 +47,6 @@ impl MockRequest {
     }
 }
 
-/// The response to send.
 pub(crate) enum Reply {
     Complete {
         status: u16,

@@ -72,7 +72,6 @@ fn refuse(reason: &str, hint: &str, code: &str, out: &mut Out) -> Result {
     Ok(Answer::No)
 }
 
-/// The action that undo takes for one operation.
 enum UndoAction {
     AlreadyReverted,
     /// Reverting would destroy a later edit.

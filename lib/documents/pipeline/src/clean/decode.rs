@@ -147,7 +147,6 @@ fn decode_renames(field: &Field) -> Option<BTreeMap<FieldPath, FieldPath>> {
     Some(renames)
 }
 
-/// Decodes a value from its string form.
 fn decode_from_str<T: FromStr<Err: Display>>(field: &Field) -> Option<T> {
     field.parse()
 }

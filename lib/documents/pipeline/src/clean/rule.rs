@@ -63,7 +63,6 @@ pub enum Rule {
     Schema(String),
 }
 
-/// The names of all rules, as written in a document.
 pub(super) const RULE_NAMES: [&str; 21] = [
     "require", "keep", "drop", "rename", "copy", "format", "cast", "default", "trim", "lower", "upper",
     "range", "match", "one_of", "mask", "hash", "discard", "purge", "dedupe", "jq", "schema",

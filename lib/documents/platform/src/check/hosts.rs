@@ -93,7 +93,6 @@ impl Validator<'_> {
         }
     }
 
-    /// Checks that every host has an address.
     pub(super) fn check_hosts_have_addresses(&self) {
         for (n, _) in self.platform.hosts.iter().enumerate().filter(|(_, h)| h.addresses().next().is_none()) {
             self.report(format!("hosts[{n}].ip"), "missing: a host needs ip, ip6 or both");

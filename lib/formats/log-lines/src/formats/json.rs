@@ -65,7 +65,6 @@ const FIELD_COUNT: usize = MESSAGE_NAMES.len() + LEVEL_NAMES.len() + TIME_NAMES.
 /// The deepest nesting that a `flattened` field of Elasticsearch takes by default.
 const MAX_DEPTH: usize = 20;
 
-/// A parser for JSON log lines.
 #[derive(Debug)]
 pub(crate) struct JsonParser {
     field_selector: FieldSelector,

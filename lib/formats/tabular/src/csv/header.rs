@@ -138,7 +138,6 @@ pub(crate) fn starts_with_units(rows: &[Row]) -> bool {
     first.cells.len() > 1 && first.values().all(is_unit)
 }
 
-/// Returns whether a cell is a label such as `Total:`.
 #[inline]
 pub(crate) fn is_total_label(cell: &[u8]) -> bool {
     matches!(cell, [b'T' | b't' | b'S' | b's' | b'G' | b'g', ..]) && {

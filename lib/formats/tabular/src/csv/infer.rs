@@ -89,7 +89,6 @@ enum Candidate<'a> {
     Date { evidence: Evidence<'a>, has_time: bool },
 }
 
-/// A column of the header.
 #[derive(Clone, Debug)]
 pub(crate) struct Heading {
     pub(crate) name: String,

@@ -31,10 +31,8 @@ use self::split::{Dialect, Field};
 use self::writer::{Layout, RowWriter};
 use crate::Error;
 
-/// The size of the sample.
 pub(crate) const SAMPLE_BYTES: usize = 1 << 20;
 
-/// The maximum size of a record.
 const MAX_RECORD_BYTES: usize = 16 << 20;
 
 /// The maximum number of columns, which is that of a spreadsheet.

@@ -11,7 +11,6 @@ use super::split::{Dialect, Field};
 /// likely to be part of a value.
 const SEPARATORS: [u8; 4] = *b"\t;|,";
 
-/// The number of records that decide the dialect.
 const DIALECT_RECORDS: usize = 500;
 
 /// A record of the sample that has at least one value.
@@ -51,7 +50,6 @@ impl Row<'_> {
     }
 }
 
-/// The start of a file.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Sample<'a> {
     pub(crate) text: &'a [u8],

@@ -2,7 +2,6 @@
 
 use std::borrow::Cow;
 
-/// The punctuation of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Dialect {
     pub(crate) separator: u8,

@@ -34,7 +34,6 @@ pub(crate) struct Layout {
     pub(crate) has_empty_strings: bool,
     pub(crate) pads_short_rows: bool,
     pub(crate) hides_values: bool,
-    /// The line of the first record.
     pub(crate) first_line: usize,
 }
 
@@ -48,7 +47,6 @@ pub(crate) struct RowWriter {
     header: Vec<u8>,
     has_empty_strings: bool,
     hides_values: bool,
-    /// The line of the next record.
     line: usize,
     /// A row that looks like totals, until it is known whether it is the last one.
     held_totals: Option<HeldTotals>,
@@ -85,7 +83,6 @@ impl RowWriter {
         }
     }
 
-    /// Returns the line of the next record.
     pub(crate) fn line(&self) -> usize {
         self.line
     }

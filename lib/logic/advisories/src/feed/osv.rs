@@ -117,7 +117,6 @@ struct Reference {
     url: String,
 }
 
-/// Deserializes `null` as the default value.
 fn null_as_default<'de, T: Default + Deserialize<'de>, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<T, D::Error> {

@@ -72,7 +72,6 @@ pub(super) struct ExtensionFields {
 }
 
 impl ExtensionFields {
-    /// Returns the rating from the first field that has one.
     pub(super) fn rating(&self) -> Severity {
         let Self { severity, urgency, ubuntu_priority, priority, impact, aggregate_severity, .. } = self;
         let rating_fields =

@@ -15,7 +15,6 @@ use crate::{Aggregate, Input, Plan, Windows};
 #[derive(Debug)]
 pub struct Combiner {
     assigner: WindowAssigner,
-    /// The accumulators of a group without events.
     empty_group: Vec<Accumulator>,
     /// The index in `accumulators` of each group's first one, by window start and key.
     offsets: HashMap<(i64, KeyId), usize, RandomState>,

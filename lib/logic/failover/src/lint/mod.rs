@@ -152,7 +152,6 @@ fn is_named_in_script_statement(file: &SourceFile, files: &[SourceFile]) -> bool
     words.any(|word| script::base_name(word) == script::base_name(&file.name))
 }
 
-/// The format of an input file.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Format {
     Haproxy,

@@ -157,7 +157,6 @@ pub(super) fn invocation_problem(statement: &Node) -> Option<String> {
     }
 }
 
-/// Lints the `script` statement of a `vrrp_script`.
 pub(super) fn lint_invocation(statement: &Node, report: &mut Report) {
     if let Some(problem) = invocation_problem(statement) {
         let program = base_name(statement.word(1).split(' ').next().unwrap_or_default());

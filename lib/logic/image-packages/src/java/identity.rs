@@ -82,7 +82,6 @@ pub(super) struct IdentityHints {
     class_counts: BTreeMap<String, usize>,
 }
 
-/// The guessed coordinates of an archive.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct GuessedCoordinates {
     /// `GROUP:ARTIFACT`.
@@ -268,7 +267,6 @@ fn normalize_version(version: &str) -> String {
     version.to_owned()
 }
 
-/// Returns the group ID of a Spring artifact.
 fn spring_group(artifact: &str) -> Option<String> {
     let name = artifact.strip_prefix("spring-")?;
     let project = name.split('-').next().unwrap_or(name);

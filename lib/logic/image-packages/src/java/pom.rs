@@ -2,13 +2,11 @@
 
 use xml::Node;
 
-/// A POM in an archive.
 pub(super) struct Pom {
     /// The group ID from the POM's path.
     pub(super) group: String,
     /// The artifact ID from the POM's path.
     pub(super) artifact: String,
-    /// The unparsed content of `pom.xml`.
     pub(super) xml_bytes: Vec<u8>,
 }
 

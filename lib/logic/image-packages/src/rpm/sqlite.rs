@@ -61,7 +61,6 @@ impl<'a> Pages<'a> {
         Some(Self { database, wal_overrides, page_bytes, usable_bytes })
     }
 
-    /// Returns a page by its 1-based number.
     fn get(&self, number: usize) -> Option<&'a [u8]> {
         let wal_page = self.wal_overrides.get(&number).copied();
         wal_page.or_else(|| {
@@ -151,7 +150,6 @@ fn read_varint(bytes: &[u8]) -> Option<(usize, &[u8])> {
     None
 }
 
-/// Splits a row into the raw bytes of its columns.
 fn split_columns(row: &[u8]) -> Option<Vec<&[u8]>> {
     let (header_len, serial_types) = read_varint(row)?;
     let mut serial_types = serial_types.get(..header_len.checked_sub(row.len() - serial_types.len())?)?;

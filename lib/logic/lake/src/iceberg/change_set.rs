@@ -28,7 +28,6 @@ impl Key {
     }
 }
 
-/// The new content of a row.
 pub(super) struct PendingRow {
     /// The cells; there are fewer than columns if some were added later.
     pub(super) cells: Vec<Cell<'static>>,
@@ -36,7 +35,6 @@ pub(super) struct PendingRow {
     pub(super) inherited: Option<(Vec<usize>, Key)>,
 }
 
-/// The new state of a key.
 pub(super) struct KeyState {
     /// `None` if the key is deleted.
     pub(super) row: Option<PendingRow>,

@@ -48,7 +48,6 @@ impl Batch {
     }
 }
 
-/// Decodes one column chunk.
 pub(super) struct ColumnDecoder {
     reader: ColumnReader,
     max_definition: i16,
@@ -98,7 +97,6 @@ impl ColumnDecoder {
         })
     }
 
-    /// Decodes the next `rows` rows.
     pub(super) fn read(&mut self, rows: usize) -> parquet::errors::Result<Batch> {
         let Self { max_definition, is_decimal, scale_to_micros, .. } = *self;
         let integer = |value: i64| match &self.text_type {

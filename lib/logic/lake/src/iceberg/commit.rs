@@ -19,7 +19,6 @@ const FULL_MANIFEST_FILES: i64 = 1000;
 const MAX_SMALL_MANIFESTS: usize = 32;
 const MAX_COMMIT_ATTEMPTS: u32 = 20;
 
-/// The changes of one commit.
 #[derive(Default)]
 pub(super) struct Transaction {
     pub(super) added: Vec<DataFile>,

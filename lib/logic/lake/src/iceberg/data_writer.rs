@@ -20,12 +20,10 @@ use crate::columns::RowGroupBuffer;
 
 /// The size of the rows in memory at which the largest partition writes a row group.
 const MAX_BUFFERED_BYTES: usize = 32 << 20;
-/// The maximum number of temporary files.
 const MAX_OPEN_FILES: usize = 64;
 /// The maximum number of partitions with rows in memory.
 const MAX_PARTITIONS: usize = 1024;
 
-/// A temporary Parquet file.
 pub(super) struct SpoolFile {
     writer: SerializedFileWriter<File>,
 }

@@ -16,7 +16,6 @@ const MAX_FULL_FILES: usize = 4;
 
 pub(super) const EXTENSION: &str = "keys.zst";
 
-/// A file of deleted keys.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct KeyFile {
     pub(super) uri: String,

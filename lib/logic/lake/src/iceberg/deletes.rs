@@ -56,7 +56,6 @@ impl<'a> DeleteIndex<'a> {
         Ok(index)
     }
 
-    /// Returns the delete files that concern only this data file.
     pub(super) fn own_files(&self, data: &ManifestEntry) -> &[&'a ManifestEntry] {
         self.by_data_file.get(&*data.file.file_path).map_or(&[], Vec::as_slice)
     }

@@ -23,7 +23,6 @@ pub(super) const KEEPS_PARENT: &str = "bareplane.keeps-parent";
 
 const HOUR_MS: i64 = 3_600_000;
 
-/// Returns the properties of a new table.
 pub(super) fn initial_properties() -> [(String, String); 3] {
     [(DELETE_AFTER_COMMIT, "true"), ("write.metadata.previous-versions-max", "10"), (RECENT_SNAPSHOTS, "200")]
         .map(|(key, value)| (key.to_owned(), value.to_owned()))

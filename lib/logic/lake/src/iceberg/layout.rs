@@ -43,7 +43,6 @@ pub fn column_type(field: &Field) -> Option<ColumnType> {
     })
 }
 
-/// Returns the optional field that stores a column.
 pub(super) fn new_field(id: i32, column: &Column) -> Field {
     let field_type = match column.data_type {
         ColumnType::Bool => Type::Boolean,

@@ -113,7 +113,6 @@ fn push_complete(layout: &Layout, cells: &[Cell], output: &mut DataWriter) -> Re
     }
 }
 
-/// The result of a merge.
 #[derive(Default)]
 pub(super) struct Merged {
     pub(super) transaction: Transaction,
@@ -260,7 +259,6 @@ impl Merge<'_> {
         Ok(positions)
     }
 
-    /// Loads those of a file's rows that are in `base_rows`.
     fn read_base_rows(&self, file: &DataFile, rows: &[&Match], base_rows: &mut BaseRows) -> Result<()> {
         let mut rows: Vec<_> = rows.iter().filter(|row| base_rows.contains_key(&row.key)).collect();
         if rows.is_empty() {

@@ -68,7 +68,6 @@ impl Levels {
 struct Shredder<'a> {
     /// The output; `None` while validating.
     buffer: Option<&'a mut RowGroupBuffer>,
-    /// The next primitive column.
     column: usize,
 }
 

@@ -29,7 +29,6 @@ pub struct Table {
     manifest_cache: RefCell<HashMap<String, Arc<[ManifestEntry]>>>,
 }
 
-/// The live files of a snapshot.
 #[derive(Default)]
 pub(super) struct LiveFiles {
     /// The data files, oldest first.
@@ -85,7 +84,6 @@ impl Table {
         Owner::new(&self.metadata().table_uuid, &self.catalog.namespace, &self.name)
     }
 
-    /// Returns the name for a new file, without an extension.
     pub(super) fn file_name(&self) -> String {
         self.owner().file_name()
     }

@@ -11,7 +11,6 @@ use super::{CreateOutcome, MAX_READ_BYTES};
 use crate::Result;
 use crate::error::io_error;
 
-/// A store rooted at a local directory.
 #[derive(Debug)]
 pub(super) struct LocalStore(pub(super) PathBuf);
 
@@ -26,7 +25,6 @@ impl LocalStore {
         self.0.join(name)
     }
 
-    /// Creates and returns a writer's spool directory.
     pub(super) fn prepare_spool(&self, writer_id: &str) -> Result<PathBuf> {
         let directory = self.path(SPOOL_DIR).join(writer_id);
         create_dir_durably(&directory)?;
@@ -82,7 +80,6 @@ impl LocalStore {
         Ok(files::sync_directory(&path)?)
     }
 
-    /// Opens a file for reading.
     pub(super) fn open(&self, name: &str) -> Result<fs::File> {
         let path = self.path(name);
         fs::File::open(&path).map_err(io_error(&path))
@@ -137,7 +134,6 @@ impl LocalStore {
         }
     }
 
-    /// Lists the names of the entries in a directory.
     pub(super) fn list_names(&self, directory: &str) -> Result<Vec<String>> {
         let path = self.path(directory);
         let entries = match fs::read_dir(&path) {
@@ -177,7 +173,6 @@ impl LocalStore {
         Ok(files)
     }
 
-    /// Reads a file from `offset` to its end.
     pub(super) fn read_tail(&self, name: &str, offset: u64) -> Result<Vec<u8>> {
         let path = self.path(name);
         let mut tail = Vec::new();

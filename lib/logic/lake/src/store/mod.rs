@@ -108,7 +108,6 @@ impl Store {
         }
     }
 
-    /// Returns whether the stored file `name` has the same content as a spool file.
     pub(crate) fn has_same_content(&self, name: &str, spool_path: &Path) -> Result<bool> {
         match &self.0 {
             Backend::Local(store) => {
@@ -172,7 +171,6 @@ impl Store {
         self.list_names("_log", prefix)
     }
 
-    /// Lists the names in `directory` that start with `prefix`.
     pub(crate) fn list_names(&self, directory: &str, prefix: &str) -> Result<Vec<String>> {
         match &self.0 {
             Backend::Local(store) => {
@@ -197,7 +195,6 @@ impl Store {
         }
     }
 
-    /// Lists all data files with their sizes.
     pub(crate) fn list_data_files(&self) -> Result<Vec<(String, u64)>> {
         let mut files = match &self.0 {
             Backend::Local(store) => store.list_files(),

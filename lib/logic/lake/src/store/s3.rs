@@ -119,7 +119,6 @@ impl S3Store {
         Ok(Self { options, client, base_url, bucket_path, prefix, spool_id })
     }
 
-    /// Creates and returns a writer's spool directory.
     pub(super) fn prepare_spool(&self, writer_id: &str) -> Result<PathBuf> {
         let directory = self.options.spool_dir.join(format!("lake-sink-{}-{writer_id}", self.spool_id));
         create_private_dir(&directory).map_err(io_error(&directory))?;
@@ -275,7 +274,6 @@ impl S3Store {
         Ok(Some(local_copy))
     }
 
-    /// Returns whether the object `name` has the same content as a spool file.
     pub(super) fn has_same_content(&self, name: &str, spool_path: &Path) -> Result<bool> {
         self.with_retries(|credentials| {
             let spool_file = fs::File::open(spool_path).map_err(io_error(spool_path))?;

@@ -17,7 +17,6 @@ const MANAGED_ELEMENTS_PATH: &str = "/etc/bareplane/node.firewalld";
 const MANAGED_ELEMENTS_HEADER: &str =
     "# By node-prep: its elements in firewalld's zones. It removes no others.\n";
 
-/// XML elements by zone.
 type ElementsByZone = BTreeMap<String, Vec<String>>;
 
 pub(super) fn check(

@@ -61,7 +61,6 @@ pub(crate) fn check(
     }
 }
 
-/// Detects the active firewall.
 fn detect_firewall(machine: &Machine, requirements: &Requirements) -> Result<ActiveFirewall> {
     if machine.is_enabled("firewalld.service") || is_service_running(machine, "firewalld.service") {
         return Ok(ActiveFirewall::Firewalld);

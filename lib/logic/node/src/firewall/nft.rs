@@ -132,7 +132,6 @@ fn with_include(text: &str) -> String {
     format!("{text}{end}{INCLUDE_LINES}")
 }
 
-/// Renders the managed file, and returns it with the version hash of its rules.
 fn render_managed_file(ruleset: &Ruleset, rules: &[Rule], pod_cidrs: &[Cidr]) -> (String, String) {
     let mut body = String::new();
     let mut declared_chains: Vec<(&str, &str, &str)> = Vec::new();

@@ -14,7 +14,6 @@ const CONFIG_PATH: &str = "/etc/ufw/ufw.conf";
 const BLOCK_START: &str = "# node-prep: what Kubernetes needs to come in\n";
 const BLOCK_END: &str = "# node-prep: end\n";
 
-/// Returns whether ufw is enabled in its configuration.
 pub(super) fn is_enabled(machine: &Machine) -> Result<bool> {
     let ufw_conf = machine.read_text(CONFIG_PATH)?.unwrap_or_default();
     let enabled_value = ufw_conf.lines().filter_map(|line| line.trim().strip_prefix("ENABLED=")).next_back();

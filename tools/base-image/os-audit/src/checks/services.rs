@@ -19,7 +19,6 @@ const PRESET_DIRS: [&str; 5] = [
     "/lib/systemd/system-preset",
 ];
 
-/// The state of a unit at boot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum UnitState {
     Missing,
@@ -103,7 +102,6 @@ fn check_inittab(system: &System) -> Result<Outcome, String> {
     })
 }
 
-/// Whether a unit starts at boot.
 pub(super) fn is_enabled(unit: &str, facts: &Facts) -> Result<bool, String> {
     Ok(matches!(unit_state(unit, facts)?, UnitState::Enabled(_)))
 }

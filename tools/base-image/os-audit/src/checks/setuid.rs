@@ -12,7 +12,6 @@ use crate::rules::SetuidPolicy;
 use crate::system::System;
 
 const PRIVILEGE_BITS: u32 = 0o6000;
-/// The directories in which distributions install programs.
 const PROGRAM_DIRS: [&str; 7] =
     ["/bin", "/lib", "/sbin", "/usr/bin", "/usr/lib", "/usr/libexec", "/usr/sbin"];
 
@@ -75,7 +74,6 @@ fn read_packaged_files(
     Ok(files)
 }
 
-/// Returns the files of dpkg's packages that have one of the names.
 fn dpkg_files(names: &BTreeSet<String>, system: &System) -> Result<Option<Vec<(String, u32)>>, String> {
     let lists = system.glob("/var/lib/dpkg/info/*.list");
     let mut files = Vec::new();

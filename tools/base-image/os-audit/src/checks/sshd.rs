@@ -119,7 +119,6 @@ fn is_valid(line: &sshd::Directive) -> bool {
     }
 }
 
-/// Returns the weak algorithms in a compiled-in list.
 fn weak_default_algorithms(keyword: &str, version: Option<(u32, u32)>) -> &'static str {
     let has_sha1_exchange = keyword == "kexalgorithms" && version.is_some_and(|version| version < (8, 2));
     if has_sha1_exchange { "diffie-hellman-group14-sha1" } else { "" }

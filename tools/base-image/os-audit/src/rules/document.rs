@@ -246,7 +246,6 @@ fn parse_content(field: &Field) -> Option<Check> {
     Some(Check::Content(ContentRule { paths: paths?, state: state? }))
 }
 
-/// Parses the name of a setting and the conditions on its value.
 fn parse_named_value(field: &Field, name: &'static str) -> Option<(String, ValueConstraint)> {
     let mut keys = field.mapping()?;
     let name = keys.required(name, Field::text);

@@ -114,7 +114,6 @@ impl System {
 /// The effect of one layer entry on its path.
 enum LayerChange {
     Add(Node),
-    /// A hard link to the file at this path.
     HardLink(String),
     Whiteout,
     /// A directory that hides the contents it has in lower layers.

@@ -104,7 +104,6 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// Whether an authentication method is enabled.
     pub(super) fn offers(&self, method: &str) -> bool {
         self.is_enabled(match method {
             "publickey" => "pubkeyauthentication",

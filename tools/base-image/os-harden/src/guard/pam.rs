@@ -19,7 +19,6 @@ pub(super) fn has_remote_passwords(host: &Host) -> bool {
     read_stack(host, "sshd", "auth").iter().any(|line| modules.iter().any(|module| line.has_module(module)))
 }
 
-/// Whether sudo accepts an empty password.
 pub(super) fn accepts_empty_password(host: &Host) -> bool {
     let lines = read_stack(host, "sudo", "auth");
     lines.is_empty() || lines.iter().flat_map(|line| &line.arguments).any(|word| word == "nullok")

@@ -41,7 +41,6 @@ pub(super) fn check(
     etcd_findings
 }
 
-/// Checks the etcd entries of an API server's `/readyz`.
 fn check_etcd_reachable(server: &ApiServer) -> Finding {
     let health = match &server.health {
         Ok(health) => health,

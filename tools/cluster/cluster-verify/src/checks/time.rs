@@ -22,7 +22,6 @@ const NODE_CLOCK_RULE: Rule = rule(
 )
 .fix("chronyc tracking, or timedatectl timesync-status, on that host and on this machine");
 
-/// Resolution of the HTTP `Date` header.
 const DATE_RESOLUTION: Duration = Duration::from_secs(1);
 /// Duration of a kubelet's lease if the lease specifies none.
 const DEFAULT_LEASE_SECS: u32 = 40;

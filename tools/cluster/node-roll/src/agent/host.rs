@@ -71,7 +71,6 @@ pub(super) fn run_system_program(program: &str, args: &[&str]) -> Result<RunOutp
         .context("running a program")?)
 }
 
-/// Runs a program that must succeed.
 pub(super) fn run_checked(program: &str, args: &[&str]) -> Result {
     let output = run_system_program(program, args)?;
     if output.exit.success() {

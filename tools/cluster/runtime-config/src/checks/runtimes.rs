@@ -12,7 +12,6 @@ const RUNC_V2: &str = "io.containerd.runc.v2";
 const LINUX_V1: &str = "io.containerd.runtime.v1.linux";
 const RUNTIMES: [&str; 2] = ["containerd", "runtimes"];
 const DEFAULT_NAME: [&str; 2] = ["containerd", "default_runtime_name"];
-/// The `PATH` of a systemd service.
 const SEARCH_PATH: [&str; 6] =
     ["/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin"];
 const NO_CRI: &str = "the CRI plugin does not load";

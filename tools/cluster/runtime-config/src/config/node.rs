@@ -46,7 +46,6 @@ impl Node {
         self.get(keys).and_then(|node| node.value.as_ref()?.as_bool()) == Some(true)
     }
 
-    /// Returns the strings of this array.
     pub(crate) fn strings(&self) -> Vec<&str> {
         self.value
             .as_ref()

@@ -13,7 +13,6 @@ pub(crate) struct Snapshot<'a> {
     pub(crate) workers: &'a [LbWorker],
 }
 
-/// A function call with its argument.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Call {
     pub(super) function: Function,
@@ -41,7 +40,6 @@ pub(super) enum Function {
     FailedReloads,
 }
 
-/// The kind of argument that a function accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ArgumentKind {
     None,
@@ -65,7 +63,6 @@ impl fmt::Display for Value {
     }
 }
 
-/// Name, function and argument kind of every function.
 pub(super) const FUNCTIONS: [(&str, Function, ArgumentKind); 14] = [
     ("up", Function::Up, ArgumentKind::Backend),
     ("down", Function::Down, ArgumentKind::Backend),

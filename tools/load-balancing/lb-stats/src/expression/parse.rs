@@ -37,7 +37,6 @@ const STATUSES: [ServerStatus; 7] = [
     ServerStatus::Unknown,
 ];
 
-/// Parses a complete assertion.
 pub(super) fn parse(source_text: &str) -> Result<Node, String> {
     let mut parser = Parser { source_text, offset: 0, depth: 0 };
     let node = parser.parse_or()?;

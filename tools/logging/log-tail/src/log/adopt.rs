@@ -19,7 +19,6 @@ pub(super) struct FoundFile<'a> {
     pub(super) id_seed: Option<&'a str>,
 }
 
-/// One scan of a log's new and changed files.
 pub(super) struct FileScan<'a> {
     pub(super) log: &'a mut Log,
     options: &'a ScanOptions<'a>,

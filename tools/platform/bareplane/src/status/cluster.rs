@@ -12,7 +12,6 @@ use super::probes::Probe;
 use super::report::{Report, coarse};
 use crate::{abridged, plural};
 
-/// The age from which a daily backup is overdue.
 const MAX_DAILY_BACKUP_AGE: Duration = Duration::from_hours(48);
 const KUBECTL: &str = "kubectl --kubeconfig /etc/kubernetes/admin.conf";
 

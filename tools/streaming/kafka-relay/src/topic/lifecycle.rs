@@ -22,7 +22,6 @@ impl Assignment {
     }
 }
 
-/// The timer that schedules the next commit.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum CommitTimer {
     /// The commit interval has been running since this time.

@@ -1,6 +1,5 @@
 //! The fetch state and the uncommitted progress of each partition of the source topic.
 
-/// A partition of the source topic.
 pub(super) struct Partition {
     pub(super) id: kafka::TopicPartition,
     /// The offset at which `--until` stops reading; `None` if it sets no end offset.
@@ -84,7 +83,6 @@ impl Partition {
         self.uncommitted = Uncommitted::Nothing;
     }
 
-    /// Whether the message at `offset` is to be relayed.
     pub(super) fn accepts(&self, offset: i64) -> bool {
         self.is_assigned() && self.end_offset.is_none_or(|end| offset < end)
     }
@@ -140,7 +138,6 @@ impl Partition {
     }
 }
 
-/// Returns the partition with this number.
 #[inline]
 pub(super) fn find_partition(partitions: &mut [Partition], number: i32) -> Option<&mut Partition> {
     partitions.get_mut(usize::try_from(number).ok()?)

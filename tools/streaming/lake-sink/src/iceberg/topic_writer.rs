@@ -51,7 +51,6 @@ pub(super) struct RowPolicy<'a> {
     pub(super) is_partitioned: bool,
 }
 
-/// The writer of a topic's table.
 pub(super) struct TopicWriter {
     pub(super) target: TableTarget,
     pub(super) has_key: bool,

@@ -8,21 +8,17 @@ use records::RowError;
 use crate::item::{Item, Key, RowKey};
 use crate::store::Found;
 
-/// The maximum size of a BSON document.
 const MAX_DOCUMENT_BYTES: usize = 16 << 20;
 
 pub(super) const ID_FIELD: &CStr = cstr!("_id");
 
-/// The field that holds a document's version.
 pub(super) const VERSION_FIELD: &CStr = cstr!("_v");
 
-/// The field that marks a tombstone.
 const DELETED_FIELD: &CStr = cstr!("_deleted");
 
 /// The field that holds the position of a change at its source.
 const POSITION_FIELD: &CStr = cstr!("_pos");
 
-/// An item's BSON encoding.
 pub(super) struct Encoding {
     /// `{_id: KEY}`.
     pub(super) id: RawDocumentBuf,

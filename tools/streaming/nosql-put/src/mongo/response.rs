@@ -63,7 +63,6 @@ impl WriteConcernError {
     }
 }
 
-/// The response to `find`.
 #[derive(Debug, Deserialize)]
 pub(super) struct FindResponse<T> {
     pub(super) cursor: Cursor<T>,
@@ -75,7 +74,6 @@ pub(super) struct Cursor<T> {
     pub(super) first_batch: Vec<T>,
 }
 
-/// The key and the version of a stored document.
 #[derive(Debug, Deserialize)]
 pub(super) struct StoredVersion {
     #[serde(rename = "_id")]

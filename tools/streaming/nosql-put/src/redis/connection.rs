@@ -116,7 +116,6 @@ impl Connection {
         }
     }
 
-    /// Sends one command and returns its reply.
     pub(super) fn query<T: FromRedisValue>(&mut self, command: &Cmd) -> Result<T> {
         self.send(&command.get_packed_command())?;
         convert(self.read_reply()?)

@@ -33,7 +33,6 @@ pub(crate) struct Overrides {
     pub(crate) sentinel_password: Option<String>,
     /// Whether the URL is a secret itself, and so may contain passwords.
     pub(crate) is_url_secret: bool,
-    /// Whether there are TLS options, which turn TLS on.
     pub(crate) has_tls_options: bool,
 }
 
@@ -53,7 +52,6 @@ pub(crate) struct Endpoint {
     pub(crate) warnings: Vec<String>,
 }
 
-/// The TLS settings in a URL.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct UrlTls {
     pub(crate) ca_file: Option<PathBuf>,

@@ -60,7 +60,6 @@ pub(super) fn decode_key(table: &str, name: &[u8], has_sk: bool) -> Option<RowKe
     (encoded == name).then_some(key)
 }
 
-/// Returns the pattern of `SCAN` that matches a table's keys.
 pub(super) fn key_pattern(table: &str) -> String {
     let escape = |c: char| matches!(c, '*' | '?' | '[' | ']' | '\\').then_some('\\').into_iter().chain([c]);
     table.chars().flat_map(escape).chain(":*".chars()).collect()

@@ -15,7 +15,6 @@ use super::error::{Error, Result};
 /// which a primary that is cut off refuses writes.
 const REPLICA_GRACE: Duration = Duration::from_secs(20);
 
-/// The timeout of one `WAIT`.
 const WAIT_TIMEOUT_MS: u32 = 1000;
 
 /// The lag above which a replica is not in sync, as in the default of `min-replicas-max-lag`.

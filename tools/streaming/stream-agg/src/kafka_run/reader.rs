@@ -17,7 +17,6 @@ pub(super) struct MessageReader<'a> {
     decoder: Option<Decoder>,
     batch: Batch,
     scratch: Scratch,
-    /// The fields that rows are expected to have.
     pub(super) expected_fields: ndjson::FieldNameChecker,
     /// `None` without a join.
     copartition_check: Option<CopartitionCheck>,

@@ -337,7 +337,6 @@ fn row_key(layout: &Layout, rows: [Option<&str>; 2]) -> Result<String, RowError>
     Ok(String::from_utf8_lossy(&key).into_owned())
 }
 
-/// Returns the key of a tombstone.
 fn message_key(layout: &Layout, key: &str) -> Result<String, RowError> {
     if ndjson::for_each_field(key.as_bytes(), |_, _| ()).is_err() {
         return Err(RowError::field(

@@ -21,7 +21,6 @@ pub(super) const COPIED: u8 = b'b';
 /// The most sets of columns that get an `INSERT` of their own, in which a missing column has its default.
 const MAX_INSERTS: usize = 16;
 
-/// A statement of a transaction.
 #[derive(Clone, Debug)]
 pub(crate) struct Statement {
     pub(crate) sql: String,
@@ -46,11 +45,9 @@ impl From<String> for Statement {
     }
 }
 
-/// A column that can be loaded.
 #[derive(Clone, Debug)]
 pub(crate) struct TableColumn {
     pub(crate) name: String,
-    /// Whether it is `GENERATED ALWAYS AS IDENTITY`.
     pub(crate) is_identity: bool,
     pub(crate) notation: Notation,
 }

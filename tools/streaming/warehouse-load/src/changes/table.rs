@@ -43,7 +43,6 @@ impl<D: Database> Table<D> {
         self.database.layout()
     }
 
-    /// Whether this run has written to the table.
     pub(super) fn has_written(&self) -> bool {
         self.has_written
     }

@@ -19,7 +19,6 @@ pub(super) enum Extent {
     AddAndWiden,
 }
 
-/// A change to the table's definition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum ColumnChange {
     Add(Column),

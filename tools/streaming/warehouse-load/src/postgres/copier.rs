@@ -361,7 +361,6 @@ impl LineMap {
         }
     }
 
-    /// Returns the input line from which a line of the COPY stream came.
     fn input_line(&self, copy_line: u64) -> u64 {
         let preceding_entries = self.0.partition_point(|(from, _)| *from <= copy_line);
         copy_line + preceding_entries.checked_sub(1).map_or(0, |index| self.0[index].1)

@@ -6,10 +6,8 @@ use cli::{Context, Error};
 use ndjson::{Line, LineReader};
 use sha2::{Digest, Sha256};
 
-/// The maximum length of an input line.
 const MAX_LINE_BYTES: usize = 16 << 20;
 
-/// Returns the ID of a load that is identified by the hash of its content.
 pub(crate) fn content_load_id(sha256: &str) -> String {
     format!("sha256:{sha256}")
 }

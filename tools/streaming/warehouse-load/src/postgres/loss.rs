@@ -26,7 +26,6 @@ impl Loader<'_> {
         format!("{}.{}", quote_identifier(&self.target.schema), quote_identifier(name))
     }
 
-    /// Evaluates an SQL condition.
     pub(super) fn holds(&self, condition: &str) -> cli::Result<bool> {
         Ok(!with_db_context(CONTEXT, self.session.query(&format!("SELECT 1 WHERE {condition}")))?.is_empty())
     }

@@ -201,7 +201,6 @@ impl RowEncoder {
     }
 }
 
-/// The error message for a null in a `NOT NULL` column.
 pub(super) const NOT_NULL_MESSAGE: &str = "the column does not allow nulls";
 
 #[cfg(test)]

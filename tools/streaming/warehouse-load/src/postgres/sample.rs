@@ -8,7 +8,6 @@ use serde::{Deserialize, Serialize};
 use super::loader::{Loader, with_db_context};
 use crate::changes::STAGING_TABLE;
 
-/// The most rows in a sample.
 const MAX_ROWS: usize = 32;
 
 const CONTEXT: &str = "sampling the table";

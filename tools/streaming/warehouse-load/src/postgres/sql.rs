@@ -2,10 +2,8 @@
 
 use database::load::{Column, Target, ValueType, quote_identifier, quote_literal};
 
-/// The temporary staging table.
 const STAGING_TABLE: &str = "pg_temp.\"bareplane_staging\"";
 
-/// The statements of a load into a table.
 #[derive(Debug)]
 pub(crate) struct Statements {
     /// The quoted name of the target table.
@@ -271,7 +269,6 @@ impl Statements {
             .map(|(index, (column, _))| (quote_identifier(&column.name), index + 1))
     }
 
-    /// Returns the columns that at least one row has.
     fn loaded_columns(&self) -> impl Iterator<Item = &Column> {
         self.columns
             .iter()

@@ -20,7 +20,6 @@ use super::Endpoint;
 /// The maximum wait for a cancelled statement to end.
 const CANCEL_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A client of the Data API for one database.
 #[derive(Debug)]
 pub(crate) struct DataApiClient {
     service: Service,
@@ -42,7 +41,6 @@ pub(crate) enum StatementOutcome {
     Failed(StatementFailure),
 }
 
-/// The details of a failed statement.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct StatementFailure {
     /// The index of the failed statement in its batch, if Redshift reports it.

@@ -151,7 +151,6 @@ impl<'a> ChangeDatabase<'a> {
         ))
     }
 
-    /// Returns the statements that fill the staging table from a manifest.
     fn staging_statements(&self, manifest: &str, row_count: usize) -> Vec<Statement> {
         let list = |item: &dyn Fn(&ColumnMapping, String) -> String| {
             let items = self.mappings.iter().map(|mapping| item(mapping, quote_identifier(&mapping.name)));

@@ -172,7 +172,6 @@ struct Loader<'a> {
     url: &'a str,
 }
 
-/// The lake's directory for COPY manifests.
 const MANIFEST_DIR: &str = "_load";
 
 /// The number of loads that one batch records. The Data API takes 40 statements.

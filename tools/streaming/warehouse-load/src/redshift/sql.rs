@@ -58,7 +58,6 @@ pub(crate) enum Step {
     NoRounding,
     /// Checks that no text is Debezium's placeholder, which shows that the rows are flattened changes.
     NoPlaceholders,
-    /// Checks that no key is null.
     NoNullKeys,
     /// Checks that no two rows have the same key, if there is no version column to choose between them.
     UniqueKeys,
@@ -67,13 +66,11 @@ pub(crate) enum Step {
     Other,
 }
 
-/// The statements of a load into a table.
 #[derive(Debug)]
 pub(crate) struct Statements {
     pub(crate) schema: String,
     pub(crate) table: String,
     pub(crate) ledger: String,
-    /// Whether the ledger has the `version` column.
     pub(crate) has_version_column: bool,
     /// The key columns of a merge; empty for an append.
     pub(crate) key_columns: Vec<String>,

@@ -75,7 +75,6 @@ impl<'p, 'a> HealthCheck<'p, 'a> {
         self.rules.iter().copied().find(|line| line.word(1) == action)
     }
 
-    /// Returns whether the check has a `connect` rule with this keyword.
     pub(super) fn connect_has(&self, keyword: &str) -> bool {
         self.rules.iter().any(|line| line.word(1) == "connect" && line.has_word(keyword))
     }

@@ -86,13 +86,11 @@ pub(super) fn is_listed(list: &str, word: &str) -> bool {
     list.split(' ').any(|listed| listed == word)
 }
 
-/// Returns whether a keyword of a `server` line is followed by a value.
 pub(super) fn takes_value(server_keyword: &str) -> bool {
     static SETTINGS: LazyLock<HashSet<&str>> = LazyLock::new(|| SERVER_SETTINGS.split(' ').collect());
     SETTINGS.contains(server_keyword)
 }
 
-/// Returns the release that removed a keyword or option.
 pub(super) fn removed_in(keyword: &str) -> Option<&'static str> {
     REMOVED.iter().find(|(_, list)| is_listed(list, keyword)).map(|(release, _)| *release)
 }

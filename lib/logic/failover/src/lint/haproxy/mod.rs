@@ -109,7 +109,6 @@ fn lint_check_response(proxy: &Proxy, report: &mut Report) {
     }
 }
 
-/// Lints the type and path of the health check.
 fn lint_health_check(proxy: &Proxy, may_be_api: bool, report: &mut Report) {
     let check = HealthCheck::new(proxy);
     let httpchk = proxy.option("httpchk");
@@ -138,7 +137,6 @@ fn lint_health_check(proxy: &Proxy, may_be_api: bool, report: &mut Report) {
     }
 }
 
-/// Lints the `server` lines.
 fn lint_servers(proxy: &Proxy, report: &mut Report) {
     for server in proxy.servers().filter(|server| proxy.server_value(server, "verify") == Some("none")) {
         report.add_finding(&rules::CHECK_UNVERIFIED, Some(server.number), "verify none");

@@ -135,7 +135,6 @@ impl<'a> Proxy<'a> {
             .fold(false, |is_set, (word, _)| word == keyword || is_set && !resets(word))
     }
 
-    /// Returns the value of a keyword that is in effect for a server.
     pub(in crate::lint) fn server_value(&self, server: &'a Line, keyword: &str) -> Option<&'a str> {
         self.server_keywords(server).filter(|(word, _)| *word == keyword).last().map(|(_, value)| value)
     }

@@ -11,7 +11,6 @@ use crate::lint::script::{self, SHELLS, base_name};
 use crate::lint::{ParsedFiles, SourceFile};
 use crate::{Timing, VrrpVersion};
 
-/// One node of a virtual router.
 pub(super) struct VrrpNode {
     pub(super) name: String,
     pub(super) version: VrrpVersion,

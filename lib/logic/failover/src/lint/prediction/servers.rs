@@ -8,7 +8,6 @@ use load_balancing_records::PartialOutage;
 use crate::lint::haproxy::{Proxy, api_backends, parse_duration_ms};
 use crate::timing::round_ms;
 
-/// The way in which a server fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ServerFailure {
     /// The process has exited, so connections are refused.
@@ -44,7 +43,6 @@ pub(super) fn listen_ports(config: &Config) -> Option<Vec<u16>> {
     (!ports.is_empty()).then_some(ports)
 }
 
-/// Returns the addresses of the API servers.
 pub(super) fn api_server_addresses(config: &Config) -> Vec<IpAddr> {
     let proxies = Proxy::all_in_config(config);
     let servers = api_backends(&proxies).into_iter().flat_map(|proxy| proxy.servers().collect::<Vec<_>>());

@@ -115,7 +115,6 @@ impl ScriptAnalyzer<'_> {
         Ok(())
     }
 
-    /// Analyzes one command with an optional `|| fallback`.
     fn analyze_command(&mut self, line: &str, decides_status: bool) -> Result<(), String> {
         let (command, fallback) = line.split_once("||").unwrap_or((line, ""));
         let harmless_commands = ["echo", "sleep", "export", "logger", "cd", "true", "printf", "source", "."];
@@ -170,7 +169,6 @@ impl ScriptAnalyzer<'_> {
         Ok(fi_index)
     }
 
-    /// Returns whether a line exits the script with a failure status.
     fn exits_with_failure(&self, line: &str) -> bool {
         let tokens = split_words(line);
         let is_failing_exit = |pair: &[String]| {
@@ -181,7 +179,6 @@ impl ScriptAnalyzer<'_> {
             || tokens.first().is_some_and(|first| self.failing_functions.contains(first))
     }
 
-    /// Expands the known variables in `text`.
     fn expand_variables(&self, text: &str) -> String {
         self.variables.iter().rev().fold(text.to_owned(), |text, (name, value)| {
             text.replace(&format!("${{{name}}}"), value).replace(&format!("${name}"), value)
