@@ -13,7 +13,6 @@ libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
     for certificate in &certificates {
         assert_eq!(certificate.sha256.len(), 64);
         certificate.is_signed_by(&certificates[0]);
-        certificate.matches_host("10.0.0.1");
     }
     let _ = x509::public_key(bytes);
 });

@@ -14,7 +14,6 @@
 //! assert!(quorum.is_met() && quorum.failure_tolerance() == 0);
 //! // Removing the failed member keeps the quorum.
 //! assert!(quorum.after_removal_of(false).is_met());
-//! assert!(!quorum.after_loss_of(1).is_met());
 //! ```
 
 pub mod bolt;

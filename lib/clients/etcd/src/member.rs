@@ -62,11 +62,6 @@ impl Members {
             .find(|member| member.peer_urls.iter().any(|peer| peer.trim_end_matches('/') == wanted_url))
     }
 
-    /// Returns the members that have a peer URL with this host, on any port.
-    pub fn on_host<'a>(&'a self, host: &'a str) -> impl Iterator<Item = &'a Member> {
-        self.list.iter().filter(move |member| member.peer_hosts().any(|peer| peer == host))
-    }
-
     /// Returns the voting members.
     pub fn voters(&self) -> impl Iterator<Item = &Member> {
         self.list.iter().filter(|member| !member.is_learner)
@@ -222,7 +217,6 @@ mod tests {
         ] {
             assert_eq!(url_host(url), host, "{url}");
         }
-        assert_eq!(members().on_host("10.0.0.23").map(|member| member.id).collect::<Vec<_>>(), [3]);
     }
 
     #[test]

@@ -26,12 +26,6 @@ impl Quorum {
         self.alive.saturating_sub(self.majority())
     }
 
-    /// Returns the state after `lost` healthy voters fail. The membership does not change.
-    #[must_use]
-    pub fn after_loss_of(self, lost: usize) -> Self {
-        Self { alive: self.alive.saturating_sub(lost), ..self }
-    }
-
     /// Returns the state after one voter, healthy or not, is removed from the membership.
     #[must_use]
     pub fn after_removal_of(self, is_alive: bool) -> Self {
@@ -39,13 +33,6 @@ impl Quorum {
             voters: self.voters.saturating_sub(1),
             alive: self.alive.saturating_sub(usize::from(is_alive)),
         }
-    }
-
-    /// Returns the state after adding a voter that has not started, which counts as failed until it does.
-    /// Adding a learner changes nothing.
-    #[must_use]
-    pub fn after_addition(self) -> Self {
-        Self { voters: self.voters + 1, ..self }
     }
 }
 
@@ -59,19 +46,7 @@ mod tests {
         for (voters, tolerance) in [(1, 0), (2, 0), (3, 1), (4, 1), (5, 2), (7, 3)] {
             let healthy_cluster = Quorum { voters, alive: voters };
             assert_eq!(healthy_cluster.failure_tolerance(), tolerance, "{voters}");
-            assert!(
-                healthy_cluster.after_loss_of(tolerance).is_met()
-                    && !healthy_cluster.after_loss_of(tolerance + 1).is_met()
-            );
         }
-    }
-
-    #[test]
-    fn adding_an_unstarted_voter_to_a_degraded_cluster_loses_quorum() {
-        let degraded_cluster = Quorum { voters: 3, alive: 2 };
-        assert!(degraded_cluster.is_met() && !degraded_cluster.after_addition().is_met());
-        // Removing the failed member first keeps the quorum.
-        assert!(degraded_cluster.after_removal_of(false).after_addition().is_met());
     }
 
     proptest! {
@@ -80,8 +55,8 @@ mod tests {
             let quorum = Quorum { voters, alive: voters.saturating_sub(dead) };
             prop_assert_eq!(quorum.is_met(), quorum.alive * 2 > voters);
             if quorum.is_met() {
-                prop_assert!(quorum.after_loss_of(quorum.failure_tolerance()).is_met());
-                prop_assert!(!quorum.after_loss_of(quorum.failure_tolerance() + 1).is_met());
+                let survives = |lost| Quorum { alive: quorum.alive - lost, ..quorum }.is_met();
+                prop_assert!(survives(quorum.failure_tolerance()) && !survives(quorum.failure_tolerance() + 1));
                 // Removing a dead member never costs quorum.
                 prop_assert!(quorum.alive == voters || quorum.after_removal_of(false).is_met());
             }

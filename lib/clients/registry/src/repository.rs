@@ -142,14 +142,6 @@ impl Repository {
         Ok(self.read(Lookup::Listing, list)?.unwrap_or_default())
     }
 
-    /// Returns whether the registry has a blob.
-    ///
-    /// # Errors
-    /// Fails if the registry does not respond.
-    pub fn has_blob(&self, blob: &Descriptor) -> Result<bool> {
-        self.origin()?.has_blob(blob)
-    }
-
     /// Uploads a blob, unless the registry has it or can mount it. `transferred` counts the bytes sent.
     ///
     /// # Errors

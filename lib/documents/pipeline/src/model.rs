@@ -120,13 +120,6 @@ pub struct Topic {
     pub config: BTreeMap<String, String>,
 }
 
-impl Topic {
-    /// Returns the schema file if it is a JSON Schema.
-    pub fn json_schema(&self) -> Option<&String> {
-        self.schema.as_ref().filter(|_| self.format == ValueFormat::Json)
-    }
-}
-
 /// The hash that maps a message's key to its partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]

@@ -160,13 +160,6 @@ impl EncryptionProvider {
     }
 }
 
-impl Backup {
-    /// Returns whether a timer makes the backups.
-    pub fn has_timer(&self) -> bool {
-        self.schedule != "off"
-    }
-}
-
 /// Returns whether a section is empty, so that the normalised document omits it.
 pub(crate) fn is_default<T: Default + PartialEq>(section: &T) -> bool {
     *section == T::default()

@@ -7,6 +7,22 @@
 use std::fmt::Write;
 use std::time::{Duration, SystemTime};
 
+/// The English names of the months, in lowercase.
+pub const MONTHS: [&str; 12] = [
+    "january",
+    "february",
+    "march",
+    "april",
+    "may",
+    "june",
+    "july",
+    "august",
+    "september",
+    "october",
+    "november",
+    "december",
+];
+
 /// The number of microseconds in a day.
 pub const MICROS_PER_DAY: i64 = 86_400_000_000;
 

@@ -91,22 +91,6 @@ impl Certificate {
     pub fn public_key_pin(&self) -> String {
         format!("sha256:{}", files::sha256_hex(&self.public_key))
     }
-
-    /// Returns whether the certificate covers a host name or IP address. A wildcard matches exactly one
-    /// label.
-    pub fn matches_host(&self, host: &str) -> bool {
-        if let Ok(address) = host.parse::<IpAddr>() {
-            return self.ip_addresses.contains(&address);
-        }
-        let host = host.to_lowercase();
-        self.dns_names.iter().any(|name| {
-            let name = name.to_lowercase();
-            name == host
-                || name.strip_prefix("*.").is_some_and(|domain| {
-                    host.split_once('.').is_some_and(|(first, rest)| !first.is_empty() && rest == domain)
-                })
-        })
-    }
 }
 
 /// Returns the DNS names and IP addresses in the `subjectAltName` extension.
@@ -222,17 +206,6 @@ V5g1A7tfxcgxj+/fqh02sdBpHasYBQJ91Uc=
         let (ca, ..) = generate_chain();
         let root = parse_certificates(P521_CERTIFICATE.as_bytes()).unwrap().remove(0);
         assert!(root.is_signed_by(&root) && !root.is_signed_by(&ca) && !ca.is_signed_by(&root));
-    }
-
-    #[test]
-    fn a_wildcard_matches_exactly_one_label() {
-        let (_, leaf, _) = generate_chain();
-        for host in ["cp1", "CP1", "a.lab", "10.77.0.100"] {
-            assert!(leaf.matches_host(host), "{host}");
-        }
-        for host in ["cp2", "lab", "a.b.lab", ".lab", "10.77.0.101"] {
-            assert!(!leaf.matches_host(host), "{host}");
-        }
     }
 
     #[test]

@@ -10,7 +10,6 @@ use data_encoding::{BASE64, BASE64URL_NOPAD};
 use ring::hmac;
 use serde_json::Value;
 
-use crate::credentials::validate_ca_pin;
 use crate::{Result, Token};
 
 /// The reason why a cluster-info failed verification.
@@ -133,14 +132,6 @@ fn parse_kubeconfig(kubeconfig: &str) -> std::result::Result<ClusterInfo, String
     let ca = BASE64.decode(ca.as_bytes()).map_err(|_| "its CA is not base64".to_owned())?;
     let ca_pin = crate::ca_pin(&ca).map_err(|error| error.to_string())?;
     Ok(ClusterInfo { server: single_field("server")?, ca, ca_pin })
-}
-
-/// Returns `pin` if it is a valid CA pin.
-///
-/// # Errors
-/// Fails if the pin is malformed.
-pub fn parse_pin(pin: &str) -> Result<&str> {
-    validate_ca_pin(pin).map(|()| pin)
 }
 
 #[cfg(test)]

@@ -37,7 +37,7 @@ mod sysctl;
 pub use kernel::Kernel;
 pub use machine::Machine;
 pub use modules::REQUIRED_MODULES;
-pub use packages::{Upgrade, missing_commands, missing_packages};
+pub use packages::{Upgrade, missing_packages};
 pub use sysctl::{Parameter, REQUIRED_SYSCTLS};
 
 use fault::{Fault, FaultKind};

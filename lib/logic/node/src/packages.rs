@@ -42,11 +42,6 @@ const BALANCER_PROGRAMS: [RequiredProgram; 3] = [
 const SEARCH_PATH: [&str; 6] =
     ["/usr/sbin", "/usr/bin", "/sbin", "/bin", "/usr/local/sbin", "/usr/local/bin"];
 
-/// Returns the required programs that are not installed.
-pub fn missing_commands(machine: &Machine, requirements: &Requirements) -> Vec<&'static str> {
-    missing_programs(machine, requirements).map(|(command, ..)| command).collect()
-}
-
 /// Returns the packages that provide the missing programs, without duplicates; empty on a system with neither
 /// apt nor dnf.
 ///

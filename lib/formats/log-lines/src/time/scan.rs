@@ -1,22 +1,10 @@
 //! Reads the notations of time that programs write in logs. Those whose order of day and month is a matter of
 //! locale are left out.
 
+use values::time::MONTHS;
+
 use super::{Stamp, Zone};
 
-const MONTHS: [&str; 12] = [
-    "january",
-    "february",
-    "march",
-    "april",
-    "may",
-    "june",
-    "july",
-    "august",
-    "september",
-    "october",
-    "november",
-    "december",
-];
 const WEEKDAYS: [&str; 7] = ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"];
 
 /// Zone abbreviations, with their offset in minutes; `None` if several zones use the abbreviation.

@@ -2,7 +2,7 @@
 
 use std::io::Write;
 
-use values::time::{civil_from_days, days_from_civil};
+use values::time::{MONTHS, civil_from_days, days_from_civil};
 
 /// The order of day and month in dates such as `03/04/2026`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -12,21 +12,6 @@ pub enum DateOrder {
     /// 4 March.
     MonthFirst,
 }
-
-const MONTHS: [&str; 12] = [
-    "january",
-    "february",
-    "march",
-    "april",
-    "may",
-    "june",
-    "july",
-    "august",
-    "september",
-    "october",
-    "november",
-    "december",
-];
 
 /// A date, with the text of its time of day in ISO 8601.
 #[derive(Clone, Debug, PartialEq, Eq)]
