@@ -23,6 +23,7 @@
 
 mod cgroup;
 mod clock;
+mod containerd;
 mod firewall;
 mod hostname;
 mod kernel;
@@ -34,6 +35,7 @@ mod security;
 mod swap;
 mod sysctl;
 
+pub use containerd::{ContainerdSupport, wanted_containerd};
 pub use kernel::Kernel;
 pub use machine::Machine;
 pub use modules::REQUIRED_MODULES;

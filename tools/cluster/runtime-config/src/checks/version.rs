@@ -1,5 +1,6 @@
 //! Checks containerd's release, and the config version of config.toml.
 
+use node::ContainerdSupport;
 use records::{Severity, Status};
 
 use super::{Checker, Edit};
@@ -55,13 +56,12 @@ pub(super) fn check(checker: &mut Checker, has_file: bool) {
 fn check_release(checker: &mut Checker) {
     let (release, minor, report) =
         (checker.release, checker.desired.kubernetes_minor, &mut checker.outcome.report);
-    let finding = if release.major < 2 && minor >= 38 {
+    let support = ContainerdSupport::of(release.major.into(), minor.into());
+    let finding = if support == ContainerdSupport::Removed {
         let reason = format!("the kubelet of Kubernetes 1.{minor} needs containerd 2.0 or newer");
         report.fail("release", reason).fix("install containerd 2.x")
-    } else if release.major < 2 && minor >= 36 {
-        report
-            .warn("release", "support for containerd 1.x is due to end with Kubernetes 1.38")
-            .fix("install containerd 2.x")
+    } else if support == ContainerdSupport::Deprecated {
+        report.warn("release", ContainerdSupport::DEPRECATION).fix("install containerd 2.x")
     } else if let Some(planned) =
         checker.desired.platform_release.filter(|planned| !planned.is_same_minor(release))
     {
