@@ -1,6 +1,7 @@
 //! Cross-field validation of the platform document.
 
 mod balancing;
+mod cluster;
 mod flags;
 mod hosts;
 mod listeners;
@@ -12,6 +13,7 @@ use std::fmt::Display;
 
 use yaml::{Node, Problem, Problems};
 
+use crate::SetupProblem;
 use crate::model::Platform;
 
 /// Runs the cross-field checks. It holds the model, and the YAML tree for locating fields.
@@ -55,6 +57,7 @@ pub(crate) fn validate(platform: &Platform, tree: &Node, problems: &Problems, ch
     validator.check_version_skew();
     if check_overlaps {
         validator.check_overlaps();
+        validator.check_site_balancer();
     }
     if is_fully_decoded {
         validator.check_quorum();
@@ -63,5 +66,17 @@ pub(crate) fn validate(platform: &Platform, tree: &Node, problems: &Problems, ch
         validator.check_hosts_have_addresses();
         validator.check_address_families();
         validator.check_services();
+        validator.check_network_plugin();
     }
+}
+
+/// Returns what keeps cluster-up from building the cluster of a valid document.
+pub(crate) fn find_setup_problems(platform: &Platform, tree: &Node) -> Vec<SetupProblem> {
+    let mut found = Vec::new();
+    for (part, check) in cluster::SETUP_CHECKS {
+        let problems = Problems::default();
+        check(&Validator { platform, tree, problems: &problems });
+        found.extend(problems.into_sorted().into_iter().map(|problem| SetupProblem { part, problem }));
+    }
+    found
 }

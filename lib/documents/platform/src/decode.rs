@@ -3,6 +3,7 @@
 //! An invalid field is reported and replaced with an empty value, so that [`check`](crate::check) can still
 //! validate the rest. Such a partial model is never returned to callers.
 
+mod operation;
 mod services;
 mod settings;
 
@@ -15,6 +16,7 @@ use crate::model::{
     Bmc, BmcKind, Check, CheckMode, Cluster, Cni, Defaults, Encap, Endpoints, Host, Listener, LoadBalancing,
     Network, Platform, Role, Runtime, Ssh, Swap,
 };
+use crate::operation::Selinux;
 use crate::{defaults, rules};
 
 /// Decodes the whole document; `None` if it or a required section is not a mapping.
@@ -33,6 +35,8 @@ pub(crate) fn decode_platform(root: &Field) -> Option<Platform> {
     let load_balancing = keys.optional("load_balancing", decode_load_balancing);
     let defaults = keys.optional_or("defaults", Defaults::default(), decode_defaults);
     let hosts = keys.required("hosts", |f| f.list(|f| Some(decode_host(f, &defaults)))).unwrap_or_default();
+    let packages = keys.optional("packages", operation::decode_packages).unwrap_or_default();
+    let maintenance = keys.optional("maintenance", operation::decode_maintenance).unwrap_or_default();
     let endpoints = keys.optional_or("endpoints", Endpoints::default(), services::decode_endpoints);
     let logins = keys.optional_or("logins", BTreeMap::new(), services::decode_logins);
     let monitoring = keys.optional("monitoring", services::decode_monitoring);
@@ -47,6 +51,8 @@ pub(crate) fn decode_platform(root: &Field) -> Option<Platform> {
         load_balancing,
         defaults,
         hosts,
+        packages,
+        maintenance,
         endpoints,
         logins,
         monitoring,
@@ -63,11 +69,18 @@ fn decode_cluster(field: &Field) -> Option<Cluster> {
         kubernetes: keys.required("kubernetes", rules::kubernetes_version).unwrap_or_default(),
         runtime: keys.optional("runtime", decode_runtime),
         cni: keys.optional("cni", decode_cni),
+        other_cni: keys.optional("other_cni", operation::decode_other_cni),
+        kube_proxy: keys.optional_or("kube_proxy", defaults::kube_proxy(), Field::boolean),
         swap: keys.optional_or("swap", Swap::default(), |f| {
             f.one_of(&[("off", Swap::Off), ("no-swap", Swap::NoSwap), ("limited-swap", Swap::LimitedSwap)])
         }),
         max_pods: keys.optional_or("max_pods", defaults::max_pods(), |f| f.integer(1..=65535)),
         image_repository: keys.optional("image_repository", settings::image_repository),
+        registry_mirrors: keys
+            .optional("registry_mirrors", operation::decode_registry_mirrors)
+            .unwrap_or_default(),
+        kubeadm: keys.optional("kubeadm", operation::decode_kubeadm).unwrap_or_default(),
+        skip_checks: keys.optional_or("skip_checks", Vec::new(), |f| f.list(operation::check_group)),
         api_server: keys.optional("api_server", settings::decode_api_server).unwrap_or_default(),
         controller_manager: keys
             .optional("controller_manager", settings::decode_component)
@@ -95,6 +108,15 @@ fn decode_runtime(field: &Field) -> Option<Runtime> {
 }
 
 fn decode_cni(field: &Field) -> Option<Cni> {
+    let has_calico_key = |entries: &[yaml::Entry]| entries.iter().any(|entry| entry.key == "calico");
+    let other_plugins = ["cilium", "flannel", "addon"];
+    if let yaml::Value::Map(entries) = field.value()
+        && !has_calico_key(entries)
+        && entries.iter().any(|entry| other_plugins.contains(&entry.key.as_str()))
+    {
+        field.report_with_hint("this key is for Calico", "write `other_cni: {addon: NAME}` instead");
+        return None;
+    }
     let mut keys = field.mapping()?;
     let encap_choices = [
         ("none", Encap::None),
@@ -105,6 +127,7 @@ fn decode_cni(field: &Field) -> Option<Cni> {
     ];
     let cni = Cni {
         calico: keys.required("calico", rules::version).unwrap_or_default(),
+        manifest: keys.optional("manifest", operation::path_or_url),
         encap: keys.optional_or("encap", Encap::default(), |f| f.one_of(&encap_choices)),
         block_size: keys.optional_or("block_size", defaults::block_size(), |f| f.integer(20..=32)),
         block_size6: keys.optional_or("block_size6", defaults::block_size6(), |f| f.integer(116..=128)),
@@ -136,11 +159,13 @@ fn decode_network(field: &Field) -> Option<Network> {
         node_mask: keys.optional_or("node_mask", defaults::node_mask(), |f| f.integer(1..=32)),
         node_mask6: keys.optional_or("node_mask6", defaults::node_mask6(), |f| f.integer(1..=128)),
         vips: keys.optional_or("vips", Vec::new(), |f| f.list(rules::address)),
+        api_endpoint: keys.optional("api_endpoint", operation::api_endpoint),
         api_port: decode_port(&mut keys, "api_port", defaults::api_port()),
         mtu: keys.optional_or("mtu", defaults::mtu(), |f| f.integer(1280..=65535)),
         domain: keys.optional("domain", rules::domain),
         api_name: keys.optional("api_name", rules::domain),
         dns_domain: keys.optional_or("dns_domain", defaults::dns_domain(), rules::domain),
+        proxy: keys.optional("proxy", operation::decode_proxy),
     };
     keys.finish();
     Some(network)
@@ -239,20 +264,36 @@ fn decode_health_check(field: &Field) -> Option<Check> {
 
 fn decode_defaults(field: &Field) -> Option<Defaults> {
     let mut keys = field.mapping()?;
+    let selinux_choices =
+        [("keep", Selinux::Keep), ("configure", Selinux::Configure), ("permissive", Selinux::Permissive)];
     let host_defaults = Defaults {
-        ssh: keys.optional_or("ssh", Ssh::default(), |f| decode_ssh(f, &Ssh::default())),
+        ssh: keys.optional_or("ssh", Ssh::default(), |f| decode_ssh(f, None)),
         os: keys.optional("os", rules::config_token),
+        selinux: keys.optional_or("selinux", Selinux::default(), |f| f.one_of(&selinux_choices)),
+        commands: keys.optional("commands", rules::path),
     };
     keys.finish();
     Some(host_defaults)
 }
 
-fn decode_ssh(field: &Field, inherited: &Ssh) -> Option<Ssh> {
+/// Decodes a host's login settings, or with `None` the defaults themselves.
+fn decode_ssh(field: &Field, host_defaults: Option<&Ssh>) -> Option<Ssh> {
+    let inherited = host_defaults.cloned().unwrap_or_default();
     let mut keys = field.mapping()?;
     let ssh = Ssh {
-        user: keys.optional("user", rules::user).or(inherited.user.clone()),
+        user: keys.optional("user", rules::user).or(inherited.user),
         port: decode_port(&mut keys, "port", inherited.port),
-        key: keys.optional("key", rules::key_file).or(inherited.key.clone()),
+        key: keys.optional("key", rules::key_file).or(inherited.key),
+        host: keys.optional("host", |f| {
+            if host_defaults.is_none() {
+                f.report_with_hint("all hosts would be the same machine", "write it in hosts[].ssh");
+            }
+            rules::ssh_destination(f)
+        }),
+        by_name: keys.optional("by_name", Field::boolean).or(inherited.by_name),
+        config: keys.optional("config", operation::local_path).or(inherited.config),
+        sudo: keys.optional("sudo", Field::boolean).or(inherited.sudo),
+        sudo_password: keys.optional("sudo_password", rules::secret_reference).or(inherited.sudo_password),
     };
     keys.finish();
     Some(ssh)
@@ -286,7 +327,7 @@ fn decode_host(field: &Field, host_defaults: &Defaults) -> Host {
     host.labels = keys.optional_or("labels", BTreeMap::new(), decode_labels);
     host.os = keys.optional("os", rules::config_token).or(host.os);
     host.kubernetes = keys.optional("kubernetes", rules::kubernetes_version);
-    host.ssh = keys.optional("ssh", |f| decode_ssh(f, &host_defaults.ssh)).unwrap_or(host.ssh);
+    host.ssh = keys.optional("ssh", |f| decode_ssh(f, Some(&host_defaults.ssh))).unwrap_or(host.ssh);
     keys.finish();
     host
 }

@@ -7,6 +7,14 @@ pub(crate) fn max_pods() -> u32 {
     110
 }
 
+pub(crate) fn kube_proxy() -> bool {
+    true
+}
+
+pub(crate) fn check_timeout_s() -> u32 {
+    300
+}
+
 pub(crate) fn block_size() -> u8 {
     26
 }
@@ -142,6 +150,15 @@ impl Default for Check {
 
 impl Default for Ssh {
     fn default() -> Self {
-        Self { user: None, port: ssh_port(), key: None }
+        Self {
+            user: None,
+            port: ssh_port(),
+            key: None,
+            host: None,
+            by_name: None,
+            config: None,
+            sudo: None,
+            sudo_password: None,
+        }
     }
 }

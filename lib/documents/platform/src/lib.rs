@@ -9,6 +9,7 @@ mod decode;
 mod defaults;
 mod derive;
 mod model;
+mod operation;
 mod rules;
 #[cfg(feature = "schema")]
 mod schema;
@@ -21,6 +22,9 @@ pub use check::networks::list_networks as networks;
 pub use model::{
     Bmc, BmcKind, Check, CheckMode, Cluster, Cni, Defaults, Encap, Endpoints, Host, Listener, LoadBalancing,
     Network, Platform, Role, Runtime, Ssh, Swap, Zabbix,
+};
+pub use operation::{
+    CniPort, Drain, Kubeadm, Maintenance, OtherCni, PackageSource, Packages, Proxy, Selinux, TurnCheck,
 };
 #[cfg(feature = "schema")]
 pub use schema::schema;
@@ -46,6 +50,23 @@ pub fn parse(text: &str) -> Result<Platform, Vec<Problem>> {
 /// Returns all other problems, in document order.
 pub fn parse_allowing_overlaps(text: &str) -> Result<Platform, Vec<Problem>> {
     parse_document(text, false)
+}
+
+/// A fault that other commands tolerate, but on which cluster-up would fail.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SetupProblem {
+    /// The part of cluster-up that would fail.
+    pub part: &'static str,
+    /// The field, and what is wrong with it.
+    pub problem: Problem,
+}
+
+/// Returns what keeps cluster-up from building the document's cluster; nothing if [`parse`] refuses it.
+pub fn setup_problems(text: &str) -> Vec<SetupProblem> {
+    match (parse(text), yaml::parse(text)) {
+        (Ok(platform), Ok(tree)) => check::find_setup_problems(&platform, &tree),
+        _ => Vec::new(),
+    }
 }
 
 fn parse_document(text: &str, check_overlaps: bool) -> Result<Platform, Vec<Problem>> {

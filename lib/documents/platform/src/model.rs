@@ -7,6 +7,7 @@ use std::ops::RangeInclusive;
 use cidr::{Cidr, Family};
 use serde::Serialize;
 
+use crate::operation::{Kubeadm, Maintenance, OtherCni, Packages, Proxy, Selinux};
 use crate::services::{Addon, ImageUpdates, Logging, Logins, Monitoring};
 use crate::settings::{ApiServer, Audit, Backup, Component, Encryption, Oidc, is_default};
 
@@ -29,6 +30,12 @@ pub struct Platform {
     pub defaults: Defaults,
     /// The hosts, in document order.
     pub hosts: Vec<Host>,
+    /// The sources of the nodes' packages.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub packages: Packages,
+    /// Settings of every roll.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub maintenance: Maintenance,
     /// External services that the platform uses.
     #[serde(default)]
     pub endpoints: Endpoints,
@@ -60,8 +67,14 @@ pub struct Cluster {
     pub kubernetes: String,
     /// The container runtime; null if unspecified.
     pub runtime: Option<Runtime>,
-    /// The network plugin; null if unspecified.
+    /// Calico as the network plugin; null for another or none.
     pub cni: Option<Cni>,
+    /// A network plugin other than Calico.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub other_cni: Option<OtherCni>,
+    /// Whether kube-proxy runs.
+    #[serde(default = "crate::defaults::kube_proxy", skip_serializing_if = "Clone::clone")]
+    pub kube_proxy: bool,
     /// The swap policy of the nodes.
     #[serde(default)]
     pub swap: Swap,
@@ -72,6 +85,15 @@ pub struct Cluster {
     /// The registry and path of all images of the cluster; absent for their upstream registries.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub image_repository: Option<String>,
+    /// The URLs of mirrors, in the order of their use, by registry; `*` stands for all other registries.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub registry_mirrors: BTreeMap<String, Vec<String>>,
+    /// Further input for kubeadm.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub kubeadm: Kubeadm,
+    /// The checks of cluster-verify that are skipped.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub skip_checks: Vec<String>,
     /// Settings of the API servers.
     #[serde(default, skip_serializing_if = "is_default")]
     pub api_server: ApiServer,
@@ -119,6 +141,9 @@ pub struct Runtime {
 pub struct Cni {
     /// Calico's version, such as "v3.31.7".
     pub calico: String,
+    /// The path or https URL of Calico's manifest; absent for upstream's.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub manifest: Option<String>,
     /// The encapsulation of pod traffic between nodes.
     #[serde(default)]
     pub encap: Encap,
@@ -203,10 +228,13 @@ pub struct Network {
     #[serde(default = "crate::defaults::node_mask6")]
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = 128)))]
     pub node_mask6: u8,
-    /// The virtual addresses of the API: one IPv4, one IPv6, or both.
+    /// The virtual addresses of the API: one IPv4, one IPv6, or both. Without balancers, the site holds them.
     #[serde(default)]
     #[cfg_attr(feature = "schema", schemars(length(max = 2)))]
     pub vips: Vec<IpAddr>,
+    /// The site's own balancer for the API, as HOST or HOST:PORT; absent for the virtual address.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub api_endpoint: Option<String>,
     /// The port of the API servers.
     #[serde(default = "crate::defaults::api_port")]
     #[cfg_attr(feature = "schema", schemars(range(min = 1, max = 65535)))]
@@ -222,6 +250,9 @@ pub struct Network {
     /// The DNS domain of the cluster's services.
     #[serde(default = "crate::defaults::dns_domain")]
     pub dns_domain: String,
+    /// The HTTP proxy for packages, images and downloads; absent for none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub proxy: Option<Proxy>,
 }
 
 /// Failover settings of the load balancers, which share the virtual addresses.
@@ -327,6 +358,12 @@ pub struct Defaults {
     pub ssh: Ssh,
     /// The operating system, such as debian-12; null if unknown.
     pub os: Option<String>,
+    /// The treatment of hosts that enforce `SELinux`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub selinux: Selinux,
+    /// The directory of Bareplane's commands on the hosts; absent if they are copied there.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub commands: Option<String>,
 }
 
 /// SSH login settings of a host.
@@ -342,6 +379,21 @@ pub struct Ssh {
     pub port: u16,
     /// Path of the private key; null for ssh's default.
     pub key: Option<String>,
+    /// The name by which ssh knows this host, if it is not the host's own. Not allowed in the defaults.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub host: Option<String>,
+    /// Whether to log in by the host's name, so that the user's ssh configuration applies, instead of by address.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub by_name: Option<bool>,
+    /// The path of an ssh configuration to use instead of the user's. It implies `by_name`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub config: Option<String>,
+    /// Whether to become root with sudo.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sudo: Option<bool>,
+    /// The location of the password for sudo, `env:NAME` or `file:PATH`. It implies `sudo`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sudo_password: Option<String>,
 }
 
 /// A physical or virtual machine of the platform.
@@ -496,6 +548,11 @@ impl Platform {
         self.with_role(Role::Lb)
     }
 
+    /// Returns whether the platform has balancers of its own, which hold the virtual addresses.
+    pub fn has_balancers(&self) -> bool {
+        self.balancers().next().is_some()
+    }
+
     /// Returns the hosts that run an API server.
     pub fn control_planes(&self) -> impl Iterator<Item = &Host> {
         self.with_role(Role::ControlPlane)
@@ -526,7 +583,20 @@ impl Platform {
 
     /// Returns the port of the API on the balancers and the virtual addresses.
     pub fn balanced_port(&self) -> u16 {
-        self.load_balancing.as_ref().and_then(|lb| lb.port).unwrap_or(self.network.api_port)
+        let site_port =
+            self.split_api_endpoint().and_then(|(_, port)| port).filter(|_| !self.has_balancers());
+        site_port.or(self.load_balancing.as_ref().and_then(|lb| lb.port)).unwrap_or(self.network.api_port)
+    }
+
+    /// Returns the name or address, without brackets, and the port of `network.api_endpoint`.
+    pub fn api_endpoint(&self) -> Option<(&str, u16)> {
+        self.split_api_endpoint().map(|(host, port)| (host, port.unwrap_or_else(|| self.balanced_port())))
+    }
+
+    fn split_api_endpoint(&self) -> Option<(&str, Option<u16>)> {
+        let endpoint = self.network.api_endpoint.as_deref()?;
+        // Only an IPv6 address without brackets cannot be split.
+        Some(values::Address::split(endpoint).unwrap_or((endpoint, None)))
     }
 
     /// Returns the virtual address of an address family.

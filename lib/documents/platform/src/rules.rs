@@ -192,6 +192,16 @@ pub(crate) fn user(field: &Field) -> Option<String> {
     is_valid.then_some(login_name)
 }
 
+/// Validates a name that ssh accepts as its destination, without a user.
+pub(crate) fn ssh_destination(field: &Field) -> Option<String> {
+    let name = field.text()?;
+    let is_valid = is_config_safe(&name) && !name.starts_with('-') && !name.contains(['@', '/']);
+    if !is_valid {
+        field.report("expected a name or address as for ssh, without a user");
+    }
+    is_valid.then_some(name)
+}
+
 /// Validates a host's IPv4 address.
 pub(crate) fn ipv4(field: &Field) -> Option<Ipv4Addr> {
     match address(field)? {

@@ -11,3 +11,8 @@ pub fn schema() -> Schema {
 pub(crate) fn flags(_: &mut SchemaGenerator) -> Schema {
     json_schema!({"type": "object", "additionalProperties": {"type": ["string", "number", "boolean"]}})
 }
+
+/// Returns the schema of a number of hosts: a count or a percentage.
+pub(crate) fn count_or_percent(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({"type": ["integer", "string", "null"], "minimum": 1, "pattern": "^[1-9][0-9]*%?$"})
+}

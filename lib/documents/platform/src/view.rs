@@ -77,8 +77,23 @@ impl Platform {
             labels: host.labels.clone(),
             os: host.os.clone(),
             kubernetes: host.kubernetes.as_ref().unwrap_or(&self.cluster.kubernetes).clone(),
-            ssh: SshEntry { user: host.ssh.user.clone(), port: host.ssh.port, key: host.ssh.key.clone() },
+            ssh: ssh_entry(host),
         }
+    }
+}
+
+fn ssh_entry(host: &Host) -> SshEntry {
+    let ssh = host.ssh.clone();
+    let is_by_name = ssh.by_name.unwrap_or(ssh.config.is_some());
+    let sudo = ssh.sudo.unwrap_or(ssh.sudo_password.is_some());
+    SshEntry {
+        user: ssh.user,
+        port: ssh.port,
+        key: ssh.key,
+        host: ssh.host.or_else(|| is_by_name.then(|| host.name.clone())),
+        config: ssh.config,
+        sudo,
+        sudo_password: ssh.sudo_password.filter(|_| sudo),
     }
 }
 

@@ -2,3 +2,4 @@
 
 mod cross_field;
 mod every_field;
+mod operation;

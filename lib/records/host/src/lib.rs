@@ -72,4 +72,16 @@ pub struct SshEntry {
     pub port: u16,
     /// Path of the private key; null for ssh's default.
     pub key: Option<String>,
+    /// The name to log in by; absent to log in by address.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub host: Option<String>,
+    /// The path of the ssh configuration; absent for the user's.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub config: Option<String>,
+    /// Whether to become root with sudo; absent for no.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub sudo: bool,
+    /// The location of the password for sudo, `env:NAME` or `file:PATH`; absent if it needs none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sudo_password: Option<String>,
 }

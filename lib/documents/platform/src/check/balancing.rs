@@ -16,6 +16,11 @@ impl Validator<'_> {
         self.platform.hosts.iter().enumerate().filter(|(_, host)| host.has_role(Role::Lb))
     }
 
+    /// Returns whether something outside the document holds the VIPs, such as an appliance or kube-vip.
+    pub(super) fn has_site_vips(&self) -> bool {
+        !self.platform.has_balancers() && self.platform.load_balancing.is_none()
+    }
+
     /// Checks that each VIP is in a node network, is not the address of a host or BMC, and is the only one of
     /// its family.
     pub(super) fn check_vips(&self) {
@@ -47,7 +52,7 @@ impl Validator<'_> {
     fn check_vip_network(&self, path: &str, vip: IpAddr) {
         let cidrs = &self.platform.network.node_cidrs;
         let Some(subnet) = cidrs.iter().find(|cidr| cidr.contains(vip)) else {
-            if !cidrs.is_empty() && !self.problems.any_under("network.node_cidrs") {
+            if !cidrs.is_empty() && !self.problems.any_under("network.node_cidrs") && !self.has_site_vips() {
                 let cidr_list = cidrs.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
                 self.report(path, format!("{vip} is in none of network.node_cidrs: {cidr_list}"));
             }
@@ -70,10 +75,11 @@ impl Validator<'_> {
         let balancer_count = self.indexed_balancers().count();
         match (balancer_count, vips.is_empty()) {
             (0, true) => return,
+            _ if self.has_site_vips() => return,
             (0, false) => self.report_with_hint(
                 "hosts",
                 "no host has the role lb, but network.vips is set",
-                "give the role to the hosts that share the address",
+                "give the role to the hosts that share the address; if your own balancer holds it, remove load_balancing",
             ),
             (_, true) => self.report("network.vips", "missing: the balancers share no address"),
             _ => {}

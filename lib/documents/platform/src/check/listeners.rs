@@ -74,29 +74,34 @@ impl Validator<'_> {
         if port == balancing.health_port {
             return Some("haproxy's health endpoint".to_owned());
         }
-        self.platform.balancers().find_map(|host| {
-            let program = self.program_on_port(balancing, host, port)?;
-            Some(format!("{program} on {}", host.name))
-        })
-    }
-
-    fn program_on_port(&self, balancing: &LoadBalancing, host: &Host, port: u16) -> Option<&'static str> {
-        let is_control_plane = host.has_role(Role::ControlPlane);
-        let is_node = is_control_plane || host.has_role(Role::Worker);
         let is_node_port = balancing
             .listeners
             .iter()
             .any(|listener| listener.node_port == port || listener.health_check_node_port == Some(port));
+        self.platform.balancers().find_map(|host| {
+            let is_control_plane = host.has_role(Role::ControlPlane);
+            let program = match self.program_on(host, port) {
+                Some(program) => program,
+                None if is_control_plane && port == self.platform.network.api_port => "the API server",
+                // kube-proxy redirects a node port on every address of the node, before haproxy sees it.
+                None if is_node_port && (is_control_plane || host.has_role(Role::Worker)) => "a node port",
+                None => return None,
+            };
+            Some(format!("{program} on {}", host.name))
+        })
+    }
+
+    /// Returns the program that listens on a port of a host, apart from the API server and haproxy.
+    pub(super) fn program_on(&self, host: &Host, port: u16) -> Option<&'static str> {
+        let is_control_plane = host.has_role(Role::ControlPlane);
+        let is_node = is_control_plane || host.has_role(Role::Worker);
         match port {
             _ if port == host.ssh.port => Some("sshd"),
-            _ if is_control_plane && port == self.platform.network.api_port => Some("the API server"),
             2379..=2381 if is_control_plane || host.has_role(Role::Etcd) => Some("etcd"),
             10257 if is_control_plane => Some("the controller manager"),
             10259 if is_control_plane => Some("the scheduler"),
             10248 | 10250 if is_node => Some("the kubelet"),
-            10249 | 10256 if is_node => Some("kube-proxy"),
-            // kube-proxy redirects a node port on every address of the node, before haproxy sees it.
-            _ if is_node && is_node_port => Some("a node port"),
+            10249 | 10256 if is_node && self.platform.cluster.kube_proxy => Some("kube-proxy"),
             _ => None,
         }
     }

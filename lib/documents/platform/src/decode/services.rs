@@ -164,7 +164,7 @@ fn decode_watched_image(field: &Field) -> Option<WatchedImage> {
 }
 
 /// Returns the text if it is valid, and otherwise reports what was expected.
-fn checked_text(field: &Field, is_valid: impl Fn(&str) -> bool, expected: &str) -> Option<String> {
+pub(super) fn checked_text(field: &Field, is_valid: impl Fn(&str) -> bool, expected: &str) -> Option<String> {
     let text = field.text()?;
     let is_valid = is_valid(&text);
     if !is_valid {

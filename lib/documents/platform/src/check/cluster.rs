@@ -1,0 +1,130 @@
+//! Validates the network plugin and the API's endpoint, and finds what keeps cluster-up from building a cluster.
+
+use std::net::IpAddr;
+
+use cidr::Family;
+
+use super::Validator;
+use crate::model::Role;
+use crate::rules::version_numbers;
+
+/// A check of a valid document, with the part of cluster-up that would fail.
+type SetupCheck = (&'static str, fn(&Validator));
+
+pub(super) const SETUP_CHECKS: [SetupCheck; 6] = [
+    ("packages", |validator| validator.check_containerd()),
+    ("balancers", |validator| validator.check_balancer_ports()),
+    ("init", |validator| validator.check_common_endpoint()),
+    ("init", |validator| validator.check_control_plane()),
+    ("init", |validator| validator.check_node_families(true)),
+    ("join", |validator| validator.check_node_families(false)),
+];
+
+impl Validator<'_> {
+    /// Checks that there is one network plugin, and that it can start.
+    pub(super) fn check_network_plugin(&self) {
+        let cluster = &self.platform.cluster;
+        if cluster.cni.is_some() && cluster.other_cni.is_some() {
+            self.report_with_hint("cluster.other_cni", "cluster.cni installs Calico", "remove one of them");
+        }
+        if let Some(name) = cluster.other_cni.as_ref().and_then(|cni| cni.addon.as_ref())
+            && !self.platform.addons.iter().any(|addon| addon.name == *name && !addon.remove)
+        {
+            self.report_with_hint(
+                "cluster.other_cni.addon",
+                format!("no entry of addons installs {name}"),
+                "add its manifest or chart there",
+            );
+        }
+        if !cluster.kube_proxy && cluster.cni.as_ref().is_some_and(|cni| cni.manifest.is_none()) {
+            self.report_with_hint(
+                "cluster.kube_proxy",
+                "with upstream's manifest, Calico reaches the API through kube-proxy",
+                "name a manifest for Calico's eBPF data plane in cluster.cni.manifest, or use cluster.other_cni",
+            );
+        }
+    }
+
+    /// Checks that the site's balancer is outside the networks of pods and services.
+    pub(super) fn check_site_balancer(&self) {
+        let network = &self.platform.network;
+        let endpoint = self.platform.api_endpoint().and_then(|(host, _)| host.parse::<IpAddr>().ok());
+        let vips = network.vips.iter().enumerate().filter(|_| self.has_site_vips());
+        let vips = vips.map(|(n, vip)| (format!("network.vips[{n}]"), *vip));
+        let cidrs = [network.pod_cidr, network.pod_cidr6, network.service_cidr, network.service_cidr6];
+        for (path, address) in vips.chain(endpoint.map(|ip| ("network.api_endpoint".to_owned(), ip))) {
+            if let Some(cidr) = cidrs.iter().flatten().find(|cidr| cidr.contains(address)) {
+                self.report(path, format!("{address} is in {cidr}, the network of the pods or services"));
+            }
+        }
+    }
+
+    /// Returns the address family that API servers advertise and kubelets register.
+    fn primary_family(&self) -> Family {
+        if self.platform.network.service_cidr.is_some() { Family::V4 } else { Family::V6 }
+    }
+
+    fn check_common_endpoint(&self) {
+        let (count, family) = (self.platform.control_planes().count(), self.primary_family());
+        if count > 1 && self.platform.api_endpoint().is_none() && self.platform.vip(family).is_none() {
+            self.report_with_hint(
+                "network.api_endpoint",
+                format!("missing: {count} control planes need one name or {family} address"),
+                "name your own balancer here, or give hosts the role lb and set network.vips",
+            );
+        }
+    }
+
+    fn check_node_families(&self, of_control_planes: bool) {
+        let family = self.primary_family();
+        let key = if family == Family::V4 { "ip" } else { "ip6" };
+        for (n, host) in self.platform.hosts.iter().enumerate() {
+            let is_member = host.has_role(Role::ControlPlane) || host.has_role(Role::Etcd);
+            let is_checked =
+                if of_control_planes { is_member } else { !is_member && host.has_role(Role::Worker) };
+            if is_checked && host.address(family).is_none() {
+                self.report(
+                    format!("hosts[{n}].{key}"),
+                    format!("missing: the cluster's services use {family}"),
+                );
+            }
+        }
+    }
+
+    fn check_control_plane(&self) {
+        let port = self.platform.network.api_port;
+        let user = self.platform.control_planes().find_map(|host| Some((self.program_on(host, port)?, host)));
+        if let Some((program, host)) = user {
+            self.report("network.api_port", format!("port {port} is used by {program} on {}", host.name));
+        }
+        let cluster = &self.platform.cluster;
+        let claim_count = cluster.oidc.as_ref().map_or(0, |oidc| oidc.required_claims.len());
+        if claim_count > 1 && version_numbers(&cluster.kubernetes) < vec![1, 31] {
+            self.report("cluster.oidc.required_claims", "kubeadm before 1.31 can pass only one claim");
+        }
+    }
+
+    fn check_balancer_ports(&self) {
+        let Some(balancing) = &self.platform.load_balancing else { return };
+        for (key, port) in [("port", self.platform.balanced_port()), ("health_port", balancing.health_port)] {
+            let user = self.platform.balancers().find_map(|host| Some((self.program_on(host, port)?, host)));
+            if let Some((program, host)) = user {
+                let message = format!("port {port} is used by {program} on {}", host.name);
+                self.report(format!("load_balancing.{key}"), message);
+            }
+        }
+    }
+
+    fn check_containerd(&self) {
+        let cluster = &self.platform.cluster;
+        let Some(runtime) = &cluster.runtime else { return };
+        let minimum = if version_numbers(&cluster.kubernetes) < vec![1, 38] { [1, 6] } else { [2, 0] };
+        if version_numbers(&runtime.containerd)[..] < minimum[..] {
+            let [major, minor] = minimum;
+            self.report(
+                "cluster.runtime.containerd",
+                format!("Kubernetes {} needs containerd {major}.{minor} or later", cluster.kubernetes),
+            );
+        }
+    }
+}
