@@ -16,7 +16,7 @@ use tonic::transport::{Channel, ClientTlsConfig, Endpoint, Identity};
 use tonic_prost::ProstCodec;
 
 use crate::proto::{self, Empty};
-use crate::{Alarm, Error, Member, Members, Result, Snapshot, Status};
+use crate::{Alarm, Error, Members, Result, Snapshot, Status};
 
 /// The HTTP/2 flow control window, large enough that a snapshot stream does not wait for acknowledgements.
 const WINDOW_BYTES: u32 = 8 << 20;
@@ -153,17 +153,6 @@ impl Client {
         }
     }
 
-    /// Adds a learner or a voting member, which has no name until it starts. After a timeout the member may
-    /// still have been added; check with [`Client::members`].
-    ///
-    /// # Errors
-    /// Fails if the cluster rejects the request or does not respond by the deadline.
-    pub fn member_add(&self, peer_urls: &[String], is_learner: bool, deadline: Instant) -> Result<Member> {
-        let request = proto::MemberAddRequest { peer_urls: peer_urls.to_vec(), is_learner };
-        let response: proto::MemberAddResponse = self.call_unary("Cluster/MemberAdd", request, deadline)?;
-        Ok(response.member.unwrap_or_default().into())
-    }
-
     /// Removes a member permanently and returns the remaining members.
     ///
     /// # Errors
@@ -172,17 +161,6 @@ impl Client {
     pub fn member_remove(&self, id: u64, deadline: Instant) -> Result<Members> {
         let response: proto::MembersResponse =
             self.call_unary("Cluster/MemberRemove", proto::MemberRequest { id }, deadline)?;
-        Ok(response.into())
-    }
-
-    /// Promotes a learner to a voting member.
-    ///
-    /// # Errors
-    /// Fails if the member is not a learner or has not caught up, or if the cluster does not respond by the
-    /// deadline.
-    pub fn member_promote(&self, id: u64, deadline: Instant) -> Result<Members> {
-        let response: proto::MembersResponse =
-            self.call_unary("Cluster/MemberPromote", proto::MemberRequest { id }, deadline)?;
         Ok(response.into())
     }
 

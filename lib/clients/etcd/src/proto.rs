@@ -59,7 +59,7 @@ pub(crate) struct Member {
     pub(crate) is_learner: bool,
 }
 
-/// The response to `MemberList`, `MemberRemove` and `MemberPromote`.
+/// The response to `MemberList` and `MemberRemove`.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct MembersResponse {
     #[prost(message, optional, tag = "1")]
@@ -68,25 +68,11 @@ pub(crate) struct MembersResponse {
     pub(crate) members: Vec<Member>,
 }
 
-/// The request for `MemberRemove`, `MemberPromote` and `MoveLeader`.
+/// The request for `MemberRemove` and `MoveLeader`.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub(crate) struct MemberRequest {
     #[prost(uint64, tag = "1")]
     pub(crate) id: u64,
-}
-
-#[derive(Clone, PartialEq, Message)]
-pub(crate) struct MemberAddRequest {
-    #[prost(string, repeated, tag = "1")]
-    pub(crate) peer_urls: Vec<String>,
-    #[prost(bool, tag = "2")]
-    pub(crate) is_learner: bool,
-}
-
-#[derive(Clone, PartialEq, Message)]
-pub(crate) struct MemberAddResponse {
-    #[prost(message, optional, tag = "2")]
-    pub(crate) member: Option<Member>,
 }
 
 /// The response to an empty `AlarmRequest`, whose defaults mean: get any alarm of all members.
