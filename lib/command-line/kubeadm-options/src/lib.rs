@@ -1,15 +1,22 @@
-//! Command-line options for the settings of kubeadm that are not in the platform document.
+//! The node and the options that the commands around kubeadm share.
+//!
+//! [`Node`] is the machine that a command changes: its host in the platform document, its files, its lock, and the
+//! ways to kubeadm and to the API. [`DryRun`] lets kubeadm render files without installing them.
 //!
 //! The commands that create and reconfigure a cluster share [`ConfigArgs`], so that the same options describe
 //! the same cluster to both. [`CLUSTER_SCOPE`] lets both compare it with the settings in the API.
 
 mod api;
+mod dry_run;
+mod node;
 
 use clap::{Args, ValueEnum};
 use cli::{Context, Input};
 use kubeadm::{ApiVersion, EtcdTlsFiles, ExtraConfig, InitOptions};
 
 pub use crate::api::CLUSTER_SCOPE;
+pub use crate::dry_run::DryRun;
+pub use crate::node::{Node, local_client, poll};
 
 /// The options that kubeadm's configuration depends on.
 #[derive(Args)]

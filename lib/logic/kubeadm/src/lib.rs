@@ -33,6 +33,7 @@ mod node_root;
 mod offline_config;
 mod preflight;
 mod secret;
+mod state;
 pub mod static_pod;
 mod yaml_writer;
 
@@ -49,7 +50,7 @@ pub use init::{EtcdTlsFiles, InitOptions, control_plane_endpoint, render_init_co
 pub use inspect::InstalledComponent;
 pub use invocation::{Invocation, RunError};
 pub use join::{JoinOptions, render_join_config};
-pub use node_root::{NodeRoot, Operation, Stage};
+pub use node_root::{ADMIN_CONF, KUBELET_CONF, NodeRoot, Operation, Stage};
 pub use offline_config::OfflineConfig;
 pub use preflight::{NodeChecker, wait_for_endpoint};
 pub use secret::{CertificateKey, Token, token_secret_manifest};

@@ -6,7 +6,7 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use files::{Attributes, Lock};
+use files::Attributes;
 
 use crate::static_pod::StaticPod;
 use crate::{Error, Result, RunError};
@@ -14,8 +14,10 @@ use crate::{Error, Result, RunError};
 /// Directory of the marker files of unfinished runs.
 const MARKER_DIR: &str = "var/lib/bareplane/kubeadm";
 pub(crate) const MANIFESTS_DIR: &str = "/etc/kubernetes/manifests";
-pub(crate) const KUBELET_CONF: &str = "/etc/kubernetes/kubelet.conf";
-pub(crate) const ADMIN_CONF: &str = "/etc/kubernetes/admin.conf";
+/// The kubelet's kubeconfig.
+pub const KUBELET_CONF: &str = "/etc/kubernetes/kubelet.conf";
+/// The administrator's kubeconfig on a control plane.
+pub const ADMIN_CONF: &str = "/etc/kubernetes/admin.conf";
 /// Maximum size of a file that is read. It is far above any file of kubeadm, and dpkg's database.
 const MAX_FILE_BYTES: u64 = 64 << 20;
 
@@ -146,28 +148,17 @@ impl NodeRoot {
         self.root.join(path.trim_start_matches('/'))
     }
 
-    /// Writes the marker of an unfinished run, and returns a lock that excludes concurrent runs.
+    /// Writes the marker of an unfinished run. The caller holds the node's lock.
     ///
     /// # Errors
-    /// Fails if another process holds the lock, or the marker cannot be written.
-    pub fn start_run(&self, operation: Operation) -> Result<Lock> {
-        let lock = Lock::acquire(&self.lock_path()?)?;
-        files::replace(&self.root.join(marker_path(operation)), b"", &Attributes::mode(0o600))?;
+    /// Fails if the marker cannot be written.
+    pub fn start_run(&self, operation: Operation) -> Result<()> {
+        self.write_text(&marker_path(operation), "")?;
         let other_operation = if operation == Operation::Init { Operation::Join } else { Operation::Init };
         if self.exists(&marker_path(other_operation))? {
             self.finish_run(other_operation)?;
         }
-        Ok(lock)
-    }
-
-    /// Returns the path of the lock that every change of kubeadm's files holds, and creates its directory.
-    ///
-    /// # Errors
-    /// Fails if the directory cannot be created.
-    pub fn lock_path(&self) -> Result<PathBuf> {
-        let marker_dir = self.root.join(MARKER_DIR);
-        fs::create_dir_all(&marker_dir).map_err(|source| io_error(&marker_dir, source))?;
-        Ok(marker_dir.join("lock"))
+        Ok(())
     }
 
     /// Replaces a file of the node atomically, and creates its directory. A new file is readable only by its
@@ -320,7 +311,7 @@ mod tests {
         fs::write(node.path(KUBELET_KUBECONFIG), "users: [{user: {client-certificate: /current.pem}}]")
             .unwrap();
         assert_eq!(node.stage().unwrap(), Stage::Inconsistent);
-        let _lock = node.start_run(Operation::Join).unwrap();
+        node.start_run(Operation::Join).unwrap();
         assert_eq!(
             node.stage().unwrap(),
             Stage::Unfinished { operation: Operation::Join, is_registered: false }
@@ -336,7 +327,7 @@ mod tests {
     fn allows_a_join_after_an_unfinished_init_was_reset() {
         let dir = tempfile::tempdir().unwrap();
         let node = NodeRoot::new(dir.path());
-        drop(node.start_run(Operation::Init).unwrap());
+        node.start_run(Operation::Init).unwrap();
         fs::create_dir_all(node.path("/etc/kubernetes")).unwrap();
         fs::write(node.path(ADMIN_KUBECONFIG), "").unwrap();
         assert_eq!(
@@ -345,7 +336,7 @@ mod tests {
         );
         fs::remove_file(node.path(ADMIN_KUBECONFIG)).unwrap();
         assert_eq!(node.stage_for(Operation::Join).unwrap(), Stage::Uninitialized);
-        let _lock = node.start_run(Operation::Join).unwrap();
+        node.start_run(Operation::Join).unwrap();
         node.finish_run(Operation::Join).unwrap();
         assert_eq!(node.stage().unwrap(), Stage::Uninitialized);
     }
@@ -354,13 +345,11 @@ mod tests {
     fn run_is_unfinished_until_its_marker_is_removed() {
         let dir = tempfile::tempdir().unwrap();
         let node = NodeRoot::new(dir.path());
-        let lock = node.start_run(Operation::Join).unwrap();
+        node.start_run(Operation::Join).unwrap();
         assert_eq!(
             node.stage().unwrap(),
             Stage::Unfinished { operation: Operation::Join, is_registered: false }
         );
-        assert!(node.start_run(Operation::Join).is_err(), "a concurrent run must fail");
-        drop(lock);
         node.finish_run(Operation::Join).unwrap();
         assert_eq!(node.stage().unwrap(), Stage::Uninitialized);
     }
@@ -377,7 +366,7 @@ mod tests {
         ] {
             let dir = tempfile::tempdir().unwrap();
             let node = NodeRoot::new(dir.path());
-            let _lock = node.start_run(Operation::Init).unwrap();
+            node.start_run(Operation::Init).unwrap();
             node.fail_run(Operation::Init, stage, failure).unwrap();
             assert_eq!(node.stage().unwrap(), expected, "{failure}");
         }

@@ -112,6 +112,7 @@ use kubeadm::{
     cluster_info,
 };
 use kubeadm_options::CLUSTER_SCOPE;
+use plan_apply::NodeLock;
 use records::Status;
 
 use crate::options::{InitArgs, InitContext};
@@ -202,6 +203,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         Command::Apply { options, credentials, timeout, force } => {
             let ctx = options.resolve()?;
             ctx.render_config(None)?;
+            let _lock = NodeLock::acquire(&ctx.node_root.path("/"), Instant::now() + **timeout)?;
             let stage = ctx.stage()?;
             if stage == Stage::ControlPlane {
                 if *force {
@@ -311,7 +313,7 @@ fn apply(
     invocation.secrets = credentials.secrets();
     let desired_settings = ctx.desired_settings()?;
     let new_keyring = new_keyring(ctx)?;
-    let _lock = ctx.node_root.start_run(Operation::Init).context("beginning")?;
+    ctx.node_root.start_run(Operation::Init).context("beginning")?;
     let mut files = kubeadm::api_server_files(&ctx.platform.cluster).context("reading the platform")?;
     files.extend(new_keyring.map(|keyring| (ENCRYPTION_CONFIG, keyring.to_yaml())));
     for (path, content) in files {

@@ -7,6 +7,7 @@ use cli::{Answer, Context, Out, StepReporter};
 use kubeadm::cluster_info::VerifyError;
 use kubeadm::encryption::ENCRYPTION_CONFIG;
 use kubeadm::{Credentials, NodeChecker, Operation, RunError, Stage, cluster_info};
+use plan_apply::NodeLock;
 use records::Status;
 
 use crate::options::JoinContext;
@@ -180,6 +181,7 @@ fn check_cluster(credentials: &Credentials, checker: &mut NodeChecker) {
 }
 
 pub(crate) fn apply(ctx: &JoinContext, timeout: Duration, force: bool, out: &mut Out) -> cli::Result {
+    let _lock = NodeLock::acquire(&ctx.node_root.path("/"), Instant::now() + timeout)?;
     let stage = ctx.stage()?;
     let desired_settings = ctx.desired_settings()?;
     if ctx.has_joined(stage) {
@@ -202,7 +204,7 @@ pub(crate) fn apply(ctx: &JoinContext, timeout: Duration, force: bool, out: &mut
         checker.failures_and_warnings().for_each(cli::warn_finding);
     }
     let invocation = ctx.kubeadm_invocation(stage, ctx.render_config(false)?, timeout);
-    let _lock = ctx.node_root.start_run(Operation::Join).context("beginning")?;
+    ctx.node_root.start_run(Operation::Join).context("beginning")?;
     ctx.write_api_server_files()?;
     let mut steps = StepReporter::new(out);
     if !is_done && let Err(failure) = invocation.run() {

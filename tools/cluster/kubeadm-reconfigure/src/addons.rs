@@ -2,17 +2,22 @@
 //!
 //! kubeadm's own phases would replace these objects whole, and with them the user's edits.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use cli::{Context, Error};
 use kubeadm::{Difference, NodeChecker};
-use kubernetes::Client;
+use kubernetes::{Client, ObjectMeta};
 use process::StopSignal;
 use records::Status;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::cluster::REQUEST_TIMEOUT;
 
+/// The field `current` of a finding about a rollout that does not advance.
+pub(crate) const STALLED: &str = "stalled";
 pub(crate) const STALLED_FIX: &str =
     "bring back or remove the nodes that are not Ready; the rollout then continues";
 /// The annotation of a pod template that restarts its pods, and identifies the new ones.
@@ -77,15 +82,75 @@ pub(crate) enum Rollout {
     Failed(String),
 }
 
-fn get(client: &Client, path: &str) -> cli::Result<Option<Value>> {
+/// A `DaemonSet` or a `Deployment`.
+#[derive(Default, Deserialize)]
+struct Workload {
+    metadata: ObjectMeta,
+    spec: WorkloadSpec,
+    #[serde(default)]
+    status: WorkloadStatus,
+}
+
+#[derive(Default, Deserialize)]
+struct WorkloadSpec {
+    replicas: Option<u64>,
+    template: Template,
+}
+
+#[derive(Default, Deserialize)]
+struct Template {
+    #[serde(default)]
+    metadata: ObjectMeta,
+    spec: TemplateSpec,
+}
+
+#[derive(Default, Deserialize)]
+struct TemplateSpec {
+    /// Unparsed, because a merge patch replaces the whole list.
+    containers: Vec<Value>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct WorkloadStatus {
+    available_replicas: u64,
+    desired_number_scheduled: u64,
+    current_number_scheduled: u64,
+    updated_number_scheduled: u64,
+}
+
+#[derive(Deserialize)]
+struct ConfigMap {
+    #[serde(default)]
+    data: BTreeMap<String, String>,
+}
+
+#[derive(Deserialize)]
+struct Pod {
+    metadata: ObjectMeta,
+    #[serde(default)]
+    status: PodStatus,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct PodStatus {
+    container_statuses: Vec<ContainerStatus>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct ContainerStatus {
+    ready: bool,
+    restart_count: u64,
+    state: kubernetes::ContainerState,
+}
+
+fn get<T: DeserializeOwned>(client: &Client, path: &str) -> cli::Result<Option<T>> {
     match client.get(path, Instant::now() + REQUEST_TIMEOUT) {
         Err(error) if error.is_not_found() => Ok(None),
         result => result.map(Some).context(format!("reading {path}")),
     }
-}
-
-fn items(list: &Value) -> &[Value] {
-    list.as_array().map_or(&[], Vec::as_slice)
 }
 
 impl AddonChange {
@@ -97,23 +162,26 @@ impl AddonChange {
         image_differences: &[&Difference],
         is_config_due: bool,
     ) -> cli::Result<Option<Self>> {
-        let Some(workload) = get(client, &addon.path())? else { return Ok(None) };
-        let template = &workload["spec"]["template"];
+        let Some(workload) = get::<Workload>(client, &addon.path())? else { return Ok(None) };
+        let template = &workload.spec.template;
         let (mut patches, mut undo) = (Vec::new(), Vec::new());
-        let config =
-            rendered.iter().find_map(|object| object["data"].get("config.conf")).filter(|_| is_config_due);
+        let config = rendered
+            .iter()
+            .find_map(|object| object["data"]["config.conf"].as_str())
+            .filter(|_| is_config_due);
         if let Some(config) = config
-            && let Some(config_map) = get(client, PROXY_CONFIG_MAP)?
-            && config_map["data"]["config.conf"].as_str().map(str::trim_end)
-                != config.as_str().map(str::trim_end)
+            && let Some(config_map) = get::<ConfigMap>(client, PROXY_CONFIG_MAP)?
+            && let current = config_map.data.get("config.conf").map(String::as_str)
+            && current.map(str::trim_end) != Some(config.trim_end())
         {
-            let patch =
-                |config: &Value| (PROXY_CONFIG_MAP.to_owned(), json!({"data": {"config.conf": config}}));
-            patches.push(patch(config));
-            undo.push(patch(&config_map["data"]["config.conf"]));
+            let patch = |config: Option<&str>| {
+                (PROXY_CONFIG_MAP.to_owned(), json!({"data": {"config.conf": config}}))
+            };
+            patches.push(patch(Some(config)));
+            undo.push(patch(current));
         }
         let has_new_config = !patches.is_empty();
-        let mut containers = items(&template["spec"]["containers"]).to_vec();
+        let mut containers = template.spec.containers.clone();
         let rendered_image = rendered
             .iter()
             .find_map(|object| object["spec"]["template"]["spec"]["containers"][0]["image"].as_str());
@@ -124,11 +192,11 @@ impl AddonChange {
             container["image"] =
                 new_image(container["image"].as_str().unwrap_or_default(), rendered_image, takes_tag).into();
         }
-        if !has_new_config && containers == items(&template["spec"]["containers"]) {
+        if !has_new_config && containers == template.spec.containers {
             return Ok(None);
         }
         let revision = files::sha256_hex(
-            json!([workload["metadata"]["generation"], patches, containers]).to_string().as_bytes(),
+            json!([workload.metadata.generation, patches, containers]).to_string().as_bytes(),
         )[..12]
             .to_owned();
         let patch = |revision: &Value, containers: &[Value]| {
@@ -137,11 +205,10 @@ impl AddonChange {
         };
         patches.push(patch(&json!(revision), &containers));
         undo.push(patch(
-            &template["metadata"]["annotations"][REVISION_ANNOTATION],
-            items(&template["spec"]["containers"]),
+            &json!(template.metadata.annotations.get(REVISION_ANNOTATION)),
+            &template.spec.containers,
         ));
-        let was_running =
-            addon == Addon::KubeProxy || workload["status"]["availableReplicas"].as_u64() > Some(0);
+        let was_running = addon == Addon::KubeProxy || workload.status.available_replicas > 0;
         Ok(Some(Self { addon, has_new_config, patches, undo, revision, was_running }))
     }
 
@@ -158,8 +225,8 @@ impl AddonChange {
             if stop.is_requested() {
                 return Err(Error::unavailable(context, "interrupted"));
             }
-            let workload = get(client, &self.addon.path())?.unwrap_or_default();
-            let pods: Vec<Value> = client
+            let workload: Workload = get(client, &self.addon.path())?.unwrap_or_default();
+            let pods: Vec<Pod> = client
                 .list(
                     "/api/v1/namespaces/kube-system/pods",
                     self.addon.pod_selector(),
@@ -170,7 +237,7 @@ impl AddonChange {
                 Ok(count) => count,
                 Err(reason) => return Ok(Rollout::Failed(reason)),
             };
-            let wanted_count = wanted_count(&workload);
+            let wanted_count = workload.spec.replicas.unwrap_or(workload.status.desired_number_scheduled);
             if ready_count >= wanted_count {
                 if complete_at.get_or_insert_with(Instant::now).elapsed() >= SETTLE_TIME {
                     break;
@@ -190,13 +257,6 @@ impl AddonChange {
     }
 }
 
-fn wanted_count(workload: &Value) -> u64 {
-    workload["spec"]["replicas"]
-        .as_u64()
-        .or(workload["status"]["desiredNumberScheduled"].as_u64())
-        .unwrap_or_default()
-}
-
 /// Returns the rendered image, with the tag of the current one unless `takes_tag`: versions change in upgrades.
 fn new_image(current: &str, rendered: &str, takes_tag: bool) -> String {
     let name_start = |image: &str| image.rfind('/').map_or(0, |slash| slash + 1);
@@ -208,43 +268,41 @@ fn new_image(current: &str, rendered: &str, takes_tag: bool) -> String {
 }
 
 /// Counts the ready pods of a revision. Fails with the reason if one of them cannot start.
-fn count_ready(pods: &[Value], revision: &str) -> Result<u64, String> {
+fn count_ready(pods: &[Pod], revision: &str) -> Result<u64, String> {
     let mut ready_count = 0;
-    for pod in pods.iter().filter(|pod| pod["metadata"]["annotations"][REVISION_ANNOTATION] == revision) {
-        let name = pod["metadata"]["name"].as_str().unwrap_or_default();
-        let statuses = items(&pod["status"]["containerStatuses"]);
-        for status in statuses.iter().filter(|status| status["ready"] != true) {
-            let waiting = &status["state"]["waiting"];
-            if matches!(
-                waiting["reason"].as_str(),
-                Some("ImagePullBackOff" | "InvalidImageName" | "ErrImageNeverPull")
-            ) {
-                return Err(format!(
-                    "{name}: {}",
-                    waiting["message"].as_str().unwrap_or("its image is missing")
-                ));
+    let is_new =
+        |pod: &&Pod| pod.metadata.annotations.get(REVISION_ANNOTATION).is_some_and(|own| own == revision);
+    for pod in pods.iter().filter(is_new) {
+        let (name, statuses) = (&pod.metadata.name, &pod.status.container_statuses);
+        for status in statuses.iter().filter(|status| !status.ready) {
+            if let Some(waiting) = &status.state.waiting
+                && matches!(
+                    waiting.reason.as_str(),
+                    "ImagePullBackOff" | "InvalidImageName" | "ErrImageNeverPull"
+                )
+            {
+                let reason =
+                    if waiting.message.is_empty() { "its image is missing" } else { &waiting.message };
+                return Err(format!("{name}: {reason}"));
             }
-            if status["restartCount"].as_u64() >= Some(MAX_RESTARTS) {
+            if status.restart_count >= MAX_RESTARTS {
                 return Err(format!("{name} keeps exiting"));
             }
         }
-        ready_count +=
-            u64::from(!statuses.is_empty() && statuses.iter().all(|status| status["ready"] == true));
+        ready_count += u64::from(!statuses.is_empty() && statuses.iter().all(|status| status.ready));
     }
     Ok(ready_count)
 }
 
 /// Reports a `DaemonSet` whose rollout from an earlier run has not reached all pods.
 pub(crate) fn check_rollout(client: &Client, addon: Addon, checker: &mut NodeChecker) -> cli::Result<()> {
-    let workload = get(client, &addon.path())?.unwrap_or_default();
-    let status = &workload["status"];
-    let count = |field: &str| status[field].as_u64().unwrap_or_default();
-    let old_count = count("currentNumberScheduled").saturating_sub(count("updatedNumberScheduled"));
-    let is_from_here =
-        workload["spec"]["template"]["metadata"]["annotations"][REVISION_ANNOTATION].is_string();
+    let workload: Workload = get(client, &addon.path())?.unwrap_or_default();
+    let status = &workload.status;
+    let old_count = status.current_number_scheduled.saturating_sub(status.updated_number_scheduled);
+    let is_from_here = workload.spec.template.metadata.annotations.contains_key(REVISION_ANNOTATION);
     if is_from_here && old_count > 0 {
         let message = format!("the rollout is not complete: {old_count} of its pods have earlier settings");
-        checker.add_finding(addon.name(), Status::Fail, message).fix(STALLED_FIX);
+        checker.add_finding(addon.name(), Status::Fail, message).current(STALLED).fix(STALLED_FIX);
     }
     Ok(())
 }
@@ -253,8 +311,9 @@ pub(crate) fn check_rollout(client: &Client, addon: Addon, checker: &mut NodeChe
 mod tests {
     use super::*;
 
-    fn pod(revision: &str, status: &Value) -> Value {
-        json!({"metadata": {"name": "p", "annotations": {REVISION_ANNOTATION: revision}}, "status": {"containerStatuses": [status]}})
+    fn pod(revision: &str, status: &Value) -> Pod {
+        let pod = json!({"metadata": {"name": "p", "annotations": {REVISION_ANNOTATION: revision}}, "status": {"containerStatuses": [status]}});
+        serde_json::from_value(pod).unwrap()
     }
 
     #[test]

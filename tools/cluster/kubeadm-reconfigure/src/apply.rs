@@ -8,16 +8,16 @@ use records::Status;
 use serde_json::{Map, Value, json};
 
 use crate::journal::{Files, Journal};
-use crate::node::{Node, Scope};
 use crate::plan::{self, ComponentChange, NodePlan};
 use crate::render::Renderer;
+use crate::request::{Request, Scope};
 use crate::restart::{self, Component, Outcome};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Restores the files of an interrupted change, and restarts their component.
 pub(crate) fn roll_back_unfinished(
-    node: &Node,
+    node: &Request,
     timeout: Duration,
     steps: &mut StepReporter,
 ) -> cli::Result<()> {
@@ -34,12 +34,12 @@ pub(crate) fn roll_back_unfinished(
 
 /// Applies the plan. Returns false if it stopped at a failure that it has reported.
 pub(crate) fn apply_plan(
-    node: &Node,
+    node: &Request,
     plan: &NodePlan,
     timeout: Duration,
     steps: &mut StepReporter,
 ) -> cli::Result<bool> {
-    if plan.has_new_images && node.tree.is_none() && !pull_images(node, plan, steps)? {
+    if plan.has_new_images && node.is_live && !pull_images(node, plan, steps)? {
         return Ok(false);
     }
     for (&component, change) in &plan.components {
@@ -55,7 +55,7 @@ pub(crate) fn apply_plan(
     Ok(true)
 }
 
-fn pull_images(node: &Node, plan: &NodePlan, steps: &mut StepReporter) -> cli::Result<bool> {
+fn pull_images(node: &Request, plan: &NodePlan, steps: &mut StepReporter) -> cli::Result<bool> {
     let failures = Renderer::new(node, &node.root, &plan.desired)?.pull_images()?;
     let mut checker = node.checker();
     for failure in &failures {
@@ -69,7 +69,7 @@ fn pull_images(node: &Node, plan: &NodePlan, steps: &mut StepReporter) -> cli::R
 }
 
 fn apply_component(
-    node: &Node,
+    node: &Request,
     plan: &NodePlan,
     (component, change): (Component, &ComponentChange),
     timeout: Duration,
@@ -123,17 +123,17 @@ fn apply_component(
 }
 
 /// Changes the Node's labels along with `--node-labels`, which the kubelet reads only when it registers.
-fn update_labels(node: &Node, before: &Files, after: &Files) -> cli::Result<()> {
+fn update_labels(node: &Request, before: &Files, after: &Files) -> cli::Result<()> {
     let path = Source::KubeletFlags.file().unwrap_or_default();
     let (Some(Some(before)), Some(Some(after))) = (before.get(&path), after.get(&path)) else {
         return Ok(());
     };
     let labels = label_patch(before, after);
-    if labels.is_empty() || node.tree.is_some() {
+    if labels.is_empty() || !node.is_live {
         return Ok(());
     }
     let (node_path, patch) = (kubernetes::Node::path(&node.name()?), json!({"metadata": {"labels": labels}}));
-    kubernetes::Config::load(&node.root.path("/etc/kubernetes/kubelet.conf"))
+    kubernetes::Config::load(&node.root.path(kubeadm::KUBELET_CONF))
         .and_then(|config| kubernetes::Client::new(&config))
         .and_then(|client| client.patch::<Value>(&node_path, &patch, Instant::now() + REQUEST_TIMEOUT))
         .map(drop)

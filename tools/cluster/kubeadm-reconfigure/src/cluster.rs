@@ -4,16 +4,16 @@ use std::time::{Duration, Instant};
 
 use cli::{Context, StepReporter};
 use kubeadm::{DesiredSettings, Difference, NodeChecker, Source};
-use kubeadm_options::CLUSTER_SCOPE;
+use kubeadm_options::{CLUSTER_SCOPE, local_client};
 use kubernetes::Client;
 use records::{Action, Change, Finding, Status};
 use serde_json::Value;
 
 use crate::addons::{self, Addon, AddonChange, Rollout};
 use crate::journal::Journal;
-use crate::node::{Node, Scope, local_client, refuse};
 use crate::plan::{self, Differences, NodePlan};
 use crate::render::Renderer;
+use crate::request::{Request, Scope, refuse};
 use crate::restart::Component;
 
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
@@ -32,7 +32,7 @@ pub(crate) struct ClusterPlan {
     pub(crate) resolved_findings: Vec<Finding>,
 }
 
-fn compare<'a>(node: &'a Node, desired: &DesiredSettings) -> cli::Result<(NodeChecker<'a>, Differences)> {
+fn compare<'a>(node: &'a Request, desired: &DesiredSettings) -> cli::Result<(NodeChecker<'a>, Differences)> {
     let mut checker = node.checker();
     let mut differences =
         checker.compare_settings(&node.root, desired, CLUSTER_SCOPE).context("comparing the settings")?;
@@ -44,7 +44,7 @@ fn compare<'a>(node: &'a Node, desired: &DesiredSettings) -> cli::Result<(NodeCh
 }
 
 impl ClusterPlan {
-    pub(crate) fn make(node: &Node, node_plan: &NodePlan) -> cli::Result<Self> {
+    pub(crate) fn make(node: &Request, node_plan: &NodePlan) -> cli::Result<Self> {
         let (mut checker, differences) = compare(node, &node_plan.desired)?;
         let mut plan = Self { is_readable: !differences.is_empty(), ..Self::default() };
         if Journal::load(&node.root, Scope::Cluster)?.is_some() {
@@ -126,7 +126,7 @@ impl ClusterPlan {
     /// Applies the plan. Returns false if it stopped at a failure that it has reported.
     pub(crate) fn apply(
         &self,
-        node: &Node,
+        node: &Request,
         desired: &DesiredSettings,
         timeout: Duration,
         steps: &mut StepReporter,
@@ -152,6 +152,7 @@ impl ClusterPlan {
                     is_complete = false;
                     checker
                         .add_finding(name, Status::Fail, format!("the rollout has stalled: {reason}"))
+                        .current(addons::STALLED)
                         .fix(addons::STALLED_FIX);
                     steps.out.emit_findings(checker.findings)?;
                     steps.failed(name, "timeout")?;
@@ -192,7 +193,7 @@ impl ClusterPlan {
 }
 
 /// Restores the add-ons after an interrupted change.
-pub(crate) fn roll_back_unfinished(node: &Node, steps: &mut StepReporter) -> cli::Result<()> {
+pub(crate) fn roll_back_unfinished(node: &Request, steps: &mut StepReporter) -> cli::Result<()> {
     let Some(journal) = Journal::load(&node.root, Scope::Cluster)? else { return Ok(()) };
     patch_all(&local_client(&node.root)?, &journal.patches)?;
     Journal::remove(&node.root, Scope::Cluster)?;
@@ -210,7 +211,7 @@ fn patch_all(client: &Client, patches: &[(String, Value)]) -> cli::Result<()> {
 
 /// Refuses a rotation that would leave out an API server.
 fn check_control_planes_are_known(
-    node: &Node,
+    node: &Request,
     client: &Client,
     checker: &mut NodeChecker,
 ) -> cli::Result<()> {

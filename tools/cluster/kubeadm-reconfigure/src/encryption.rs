@@ -5,7 +5,7 @@ use kubeadm::encryption::{ActiveEncryption, ENCRYPTION_CONFIG, ENCRYPTION_FLAG, 
 use kubeadm::{NodeChecker, NodeRoot, Source};
 use platform::{Encryption, EncryptionProvider};
 
-use crate::node::{KeyRequest, Node, refuse};
+use crate::request::{KeyRequest, Request, refuse};
 
 /// The keys of a control plane that follows `cluster.encryption`, before and after this run.
 pub(crate) struct ManagedKeys {
@@ -16,7 +16,11 @@ pub(crate) struct ManagedKeys {
 
 impl ManagedKeys {
     /// Returns `None` on a worker, after a refusal, and where the user manages the encryption.
-    pub(crate) fn plan(node: &Node, view: &NodeRoot, checker: &mut NodeChecker) -> cli::Result<Option<Self>> {
+    pub(crate) fn plan(
+        node: &Request,
+        view: &NodeRoot,
+        checker: &mut NodeChecker,
+    ) -> cli::Result<Option<Self>> {
         let Some(active) = view.active_encryption().context("reading the encryption keys")? else {
             return Ok(None);
         };
@@ -25,11 +29,11 @@ impl ManagedKeys {
             .explicit(Source::ApiServer, ENCRYPTION_FLAG)
             .filter(|_| node.platform.cluster.encryption.is_none());
         let is_wanted =
-            active.is_managed || node.platform.cluster.encryption.is_some() || node.key_request.is_some();
+            active.is_managed || node.platform.cluster.encryption.is_some() || node.new_keys.is_some();
         let has_unused_file = active.path.as_deref() != Some(ENCRYPTION_CONFIG)
             && view.read_text(ENCRYPTION_CONFIG).context("reading the encryption keys")?.is_some();
         let refusal = match (user_path, active.keyring) {
-            (Some(_), _) if node.key_request.is_some() => {
+            (Some(_), _) if node.new_keys.is_some() => {
                 "the documents name an encryption file of your own".to_owned()
             }
             (Some(ENCRYPTION_CONFIG), _) if active.is_managed => {
@@ -44,7 +48,7 @@ impl ManagedKeys {
                 )
             }
             (None, Ok(before)) => {
-                let request = node.key_request.as_ref();
+                let request = node.new_keys.as_ref();
                 let Some(reason) = request.and_then(|request| request_obstacle(&before, request)) else {
                     let after = request.map_or(&before, |request| &request.keyring).clone();
                     return Ok(Some(Self { before, after, is_in_own_file: active.is_managed }));
@@ -86,7 +90,7 @@ fn request_obstacle(current: &Keyring, request: &KeyRequest) -> Option<&'static 
 
 /// Refuses another encryption file of the user's own, or none, if Secrets might become unreadable.
 pub(crate) fn check_user_file(
-    node: &Node,
+    node: &Request,
     view: &NodeRoot,
     staged: &NodeRoot,
     checker: &mut NodeChecker,

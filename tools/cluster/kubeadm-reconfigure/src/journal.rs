@@ -2,17 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use cli::{Context, Error};
+use cli::Context;
 use kubeadm::NodeRoot;
 use records::{Action, Change};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::node::{Node, Scope};
+use crate::request::{Request, Scope};
 use crate::restart::Component;
-
-const FORMAT_VERSION: u64 = 1;
-const MAX_FILE_BYTES: u64 = 16 << 20;
 
 /// Contents by absolute path; `None` for a file that does not exist.
 pub(crate) type Files = BTreeMap<String, Option<String>>;
@@ -20,7 +17,6 @@ pub(crate) type Files = BTreeMap<String, Option<String>>;
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Journal {
-    version: u64,
     /// The pins of the cluster's CA. They invalidate the journal after `kubeadm reset`.
     ca: Vec<String>,
     /// The component that reads the files.
@@ -39,25 +35,15 @@ fn path(scope: Scope) -> &'static str {
 
 impl Journal {
     pub(crate) fn load(root: &NodeRoot, scope: Scope) -> cli::Result<Option<Self>> {
-        let text = match files::read_versioned(&root.path(path(scope)), MAX_FILE_BYTES, FORMAT_VERSION) {
-            Err(files::Error::Io { source, .. }) if source.kind() == std::io::ErrorKind::NotFound => {
-                return Ok(None);
-            }
-            text => text.context("reading the journal")?,
-        };
-        // serde's message could quote a key.
-        let journal: Self = serde_json::from_slice(&text).map_err(|error| {
-            Error::invalid(format!("reading {}", path(scope)), format!("line {} is invalid", error.line()))
-        })?;
+        let stored = root.load_state::<Self>(path(scope)).context("reading the journal")?;
+        let Some(journal) = stored else { return Ok(None) };
         let pins = root.ca_pins().context("reading the cluster's CA")?;
         Ok((journal.ca == pins || journal.ca.iter().any(|pin| pins.contains(pin))).then_some(journal))
     }
 
     pub(crate) fn store(&mut self, root: &NodeRoot, scope: Scope) -> cli::Result<()> {
-        self.version = FORMAT_VERSION;
         self.ca = root.ca_pins().context("reading the cluster's CA")?;
-        let text = serde_json::to_string_pretty(self).invalid("writing the journal")?;
-        root.write_text(path(scope), &text).context("writing the journal")
+        root.store_state(path(scope), self).context("writing the journal")
     }
 
     pub(crate) fn remove(root: &NodeRoot, scope: Scope) -> cli::Result<()> {
@@ -65,14 +51,10 @@ impl Journal {
     }
 
     /// Returns the record with which a plan shows an unfinished change.
-    pub(crate) fn change_record(node: &Node, scope: Scope) -> Change {
+    pub(crate) fn change_record(node: &Request, scope: Scope) -> Change {
         Change {
-            target: node.host.name.clone(),
-            path: Some(path(scope).to_owned()),
-            action: Action::Delete,
-            before_sha256: None,
-            after_sha256: None,
             diff: Some("-an unfinished change\n".to_owned()),
+            ..node.change(path(scope), Action::Delete)
         }
     }
 }

@@ -69,6 +69,7 @@
 //! - `/var/lib/bareplane/kubeadm/reconfigure-node.json`, `reconfigure-cluster.json`:
 //!   the previous state while a change is unfinished. The next `apply` restores it and
 //!   starts again
+//! - `/var/lib/bareplane/kubeadm/lock`: held by every change of this node
 //!
 //! # Exit status
 //!
@@ -81,7 +82,7 @@
 //! With `--root`, only the files change. There is no undo: restore the documents, and
 //! apply them.
 
-// `node` resolves the command line. `plan` decides which files change, with `render` (kubeadm's dry runs),
+// `request` resolves the command line. `plan` decides which files change, with `render` (kubeadm's dry runs),
 // `limits` (changes that cannot work) and `encryption`. `apply` makes each change under a `journal`, and
 // `restart` puts it into effect. `cluster` and `addons` do the same for the objects in the API. `rotation`
 // holds the subcommands for the keys.
@@ -91,25 +92,24 @@ mod cluster;
 mod encryption;
 mod journal;
 mod limits;
-mod node;
 mod plan;
 mod render;
+mod request;
 mod restart;
 mod rotation;
 
 use std::process::ExitCode;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use clap::{Parser, Subcommand};
 use cli::{Answer, Context, Out, StepReporter};
-use files::Lock;
 use kubeadm_options::CLUSTER_SCOPE;
 use records::{Finding, Severity, Status};
 
 use crate::cluster::ClusterPlan;
 use crate::journal::Journal;
-use crate::node::{Node, NodeArgs, Scope};
 use crate::plan::NodePlan;
+use crate::request::{NodeArgs, Request, Scope};
 
 #[derive(Parser)]
 struct Args {
@@ -147,14 +147,18 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     match &args.command {
         Command::Check(options) => check(&options.resolve()?, out),
         Command::Plan(options) => plan(&options.resolve()?, out),
-        Command::Apply { options, timeout } => apply(&options.resolve()?, **timeout, out),
+        Command::Apply { options, timeout } => {
+            let mut request = options.resolve()?;
+            let _lock = request.node.lock(Instant::now() + **timeout)?;
+            apply(&request, **timeout, out)
+        }
         Command::ExportKeys(export) => export.run(),
         Command::NextKeys(next) => next.run(out),
         Command::RewriteSecrets => rotation::rewrite_secrets(out),
     }
 }
 
-fn check(node: &Node, out: &mut Out) -> cli::Result {
+fn check(node: &Request, out: &mut Out) -> cli::Result {
     let mut checker = node.checker();
     if node.check_stage(&node.root, &mut checker)? {
         let scope = if node.has_scope(Scope::Cluster) { CLUSTER_SCOPE } else { node.inspection_scope() };
@@ -171,7 +175,7 @@ fn check(node: &Node, out: &mut Out) -> cli::Result {
     out.emit_findings(checker.findings)
 }
 
-fn plan(node: &Node, out: &mut Out) -> cli::Result {
+fn plan(node: &Request, out: &mut Out) -> cli::Result {
     let (node_plan, cluster_plan) = make_plans(node)?;
     let findings = remaining_findings(node, &node_plan, &cluster_plan);
     let node_changes = node_plan.changes().filter(|_| node.has_scope(Scope::Node));
@@ -181,8 +185,7 @@ fn plan(node: &Node, out: &mut Out) -> cli::Result {
     Ok(Answer::from(changes.is_empty() && findings.is_empty()))
 }
 
-fn apply(node: &Node, timeout: Duration, out: &mut Out) -> cli::Result {
-    let _lock = node.root.lock_path().and_then(|path| Ok(Lock::acquire(&path)?)).context("beginning")?;
+fn apply(node: &Request, timeout: Duration, out: &mut Out) -> cli::Result {
     let mut steps = StepReporter::new(out);
     if node.has_scope(Scope::Node) {
         apply::roll_back_unfinished(node, timeout, &mut steps)?;
@@ -221,7 +224,7 @@ fn apply(node: &Node, timeout: Duration, out: &mut Out) -> cli::Result {
 }
 
 /// Plans the node's files even for the cluster's objects alone: that plan finds the changes that cannot work.
-fn make_plans(node: &Node) -> cli::Result<(NodePlan, ClusterPlan)> {
+fn make_plans(node: &Request) -> cli::Result<(NodePlan, ClusterPlan)> {
     let node_plan = NodePlan::make(node)?;
     let has_cluster_plan = node.has_scope(Scope::Cluster) && node_plan.has_joined;
     let cluster_plan =
@@ -230,7 +233,7 @@ fn make_plans(node: &Node) -> cli::Result<(NodePlan, ClusterPlan)> {
 }
 
 /// Returns the failures that the plans do not resolve, as far as the options select them.
-fn remaining_findings(node: &Node, node_plan: &NodePlan, cluster_plan: &ClusterPlan) -> Vec<Finding> {
+fn remaining_findings(node: &Request, node_plan: &NodePlan, cluster_plan: &ClusterPlan) -> Vec<Finding> {
     let node_findings = node_plan.findings.iter().filter(|f| node.has_scope(Scope::Node) || is_critical(f));
     let findings = node_findings.chain(&cluster_plan.findings).filter(|finding| finding.is_failing());
     findings.filter(|finding| !node.ignores_findings || is_critical(finding)).cloned().collect()

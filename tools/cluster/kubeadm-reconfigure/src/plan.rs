@@ -10,8 +10,8 @@ use records::{Action, Change, Finding};
 use crate::encryption::{self, ManagedKeys};
 use crate::journal::{Files, Journal};
 use crate::limits;
-use crate::node::{Node, Scope, refuse};
 use crate::render::{CERTIFICATES, Renderer};
+use crate::request::{Request, Scope, refuse};
 use crate::restart::Component;
 
 pub(crate) type Differences = BTreeMap<Source, Vec<Difference>>;
@@ -41,7 +41,7 @@ pub(crate) struct NodePlan {
 
 impl NodePlan {
     /// Plans from the state before an unfinished change, since `apply` first restores that.
-    pub(crate) fn make(node: &Node) -> cli::Result<Self> {
+    pub(crate) fn make(node: &Request) -> cli::Result<Self> {
         let journal = Journal::load(&node.root, Scope::Node)?;
         let unfinished_change = journal.as_ref().map(|_| Journal::change_record(node, Scope::Node));
         let view = node.root.with_files(journal.map(|journal| journal.files).unwrap_or_default());
@@ -84,7 +84,12 @@ impl NodePlan {
         view.with_files(self.components.values().flat_map(|change| change.files.clone()))
     }
 
-    fn predict_findings(&mut self, node: &Node, view: &NodeRoot, present: Vec<Finding>) -> cli::Result<()> {
+    fn predict_findings(
+        &mut self,
+        node: &Request,
+        view: &NodeRoot,
+        present: Vec<Finding>,
+    ) -> cli::Result<()> {
         if self.components.is_empty() && !self.has_new_patches {
             self.findings = present;
             return Ok(());
@@ -104,7 +109,7 @@ impl NodePlan {
 }
 
 fn compare(
-    node: &Node,
+    node: &Request,
     view: &NodeRoot,
     desired: &DesiredSettings,
 ) -> cli::Result<(Vec<Finding>, Differences)> {
@@ -117,14 +122,14 @@ fn compare(
             .iter()
             .any(|source| source.check_name() == finding.check)
     };
-    checker.findings.retain(|finding| node.tree.is_some() || !is_about_api(finding));
+    checker.findings.retain(|finding| !node.is_live || !is_about_api(finding));
     Ok((checker.findings, differences))
 }
 
 /// Returns the path and content of the baseline for a node whose `rewritten` sources have their new files.
 /// Sources that still differ keep their record, which tells a removed setting from one added by hand.
 pub(crate) fn updated_baseline(
-    node: &Node,
+    node: &Request,
     view: &NodeRoot,
     desired: &DesiredSettings,
     rewritten: &[Source],
@@ -148,7 +153,7 @@ pub(crate) fn is_manual(difference: &Difference) -> bool {
     difference.is_manual && !names_managed_keys
 }
 
-pub(crate) fn is_due(node: &Node, difference: &Difference) -> bool {
+pub(crate) fn is_due(node: &Request, difference: &Difference) -> bool {
     if is_manual(difference) { node.is_forced } else { difference.is_certain }
 }
 
@@ -182,7 +187,7 @@ pub(crate) fn changed_settings<'a>(
 }
 
 struct Planner<'a> {
-    node: &'a Node,
+    node: &'a Request,
     view: &'a NodeRoot,
     current: BTreeMap<Source, Settings>,
     differences: Differences,

@@ -2,20 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::os::unix::fs::{PermissionsExt, symlink};
-use std::time::Duration;
+use std::os::unix::fs::symlink;
 
-use cli::{Context, Error};
-use kubeadm::{DesiredSettings, Difference, Invocation, NodeRoot, RunError, Settings, Source};
+use cli::Context;
+use kubeadm::{DesiredSettings, Difference, NodeRoot, Settings, Source};
+use kubeadm_options::DryRun;
 use serde_json::{Value, json};
-use tempfile::TempDir;
 
-use crate::node::Node;
+use crate::request::Request;
 
-/// The parent of the scratch directory. A plan writes nothing outside /run.
-const SCRATCH_PARENT: &str = "/run/bareplane";
-const PHASE_TIMEOUT: Duration = Duration::from_mins(2);
-const PULL_TIMEOUT: Duration = Duration::from_mins(15);
 /// The flags with which an etcd member joined or was restored. `kubeadm init` would describe a new cluster.
 const ETCD_MEMBERSHIP_FLAGS: [&str; 4] =
     ["--name", "--initial-cluster", "--initial-cluster-state", "--initial-cluster-token"];
@@ -56,33 +51,23 @@ pub(crate) const CERTIFICATES: [ServingCertificate; 3] = [
 
 /// Runs phases of `kubeadm init` with the documents, for the node's present name and version.
 pub(crate) struct Renderer<'a> {
-    node: &'a Node,
+    node: &'a Request,
     desired: &'a DesiredSettings,
     documents: Vec<Value>,
-    scratch: TempDir,
-    /// The scratch directory as kubeadm sees it.
-    scratch_path: String,
+    dry_run: DryRun<'a>,
 }
 
 impl<'a> Renderer<'a> {
-    pub(crate) fn new(node: &'a Node, view: &NodeRoot, desired: &'a DesiredSettings) -> cli::Result<Self> {
-        let parent = node.root.path(SCRATCH_PARENT);
-        let mut builder = tempfile::Builder::new();
-        builder.prefix("kubeadm-").permissions(fs::Permissions::from_mode(0o700));
-        let scratch = fs::create_dir_all(&parent)
-            .and_then(|()| builder.tempdir_in(&parent))
-            .context(format!("creating a directory in {}", parent.display()))?;
-        let scratch_path =
-            format!("{SCRATCH_PARENT}/{}", scratch.path().file_name().unwrap_or_default().display());
+    pub(crate) fn new(node: &'a Request, view: &NodeRoot, desired: &'a DesiredSettings) -> cli::Result<Self> {
         let mut documents = desired.documents().to_vec();
         documents[0]["nodeRegistration"]["name"] = node.name()?.into();
         // A pending upgrade must not arrive this way.
-        let components = view.versions(node.tree.is_none()).context("reading the node's versions")?;
+        let components = view.versions(node.is_live).context("reading the node's versions")?;
         let api_server = components.iter().find(|installed| installed.component == "kube-apiserver");
         if let Some(installed) = api_server.or(components.first()) {
             documents[1]["kubernetesVersion"] = format!("v{}", installed.version).into();
         }
-        Ok(Self { node, desired, documents, scratch, scratch_path })
+        Ok(Self { node, desired, documents, dry_run: DryRun::new(node, &node.kubeadm)? })
     }
 
     /// Renders the file of a static pod or the kubelet. Keeps those of its `current` settings that belong to the
@@ -122,7 +107,7 @@ impl<'a> Renderer<'a> {
                 );
                 // A worker has ca.crt without its key. kubeadm would take that for an external CA, and demand
                 // the certificates of a control plane.
-                documents[1]["certificatesDir"] = self.scratch_path.clone().into();
+                documents[1]["certificatesDir"] = self.dry_run.directory.clone().into();
                 let client_ca = &mut documents[2]["authentication"]["x509"]["clientCAFile"];
                 if client_ca.is_null() {
                     *client_ca = format!("{}/ca.crt", self.desired.certificates_dir()).into();
@@ -132,10 +117,8 @@ impl<'a> Renderer<'a> {
             _ => &["control-plane", "all"],
         };
         let path = source.file().unwrap_or_default();
-        let mut variables = self.proxy_variables(source, &path, differences)?;
-        variables.push(("KUBEADM_INIT_DRYRUN_DIR".to_owned(), self.scratch_path.clone()));
-        self.run(&[phase, &["--dry-run"]].concat(), &documents, &variables, PHASE_TIMEOUT)?;
-        self.read_scratch(path.rsplit('/').next().unwrap_or_default())
+        self.dry_run.render(phase, &documents, &self.proxy_variables(source, &path, differences)?)?;
+        self.dry_run.read(path.rsplit('/').next().unwrap_or_default())
     }
 
     /// Returns the proxy variables of a manifest. kubeadm copied them from its own environment.
@@ -170,80 +153,36 @@ impl<'a> Renderer<'a> {
         let pki_dir = self.desired.certificates_dir();
         let mut documents = self.documents.clone();
         // kubeadm never replaces a certificate, so it gets a directory with nothing but the CA.
-        documents[1]["certificatesDir"] = format!("{}/{}", self.scratch_path, certificate.phase).into();
+        documents[1]["certificatesDir"] = format!("{}/{}", self.dry_run.directory, certificate.phase).into();
         let names = certificate.names_field.iter().fold(&mut documents[1], |value, field| &mut value[field]);
         kept_names.iter().for_each(|name| append(names, json!(name)));
-        let directory = self.scratch.path().join(certificate.phase);
+        let directory = self.node.root.path(&self.dry_run.directory).join(certificate.phase);
         fs::create_dir_all(directory.join("etcd")).context("creating a directory")?;
         for extension in ["crt", "key"] {
             let name = format!("{}.{extension}", certificate.ca_stem);
             symlink(format!("{pki_dir}/{name}"), directory.join(&name)).context("linking the CA")?;
         }
-        self.run(&["certs", certificate.phase], &documents, &[], PHASE_TIMEOUT)?;
+        self.dry_run.run(&["certs", certificate.phase], &documents, &[])?;
         let read = |extension| {
             let name = format!("{}.{extension}", certificate.stem);
-            Ok((format!("{pki_dir}/{name}"), self.read_scratch(&format!("{}/{name}", certificate.phase))?))
+            Ok((format!("{pki_dir}/{name}"), self.dry_run.read(&format!("{}/{name}", certificate.phase))?))
         };
         ["crt", "key"].into_iter().map(read).collect()
     }
 
     /// Returns the objects that kubeadm would create for an add-on.
     pub(crate) fn addon(&self, name: &str) -> cli::Result<Vec<Value>> {
-        let (stdout, _) =
-            self.run(&["addon", name, "--print-manifest"], &self.documents, &[], PHASE_TIMEOUT)?;
-        let objects = yaml::parse_all(&stdout)
-            .map_err(|problems| Error::invalid_all(format!("reading kubeadm's {name}"), problems))?;
-        Ok(objects.iter().map(|object| object.value.to_json()).collect())
+        self.dry_run.addon(name, &self.documents)
     }
 
     /// Uploads kubeadm-config and kubelet-config.
     pub(crate) fn upload(&self) -> cli::Result<()> {
-        self.run(&["upload-config", "all"], &self.documents, &[], PHASE_TIMEOUT).map(drop)
+        self.dry_run.run(&["upload-config", "all"], &self.documents, &[]).map(drop)
     }
 
-    /// Pulls the images that the node lacks, and returns the failures. Unlike `kubeadm config images pull`, the
-    /// preflight phase accepts images that were imported without a registry.
+    /// Pulls the images that the node lacks, and returns the failures.
     pub(crate) fn pull_images(&self) -> cli::Result<Vec<String>> {
-        let (_, stderr) =
-            self.run(&["preflight", "--ignore-preflight-errors=all"], &self.documents, &[], PULL_TIMEOUT)?;
-        let failures = stderr.lines().filter_map(|line| line.trim().strip_prefix("[WARNING ImagePull]: "));
-        Ok(failures.map(str::to_owned).collect())
-    }
-
-    fn run(
-        &self,
-        phase: &[&str],
-        documents: &[Value],
-        variables: &[(String, String)],
-        timeout: Duration,
-    ) -> cli::Result<(String, String)> {
-        // With --rootfs there is no /dev/stdin. The configuration has neither token nor certificate key.
-        fs::write(self.scratch.path().join("kubeadm.yaml"), kubeadm::to_yaml_documents(documents))
-            .context("writing kubeadm's configuration")?;
-        let mut args: Vec<_> = ["init", "phase"].iter().chain(phase).map(|arg| (*arg).to_owned()).collect();
-        let context = format!("running kubeadm {}", args.join(" "));
-        args.extend(["--config".to_owned(), format!("{}/kubeadm.yaml", self.scratch_path)]);
-        args.extend(
-            self.node.tree.iter().flat_map(|tree| ["--rootfs".to_owned(), tree.display().to_string()]),
-        );
-        let invocation = Invocation {
-            program: self.node.kubeadm.clone(),
-            args,
-            config: String::new(),
-            secrets: Vec::new(),
-            timeout,
-        };
-        match invocation.run_with_env(variables) {
-            // These phases need no server, so running them again cannot help.
-            Err(error @ RunError::Failed(_)) if !matches!(phase[0], "upload-config" | "preflight") => {
-                Err(error).invalid(context)
-            }
-            result => result.context(context),
-        }
-    }
-
-    fn read_scratch(&self, name: &str) -> cli::Result<String> {
-        fs::read_to_string(self.scratch.path().join(name)).context(format!("reading kubeadm's {name}"))
+        self.dry_run.pull_images(&self.documents)
     }
 }
 

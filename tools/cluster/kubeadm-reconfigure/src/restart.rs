@@ -13,7 +13,7 @@ use process::{RunOptions, StopSignal};
 use serde::{Deserialize, Serialize};
 
 use crate::journal::Files;
-use crate::node::Node;
+use crate::request::Request;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -78,12 +78,12 @@ pub(crate) enum Outcome {
 
 /// Restarts a component with these files. A pod is stopped first, so that it never reads some of each.
 pub(crate) fn with_files(
-    node: &Node,
+    node: &Request,
     component: Component,
     files: &Files,
     timeout: Duration,
 ) -> cli::Result<Outcome> {
-    if node.tree.is_some() {
+    if !node.is_live {
         return restore_without_waiting(node, component, files).map(|()| Outcome::Ready);
     }
     let stop = StopSignal::on_signals().context("catching signals")?;
@@ -114,23 +114,24 @@ pub(crate) fn with_files(
 }
 
 /// Writes the files, and shows a stopped pod's manifest to the kubelet again.
-pub(crate) fn restore_without_waiting(node: &Node, component: Component, files: &Files) -> cli::Result<()> {
+pub(crate) fn restore_without_waiting(
+    node: &Request,
+    component: Component,
+    files: &Files,
+) -> cli::Result<()> {
     write_files(node, component, files)?;
     let Some(pod) = component.pod() else { return Ok(()) };
     StaticPods::new(&node.root).request_start(pod).context(format!("starting {}", pod.name()))
 }
 
 /// Writes the manifest last, since that starts the pod.
-fn write_files(node: &Node, component: Component, files: &Files) -> cli::Result<()> {
+fn write_files(node: &Request, component: Component, files: &Files) -> cli::Result<()> {
     let manifest = component.pod().map(StaticPod::manifest_path);
     let mut files: Vec<_> = files.iter().collect();
     files.sort_by_key(|(path, _)| Some(*path) == manifest.as_ref());
     files.into_iter().try_for_each(|(path, content)| match content {
         Some(content) => node.root.write_text(path, content).context(format!("writing {path}")),
-        None if node.root.path(path).exists() => {
-            files::remove(&node.root.path(path)).context(format!("removing {path}"))
-        }
-        None => Ok(()),
+        None => node.remove(path),
     })
 }
 
@@ -163,7 +164,7 @@ fn wait_until_ready(
 }
 
 /// Returns the log files of the pod's containers that have run since a time: one for each start.
-fn container_logs(node: &Node, pod: StaticPod, since: SystemTime) -> Vec<PathBuf> {
+fn container_logs(node: &Request, pod: StaticPod, since: SystemTime) -> Vec<PathBuf> {
     let entries = |directory: PathBuf| fs::read_dir(directory).into_iter().flatten().flatten();
     let prefix = format!("kube-system_{}-", pod.name());
     entries(node.root.path("/var/log/pods"))
@@ -194,7 +195,7 @@ fn error_line(log: &[u8]) -> Option<String> {
     Some(message.chars().take(MAX_REASON_CHARS).collect())
 }
 
-fn restart_kubelet(node: &Node, stop: &StopSignal, timeout: Duration) -> cli::Result<Outcome> {
+fn restart_kubelet(node: &Request, stop: &StopSignal, timeout: Duration) -> cli::Result<Outcome> {
     let run = |program: &str, args: &[&str]| {
         let output = process::run(Command::new(program).args(args), &RunOptions::with_timeout(timeout));
         output.ok().filter(|output| output.exit.success()).map(|output| output.stdout)
@@ -234,7 +235,7 @@ fn restart_kubelet(node: &Node, stop: &StopSignal, timeout: Duration) -> cli::Re
 }
 
 /// Returns the URL of the kubelet's health check; `None` if it is switched off.
-fn kubelet_probe_url(node: &Node) -> cli::Result<Option<String>> {
+fn kubelet_probe_url(node: &Request) -> cli::Result<Option<String>> {
     let context = "reading the kubelet's configuration";
     let config = node
         .root

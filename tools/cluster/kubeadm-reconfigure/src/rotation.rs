@@ -6,11 +6,13 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use cli::{Answer, Context, Error, Input, Out, StepReporter};
-use fault::{Fault, FaultKind};
-use files::{Attributes, Lock};
+use files::Attributes;
 use kubeadm::NodeRoot;
 use kubeadm::encryption::{Keyring, Step, next_step};
+use kubeadm_options::local_client;
 use kubernetes::{Client, ObjectMeta};
+use plan_apply::NodeLock;
+use process::Retry;
 use records::{Finding, Severity, Status};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -18,13 +20,14 @@ use serde_json::json;
 
 use crate::cluster::REQUEST_TIMEOUT;
 use crate::journal::Journal;
-use crate::node::{Scope, TOOL, local_client, read_keyring};
+use crate::request::{Scope, TOOL, read_keyring};
 
 /// Number of Secrets in one response. Each may have a megabyte of data.
 const PAGE_SIZE: usize = 40;
 /// Number of concurrent requests that rewrite Secrets.
 const WRITER_COUNT: usize = 4;
 const MAX_ATTEMPTS: u32 = 4;
+const LOCK_TIMEOUT: Duration = Duration::from_mins(30);
 
 #[derive(Args)]
 pub(crate) struct ExportArgs {
@@ -49,8 +52,8 @@ impl ExportArgs {
 }
 
 /// Waits for a running `apply`, and fails after an interrupted one: the API server may not use its files then.
-fn lock_settled(root: &NodeRoot) -> cli::Result<Lock> {
-    let lock = root.lock_path().and_then(|path| Ok(Lock::acquire_blocking(&path)?)).context("beginning")?;
+fn lock_settled(root: &NodeRoot) -> cli::Result<NodeLock> {
+    let lock = NodeLock::acquire(&root.path("/"), Instant::now() + LOCK_TIMEOUT)?;
     if Journal::load(root, Scope::Node)?.is_some() {
         return Err(Error::unavailable(
             "reading the encryption keys",
@@ -194,13 +197,6 @@ fn list_secrets(client: &Client) -> cli::Result<Vec<String>> {
 }
 
 fn with_retries<T>(request: impl Fn(Instant) -> kubernetes::Result<T>) -> kubernetes::Result<T> {
-    let mut attempt = 1;
-    loop {
-        match request(Instant::now() + REQUEST_TIMEOUT) {
-            Err(error) if error.kind() == FaultKind::Unavailable && attempt < MAX_ATTEMPTS => {}
-            result => return result,
-        }
-        thread::sleep(Duration::from_secs(attempt.into()));
-        attempt += 1;
-    }
+    let retry = Retry::new(Duration::from_secs(1), Duration::from_secs(4)).max_attempts(MAX_ATTEMPTS);
+    retry.run(|| request(Instant::now() + REQUEST_TIMEOUT))
 }

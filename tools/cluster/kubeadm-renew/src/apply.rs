@@ -1,19 +1,22 @@
 //! Carries out a plan: kubeadm's certificates, then the kubelet, without which no static pod restarts, then the
 //! pods.
 
+use std::path::Path;
 use std::time::{Instant, SystemTime};
 
 use cli::{Context, Out, StepReporter};
-use records::NextStep;
+use kubeadm::ADMIN_CONF;
+use kubeadm_options::Node;
+use records::{Action, NextStep};
 
 use crate::certificates::{Scope, read_leaf};
 use crate::issuer::Issuer;
-use crate::node::{ADMIN_CONF, Mark, Node};
-use crate::plan::{KUBELET_UNIT, Plan, change, unready_pods};
-use crate::verify;
+use crate::plan::{KUBELET_UNIT, Plan, unready_pods};
+use crate::{marks, verify};
 
 pub(crate) fn apply(
     node: &Node,
+    kubeadm: &Path,
     plan: &Plan,
     kubelet_credentials: Option<Vec<u8>>,
     deadline: Instant,
@@ -25,37 +28,37 @@ pub(crate) fn apply(
     let mut steps = StepReporter::new(out);
     let is_repair = plan.scope == Scope::Expired && node.is_live;
     if is_repair {
-        node.write(&Mark::Repair.path(), b"")?;
+        node.write(marks::REPAIR, b"", 0o600)?;
     }
     if !plan.certificates.is_empty() {
-        renew_certificates(node, plan, steps.out)?;
+        renew_certificates(node, kubeadm, plan, steps.out)?;
         steps.done("renew")?;
     }
     if plan.kubelet.needs_restart() {
-        renew_kubelet(node, plan, kubelet_credentials, deadline, steps.out)?;
+        renew_kubelet(node, kubeadm, plan, kubelet_credentials, deadline, steps.out)?;
         steps.done("restart-kubelet")?;
     }
     // etcd and the API server reload their certificates, and may have recovered by now.
     let pods = if is_repair { unready_pods(node) } else { plan.pods.clone() };
     if !pods.is_empty() {
         node.pods().restart(&pods, deadline).context("restarting the static pods")?;
-        pods.iter().try_for_each(|pod| steps.out.emit(&change(node, pod.manifest_path())))?;
+        pods.iter().try_for_each(|pod| steps.out.emit(&node.change(&pod.manifest_path(), Action::Update)))?;
         steps.done("restart-pods")?;
     }
     if node.is_live {
         verify::wait_until_in_effect(node, plan, deadline)?;
     }
-    node.remove(&Mark::Repair.path())?;
+    node.remove(marks::REPAIR)?;
     steps.done("verify")
 }
 
-fn renew_certificates(node: &Node, plan: &Plan, out: &mut Out) -> cli::Result<()> {
-    let issuer = Issuer::new(node)?;
+fn renew_certificates(node: &Node, kubeadm: &Path, plan: &Plan, out: &mut Out) -> cli::Result<()> {
+    let issuer = Issuer::new(node, kubeadm)?;
     let options = issuer.renewal_options();
     let mut is_still_due = false;
     for due in &plan.certificates {
         issuer.renew(due, options)?;
-        out.emit(&change(node, due.path.clone()))?;
+        out.emit(&node.change(&due.path, Action::Update))?;
         let renewed = read_leaf(node, &due.path)?;
         is_still_due |= renewed.is_some_and(|leaf| plan.scope.includes(leaf.not_after, SystemTime::now()));
     }
@@ -74,21 +77,22 @@ fn renew_certificates(node: &Node, plan: &Plan, out: &mut Out) -> cli::Result<()
 
 fn renew_kubelet(
     node: &Node,
+    kubeadm: &Path,
     plan: &Plan,
     credentials: Option<Vec<u8>>,
     deadline: Instant,
     out: &mut Out,
 ) -> cli::Result<()> {
     let credentials = match (&plan.kubelet.locked_out_as, credentials) {
-        (Some(name), None) => Some(Issuer::new(node)?.issue_kubelet_credentials(name)?),
+        (Some(name), None) => Some(Issuer::new(node, kubeadm)?.issue_kubelet_credentials(name)?),
         (_, credentials) => credentials,
     };
-    node.write(&Mark::Kubelet.path(), b"")?;
+    node.write(marks::RESTART_KUBELET, b"", 0o600)?;
     plan.kubelet.write_files(node, credentials.as_deref())?;
     if node.is_live {
         kubeadm::static_pod::restart_kubelet(deadline).context("restarting the kubelet")?;
     }
-    node.remove(&Mark::Kubelet.path())?;
+    node.remove(marks::RESTART_KUBELET)?;
     let paths = plan.kubelet.paths().into_iter().chain([KUBELET_UNIT]);
-    paths.map(|path| change(node, path.to_owned())).try_for_each(|record| out.emit(&record))
+    paths.map(|path| node.change(path, Action::Update)).try_for_each(|record| out.emit(&record))
 }

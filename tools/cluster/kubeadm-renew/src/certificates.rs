@@ -3,10 +3,9 @@
 use std::time::{Duration, SystemTime};
 
 use kubeadm::static_pod::StaticPod;
+use kubeadm_options::Node;
 use records::{Finding, Rule, Severity, Status};
 use x509::{Certificate, CertificateSource};
-
-use crate::node::Node;
 
 pub(crate) const TOOL: &str = "kubeadm-renew";
 const REFERENCE: &str = "kubernetes.io: certificate management with kubeadm";

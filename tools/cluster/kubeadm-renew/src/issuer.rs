@@ -1,30 +1,37 @@
 //! Has kubeadm sign certificates with the node's CAs.
 
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use cli::{Context, Error};
-use kubeadm::{Invocation, OfflineConfig};
+use kubeadm::{ADMIN_CONF, OfflineConfig};
+use kubeadm_options::Node;
 
 use crate::certificates::{DueCertificate, read_leaf};
-use crate::node::{ADMIN_CONF, Node, STATE_DIR};
+use crate::marks::STATE_DIR;
 
 const KUBEADM_TIMEOUT: Duration = Duration::from_mins(2);
 const API_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(crate) struct Issuer<'a> {
     node: &'a Node,
+    program: &'a Path,
     /// The node's path of a configuration that needs no cluster.
     offline_config: String,
 }
 
 impl<'a> Issuer<'a> {
     /// Writes the offline configuration.
-    pub(crate) fn new(node: &'a Node) -> cli::Result<Self> {
+    pub(crate) fn new(node: &'a Node, program: &'a Path) -> cli::Result<Self> {
         let api_certificate = read_leaf(node, &node.pki_path("apiserver.crt"))?;
-        let config = OfflineConfig { node_name: &node.name, api_certificate: api_certificate.as_ref() };
+        let config = OfflineConfig { node_name: &node.host.name, api_certificate: api_certificate.as_ref() };
         let offline_config = format!("{STATE_DIR}/kubeadm.yaml");
-        node.write(&offline_config, config.render(&node.root).context("configuring kubeadm")?.as_bytes())?;
-        Ok(Self { node, offline_config })
+        node.write(
+            &offline_config,
+            config.render(&node.root).context("configuring kubeadm")?.as_bytes(),
+            0o600,
+        )?;
+        Ok(Self { node, program, offline_config })
     }
 
     /// Returns the options of `kubeadm certs renew`: with the cluster's configuration if it can be read.
@@ -73,17 +80,7 @@ impl<'a> Issuer<'a> {
     }
 
     fn run(&self, args: &[&str]) -> cli::Result<String> {
-        let mut args: Vec<_> = args.iter().map(ToString::to_string).collect();
-        if !self.node.is_live {
-            args.extend(["--rootfs".to_owned(), self.node.root.path("/").display().to_string()]);
-        }
-        let invocation = Invocation {
-            program: self.node.kubeadm_program.clone(),
-            args,
-            config: String::new(),
-            secrets: Vec::new(),
-            timeout: KUBEADM_TIMEOUT,
-        };
+        let invocation = self.node.kubeadm(self.program, args, KUBEADM_TIMEOUT);
         invocation.run().context(format!("running {}", invocation.command_line()))
     }
 }

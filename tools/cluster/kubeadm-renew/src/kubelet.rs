@@ -1,15 +1,16 @@
 //! The kubelet's certificates, which `kubeadm certs renew` leaves alone.
 
-use std::fs;
 use std::path::Path;
 use std::time::SystemTime;
 
 use cli::{Context, Error};
+use kubeadm::KUBELET_CONF;
+use kubeadm_options::Node;
 use records::{Finding, Status};
 use x509::{Certificate, CertificateSource};
 
 use crate::certificates::{Scope, UNREADABLE, parse_own_certificate, read_leaf};
-use crate::node::{KUBELET_CONF, Mark, Node};
+use crate::marks;
 
 const PKI_DIR: &str = "/var/lib/kubelet/pki";
 pub(crate) const CLIENT_CERTIFICATE: &str = "/var/lib/kubelet/pki/kubelet-client-current.pem";
@@ -41,7 +42,7 @@ impl KubeletPlan {
     ) -> cli::Result<Self> {
         let mut plan = Self {
             is_serving_due: scope != Scope::Expired && is_serving_due(node, scope, now)?,
-            is_restart_pending: node.has_mark(Mark::Kubelet),
+            is_restart_pending: node.root.path(marks::RESTART_KUBELET).exists(),
             ..Self::default()
         };
         let kubeconfig = node.read(KUBELET_CONF)?.unwrap_or_default();
@@ -61,7 +62,7 @@ impl KubeletPlan {
         let rotated = read_leaf(node, CLIENT_CERTIFICATE)?;
         let current = rotated.as_ref().or(embedded.as_ref());
         if current.is_none_or(|current| is_overdue(current.not_before, current.not_after, now)) {
-            plan.locked_out_as = Some(current.and_then(node_name).unwrap_or(&node.name).to_owned());
+            plan.locked_out_as = Some(current.and_then(node_name).unwrap_or(&node.host.name).to_owned());
         }
         plan.is_kubeconfig_due = embedded.is_some_and(|embedded| {
             plan.locked_out_as.is_some()
@@ -102,7 +103,7 @@ impl KubeletPlan {
                     error.hint(format!("set client-certificate and client-key to {CLIENT_CERTIFICATE}"))
                 );
             }
-            node.write(KUBELET_CONF, edited.as_bytes())?;
+            node.write(KUBELET_CONF, edited.as_bytes(), 0o600)?;
         }
         if self.is_serving_due {
             // The kubelet creates both at its start. The certificate goes last: while it exists, it is due.
@@ -148,8 +149,7 @@ fn install_client_certificate(node: &Node, name: &str, pem: &[u8]) -> cli::Resul
     }
     let time = cli::rfc3339(SystemTime::now()).to_string().replace(['T', ':'], "-");
     let file_name = format!("kubelet-client-{}.pem", time.split('.').next().unwrap_or_default());
-    fs::create_dir_all(node.root.path(PKI_DIR)).context(format!("creating {PKI_DIR}"))?;
-    node.write(&format!("{PKI_DIR}/{file_name}"), pem)?;
+    node.write(&format!("{PKI_DIR}/{file_name}"), pem, 0o600)?;
     files::replace_link(&node.root.path(CLIENT_CERTIFICATE), Path::new(&file_name)).context("writing a link")
 }
 

@@ -49,7 +49,8 @@
 //!
 //! # Files
 //!
-//! - `/var/lib/bareplane/renew`: the lock, and marks of unfinished work
+//! - `/var/lib/bareplane/renew`: marks of unfinished work
+//! - `/var/lib/bareplane/kubeadm/lock`: held by every change of this node
 //!
 //! # Exit status
 //!
@@ -71,26 +72,26 @@ mod apply;
 mod certificates;
 mod issuer;
 mod kubelet;
-mod node;
+mod marks;
 mod plan;
 mod verify;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
-use std::time::{Instant, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 
 use clap::{Parser, Subcommand};
 use cli::{Answer, Error, Input, Out};
-use plan_apply::RootArgs;
-use platform::Platform;
+use kubeadm::KUBELET_CONF;
+use kubeadm_options::Node;
 
 use crate::certificates::Scope;
 use crate::issuer::Issuer;
-use crate::node::Node;
 use crate::plan::Plan;
 
 /// Size limit for the kubelet's credentials; far above a certificate and its key.
 const MAX_CREDENTIALS_BYTES: u64 = 1 << 20;
+const ISSUE_LOCK_TIMEOUT: Duration = Duration::from_mins(8);
 
 #[derive(Parser)]
 struct Args {
@@ -160,11 +161,13 @@ struct ScopeArgs {
 }
 
 impl NodeArgs {
-    fn resolve(&self) -> cli::Result<(Platform, Node)> {
-        let platform = self.file.parse_document(platform::parse)?;
-        let target = RootArgs { root: self.root.clone(), journal: None, host: self.host.clone() };
-        let node = Node::open(&target.find_host(&platform)?.name, &self.root, &self.kubeadm)?;
-        Ok((platform, node))
+    fn open(&self) -> cli::Result<Node> {
+        let node = Node::open(&self.file, self.host.as_deref(), &self.root)?;
+        if !node.has_static_pods() && !node.root.path(KUBELET_CONF).exists() {
+            let context = format!("reading the certificates of {}", node.host.name);
+            return Err(Error::invalid(context, "it has not joined a cluster"));
+        }
+        Ok(node)
     }
 }
 
@@ -185,35 +188,36 @@ fn main() -> ExitCode {
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     match &args.command {
         Command::Plan { node, scope } => {
-            let (_, node) = node.resolve()?;
+            let node = node.open()?;
             let plan = Plan::build(&node, scope.scope(), false, SystemTime::now())?;
             let changes = plan.changes(&node);
             changes.iter().try_for_each(|change| out.emit(change))?;
             let answer = out.emit_findings(&plan.findings)?;
             Ok(Answer::from(changes.is_empty() && answer == Answer::Yes))
         }
-        Command::Apply { node, scope, kubelet_credentials, timeout } => {
-            let (_, node) = node.resolve()?;
+        Command::Apply { node: options, scope, kubelet_credentials, timeout } => {
+            let mut node = options.open()?;
             let credentials =
                 kubelet_credentials.as_ref().map(|file| file.read(MAX_CREDENTIALS_BYTES)).transpose()?;
-            let _lock = node.lock()?;
+            let _lock = node.lock(Instant::now() + **timeout)?;
             let plan = Plan::build(&node, scope.scope(), credentials.is_some(), SystemTime::now())?;
             if !plan.findings.is_empty() {
                 return out.emit_findings(&plan.findings);
             }
-            apply::apply(&node, &plan, credentials, Instant::now() + **timeout, out)?;
+            apply::apply(&node, &options.kubeadm, &plan, credentials, Instant::now() + **timeout, out)?;
             Ok(Answer::Yes)
         }
-        Command::Issue { node, recipient, node_name } => {
-            let (platform, node) = node.resolve()?;
+        Command::Issue { node: options, recipient, node_name } => {
+            let mut node = options.open()?;
+            let platform = &node.platform;
             let name = node_name.as_ref().unwrap_or(recipient);
             // The name comes from the other node, which must not obtain the identity of a third.
             if !platform.host(recipient).is_some_and(|host| platform.matches_node_name(host, name)) {
                 let reason = format!("{name} is not the node name of a host {recipient} in the platform");
                 return Err(Error::invalid("issuing a certificate", reason));
             }
-            let _lock = node.lock()?;
-            out.write(&Issuer::new(&node)?.issue_kubelet_credentials(name)?)?;
+            let _lock = node.lock(Instant::now() + ISSUE_LOCK_TIMEOUT)?;
+            out.write(&Issuer::new(&node, &options.kubeadm)?.issue_kubelet_credentials(name)?)?;
             Ok(Answer::Yes)
         }
     }

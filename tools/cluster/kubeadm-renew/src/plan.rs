@@ -4,11 +4,12 @@ use std::time::SystemTime;
 
 use cli::Context;
 use kubeadm::static_pod::StaticPod;
+use kubeadm_options::Node;
 use records::{Action, Change, Finding, Rule, Severity, Status};
 
 use crate::certificates::{self, DueCertificate, Scope, TOOL};
 use crate::kubelet::KubeletPlan;
-use crate::node::{Mark, Node};
+use crate::marks;
 
 pub(crate) const KUBELET_UNIT: &str = "/run/systemd/units/kubelet";
 const LOCKED_OUT: Rule = Rule::new(
@@ -40,17 +41,17 @@ impl Plan {
         now: SystemTime,
     ) -> cli::Result<Self> {
         let mut findings = Vec::new();
-        let certificates = if node.is_control_plane() {
+        let certificates = if node.api_server.is_some() {
             certificates::find_due(node, scope, now, &mut findings)?
         } else {
             Vec::new()
         };
         let kubelet = KubeletPlan::build(node, scope, now, &mut findings)?;
-        let can_issue = node.is_control_plane() && node.root.path(&node.pki_path("ca.key")).exists();
+        let can_issue = node.api_server.is_some() && node.root.path(&node.pki_path("ca.key")).exists();
         if let Some(name) = kubelet.locked_out_as.as_deref().filter(|_| !can_issue && !has_credentials) {
             findings.push(LOCKED_OUT.finding(name, Status::Fail));
         }
-        let is_repair_pending = node.has_mark(Mark::Repair);
+        let is_repair_pending = node.root.path(marks::REPAIR).exists();
         let pods = match scope {
             _ if !node.is_live => Vec::new(),
             Scope::Expired if certificates.is_empty() && !kubelet.needs_restart() && !is_repair_pending => {
@@ -68,22 +69,11 @@ impl Plan {
         paths.extend(self.kubelet.paths().into_iter().map(str::to_owned));
         paths.extend(self.kubelet.needs_restart().then(|| KUBELET_UNIT.to_owned()));
         paths.extend(self.pods.iter().map(|pod| pod.manifest_path()));
-        let mut changes: Vec<_> = paths.into_iter().map(|path| change(node, path)).collect();
+        let mut changes: Vec<_> = paths.iter().map(|path| node.change(path, Action::Update)).collect();
         if self.is_repair_pending {
-            changes.push(Change { action: Action::Delete, ..change(node, Mark::Repair.path()) });
+            changes.push(node.change(marks::REPAIR, Action::Delete));
         }
         changes
-    }
-}
-
-pub(crate) fn change(node: &Node, path: String) -> Change {
-    Change {
-        target: node.name.clone(),
-        path: Some(path),
-        action: Action::Update,
-        before_sha256: None,
-        after_sha256: None,
-        diff: None,
     }
 }
 

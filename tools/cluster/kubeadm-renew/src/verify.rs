@@ -1,29 +1,21 @@
 //! Checks that the renewed certificates are in effect.
 
-use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
 use cli::{Context, Error};
 use kubeadm::static_pod::StaticPod;
-use process::StopSignal;
+use kubeadm::{ADMIN_CONF, KUBELET_CONF};
+use kubeadm_options::{Node, poll};
 
 use crate::certificates::{Scope, read_leaf};
 use crate::kubelet::SERVING_CERTIFICATE;
-use crate::node::{ADMIN_CONF, KUBELET_CONF, Node};
 use crate::plan::Plan;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Repeats the checks until they pass: a server may still be starting or reloading its files.
 pub(crate) fn wait_until_in_effect(node: &Node, plan: &Plan, deadline: Instant) -> cli::Result<()> {
-    let stop = StopSignal::on_signals().unavailable("catching signals")?;
-    loop {
-        match check(node, plan) {
-            Err(_) if Instant::now() < deadline && !stop.sleep(POLL_INTERVAL) => {}
-            result => return result,
-        }
-    }
+    poll(deadline, || check(node, plan))
 }
 
 fn check(node: &Node, plan: &Plan) -> cli::Result<()> {
@@ -42,10 +34,8 @@ fn check(node: &Node, plan: &Plan) -> cli::Result<()> {
     }
     let mut local_api = None;
     if let Some(api) = manifest(StaticPod::ApiServer)? {
-        let address = api.flag("--advertise-address").and_then(|address| address.parse::<IpAddr>().ok());
-        let port = api.flag("--secure-port").and_then(|port| port.parse().ok()).unwrap_or(6443);
-        if let Some((address, path)) = address.zip(api.flag_file("--tls-cert-file")) {
-            let url = format!("https://{}", SocketAddr::new(address, port));
+        if let Some((address, path)) = api.api_address().zip(api.flag_file("--tls-cert-file")) {
+            let url = format!("https://{address}");
             check_served(node, &url, &path)?;
             // In a roll the balancers do not use this server. After a repair, they have to again.
             local_api = Some(url).filter(|_| plan.scope != Scope::Expired);

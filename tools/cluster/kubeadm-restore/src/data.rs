@@ -11,10 +11,10 @@ use std::time::Instant;
 
 use cli::{Context, Error};
 use files::Lock;
+use kubeadm_options::Node;
 
 use crate::agreement::Restore;
 use crate::backup::Backup;
-use crate::node::Node;
 use crate::{etcdutl, survey};
 
 const STAGING_PREFIX: &str = "bareplane-restore-";

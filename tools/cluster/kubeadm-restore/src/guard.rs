@@ -6,12 +6,12 @@ use backup_archive::Metadata;
 use cli::Context;
 use kubeadm::backup::ENCRYPTION_FLAG;
 use kubeadm::static_pod::{Manifest, StaticPod};
+use kubeadm_options::Node;
 use records::{Finding, Rule, Severity, Status};
 use x509::CertificateSource;
 
 use crate::agreement::Restore;
 use crate::backup::Backup;
-use crate::node::Node;
 
 const PEM_LINE_BYTES: usize = 64;
 
@@ -80,7 +80,7 @@ pub(crate) fn check(node: &Node, backup: &Backup, restore: &Restore) -> cli::Res
         restore.running_outside.iter().map(|host| LEFT_OUT.finding(host, Status::Fail)).collect();
     findings.extend(restore.is_refused.then(|| fail(HEALTHY)));
     findings.extend(check_cluster(node, backup)?);
-    if node.is_set_up() {
+    if node.has_static_pods() {
         let data_dir = node.etcd.as_ref().and_then(|etcd| etcd.flag_file("--data-dir"));
         findings.extend((data_dir.is_none() || node.api_server.is_none()).then(|| fail(NO_ETCD)));
         findings.extend(node.etcd.as_ref().and_then(|etcd| etcd.flag("--wal-dir")).map(|_| fail(WAL_DIR)));
@@ -99,7 +99,7 @@ fn check_cluster(node: &Node, backup: &Backup) -> cli::Result<Option<Finding>> {
     let fail = |rule: Rule| rule.finding(&node.host.name, Status::Fail);
     let mut identity = kubeadm::backup::cluster_identity(&node.root).context("reading the cluster's CAs")?;
     if let Some(metadata) =
-        backup.metadata().filter(|metadata| node.is_set_up() || metadata.etcd_data_dir.is_some())
+        backup.metadata().filter(|metadata| node.has_static_pods() || metadata.etcd_data_dir.is_some())
     {
         identity.name.get_or_insert_with(|| node.platform.cluster.name.clone());
         return Ok(identity.difference(&metadata.cluster).map(|fact| Finding {
@@ -109,12 +109,11 @@ fn check_cluster(node: &Node, backup: &Backup) -> cli::Result<Option<Finding>> {
             ..fail(OTHER_CLUSTER)
         }));
     }
-    if !node.is_set_up() || identity.ca_pins.is_empty() {
+    if !node.has_static_pods() || identity.ca_pins.is_empty() {
         return Ok(Some(fail(NO_KEYS)));
     }
     // Every namespace has the CA's PEM text in a ConfigMap. The last full line is part of the signature.
-    let directory = node.pods().certificates_dir().context("reading the static pods")?;
-    let pem = node.read(&format!("{directory}/ca.crt"))?.unwrap_or_default();
+    let pem = node.read(&node.pki_path("ca.crt"))?.unwrap_or_default();
     let mut lines = pem.rsplit(|byte| *byte == b'\n').map(<[u8]>::trim_ascii);
     let has_ca =
         lines.find(|line| line.len() >= PEM_LINE_BYTES).map_or(Ok(false), |line| backup.contains(line))?;

@@ -5,12 +5,13 @@ use std::time::Instant;
 
 use backup_archive::{Archive, NodeFile};
 use cli::{Context, Error};
+use kubeadm::OfflineConfig;
 use kubeadm::backup::ENCRYPTION_FLAG;
 use kubeadm::static_pod::StaticPod;
-use kubeadm::{Invocation, OfflineConfig};
+use kubeadm_options::Node;
 use serde_json::json;
 
-use crate::node::{Node, STATE_DIR};
+use crate::state::STATE_DIR;
 
 const CA_NAMES: [&str; 3] = ["ca", "front-proxy-ca", "etcd/ca"];
 /// The certificates that each control plane has for itself: their base names, and their phases in kubeadm.
@@ -27,7 +28,7 @@ const OWN_CERTIFICATES: [(&str, &str); 7] = [
 /// Returns the files that have to be written, with their new content.
 pub(crate) fn files_to_restore(node: &Node, archive: &Archive) -> cli::Result<Vec<NodeFile>> {
     let metadata = &archive.metadata;
-    let directory = certificates_dir(node, archive)?;
+    let directory = certificates_dir(node, archive);
     let encryption_path = node.api_server.as_ref().and_then(|api| api.flag_file(ENCRYPTION_FLAG));
     let mut restored = Vec::new();
     for file in &archive.files {
@@ -77,9 +78,9 @@ pub(crate) fn missing_certificates(
     node: &Node,
     archive: &Archive,
 ) -> cli::Result<Vec<(String, &'static str)>> {
-    let directory = certificates_dir(node, archive)?;
+    let directory = certificates_dir(node, archive);
     let mut missing = Vec::new();
-    for (base, phase) in OWN_CERTIFICATES.into_iter().filter(|_| node.is_set_up()) {
+    for (base, phase) in OWN_CERTIFICATES.into_iter().filter(|_| node.has_static_pods()) {
         let read = |ending| node.read(&format!("{directory}/{base}.{ending}")).map(Option::unwrap_or_default);
         let (key, certificate) = (read("key")?, read("crt")?);
         // A key of an unknown type is no reason to replace a certificate.
@@ -108,16 +109,10 @@ pub(crate) fn issue_certificate(
     let config_path = format!("{STATE_DIR}/kubeadm.yaml");
     node.write(&config_path, config.context("configuring kubeadm")?.as_bytes(), 0o600)?;
     for ending in ["crt", "key"] {
-        files::remove(&node.root.path(&format!("{path}.{ending}")))
-            .context("removing a damaged certificate")?;
+        node.remove(&format!("{path}.{ending}"))?;
     }
-    let mut args = ["init", "phase", "certs", phase, "--config", &config_path].map(str::to_owned).to_vec();
-    if !node.is_live {
-        args.extend(["--rootfs".to_owned(), node.root.path("/").display().to_string()]);
-    }
-    let timeout = deadline.saturating_duration_since(Instant::now());
-    let invocation =
-        Invocation { program: kubeadm.to_owned(), args, config: String::new(), secrets: Vec::new(), timeout };
+    let args = ["init", "phase", "certs", phase, "--config", &config_path];
+    let invocation = node.kubeadm(kubeadm, &args, deadline.saturating_duration_since(Instant::now()));
     invocation.run().map(drop).context(format!("running {}", invocation.command_line()))
 }
 
@@ -144,12 +139,8 @@ pub(crate) fn is_ca_file(path: &str) -> bool {
     base.is_some_and(|base| CA_NAMES.iter().any(|name| Path::new(base).ends_with(name)))
 }
 
-fn certificates_dir(node: &Node, archive: &Archive) -> cli::Result<String> {
-    if node.is_set_up() {
-        node.pods().certificates_dir().context("reading the static pods")
-    } else {
-        Ok(archive.metadata.certificates_dir.clone())
-    }
+fn certificates_dir<'a>(node: &'a Node, archive: &'a Archive) -> &'a str {
+    if node.has_static_pods() { &node.certificates_dir } else { &archive.metadata.certificates_dir }
 }
 
 fn is_key_of(key: &[u8], certificate: &[u8]) -> bool {

@@ -62,6 +62,7 @@
 //! - `/var/lib/bareplane/restore/before-ID`: the keys that were replaced
 //! - `/var/lib/bareplane/restore/state.json`: the latest restore and its phase; without
 //!   it, the next run starts over
+//! - `/var/lib/bareplane/kubeadm/lock`: held by every change of this node
 //!
 //! # Exit status
 //!
@@ -86,7 +87,6 @@ mod data;
 mod etcdutl;
 mod guard;
 mod keys;
-mod node;
 mod phases;
 mod state;
 mod survey;
@@ -98,13 +98,13 @@ use std::time::Instant;
 use clap::{Parser, Subcommand};
 use cli::{Answer, Error, Input, Out};
 use cluster_records::EtcdRestore;
-use plan_apply::RootArgs;
+use kubeadm_options::Node;
+use platform::Role;
 
 use crate::agreement::Restore;
 use crate::backup::Backup;
-use crate::node::Node;
 use crate::phases::Run;
-use crate::state::Phase;
+use crate::state::{Phase, STATE_DIR};
 
 #[derive(Parser)]
 struct Args {
@@ -167,10 +167,12 @@ struct RestoreArgs {
 
 impl NodeArgs {
     fn open(&self) -> cli::Result<(Node, Backup)> {
-        let platform = self.file.parse_document(platform::parse)?;
-        let target = RootArgs { root: self.root.clone(), journal: None, host: self.host.clone() };
-        let host = target.find_host(&platform)?.clone();
-        Ok((Node::open(platform, host, &self.root)?, Backup::open(&self.from)?))
+        let node = Node::open(&self.file, self.host.as_deref(), &self.root)?;
+        if !node.host.has_role(Role::ControlPlane) {
+            let context = format!("reading the static pods of {}", node.host.name);
+            return Err(Error::invalid(context, "it is not a control plane in the platform"));
+        }
+        Ok((node, Backup::open(&self.from)?))
     }
 }
 
@@ -212,14 +214,15 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             Run::resume(&node, &backup, &restore)?.plan(out)
         }
         Command::Apply { options, until, etcdutl, kubeadm, timeout } => {
-            let (node, backup) = options.node.open()?;
+            let (mut node, backup) = options.node.open()?;
             let restore = options.agree(&node, &backup)?;
             // A killed run may have left one behind that holds the lock and waits for the other members. They
             // start only when this host has confirmed the earlier phases.
             if Run::resume(&node, &backup, &restore)?.has_passed(*until) {
                 return Ok(Answer::Yes);
             }
-            let _lock = node.lock()?;
+            let _lock = node.lock(Instant::now() + **timeout)?;
+            node.create_private_dir(STATE_DIR)?;
             let tools =
                 phases::Tools { etcdutl: etcdutl.as_deref(), kubeadm, deadline: Instant::now() + **timeout };
             Run::resume(&node, &backup, &restore)?.apply(*until, &tools, out)

@@ -8,20 +8,18 @@ use backup_archive::NodeFile;
 use cli::{Answer, Context, Error, Out, StepReporter};
 use kubeadm::Operation;
 use kubeadm::static_pod::{self, StaticPod};
+use kubeadm_options::{Node, poll};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use process::StopSignal;
-use records::NextStep;
+use records::{Action, Change, NextStep};
 
 use crate::agreement::Restore;
 use crate::backup::Backup;
 use crate::data::DataDir;
-use crate::node::{Node, STATE_DIR};
-use crate::state::{Phase, State, state_path};
+use crate::state::{Phase, STATE_DIR, STATE_PATH, State};
 use crate::{guard, keys, survey};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
-const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
 /// The programs that an apply runs, and its deadline.
 pub(crate) struct Tools<'a> {
@@ -62,7 +60,7 @@ impl<'a> Run<'a> {
         if self.check(out)? == Answer::No {
             return Ok(Answer::No);
         }
-        let mut paths = vec![state_path()];
+        let mut paths = vec![STATE_PATH.to_owned()];
         if self.phase < Some(Phase::Replaced) {
             paths.push(self.data_dir()?.member_path());
             paths.extend(self.files_to_restore()?.into_iter().map(|file| file.path));
@@ -75,7 +73,7 @@ impl<'a> Run<'a> {
                     .map(|_| StaticPod::ApiServer.manifest_path()),
             );
         }
-        paths.iter().try_for_each(|path| out.emit(&self.node.change(path)))?;
+        paths.iter().try_for_each(|path| out.emit(&self.change(path)))?;
         Ok(Answer::No)
     }
 
@@ -138,7 +136,14 @@ impl<'a> Run<'a> {
     fn reach(&mut self, phase: Phase) -> cli::Result<()> {
         let phase = self.phase.map_or(phase, |current| current.max(phase));
         self.phase = Some(phase);
-        State::new(self.restore.id, &self.backup.snapshot_hash, &self.restore.members, phase).store(self.node)
+        let (snapshot, members) = (self.backup.snapshot_hash.clone(), self.restore.members.clone());
+        let state = State { id: self.restore.id, snapshot, members, phase };
+        self.node.root.store_state(STATE_PATH, &state).context("writing the state")
+    }
+
+    fn change(&self, path: &str) -> Change {
+        let exists = self.node.root.path(path).exists();
+        self.node.change(path, if exists { Action::Update } else { Action::Create })
     }
 
     fn data_dir(&self) -> cli::Result<DataDir<'a>> {
@@ -154,7 +159,7 @@ impl<'a> Run<'a> {
 
     fn restore_files(&self, files: &[NodeFile], out: &mut Out) -> cli::Result<()> {
         for file in files {
-            let change = self.node.change(&file.path);
+            let change = self.change(&file.path);
             keys::restore_file(self.node, file, &format!("{STATE_DIR}/before-{}", self.restore.id))?;
             out.emit(&change)?;
         }
@@ -170,7 +175,7 @@ impl<'a> Run<'a> {
         files.retain(|file| keys::is_ca_file(&file.path) || !self.node.root.path(&file.path).exists());
         self.restore_files(&files, out)?;
         for (path, phase) in keys::missing_certificates(self.node, archive)? {
-            let change = self.node.change(&format!("{path}.crt"));
+            let change = self.change(&format!("{path}.crt"));
             keys::issue_certificate(self.node, archive, (&path, phase), tools.kubeadm, tools.deadline)?;
             out.emit(&change)?;
         }
@@ -192,7 +197,7 @@ impl<'a> Run<'a> {
         // The pods may have been started again since an interrupted run.
         self.stop(deadline)?;
         self.restore_files(&self.files_to_restore()?, out)?;
-        let change = self.node.change(&data.member_path());
+        let change = self.change(&data.member_path());
         data.swap()?;
         out.emit(&change)
     }
@@ -200,24 +205,20 @@ impl<'a> Run<'a> {
     /// Starts etcd, and the API server only when the members are one cluster.
     fn start(&self, deadline: Instant, out: &mut Out) -> cli::Result<()> {
         let (node, context) = (self.node, "starting the static pods");
-        if !node.is_set_up() {
+        if !node.has_static_pods() {
             // kubeadm-init continues an unfinished run with the keys and the data that it finds.
-            return node
-                .root
-                .start_run(Operation::Init)
-                .map(drop)
-                .context("marking the host for kubeadm-init");
+            return node.root.start_run(Operation::Init).context("marking the host for kubeadm-init");
         }
         if node.is_live {
             static_pod::restart_kubelet(deadline).context("restarting the kubelet")?;
             node.pods().request_start(StaticPod::Etcd).context(context)?;
-            retry_until(deadline, || self.check_cluster())?;
+            poll(deadline, || self.check_cluster())?;
         }
         if let Some(path) =
             self.backup.archive.as_ref().and_then(|archive| keys::missing_encryption_flag(node, archive))
         {
             keys::add_encryption_flag(node, path)?;
-            out.emit(&node.change(&StaticPod::ApiServer.manifest_path()))?;
+            out.emit(&self.change(&StaticPod::ApiServer.manifest_path()))?;
         }
         if node.is_live {
             node.pods().start(&node.installed_pods, deadline).context(context)
@@ -256,7 +257,7 @@ impl<'a> Run<'a> {
     }
 
     fn finish(&self, deadline: Instant, out: &mut Out) -> cli::Result<()> {
-        if !self.node.is_set_up() {
+        if !self.node.has_static_pods() {
             let why =
                 format!("{} has the data and the keys, but no control plane runs yet", self.node.host.name);
             return out.emit(&NextStep { why, ..self.join_later() });
@@ -265,12 +266,11 @@ impl<'a> Run<'a> {
             return Ok(());
         }
         let context = "waiting for the API at the cluster's address";
-        let config =
-            kubernetes::Config::load(&self.node.root.path("/etc/kubernetes/admin.conf")).context(context)?;
+        let config = kubernetes::Config::load(&self.node.root.path(kubeadm::ADMIN_CONF)).context(context)?;
         let client = kubernetes::Client::new(&config).context(context)?;
         // The list decrypts Secrets, and so proves the keys.
         let path = "/api/v1/secrets?limit=100";
-        retry_until(deadline, || {
+        poll(deadline, || {
             client
                 .get::<serde::de::IgnoredAny>(path, Instant::now() + REQUEST_TIMEOUT)
                 .map(drop)
@@ -283,17 +283,6 @@ impl<'a> Run<'a> {
             on: "the operator's machine".into(),
             command: "cluster-up PLATFORM".into(),
             why: format!("{} is not set up, and has to join the restored cluster", self.node.host.name),
-        }
-    }
-}
-
-/// Repeats `check` while it fails with status 3, until the deadline or a termination signal.
-fn retry_until(deadline: Instant, mut check: impl FnMut() -> cli::Result<()>) -> cli::Result<()> {
-    let stop = StopSignal::on_signals().unavailable("catching signals")?;
-    loop {
-        match check() {
-            Err(error) if error.status() == 3 && Instant::now() < deadline && !stop.sleep(POLL_INTERVAL) => {}
-            result => return result,
         }
     }
 }

@@ -6,10 +6,10 @@ use std::time::{Duration, Instant, SystemTime};
 use cli::{Context, Error};
 use cluster_records::EtcdRestore;
 use etcd::{Client, Tls};
+use kubeadm_options::Node;
 use platform::Host;
 
 use crate::backup::Backup;
-use crate::node::Node;
 use crate::state::{Phase, State};
 
 const PEER_PORT: u16 = 2380;
@@ -28,7 +28,7 @@ pub(crate) fn report(node: &Node, backup: &Backup) -> cli::Result<EtcdRestore> {
     Ok(EtcdRestore {
         name: node.host.name.clone(),
         member: member(node)?,
-        is_set_up: node.is_set_up(),
+        is_set_up: node.has_static_pods(),
         is_healthy: if node.is_live {
             is_healthy(node, backup)
         } else {

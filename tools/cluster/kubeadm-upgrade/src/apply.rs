@@ -5,15 +5,15 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use cli::{Answer, Context, Error, Out, StepReporter};
-use files::Lock;
 use kubeadm::RunError;
-use kubeadm::static_pod::{StaticPod, StaticPods};
+use kubeadm::static_pod::StaticPod;
+use kubeadm_options::poll;
 use process::{ProcessExit, RunOutput, StopSignal};
 use records::{Change, Finding, Status, Step};
 
 use crate::cluster::VersionsByNode;
+use crate::installation::{self, Installation, KUBEADM_FLAGS, NodeState, PAUSE_FLAG};
 use crate::kubeadm_run::{self, Kubeadm, TMP_DIR};
-use crate::node::{self, KUBEADM_FLAGS, Node, NodeState, PAUSE_FLAG};
 use crate::options::UpgradeArgs;
 use crate::packages::{Package, PackageManager};
 use crate::progress::Progress;
@@ -21,13 +21,11 @@ use crate::versions::{self, Version};
 use crate::work::{self, Phase, REMOVES_PAUSE_FLAG, Stage, Work};
 use crate::{preflight, programs, refusal, skew};
 
-const STATE_DIR: &str = "/var/lib/bareplane/kubeadm";
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Time limit for a restarted component to report its version.
 const RESTART_TIMEOUT: Duration = Duration::from_mins(5);
 
 pub(crate) fn run(args: &UpgradeArgs, timeout: Duration, out: &mut Out) -> cli::Result {
-    let node = args.node.open()?;
+    let mut node = args.node.open()?;
     if !node.programs.can_run() {
         let reason = "a directory tree has no package manager and no running kubelet";
         return Err(Error::invalid("reading arguments", reason).hint("run it on the node, without --root"));
@@ -36,7 +34,7 @@ pub(crate) fn run(args: &UpgradeArgs, timeout: Duration, out: &mut Out) -> cli::
         return Ok(Answer::Yes);
     }
     let deadline = Instant::now() + timeout;
-    let _lock = lock(&node, deadline)?;
+    let _lock = node.node.lock(deadline)?;
     let (state, progress) = (node.state()?, Progress::load(&node.root)?);
     let work = Work::new(&state, &node.target, progress.as_ref());
     let mut findings = skew::check_node(&node.host.name, &state, &node.target, &work);
@@ -59,31 +57,8 @@ pub(crate) fn run(args: &UpgradeArgs, timeout: Duration, out: &mut Out) -> cli::
     if upgrade.refuses(&findings)? { Ok(Answer::No) } else { upgrade.run_stages() }
 }
 
-/// Waits for the lock that kubeadm-init and kubeadm-join use too. Programs inherit it, so a run also waits for
-/// a kubeadm or package manager that has outlived an earlier one.
-fn lock(node: &Node, deadline: Instant) -> cli::Result<Lock> {
-    let directory = node.root.path(STATE_DIR);
-    std::fs::create_dir_all(&directory).unavailable(format!("creating {STATE_DIR}"))?;
-    let lock = poll(deadline, || Lock::acquire(&directory.join("lock")).context("waiting for another run"))?;
-    lock.share_with_children().context("sharing the lock")?;
-    Ok(lock)
-}
-
-/// Repeats `attempt` while it fails with status 3, until the deadline or a termination signal.
-fn poll<T>(deadline: Instant, mut attempt: impl FnMut() -> cli::Result<T>) -> cli::Result<T> {
-    let stop = StopSignal::on_signals().unavailable("catching signals")?;
-    loop {
-        match attempt() {
-            Err(error) if error.status() == 3 && Instant::now() < deadline && !stop.is_requested() => {
-                stop.sleep(POLL_INTERVAL);
-            }
-            result => return result,
-        }
-    }
-}
-
 struct Upgrade<'a> {
-    node: &'a Node,
+    node: &'a Installation,
     args: &'a UpgradeArgs,
     deadline: Instant,
     /// The versions at the start of this run.
@@ -247,7 +222,9 @@ impl<'a> Upgrade<'a> {
     }
 
     fn pass_on_changes(&mut self, output: &RunOutput) -> cli::Result<()> {
-        node::records::<Change>(output, "change").iter().try_for_each(|change| self.steps.out.emit(change))
+        installation::records::<Change>(output, "change")
+            .iter()
+            .try_for_each(|change| self.steps.out.emit(change))
     }
 
     /// Runs a transaction of the package manager, and restores the holds whatever its result.
@@ -312,7 +289,7 @@ impl<'a> Upgrade<'a> {
     fn upgrade_with_kubeadm(&mut self) -> cli::Result<Vec<Finding>> {
         let (node, phase) = (self.node, self.work.phase);
         if self.state.is_control_plane {
-            let pods = StaticPods::new(&node.root);
+            let pods = node.pods();
             let stopped = pods.stopped().context("reading the manifests")?;
             pods.start(&stopped, self.restart_deadline()).context("starting the control plane")?;
             if phase == Phase::KubeadmRunning {
@@ -368,13 +345,8 @@ impl<'a> Upgrade<'a> {
             return Err(error.hint("check for a patch that sets the image, and for --skip-phases"));
         }
         self.kubeadm().wait_for_pods()?;
-        let manifest = StaticPods::new(&node.root).manifest(StaticPod::ApiServer).context(CONTEXT)?;
-        let own_server = manifest.filter(|_| node.is_live).and_then(|manifest| {
-            Some(SocketAddr::new(
-                manifest.flag("--advertise-address")?.parse().ok()?,
-                manifest.flag("--secure-port")?.parse().ok()?,
-            ))
-        });
+        let manifest = node.pods().manifest(StaticPod::ApiServer).context(CONTEXT)?;
+        let own_server = manifest.filter(|_| node.is_live).and_then(|manifest| manifest.api_address());
         let api = node.api()?;
         let cluster =
             poll(self.restart_deadline(), || match api.server_version(own_server).context(CONTEXT)? {
@@ -451,7 +423,7 @@ impl<'a> Upgrade<'a> {
         }
         let output = node.run_command("runtime-config", &args)?;
         self.pass_on_changes(&output)?;
-        let has_failed = node::records::<Step>(&output, "step").iter().any(|step| !step.ok);
+        let has_failed = installation::records::<Step>(&output, "step").iter().any(|step| !step.ok);
         match (output.exit, &wanted) {
             (ProcessExit::Code(0), _) => {}
             // The configuration has faults, but containerd goes on as before.
@@ -487,11 +459,7 @@ impl<'a> Upgrade<'a> {
     fn upgrade_kubelet(&mut self) -> cli::Result<()> {
         const CONTEXT: &str = "waiting for the kubelet";
         let (node, wanted) = (self.node, &self.node.target.kubernetes);
-        let name = node
-            .root
-            .node_name()
-            .context("reading the node's name")?
-            .unwrap_or_else(|| node.host.name.clone());
+        let name = node.name()?;
         let api = node.api()?;
         self.install_kubernetes(&["kubelet", "kubectl"])?;
         let before = api.node_report(&name).ok();
@@ -522,7 +490,7 @@ impl<'a> Upgrade<'a> {
 
 /// Returns the first failure that one of Bareplane's commands found, or else its message.
 fn failure_reason(output: &RunOutput) -> String {
-    let failure = node::records::<Finding>(output, "finding").into_iter().find(Finding::is_failing);
+    let failure = installation::records::<Finding>(output, "finding").into_iter().find(Finding::is_failing);
     failure.map_or_else(
         || programs::failure_reason(output),
         |finding| format!("{}: {}", finding.check, finding.why),

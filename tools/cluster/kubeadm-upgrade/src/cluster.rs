@@ -5,7 +5,9 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use kubernetes::{Client, Config, Error, Result};
+use kubernetes::{Client, Config, Error, Pod, PodSpec, PodTemplate, Result};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::versions::{self, Version};
@@ -39,7 +41,43 @@ impl Cluster {
 pub(crate) struct NodeReport {
     pub(crate) kubelet: Option<Version>,
     pub(crate) is_ready: bool,
-    pub(crate) heartbeat: Value,
+    pub(crate) heartbeat: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct ConfigMap {
+    data: BTreeMap<String, String>,
+}
+
+#[derive(Deserialize)]
+struct DaemonSet {
+    spec: DaemonSetSpec,
+}
+
+#[derive(Deserialize)]
+struct DaemonSetSpec {
+    template: PodTemplate,
+}
+
+/// A `Node` with the time of its last report, which [`kubernetes::Node`] lacks.
+#[derive(Deserialize)]
+struct ReportingNode {
+    status: ReportedStatus,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct ReportedStatus {
+    node_info: kubernetes::NodeInfo,
+    conditions: Vec<ReportedCondition>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct ReportedCondition {
+    #[serde(flatten)]
+    condition: kubernetes::Condition,
+    last_heartbeat_time: Option<String>,
 }
 
 /// The cluster's API, through one kubeconfig.
@@ -56,20 +94,19 @@ impl Api {
 
     /// Needs an administrator's rights.
     pub(crate) fn cluster(&self) -> Result<Cluster> {
-        let pods: Vec<Value> = self.client.list(
+        let pods: Vec<Pod> = self.client.list(
             "/api/v1/namespaces/kube-system/pods",
             "labelSelector=tier%3Dcontrol-plane",
             deadline(),
         )?;
         let versions_of = |component: &str| {
-            let pods = pods.iter().filter(|pod| pod["metadata"]["labels"]["component"] == component);
-            let versions = pods.filter_map(|pod| {
-                Some((
-                    pod["spec"]["nodeName"].as_str()?.to_owned(),
-                    container_version(&pod["spec"], component)?,
-                ))
-            });
-            versions.collect()
+            let pods = pods
+                .iter()
+                .filter(|pod| pod.metadata.labels.get("component").is_some_and(|own| own == component));
+            pods.filter_map(|pod| {
+                Some((pod.spec.node_name.clone(), container_version(&pod.spec, component)?))
+            })
+            .collect()
         };
         let nodes: Vec<kubernetes::Node> = self.client.list("/api/v1/nodes", "", deadline())?;
         let kubelets = nodes.into_iter().filter_map(|node| {
@@ -92,18 +129,25 @@ impl Api {
     }
 
     fn config_map(&self, name: &str, key: &str) -> Result<Value> {
-        let config_map: Value =
+        let config_map: ConfigMap =
             self.client.get(&format!("/api/v1/namespaces/kube-system/configmaps/{name}"), deadline())?;
-        let document = config_map["data"][key].as_str().unwrap_or_default();
+        let document = config_map.data.get(key).map_or("", String::as_str);
         Ok(yaml::parse(document).map_err(|problems| Error::from_yaml(&problems))?.value.to_json())
     }
 
     /// Returns the version of kube-proxy's `DaemonSet`; `None` if there is none.
     pub(crate) fn kube_proxy(&self) -> Result<Option<Version>> {
         let path = "/apis/apps/v1/namespaces/kube-system/daemonsets/kube-proxy";
-        match self.client.get::<Value>(path, deadline()) {
+        Ok(self
+            .find::<DaemonSet>(path)?
+            .and_then(|set| container_version(&set.spec.template.spec, "kube-proxy")))
+    }
+
+    /// Returns the object at a path; `None` if there is none.
+    pub(crate) fn find<T: DeserializeOwned>(&self, path: &str) -> Result<Option<T>> {
+        match self.client.get(path, deadline()) {
             Err(error) if error.is_not_found() => Ok(None),
-            daemon_set => Ok(container_version(&daemon_set?["spec"]["template"]["spec"], "kube-proxy")),
+            object => object.map(Some),
         }
     }
 
@@ -118,13 +162,12 @@ impl Api {
     }
 
     pub(crate) fn node_report(&self, name: &str) -> Result<NodeReport> {
-        let node: Value = self.client.get(&kubernetes::Node::path(name), deadline())?;
-        let mut conditions = node["status"]["conditions"].as_array().into_iter().flatten();
-        let ready = conditions.find(|condition| condition["type"] == "Ready").unwrap_or(&Value::Null);
+        let ReportingNode { status } = self.client.get(&kubernetes::Node::path(name), deadline())?;
+        let ready = status.conditions.into_iter().find(|reported| reported.condition.kind == "Ready");
         Ok(NodeReport {
-            kubelet: node["status"]["nodeInfo"]["kubeletVersion"].as_str().and_then(versions::find_in),
-            is_ready: ready["status"] == "True",
-            heartbeat: ready["lastHeartbeatTime"].clone(),
+            kubelet: versions::find_in(&status.node_info.kubelet_version),
+            is_ready: ready.as_ref().is_some_and(|ready| ready.condition.status == "True"),
+            heartbeat: ready.and_then(|ready| ready.last_heartbeat_time),
         })
     }
 }
@@ -133,7 +176,6 @@ fn deadline() -> Instant {
     Instant::now() + REQUEST_TIMEOUT
 }
 
-fn container_version(pod_spec: &Value, name: &str) -> Option<Version> {
-    let container = pod_spec["containers"].as_array()?.iter().find(|container| container["name"] == name)?;
-    versions::from_image(container["image"].as_str()?)
+fn container_version(pod: &PodSpec, name: &str) -> Option<Version> {
+    versions::from_image(&pod.containers.iter().find(|container| container.name == name)?.image)
 }

@@ -9,11 +9,11 @@ use std::time::{Duration, Instant, SystemTime};
 
 use cli::{Context, Error};
 use files::Attributes;
-use kubeadm::static_pod::{PodError, StaticPod, StaticPods};
+use kubeadm::static_pod::{PodError, StaticPod};
 use kubeadm::{Invocation, RunError};
 use process::StopSignal;
 
-use crate::node::Node;
+use crate::installation::Installation;
 use crate::options::UpgradeArgs;
 use crate::progress::Progress;
 use crate::versions::Version;
@@ -41,7 +41,7 @@ const POD_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// Returns the directory of kubeadm's patches. One from `--extra` counts only where it was used before: it is
 /// a path on the node, and need not exist on every one.
-pub(crate) fn patches_directory(node: &Node, args: &UpgradeArgs) -> cli::Result<Option<String>> {
+pub(crate) fn patches_directory(node: &Installation, args: &UpgradeArgs) -> cli::Result<Option<String>> {
     if let Some(directory) = args.patches.clone().or_else(|| flag_value(&args.words, "--patches")) {
         return Ok(Some(directory));
     }
@@ -106,7 +106,7 @@ fn is_transient(failure: &RunError) -> bool {
 
 /// kubeadm on one node, within one upgrade.
 pub(crate) struct Kubeadm<'a> {
-    pub(crate) node: &'a Node,
+    pub(crate) node: &'a Installation,
     pub(crate) progress: &'a Progress,
     pub(crate) deadline: Instant,
 }
@@ -119,7 +119,7 @@ impl Kubeadm<'_> {
         let stop = StopSignal::on_signals().unavailable("catching signals")?;
         let mut attempt = 1;
         loop {
-            match self.invocation(args.clone())?.run() {
+            match self.invocation(&args)?.run() {
                 Err(failure) if attempt < MAX_ATTEMPTS && is_transient(&failure) && !stop.is_requested() => {
                     cli::warn(format!("kubeadm failed, and is run again: {failure}"));
                     self.remove_copies()?;
@@ -131,18 +131,14 @@ impl Kubeadm<'_> {
         }
     }
 
-    fn invocation(&self, mut args: Vec<String>) -> cli::Result<Invocation> {
-        if !self.node.is_live {
-            args.push(format!("--rootfs={}", self.node.root.path("/").display()));
-        }
+    fn invocation(&self, args: &[impl AsRef<str>]) -> cli::Result<Invocation> {
         let timeout = self.deadline.saturating_duration_since(Instant::now());
-        let program = self.node.programs.require("kubeadm")?;
-        Ok(Invocation { program, args, config: String::new(), secrets: Vec::new(), timeout })
+        Ok(self.node.kubeadm(&self.node.programs.require("kubeadm")?, args, timeout))
     }
 
     /// Brings a control plane on which kubeadm was interrupted to a state in which it can run again.
     pub(crate) fn repair(&self) -> cli::Result<()> {
-        let pods = StaticPods::new(&self.node.root);
+        let pods = self.node.pods();
         let installed = pods.installed().context("reading the manifests")?;
         for pod in StaticPod::ALL.into_iter().filter(|pod| !installed.contains(pod)) {
             self.restore_manifest(pod)?;
@@ -166,7 +162,7 @@ impl Kubeadm<'_> {
     }
 
     pub(crate) fn wait_for_pods(&self) -> cli::Result<()> {
-        let pods = StaticPods::new(&self.node.root);
+        let pods = self.node.pods();
         let result = self
             .running_pods()?
             .into_iter()
@@ -176,7 +172,7 @@ impl Kubeadm<'_> {
 
     /// Nothing runs in a directory tree.
     fn running_pods(&self) -> cli::Result<Vec<StaticPod>> {
-        let pods = StaticPods::new(&self.node.root).installed().context("reading the manifests")?;
+        let pods = self.node.pods().installed().context("reading the manifests")?;
         Ok(if self.node.is_live { pods } else { Vec::new() })
     }
 
@@ -206,7 +202,7 @@ impl Kubeadm<'_> {
         let started_at = modified_at(&self.node.root.path(crate::progress::PATH));
         for (name, file) in CERTIFICATES {
             if modified(file, "key") > modified(file, "crt").max(started_at) {
-                let invocation = self.invocation(["certs", "renew", name].map(str::to_owned).into())?;
+                let invocation = self.invocation(&["certs", "renew", name])?;
                 invocation.run().context(format!("running {}", invocation.command_line()))?;
             }
         }

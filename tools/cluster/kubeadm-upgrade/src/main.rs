@@ -63,6 +63,7 @@
 //!
 //! - `/var/lib/bareplane/kubeadm/upgrade.json`: exists while an upgrade is unfinished
 //! - `/var/lib/bareplane/kubeadm/settings.json`: updated with what kubeadm wrote
+//! - `/var/lib/bareplane/kubeadm/lock`: held by every change of this node
 //! - `/etc/kubernetes/tmp`: the former manifests stay there. The copies of etcd's data
 //!   that this upgrade made are deleted once the control plane is ready
 //!
@@ -84,13 +85,13 @@
 //!
 //! containerd is never downgraded.
 
-// `node` reads the versions on this node, `cluster` those in the API, and `progress` the record of an
+// `installation` reads the versions on this node, `cluster` those in the API, and `progress` the record of an
 // unfinished upgrade. `work` decides what is due; `skew` and `preflight` decide whether it may start. `apply`
 // runs the stages, with `packages` for apt and dnf, and `kubeadm_run` for kubeadm and what it leaves behind.
 mod apply;
 mod cluster;
+mod installation;
 mod kubeadm_run;
-mod node;
 mod options;
 mod packages;
 mod preflight;

@@ -4,11 +4,10 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 use clap::Args;
-use cli::{Context, Input};
-use kubeadm::NodeRoot;
-use plan_apply::RootArgs;
+use cli::Input;
+use kubeadm_options::Node;
 
-use crate::node::Node;
+use crate::installation::Installation;
 use crate::programs::Programs;
 use crate::work::{Stage, Target};
 
@@ -89,22 +88,12 @@ impl RepositoryArgs {
 }
 
 impl NodeArgs {
-    pub(crate) fn open(&self) -> cli::Result<Node> {
-        let (platform, document) = self
-            .file
-            .parse_document(|text| platform::parse(text).map(|platform| (platform, text.to_owned())))?;
-        let root_args = RootArgs { root: self.root.clone(), journal: None, host: self.host.clone() };
-        let host = root_args.find_host(&platform)?.clone();
-        let root = self.root.canonicalize().context(format!("opening {}", self.root.display()))?;
-        let is_live = root_args.is_live();
-        Ok(Node {
-            target: Target::new(&platform, &host)?,
-            programs: Programs::new(self.programs.clone(), is_live),
-            root: NodeRoot::new(root),
-            is_live,
-            document,
-            platform,
-            host,
+    pub(crate) fn open(&self) -> cli::Result<Installation> {
+        let node = Node::open(&self.file, self.host.as_deref(), &self.root)?;
+        Ok(Installation {
+            target: Target::new(&node.platform, &node.host)?,
+            programs: Programs::new(self.programs.clone(), node.is_live),
+            node,
         })
     }
 }

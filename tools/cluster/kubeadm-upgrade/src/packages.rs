@@ -6,7 +6,7 @@ use std::time::Instant;
 use cli::Error;
 use process::RunOptions;
 
-use crate::node::Node;
+use crate::installation::Installation;
 use crate::programs::run_checked;
 use crate::versions::{self, Version};
 
@@ -32,13 +32,13 @@ enum Kind {
 /// The node's package manager.
 #[derive(Clone, Copy)]
 pub(crate) struct PackageManager<'a> {
-    node: &'a Node,
+    node: &'a Installation,
     kind: Kind,
     deadline: Instant,
 }
 
 impl<'a> PackageManager<'a> {
-    pub(crate) fn detect(node: &'a Node, deadline: Instant) -> cli::Result<Self> {
+    pub(crate) fn detect(node: &'a Installation, deadline: Instant) -> cli::Result<Self> {
         let kind = match (node.programs.find("apt-get"), node.programs.find("dnf")) {
             (Some(_), _) => Kind::Apt,
             (None, Some(_)) => Kind::Dnf,
@@ -62,9 +62,9 @@ impl<'a> PackageManager<'a> {
                 Error::unavailable("reading the held packages", "`apt-mark showhold` failed")
             })?,
             Kind::Dnf => {
-                self.node.read("/etc/dnf/plugins/versionlock.list")
+                self.node.text("/etc/dnf/plugins/versionlock.list")
                     + "\n"
-                    + &self.node.read("/etc/dnf/versionlock.toml")
+                    + &self.node.text("/etc/dnf/versionlock.toml")
             }
         };
         Ok(listed_packages(&list))
@@ -117,7 +117,7 @@ impl<'a> PackageManager<'a> {
 
     /// Returns the name of the installed package of containerd.
     pub(crate) fn installed_containerd(&self) -> Option<&'static str> {
-        let status = self.node.read("/var/lib/dpkg/status");
+        let status = self.node.text("/var/lib/dpkg/status");
         CONTAINERD_PACKAGES.into_iter().find(|name| match self.kind {
             Kind::Apt => conf::dpkg::parse_packages(&status)
                 .any(|package| package.name == *name && package.is_installed),

@@ -4,12 +4,11 @@ use std::fs;
 use std::path::Path;
 
 use cli::Context;
-use kubeadm::static_pod::{StaticPod, StaticPods};
 use process::ProcessExit;
 use records::{Finding, Status};
 use serde_json::Value;
 
-use crate::node::{self, KUBEADM_FLAGS, Node, NodeState, PAUSE_FLAG};
+use crate::installation::{self, Installation, KUBEADM_FLAGS, NodeState, PAUSE_FLAG};
 use crate::options::UpgradeArgs;
 use crate::versions::{self, Version, minor, series};
 use crate::work::{Phase, REMOVES_PAUSE_FLAG, Work};
@@ -24,7 +23,7 @@ const NEEDS_CONTAINERD_2: u64 = 38;
 /// Returns the findings for a node on which `work` is due. An upgrade that has begun is not checked again: its
 /// files are half rewritten, and only finishing it helps.
 pub(crate) fn check(
-    node: &Node,
+    node: &Installation,
     args: &UpgradeArgs,
     state: &NodeState,
     work: &Work,
@@ -50,7 +49,7 @@ pub(crate) fn check(
     Ok(findings)
 }
 
-fn check_patches(node: &Node, args: &UpgradeArgs) -> cli::Result<Option<Finding>> {
+fn check_patches(node: &Installation, args: &UpgradeArgs) -> cli::Result<Option<Finding>> {
     let recorded = node.root.recorded_patches().context("reading the node's settings")?.unwrap_or_default();
     let why = match kubeadm_run::patches_directory(node, args)? {
         Some(directory) if !node.root.path(&directory).is_dir() => {
@@ -70,7 +69,7 @@ fn check_patches(node: &Node, args: &UpgradeArgs) -> cli::Result<Option<Finding>
 }
 
 /// Returns the path and text of each file that can give the kubelet flags.
-fn kubelet_flag_files(node: &Node) -> Vec<(String, String)> {
+fn kubelet_flag_files(node: &Installation) -> Vec<(String, String)> {
     let mut paths =
         vec![KUBEADM_FLAGS.to_owned(), "/etc/default/kubelet".into(), "/etc/sysconfig/kubelet".into()];
     for units in ["/etc/systemd/system", "/usr/lib/systemd/system"] {
@@ -83,7 +82,7 @@ fn kubelet_flag_files(node: &Node) -> Vec<(String, String)> {
             names.map(|name| format!("{drop_ins}/{name}")).chain([format!("{units}/kubelet.service")]),
         );
     }
-    paths.iter().map(|path| (path.clone(), node.read(path))).collect()
+    paths.iter().map(|path| (path.clone(), node.text(path))).collect()
 }
 
 fn check_kubelet_flags(host: &str, files: &[(String, String)], wanted: &Version) -> Vec<Finding> {
@@ -105,7 +104,7 @@ fn check_kubelet_flags(host: &str, files: &[(String, String)], wanted: &Version)
 }
 
 /// Compares the node's files with the configuration in the cluster, from which kubeadm writes them again.
-fn check_configuration(node: &Node, args: &UpgradeArgs) -> cli::Result<Vec<Finding>> {
+fn check_configuration(node: &Installation, args: &UpgradeArgs) -> cli::Result<Vec<Finding>> {
     let host = &node.host.name;
     let configs = node.api().and_then(|api| {
         api.cluster_config()
@@ -137,12 +136,12 @@ fn check_configuration(node: &Node, args: &UpgradeArgs) -> cli::Result<Vec<Findi
     Ok(findings.chain(check_cgroup(node, &kubelet)).collect())
 }
 
-fn check_cgroup(node: &Node, cluster_kubelet_config: &Value) -> Option<Finding> {
+fn check_cgroup(node: &Installation, cluster_kubelet_config: &Value) -> Option<Finding> {
     let has = |name: &str| node.root.path("/sys/fs/cgroup").join(name).exists();
     let is_v1 = !has("cgroup.controllers") && has("memory");
     // A patch may set the field on this node alone.
     let own_config =
-        yaml::parse(&node.read("/var/lib/kubelet/config.yaml")).map(|config| config.value.to_json());
+        yaml::parse(&node.text("/var/lib/kubelet/config.yaml")).map(|config| config.value.to_json());
     let is_allowed = [cluster_kubelet_config, &own_config.unwrap_or_default()]
         .iter()
         .any(|config| config["failCgroupV1"] == false);
@@ -153,8 +152,8 @@ fn check_cgroup(node: &Node, cluster_kubelet_config: &Value) -> Option<Finding> 
     })
 }
 
-fn check_disk_space(node: &Node) -> Option<Finding> {
-    let manifest = StaticPods::new(&node.root).manifest(StaticPod::Etcd).ok()??;
+fn check_disk_space(node: &Installation) -> Option<Finding> {
+    let manifest = node.etcd.as_ref()?;
     let needed_bytes = size_of(&node.root.path(&manifest.flag_file("--data-dir")?));
     let statistics = nix::sys::statvfs::statvfs(&node.root.path("/etc/kubernetes")).ok()?;
     let free_bytes = u128::from(statistics.blocks_available()) * u128::from(statistics.fragment_size());
@@ -202,7 +201,7 @@ fn check_containerd_path(host: &str, from: &Version, to: &Version) -> Option<Fin
 }
 
 /// Asks runtime-config whether it can make the configuration fit the new containerd.
-fn check_containerd_config(node: &Node, wanted: &Version) -> cli::Result<Vec<Finding>> {
+fn check_containerd_config(node: &Installation, wanted: &Version) -> cli::Result<Vec<Finding>> {
     let version = versions::as_written(wanted);
     let output =
         node.run_command("runtime-config", &["plan", "--containerd-version", &version].map(Into::into))?;
@@ -216,7 +215,7 @@ fn check_containerd_config(node: &Node, wanted: &Version) -> cli::Result<Vec<Fin
             fix,
         )]);
     }
-    let findings = node::records::<Finding>(&output, "finding").into_iter();
+    let findings = installation::records::<Finding>(&output, "finding").into_iter();
     let failures = findings.filter(|finding| finding.status == Status::Fail && finding.check != "restart");
     let refusals = failures.map(|failure| Finding {
         fix: failure.fix,

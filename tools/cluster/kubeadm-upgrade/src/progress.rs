@@ -1,15 +1,12 @@
 //! The record of an unfinished upgrade. It is written before each change that a later run must know about.
 
 use cli::Context;
-use files::Attributes;
 use kubeadm::NodeRoot;
 use serde::{Deserialize, Serialize};
 
 use crate::work::Phase;
 
 pub(crate) const PATH: &str = "/var/lib/bareplane/kubeadm/upgrade.json";
-const FORMAT_VERSION: u64 = 1;
-const MAX_FILE_BYTES: u64 = 1 << 20;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -34,28 +31,13 @@ pub(crate) struct Progress {
     pub(crate) earlier_backups: Vec<String>,
 }
 
-#[derive(Serialize)]
-struct Stored<'a> {
-    version: u64,
-    #[serde(flatten)]
-    progress: &'a Progress,
-}
-
 impl Progress {
     pub(crate) fn load(root: &NodeRoot) -> cli::Result<Option<Self>> {
-        let (path, context) = (root.path(PATH), format!("reading {PATH}"));
-        if !path.exists() {
-            return Ok(None);
-        }
-        let json = files::read_versioned(&path, MAX_FILE_BYTES, FORMAT_VERSION).context(&context)?;
-        serde_json::from_slice(&json).invalid(&context).map(Some)
+        root.load_state(PATH).context("reading the progress")
     }
 
     pub(crate) fn store(&self, root: &NodeRoot) -> cli::Result<()> {
-        let context = format!("writing {PATH}");
-        let stored = Stored { version: FORMAT_VERSION, progress: self };
-        let json = serde_json::to_vec_pretty(&stored).invalid(&context)?;
-        files::replace(&root.path(PATH), &json, &Attributes::mode(0o600)).context(&context)
+        root.store_state(PATH, self).context("recording the progress")
     }
 
     pub(crate) fn remove(root: &NodeRoot) -> cli::Result<()> {

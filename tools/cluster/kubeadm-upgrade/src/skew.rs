@@ -8,7 +8,7 @@ use records::Finding;
 use serde_json::Value;
 
 use crate::cluster::{Cluster, VersionsByNode};
-use crate::node::NodeState;
+use crate::installation::NodeState;
 use crate::versions::{self, Version, minor, series};
 use crate::work::{Phase, Target, Work};
 use crate::{refusal, warning};

@@ -7,7 +7,7 @@ use platform::{Host, Platform};
 use records::{Action, Change};
 use serde::{Deserialize, Serialize};
 
-use crate::node::{NodeState, Tools};
+use crate::installation::{NodeState, Tools};
 use crate::progress::{self, Progress};
 use crate::skew;
 use crate::versions::{self, Version};
@@ -188,7 +188,7 @@ fn change(host: &str, path: String, action: Action, diff: Option<String>) -> Cha
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
-    use crate::node::Daemon;
+    use crate::installation::Daemon;
     use crate::versions::v;
 
     pub(crate) fn daemon(version: &str) -> Daemon {

@@ -8,16 +8,13 @@ use super::desired::API_CERTIFICATE;
 use super::observed::ObservedSettings;
 use super::settings::{UPLOADED_KUBELET_PREFIX, UPLOADED_NAMES, uploaded_kubelet_settings};
 use super::{DesiredSettings, InspectionScope, Settings, Source, SourceSettings};
-use crate::{Error, NodeChecker, NodeRoot, Operation, Result};
+use crate::{NodeChecker, NodeRoot, Operation, Result};
 
 const BASELINE_PATH: &str = "/var/lib/bareplane/kubeadm/settings.json";
-const MAX_FILE_BYTES: u64 = 4 << 20;
 const PATCH_PREFIX: &str = "patch ";
-const FORMAT_VERSION: u64 = 1;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Baseline {
-    version: u64,
     pub(super) is_init: bool,
     /// The pins of the cluster's CA. They invalidate the baseline after `kubeadm reset`.
     #[serde(rename = "ca")]
@@ -30,12 +27,7 @@ pub(super) struct Baseline {
 
 impl Baseline {
     pub(super) fn load(node: &NodeRoot) -> Result<Option<Self>> {
-        let Some(baseline_json) = node.read_text(BASELINE_PATH)? else { return Ok(None) };
-        if files::unsupported_version(baseline_json.as_bytes(), FORMAT_VERSION).is_some() {
-            files::read_versioned(&node.path(BASELINE_PATH), MAX_FILE_BYTES, FORMAT_VERSION)?;
-        }
-        let mut baseline: Self = serde_json::from_str(&baseline_json)
-            .map_err(|error| Error::Invalid(format!("{BASELINE_PATH}: {error}")))?;
+        let Some(mut baseline) = node.load_state::<Self>(BASELINE_PATH)? else { return Ok(None) };
         baseline.complete_uploaded_settings();
         let pins = node.ca_pins()?;
         Ok((baseline.ca_pins == pins || baseline.ca_pins.iter().any(|pin| pins.contains(pin)))
@@ -59,12 +51,8 @@ impl Baseline {
         }
     }
 
-    fn to_json(&self) -> Result<String> {
-        serde_json::to_string_pretty(self).map_err(|error| Error::Invalid(error.to_string()))
-    }
-
     pub(super) fn store(&self, node: &NodeRoot) -> Result<()> {
-        node.write_text(BASELINE_PATH, &self.to_json()?)
+        node.store_state(BASELINE_PATH, self)
     }
 }
 
@@ -89,7 +77,6 @@ impl DesiredSettings {
     /// Fails if a file cannot be read or written.
     pub fn store_baseline(&self, checker: &NodeChecker, node: &NodeRoot) -> Result<()> {
         let baseline = Baseline {
-            version: FORMAT_VERSION,
             is_init: self.operation == Operation::Init,
             ca_pins: node.ca_pins()?,
             desired_settings: self
@@ -118,7 +105,6 @@ impl DesiredSettings {
         let mut baseline = match Baseline::load(node)? {
             Some(baseline) => baseline,
             None => Baseline {
-                version: FORMAT_VERSION,
                 is_init: self.operation == Operation::Init && !node.was_joined()?,
                 ca_pins: node.ca_pins()?,
                 desired_settings: BTreeMap::new(),
@@ -137,7 +123,7 @@ impl DesiredSettings {
                 baseline.desired_settings.insert(*source, section.clone());
             }
         }
-        Ok((BASELINE_PATH.to_owned(), baseline.to_json()?))
+        Ok((BASELINE_PATH.to_owned(), crate::state::encode(&baseline)?))
     }
 
     /// Returns the digests of the patches that the node's files were written with, and of the current ones;

@@ -1,5 +1,6 @@
 //! Reads the command, image, mounts and probe of a static pod's manifest.
 
+use std::net::SocketAddr;
 use std::path::Path;
 
 use serde_json::Value;
@@ -14,7 +15,8 @@ pub struct Manifest {
 }
 
 impl Manifest {
-    pub(super) fn new(pod: StaticPod, mut document: Value) -> Self {
+    /// Wraps the parsed YAML of a pod's manifest.
+    pub fn new(pod: StaticPod, mut document: Value) -> Self {
         let container =
             items(&document["spec"]["containers"]).iter().find(|container| container["name"] == pod.name());
         let container = container.cloned().unwrap_or_default();
@@ -58,6 +60,12 @@ impl Manifest {
     /// Returns the node's path of the file that a flag names.
     pub fn flag_file(&self, name: &str) -> Option<String> {
         self.host_path(self.flag(name)?)
+    }
+
+    /// Returns the address at which an API server answers without the balancers.
+    pub fn api_address(&self) -> Option<SocketAddr> {
+        let port = self.flag("--secure-port").map_or(Some(6443), |port| port.parse().ok())?;
+        Some(SocketAddr::new(self.flag("--advertise-address")?.parse().ok()?, port))
     }
 
     /// Returns whether a process has the manifest's arguments. Those with a `$(VARIABLE)` match any.

@@ -2,7 +2,7 @@ use records::Status;
 use serde_json::json;
 
 use super::*;
-use crate::node::Daemon;
+use crate::installation::Daemon;
 use crate::versions::v;
 use crate::work::tests::{control_plane, target, worker};
 

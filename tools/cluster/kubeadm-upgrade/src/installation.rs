@@ -1,16 +1,18 @@
-//! The node that is upgraded, and the versions that are installed and running on it.
+//! The programs of the node that is upgraded, and the versions that are installed and running.
 
 use std::ffi::OsString;
 use std::fs;
+use std::ops::Deref;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
 use cli::Context;
-use kubeadm::static_pod::{StaticPod, StaticPods};
-use kubeadm::{NodeRoot, Stage};
-use platform::{Host, Platform, Role};
+use kubeadm::static_pod::StaticPod;
+use kubeadm::{ADMIN_CONF, KUBELET_CONF, Stage};
+use kubeadm_options::Node;
+use platform::Role;
 use process::{RunOptions, RunOutput};
 
 use crate::cluster::Api;
@@ -18,25 +20,25 @@ use crate::programs::{self, Programs};
 use crate::versions::{self, Version};
 use crate::work::Target;
 
-const ADMIN_CONF: &str = "/etc/kubernetes/admin.conf";
-const KUBELET_CONF: &str = "/etc/kubernetes/kubelet.conf";
 pub(crate) const KUBEADM_FLAGS: &str = "/var/lib/kubelet/kubeadm-flags.env";
 /// The flag that kubeadm wrote until 1.34, and with which the kubelet of 1.35 does not start.
 pub(crate) const PAUSE_FLAG: &str = "--pod-infra-container-image";
 const READING_FILES: &str = "reading the node's files";
 const COMMAND_TIMEOUT: Duration = Duration::from_mins(5);
 
-/// A host of the platform, with its files and programs.
-pub(crate) struct Node {
-    /// The text of the platform document, which may have come from a pipe.
-    pub(crate) document: String,
-    pub(crate) platform: Platform,
-    pub(crate) host: Host,
+/// The programs on a node, and the versions that they should have.
+pub(crate) struct Installation {
+    pub(crate) node: Node,
     pub(crate) target: Target,
-    pub(crate) root: NodeRoot,
-    /// Whether this is the running machine, not a directory tree.
-    pub(crate) is_live: bool,
     pub(crate) programs: Programs,
+}
+
+impl Deref for Installation {
+    type Target = Node;
+
+    fn deref(&self) -> &Node {
+        &self.node
+    }
 }
 
 /// The versions of a daemon. They differ after a package upgrade without a restart.
@@ -79,7 +81,7 @@ pub(crate) struct Tools {
     pub(crate) kubectl: Option<Version>,
 }
 
-impl Node {
+impl Installation {
     pub(crate) fn has_joined(&self) -> cli::Result<bool> {
         let stage = self.root.stage().context(READING_FILES)?;
         Ok(!matches!(stage, Stage::Unfinished { .. }) && self.root.path(KUBELET_CONF).exists())
@@ -87,7 +89,7 @@ impl Node {
 
     /// The API server's manifest alone does not tell: an interrupted kubeadm may have moved it away.
     pub(crate) fn is_control_plane(&self) -> cli::Result<bool> {
-        let pods = StaticPods::new(&self.root).installed().context(READING_FILES)?;
+        let pods = self.pods().installed().context(READING_FILES)?;
         Ok(pods.contains(&StaticPod::ApiServer)
             || (self.host.has_role(Role::ControlPlane) && self.root.path(ADMIN_CONF).exists()))
     }
@@ -95,7 +97,7 @@ impl Node {
     pub(crate) fn state(&self) -> cli::Result<NodeState> {
         let mut static_pods = Vec::new();
         for pod in StaticPod::ALL {
-            let manifest = StaticPods::new(&self.root).manifest(pod).context(READING_FILES)?;
+            let manifest = self.pods().manifest(pod).context(READING_FILES)?;
             let version = manifest.and_then(|manifest| versions::from_image(manifest.image()?));
             static_pods.extend(version.map(|version| (pod, version)));
         }
@@ -119,7 +121,7 @@ impl Node {
     }
 
     pub(crate) fn has_pause_flag(&self) -> bool {
-        kubeadm::environment_flags(&self.read(KUBEADM_FLAGS), "KUBELET_KUBEADM_ARGS").contains_key(PAUSE_FLAG)
+        kubeadm::environment_flags(&self.text(KUBEADM_FLAGS), "KUBELET_KUBEADM_ARGS").contains_key(PAUSE_FLAG)
     }
 
     /// Asks the program for its version. In a tree, reads dpkg's database instead.
@@ -127,7 +129,7 @@ impl Node {
         if self.programs.can_run() {
             return programs::version_of(name, &self.programs.find(name)?);
         }
-        let status = self.read("/var/lib/dpkg/status");
+        let status = self.text("/var/lib/dpkg/status");
         let mut packages = conf::dpkg::parse_packages(&status).filter(|package| package.is_installed);
         versions::from_package(
             &packages.find(|package| package.name.trim_end_matches(".io") == name)?.version,
@@ -158,7 +160,7 @@ impl Node {
     }
 
     /// Reads a file of the node; empty if it cannot be read.
-    pub(crate) fn read(&self, path: &str) -> String {
+    pub(crate) fn text(&self, path: &str) -> String {
         fs::read(self.root.path(path))
             .map(|bytes| String::from_utf8_lossy(&bytes).into_owned())
             .unwrap_or_default()

@@ -1,20 +1,17 @@
-//! The options of check, plan and apply, and the [`Node`] that they describe.
+//! The options of check, plan and apply, and the [`Request`] that they make.
 
-use std::net::SocketAddr;
+use std::ops::Deref;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
 use cli::{Context, Error, Input};
 use kubeadm::encryption::Keyring;
-use kubeadm::static_pod::{StaticPod, StaticPods};
 use kubeadm::{DesiredSettings, InitOptions, InspectionScope, NodeChecker, NodeRoot, Stage};
-use kubeadm_options::ConfigArgs;
-use plan_apply::RootArgs;
-use platform::{Encryption, Host, Platform, Role};
+use kubeadm_options::{ConfigArgs, Node};
+use platform::{Encryption, Role};
 use records::{Finding, Severity, Status};
 
 pub(crate) const TOOL: &str = "kubeadm-reconfigure";
-pub(crate) const ADMIN_CONF: &str = "/etc/kubernetes/admin.conf";
 const MAX_KEYRING_BYTES: u64 = 1 << 20;
 
 #[derive(Args)]
@@ -63,41 +60,39 @@ pub(crate) struct KeyRequest {
     pub(crate) may_remove_keys: bool,
 }
 
-/// A node, with the documents and options that it should follow.
-pub(crate) struct Node {
-    pub(crate) platform: Platform,
-    pub(crate) host: Host,
-    pub(crate) root: NodeRoot,
-    /// The directory for kubeadm's `--rootfs`; `None` on the running machine.
-    pub(crate) tree: Option<PathBuf>,
+/// The options that a node should follow, beside its platform document.
+pub(crate) struct Request {
+    pub(crate) node: Node,
     pub(crate) kubeadm: PathBuf,
-    pub(crate) key_request: Option<KeyRequest>,
+    pub(crate) new_keys: Option<KeyRequest>,
     pub(crate) is_forced: bool,
     pub(crate) ignores_findings: bool,
     options: InitOptions,
     only: Option<Scope>,
 }
 
+impl Deref for Request {
+    type Target = Node;
+
+    fn deref(&self) -> &Node {
+        &self.node
+    }
+}
+
 impl NodeArgs {
-    pub(crate) fn resolve(&self) -> cli::Result<Node> {
-        let platform = self.file.parse_document(platform::parse)?;
-        let target = RootArgs { root: self.root.clone(), journal: None, host: self.host.clone() };
-        let host = target.find_host(&platform)?.clone();
-        let root = self.root.canonicalize().context(format!("opening {}", self.root.display()))?;
-        if self.only == Some(Scope::Cluster) && !(target.is_live() && host.has_role(Role::ControlPlane)) {
+    pub(crate) fn resolve(&self) -> cli::Result<Request> {
+        let node = Node::open(&self.file, self.host.as_deref(), &self.root)?;
+        if self.only == Some(Scope::Cluster) && !(node.is_live && node.host.has_role(Role::ControlPlane)) {
             return Err(Error::invalid("reading arguments", "--only cluster needs a running control plane"));
         }
         let keyring = self.encryption_config.as_deref().map(read_keyring).transpose()?;
         if matches!(keyring, Some(None)) {
             return Err(Error::invalid("reading --encryption-config", "the file is empty"));
         }
-        Ok(Node {
-            platform,
-            host,
-            root: NodeRoot::new(&root),
-            tree: (!target.is_live()).then_some(root),
+        Ok(Request {
+            node,
             kubeadm: self.kubeadm.clone(),
-            key_request: keyring.flatten().map(|keyring| KeyRequest { keyring, may_remove_keys: self.prune }),
+            new_keys: keyring.flatten().map(|keyring| KeyRequest { keyring, may_remove_keys: self.prune }),
             is_forced: self.force,
             ignores_findings: self.ignore_findings,
             options: self.config.resolve()?,
@@ -113,18 +108,18 @@ pub(crate) fn read_keyring(path: &Path) -> cli::Result<Option<Keyring>> {
     keyring.transpose().context(format!("reading {}", path.display()))
 }
 
-impl Node {
+impl Request {
     pub(crate) fn is_control_plane(&self) -> bool {
         self.host.has_role(Role::ControlPlane)
     }
 
     pub(crate) fn has_scope(&self, scope: Scope) -> bool {
-        let is_possible = scope == Scope::Node || (self.tree.is_none() && self.is_control_plane());
+        let is_possible = scope == Scope::Node || (self.is_live && self.is_control_plane());
         is_possible && self.only.is_none_or(|only| only == scope)
     }
 
     pub(crate) fn inspection_scope(&self) -> InspectionScope {
-        if self.tree.is_some() { InspectionScope::Tree } else { InspectionScope::Host }
+        if self.is_live { InspectionScope::Host } else { InspectionScope::Tree }
     }
 
     pub(crate) fn checker(&self) -> NodeChecker<'_> {
@@ -163,27 +158,6 @@ impl Node {
         };
         desired.context("reading the settings")
     }
-
-    /// Returns the name under which the node is registered.
-    pub(crate) fn name(&self) -> cli::Result<String> {
-        let name = self.root.node_name().context("reading the kubelet's certificate")?;
-        Ok(name.unwrap_or_else(|| self.host.name.clone()))
-    }
-}
-
-/// Connects to a control plane's own API server, which answers without the balancers.
-pub(crate) fn local_client(root: &NodeRoot) -> cli::Result<kubernetes::Client> {
-    let manifest =
-        StaticPods::new(root).manifest(StaticPod::ApiServer).context("reading the API server's manifest")?;
-    let server = manifest.and_then(|manifest| {
-        let address = manifest.flag("--advertise-address")?.parse().ok()?;
-        Some(SocketAddr::new(address, manifest.flag("--secure-port")?.parse().ok()?))
-    });
-    let server =
-        server.ok_or_else(|| Error::invalid("connecting to the API server", "this machine has none"))?;
-    kubernetes::Config::load(&root.path(ADMIN_CONF))
-        .and_then(|config| kubernetes::Client::new(&config.with_server(&format!("https://{server}"))))
-        .context(format!("reading {ADMIN_CONF}"))
 }
 
 /// Adds a finding that forbids `apply`.
