@@ -27,6 +27,7 @@ mod login;
 mod objects;
 mod oidc;
 mod plugin;
+mod scheduling;
 mod transport;
 mod watch;
 
@@ -39,6 +40,10 @@ pub use objects::{
     LabelSelector, Lease, LeaseSpec, Node, NodeAddress, NodeInfo, NodeSpec, NodeStatus, ObjectMeta,
     OwnerReference, Pod, PodSpec, PodStatus, PodTemplate, ReplicaSet, Service, ServiceSpec, Taint, Version,
     Volume,
+};
+pub use scheduling::{
+    Affinity, ClaimSource, DisruptionBudget, NodeAffinity, PersistentVolume, PersistentVolumeSpec,
+    Requirement, Toleration, label_query,
 };
 pub use watch::{WatchEvent, WatchStream};
 

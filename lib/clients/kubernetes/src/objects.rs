@@ -6,8 +6,10 @@ use std::time::SystemTime;
 
 use serde::{Deserialize, Serialize};
 
+use crate::scheduling::{Affinity, ClaimSource, Requirement, Toleration};
+
 /// Deserializes null as the type's default value.
-fn null_as_default<'de, D, T>(deserializer: D) -> Result<T, D::Error>
+pub(crate) fn null_as_default<'de, D, T>(deserializer: D) -> Result<T, D::Error>
 where
     D: serde::Deserializer<'de>,
     T: Default + Deserialize<'de>,
@@ -40,6 +42,9 @@ pub struct ObjectMeta {
     pub owner_references: Vec<OwnerReference>,
     /// The RFC 3339 deletion time; `None` unless deletion has been requested.
     pub deletion_timestamp: Option<String>,
+    /// The controllers that must agree before the object is deleted.
+    #[serde(deserialize_with = "null_as_default")]
+    pub finalizers: Vec<String>,
 }
 
 impl ObjectMeta {
@@ -93,6 +98,8 @@ pub struct NodeSpec {
 pub struct Taint {
     /// The taint's key, such as `node-role.kubernetes.io/control-plane`.
     pub key: String,
+    /// The value that a toleration must have; may be empty.
+    pub value: String,
     /// The effect: `NoSchedule`, `PreferNoSchedule` or `NoExecute`.
     pub effect: String,
 }
@@ -208,6 +215,17 @@ pub struct PodSpec {
     /// The application containers.
     #[serde(deserialize_with = "null_as_default")]
     pub containers: Vec<Container>,
+    /// The labels that the pod's node must have.
+    #[serde(deserialize_with = "null_as_default")]
+    pub node_selector: BTreeMap<String, String>,
+    /// Further conditions on the pod's node.
+    #[serde(deserialize_with = "null_as_default")]
+    pub affinity: Affinity,
+    /// The taints that the pod's node may have.
+    #[serde(deserialize_with = "null_as_default")]
+    pub tolerations: Vec<Toleration>,
+    /// The time between SIGTERM and SIGKILL.
+    pub termination_grace_period_seconds: Option<i64>,
 }
 
 /// A container in a pod spec.
@@ -220,12 +238,14 @@ pub struct Container {
     pub image: String,
 }
 
-/// A volume in a pod spec. Only `emptyDir` is read.
+/// A volume in a pod spec. Only `emptyDir` and claims are read.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Volume {
     /// Set for an `emptyDir` volume, whose data is deleted with the pod.
     pub empty_dir: Option<serde_json::Value>,
+    /// Set for a persistent volume.
+    pub persistent_volume_claim: Option<ClaimSource>,
 }
 
 /// The observed state of a pod.
@@ -256,6 +276,9 @@ pub struct ContainerStatus {
     /// The container runtime's ID of the running image; empty before the container starts.
     #[serde(rename = "imageID")]
     pub image_id: String,
+    /// The container runtime's ID of the container; empty before it starts.
+    #[serde(rename = "containerID")]
+    pub container_id: String,
     /// The container's current state.
     #[serde(deserialize_with = "null_as_default")]
     pub state: ContainerState,
@@ -322,13 +345,16 @@ pub struct DeploymentSpec {
     pub template: PodTemplate,
 }
 
-/// A label selector. Its `matchExpressions` are not read.
+/// A label selector.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct LabelSelector {
     /// The labels that a selected object must have.
     #[serde(deserialize_with = "null_as_default")]
     pub match_labels: BTreeMap<String, String>,
+    /// Further conditions on its labels.
+    #[serde(deserialize_with = "null_as_default")]
+    pub match_expressions: Vec<Requirement>,
 }
 
 /// A set of identical pods. A deployment has one for each revision of its template.
