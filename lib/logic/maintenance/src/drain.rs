@@ -43,9 +43,14 @@ impl Round {
     }
 }
 
-/// Returns the pods to evict. `DaemonSet` pods would be recreated, and static pods belong to the kubelet.
+/// Whether a drain evicts the pod. `DaemonSet` pods would be recreated, and static pods belong to the kubelet.
+pub fn is_evictable(pod: &Pod) -> bool {
+    !pod.is_mirror() && !pod.is_daemon_set_pod()
+}
+
+/// Returns the pods to evict.
 pub fn evictable_pods(pods: &[Pod]) -> impl Iterator<Item = &Pod> {
-    pods.iter().filter(|pod| !pod.is_mirror() && !pod.is_daemon_set_pod())
+    pods.iter().filter(|pod| is_evictable(pod))
 }
 
 /// Checks that the node's pods can be evicted, and that each will be recreated.
@@ -108,8 +113,18 @@ pub fn remove_pods(
     removal: Removal,
     request_deadline: impl Fn() -> Instant,
 ) -> kubernetes::Result<Round> {
+    remove_listed(api, &list_pods(api, node, request_deadline())?, removal, request_deadline)
+}
+
+/// Like [`remove_pods`], for the evictable ones among these pods.
+pub fn remove_listed(
+    api: &Client,
+    pods: &[Pod],
+    removal: Removal,
+    request_deadline: impl Fn() -> Instant,
+) -> kubernetes::Result<Round> {
     let mut round = Round::default();
-    for pod in evictable_pods(&list_pods(api, node, request_deadline())?) {
+    for pod in evictable_pods(pods) {
         round.remaining.push(pod.namespaced_name());
         let result = match removal {
             Removal::ForceDelete => api.delete(&pod.path(), &pod.metadata.uid, Some(0), request_deadline()),

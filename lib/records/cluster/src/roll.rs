@@ -34,6 +34,10 @@ pub struct RollStatus {
     pub done: Vec<String>,
     /// The hosts that the roll has taken out of service and not yet put back.
     pub out_of_service: Vec<String>,
+    /// The `error` of the step at which an unfinished roll stopped, such as `stalled`; absent if it was
+    /// interrupted, or has not stopped.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
 }
 
 /// The state of a roll.

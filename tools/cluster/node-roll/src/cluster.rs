@@ -16,7 +16,7 @@ use serde::de::DeserializeOwned;
 use crate::failure::{Failure, Kind, Result};
 use crate::protocol::{ApiRequest, Balancer, BalancerRequest, EtcdRequest, Reply, Request, Vrrp};
 
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
+pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The way to the agents, with the clock that waits for them.
 pub(crate) trait Transport: Sync {

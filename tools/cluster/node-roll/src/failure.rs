@@ -12,6 +12,8 @@ pub(crate) type Result<T = ()> = std::result::Result<T, Failure>;
 pub(crate) const UNREACHABLE: &str = "unreachable";
 /// The code of a lock that another run holds.
 pub(crate) const LOCKED: &str = "locked";
+/// The code of a roll that stops because pods do not become ready.
+pub(crate) const STALLED: &str = "stalled";
 
 /// The exit status that a failure leads to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

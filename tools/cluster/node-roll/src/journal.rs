@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::protocol::{AdminState, ServerName};
+use crate::workload::Baseline;
 
 /// The newest journal format that this release reads.
 pub(crate) const FORMAT_VERSION: u64 = 1;
@@ -28,6 +29,9 @@ pub(crate) struct Journal {
     pub(crate) done: Vec<String>,
     /// The hosts that are out of service.
     pub(crate) active: BTreeMap<String, Progress>,
+    /// The code of the failure that ended the last run.
+    #[serde(default)]
+    pub(crate) error: Option<String>,
 }
 
 impl Journal {
@@ -57,6 +61,8 @@ pub(crate) struct Progress {
     pub(crate) stage: Stage,
     /// The host's node; `None` if it is not registered.
     pub(crate) node: Option<NodeRef>,
+    /// The workloads that had a ready replica on the node before its batch started.
+    pub(crate) workloads: Vec<Baseline>,
     /// Whether this roll cordoned the node.
     pub(crate) is_cordoned: bool,
     /// The servers that this roll drained, by balancer.

@@ -36,6 +36,37 @@
 //! nothing, 1 that it is due; any other stops the roll before it starts. Without
 //! `--check`, every roll takes all selected hosts.
 //!
+//! # Applications
+//!
+//! With `--drain` or a reboot, `plan`, `guard` and `apply` first print a finding for all
+//! that concerns the pods of any due node. These refuse the roll, unless `--force` is
+//! given:
+//!
+//! - unmanaged-pod: nothing would recreate it
+//! - disruption-budget: it can never allow the drain. One that is only used up now, or
+//!   that an operator may lift, is a warning
+//! - overlapping-budgets: the API evicts no pod that has two
+//! - unreachable-node: the host answers, but its kubelet does not
+//!
+//! These are warnings:
+//!
+//! - no-ready-replica: the workload has one ready replica, or all are on the nodes of one
+//!   turn and no other node has the labels, taints and volumes for them
+//! - shared-turn: all are on the nodes of one turn, but may move. Free CPU and memory are
+//!   not compared
+//! - empty-dir: its files are lost. With `delete_emptydir_data: false` it refuses the roll
+//! - slow-termination: a grace period or a finalizer may outlast `--drain-timeout`
+//!
+//! A drain leaves each workload half of its ready replicas until the replacements are
+//! ready, unless these find no node. Every turn, also without `--drain`, ends when the
+//! workloads that had a ready pod on the node have as many ready replicas as before, or
+//! as they want now. Otherwise the roll stops with the error `stalled`, which `status`
+//! shows too. Jobs are not waited for. A workload that had a failing replica before is
+//! waited for until `--drain-timeout`, and then left with a warning.
+//!
+//! The document's `maintenance` sets the defaults of the options, further drain settings
+//! and a check of your own; see bareplane-platform(5).
+//!
 //! # Steps
 //!
 //! Each prints a step record with `host` when it ends. Those that do not apply to a host
@@ -61,8 +92,12 @@
 //! - reboot: waits for a new boot ID
 //! - ready: waits for the etcd member, `/readyz`, and a new report from the
 //!   kubelet that the node is Ready
-//! - uncordon, balancer-ready, take-back: put the host back. With `preempt`, the address
-//!   returns as gently as it left
+//! - daemon-sets: waits for the node's pods of daemon sets, such as the network's
+//! - uncordon, balancer-ready, take-back: put the host back. A listener uses it as soon as
+//!   its health check passes. With `preempt`, the address returns as gently as it left
+//! - workloads: waits for the replacements, and for the pods that stayed
+//! - between-nodes: repeats `maintenance.check` until it passes (`check-failed`). It runs on
+//!   your machine, in the document's directory, with the host's name in `BAREPLANE_HOST`
 //! - check: with `--recheck`, fails if the host is still due (`still-due`)
 //!
 //! # Interruptions
@@ -94,7 +129,7 @@
 //! # Exit status
 //!
 //! 0 done, or nothing to do; 1 hosts are due (`plan`), a roll is unfinished (`status`), the
-//! guard or a budget refused, or the step failed; 2 invalid arguments, document or login, or
+//! guard or a budget refused, or the step or `maintenance.check` failed; 2 invalid arguments, document or login, or
 //! the step's status 2; 3 a host does not answer, another run holds the lock, a time limit
 //! is reached, or the step's status 3: try again.
 //!
@@ -107,7 +142,8 @@
 //! A node that you had cordoned stays cordoned. A server that you had drained in haproxy
 //! stays drained, also if the roll restarts that haproxy.
 //!
-//! Files in emptyDir volumes are lost in a drain.
+//! An evicted pod gets requests until kube-proxy has removed it on all nodes. A server that
+//! exits at once needs a `preStop` hook that sleeps for some seconds.
 //!
 //! A worker that does not answer is skipped, and the roll ends with status 3. A node that
 //! was not Ready before is not waited for. Neither counts towards `--max-unavailable`.
@@ -120,9 +156,11 @@
 
 // `Roll` checks and orders the hosts, and gives each a `Turn`. `guard` judges a view of the `Cluster`, whose
 // requests (`protocol`) go through `session` to the `agent` on each host. `replicas` keeps lock and `journal`.
+// `forecast` judges the pods before the first turn, and `workload` during each.
 mod agent;
 mod cluster;
 mod failure;
+mod forecast;
 mod guard;
 mod journal;
 mod operation;
@@ -135,11 +173,13 @@ mod session;
 #[cfg(test)]
 mod tests;
 mod turn;
+mod workload;
 
 use std::ffi::OsString;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Mutex;
+use std::time::Duration;
 
 use clap::{Args as Group, Parser, Subcommand};
 use cli::{Answer, Error, Input, Out};
@@ -148,7 +188,7 @@ use ssh::CountOrPercent;
 
 use crate::cluster::{Cluster, Transport};
 use crate::failure::Failure;
-use crate::operation::{Drain, Operation, Reboot, Timeouts};
+use crate::operation::{DrainPolicy, Operation, Reboot, Timeouts};
 use crate::program::Programs;
 use crate::report::{Reporter, Sink};
 use crate::roll::Roll;
@@ -156,6 +196,7 @@ use crate::session::Sessions;
 
 /// Size limit for `--stdin`.
 const MAX_INPUT_BYTES: u64 = 16 << 20;
+const READY_TIMEOUT: Duration = Duration::from_mins(15);
 
 #[derive(Parser)]
 struct Args {
@@ -205,7 +246,7 @@ struct RollArgs {
     /// Cordon each node and evict its pods
     #[arg(long)]
     drain: bool,
-    /// Also evict pods that nothing recreates; with abort, leave a host as it is after --ready-timeout
+    /// Also evict pods that nothing recreates, and start despite strict budgets; with abort, leave a host as it is after --ready-timeout
     #[arg(long)]
     force: bool,
     /// Reboot each host after the step
@@ -217,24 +258,24 @@ struct RollArgs {
     /// Move the virtual address also from balancers that have further roles
     #[arg(long)]
     hand_over: bool,
-    /// Work on N workers at once, or on N% of the selected ones; at most on 100
-    #[arg(long, value_name = "N|N%", default_value = "1")]
-    max_unavailable: CountOrPercent,
+    /// Work on N workers at once, or on N% of the selected ones; at most on 100 [default: the document's, or 1]
+    #[arg(long, value_name = "N|N%")]
+    max_unavailable: Option<CountOrPercent>,
     /// Go on if the cluster has no second control plane, balancer or server of a listener
     #[arg(long)]
     allow_downtime: bool,
     /// Time for requests and sessions to end before they are cut
     #[arg(long, value_name = "TIME", default_value = "10s")]
     grace_period: cli::Duration,
-    /// Time limit for evicting a node's pods
-    #[arg(long, value_name = "TIME", default_value = "5m")]
-    drain_timeout: cli::Duration,
+    /// Time limit for evicting a node's pods [default: the document's, or 5m]
+    #[arg(long, value_name = "TIME")]
+    drain_timeout: Option<cli::Duration>,
     /// Time limit for the step or a check on one host
     #[arg(long, value_name = "TIME", default_value = "30m")]
     host_timeout: cli::Duration,
-    /// Time limit for a host to boot, and to become ready
-    #[arg(long, value_name = "TIME", default_value = "15m")]
-    ready_timeout: cli::Duration,
+    /// Time limit for a host to boot, and for it and the pods to become ready [default: 15m; for pods the document's, or 10m]
+    #[arg(long, value_name = "TIME")]
+    ready_timeout: Option<cli::Duration>,
     #[command(flatten)]
     connection: ConnectionArgs,
     /// The platform document; standard input if `-`
@@ -309,6 +350,7 @@ fn execute(
         reporter: &reporter,
         selected,
         holder: &holder,
+        eviction_lock: Mutex::default(),
     };
     let name = options.name.as_deref();
     match command {
@@ -342,8 +384,22 @@ impl RollArgs {
         Ok(self)
     }
 
+    fn document_dir(&self) -> &Path {
+        let dir = if let Input::File(path) = &self.file { path.parent() } else { None };
+        dir.filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
+    }
+
+    /// Combines the options with the document's `maintenance`. Options win.
     fn operation(&self, platform: &Platform) -> cli::Result<Operation> {
-        if matches!(self.max_unavailable, CountOrPercent::Count(0) | CountOrPercent::Percent(0)) {
+        let (settings, drain) = (&platform.maintenance, &platform.maintenance.drain);
+        let documented = settings.max_unavailable.as_deref().unwrap_or("1").parse::<CountOrPercent>();
+        let max_unavailable = self.max_unavailable.map_or(documented, Ok);
+        let max_unavailable =
+            max_unavailable.map_err(|reason| Error::invalid("reading max_unavailable", reason))?;
+        let timeout = |option: Option<cli::Duration>, seconds: u32| {
+            option.map_or(Duration::from_secs(seconds.into()), |timeout| *timeout)
+        };
+        if matches!(max_unavailable, CountOrPercent::Count(0) | CountOrPercent::Percent(0)) {
             return Err(Error::invalid("reading arguments", "--max-unavailable must be more than 0"));
         }
         let stdin = self
@@ -353,12 +409,17 @@ impl RollArgs {
             .transpose()?
             .unwrap_or_default();
         let program = self.step.first().and_then(|program| program.rsplit('/').next());
+        // A roll that continues with other drain settings does not repeat its hosts.
+        let mut document = serde_json::json!(platform);
+        if let Some(keys) = document.as_object_mut() {
+            keys.retain(|key, _| key != "maintenance");
+        }
         let inputs = serde_json::json!([
             self.step,
             stdin,
             self.reboot,
             self.reboot_check,
-            (!self.step.is_empty()).then_some(platform)
+            (!self.step.is_empty()).then_some(document)
         ]);
         Ok(Operation {
             name: self.name.as_deref().or(program).unwrap_or("reboot").to_owned(),
@@ -368,23 +429,30 @@ impl RollArgs {
             repeats_check: self.recheck,
             stdin,
             commands_dir: self.connection.commands.clone(),
-            drain: match (self.drain, self.force) {
-                (false, _) => Drain::None,
-                (true, false) => Drain::Managed,
-                (true, true) => Drain::All,
-            },
+            document_dir: self.document_dir().to_owned(),
+            drain: self.drain.then(|| DrainPolicy {
+                force: self.force || drain.force,
+                keeps_empty_dirs: !drain.delete_emptydir_data,
+                pod_selector: drain.pod_selector.clone(),
+                grace_period_secs: drain.grace_period_s,
+                timeout: timeout(self.drain_timeout, drain.timeout_s),
+            }),
             reboot: match &self.reboot_check {
                 Some(line) => Reboot::If(line.clone()),
                 None if self.reboot => Reboot::Always,
                 None => Reboot::Never,
             },
             always_hands_over: self.hand_over,
-            allows_downtime: self.allow_downtime,
-            max_unavailable: self.max_unavailable,
+            allows_downtime: self.allow_downtime || settings.allow_downtime,
+            max_unavailable,
             timeouts: Timeouts {
                 step: *self.host_timeout,
-                drain: *self.drain_timeout,
-                ready: *self.ready_timeout,
+                drain: timeout(self.drain_timeout, drain.timeout_s),
+                ready: self.ready_timeout.map_or(READY_TIMEOUT, |timeout| *timeout),
+                replacement: match drain.replacement_timeout_s {
+                    0 => Duration::ZERO,
+                    seconds => timeout(self.ready_timeout, seconds),
+                },
                 grace_period: *self.grace_period,
             },
         })

@@ -1,10 +1,13 @@
 //! The settings of a roll, and the order of its hosts.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use platform::{Host, Role};
+use serde::{Deserialize, Serialize};
 use ssh::CountOrPercent;
 
+use crate::failure::{Failure, Kind};
 use crate::replicas::is_replica;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -15,12 +18,17 @@ pub(crate) enum Reboot {
     If(String),
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Drain {
-    None,
-    /// Refuses pods that nothing would recreate.
-    Managed,
-    All,
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct DrainPolicy {
+    /// Whether the drain is tried although it would lose pods, or is bound to be blocked.
+    pub(crate) force: bool,
+    /// Whether pods with emptyDir volumes are refused.
+    pub(crate) keeps_empty_dirs: bool,
+    /// A label selector for the pods to evict; `None` for all.
+    pub(crate) pod_selector: Option<String>,
+    /// The grace period of evictions; `None` for each pod's own.
+    pub(crate) grace_period_secs: Option<u32>,
+    pub(crate) timeout: Duration,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -28,6 +36,8 @@ pub(crate) struct Timeouts {
     pub(crate) step: Duration,
     pub(crate) drain: Duration,
     pub(crate) ready: Duration,
+    /// The time for pods to become ready; zero if the roll does not wait for them.
+    pub(crate) replacement: Duration,
     pub(crate) grace_period: Duration,
 }
 
@@ -42,7 +52,8 @@ pub(crate) struct Operation {
     pub(crate) repeats_check: bool,
     pub(crate) stdin: String,
     pub(crate) commands_dir: String,
-    pub(crate) drain: Drain,
+    pub(crate) document_dir: PathBuf,
+    pub(crate) drain: Option<DrainPolicy>,
     pub(crate) reboot: Reboot,
     pub(crate) always_hands_over: bool,
     pub(crate) allows_downtime: bool,
@@ -56,6 +67,13 @@ impl Operation {
     pub(crate) fn hands_over(&self, host: &Host) -> bool {
         host.has_role(Role::Lb)
             && (host.roles.len() == 1 || self.reboot != Reboot::Never || self.always_hands_over)
+    }
+
+    /// Whether the roll may go on after this failure to read pods. The agent of an earlier release rejects the
+    /// request, and would ignore the settings that spare pods.
+    pub(crate) fn can_do_without_pods(&self, failure: &Failure) -> bool {
+        let spares_pods = |policy: &DrainPolicy| policy.keeps_empty_dirs || policy.pod_selector.is_some();
+        failure.kind == Kind::Invalid && !self.drain.as_ref().is_some_and(spares_pods)
     }
 
     /// Groups the hosts in the order of the roll. A percentage refers to `worker_count`.

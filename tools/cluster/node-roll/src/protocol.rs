@@ -3,7 +3,7 @@
 //! The agent first prints a [`Reply`] with its [`VERSION`], then one for each [`Request`]. An empty line from
 //! the operator is a heartbeat. Every request can be repeated without harm.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
@@ -12,7 +12,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::failure::Failure;
+use crate::forecast::Turns;
 use crate::journal::Journal;
+use crate::operation::DrainPolicy;
+use crate::workload::{Workload, WorkloadId};
 
 /// The version of these messages. Both sides must have the same.
 pub(crate) const VERSION: u64 = 1;
@@ -80,6 +83,16 @@ pub(crate) enum ApiRequest {
     /// Refuses if the node has pods that an eviction would lose.
     CheckEvictable {
         name: String,
+        #[serde(default)]
+        policy: DrainPolicy,
+    },
+    /// Returns a list of [`crate::forecast::NodeFinding`].
+    Forecast(Turns),
+    /// Returns [`NodePods`] with these workloads, or else with all that have a pod on the node.
+    Pods {
+        node: String,
+        workloads: Option<Vec<WorkloadId>>,
+        pod_selector: Option<String>,
     },
     SetSchedulable {
         name: String,
@@ -89,6 +102,9 @@ pub(crate) enum ApiRequest {
     /// Returns a [`maintenance::drain::Round`].
     Evict {
         name: String,
+        /// The UIDs of the pods to evict; `None` for all.
+        only: Option<BTreeSet<String>>,
+        grace_period_secs: Option<u32>,
     },
 }
 
@@ -167,6 +183,13 @@ pub(crate) struct NodeState {
     pub(crate) node: Node,
     /// The time of the kubelet's last heartbeat.
     pub(crate) lease_renewed_at: Option<String>,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct NodePods {
+    /// The UIDs of the node's pods that a drain evicts.
+    pub(crate) evictable: BTreeSet<String>,
+    pub(crate) workloads: Vec<Workload>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

@@ -1,6 +1,9 @@
 //! `plan`, `apply`, `guard`, `status` and `abort`.
 
+mod pods;
+
 use std::collections::{HashMap, HashSet};
+use std::sync::Mutex;
 use std::time::{Duration, SystemTime};
 
 use cli::Answer;
@@ -15,7 +18,7 @@ use crate::cluster::{Cluster, View};
 use crate::failure::{Failure, Kind, LOCKED, Result, UNREACHABLE};
 use crate::guard::Guard;
 use crate::journal::{Journal, Stage};
-use crate::operation::{Drain, Operation, Reboot};
+use crate::operation::{Operation, Reboot};
 use crate::program::{self, Programs};
 use crate::protocol::ApiRequest;
 use crate::replicas::{self, Reading, Replicas, is_replica};
@@ -43,6 +46,8 @@ pub(crate) struct Roll<'a> {
     pub(crate) selected: Vec<&'a Host>,
     /// This run's name in the lock.
     pub(crate) holder: &'a str,
+    /// Held from counting a workload's replicas until some are evicted.
+    pub(crate) eviction_lock: Mutex<()>,
 }
 
 /// The result of the checks.
@@ -155,6 +160,9 @@ impl<'a> Roll<'a> {
             out_of_service: journal
                 .map(|journal| journal.active.keys().cloned().collect())
                 .unwrap_or_default(),
+            error: journal
+                .filter(|_| state == RollState::Unfinished)
+                .and_then(|journal| journal.error.clone()),
         };
         self.reporter.emit(None, &status)?;
         Ok(Answer::from(matches!(state, RollState::None | RollState::Finished)))
@@ -168,14 +176,26 @@ impl<'a> Roll<'a> {
         if let Some(journal) = unfinished.as_ref().filter(|journal| journal.name != self.operation.name) {
             return self.yield_to(journal);
         }
-        let resumed = unfinished.as_ref().map(|journal| self.resume(&replicas, journal)).transpose()?;
-        let candidates = self.candidates(unfinished.as_ref(), resumed.as_deref().unwrap_or_default());
+        replicas.update(|journal| journal.error = None)?;
+        let result = self.run(&replicas, unfinished.as_ref());
+        if let Err(failure) = &result
+            && !replicas.read(|journal| journal.is_finished)
+        {
+            // The failure may be that the journal cannot be written.
+            let _ = replicas.update(|journal| journal.error = Some(failure.code.clone()));
+        }
+        result
+    }
+
+    fn run(&self, replicas: &Replicas, unfinished: Option<&Journal>) -> Result<Answer> {
+        let resumed = unfinished.map(|journal| self.resume(replicas, journal)).transpose()?;
+        let candidates = self.candidates(unfinished, resumed.as_deref().unwrap_or_default());
         let Checked { due, mut unreachable } = self.check_hosts(&candidates, false)?;
         if !due.is_empty() {
             let has_resumed = resumed.is_some_and(|hosts| !hosts.is_empty());
             let timeout = if has_resumed { SETTLE_TIMEOUT } else { FIRST_GUARD_TIMEOUT };
             let schedule = self.reporter.step(None, "guard", || self.schedule(&due, None, timeout))?;
-            unreachable.extend(self.run_batches(&replicas, schedule)?);
+            unreachable.extend(self.run_batches(replicas, schedule)?);
         }
         replicas.update(|journal| journal.is_finished = true)?;
         conclude(&unreachable)
@@ -329,7 +349,9 @@ impl<'a> Roll<'a> {
             let node = index.find(platform, host).map_err(|refusal| refusal.with_hint(hint))?;
             nodes.extend(node.map(|node| (host.name.as_str(), node.metadata.name.clone())));
         }
-        Ok(Schedule { batches, nodes, view })
+        let schedule = Schedule { batches, nodes, view };
+        self.forecast(&schedule, timeout)?;
+        Ok(schedule)
     }
 
     /// Returns the workers that were skipped.
@@ -346,9 +368,15 @@ impl<'a> Roll<'a> {
                     .wait_until_spared(batch, None)
                     .or_else(|failure| self.reporter.step(Some(names[0]), "guard", || Err(failure)))?,
             };
-            let results = self.cluster.in_parallel(batch, |host| {
-                let node = nodes.get(host.name.as_str()).map(String::as_str);
-                let result = Turn::new(self, replicas, host).start(node, &view);
+            let node_of = |host: &Host| nodes.get(host.name.as_str()).map(String::as_str);
+            // All are taken before the batch's first eviction.
+            let baselines = self.cluster.in_parallel(batch, |host| self.baselines(node_of(host)));
+            let baselines = baselines.into_iter().collect::<Result<Vec<_>>>();
+            let baselines =
+                baselines.or_else(|failure| self.reporter.step(Some(names[0]), "guard", || Err(failure)))?;
+            let turns: Vec<_> = batch.iter().zip(baselines).collect();
+            let results = self.cluster.in_parallel(&turns, |(host, workloads)| {
+                let result = Turn::new(self, replicas, host).start(node_of(host), workloads, &view);
                 self.release(host);
                 result
             });
@@ -391,7 +419,7 @@ impl<'a> Roll<'a> {
         });
         let steps = [
             ("balancer-drain", is_balanced),
-            ("drain", is_node(host) && operation.drain != Drain::None),
+            ("drain", is_node(host) && operation.drain.is_some()),
             ("api-server", host.has_role(Role::ControlPlane) && self.cluster.control_planes.len() > 1),
             ("etcd-leader", self.cluster.runs_etcd(host) && self.cluster.etcd_hosts.len() > 1),
             ("hand-over", operation.hands_over(host) && self.cluster.balancers.len() > 1),

@@ -10,8 +10,10 @@ use kubernetes::{Client, Config, Lease, Node};
 use maintenance::drain::{self, Removal};
 use maintenance::survey;
 
+use super::pods::Pods;
 use super::{hold, to_reply};
 use crate::failure::{Failure, Result};
+use crate::forecast;
 use crate::protocol::{ApiRequest, EtcdRequest, NodeState, Reply};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -29,6 +31,7 @@ pub(super) fn answer_api(root: &Path, server: SocketAddr, request: ApiRequest) -
         Client::new(&config.with_server(&format!("https://{server}"))).context("reading the kubeconfig")?;
     let context = "asking the API server";
     let (deadline, bulk_deadline) = (Instant::now() + REQUEST_TIMEOUT, Instant::now() + BULK_TIMEOUT);
+    let pods = Pods { api: &api, deadline: bulk_deadline };
     match request {
         ApiRequest::Ready => {
             let health = api.health("/readyz", Instant::now() + PROBE_TIMEOUT).context(context)?;
@@ -40,23 +43,24 @@ pub(super) fn answer_api(root: &Path, server: SocketAddr, request: ApiRequest) -
             to_reply(Ok(nodes.into_iter().map(identity_of).collect::<Vec<_>>()))
         }
         ApiRequest::Node { name } => to_reply(Ok(node_state(&api, &name, deadline).context(context)?)),
-        ApiRequest::CheckEvictable { name } => {
-            let node: Node = api.get(&Node::path(&name), deadline).context(context)?;
-            let pods = drain::list_pods(&api, &name, bulk_deadline).context(context)?;
-            let hint = "delete these pods yourself, or use --force";
-            to_reply(
-                drain::check_evictable(&name, &node, &pods).map_err(|refusal| refusal.with_hint(hint).into()),
-            )
+        ApiRequest::CheckEvictable { name, policy } => {
+            to_reply(forecast::check(&pods.inspect(&name, policy).context(context)?))
+        }
+        ApiRequest::Forecast(turns) => to_reply(Ok(pods.forecast(&turns).context(context)?)),
+        ApiRequest::Pods { node, workloads, pod_selector } => {
+            to_reply(Ok(pods.of_node(&node, workloads, pod_selector.as_deref()).context(context)?))
         }
         ApiRequest::SetSchedulable { name, uid, is_schedulable } => {
             drain::set_schedulable(&api, &name, Some(&uid), is_schedulable, deadline)
                 .context(format!("changing node {name}"))?;
             to_reply(Ok(()))
         }
-        ApiRequest::Evict { name } => {
+        ApiRequest::Evict { name, only, grace_period_secs } => {
             let request_deadline = || bulk_deadline.min(Instant::now() + REQUEST_TIMEOUT);
+            let mut listed = drain::list_pods(&api, &name, deadline).context(context)?;
+            listed.retain(|pod| only.as_ref().is_none_or(|uids| uids.contains(&pod.metadata.uid)));
             let round =
-                drain::remove_pods(&api, &name, Removal::Evict { grace_period_secs: None }, request_deadline);
+                drain::remove_listed(&api, &listed, Removal::Evict { grace_period_secs }, request_deadline);
             to_reply(Ok(round.context(format!("draining {name}"))?))
         }
     }

@@ -8,6 +8,7 @@ mod connections;
 mod control_plane;
 mod hold;
 mod host;
+mod pods;
 mod quiesce;
 
 use std::fs::{self, DirBuilder};

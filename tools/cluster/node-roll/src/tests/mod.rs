@@ -1,5 +1,6 @@
 //! Whole rolls against a simulated cluster.
 
+mod application;
 mod simulation;
 
 use std::panic::{self, AssertUnwindSafe};
@@ -8,6 +9,7 @@ use std::sync::Mutex;
 use clap::Parser;
 use serde_json::Value;
 
+use self::application::NEVER;
 use self::simulation::{Fault, Killed, Simulation, WEB_BACKEND};
 use crate::failure::Kind;
 use crate::protocol::{API_BACKEND, AdminState, ServerName, Unit};
@@ -356,6 +358,73 @@ fn checks_decide_what_is_due_and_what_reboots() {
     assert_refused(&cluster, command_line, "0");
     assert_eq!(roll(&cluster, "apply --check false --recheck -- step").result, "1 still-due");
     assert_unharmed(&cluster, "");
+}
+
+const WORKERS: &str = "apply --select role=worker --drain -- step";
+
+#[test]
+fn replicas_on_the_nodes_of_one_batch_leave_one_after_the_other() {
+    let mut cluster = cluster(&format!("{DEDICATED} w3:worker"), "");
+    cluster.max_parallel = 2;
+    assert_eq!(roll(&cluster, "apply --select role=worker --drain --max-unavailable 2 -- step").result, "0");
+    assert_unharmed(&cluster, "");
+}
+
+#[test]
+fn waiting_for_replacements_does_not_count_towards_the_drain_timeout() {
+    let cluster = cluster(DEDICATED, "");
+    assert_eq!(roll(&cluster, "apply --select role=worker --drain --drain-timeout 3s -- step").result, "0");
+    assert_unharmed(&cluster, "");
+}
+
+#[test]
+fn a_replacement_that_never_starts_stalls_the_roll_until_it_does() {
+    let cluster = cluster(DEDICATED, "");
+    cluster.world().application.start_time = NEVER;
+    for hosts in ["w1", ""] {
+        let run = roll(&cluster, WORKERS);
+        assert_eq!((run.result.as_str(), run.hosts("step", "run").as_str()), ("3 stalled", hosts));
+        assert_eq!(roll(&cluster, "status").records[0]["error"], "stalled");
+    }
+    cluster.world().application.repair();
+    assert_eq!(roll(&cluster, WORKERS).hosts("step", "run"), "w2");
+    assert_unharmed(&cluster, "");
+}
+
+#[test]
+fn a_daemon_set_that_the_step_breaks_keeps_the_node_cordoned() {
+    let cluster = cluster(DEDICATED, "");
+    cluster.world().application.daemon_start_time = NEVER;
+    let run = roll(&cluster, "apply --select role=worker --drain --reboot");
+    assert_eq!((run.hosts("error", "stalled"), run.hosts("step", "reboot")), ("w1".into(), "w1".into()));
+    assert_eq!(leftovers(&cluster), ["w1 cordoned"]);
+}
+
+#[test]
+fn replicas_that_have_no_other_node_do_not_block() {
+    for is_cordoned in [false, true] {
+        let cluster = cluster(SMALL, "");
+        cluster.world().machine("w1").is_cordoned = is_cordoned;
+        cluster.world().application.set_schedulable("w1", !is_cordoned, std::time::Duration::ZERO);
+        assert_eq!(roll(&cluster, WORKERS).result, "0");
+    }
+}
+
+#[test]
+fn the_document_sets_the_defaults_and_its_check_stops_the_roll() {
+    let cluster = cluster(SMALL, "");
+    cluster.world().platform.maintenance.allow_downtime = true;
+    let check = platform::TurnCheck { command: "test $BAREPLANE_HOST != w1".to_owned(), timeout_s: 2 };
+    cluster.world().platform.maintenance.check = Some(check);
+    for hosts in ["cp1 w1", "w1"] {
+        let run = roll(&cluster, "apply -- step");
+        assert_eq!(
+            (run.result.as_str(), run.hosts("step", "between-nodes").as_str()),
+            ("1 check-failed", hosts)
+        );
+    }
+    cluster.world().platform.maintenance.check = None;
+    assert_eq!(roll(&cluster, "apply -- step").hosts("step", "run"), "lb1");
 }
 
 #[test]

@@ -11,6 +11,7 @@ use maintenance::survey::EtcdState;
 use platform::{Host, Platform, Role};
 use serde_json::{Value, json};
 
+use super::application::Application;
 use crate::cluster::Transport;
 use crate::failure::{Failure, UNREACHABLE};
 use crate::journal::Journal;
@@ -52,7 +53,6 @@ pub(super) struct Machine {
     api_pid: u32,
     /// Whether clients have connections to its API server.
     has_clients: bool,
-    has_pods: bool,
     quiesced_at: Option<Duration>,
 }
 
@@ -60,6 +60,7 @@ pub(super) struct World {
     pub(super) platform: Platform,
     pub(super) machines: BTreeMap<String, Machine>,
     pub(super) holder: Option<String>,
+    pub(super) application: Application,
     pub(super) harm: Vec<String>,
     /// The requests that changed something.
     pub(super) changes: usize,
@@ -93,13 +94,15 @@ impl Simulation {
             api_up_at: Duration::ZERO,
             api_pid: 1,
             has_clients: true,
-            has_pods: true,
             quiesced_at: None,
         };
         let holder = platform.balancers().next().map(|host| host.name.clone());
         let leader = platform.with_role(Role::Etcd).next().unwrap().name.clone();
         let world = World {
             machines: platform.hosts.iter().map(|host| (host.name.clone(), machine(host))).collect(),
+            application: Application::new(
+                platform.with_role(Role::Worker).map(|host| host.name.clone()).collect(),
+            ),
             platform,
             holder,
             leader,
@@ -295,6 +298,7 @@ impl World {
                 machine.keepalived.is_active = machine.keepalived.is_enabled;
                 machine.states.clear();
                 machine.unchecked.clear();
+                self.application.restart(name, up_at);
             }
         }
         self.changes += 1;
@@ -334,6 +338,8 @@ impl World {
         succeed_if(self.is_api_ready(server), Value::Null)?;
         Ok(match request {
             ApiRequest::Ready | ApiRequest::CheckEvictable { .. } => Value::Null,
+            ApiRequest::Forecast(_) => json!([]),
+            ApiRequest::Pods { node, .. } => json!(self.application.pods_of(node, self.clock)),
             ApiRequest::Nodes => {
                 let names: BTreeSet<_> = [Role::ControlPlane, Role::Worker]
                     .into_iter()
@@ -345,17 +351,23 @@ impl World {
             ApiRequest::SetSchedulable { name, is_schedulable, .. } => {
                 self.changes += 1;
                 self.machine(name).is_cordoned = !is_schedulable;
+                self.application.set_schedulable(name, *is_schedulable, self.clock);
                 self.max_cordoned = self
                     .max_cordoned
                     .max(self.machines.values().filter(|machine| machine.is_cordoned).count());
                 Value::Null
             }
-            ApiRequest::Evict { name } => {
-                let machine = self.machine(name);
-                let is_blocked = machine.faults.contains(&Fault::BudgetBlocks);
-                let remaining = machine.has_pods.then(|| "shop/web".to_owned()).into_iter().collect();
-                machine.has_pods &= is_blocked || !machine.is_cordoned;
-                json!(Round { remaining, is_blocked_by_budget: is_blocked, ..Round::default() })
+            ApiRequest::Evict { name, .. } if self.machines[name].faults.contains(&Fault::BudgetBlocks) => {
+                let (remaining, blocker) = (vec!["shop/web".to_owned()], Some("a budget".to_owned()));
+                json!(Round { remaining, blocker, is_blocked_by_budget: true, ..Round::default() })
+            }
+            ApiRequest::Evict { only, .. } => {
+                let round = self.application.evict(only.as_ref().unwrap(), self.clock);
+                self.changes += round.removed.len();
+                if !round.removed.is_empty() && self.application.is_down(self.clock) {
+                    self.harm.push("the application has no ready replica".to_owned());
+                }
+                json!(round)
             }
         })
     }

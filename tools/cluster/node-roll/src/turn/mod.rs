@@ -6,6 +6,8 @@ mod address;
 mod backends;
 mod control_plane;
 mod node;
+mod pods;
+mod site_check;
 
 use std::time::Duration;
 
@@ -15,11 +17,12 @@ use platform::{Host, Role};
 use crate::cluster::{Cluster, View};
 use crate::failure::{Failure, Kind, Result};
 use crate::journal::{Progress, Stage};
-use crate::operation::{Drain, Operation, Reboot};
+use crate::operation::{Operation, Reboot};
 use crate::program;
 use crate::protocol::{ApiRequest, EtcdRequest, HostState, Request};
 use crate::replicas::{Replicas, is_replica};
 use crate::roll::{Roll, SETTLE_TIMEOUT};
+use crate::workload::Baseline;
 
 /// The time between the two probes that must both find a host ready.
 const STABILITY_INTERVAL: Duration = Duration::from_secs(1);
@@ -39,13 +42,16 @@ impl<'a> Turn<'a> {
     }
 
     /// Runs the turn of a host that is in service. The guard has accepted `view`.
-    pub(crate) fn start(&self, node_name: Option<&str>, view: &View) -> Result {
+    pub(crate) fn start(&self, node_name: Option<&str>, workloads: &[Baseline], view: &View) -> Result {
         self.step("guard", || {
             self.host_state()?;
             let node = node_name.map(|name| self.inspect_node(name)).transpose()?.flatten();
             self.replicas.update(|journal| {
                 self.roll.begin(journal);
-                journal.active.insert(self.name.to_owned(), Progress { node, ..Progress::default() });
+                journal.active.insert(
+                    self.name.to_owned(),
+                    Progress { node, workloads: workloads.to_vec(), ..Progress::default() },
+                );
             })
         })?;
         self.run(view)
@@ -87,6 +93,9 @@ impl<'a> Turn<'a> {
         self.while_kept_drained(|| self.work())
             .and_then(|()| self.put_back())
             .map_err(|failure| self.explain(failure))?;
+        // The host stays in the journal meanwhile, so that the next run cannot take another before this holds.
+        self.wait_for_workloads()?;
+        self.run_site_check()?;
         let is_confirmed = self.repeat_check();
         self.end(is_confirmed.is_ok())?;
         is_confirmed
@@ -102,8 +111,8 @@ impl<'a> Turn<'a> {
 
     fn take_out(&self, view: &View) -> Result {
         self.drain_in_balancers(view)?;
-        if self.operation.drain != Drain::None && self.progress().node.is_some() {
-            self.drain_node(view)?;
+        if let Some(policy) = self.operation.drain.as_ref().filter(|_| self.progress().node.is_some()) {
+            self.drain_node(view, policy)?;
             // A drain can take minutes.
             if self.progress().stage == Stage::Preparing && is_replica(self.host) {
                 self.roll.wait_until_spared(&[self.host], Some(self.host))?;
@@ -127,7 +136,8 @@ impl<'a> Turn<'a> {
         if self.progress().stage == Stage::Rebooting {
             self.reboot()?;
         }
-        let result = self.step("ready", || self.wait_until_ready());
+        let result =
+            self.step("ready", || self.wait_until_ready()).and_then(|()| self.wait_for_daemon_sets());
         if result.is_err() && !self.operation.step.is_empty() {
             // The user may correct the step's input, which then has to run again.
             let _ = self.record(|progress| progress.stage = Stage::Running);

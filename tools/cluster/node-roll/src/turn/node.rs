@@ -1,24 +1,24 @@
 //! The steps that concern the host's Kubernetes node.
 
-use maintenance::drain::Round;
-
 use super::Turn;
 use crate::cluster::View;
-use crate::failure::{Failure, Kind, Result};
+use crate::failure::{Failure, Result};
 use crate::journal::{NodeRef, Stage};
-use crate::operation::Drain;
+use crate::operation::DrainPolicy;
 use crate::protocol::{ApiRequest, NodeState};
 
 impl Turn<'_> {
-    fn fetch_node(&self, name: &str) -> Result<Option<NodeState>> {
+    pub(super) fn fetch_node(&self, name: &str) -> Result<Option<NodeState>> {
         self.cluster.api(self.name, &ApiRequest::Node { name: name.to_owned() })
     }
 
     /// Returns the node as it is before the turn, and refuses one that cannot be drained.
     pub(super) fn inspect_node(&self, name: &str) -> Result<Option<NodeRef>> {
         let Some(NodeState { node, .. }) = self.retry(|| self.fetch_node(name))? else { return Ok(None) };
-        if self.operation.drain == Drain::Managed {
-            let request = ApiRequest::CheckEvictable { name: name.to_owned() };
+        if let Some(policy) =
+            self.operation.drain.clone().filter(|policy| !policy.force || policy.keeps_empty_dirs)
+        {
+            let request = ApiRequest::CheckEvictable { name: name.to_owned(), policy };
             self.retry(|| self.cluster.api::<()>(self.name, &request))?;
         }
         if !node.is_ready() {
@@ -28,7 +28,7 @@ impl Turn<'_> {
     }
 
     /// Cordons the node and evicts its pods.
-    pub(super) fn drain_node(&self, view: &View) -> Result {
+    pub(super) fn drain_node(&self, view: &View, policy: &DrainPolicy) -> Result {
         let progress = self.progress();
         let Some(node) = &progress.node else { return Ok(()) };
         // The step may have taken the only API server away. The node was drained before it started.
@@ -43,29 +43,7 @@ impl Turn<'_> {
             }
             Ok(())
         })?;
-        self.step("drain", || self.evict_pods(&node.name))
-    }
-
-    fn evict_pods(&self, node: &str) -> Result {
-        let request = ApiRequest::Evict { name: node.to_owned() };
-        let mut shown_blocker = None;
-        self.cluster.wait_for(self.operation.timeouts.drain, || {
-            let round: Round = match self.retry(|| self.cluster.api(self.name, &request)) {
-                Ok(round) => round,
-                Err(failure) => return Ok(Err(failure)),
-            };
-            if let Some(blocker) = round.blocker.as_ref().filter(|_| round.blocker != shown_blocker) {
-                self.roll.reporter.progress(format!("{}: waiting for {blocker}", self.name));
-                shown_blocker.clone_from(&round.blocker);
-            }
-            let message = format!("draining {node}: {}", round.timeout_reason());
-            match (round.remaining.is_empty(), round.is_blocked_by_budget) {
-                (true, _) => Ok(Ok(())),
-                (false, true) => Err(Failure::new(Kind::Refused, "budget", message)
-                    .or_hint("add replicas or relax that PodDisruptionBudget, then run again")),
-                (false, false) => Err(Failure::unavailable("timeout", message)),
-            }
-        })?
+        self.step("drain", || self.evict_pods(&node.name, policy))
     }
 
     fn set_schedulable(&self, node: &NodeRef, is_schedulable: bool) -> Result {
