@@ -37,6 +37,17 @@ expect 127 observe -- ./missing
 assert_clean
 proved "the command's output and status are passed on"
 
+mkdir site && touch site/page
+job client python3 -m http.server --bind 127.0.0.1 --directory site 8080 2>site.log
+page=http://127.0.0.1:8080/page
+within 30 client curl -fs --noproxy '*' $page
+expect 1 observe --url $page --url http://127.0.0.1:8080/ -- timeout 60 sh -c 'rm site/page; until grep -q " 404 " site.log; do sleep 0.2; done'
+assert_summary ".failed == 0 and .error == \"failed-requests\" and (.applications | map(.failed) == [$(grep -c ' 404 ' site.log), 0])"
+assert_records ".[0] | .client == \"$page\" and .error == \"status\""
+expect 3 observe --url $page -- touch started
+end_job "$JOB"
+proved "an application's failures are those that its server logged, and are counted apart from the API's"
+
 expect 2 observe --namespace missing -- touch started
 user_kubeconfig nobody
 expect 2 client ha-drill observe --kubeconfig nobody.conf -- touch started

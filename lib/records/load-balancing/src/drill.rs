@@ -184,13 +184,16 @@ pub struct DrillObservation {
     /// The first that applies of `failed-requests`, `interrupted`, `command-failed` and `not-cleaned`; null
     /// if none does.
     pub error: Option<String>,
+    /// The counts of each application's URL, which the totals above leave out; absent without one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub applications: Vec<ObservingClient>,
 }
 
 /// The counts of one client of an observation.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ObservingClient {
-    /// The client's name: `new-connection` or `kept-connection`.
+    /// The client's name: `new-connection`, `kept-connection`, or an application's URL.
     pub client: String,
     /// The number of its requests.
     pub requests: u64,
@@ -214,7 +217,7 @@ pub struct ObservingClient {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(tag = "record", rename = "drill-failed-request")]
 pub struct DrillFailedRequest {
-    /// The client's name: `new-connection` or `kept-connection`.
+    /// The client's name: `new-connection`, `kept-connection`, or an application's URL.
     pub client: String,
     /// The kind of request: `read` or `write`.
     pub operation: String,

@@ -13,7 +13,7 @@
 //! the command that would repair it, and the prediction, but runs neither.
 //!
 //! `observe` breaks nothing. It runs a command of yours, such as an upgrade, and
-//! counts the requests to the Kubernetes API that fail meanwhile.
+//! counts the requests to the Kubernetes API and to applications that fail meanwhile.
 //!
 //! To see what a scenario would do:
 //!
@@ -36,7 +36,7 @@
 //!
 //! ```sh
 //! $ ha-drill observe --kubeconfig admin.conf -- cluster-up platform.yaml
-//! $ ha-drill observe --kubeconfig admin.conf --duration 10m
+//! $ ha-drill observe --kubeconfig admin.conf --url https://shop.example/health --duration 10m
 //! ```
 //!
 //! # Observing
@@ -53,7 +53,11 @@
 //! read does not return an acknowledged write (`lost-write`). A gap is the time
 //! without a successful response, so it is never much below 1/`--rate`.
 //!
-//! The command starts after both clients have written and read once. Its output is
+//! Each `--url` gets a client of its own, which connects for each GET, expects a status
+//! from 200 to 399, and uses no proxy. The name is resolved once. These clients are
+//! counted in `applications`; `requests` and `failed` are those of the API.
+//!
+//! The command starts after each client has succeeded once. Its output is
 //! passed on. After its end come a record for each failed request, at most 10,000
 //! for each client, and a summary. `-v` reports failures as they happen.
 //!
@@ -143,7 +147,7 @@
 //! `observe`: that of the command, unless it is 0. Otherwise 0 no request failed; 1
 //! a request failed (`failed-requests`), ended by a signal (`interrupted`), or a
 //! `ConfigMap` is left (`not-cleaned`). Before the command starts: 2 invalid
-//! arguments, kubeconfig or permissions; 3 the API is unavailable.
+//! arguments, kubeconfig or permissions; 3 the API or a `--url` is unavailable.
 
 // `options` builds a `Drill` from the arguments and the lab file. Each run (`run`) waits until the service is
 // healthy (`health`), starts the clients and a `HolderWatcher`, injects the scenario's fault and repairs it.

@@ -1,5 +1,6 @@
-//! The `observe` subcommand: runs a command, or waits, while clients use the Kubernetes API.
+//! The `observe` subcommand: runs a command, or waits, while clients use the Kubernetes API and applications.
 
+mod application;
 mod connection;
 mod register;
 mod retry_after;
@@ -9,6 +10,7 @@ use std::collections::hash_map::RandomState;
 use std::hash::BuildHasher;
 use std::io::ErrorKind;
 use std::os::unix::process::ExitStatusExt;
+use std::path::PathBuf;
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -22,6 +24,7 @@ use nix::unistd::Pid;
 use process::StopSignal;
 
 use crate::measure::duration_ms;
+use application::Application;
 use connection::{Connection, Reuse};
 use register::Register;
 use retry_after::RetryAfter;
@@ -42,7 +45,16 @@ pub(crate) struct Options {
     /// The namespace of the objects that the clients write
     #[arg(long, value_name = "NAME", default_value = "default", value_parser = parse_namespace)]
     namespace: String,
-    /// Requests per second of each of the two clients
+    /// Also request this URL of an application; may be repeated
+    #[arg(long = "url", value_name = "URL")]
+    urls: Vec<String>,
+    /// Trust the CA certificates in FILE (PEM) for --url
+    #[arg(long, visible_alias = "ca-file", value_name = "FILE", requires = "urls")]
+    cacert: Option<PathBuf>,
+    /// Do not verify the certificates of --url
+    #[arg(long, conflicts_with = "cacert", requires = "urls")]
+    insecure: bool,
+    /// Requests per second of each client
     #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=50))]
     rate: u32,
     /// Time limit for each request
@@ -157,6 +169,7 @@ pub(crate) fn run(options: &Options, out: &mut Out) -> cli::Result {
             retry_after: RetryAfter::new(reuse == Reuse::Always),
         });
     }
+    let applications = Application::prepare_all(options)?;
     let stop = StopSignal::on_signals().unavailable("watching for signals")?;
     let prepared = observers.iter_mut().try_for_each(|observer| observer.prepare(*options.deadline));
     if prepared.is_err() || stop.is_requested() {
@@ -168,7 +181,11 @@ pub(crate) fn run(options: &Options, out: &mut Out) -> cli::Result {
 
     let (clock, is_over, stop) = (Clock::start(), &AtomicBool::new(false), &stop);
     let server = observers[0].connection.server().to_owned();
-    let (command_status, duration, results) = thread::scope(|scope| {
+    let (command_status, duration, results, application_tallies) = thread::scope(|scope| {
+        let application_threads: Vec<_> = applications
+            .iter()
+            .map(|application| scope.spawn(move || application.run(clock, options, is_over)))
+            .collect();
         let threads: Vec<_> = observers
             .iter_mut()
             .map(|observer| {
@@ -185,20 +202,23 @@ pub(crate) fn run(options: &Options, out: &mut Out) -> cli::Result {
         }
         let duration = clock.elapsed();
         is_over.store(true, Ordering::SeqCst);
-        let join = |thread: thread::ScopedJoinHandle<'_, _>| {
-            thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
-        };
-        (command_status, duration, threads.into_iter().map(join).collect::<Vec<(Tally, bool)>>())
+        (command_status, duration, join_all(threads), join_all(application_threads))
     });
 
     // The command shares standard output, so records are printed only after its end.
-    let mut failures: Vec<_> = results.iter().flat_map(|(tally, _)| tally.failures()).collect();
+    let mut failures: Vec<_> = results
+        .iter()
+        .map(|(tally, _)| tally)
+        .chain(&application_tallies)
+        .flat_map(Tally::failures)
+        .collect();
     failures.sort_by(|a, b| a.begun_ms.total_cmp(&b.begun_ms));
     failures.into_iter().try_for_each(|failure| out.emit(failure))?;
     let clients: Vec<_> = results.iter().map(|(tally, _)| tally.summary()).collect();
     let failed = clients.iter().map(|client| client.failed).sum();
+    let applications: Vec<_> = application_tallies.iter().map(Tally::summary).collect();
     let errors = [
-        (failed > 0, "failed-requests"),
+        (failed > 0 || applications.iter().any(|application| application.failed > 0), "failed-requests"),
         (stop.is_requested(), "interrupted"),
         (command_status.is_some_and(|status| status != 0), "command-failed"),
         (results.iter().any(|(_, is_clean)| !is_clean), "not-cleaned"),
@@ -215,8 +235,14 @@ pub(crate) fn run(options: &Options, out: &mut Out) -> cli::Result {
         clients,
         command_status,
         error,
+        applications,
     })?;
     Ok(answer)
+}
+
+fn join_all<T>(threads: Vec<thread::ScopedJoinHandle<'_, T>>) -> Vec<T> {
+    let results = threads.into_iter().map(thread::ScopedJoinHandle::join);
+    results.map(|result| result.unwrap_or_else(|panic| std::panic::resume_unwind(panic))).collect()
 }
 
 /// Runs the command on this process's terminal, and returns its status as a shell would. The command is never

@@ -31,6 +31,11 @@ pub(super) enum Failure {
         written: u64,
         found: Option<String>,
     },
+    /// A request to an application failed.
+    Application {
+        code: &'static str,
+        why: String,
+    },
 }
 
 impl Failure {
@@ -38,6 +43,7 @@ impl Failure {
         match self {
             Self::Request(error) => error.code(),
             Self::LostWrite { .. } => "lost-write",
+            Self::Application { code, .. } => code,
         }
     }
 }
@@ -52,6 +58,7 @@ impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Request(error) => error.fmt(f),
+            Self::Application { why, .. } => f.write_str(why),
             Self::LostWrite { written, found } => {
                 write!(
                     f,

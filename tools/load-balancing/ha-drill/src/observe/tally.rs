@@ -33,7 +33,7 @@ impl Clock {
 }
 
 pub(super) struct Tally {
-    client: &'static str,
+    client: String,
     clock: Clock,
     requests: u64,
     retries: u64,
@@ -46,9 +46,9 @@ pub(super) struct Tally {
 }
 
 impl Tally {
-    pub(super) fn new(client: &'static str, clock: Clock) -> Self {
+    pub(super) fn new(client: &str, clock: Clock) -> Self {
         Self {
-            client,
+            client: client.to_owned(),
             clock,
             requests: 0,
             retries: 0,
@@ -86,7 +86,7 @@ impl Tally {
         *self.errors.entry(failure.code().to_owned()).or_default() += 1;
         if self.failures.len() < MAX_LISTED_FAILURES {
             self.failures.push(DrillFailedRequest {
-                client: self.client.to_owned(),
+                client: self.client.clone(),
                 operation: if operation == Operation::Write { "write" } else { "read" }.to_owned(),
                 time: self.clock.rfc3339(started_at),
                 begun_ms: duration_ms(started_at.duration_since(self.clock.started_at)),
@@ -107,7 +107,7 @@ impl Tally {
 
     pub(super) fn summary(&self) -> ObservingClient {
         ObservingClient {
-            client: self.client.to_owned(),
+            client: self.client.clone(),
             requests: self.requests,
             failed: self.errors.values().sum(),
             errors: self.errors.clone(),
