@@ -39,8 +39,9 @@
 //!   newer than an API server, or more than three minor versions older
 //! - addresses: each node's `InternalIP` is the platform's and not a virtual
 //!   address; its pod network lies in the platform's and overlaps no other node's
-//! - vip: the API answers at the virtual address, with a certificate signed by the
-//!   kubeconfig's CA; with `--vip` also: one balancer holds the address
+//! - vip: the API answers at the virtual address and at `network.api_endpoint`,
+//!   with a certificate signed by the kubeconfig's CA; with `--vip` also: one balancer
+//!   holds the address
 //! - api: `/readyz` of each control plane, with the lines that fail
 //! - etcd: each API server reaches etcd; with `--etcd` also: the findings of
 //!   etcd-check
@@ -121,7 +122,7 @@ struct RunArgs {
     /// Run only these checks
     #[arg(long, value_name = "CHECK", value_delimiter = ',')]
     checks: Vec<CheckGroup>,
-    /// Skip these checks
+    /// Skip these checks [default without --checks: the document's `cluster.skip_checks`]
     #[arg(long, value_name = "CHECK", value_delimiter = ',')]
     skip: Vec<CheckGroup>,
     /// Records of vip-status from the balancers
@@ -167,7 +168,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let wait_deadline = Instant::now() + *options.wait;
     let platform = options.file.parse_document(platform::parse)?;
     let external_records = ExternalRecords::read(options.vip.as_ref(), options.etcd.as_ref())?;
-    let groups = options.selected_groups()?;
+    let groups = options.selected_groups(&platform)?;
     let progress = Progress::default();
     let findings = loop {
         let round_result = options.take_snapshot(&platform, &groups, Instant::now() + *options.timeout);
@@ -195,7 +196,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 impl RunArgs {
     /// Returns the selected check groups. Fails if `--checks` names one that needs a live cluster and
     /// `--objects` is given.
-    fn selected_groups(&self) -> cli::Result<Vec<CheckGroup>> {
+    fn selected_groups(&self, platform: &Platform) -> cli::Result<Vec<CheckGroup>> {
         let is_available =
             |group: &CheckGroup| self.objects.is_none() || objects::OFFLINE_GROUPS.contains(group);
         if self.checks.iter().any(|group| !is_available(group)) {
@@ -206,7 +207,11 @@ impl RunArgs {
         }
         let is_selected = |group: &CheckGroup| self.checks.is_empty() || self.checks.contains(group);
         let groups = CheckGroup::value_variants().iter().copied().filter(is_available).filter(is_selected);
-        Ok(groups.filter(|group| !self.skip.contains(group)).collect())
+        let documented =
+            platform.cluster.skip_checks.iter().filter_map(|name| CheckGroup::from_str(name, false).ok());
+        let has_options = !self.skip.is_empty() || !self.checks.is_empty();
+        let skipped = if has_options { self.skip.clone() } else { documented.collect() };
+        Ok(groups.filter(|group| !skipped.contains(group)).collect())
     }
 
     fn take_snapshot(

@@ -42,7 +42,7 @@ pub(crate) struct Snapshot {
     pub(crate) pools: FetchResult<Vec<IpPool>>,
     /// The API server of each control plane, reached at the host's own address.
     pub(crate) servers: Vec<ApiServer>,
-    /// The API server behind each virtual address.
+    /// The API server behind each virtual address, and behind the site's own balancer.
     pub(crate) vips: Vec<ApiServer>,
     /// The local time at which the leases were read.
     pub(crate) taken_at: SystemTime,
@@ -75,12 +75,19 @@ impl Snapshot {
             .filter_map(|host| Some((host.name.clone(), server_url(host.addresses().next()?, port))))
             .collect();
         let balanced_port = platform.balanced_port();
-        let vips: Vec<_> = platform
+        let mut vips: Vec<_> = platform
             .network
             .vips
             .iter()
             .map(|vip| (vip.to_string(), server_url(*vip, balanced_port)))
             .collect();
+        if let Some((host, port)) = platform.api_endpoint() {
+            let url = host
+                .parse()
+                .map_or_else(|_| format!("https://{host}:{port}"), |address| server_url(address, port));
+            vips.retain(|(_, vip_url)| platform.has_balancers() && *vip_url != url);
+            vips.push((host.to_owned(), url));
+        }
         let mut endpoints = vec![(String::new(), config.server().to_owned())];
         endpoints.extend(servers.iter().cloned());
         if groups.contains(&CheckGroup::Vip) {

@@ -21,7 +21,7 @@ pub(super) fn check(
     servers: &[ApiServer],
     vip_records: Option<&[(Option<String>, Vip)]>,
 ) -> Vec<Finding> {
-    if platform.network.vips.is_empty() {
+    if platform.network.vips.is_empty() && platform.api_endpoint().is_none() {
         let reason = "the platform has no virtual address";
         return vec![
             VIP_API_RULE.not_applicable(CLUSTER_TARGET, reason),
@@ -29,7 +29,11 @@ pub(super) fn check(
         ];
     }
     let mut findings: Vec<_> = servers.iter().map(|server| api::check_ready(&VIP_API_RULE, server)).collect();
-    findings.extend(platform.network.vips.iter().map(|vip| check_holder(platform, *vip, vip_records)));
+    if platform.has_balancers() {
+        findings.extend(platform.network.vips.iter().map(|vip| check_holder(platform, *vip, vip_records)));
+    } else {
+        findings.push(VIP_HOLDER_RULE.not_applicable(CLUSTER_TARGET, "no host has the role lb"));
+    }
     findings
 }
 
