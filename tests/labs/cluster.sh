@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # A running cluster for tests of operations (see tests/labs/cluster-lab). The caller has set WORK, LAB and BAREPLANE_BIN.
 #
-#   cluster_lab small|ha [VERSION]   brings it up, and writes its document to $WORK/platform.yaml
+#   cluster_lab SIZE [VERSION]       brings it up, and writes its document to $WORK/platform.yaml
 #   flow NAME ARG…                   runs scripts/NAME against it
 #   observed COMMAND…                runs the command while clients use the API, and etcd's members are watched
 #   kill_at_each_step COMMAND…       kills the command after each new step, and runs it again
@@ -87,7 +87,7 @@ start_etcd_member() {
 
 # observed COMMAND…: returns the command's status. The records of `ha-drill observe` are then in $WORK/observed.ndjson,
 # and the result of quorum.py in $WORK/quorum.json. The command may be a function, so ha-drill runs a reader instead,
-# which ends when the command has.
+# which ends when the command has. OBSERVED_URL adds a client of an application.
 observed() {
   local status=0 drill watcher members
   mapfile -t members < <(lab_hosts etcd ip)
@@ -96,7 +96,7 @@ observed() {
   # Both watchers read until this descriptor is closed, which also happens if the caller dies.
   exec 7<>"$WORK/observed.fifo"
   # shellcheck disable=SC2016 # for the inner shell
-  (exec 7>&- && client ha-drill observe --kubeconfig "$LAB_KUBECONFIG" -- sh -c 'exec <"$0" && : >"$1" && cat' \
+  (exec 7>&- && client ha-drill observe --kubeconfig "$LAB_KUBECONFIG" ${OBSERVED_URL:+--url "$OBSERVED_URL"} -- sh -c 'exec <"$0" && : >"$1" && cat' \
     "$WORK/observed.fifo" "$WORK/observing" >"$WORK/observed.ndjson" 2>"$WORK/observed.log") &
   drill=$!
   (exec 7>&- && client python3 -B "$ROOT/tests/labs/quorum.py" "$CLUSTER_STATE"/etcd-{ca.crt,client.pem} "${members[@]}" \
@@ -115,12 +115,13 @@ has_observer_begun() { [ -e "$WORK/observing" ] || has_exited "$1"; }
 # observation FILTER: applies the jq filter to the summary of the last `observed`.
 observation() { jq -r "select(.record == \"drill-observation\") | $1" "$WORK/observed.ndjson"; }
 observation_text() {
-  observation '"\(.failed) of \(.requests) requests failed, \(.clients | map(.retries) | add) retried as the server asked; longest gap \(.longest_gap_ms | round) ms"'
+  observation '"\(.failed) of \(.requests) requests failed, \(.clients | map(.retries) | add) retried as the server asked; longest gap \(.longest_gap_ms | round) ms" +
+    ([.applications[]? | "; \(.failed) of \(.requests) to the application"] | add // "")'
 }
 
 # Asserts that the clients of the last `observed` saw no failure, and that etcd kept its quorum.
 assert_no_failed_request() {
-  [ "$(observation '.requests > 0 and .failed == 0')" = true ] ||
+  [ "$(observation 'all(., .applications[]?; .requests > 0 and .failed == 0)')" = true ] ||
     fail "requests failed: $(cat "$WORK/observed.log" && head -n 10 "$WORK/observed.ndjson" && tail -n 1 "$WORK/observed.ndjson")"
   [ "$(jq .has_lost_quorum "$WORK/quorum.json")" = false ] || fail "etcd lost its quorum: $(cat "$WORK/quorum.json")"
   echo "observed: $(observation_text)"

@@ -146,7 +146,8 @@ host_kubernetes() {
     "$(inventory get network.pod_cidr "$PLATFORM")" "$(host_index "$1")")
   echo "$1 $pods $(host_field "$1" .ip)" >>"$STATE/pods"
   jq -n --arg subnet "$pods" '{cniVersion: "1.0.0", name: "lab", plugins: [
-    {type: "bridge", bridge: "cni0", isGateway: true, ipMasq: true, ipam: {type: "host-local", ranges: [[{$subnet}]], routes: [{dst: "0.0.0.0/0"}]}},
+    {type: "bridge", bridge: "cni0", isGateway: true, hairpinMode: true,
+      ipam: {type: "host-local", ranges: [[{$subnet}]], routes: [{dst: "0.0.0.0/0"}]}},
     {type: "portmap", capabilities: {portMappings: true}}]}' >"$root/etc/cni/net.d/10-lab.conflist"
   host_images "$1"
 }
@@ -257,7 +258,19 @@ host_network() {
   ip -n "$ns" link set "$interface" up
   ip -n "$ns" addr add "$ip/$prefix" dev "$interface"
   [ -z "$ip6" ] || ip -n "$ns" addr add "$ip6/64" dev "$interface" nodad
-  [ ! -e "$STATE/pods" ] || awk -v name="$name" '$1 != name {print "route add", $2, "via", $3}' "$STATE/pods" | ip -n "$ns" -batch -
+  [ ! -e "$STATE/pods" ] || pod_network "$name"
+}
+
+# pod_network NAME: pods keep their address among each other, and are masqueraded elsewhere.
+pod_network() {
+  local ns=$LAB-$1 pods
+  awk -v name="$1" '$1 != name {print "route add", $2, "via", $3}' "$STATE/pods" | ip -n "$ns" -batch -
+  grep -q "^$1 " "$STATE/pods" || return 0
+  pods=$(inventory get network.pod_cidr "$PLATFORM")
+  ip netns exec "$ns" chroot "$(root_tree)" iptables -t nat -A POSTROUTING -s "$pods" ! -d "$pods" -j MASQUERADE
+  # The kernel looks for a route before kube-proxy's rules see the packet. With a default route, connections to the
+  # outside would time out instead of failing at once.
+  ip -n "$ns" route add "$(inventory get network.service_cidr "$PLATFORM")" via "$(client_address | cut -d/ -f1)"
 }
 
 # Prints the pid of the host's init, in the machine's pid namespace: the child of systemd-nspawn, which is the

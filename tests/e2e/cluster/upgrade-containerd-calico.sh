@@ -4,37 +4,21 @@
 # Weight: 1.5
 # Needs: root, need_cluster_hosts
 . "$(dirname "$0")/../lib.sh"
-uses cluster
+uses cluster operations
 cluster_lab small
 up() { flow cluster-up --allow-downtime "$@" "$WORK/platform.yaml"; }
 
+containerd_prepare >"$ERR" 2>&1 || fail "the stand-in cannot be made"
 for name in cp1 w1; do
-  # shellcheck disable=SC2016 # for the host's shell
-  hosts exec $name bash -ec 'mkdir -p /srv/repository /srv/package/DEBIAN && cd /srv/package
-    dpkg -L containerd | grep -E "^/usr/bin/|\.service$" | xargs cp --parents -t .
-    old=$(containerd --version | cut -d" " -f3 | cut -d~ -f1)
-    sed -i "s/${old//./\\.}~/1.7.99~/g" usr/bin/containerd
-    printf "Package: containerd.io\nVersion: 1.7.99-1\nArchitecture: amd64\nMaintainer: lab <lab@lab.example>\nDescription: stand-in
-Conflicts: containerd\nProvides: containerd\nReplaces: containerd\n" >DEBIAN/control
-    dpkg-deb -Znone --build . ../repository/containerd.deb && cd ../repository
-    { cat ../package/DEBIAN/control && printf "Filename: ./containerd.deb\nSize: %s\nSHA256: %s\n" \
-      "$(stat -c %s containerd.deb)" "$(sha256sum containerd.deb | cut -c1-64)"; } >Packages
-    echo "deb [trusted=yes] file:/srv/repository ./" >/etc/apt/sources.list.d/runtime.list
-    rm -r /srv/package
-    for tag in v3.31.7 v3.32.1; do ctr -n k8s.io images tag registry.k8s.io/pause:3.10.1 "images.test/calico/node:$tag"; done' >"$ERR" 2>&1 ||
-    fail "the stand-ins cannot be made"
+  for tag in v3.31.7 v3.32.1; do hosts exec $name ctr -n k8s.io images tag registry.k8s.io/pause:3.10.1 "images.test/calico/node:$tag" >/dev/null; done
 done
 
-add_cluster_setting 'runtime: {containerd: "1.7"}'
 expect 1 up --plan
 assert_records '[.[] | select(.diff // "" | test("^-containerd 1[.]6[.][0-9]+\n[+]containerd 1[.]7\n$")).host] | sort == ["cp1", "w1"]'
 expect 0 up
 assert_records '[.[] | select(.record == "step" and (.step | IN("drain", "containerd"))) | "\(.host) \(.step)"] ==
   ["cp1 drain", "cp1 containerd", "w1 drain", "w1 containerd"]'
-has_new_runtime() {
-  kubectl get nodes -o json | jq -e 'all(.items[]; (.status.nodeInfo.containerRuntimeVersion | startswith("containerd://1.7.99")) and (.spec.unschedulable | not))'
-}
-within 60 has_new_runtime
+within 60 containerd_is_done
 hosts exec w1 systemctl -q is-enabled containerd || fail "containerd does not start at boot"
 expect 0 up
 [ ! -s "$OUT" ] || fail "the second run prints records"
