@@ -30,6 +30,7 @@ fn records() -> BTreeMap<&'static str, Schema> {
         named_schema::<cluster_records::RollStatus>("roll"),
         named_schema::<cluster_records::EtcdRestore>("etcd-restore"),
         named_schema::<cluster_records::NetworkSize>("network-size"),
+        named_schema::<cluster_records::Download>("download"),
         named_schema::<cluster_records::NodeIdentity>("node-identity"),
         named_schema::<cluster_records::SshResult>("ssh-result"),
         named_schema::<delivery_records::App>("app"),

@@ -27,6 +27,7 @@ mod containerd;
 mod firewall;
 mod hostname;
 mod kernel;
+mod kubernetes_url;
 mod machine;
 mod modules;
 mod packages;
@@ -37,6 +38,7 @@ mod sysctl;
 
 pub use containerd::{ContainerdSupport, wanted_containerd};
 pub use kernel::Kernel;
+pub use kubernetes_url::KubernetesUrl;
 pub use machine::Machine;
 pub use modules::REQUIRED_MODULES;
 pub use packages::{Upgrade, missing_commands, missing_packages};

@@ -7,6 +7,7 @@
 mod calico;
 mod certificate;
 mod credentials;
+mod download;
 mod etcd;
 mod identity;
 mod network;
@@ -16,6 +17,7 @@ mod ssh;
 pub use calico::{CalicoSetting, CalicoState};
 pub use certificate::Certificate;
 pub use credentials::Credentials;
+pub use download::{Download, Verification};
 pub use etcd::{EtcdBackup, EtcdMember, EtcdRestore};
 pub use identity::NodeIdentity;
 pub use network::NetworkSize;

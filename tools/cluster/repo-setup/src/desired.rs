@@ -1,9 +1,9 @@
 //! The desired state of a repository, and the problems that block changes.
 
 use conf::os_release::Family;
+use node::KubernetesUrl;
 
 use crate::key::KeyPolicy;
-use crate::kubernetes_url::KubernetesUrl;
 use crate::repository::{Repository, is_same_url, split_docker_url};
 use crate::system::Distribution;
 

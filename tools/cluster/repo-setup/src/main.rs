@@ -112,7 +112,6 @@ mod desired;
 mod dnf;
 mod joined;
 mod key;
-mod kubernetes_url;
 mod pin;
 mod repository;
 mod system;
@@ -124,14 +123,13 @@ use clap::{Args as Group, Parser, Subcommand};
 use cli::{Answer, Context, Error, Input, Out};
 use conf::os_release::Family;
 use file_transaction::{FileTree, InspectionReport};
-use node::Machine;
+use node::{KubernetesUrl, Machine};
 use plan_apply::{FileUndoArgs, KeepArgs, RootArgs};
 use platform::{Host, Platform, Role};
 use records::Status;
 
 use crate::desired::{Blockers, DesiredRepository, KeyFile};
 use crate::key::KeyPolicy;
-use crate::kubernetes_url::KubernetesUrl;
 use crate::repository::Repository;
 use crate::system::Distribution;
 

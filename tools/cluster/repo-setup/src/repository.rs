@@ -2,8 +2,8 @@
 
 use clap::ValueEnum;
 use conf::os_release::Family;
+use node::KubernetesUrl;
 
-use crate::kubernetes_url::KubernetesUrl;
 use crate::system::Distribution;
 
 /// A supported package repository.

@@ -7,17 +7,18 @@ const FILLER_WORDS: [&str; 8] = ["apt", "core", "deb", "new", "proxy", "rpm", "s
 
 /// The URL of the repository of one minor version.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct KubernetesUrl<'a> {
+pub struct KubernetesUrl<'a> {
     text: &'a str,
     /// The text before `/core:/stable:`, however its colons are written; `None` for another layout.
-    pub(crate) base: Option<&'a str>,
-    pub(crate) minor: u32,
+    pub base: Option<&'a str>,
+    /// The minor version of Kubernetes.
+    pub minor: u32,
     minor_span: Range<usize>,
 }
 
 impl<'a> KubernetesUrl<'a> {
     /// Parses a URL whose path has the version after `core:/stable:`, `kubernetes` or `k8s`.
-    pub(crate) fn parse(text: &'a str) -> Option<Self> {
+    pub fn parse(text: &'a str) -> Option<Self> {
         let authority_start = text.find("//").map_or(0, |index| index + 2);
         let path_start = authority_start + text[authority_start..].find('/')?;
         // CRI-O is published next to Kubernetes, with the same minor versions.
@@ -43,7 +44,7 @@ impl<'a> KubernetesUrl<'a> {
     }
 
     /// Returns the URL of a minor version on the same server. `format` is `deb` or `rpm`.
-    pub(crate) fn with_minor(&self, minor: u32, format: &str) -> String {
+    pub fn with_minor(&self, minor: u32, format: &str) -> String {
         let head = &self.text[..self.minor_span.start];
         match self.base {
             Some(_) => format!("{head}{minor}/{format}/"),

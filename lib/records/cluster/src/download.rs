@@ -1,0 +1,35 @@
+//! Records of the files that a cluster needs from outside.
+
+use serde::{Deserialize, Serialize};
+
+/// A signing key, manifest or chart that is ready for use.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(tag = "record", rename = "download")]
+pub struct Download {
+    /// kubernetes-key, docker-key, calico, or `addons/` and an add-on's name.
+    pub name: String,
+    /// The absolute path of the file.
+    pub path: String,
+    /// The URLs or the path that the file comes from, separated by blanks.
+    pub source: String,
+    /// The SHA-256 of the file, in lower-case hexadecimal digits.
+    pub sha256: String,
+    /// The source of the fingerprint or checksum that the file matches.
+    pub verified_by: Verification,
+}
+
+/// The source of an expected fingerprint or checksum.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum Verification {
+    /// The platform document has the value, or names a local file.
+    Document,
+    /// This release of Bareplane has the value.
+    Bareplane,
+    /// The lock file has the value.
+    Lock,
+    /// No value was known.
+    FirstUse,
+}

@@ -1,0 +1,208 @@
+//! Downloads and verifies the signing keys and manifests that a cluster needs.
+//!
+//! cluster-up(1) runs it for what it lacks. Run it yourself for a site without internet:
+//! it saves everything beside the document, and later runs use these files without any
+//! network. Take the document, its lock file and the directory to the site.
+//!
+//! ```sh
+//! $ cluster-download platform.yaml
+//! $ scp -r platform.yaml platform.lock platform.downloads site:
+//! ```
+//!
+//! A file that the document names is used as it is:
+//!
+//! ```console
+//! $ echo 'packages: {kubernetes: {key: kubernetes.asc}}' | cat platform.yaml - > own.yaml
+//! $ cluster-download --only kubernetes-key own.yaml
+//! {"record":"download","name":"kubernetes-key",[..]"verified_by":"document"}
+//! ```
+//!
+//! # Downloads
+//!
+//! - kubernetes-key: the signing key of the Kubernetes packages, from their repository
+//!   or its mirror
+//! - docker-key: that of Docker's packages, if the document has `packages.docker` or
+//!   `cluster.runtime`
+//! - calico: the manifest of `cluster.cni.calico`. Without a patch number, it is the
+//!   newest that this release knows
+//! - addons: their manifests and charts. Charts need helm
+//!
+//! Packages and images are not among them: see `packages`, `cluster.registry_mirrors`
+//! and `cluster.image_repository` in bareplane-platform(5).
+//!
+//! # Verification
+//!
+//! Every run compares each file, downloaded or saved, with the first of these that knows it:
+//!
+//! - document: `packages.*.fingerprints`, or an add-on's `sha256`
+//! - bareplane: the fingerprints of Docker's keys, and the checksums of Calico's
+//!   manifests from 3.29.0 to 3.32.1. A mirror may have a key of its own instead
+//! - lock: what the lock file recorded
+//! - first-use: none does. The file is accepted if it came over verified TLS, and is
+//!   recorded in the lock file. Commit that file with the document
+//!
+//! Keys are compared by fingerprint, so a key whose expiry was extended passes. A saved
+//! key that has expired is downloaded again, if its server answers.
+//!
+//! # Files
+//!
+//! For `platform.yaml`: `platform.lock` and `platform.downloads/`, in its directory.
+//!
+//! # Exit status
+//!
+//! 0 all files are there; 1 a file is not the expected one, and was not saved; 2 invalid
+//! arguments or document, or a file of the document is missing; 3 a download failed.
+//! Each download is tried, whatever happens to the others.
+//!
+//! # Notes
+//!
+//! The proxy is that of `--proxy`, else `network.proxy`, else the environment's.
+
+// `artifact` lists what the document needs. `fetch` downloads it, `trust` verifies it, and `lock` remembers
+// first uses.
+mod artifact;
+mod fetch;
+mod lock;
+mod trust;
+
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use clap::Parser;
+use cli::{Answer, Context, Error, Input, Out};
+use cluster_records::{Download, Verification};
+use http_options::{ProxyArgs, TlsArgs};
+use records::Finding;
+
+use crate::artifact::{Artifact, Kind, Source};
+use crate::fetch::Fetcher;
+use crate::lock::Lock;
+
+const MAX_FILE_BYTES: u64 = 64 << 20;
+
+#[derive(Parser)]
+struct Args {
+    /// Only these downloads [default: all that the document needs]
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    only: Vec<Kind>,
+    /// Put new downloads into DIR, and write nothing beside the document
+    #[arg(long, value_name = "DIR")]
+    out: Option<PathBuf>,
+    /// Mirror of the package repositories [default: the document's]
+    #[arg(long, value_name = "URL")]
+    mirror: Option<String>,
+    /// Mirror of Docker's repository, if it is not that of --mirror
+    #[arg(long, value_name = "URL")]
+    docker_mirror: Option<String>,
+    #[command(flatten, next_help_heading = "Server options")]
+    tls: TlsArgs,
+    #[command(flatten)]
+    proxy: ProxyArgs,
+    /// The platform document
+    #[arg(help_heading = None::<&str>)]
+    file: PathBuf,
+}
+
+fn main() -> ExitCode {
+    cli::main(&cli::tool!(), run)
+}
+
+fn run(args: &Args, out: &mut Out) -> cli::Result {
+    let mut platform = Input::File(args.file.clone()).parse_document(platform::parse)?;
+    let document = std::path::absolute(&args.file).invalid("reading arguments")?;
+    platform.resolve_paths(document.parent().unwrap_or(Path::new("/")));
+    let saved = document.with_extension("downloads");
+    let mut store = Store {
+        fetcher: Fetcher::new(&platform, &args.tls, &args.proxy)?,
+        lock: Lock::read(document.with_extension("lock"))?,
+        target: std::path::absolute(args.out.as_ref().unwrap_or(&saved)).invalid("reading --out")?,
+        saved,
+        is_recording: args.out.is_none(),
+    };
+    let (mut answer, mut errors) = (Answer::Yes, Vec::new());
+    for artifact in artifact::list(&platform, args)? {
+        match store.provide(&artifact) {
+            Ok(Ok(download)) => out.emit(&download)?,
+            Ok(Err(finding)) => answer = out.emit_findings([*finding])?,
+            Err(error) => errors.push(error),
+        }
+    }
+    // Neither a wrong file nor an invalid document may pass for a missing network.
+    errors.sort_by_key(|error| std::cmp::Reverse(error.status()));
+    let last_error = if answer == Answer::Yes { errors.pop() } else { None };
+    errors.iter().for_each(|error| cli::warn(error.to_string()));
+    last_error.map_or(Ok(answer), Err)
+}
+
+/// The saved downloads of one document.
+struct Store<'a> {
+    fetcher: Fetcher<'a>,
+    lock: Lock,
+    /// The directory beside the document.
+    saved: PathBuf,
+    /// The directory for new downloads.
+    target: PathBuf,
+    is_recording: bool,
+}
+
+impl Store<'_> {
+    /// Returns the verified file of an artifact, or the finding that refuses it.
+    fn provide(&mut self, artifact: &Artifact) -> cli::Result<Result<Download, Box<Finding>>> {
+        let record = |path: &Path, content: &[u8], verified_by| Download {
+            name: artifact.name.clone(),
+            path: path.display().to_string(),
+            source: artifact.source.to_string(),
+            sha256: files::sha256_hex(content),
+            verified_by,
+        };
+        let read =
+            |path: &Path| files::read(path, MAX_FILE_BYTES).invalid(format!("reading {}", artifact.name));
+        if let Source::File(path) = &artifact.source {
+            return Ok(Ok(record(path, &read(path)?, Verification::Document)));
+        }
+        let saved_path = self.saved.join(&artifact.file_name);
+        let saved = saved_path.exists().then(|| read(&saved_path)).transpose()?;
+        let fetched = match &saved {
+            None => Some(self.fetcher.fetch(artifact)?),
+            Some(key) if artifact.is_key() && trust::has_expired(key) => self.fetcher.fetch(artifact).ok(),
+            Some(_) => None,
+        };
+        let (content, path) = match &fetched {
+            Some(fetched) => (&fetched.content[..], self.target.join(&artifact.file_name)),
+            None => (saved.as_deref().unwrap_or_default(), saved_path),
+        };
+        let Some(identities) = trust::identify(artifact, content) else {
+            let context = format!(
+                "reading {}",
+                fetched.as_ref().map_or(path.display().to_string(), |_| artifact.source.to_string())
+            );
+            let fail = if fetched.is_some() { Error::unavailable } else { Error::invalid };
+            return Err(fail(context, "it is not an OpenPGP key"));
+        };
+        let is_authentic = fetched.as_ref().is_none_or(|fetched| fetched.is_authentic);
+        let verified_by = match trust::verify(artifact, &identities, &self.lock, is_authentic) {
+            Ok(verified_by) => verified_by,
+            Err(mut finding) => {
+                if fetched.is_none() {
+                    finding.file(path.display().to_string()).fix("remove this file, and download it again");
+                }
+                return Ok(Err(finding));
+            }
+        };
+        if verified_by == Verification::FirstUse && self.is_recording {
+            self.lock.record(&artifact.lock_name, &identities)?;
+            cli::info(format!(
+                "{}: first use; recorded {} in {}",
+                artifact.name,
+                identities.join(", "),
+                self.lock
+            ));
+        }
+        if fetched.is_some() {
+            let context = format!("writing {}", path.display());
+            std::fs::create_dir_all(&self.target).context(&context)?;
+            files::replace(&path, content, &files::Attributes::mode(0o644)).context(context)?;
+        }
+        Ok(Ok(record(&path, content, verified_by)))
+    }
+}
