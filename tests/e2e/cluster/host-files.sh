@@ -67,6 +67,27 @@ expect 0 tool runtime-config apply --restart
 [ "$(on_host systemctl is-active containerd)" = active ] || fail "containerd was not started"
 proved "apply fails if containerd cannot start, although its file is correct"
 
+cp "$WORK/platform.yaml" "$WORK/direct.yaml"
+environment() { on_host sh -c 'tr "\0" "\n" <"/proc/$(systemctl show -p MainPID --value containerd)/environ"'; }
+sed -i 's|^network:|&\n  proxy: {url: "http://127.0.0.1:3128"}|' "$WORK/platform.yaml"
+expect 0 tool runtime-config apply --restart
+grep -q '^NO_PROXY=.*,10.96.0.0/16' <<<"$(environment)" || fail "containerd does not run with the proxy"
+cp "$WORK/direct.yaml" "$WORK/platform.yaml"
+expect 1 tool runtime-config apply
+assert_records '.[-1].check == "restart"'
+expect 0 tool runtime-config apply --restart
+! grep -q PROXY <<<"$(environment)" || fail "containerd still runs with the proxy"
+for _ in 1 2; do expect 0 on_host /opt/bareplane/runtime-config undo --host w1; done
+proved "containerd's unit gets the document's proxy, and loses it again"
+
+on_host sh -c 'mkdir -p /etc/kubernetes && echo "kind: Config" >/etc/kubernetes/kubelet.conf'
+sed -i 's|^cluster: {|&image_repository: "127.0.0.1:9/absent", |' "$WORK/platform.yaml"
+expect 1 tool runtime-config apply --restart
+assert_records 'map(.check) == ["sandbox-image"]'
+on_host sh -c 'rm /etc/kubernetes/kubelet.conf && rmdir --ignore-fail-on-non-empty /etc/kubernetes'
+cp "$WORK/direct.yaml" "$WORK/platform.yaml"
+proved "a node that has joined keeps its pause image if the new one cannot be pulled"
+
 expect 0 tool repo-setup apply --key /root/kubernetes.asc
 on_host apt-get update --print-uris | grep -q "^'https://pkgs.k8s.io/core:/stable:/v1.35/deb/InRelease'" || fail "apt does not use the repository"
 on_host grep -q '^Pin: version 1.35.4-' /etc/apt/preferences.d/kubernetes || fail "nothing is pinned"

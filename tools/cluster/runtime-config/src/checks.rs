@@ -40,6 +40,10 @@ pub(crate) struct Outcome {
     pub(crate) edits: Vec<Edit>,
     /// Whether config.toml has the plugin names of version 1, and so cannot be edited.
     pub(crate) is_legacy: bool,
+    /// The pause image that replaces the one in effect, if any.
+    pub(crate) new_pause_image: Option<String>,
+    /// The directory of the registries' hosts.toml files.
+    pub(crate) registry_dir: String,
 }
 
 /// Runs all checks. `has_file` is false if config.toml does not exist.
@@ -50,7 +54,13 @@ pub(crate) fn run(
     host: &str,
     desired: &DesiredConfig,
 ) -> Outcome {
-    let outcome = Outcome { report: InspectionReport::new(TOOL, host), edits: Vec::new(), is_legacy: false };
+    let outcome = Outcome {
+        report: InspectionReport::new(TOOL, host),
+        edits: Vec::new(),
+        is_legacy: false,
+        new_pause_image: None,
+        registry_dir: images::registry_dir(config).to_owned(),
+    };
     let mut checker = Checker { config, machine, desired, release: desired.release, outcome };
     version::check(&mut checker, has_file);
     plugins::check(&mut checker);
@@ -60,6 +70,7 @@ pub(crate) fn run(
     images::check_sandbox_image(&mut checker);
     cni::check(&mut checker);
     images::check_registry(&mut checker);
+    images::check_mirror_path(&mut checker);
     images::check_snapshotter(&mut checker);
     plugins::check_ignored_sections(&mut checker);
     imports::check(&mut checker);

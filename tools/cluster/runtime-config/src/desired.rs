@@ -1,9 +1,13 @@
 //! What the platform document requires of containerd on one host.
 
+use std::collections::BTreeMap;
+
 use platform::{Host, Platform};
 
 use crate::release::Release;
 
+/// Marks a containerd that was started with the document's proxy.
+pub(crate) const PROXY_MARKER: &str = "BAREPLANE_PROXY";
 const UPSTREAM_REGISTRY: &str = "registry.k8s.io";
 const FORMER_UPSTREAM_REGISTRIES: [&str; 3] =
     ["k8s.gcr.io", "gcr.io/google_containers", "gcr.io/google-containers"];
@@ -21,6 +25,10 @@ pub(crate) struct DesiredConfig {
     pub(crate) pause: Option<String>,
     /// `cluster.image_repository`.
     pub(crate) image_repository: Option<String>,
+    /// `cluster.registry_mirrors`.
+    pub(crate) registry_mirrors: BTreeMap<String, Vec<String>>,
+    /// containerd's environment variables for `network.proxy`; empty without one.
+    pub(crate) proxy_variables: Vec<(&'static str, String)>,
 }
 
 /// The decision about the pause image.
@@ -44,6 +52,15 @@ impl DesiredConfig {
             has_calico: platform.cluster.cni.is_some(),
             pause: runtime.and_then(|runtime| runtime.pause.clone()),
             image_repository: platform.cluster.image_repository.clone(),
+            registry_mirrors: platform.cluster.registry_mirrors.clone(),
+            proxy_variables: platform.network.proxy.as_ref().map_or_else(Vec::new, |proxy| {
+                vec![
+                    ("HTTP_PROXY", proxy.url.clone()),
+                    ("HTTPS_PROXY", proxy.url.clone()),
+                    ("NO_PROXY", platform.no_proxy().join(",")),
+                    (PROXY_MARKER, "1".to_owned()),
+                ]
+            }),
         }
     }
 

@@ -8,6 +8,7 @@ use records::{Finding, Status};
 use crate::checks::{self, Edit, Outcome, TOOL};
 use crate::config::{CONFIG_FILE, Config};
 use crate::desired::DesiredConfig;
+use crate::egress;
 use crate::toml_text::{ParseError, TomlText};
 
 /// The findings for a configuration, and its fixed text.
@@ -17,14 +18,25 @@ pub(crate) struct Evaluation {
     pub(crate) config_text: TomlText,
     /// The reasons why the file cannot be edited.
     pub(crate) edit_errors: Vec<String>,
-    /// The paths of the configuration file and its imports.
+    /// The paths of the files that containerd reads when it starts.
     pub(crate) files: Vec<String>,
+    /// The pause image that replaces the one in effect, if any.
+    pub(crate) new_pause_image: Option<String>,
+    /// The directory of the registries' hosts.toml files.
+    pub(crate) registry_dir: String,
 }
 
 impl Evaluation {
     fn without_text(report: InspectionReport, edit_errors: Vec<String>) -> Self {
         let config_text = TomlText::parse("").expect("an empty text is valid TOML");
-        Self { report, config_text, edit_errors, files: Vec::new() }
+        Self {
+            report,
+            config_text,
+            edit_errors,
+            files: Vec::new(),
+            new_pause_image: None,
+            registry_dir: egress::DEFAULT_REGISTRY_DIR.to_owned(),
+        }
     }
 }
 
@@ -48,6 +60,9 @@ pub(crate) fn inspect(machine: &Machine, host: &Host, desired: &DesiredConfig) -
             .desired_entries
             .push(machine.with_content(CONFIG_FILE, evaluation.config_text.as_str()));
     }
+    egress::check_proxy(machine, desired, &mut evaluation.report)?;
+    egress::check_mirrors(machine, desired, &evaluation.registry_dir, &mut evaluation.report)?;
+    evaluation.files.push(egress::PROXY_FILE.to_owned());
     Ok(evaluation)
 }
 
@@ -74,8 +89,16 @@ pub(crate) fn evaluate(
         let outcome = checks::run(&config, has_file, machine, &host.name, desired);
         Ok((outcome, config.files.into_iter().map(|file| file.path).collect()))
     };
-    let (Outcome { report, mut edits, is_legacy }, files) = check(&original, current.is_some())?;
-    let mut evaluation = Evaluation { report, config_text: original.clone(), edit_errors: Vec::new(), files };
+    let (Outcome { report, mut edits, is_legacy, new_pause_image, registry_dir }, files) =
+        check(&original, current.is_some())?;
+    let mut evaluation = Evaluation {
+        report,
+        config_text: original.clone(),
+        edit_errors: Vec::new(),
+        files,
+        new_pause_image,
+        registry_dir,
+    };
     if is_legacy && !edits.is_empty() {
         let reason = "configuration version 1 is read but not edited: run `containerd config migrate` first";
         evaluation.edit_errors.push(reason.to_owned());

@@ -60,11 +60,16 @@
 //!   cgroups
 //! - sandbox-image: the pause image is `cluster.runtime.pause`, or else kubeadm's,
 //!   from `cluster.image_repository`. If the document sets neither, an image from a
-//!   mirror is kept, with a warning
+//!   mirror is kept, with a warning. On a running node that has joined, `apply` first
+//!   pulls a new one, and changes nothing if it cannot
 //! - cni-bin, cni-conf: CNI plugins are expected in /opt/cni/bin, and Calico's
 //!   configuration in /etc/cni/net.d
 //! - registry: `config_path` is not combined with the older `mirrors`, or in 1.x with
 //!   `configs.*.tls`. A login in `configs.*.auth` is fine
+//! - registry-mirror: each registry of `cluster.registry_mirrors` has its hosts.toml, and
+//!   `config_path` names their directory. A file that you wrote is never replaced
+//! - proxy: the unit has `network.proxy`, with the cluster's networks and names in
+//!   `NO_PROXY`
 //! - snapshotter: it is built in, or a proxy plugin. One that needs a file system or
 //!   a device, such as zfs, is a warning
 //! - section-ignored: no section has a name from another file version
@@ -80,8 +85,10 @@
 //!
 //! # Files
 //!
-//! `/etc/containerd/config.toml` and the files it imports. Journals are in
-//! `/var/lib/bareplane/undo/runtime-config`.
+//! - `/etc/containerd/config.toml` and the files it imports
+//! - `/etc/containerd/certs.d/REGISTRY/hosts.toml`, or below another `config_path`
+//! - `/etc/systemd/system/containerd.service.d/zz-bareplane-proxy.conf`
+//! - `/var/lib/bareplane/undo/runtime-config`: journals
 //!
 //! # Exit status
 //!
@@ -95,29 +102,35 @@
 //!
 //! containerd reads the file only when it starts. Use `--restart` to restart it
 //! after a change; running containers keep running. Until it is restarted, the exit
-//! status is 1. It is not restarted while its configuration has other failures.
+//! status is 1. It is not restarted while its configuration has other failures. A
+//! change of a hosts.toml needs no restart.
 
 // `release` detects the containerd version, and `config` computes the settings in effect for it. `checks`
 // judges them against `desired`; `evaluation` applies their edits to config.toml through `toml_text`, and the
 // `plan_apply` crate prints, applies or undoes the result. `verify` lets containerd confirm the new text, and
-// `service` checks and restarts the unit.
+// `service` checks and restarts the unit. `egress` writes the proxy and the mirrors, and `pull` gets a new pause
+// image.
 mod checks;
 mod config;
 mod desired;
+mod egress;
 mod evaluation;
+mod pull;
 mod release;
 mod service;
 mod toml_text;
 mod verify;
 
+use std::path::Path;
 use std::process::ExitCode;
 
 use clap::{Args as Group, Parser, Subcommand};
 use cli::{Answer, Context, Error, Input, Out};
-use file_transaction::FileTree;
+use file_transaction::{DesiredEntry, FileTree};
 use node::Machine;
 use plan_apply::{FileUndoArgs, KeepArgs, RootArgs};
 use platform::Platform;
+use records::{Finding, Rule, Severity, Status};
 
 use crate::checks::TOOL;
 use crate::config::CONFIG_FILE;
@@ -127,6 +140,14 @@ use crate::release::Release;
 
 const VERSION_HINT: &str =
     "set cluster.runtime.containerd in the platform document, or use --containerd-version";
+
+const PULL_RULE: Rule = Rule::new(
+    TOOL,
+    "sandbox-image",
+    Severity::High,
+    "the new pause image cannot be pulled; nothing was changed",
+)
+.fix("correct cluster.image_repository or cluster.runtime.pause, or push the image there");
 
 #[derive(Parser)]
 struct Args {
@@ -199,7 +220,10 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         Command::Undo(undo) => {
             let answer = undo.run(TOOL, out)?;
             if answer == Answer::Yes && undo.root_args.is_live() && service::is_running() {
-                cli::warn_with_hint(service::OUTDATED_MESSAGE, "`systemctl restart containerd`");
+                cli::warn_with_hint(
+                    service::OUTDATED_MESSAGE,
+                    "`systemctl daemon-reload && systemctl restart containerd`",
+                );
             }
             Ok(answer)
         }
@@ -221,20 +245,33 @@ fn apply(options: &ConfigArgs, restart: bool, keep: usize, out: &mut Out) -> cli
             out,
         );
     }
+    if let Some(finding) = initial_inspection.pull_pause_image()? {
+        return plan_apply::report_remaining(0, &[finding], out);
+    }
     plan_apply::apply(&initial_inspection.tree, &report.desired_entries, keep, out)?;
+    let changed_paths = || report.desired_entries.iter().map(DesiredEntry::path);
+    // The directory of a removed hosts.toml would hide the mirrors of `_default`.
+    for directory in
+        changed_paths().filter(|path| path.ends_with(egress::HOSTS_FILE)).filter_map(Path::parent)
+    {
+        let _ = initial_inspection.tree.resolve(directory).map(std::fs::remove_dir);
+    }
     let mut final_inspection = options.inspect(&platform, release, None)?;
     // Any other failure could keep containerd from starting again.
-    let can_start =
-        final_inspection.evaluation.report.unfixable_failures().all(|finding| finding.check == "release");
+    let is_harmless =
+        |finding: &Finding| matches!(finding.check.as_str(), "release" | "registry-mirror" | "proxy");
+    let can_start = final_inspection.evaluation.report.unfixable_failures().all(is_harmless);
     let needs_restart = || {
-        !report.desired_entries.is_empty()
-            || service::restart_reason(&final_inspection.evaluation.files).is_some()
+        changed_paths().any(|path| !path.ends_with(egress::HOSTS_FILE))
+            || service::restart_reason(&final_inspection.evaluation.files, &final_inspection.desired)
+                .is_some()
     };
     if restart
         && final_inspection.has_service
         && can_start
         && needs_restart()
-        && service::restart(out)? == Answer::No
+        && service::restart(changed_paths().any(|path| path == Path::new(egress::PROXY_FILE)), out)?
+            == Answer::No
     {
         return Ok(Answer::No);
     }
@@ -246,6 +283,7 @@ fn apply(options: &ConfigArgs, restart: bool, keep: usize, out: &mut Out) -> cli
 struct Inspection {
     tree: FileTree,
     evaluation: Evaluation,
+    desired: DesiredConfig,
     /// False only if `--verify` ran and containerd did not confirm the settings.
     is_confirmed: bool,
     /// Whether this is a running Kubernetes node.
@@ -294,7 +332,7 @@ impl ConfigArgs {
         let is_confirmed = !should_verify
             || verify::verify(&mut evaluation, &machine, self.target.is_live(), host, &desired_config)?;
         let has_service = self.target.is_live() && evaluation::has_kubelet(host);
-        Ok(Inspection { tree, evaluation, is_confirmed, has_service })
+        Ok(Inspection { tree, evaluation, desired: desired_config, is_confirmed, has_service })
     }
 }
 
@@ -304,13 +342,25 @@ impl Inspection {
         let Evaluation { report, files, .. } = &mut self.evaluation;
         if self.has_service
             && report.desired_entries.is_empty()
-            && let Some(reason) = service::restart_reason(files)
+            && let Some(reason) = service::restart_reason(files, &self.desired)
         {
             report
                 .fail("restart", reason)
                 .file(CONFIG_FILE)
-                .fix("`systemctl restart containerd`, or apply --restart");
+                .fix("apply --restart, or `systemctl daemon-reload && systemctl restart containerd`");
         }
+    }
+
+    /// Pulls the new pause image of a running node that has joined. Returns a finding if that fails.
+    fn pull_pause_image(&self) -> cli::Result<Option<Finding>> {
+        let Some(image) = &self.evaluation.new_pause_image else { return Ok(None) };
+        if !self.has_service || !Machine::running().has_joined() || service::is_down() {
+            return Ok(None);
+        }
+        let failure = pull::failure(image, &self.evaluation.registry_dir, &self.desired)?;
+        Ok(failure.map(|message| {
+            PULL_RULE.finding(self.tree.target(), Status::Fail).with_current(message).with_expected(image)
+        }))
     }
 
     /// Fails if the file cannot be edited.

@@ -7,25 +7,52 @@ use cli::{Answer, Context, Out, StepReporter};
 use nix::time::{ClockId, clock_gettime};
 use process::RunOptions;
 
+use crate::desired::{DesiredConfig, PROXY_MARKER};
+
 pub(crate) const OUTDATED_MESSAGE: &str = "containerd runs with the old configuration";
 
 /// Returns the reason why these files are not in effect, if any. A stopped containerd is fine: it reads them
 /// when it starts.
-pub(crate) fn restart_reason(files: &[String]) -> Option<&'static str> {
+pub(crate) fn restart_reason(files: &[String], desired: &DesiredConfig) -> Option<&'static str> {
     match read_unit_property("SubState")?.trim() {
         "dead" => return None,
         "failed" | "auto-restart" => return Some("containerd fails to start"),
         _ => {}
     }
     // Not every package restarts the service when it is upgraded.
-    let program = read_unit_property("MainPID")
-        .and_then(|pid| std::fs::read_link(format!("/proc/{}/exe", pid.trim())).ok());
-    if program.is_some_and(|path| path.to_string_lossy().ends_with(" (deleted)")) {
+    let process =
+        read_unit_property("MainPID").map(|pid| format!("/proc/{}", pid.trim())).unwrap_or_default();
+    let program = std::fs::read_link(format!("{process}/exe")).ok();
+    if program.as_ref().is_some_and(|path| path.to_string_lossy().ends_with(" (deleted)")) {
         return Some("containerd still runs the program of its previous package");
+    }
+    if program.is_some()
+        && std::fs::read(format!("{process}/environ"))
+            .is_ok_and(|environment| !has_proxy(&environment, desired))
+    {
+        return Some("containerd runs with another proxy than the platform document has");
     }
     let changed_at = files.iter().filter_map(|file| std::fs::metadata(file).ok()?.modified().ok()).max()?;
     started_before(changed_at, || read_unit_property("ExecMainStartTimestampMonotonic"))
         .then_some(OUTDATED_MESSAGE)
+}
+
+/// Returns whether a process's environment has the desired proxy, and none that has left the document.
+fn has_proxy(environment: &[u8], desired: &DesiredConfig) -> bool {
+    let environment = String::from_utf8_lossy(environment);
+    let has = |name: &str, value: &str| {
+        environment.split('\0').any(|item| item.split_once('=') == Some((name, value)))
+    };
+    match &desired.proxy_variables[..] {
+        [] => !has(PROXY_MARKER, "1"),
+        variables => variables.iter().all(|(name, value)| has(name, value)),
+    }
+}
+
+/// Returns whether systemd reports that containerd is stopped or fails to start.
+pub(crate) fn is_down() -> bool {
+    read_unit_property("SubState")
+        .is_none_or(|state| matches!(state.trim(), "dead" | "failed" | "auto-restart"))
 }
 
 pub(crate) fn is_running() -> bool {
@@ -56,8 +83,14 @@ fn uptime(started: &str, now: Duration) -> Option<Duration> {
     now.checked_sub(Duration::from_micros(start_micros))
 }
 
-pub(crate) fn restart(out: &mut Out) -> cli::Result {
+pub(crate) fn restart(has_changed_unit: bool, out: &mut Out) -> cli::Result {
     let mut steps = StepReporter::new(out);
+    if read_unit_property("NeedDaemonReload").is_some_and(|answer| answer.trim() == "yes") || has_changed_unit
+    {
+        let options = RunOptions::with_timeout(Duration::from_secs(90));
+        process::run(Command::new("systemctl").arg("daemon-reload"), &options)
+            .context("reloading systemd")?;
+    }
     let mut command = Command::new("systemctl");
     command.args(["restart", "containerd"]);
     let output = process::run(&mut command, &RunOptions::with_timeout(Duration::from_secs(90)))

@@ -3,11 +3,13 @@
 use records::{Severity, Status};
 
 use super::{Checker, Edit, quoted};
-use crate::config::IMAGES_PLUGIN;
+use crate::config::{Config, IMAGES_PLUGIN, Node};
 use crate::desired::{PauseImage, upstream_pause_image};
+use crate::egress::DEFAULT_REGISTRY_DIR;
 use crate::release::Release;
 
 pub(super) const SANDBOX_KEYS: [&str; 2] = ["pinned_images", "sandbox"];
+const CONFIG_PATH_KEYS: [&str; 2] = ["registry", "config_path"];
 
 /// Checks that the pause image is the one that kubeadm pulls.
 pub(super) fn check_sandbox_image(checker: &mut Checker) {
@@ -35,6 +37,7 @@ pub(super) fn check_sandbox_image(checker: &mut Checker) {
             checker
                 .require(CHECK, reason, IMAGES_PLUGIN, &SANDBOX_KEYS, &quoted(&image))
                 .reference("kubernetes/kubeadm#3146");
+            checker.outcome.new_pause_image = Some(image);
         }
         PauseImage::Required(image) => match checker.place(IMAGES_PLUGIN, &SANDBOX_KEYS) {
             Ok(path) if node.is_none() && !checker.outcome.is_legacy => {
@@ -55,13 +58,11 @@ pub(super) fn check_sandbox_image(checker: &mut Checker) {
 pub(super) fn check_registry(checker: &mut Checker) {
     const CHECK: &str = "registry";
     let (section, release) = (checker.config.cri(IMAGES_PLUGIN), checker.release);
-    let table = |key| section.get(&["registry", key]).filter(|table| !table.entries.is_empty());
-    let tls = section.children(&["registry", "configs"]).iter().find_map(|(_, host)| host.get(&["tls"]));
-    let exclusive_table = table("mirrors").or(tls.filter(|_| release.major < 2));
+    let (tls, exclusive_table) = (tls_table(section), exclusive_table(section, release));
     // containerd/containerd#12612
     let has_default_path =
         release.is_same_minor(Release::new(2, 2)) && release.patch.is_some_and(|patch| patch < 2);
-    match (section.string(&["registry", "config_path"]), exclusive_table) {
+    match (section.string(&CONFIG_PATH_KEYS), exclusive_table) {
         (Some(path), Some(table)) if !path.is_empty() => {
             checker
                 .fail(
@@ -95,12 +96,45 @@ pub(super) fn check_registry(checker: &mut Checker) {
                 .fix("set config_path = \"/etc/containerd/certs.d\" and write hosts.toml files there");
         }
         (_, None) => {
-            checker.pass(
-                CHECK,
-                "registries are configured in one place",
-                section.get(&["registry", "config_path"]),
-            );
+            checker.pass(CHECK, "registries are configured in one place", section.get(&CONFIG_PATH_KEYS));
         }
+    }
+}
+
+fn tls_table(section: &Node) -> Option<&Node> {
+    section.children(&["registry", "configs"]).iter().find_map(|(_, host)| host.get(&["tls"]))
+}
+
+/// Returns the deprecated table that excludes `config_path`, if there is one.
+fn exclusive_table(section: &Node, release: Release) -> Option<&Node> {
+    let mirrors = section.get(&["registry", "mirrors"]).filter(|table| !table.entries.is_empty());
+    mirrors.or(tls_table(section).filter(|_| release.major < 2))
+}
+
+/// Returns the first directory of `config_path`, or the usual one.
+pub(super) fn registry_dir(config: &Config) -> &str {
+    let path = config.cri(IMAGES_PLUGIN).string(&CONFIG_PATH_KEYS).unwrap_or_default();
+    path.split(':').find(|directory| directory.starts_with('/')).unwrap_or(DEFAULT_REGISTRY_DIR)
+}
+
+/// Checks that containerd reads the hosts.toml files of `cluster.registry_mirrors`.
+pub(super) fn check_mirror_path(checker: &mut Checker) {
+    const CHECK: &str = "registry-mirror";
+    if checker.desired.registry_mirrors.is_empty() {
+        return;
+    }
+    let (section, directory) = (checker.config.cri(IMAGES_PLUGIN), registry_dir(checker.config));
+    // Since 2.1, the transfer service pulls, and takes a list of directories for one name.
+    let reads_list = checker.release < Release::new(2, 1) || section.is_true(&["use_local_image_pull"]);
+    let is_read =
+        |path: &str| path == directory || (reads_list && path.split(':').any(|item| item == directory));
+    if let Some(table) = exclusive_table(section, checker.release) {
+        checker
+            .fail(CHECK, "with this table, containerd cannot read cluster.registry_mirrors", Some(table))
+            .fix("move its mirrors to the platform document, then remove it");
+    } else if !section.string(&CONFIG_PATH_KEYS).is_some_and(is_read) {
+        let reason = "containerd does not read the directory of the mirrors";
+        checker.require(CHECK, reason, IMAGES_PLUGIN, &CONFIG_PATH_KEYS, &quoted(directory));
     }
 }
 

@@ -1,0 +1,62 @@
+//! Makes sure that a node has a new pause image before its configuration names it. Without that image, no
+//! pod starts.
+
+use std::process::Command;
+use std::time::Duration;
+
+use cli::Context;
+use process::RunOptions;
+
+use crate::desired::DesiredConfig;
+use crate::egress;
+
+const TIMEOUT: Duration = Duration::from_mins(2);
+const CRI_ENDPOINT: &str = "--runtime-endpoint=unix:///run/containerd/containerd.sock";
+
+/// Returns the reason why the image is missing and cannot be pulled, if so.
+///
+/// crictl uses the running containerd's logins, proxy and mirrors. ctr then tries those of the document, which
+/// may change together with the image.
+pub(crate) fn failure(
+    image: &str,
+    registry_dir: &str,
+    desired: &DesiredConfig,
+) -> cli::Result<Option<String>> {
+    let mut last_message = None;
+    let mut run = |program: &str, args: &[&str]| {
+        let mut command = Command::new(program);
+        command.args(args).envs(desired.proxy_variables.iter().cloned());
+        let output = process::run(&mut command, &RunOptions::with_timeout(TIMEOUT)).ok()?;
+        if !output.exit.success() {
+            let messages = String::from_utf8_lossy(&output.stderr);
+            last_message = Some(messages.lines().next_back().unwrap_or("no answer in time").to_owned());
+        }
+        output.exit.success().then_some(output.stdout)
+    };
+    let stored = run("ctr", &["--namespace=k8s.io", "images", "list", "--quiet"]).unwrap_or_default();
+    if String::from_utf8_lossy(&stored).lines().any(|name| name == image)
+        || ["inspecti", "pull"].iter().any(|verb| run("crictl", &[CRI_ENDPOINT, verb, image]).is_some())
+    {
+        return Ok(None);
+    }
+    let staged = tempfile::tempdir().context("staging the mirrors")?;
+    for (name, text) in egress::hosts_files(desired) {
+        let directory = staged.path().join(name);
+        std::fs::create_dir(&directory)
+            .and_then(|()| std::fs::write(directory.join(egress::HOSTS_FILE), text.unwrap_or_default()))
+            .context("staging the mirrors")?;
+    }
+    let staged_dir = staged.path().to_string_lossy();
+    let hosts_dir = if desired.registry_mirrors.is_empty() { registry_dir } else { &staged_dir };
+    let mut args = vec!["--namespace=k8s.io", "images", "pull", "--hosts-dir", hosts_dir];
+    // Since 2.0, ctr leaves the pull to the daemon, which has the old proxy.
+    args.extend((desired.release.major >= 2).then_some("--local"));
+    args.push(image);
+    if run("ctr", &args).is_some() {
+        return Ok(None);
+    }
+    if last_message.is_none() {
+        cli::warn(format!("neither ctr nor crictl is installed: {image} was not pulled"));
+    }
+    Ok(last_message)
+}
