@@ -24,6 +24,7 @@ pub(crate) fn run(args: &ApplyArgs, stop: &StopSignal, out: &mut Out) -> cli::Re
         return job.steps.out.emit_findings(other_node_findings);
     }
     let stale_findings = rendered::find_stale_files(&job.tree, &mut file_set, args.input.prune)?;
+    file_set.files.extend(args.input.settings(&args.location));
     let plan = job.tree.plan(&file_set.files).context("comparing")?;
     if install(&mut job, args, &file_set, &plan, &recovered_changes)? == Answer::No {
         return Ok(Answer::No);
@@ -95,7 +96,11 @@ fn stage_and_validate(job: &mut Job, plan: &Plan) -> cli::Result<()> {
     for (number, (path, content)) in plan.contents().enumerate() {
         if let (Some(daemon), Some(content)) = (Daemon::for_config(path), content) {
             let staged_path = scratch_dir.join(format!("{number}-{}", daemon.config_file_name()));
-            files::replace(&staged_path, content, &Attributes::mode(0o600)).context("staging")?;
+            let content = match daemon {
+                Daemon::Keepalived => validate::with_track_files_in(&scratch_dir, content),
+                Daemon::Haproxy => content.to_vec(),
+            };
+            files::replace(&staged_path, &content, &Attributes::mode(0o600)).context("staging")?;
             staged_configs.push((daemon, path, staged_path));
         }
     }

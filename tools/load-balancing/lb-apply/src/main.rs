@@ -57,6 +57,14 @@
 //! -t` accepts the file. Even if no file changes, `apply` reloads after an interrupted
 //! run, and if haproxy's worker is older than its file.
 //!
+//! # `SELinux`
+//!
+//! The policy of Fedora and RHEL keeps haproxy from the API's port, and keepalived from
+//! its track file. `--selinux` turns `haproxy_connect_any` on, and installs the module
+//! bareplane-lb: it lets haproxy read /etc/kubernetes, and makes keepalived's domain
+//! permissive. The host stays enforcing, and `undo` reverts both. On other hosts the
+//! option does nothing.
+//!
 //! # Confirming
 //!
 //! With `--confirm-within`, the change is undone unless you run `lb-apply confirm`
@@ -104,17 +112,19 @@ mod input;
 mod job;
 mod pending;
 mod rendered;
+mod selinux;
 mod service;
 mod undo;
 mod validate;
 
 use std::ffi::OsString;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::rc::Rc;
 
 use clap::{Args, Parser, Subcommand};
 use cli::{Answer, Context, Input};
-use file_transaction::{FileTree, TreeWriter};
+use file_transaction::{DesiredEntry, FileTree, TreeWriter};
 use process::StopSignal;
 
 #[derive(Parser)]
@@ -199,6 +209,21 @@ struct InputArgs {
     /// Replace files that were rendered for another node
     #[arg(long)]
     force: bool,
+    #[arg(long, conflicts_with = "root", help = "Let haproxy and keepalived work under SELinux")]
+    selinux: bool,
+}
+
+impl InputArgs {
+    /// Returns the settings of the running host that are changed with the files.
+    fn settings(&self, location: &LocationArgs) -> Vec<DesiredEntry> {
+        if self.selinux {
+            return selinux::settings();
+        }
+        if location.root == Path::new("/") {
+            selinux::warn_if_confined();
+        }
+        Vec::new()
+    }
 }
 
 /// Locations of the root directory, the undo journals and the lock file.
@@ -218,7 +243,9 @@ struct LocationArgs {
 impl LocationArgs {
     fn tree(&self, node: &str) -> cli::Result<FileTree> {
         let root = self.root.canonicalize().context(format!("opening {}", self.root.display()))?;
-        Ok(FileTree::new(root, "lb-apply", node).with_journal_dir(&self.journal))
+        let is_live = root == Path::new("/");
+        let tree = FileTree::new(root, "lb-apply", node).with_journal_dir(&self.journal);
+        Ok(if is_live { tree.with_live_settings(Rc::new(selinux::Policy)) } else { tree })
     }
 
     fn open(&self, tree: &FileTree) -> file_transaction::Result<TreeWriter> {
@@ -263,6 +290,7 @@ fn plan(input_args: &InputArgs, location: &LocationArgs, out: &mut cli::Out) -> 
         if input_args.force { Vec::new() } else { rendered::other_node_findings(&tree, &file_set)? };
     findings.extend(rendered::find_stale_files(&tree, &mut file_set, input_args.prune)?);
     findings.extend(pending::findings(&tree, location)?);
+    file_set.files.extend(input_args.settings(location));
     let plan_answer = plan_apply::plan(&tree, &file_set.files, out)?;
     Ok(if out.emit_findings(findings)? == Answer::Yes { plan_answer } else { Answer::No })
 }

@@ -77,6 +77,23 @@ pub(crate) fn validate_config(daemon: Daemon, path: &Path) -> Result<(), Validat
     if output.exit.success() { Ok(()) } else { Err(ValidationError::Rejected(error_messages(&output))) }
 }
 
+/// Returns a keepalived.conf for validation, with those track files in `directory` whose own directory below
+/// /run does not exist yet. The units create it when they start, but `keepalived -t` of 2.3 requires it.
+pub(crate) fn with_track_files_in(directory: &Path, config: &[u8]) -> Vec<u8> {
+    let lines = config.split_inclusive(|byte| *byte == b'\n').map(|line| {
+        let text = String::from_utf8_lossy(line);
+        let mut words = text.split_whitespace();
+        let file = words.next().filter(|keyword| *keyword == "file").and(words.next());
+        match file.and_then(|file| file.trim_matches('"').rsplit_once('/')) {
+            Some((parent, _)) if parent.starts_with("/run/") && !Path::new(parent).exists() => {
+                text.replacen(parent, &directory.to_string_lossy(), 1).into_bytes()
+            }
+            _ => line.to_vec(),
+        }
+    });
+    lines.flatten().collect()
+}
+
 /// Returns whether a keepalived.conf has `enable_script_security` outside a comment.
 fn has_script_security(text: &[u8]) -> bool {
     text.split(|byte| *byte == b'\n').any(|line| {
@@ -135,6 +152,17 @@ mod tests {
     fn a_comment_does_not_turn_script_security_on() {
         assert!(has_script_security(b"global_defs {\n    enable_script_security\n}\n"));
         assert!(!has_script_security(b"# enable_script_security\n! enable_script_security\n"));
+    }
+
+    #[test]
+    fn only_a_missing_runtime_directory_of_a_track_file_is_replaced() {
+        let config = |file| format!("track_file a {{\n  file \"{file}\"\n}}\nscript \"/run/absent/a\"\n");
+        let staged =
+            |file| String::from_utf8(with_track_files_in(Path::new("/s"), config(file).as_bytes())).unwrap();
+        assert_eq!(staged("/run/absent/vip.track"), config("/s/vip.track"));
+        for kept in ["/run/vip.track", "/absent/vip.track"] {
+            assert_eq!(staged(kept), config(kept));
+        }
     }
 
     #[test]
