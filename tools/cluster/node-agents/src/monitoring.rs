@@ -146,6 +146,10 @@ fn cluster_document(platform: &Platform) -> cli::Result<String> {
             ["version", "cluster", "network", "load_balancing", "hosts"].contains(&name.as_str())
         });
     }
+    // It refers to an add-on.
+    if let Some(addon) = document.pointer_mut("/cluster/other_cni/addon") {
+        addon.take();
+    }
     Ok(format!("{document:#}\n"))
 }
 

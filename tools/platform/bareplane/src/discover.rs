@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use cidr::Cidr;
 use cli::{Context, Error, Result};
+use cluster_records::SshError;
 use process::RunOptions;
 
 use crate::init::InitArgs;
@@ -16,16 +17,32 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 const SCRIPT: &str = r#"PATH=$PATH:/usr/sbin:/sbin
 echo "name $(uname -n)"; echo "user $(id -un)"; echo "ssh $SSH_CONNECTION"
 . /etc/os-release && echo "os $ID${VERSION_ID:+-$VERSION_ID}"
+if [ "$(id -u)" = 0 ]; then echo "root login"
+elif sudo -n true </dev/null 2>/dev/null; then echo "root sudo"
+elif command -v sudo >/dev/null; then echo "root password"
+fi
+echo "selinux $(cat /sys/fs/selinux/enforce 2>/dev/null)"
 ip -o address show scope global | sed 's/^/address /'
 ip route show default | sed 's/^/route /'
 "#;
+
+/// The way in which the user of a login becomes root.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RootAccess {
+    Login,
+    Sudo,
+    SudoWithPassword,
+    None,
+}
 
 /// What the platform document needs to know of a host.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Facts {
     pub(crate) hostname: String,
     pub(crate) user: String,
+    pub(crate) root_access: RootAccess,
     pub(crate) port: u16,
+    pub(crate) is_enforcing_selinux: bool,
     pub(crate) os: Option<String>,
     pub(crate) interface: String,
     pub(crate) address: IpAddr,
@@ -43,9 +60,17 @@ pub(crate) fn ask(destination: &str, args: &InitArgs) -> Result<Facts> {
     if !output.exit.success() {
         let messages = String::from_utf8_lossy(&output.stderr);
         let error = Error::unavailable(context, messages.lines().next_back().unwrap_or("no response"));
-        return Err(match ssh::classify::parse_failure(&messages).and_then(ssh::classify::hint) {
-            Some(hint) => error.hint(hint),
-            None => error,
+        return Err(match ssh::classify::parse_failure(&messages) {
+            Some(SshError::HostKey) if !args.accept_new && !messages.contains("has changed") => {
+                error.hint("add --accept-new to trust the keys of new hosts, or log in once with ssh")
+            }
+            Some(SshError::Auth) if args.user.is_none() && !destination.contains('@') => error.hint(
+                "name the user, such as --user root; the key comes from your ssh configuration or agent",
+            ),
+            Some(SshError::Auth) => {
+                error.hint("load the key into an agent, or name it as IdentityFile in your ssh configuration")
+            }
+            failure => failure.and_then(ssh::classify::hint).into_iter().fold(error, Error::hint),
         });
     }
     parse(&String::from_utf8_lossy(&output.stdout), args.vip)
@@ -82,7 +107,14 @@ fn parse(output: &str, vip: Option<IpAddr>) -> Option<Facts> {
     Some(Facts {
         hostname: word("name", 1)?,
         user: word("user", 1)?,
+        root_access: match word("root", 1).as_deref() {
+            Some("login") => RootAccess::Login,
+            Some("sudo") => RootAccess::Sudo,
+            Some("password") => RootAccess::SudoWithPassword,
+            _ => RootAccess::None,
+        },
         port,
+        is_enforcing_selinux: word("selinux", 1).as_deref() == Some("1"),
         os: word("os", 1),
         interface,
         address,

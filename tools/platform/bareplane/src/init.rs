@@ -1,15 +1,17 @@
 //! Writes a first document.
 
+use std::ffi::OsString;
 use std::fs::OpenOptions;
 use std::io::Write;
 use std::net::IpAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use cidr::Cidr;
 use cli::{Answer, Context, Error, Out, Result};
+use platform::SetupProblem;
 use quoting::yaml_string;
 
-use crate::discover::{self, Facts};
+use crate::discover::{self, Facts, RootAccess};
 
 const PLATFORM: &str = include_str!("../templates/platform.yaml");
 const PIPELINE: &str = include_str!("../templates/pipeline.yaml");
@@ -21,6 +23,9 @@ const CLUSTER_NETWORKS: [[&str; 2]; 3] = [
     ["100.64.0.0/16", "100.65.0.0/16"],
 ];
 const MAX_PARALLEL_LOGINS: usize = 50;
+const TESTED_VERSIONS: &str =
+    "Bareplane's tests run Kubernetes 1.33.4 and 1.34.3, but not these versions, and no Calico";
+const SUDO_VARIABLE: &str = "BAREPLANE_SUDO_PASSWORD";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 enum Document {
@@ -66,8 +71,33 @@ pub(crate) struct InitArgs {
 /// A host of the new document.
 struct Host {
     name: String,
+    /// The name or address by which ssh reached it, without a user.
+    destination: String,
     roles: Vec<&'static str>,
     facts: Facts,
+}
+
+/// Refuses two mistakes for which the parser's own hints would mislead.
+pub(crate) fn check_arguments(argv: &[OsString]) -> Result<()> {
+    let words: Vec<_> = argv.iter().map(|word| word.to_string_lossy()).collect();
+    let refuse = |reason: String, hint: String| Err(Error::invalid("reading arguments", reason).hint(hint));
+    for (index, word) in words.iter().enumerate() {
+        let (option, value) =
+            word.split_once('=').map_or((&**word, None), |(option, value)| (option, Some(value)));
+        if matches!(option, "--master" | "--masters") {
+            return refuse(format!("no such option: {option}"), "use --control-plane".to_owned());
+        }
+        let is_host = |word: &&str| !word.starts_with('-') && !["platform", "pipeline", "ci"].contains(word);
+        let following = words[index + 1..].iter().map(|word| &**word).take_while(is_host);
+        let hosts: Vec<_> = value.into_iter().chain(following).map(|host| host.trim_matches(',')).collect();
+        if matches!(option, "--lb" | "--control-plane" | "--worker") && hosts.len() > 1 {
+            return refuse(
+                format!("{option} takes one list"),
+                format!("use commas: {option} {}", hosts.join(",")),
+            );
+        }
+    }
+    Ok(())
 }
 
 pub(crate) fn run(args: &InitArgs, out: &mut Out) -> Result {
@@ -90,9 +120,14 @@ pub(crate) fn run(args: &InitArgs, out: &mut Out) -> Result {
     }
     let text = match args.document {
         Document::Platform if args.control_plane.is_empty() => {
-            render_platform(&args.name, &example_hosts(), "10.77.0.100".parse().ok())?
+            render_platform(&args.name, &example_hosts(), "10.77.0.100".parse().ok(), &[])?
         }
-        Document::Platform => render_platform(&args.name, &discover_hosts(args)?, args.vip)?,
+        Document::Platform => {
+            let hosts = discover_hosts(args)?;
+            let text = render_platform(&args.name, &hosts, args.vip, &login_method(args, &path)?)?;
+            warn_of_missing_settings(&hosts, &text);
+            text
+        }
         Document::Pipeline => PIPELINE.replace("@name@", &yaml_string(&args.name)),
         Document::Ci => CI.to_owned(),
     };
@@ -102,9 +137,51 @@ pub(crate) fn run(args: &InitArgs, out: &mut Out) -> Result {
         let file = OpenOptions::new().write(true).create_new(true).open(&path);
         file.and_then(|mut file| file.write_all(text.as_bytes())).context(context)?;
         let path = quoting::shell_word(&path.display().to_string());
-        cli::info(format!("wrote {path}; edit it, then run: {next_command} {path}"));
+        let review = if args.control_plane.is_empty() { "edit" } else { "read" };
+        cli::info(format!("wrote {path}; {review} it, then run: {next_command} {path}"));
+        if args.document == Document::Platform {
+            cli::info(format!("to apply that plan: cluster-up {path}"));
+            cli::info(TESTED_VERSIONS);
+        }
     }
     Ok(Answer::Yes)
+}
+
+/// Returns the entries of `defaults.ssh` with which other commands log in as `init` did.
+fn login_method(args: &InitArgs, document: &Path) -> Result<Vec<String>> {
+    let Some(config) = &args.ssh_config else { return Ok(vec!["by_name: true".to_owned()]) };
+    let config = std::path::absolute(config).invalid("reading --ssh-config")?;
+    let document = std::path::absolute(document).ok().filter(|_| document != Path::new("-"));
+    let relative =
+        document.as_deref().and_then(Path::parent).and_then(|directory| config.strip_prefix(directory).ok());
+    Ok(vec![format!("config: {}", yaml_string(&relative.unwrap_or(&config).to_string_lossy()))])
+}
+
+/// Names what cluster-up will need, but the hosts could not tell.
+fn warn_of_missing_settings(hosts: &[Host], document: &str) {
+    let names = |access| {
+        let names: Vec<_> =
+            hosts.iter().filter(|host| host.facts.root_access == access).map(|host| &host.name).collect();
+        (!names.is_empty()).then(|| crate::abridged(&names))
+    };
+    if let Some(names) = names(RootAccess::SudoWithPassword) {
+        cli::warn_with_hint(
+            format!("sudo needs a password on {names}"),
+            format!("set the variable {SUDO_VARIABLE}, or name a file as ssh.sudo_password"),
+        );
+    }
+    if let Some(names) = names(RootAccess::None) {
+        cli::warn_with_hint(
+            format!("the user is not root, and there is no sudo on {names}"),
+            "use --user root, or install sudo",
+        );
+    }
+    for SetupProblem { problem, .. } in platform::setup_problems(document) {
+        cli::warn_with_hint(
+            format!("{}: {}", problem.path, problem.message),
+            problem.hint.unwrap_or("edit the document".to_owned()),
+        );
+    }
 }
 
 fn example_hosts() -> Vec<Host> {
@@ -120,13 +197,15 @@ fn example_hosts() -> Vec<Host> {
         let facts = Facts {
             hostname: name.to_owned(),
             user,
+            root_access: RootAccess::Login,
             port: 22,
+            is_enforcing_selinux: false,
             os,
             interface,
             address,
             network: Cidr::enclosing(address, 24)?,
         };
-        Some(Host { name: name.to_owned(), roles, facts })
+        Some(Host { name: name.to_owned(), destination: name.to_owned(), roles, facts })
     };
     hosts.into_iter().filter_map(host).collect()
 }
@@ -159,7 +238,13 @@ fn discover_hosts(args: &InitArgs) -> Result<Vec<Host>> {
         for ((destination, roles), result) in batch.iter().zip(results) {
             match result {
                 Ok(facts) => {
-                    hosts.push(Host { name: host_name(destination, &facts), roles: roles.clone(), facts });
+                    let destination = without_user(destination).to_owned();
+                    hosts.push(Host {
+                        name: host_name(&destination, &facts),
+                        destination,
+                        roles: roles.clone(),
+                        facts,
+                    });
                 }
                 Err(error) => errors.push(error),
             }
@@ -170,14 +255,24 @@ fn discover_hosts(args: &InitArgs) -> Result<Vec<Host>> {
     last_error.map_or(Ok(hosts), Err)
 }
 
+/// Returns the host of `[USER@]HOST` or `ssh://[USER@]HOST[:PORT]`.
+fn without_user(destination: &str) -> &str {
+    let host = destination.trim_start_matches("ssh://").rsplit('@').next().unwrap_or_default();
+    values::Address::split(host).map_or(host, |(host, _)| host)
+}
+
 /// Returns the first label of the destination, or of the host's own name if the destination is an address.
 fn host_name(destination: &str, facts: &Facts) -> String {
-    let destination = destination.rsplit('@').next().unwrap_or_default();
     let name = if destination.parse::<IpAddr>().is_ok() { &facts.hostname } else { destination };
     name.split('.').next().unwrap_or_default().to_lowercase()
 }
 
-fn render_platform(name: &str, hosts: &[Host], vip: Option<IpAddr>) -> Result<String> {
+fn render_platform(
+    name: &str,
+    hosts: &[Host],
+    vip: Option<IpAddr>,
+    login_method: &[String],
+) -> Result<String> {
     let mut networks: Vec<_> = hosts.iter().map(|host| host.facts.network).collect();
     networks.sort_by_key(ToString::to_string);
     networks.dedup();
@@ -200,14 +295,20 @@ fn render_platform(name: &str, hosts: &[Host], vip: Option<IpAddr>) -> Result<St
             if is_shared { "  # The API servers have port 6443 on the same hosts.\n  port: 8443\n" } else { "" }
         )
     });
+    let site_balancer =
+        "  # Your own balancer for the API. Several control planes need it.\n#  api_endpoint: k8s.lan:6443\n";
+    let has_selinux = hosts.iter().any(|host| host.roles.contains(&"lb") && host.facts.is_enforcing_selinux);
+    let selinux = "  # Lets haproxy and keepalived work while SELinux is enforced.\n  selinux: configure\n";
     let first = &hosts[0].facts;
     let networks: Vec<_> = networks.iter().map(|network| yaml_string(&network.to_string())).collect();
     let text = PLATFORM
         .replace("@name@", &yaml_string(name))
         .replace("@node_cidrs@", &networks.join(", "))
         .replace("@cluster_networks@", &cluster_networks)
-        .replace("@balancing@\n", &balancing.unwrap_or_default())
-        .replace("@ssh@", &render_ssh(first))
+        .replace("@balancing@\n", balancing.as_deref().unwrap_or(site_balancer))
+        .replace("@tested@", TESTED_VERSIONS)
+        .replace("@ssh@", &format!("{{{}}}", [&login_entries(first), login_method].concat().join(", ")))
+        .replace("@selinux@\n", if has_selinux { selinux } else { "" })
         .replace("@hosts@\n", &hosts.iter().map(|host| render_host(host, first)).collect::<String>());
     let problems = platform::parse(&text).err().unwrap_or_default();
     if problems.is_empty() {
@@ -217,18 +318,26 @@ fn render_platform(name: &str, hosts: &[Host], vip: Option<IpAddr>) -> Result<St
     Err(Error::invalid_all("describing the hosts", reasons))
 }
 
-fn render_ssh(facts: &Facts) -> String {
-    format!("{{user: {}, port: {}}}", yaml_string(&facts.user), facts.port)
+fn login_entries(facts: &Facts) -> Vec<String> {
+    let mut entries = vec![format!("user: {}", yaml_string(&facts.user)), format!("port: {}", facts.port)];
+    entries.extend((facts.root_access != RootAccess::Login).then(|| "sudo: true".to_owned()));
+    if facts.root_access == RootAccess::SudoWithPassword {
+        entries.push(format!("sudo_password: \"env:{SUDO_VARIABLE}\""));
+    }
+    entries
 }
 
-fn render_host(Host { name, roles, facts }: &Host, defaults: &Facts) -> String {
+fn render_host(Host { name, destination, roles, facts }: &Host, defaults: &Facts) -> String {
     let key = if facts.address.is_ipv4() { "ip" } else { "ip6" };
     let os = facts.os.as_ref().map(|os| format!(", os: {}", yaml_string(os))).unwrap_or_default();
-    let ssh = if render_ssh(facts) == render_ssh(defaults) {
-        String::new()
-    } else {
-        format!(", ssh: {}", render_ssh(facts))
-    };
+    let inherited = login_entries(defaults);
+    let mut login = login_entries(facts);
+    login.retain(|entry| !inherited.contains(entry));
+    if facts.root_access == RootAccess::Login && defaults.root_access != RootAccess::Login {
+        login.push("sudo: false".to_owned());
+    }
+    login.extend((destination != name).then(|| format!("host: {}", yaml_string(destination))));
+    let ssh = if login.is_empty() { String::new() } else { format!(", ssh: {{{}}}", login.join(", ")) };
     let [name, address, interface] =
         [name, &facts.address.to_string(), &facts.interface].map(|text| yaml_string(text));
     format!(
@@ -243,7 +352,7 @@ mod tests {
 
     #[test]
     fn every_optional_section_is_valid_once_it_is_uncommented() {
-        let text = render_platform("shop", &example_hosts(), "10.77.0.100".parse().ok()).unwrap();
+        let text = render_platform("shop", &example_hosts(), "10.77.0.100".parse().ok(), &[]).unwrap();
         let uncomment = |line: &str| {
             line.strip_prefix('#')
                 .filter(|rest| !rest.starts_with(' ') || rest.starts_with("  "))
@@ -263,7 +372,47 @@ mod tests {
         for host in &mut hosts {
             host.facts.network = "10.0.0.0/8".parse().unwrap();
         }
-        assert!(render_platform("shop", &hosts, None).unwrap().contains("pod_cidr: 172.28.0.0/16"));
+        assert!(render_platform("shop", &hosts, None, &[]).unwrap().contains("pod_cidr: 172.28.0.0/16"));
+    }
+
+    #[test]
+    fn each_host_is_reached_as_init_reached_it() {
+        let mut hosts = example_hosts().split_off(2);
+        hosts[0].facts.root_access = RootAccess::SudoWithPassword;
+        hosts[0].facts.user = "ops".to_owned();
+        hosts[1].destination = without_user("ssh://root@CP2.lan:22").to_owned();
+        hosts[2].destination = without_user("root@fd00::3").to_owned();
+        let text = render_platform("shop", &hosts, None, &["by_name: true".to_owned()]).unwrap();
+        let logins: Vec<_> = platform::parse(&text).unwrap().host_entries().map(|host| host.ssh).collect();
+        let lines = logins.iter().map(|ssh| {
+            format!(
+                "{}@{} {} {}",
+                ssh.user.as_ref().unwrap(),
+                ssh.host.as_ref().unwrap(),
+                ssh.sudo,
+                ssh.sudo_password.is_some()
+            )
+        });
+        assert_eq!(
+            lines.collect::<Vec<_>>(),
+            [
+                "ops@cp1 true true",
+                "root@CP2.lan false false",
+                "root@fd00::3 false false",
+                "root@w1 false false"
+            ]
+        );
+    }
+
+    #[test]
+    fn hints_at_commas_and_at_the_option_for_control_planes() {
+        let hint = |line: &str| {
+            let argv: Vec<OsString> = line.split(' ').map(OsString::from).collect();
+            check_arguments(&argv).err().and_then(|error| error.hint_text().map(str::to_owned))
+        };
+        assert_eq!(hint("--worker=a, b c --vip d").unwrap(), "use commas: --worker a,b,c");
+        assert_eq!(hint("--master a").unwrap(), "use --control-plane");
+        assert_eq!(hint("--control-plane a,b platform --name c"), None);
     }
 
     #[test]

@@ -11,6 +11,8 @@
 //! kubeadm-restore: bareplane-cluster
 //! $ bareplane init --out new.yaml && bareplane inventory get 'network.vips[0]' new.yaml
 //! bareplane: wrote new.yaml; edit it, then run: cluster-up --plan new.yaml
+//! bareplane: to apply that plan: cluster-up new.yaml
+//! bareplane: Bareplane's tests run Kubernetes 1.33.4 and 1.34.3, but not these versions, and no Calico
 //! 10.77.0.100
 //! ```
 //!
@@ -26,10 +28,15 @@
 //! `init` writes a commented `platform.yaml`, `pipeline.yaml` or `ci.yaml`, and never replaces a file. Given
 //! hosts, it logs in to each over ssh, and fills in its name, address, interface, network and operating system.
 //! It takes the address on the network of `--vip`, else the one that ssh reached, else that of the default route.
+//! It also writes how it logged in: by which name, as which user, with which ssh configuration, and whether sudo
+//! is needed. So cluster-up(1) needs no option.
+//!
+//! The document has Kubernetes 1.36.3, Calico 3.32.1 and containerd 2, which upstream supports together. Bareplane's
+//! own tests run Kubernetes 1.33.4 and 1.34.3, and no Calico.
 //!
 //! # Status
 //! `status` prints a line for each area, and then the findings, worst first, each with the next command to run.
-//! It changes nothing. It logs in to each host once, as root or with `--become`, and runs the commands that
+//! It changes nothing. It logs in to each host once, as root or with sudo, and runs the commands that
 //! cluster-up(1) has copied there. All checks run in parallel. One that has not ended by `--timeout` is shown as
 //! not checked; so is an area that the document does not have. The logins use `--fast-kex` of ssh-fan(1); to
 //! insist on sntrup761, make it the only entry of `KexAlgorithms`.
@@ -121,7 +128,14 @@ enum Format {
 }
 
 fn main() -> ExitCode {
-    cli::main_with(&cli::tool!(), |command, argv| Ok(add_names_for_completion(command, argv)), run)
+    cli::main_with(&cli::tool!(), prepare, run)
+}
+
+fn prepare(command: clap::Command, argv: &[OsString]) -> cli::Result<clap::Command> {
+    if argv.get(1).is_some_and(|name| name == "init") {
+        init::check_arguments(argv)?;
+    }
+    Ok(add_names_for_completion(command, argv))
 }
 
 fn add_names_for_completion(command: clap::Command, argv: &[OsString]) -> clap::Command {

@@ -2,6 +2,7 @@
 
 use std::io::Write;
 use std::path::PathBuf;
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use cli::{Context, Error, Input, Result};
@@ -33,9 +34,12 @@ pub(crate) struct RemoteArgs {
     /// Log in as an ordinary user, and use sudo
     #[arg(long = "become")]
     uses_sudo: bool,
-    /// Directory of Bareplane's commands on the hosts [default: /usr/local/bin, then the PATH]
+    /// Directory of Bareplane's commands on the hosts [default: the document's, else /usr/local/bin, then the PATH]
     #[arg(long, value_name = "DIR")]
     commands: Option<String>,
+    /// `defaults.commands`, once the document is read.
+    #[arg(skip)]
+    default_commands: OnceLock<Option<String>>,
 }
 
 /// The fields of ssh-fan's result that are used here.
@@ -69,11 +73,19 @@ impl RemoteArgs {
     }
 
     pub(crate) fn document(&self) -> Result<Platform> {
-        Input::File(self.path()).parse_document(platform::parse)
+        let path = self.path();
+        let mut platform = Input::File(path.clone()).parse_document(platform::parse)?;
+        platform.resolve_paths(path.parent().unwrap_or(&path));
+        self.default_commands.get_or_init(|| platform.defaults.commands.clone());
+        Ok(platform)
+    }
+
+    fn chosen_commands_dir(&self) -> Option<&str> {
+        self.commands.as_deref().or(self.default_commands.get().and_then(Option::as_deref))
     }
 
     pub(crate) fn commands_dir(&self) -> &str {
-        self.commands.as_deref().unwrap_or("/usr/local/bin")
+        self.chosen_commands_dir().unwrap_or("/usr/local/bin")
     }
 
     /// Runs a bash script on every host. Its arguments may have ssh-fan's placeholders.
@@ -137,12 +149,16 @@ impl RemoteArgs {
         if let Some(file) = &self.ssh_config {
             words.extend(["-F".to_owned(), file.display().to_string(), host.name.clone()]);
         } else {
+            words.extend(host.ssh.config.iter().flat_map(|file| ["-F".to_owned(), file.clone()]));
             words.extend((host.ssh.port != 22).then(|| format!("-p{}", host.ssh.port)));
             words.extend(host.ssh.key.iter().flat_map(|key| ["-i".to_owned(), key.clone()]));
             let user = host.ssh.user.as_ref().map(|user| format!("{user}@")).unwrap_or_default();
-            words.push(format!("{user}{}", ssh::client::address(host)));
+            words.push(format!(
+                "{user}{}",
+                host.ssh.host.clone().unwrap_or_else(|| ssh::client::address(host))
+            ));
         }
-        words.extend(self.uses_sudo.then(|| "sudo".to_owned()));
+        words.extend((self.uses_sudo || host.ssh.sudo).then(|| "sudo".to_owned()));
         format!("{} {command}", shell_line(&words)).trim_end().to_owned()
     }
 
@@ -161,8 +177,9 @@ impl RemoteArgs {
 
     /// Returns how a remote shell finds one of Bareplane's commands.
     pub(crate) fn remote_command(&self, name: &str) -> String {
-        let path =
-            self.commands.as_ref().map_or_else(|| name.to_owned(), |directory| format!("{directory}/{name}"));
+        let path = self
+            .chosen_commands_dir()
+            .map_or_else(|| name.to_owned(), |directory| format!("{directory}/{name}"));
         // Both the local and the remote shell read it.
         quoting::shell_word(&quoting::shell_word(&path))
     }

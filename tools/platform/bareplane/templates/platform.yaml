@@ -8,26 +8,41 @@ version: 1
 cluster:
   name: @name@
   # To upgrade, raise it by one minor version at a time.
+  # @tested@.
   kubernetes: "1.36.3"
-  # The pod network. `cluster-up --help` says where its manifest comes from.
-  cni: {calico: v3.31.7, encap: vxlan-cross-subnet}
+  # The pod network. For another one, write `other_cni` instead.
+  cni: {calico: v3.32.1, encap: vxlan-cross-subnet}
+#  registry_mirrors: {docker.io: ["https://mirror.lan"]}
 
 network:
   # The networks of the hosts.
   node_cidrs: [@node_cidrs@]
   # These two must not overlap any network that you use, and cannot be changed later.
   @cluster_networks@
+#  proxy: {url: "http://proxy.lan:3128", no_proxy: [.lan]}
 @balancing@
 
+# The repositories of Kubernetes, and of Docker for containerd 2. Each may have a `mirror`.
+# cluster-up downloads their keys and Calico's manifest; for a site without internet, see cluster-download(1).
+packages: {kubernetes: {}, docker: {}}
+
 defaults:
-  # With another user than root, give cluster-up and `bareplane status` the option --become.
+  # With by_name, your ssh configuration applies. For another user than root, add `sudo: true`.
   ssh: @ssh@
+@selinux@
 
 # Roles: lb, control-plane, etcd, worker. To monitor a host's hardware, add `bmc: {address: …}`.
 hosts:
 @hosts@
 
-# The rest is optional. Commands take these addresses and logins with --platform FILE.
+# The rest is optional.
+
+# For every upgrade, reboot and changed setting.
+#maintenance:
+#  drain: {timeout_s: 600}
+#  check: {command: "curl -fsS https://shop.lan/health"}
+
+# Commands take these addresses and logins with --platform FILE.
 #endpoints:
 #  zabbix: {server: "zabbix.lan:10051", api: "https://zabbix.lan"}
 #  elasticsearch: ["https://es.lan:9200"]

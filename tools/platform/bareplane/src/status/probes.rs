@@ -160,6 +160,10 @@ fn script(args: &StatusArgs, platform: &Platform, check_timeout: Duration) -> Re
             ["version", "cluster", "network", "load_balancing", "hosts"].contains(&name.as_str())
         });
     }
+    // It refers to an add-on.
+    if let Some(addon) = document.pointer_mut("/cluster/other_cni/addon") {
+        addon.take();
+    }
     let calico = if platform.cluster.cni.is_some() { ",calico" } else { "" };
     let variables = [
         ("COMMANDS", args.remote.commands_dir()),
