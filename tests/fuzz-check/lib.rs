@@ -58,6 +58,7 @@ targets! {
     ndjson
     nifi
     openpgp
+    package_managers
     pipeline
     platform
     redfish

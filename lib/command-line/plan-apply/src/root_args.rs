@@ -1,11 +1,14 @@
 //! The options that select the host or image whose files a command changes.
 
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 use file_transaction::FileTree;
 use platform::{Host, Platform};
 
 use cli::{Context, Error, Out, Result};
+
+use crate::NodeLock;
 
 /// The options that select the file tree to read or change: this host, or an image.
 #[derive(clap::Args, Clone, Debug)]
@@ -61,6 +64,16 @@ impl RootArgs {
     /// Whether the tree is the running host, rather than an image.
     pub fn is_live(&self) -> bool {
         self.root == Path::new("/")
+    }
+
+    /// Waits up to five minutes for the node's lock. An image has none.
+    ///
+    /// # Errors
+    /// As [`NodeLock::acquire`].
+    pub fn lock_node(&self) -> Result<Option<NodeLock>> {
+        self.is_live()
+            .then(|| NodeLock::acquire(&self.root, Instant::now() + Duration::from_mins(5)))
+            .transpose()
     }
 
     /// Returns the host's name: `--host`, or else /etc/hostname of an image, or the kernel's hostname of the

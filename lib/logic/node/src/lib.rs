@@ -6,7 +6,7 @@
 //! writes those settings.
 //!
 //! Checks change nothing. They start no program for an image tree, and almost none for the running host: they
-//! read /proc, /sys and /etc directly.
+//! read /proc, /sys and /etc directly. [`PackageManager`] installs packages with apt or dnf.
 //!
 //! ```
 //! use node::{Area, Machine, Options, Requirements};
@@ -30,8 +30,10 @@ mod kernel;
 mod kubernetes_url;
 mod machine;
 mod modules;
+pub mod package_manager;
 mod packages;
 mod reboot;
+mod search_path;
 mod security;
 mod swap;
 mod sysctl;
@@ -41,7 +43,9 @@ pub use kernel::Kernel;
 pub use kubernetes_url::KubernetesUrl;
 pub use machine::Machine;
 pub use modules::REQUIRED_MODULES;
-pub use packages::{Upgrade, missing_commands, missing_packages};
+pub use package_manager::PackageManager;
+pub use packages::missing_packages;
+pub use search_path::SearchPath;
 pub use sysctl::{Parameter, REQUIRED_SYSCTLS};
 
 use fault::{Fault, FaultKind};

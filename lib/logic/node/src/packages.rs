@@ -8,18 +8,6 @@ use platform::Role;
 use crate::{Machine, Requirements, Result};
 use file_transaction::InspectionReport;
 
-/// The package upgrades to install.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Upgrade {
-    /// No upgrades.
-    #[default]
-    None,
-    /// Security upgrades only.
-    Security,
-    /// All upgrades.
-    All,
-}
-
 /// A program, and its package on Debian and RHEL.
 type RequiredProgram = (&'static str, &'static str, &'static str);
 
@@ -41,11 +29,6 @@ const BALANCER_PROGRAMS: [RequiredProgram; 3] = [
 ];
 const SEARCH_PATH: [&str; 6] =
     ["/usr/sbin", "/usr/bin", "/sbin", "/bin", "/usr/local/sbin", "/usr/local/bin"];
-
-/// Returns the required programs that are not installed.
-pub fn missing_commands(machine: &Machine, requirements: &Requirements) -> Vec<&'static str> {
-    missing_programs(machine, requirements).map(|(command, ..)| command).collect()
-}
 
 /// Returns the packages that provide the missing programs, without duplicates; empty on a system with neither
 /// apt nor dnf.

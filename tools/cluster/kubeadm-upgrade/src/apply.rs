@@ -8,6 +8,7 @@ use cli::{Answer, Context, Error, Out, StepReporter};
 use kubeadm::RunError;
 use kubeadm::static_pod::StaticPod;
 use kubeadm_options::poll;
+use node::package_manager::{Package, PackageManager};
 use process::{ProcessExit, RunOutput, StopSignal};
 use records::{Change, Finding, Status, Step};
 
@@ -15,12 +16,12 @@ use crate::cluster::VersionsByNode;
 use crate::installation::{self, Installation, KUBEADM_FLAGS, NodeState, PAUSE_FLAG};
 use crate::kubeadm_run::{self, Kubeadm, TMP_DIR};
 use crate::options::UpgradeArgs;
-use crate::packages::{Package, PackageManager};
 use crate::progress::Progress;
 use crate::versions::{self, Version};
 use crate::work::{self, Phase, REMOVES_PAUSE_FLAG, Stage, Work};
 use crate::{preflight, programs, refusal, skew};
 
+const PACKAGES: &str = "changing packages";
 /// Time limit for a restarted component to report its version.
 const RESTART_TIMEOUT: Duration = Duration::from_mins(5);
 
@@ -69,7 +70,7 @@ struct Upgrade<'a> {
     steps: StepReporter<'a>,
 }
 
-impl<'a> Upgrade<'a> {
+impl Upgrade<'_> {
     fn check(&self) -> cli::Result<Vec<Finding>> {
         let mut findings = preflight::check(self.node, self.args, &self.state, &self.work)?;
         if let Some(unknown) = findings.iter().find(|finding| finding.status == Status::Unknown) {
@@ -147,8 +148,10 @@ impl<'a> Upgrade<'a> {
         self.progress.store(&self.node.root)
     }
 
-    fn manager(&self) -> cli::Result<PackageManager<'a>> {
-        PackageManager::detect(self.node, self.deadline)
+    fn manager(&self) -> cli::Result<PackageManager> {
+        let manager =
+            PackageManager::detect(&self.node.programs.search_path, &self.node.root.path("/"), self.deadline);
+        Ok(manager.context(PACKAGES)?.with_proxy(&self.node.platform))
     }
 
     fn kubeadm(&self) -> Kubeadm<'_> {
@@ -163,10 +166,11 @@ impl<'a> Upgrade<'a> {
         let (node, manager) = (self.node, self.manager()?);
         let needs_docker = self.work.containerd.is_some() || self.progress.containerd.is_some();
         if !self.is_resumed {
-            self.progress.held_packages = manager.held_packages()?;
+            self.progress.held_packages = manager.held_packages().context(PACKAGES)?;
             self.progress.earlier_backups = node.list(TMP_DIR);
         }
-        if manager.needs_temporary_holds() {
+        // For dnf, repo-setup's exclusions keep a general upgrade from installing the repository's kubelet.
+        if manager.is_apt() {
             let containerd = manager.installed_containerd().filter(|_| needs_docker);
             for name in containerd.into_iter().chain(["kubelet"]).map(str::to_owned) {
                 if !self.progress.held_packages.contains(&name)
@@ -181,23 +185,26 @@ impl<'a> Upgrade<'a> {
         self.progress.phase = self.work.phase;
         self.record(|progress| progress.is_prepared = false)?;
         if self.progress.is_installing {
-            manager.recover()?;
+            manager.recover().context(PACKAGES)?;
         }
-        manager.hold(&self.progress.temporary_holds)?;
+        manager.hold(&self.progress.temporary_holds).context(PACKAGES)?;
         self.switch_repository("kubernetes")?;
         if needs_docker {
             self.switch_repository("docker")?;
         }
-        manager.refresh();
+        // A repository that has nothing to do with the upgrade may be broken.
+        if let Some(problem) = manager.refresh().unwrap_or_else(|error| Some(error.message)) {
+            cli::warn(problem);
+        }
         let containerd =
-            self.work.containerd.as_ref().map(|wanted| manager.containerd(wanted)).transpose()?;
+            self.work.containerd.as_ref().map(|wanted| find_containerd(&manager, wanted)).transpose()?;
         self.install_kubernetes(&["kubeadm"])?;
         if !self.work.needs_restart {
             return self.finish();
         }
         let mut packages = self.outdated_packages(&["kubelet", "kubectl"])?;
         packages.extend(containerd);
-        self.transact(|manager| manager.download(&packages))?;
+        self.transact(|manager| manager.download(&packages).context(PACKAGES))?;
         self.record(|progress| progress.is_prepared = true)
     }
 
@@ -231,7 +238,7 @@ impl<'a> Upgrade<'a> {
     fn transact(&mut self, transaction: impl FnOnce(&PackageManager) -> cli::Result<()>) -> cli::Result<()> {
         let manager = self.manager()?;
         if self.progress.is_installing {
-            manager.recover()?;
+            manager.recover().context(PACKAGES)?;
         }
         self.record(|progress| progress.is_installing = true)?;
         let result = transaction(&manager);
@@ -242,14 +249,14 @@ impl<'a> Upgrade<'a> {
                 containerd.clone_into(name);
             }
         }
-        let held = manager.held_packages()?;
+        let held = manager.held_packages().context(PACKAGES)?;
         let wanted = self.progress.held_packages.iter().chain(&self.progress.temporary_holds);
         let restored = manager.hold(&wanted.filter(|name| !held.contains(name)).cloned().collect::<Vec<_>>());
         if result.is_err() {
             // The repository or the package lists may have changed since the preparation.
             self.record(|progress| progress.is_prepared = false)?;
         }
-        result.and(restored)?;
+        result.and(restored.context(PACKAGES))?;
         self.record(|progress| progress.is_installing = false)
     }
 
@@ -262,7 +269,7 @@ impl<'a> Upgrade<'a> {
     fn install_kubernetes(&mut self, names: &[&str]) -> cli::Result<()> {
         let (node, packages) = (self.node, self.outdated_packages(names)?);
         let before: Vec<_> = packages.iter().map(|package| node.installed_version(&package.name)).collect();
-        self.transact(|manager| manager.install(&packages))?;
+        self.transact(|manager| manager.install(&packages).context(PACKAGES))?;
         for (Package { name, .. }, before) in packages.iter().zip(before) {
             let wanted = &node.target.kubernetes;
             self.require_installed(name, |version| version == wanted)?;
@@ -410,7 +417,11 @@ impl<'a> Upgrade<'a> {
                 .as_ref()
                 .is_none_or(|version| versions::is_older(version, wanted));
             self.transact(|manager| {
-                if is_outdated { manager.install(&[manager.containerd(wanted)?]) } else { Ok(()) }
+                if is_outdated {
+                    manager.install(&[find_containerd(manager, wanted)?]).context(PACKAGES)
+                } else {
+                    Ok(())
+                }
             })?;
             self.require_installed("containerd", |version| !versions::is_older(version, wanted))?;
             node.programs.systemctl(&["daemon-reload"])?;
@@ -483,9 +494,17 @@ impl<'a> Upgrade<'a> {
     }
 
     fn finish(&self) -> cli::Result<()> {
-        self.manager()?.release(&self.progress.temporary_holds)?;
+        self.manager()?.release(&self.progress.temporary_holds).context(PACKAGES)?;
         Progress::remove(&self.node.root)
     }
+}
+
+fn find_containerd(manager: &PackageManager, wanted: &Version) -> cli::Result<Package> {
+    manager.containerd(wanted).context(PACKAGES)?.ok_or_else(|| {
+        let reason = format!("no repository of this node has containerd {}", versions::as_written(wanted));
+        Error::invalid("looking for containerd", reason)
+            .hint("add Docker's repository with packages.docker or --docker-key, or correct cluster.runtime.containerd")
+    })
 }
 
 /// Returns the first failure that one of Bareplane's commands found, or else its message.

@@ -131,7 +131,7 @@ impl Installation {
         }
         let status = self.text("/var/lib/dpkg/status");
         let mut packages = conf::dpkg::parse_packages(&status).filter(|package| package.is_installed);
-        versions::from_package(
+        node::package_manager::output::upstream_version(
             &packages.find(|package| package.name.trim_end_matches(".io") == name)?.version,
         )
     }

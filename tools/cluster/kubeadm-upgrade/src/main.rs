@@ -87,13 +87,12 @@
 
 // `installation` reads the versions on this node, `cluster` those in the API, and `progress` the record of an
 // unfinished upgrade. `work` decides what is due; `skew` and `preflight` decide whether it may start. `apply`
-// runs the stages, with `packages` for apt and dnf, and `kubeadm_run` for kubeadm and what it leaves behind.
+// runs the stages, with `kubeadm_run` for kubeadm and what it leaves behind.
 mod apply;
 mod cluster;
 mod installation;
 mod kubeadm_run;
 mod options;
-mod packages;
 mod preflight;
 mod programs;
 mod progress;

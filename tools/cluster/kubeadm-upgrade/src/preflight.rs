@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use cli::Context;
+use node::ContainerdSupport;
 use process::ProcessExit;
 use records::{Finding, Status};
 use serde_json::Value;
@@ -18,7 +19,6 @@ use crate::{kubeadm_run, programs, refusal, warning};
 const REMOVED_KUBELET_FLAGS: [(&str, u64); 3] =
     [("--cloud-config", 34), ("--register-schedulable", 34), (PAUSE_FLAG, 35)];
 const REJECTS_CGROUP_V1: u64 = 35;
-const NEEDS_CONTAINERD_2: u64 = 38;
 
 /// Returns the findings for a node on which `work` is due. An upgrade that has begun is not checked again: its
 /// files are half rewritten, and only finishing it helps.
@@ -181,8 +181,9 @@ fn size_of(directory: &Path) -> u64 {
 
 /// A control plane's `kubeadm upgrade` runs before its containerd is replaced, so that takes a run of its own.
 fn check_containerd_minimum(host: &str, current: Option<&Version>, kubernetes: &Version) -> Option<Finding> {
-    let current =
-        current.filter(|current| series(current) < (2, 0) && minor(kubernetes) >= NEEDS_CONTAINERD_2)?;
+    let current = current.filter(|current| {
+        ContainerdSupport::of(current.numbers[0], minor(kubernetes)) == ContainerdSupport::Removed
+    })?;
     let fix = "raise cluster.runtime.containerd and roll that out before you raise cluster.kubernetes";
     let why = "Kubernetes 1.38 and later do not support containerd 1.x";
     Some(refusal(host, "containerd", why, fix).with_current(current).with_expected("2.0"))

@@ -6,6 +6,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use cli::{Context, Error};
+use node::SearchPath;
 use process::{ProcessExit, RunOptions, RunOutput};
 
 use crate::versions::{self, Version};
@@ -17,28 +18,24 @@ const SYSTEMCTL_TIMEOUT: Duration = Duration::from_secs(200);
 /// The directories in which programs are looked for. There are none for a tree, unless the user names one:
 /// this machine's package manager must not run for another root directory.
 pub(crate) struct Programs {
-    directories: Vec<PathBuf>,
+    pub(crate) search_path: SearchPath,
 }
 
 impl Programs {
     pub(crate) fn new(directory: Option<PathBuf>, is_live: bool) -> Self {
-        let directories = match directory {
-            Some(directory) => vec![directory],
-            None if is_live => {
-                let path = std::env::var_os("PATH").unwrap_or_default();
-                std::env::split_paths(&path).chain(["/usr/bin".into(), "/usr/sbin".into()]).collect()
-            }
-            None => Vec::new(),
+        let search_path = match directory {
+            None if is_live => SearchPath::with_system_directories(std::env::var_os("PATH")),
+            directory => SearchPath(Vec::from_iter(directory)),
         };
-        Self { directories }
+        Self { search_path }
     }
 
     pub(crate) fn can_run(&self) -> bool {
-        !self.directories.is_empty()
+        !self.search_path.0.is_empty()
     }
 
     pub(crate) fn find(&self, name: &str) -> Option<PathBuf> {
-        self.directories.iter().map(|directory| directory.join(name)).find(|path| path.is_file())
+        self.search_path.find(name)
     }
 
     pub(crate) fn require(&self, name: &str) -> cli::Result<PathBuf> {

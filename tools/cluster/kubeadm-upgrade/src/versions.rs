@@ -18,11 +18,6 @@ pub(crate) fn find_in(output: &str) -> Option<Version> {
     words.filter_map(|word| word.parse::<Version>().ok()).find(|version| version.precision == 3)
 }
 
-/// Returns the upstream version of a package version such as `1:1.36.3-1.1`.
-pub(crate) fn from_package(version: &str) -> Option<Version> {
-    find_in(version.rsplit(':').next()?.split('-').next()?)
-}
-
 /// Returns the version in an image's tag, in which `_` stands for `+`. etcd's revision (`3.6.5-0`) is dropped.
 pub(crate) fn from_image(image: &str) -> Option<Version> {
     let (_, tag) = image.split('@').next()?.rsplit('/').next()?.split_once(':')?;
@@ -74,7 +69,6 @@ mod tests {
             assert_eq!(find_in(output), Some(v(expected)), "{output}");
         }
         assert_eq!(find_in("error: exit status 1"), None);
-        assert_eq!(from_package("1:1.7.27-1~debian.12~bookworm"), Some(v("1.7.27")));
     }
 
     #[test]

@@ -42,12 +42,13 @@
 //!   needed are kept. For `fs.inotify.max_user_watches`, 524288 is enough, and
 //!   1048576 is written
 //! - firewall: opens the ports that the roles need in firewalld, ufw or nftables,
-//!   also those of `load_balancing.listeners` and `service-node-port-range`.
+//!   also those of `load_balancing.listeners`, `cluster.other_cni` and
+//!   `service-node-port-range`.
 //!   `--firewall disable` turns the firewall off
 //! - hostname: the name in the platform document; machine-id and product UUID are
 //!   only checked. A node that has joined is never renamed
 //! - selinux: `SELinux` and `AppArmor` are only checked; `--selinux permissive`
-//!   changes the mode
+//!   or `defaults.selinux: permissive` changes the mode
 //! - cgroup: version 2, which the kubelet requires from 1.35 on; only checked
 //! - time: a time synchronization service; systemd-timesyncd is enabled if
 //!   installed
@@ -118,8 +119,10 @@ use cli::{Answer, Context, Input, Out};
 use file_transaction::{FileTree, InspectionReport};
 use node::{Area, Kernel, Machine, Options, Requirements};
 use plan_apply::{FileUndoArgs, KeepArgs, RootArgs};
-use platform::Platform;
+use platform::{Platform, Selinux};
 use records::Status;
+
+use crate::upgrade::Transaction;
 
 #[derive(Parser)]
 struct Args {
@@ -221,17 +224,25 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         }
         Command::Plan { prep, refresh } => {
             upgrade::validate_args(prep)?;
-            let mut inspection = prep.inspect(&prep.platform()?, None)?;
+            let platform = prep.platform()?;
+            let mut inspection = prep.inspect(&platform, None)?;
             downgrade_unfixable(&mut inspection.report, &prep.target);
             let files_answer = plan_apply::plan_report(&inspection.tree, &inspection.report, out)?;
-            Ok(combine_answers(files_answer, upgrade::plan(prep, &inspection, *refresh, out)?))
+            let packages = Transaction::new(prep, &platform, &inspection, *refresh)?;
+            Ok(combine_answers(
+                files_answer,
+                packages.map_or(Ok(Answer::Yes), |it| it.plan(&inspection.host, out))?,
+            ))
         }
         Command::Apply { prep, keep } => {
             upgrade::validate_args(prep)?;
             let platform = prep.platform()?;
+            let _lock = prep.target.lock_node()?;
             let inspection = prep.inspect(&platform, Some(out))?;
             plan_apply::apply(&inspection.tree, &inspection.report.desired_entries, keep.keep, out)?;
-            let packages_answer = upgrade::apply(prep, &inspection, out)?;
+            let refresh = prep.upgrade != UpgradeScope::None || !inspection.missing_packages.is_empty();
+            let packages = Transaction::new(prep, &platform, &inspection, refresh)?;
+            let packages_answer = packages.map_or(Ok(Answer::Yes), |it| it.apply(&inspection.host, out))?;
             let mut report_after_apply = prep.inspect(&platform, None)?.report;
             if prep.includes_packages() {
                 let findings = report_after_apply.findings.iter().map(|item| &item.finding);
@@ -246,6 +257,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             ))
         }
         Command::Undo(FileUndoArgs { root_args: target, id }) => {
+            let _lock = target.lock_node()?;
             plan_apply::undo(&open_tree(target, &target.host_name()?)?, *id, out)
         }
     }
@@ -290,7 +302,7 @@ impl PrepArgs {
         let machine = machine(&self.target);
         let options = Options {
             disable_firewall: self.firewall == FirewallAction::Disable,
-            selinux_permissive: self.selinux.is_some(),
+            selinux_permissive: self.selinux.is_some() || platform.defaults.selinux == Selinux::Permissive,
         };
         let requirements = Requirements { platform, host, options };
         let tree = open_tree(&self.target, &host.name)?;

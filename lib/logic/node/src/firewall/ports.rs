@@ -92,13 +92,19 @@ pub(crate) fn required_rules(requirements: &Requirements) -> Vec<Rule> {
     }
     if requirements.is_node() {
         rules.push(single_port("kubelet", Protocol::Tcp, 10250, cluster_cidrs()));
-        rules.push(single_port("kube-proxy", Protocol::Tcp, 10256, cluster_cidrs()));
+        if platform.cluster.kube_proxy {
+            rules.push(single_port("kube-proxy", Protocol::Tcp, 10256, cluster_cidrs()));
+        }
         // The node ports of the balancers' listeners are in this range: the document is checked for that.
         let range = platform.node_port_range();
         let ports = Some((*range.start(), *range.end()));
         rules.push(Rule { name: "NodePort", protocol: Protocol::Tcp, ports, source_cidrs: any_source() });
         rules.push(Rule { name: "NodePort", protocol: Protocol::Udp, ports, source_cidrs: any_source() });
         rules.extend(calico_rules(platform));
+        for port in platform.cluster.other_cni.iter().flat_map(|cni| &cni.ports) {
+            let protocol = if port.is_udp { Protocol::Udp } else { Protocol::Tcp };
+            rules.push(single_port("pod network", protocol, port.number, node_cidrs()));
+        }
     }
     if host.has_role(Role::Lb) {
         rules.push(single_port("balanced API", Protocol::Tcp, platform.balanced_port(), any_source()));
