@@ -101,6 +101,11 @@ impl SourceFiles {
         }
     }
 
+    /// Returns the text of all files, with the pending edits.
+    pub(crate) fn text(&self) -> String {
+        self.files.iter().map(|file| file.sources.as_str()).collect::<Vec<_>>().join("\n")
+    }
+
     /// Returns the minor version of the enabled Kubernetes repository.
     pub(crate) fn configured_minor(&self) -> Option<u32> {
         let enabled_sources = self.find_sources(|source| source.enabled);

@@ -3,13 +3,15 @@
 use conf::dnf::{Repo, RepoFile};
 use file_transaction::InspectionReport;
 use node::Machine;
+use node::package_manager::sources;
+use platform::Platform;
 
 use crate::containerd::{self, Hold};
 use crate::desired::{Blockers, DesiredRepository};
-use crate::key;
 use crate::repository::{
     HELD_PACKAGES, Repository, has_replacement_chars, is_legacy, is_same_url, minor_from_url,
 };
+use crate::{key, proxy};
 
 const REPOS_DIR: &str = "/etc/yum.repos.d";
 const KEYS_DIR: &str = "/etc/pki/rpm-gpg";
@@ -95,6 +97,22 @@ impl RepoConfig {
                 let entries: Vec<&str> =
                     others.into_iter().chain(later_versions.iter().map(String::as_str)).collect();
                 repos.set(repo_index, option, &entries.join(" "));
+            }
+        }
+    }
+
+    /// Sets the proxy of the repositories of Kubernetes and Docker.
+    pub(crate) fn set_proxy(&mut self, platform: &Platform, report: &mut InspectionReport) {
+        for ConfigFile { path, repos, .. } in &mut self.files {
+            let text = proxy::with_dnf_proxies(repos.as_str(), |repo| {
+                let is_ours = [Repository::Kubernetes, Repository::Docker]
+                    .into_iter()
+                    .any(|it| is_section_of(it, repo));
+                platform.proxy_for(sources::hosts(repo.get("baseurl").filter(|_| is_ours)?).next()?)
+            });
+            if text != repos.as_str() {
+                report.fail_fixable(proxy::CHECK, proxy::REASON).file(&*path);
+                *repos = RepoFile::new(text);
             }
         }
     }

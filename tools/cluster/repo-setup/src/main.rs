@@ -61,18 +61,21 @@
 //!   `cluster.runtime.containerd`, or else the installed one. A node that has joined
 //!   stays at the installed one, unless you use `--force`. It is checked where the
 //!   package is installed, and with `--repos docker`
+//! - proxy: apt does not use `network.proxy`, or dnf does not for these repositories.
+//!   Sources whose hosts are in `no_proxy` bypass it
 //! - kubernetes-version: the node has joined a cluster with another minor or patch
 //!   version. Nothing is changed, since the next package upgrade would replace the
 //!   kubelet. As the first step of the node's upgrade, use `--force`
 //!
 //! Set the expected keys with `--fingerprint` and `--docker-fingerprint`. Without
-//! them, a key that is not upstream's is a warning.
+//! them, a key that is not upstream's is a warning. Fingerprints and mirrors default to
+//! those of the document's `packages`.
 //!
 //! # Files
 //!
 //! - apt: `/etc/apt/sources.list`, `/etc/apt/sources.list.d/`,
 //!   `/etc/apt/keyrings/`, `/etc/apt/preferences.d/kubernetes`,
-//!   `/etc/apt/preferences.d/containerd`
+//!   `/etc/apt/preferences.d/containerd`, `/etc/apt/apt.conf.d/90bareplane-proxy`
 //! - dnf: `/etc/yum.repos.d/`, `/etc/pki/rpm-gpg/`
 //! - `/var/lib/bareplane/undo/repo-setup`: journals
 //!
@@ -113,6 +116,7 @@ mod dnf;
 mod joined;
 mod key;
 mod pin;
+mod proxy;
 mod repository;
 mod system;
 
@@ -252,6 +256,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         }
         Command::Apply { options, keep } => {
             let inputs = options.inputs()?;
+            let _lock = options.target.lock_node()?;
             let inspection = options.inspect(&inputs, Some(out))?;
             if inspection.is_blocked()? {
                 return inspection.report_blockers(out);
@@ -259,7 +264,10 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             plan_apply::apply(&inspection.tree, &inspection.report.desired_entries, keep.keep, out)?;
             plan_apply::verify(&inspection.report, &options.inspect(&inputs, None)?.report, out)
         }
-        Command::Undo(undo) => undo.run(TOOL, out),
+        Command::Undo(undo) => {
+            let _lock = undo.root_args.lock_node()?;
+            undo.run(TOOL, out)
+        }
     }
 }
 
@@ -355,6 +363,14 @@ impl SetupArgs {
             Some(hold) => pin::hold_containerd(&machine, &hold, report).context(ERROR_CONTEXT)?,
             None => {}
         }
+        if distribution.family == Family::RedHat {
+            dnf.set_proxy(platform, report);
+        } else {
+            let direct_hosts = node::package_manager::sources::direct_hosts(platform, &apt.text());
+            let settings =
+                platform.network.proxy.as_ref().map(|it| proxy::apt_settings(&it.url, direct_hosts));
+            proxy::check_apt(&machine, settings, report).context(ERROR_CONTEXT)?;
+        }
         apt.stage_edits(&machine, report);
         dnf.stage_edits(&machine, report);
         // Sort by path, so that the plan is easy to read.
@@ -366,7 +382,7 @@ impl SetupArgs {
         &'a self,
         repository: Repository,
         distribution: &'a Distribution,
-        platform: &Platform,
+        platform: &'a Platform,
         host: &Host,
         keys: &'a [Option<KeyFile>; 2],
     ) -> cli::Result<DesiredRepository<'a>> {
@@ -375,9 +391,10 @@ impl SetupArgs {
         let full_version = host.kubernetes.as_ref().unwrap_or(&platform.cluster.kubernetes);
         let version_pattern =
             if minor == platform_minor { format!("{full_version}-*") } else { format!("1.{minor}.*") };
-        let mirror = self.mirror.as_deref();
-        let (key, pins, mirror) = match repository {
-            Repository::Kubernetes => (&keys[0], &self.fingerprint, mirror),
+        let (kubernetes, docker) = (platform.packages.kubernetes.as_ref(), platform.packages.docker.as_ref());
+        let mirror = self.mirror.as_deref().or_else(|| kubernetes?.mirror.as_deref());
+        let (key, pins, source, mirror) = match repository {
+            Repository::Kubernetes => (&keys[0], &self.fingerprint, kubernetes, mirror),
             Repository::Docker => {
                 let has_both = |url: &&str| {
                     KubernetesUrl::parse(url).is_none()
@@ -386,14 +403,19 @@ impl SetupArgs {
                 (
                     &keys[1],
                     &self.docker_fingerprint,
-                    self.docker_mirror.as_deref().or(mirror.filter(has_both)),
+                    docker,
+                    self.docker_mirror
+                        .as_deref()
+                        .or_else(|| docker?.mirror.as_deref())
+                        .or(mirror.filter(has_both)),
                 )
             }
         };
         if repository == Repository::Docker && distribution.family == Family::Debian {
             distribution.codename()?;
         }
-        let key_policy = KeyPolicy::new(pins.clone());
+        let key_policy =
+            KeyPolicy::new(source.filter(|_| pins.is_empty()).map_or(pins, |it| &it.fingerprints).clone());
         Ok(DesiredRepository {
             repository,
             distribution,
