@@ -1,6 +1,6 @@
 # shellcheck shell=bash disable=SC2154 # cluster-up and lib/cluster.sh set the variables
 # The parts `addons` and `updates` of cluster-up. Manifests and charts are fetched and checked here, and installed by
-# lib/cluster/addon-steps on the first control plane.
+# node-step on the first control plane.
 
 # Prints the local commands that the add-ons need.
 addon_commands() {
@@ -70,7 +70,6 @@ stage_updates() {
 stage_addons() {
   local index status worst=0
   mkdir -m 0700 "$WORK/addons"
-  cp "$LIB/cluster/addon-steps" "$WORK/addons/steps"
   ! uses_section updates || stage_updates || worst=$?
   uses_section addons || return $worst
   for index in $(setting '.addons | to_entries[] | select(.value.remove | not).key'); do
@@ -90,7 +89,7 @@ copy_addons() {
   touch "$WORK/addons-copied"
   at_exit remove_addon_files
   fan seed run -- mkdir -p -m 0700 "$DIR/addons"
-  fan seed copy "$WORK"/addons/* "$DIR/addons/"
+  [ -z "$(ls "$WORK/addons")" ] || fan seed copy "$WORK"/addons/* "$DIR/addons/"
   [ "$(setting 'any(.addons[]?; .chart or .remove)')" = false ] || ! command -v helm >/dev/null ||
     COMMANDS="" BIN=$DIR/bin install_commands seed helm
 }

@@ -17,7 +17,7 @@ take_backup() {
 
 # backup_timer HOSTS check|plan|apply
 backup_timer() {
-  fan "$1" script --records "$LIB/cluster/backup-timer" "$2" "$(backup_setting schedule daily)" \
+  run_step "$1" backup-timer "$2" "$(backup_setting schedule daily)" \
     "${COMMANDS:-/usr/local/bin}" "$(backup_dir)" "$(backup_setting keep 7)"
 }
 

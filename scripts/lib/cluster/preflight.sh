@@ -60,7 +60,7 @@ check_commands() {
     [monitoring]="node-agents ${MONITORING_COMMANDS[*]}" [logging]="node-agents ${SHIPPER_COMMANDS[*]} ${POD_SHIPPER_COMMANDS[*]/#/worker:}"
     [backup]=control-plane:etcd-check [init]=control-plane:kubeadm-init [join]="control-plane:kubeadm-join worker:kubeadm-join" [verify]="control-plane:cluster-verify lb:vip-status")
   if [ -z "$COMMANDS" ]; then
-    install_commands selected repo-setup
+    install_commands selected repo-setup node-step
     collect missing run_step selected runnable plan repo-setup
   else
     for part in "${!commands_of[@]}"; do [[ " ${parts[*]} " != *" $part "* ]] || read -ra needed <<<"${needed[*]} ${commands_of[$part]}"; done

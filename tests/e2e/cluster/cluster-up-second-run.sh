@@ -30,7 +30,7 @@ printf '#!/bin/sh\ncase "$*" in *Dir::State::lists=/run/*) ;; *) echo "apt-get $
 echo "[ ! -e /etc/cgroup-v1 ] || { echo '{\"record\":\"finding\",\"check\":\"cgroup\",\"status\":\"fail\"}'; exit 1; }" >>commands/node-prep
 printf '#!/bin/sh\n' | tee commands/apt-cache commands/containerd commands/haproxy >commands/keepalived
 chmod +x client/ssh commands/*
-ln -s "$BAREPLANE_BIN"/kubeadm-{init,join} commands/
+ln -s "$BAREPLANE_BIN"/{kubeadm-{init,join},node-step} commands/
 touch ssh-config
 
 cat >running.yaml <<END

@@ -1,0 +1,547 @@
+//! Installs and removes add-ons, on a control plane.
+//!
+//! The `ConfigMap` kube-system/bareplane-addon-NAME records an add-on: its kind and namespace, a manifest's objects, and
+//! the digest of its files. The digest is written last, once the add-on is ready, so an interrupted run is repeated.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::time::{Duration, Instant};
+
+use clap::{Args as Group, ValueEnum};
+use cli::Context;
+use files::Lock;
+use process::Retry;
+use records::{Action, Finding, Severity, Status};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use crate::step::{
+    ADMIN_CONF, RUN_DIR, Result, Step, Stop, exists, last_lines, read_file, text, with_retries,
+};
+
+const FILES: &str = "/run/bareplane/addons";
+/// A file for each installed add-on, by which cluster-up knows to look for leftovers.
+const MARKERS: &str = "/var/lib/bareplane/addons";
+const MANAGER: [&str; 3] = ["--server-side", "--field-manager", "bareplane"];
+const MAX_DIFF_LINES: usize = 200;
+/// kubectl's messages while a definition, a namespace or a webhook of the manifest is not served yet.
+const TRANSIENT_ERRORS: [&str; 5] =
+    ["no matches for kind", "failed calling webhook", "not found", "connection refused", "unable to"];
+
+#[derive(Group)]
+#[group(skip)]
+pub(crate) struct Args {
+    /// What to do
+    operation: Operation,
+    /// The add-on's name; for `leftovers`, those of the document, separated by commas
+    name: String,
+    /// Its namespace
+    #[arg(default_value = "default")]
+    namespace: String,
+    /// Seconds to wait until it is ready
+    #[arg(default_value = "300")]
+    seconds: u32,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Operation {
+    /// Install NAME.yaml, or the chart NAME.tgz with NAME.values
+    Install,
+    /// Remove an add-on, except objects that may hold data
+    Remove,
+    /// Name the installed add-ons that are not in the document
+    Leftovers,
+}
+
+#[derive(Default, Deserialize, Serialize)]
+#[serde(default)]
+struct Record {
+    kind: String,
+    namespace: String,
+    digest: String,
+    /// A line `KIND[.GROUP] NAMESPACE NAME` for each object.
+    objects: String,
+}
+
+#[derive(Deserialize)]
+struct ConfigMap {
+    data: Record,
+}
+
+/// The reply of `kubectl get -f`.
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum Objects {
+    One(Object),
+    List { items: Vec<Object> },
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Object {
+    api_version: String,
+    kind: String,
+    metadata: Metadata,
+    #[serde(default)]
+    spec: serde_json::Value,
+}
+
+#[derive(Deserialize)]
+struct Metadata {
+    name: String,
+    namespace: Option<String>,
+}
+
+impl Object {
+    fn resource(&self) -> String {
+        self.api_version
+            .split_once('/')
+            .map_or(self.kind.clone(), |(group, _)| format!("{}.{group}", self.kind))
+    }
+
+    fn namespace(&self) -> &str {
+        self.metadata.namespace.as_deref().unwrap_or("default")
+    }
+
+    fn line(&self) -> String {
+        format!("{} {} {}", self.resource(), self.namespace(), self.metadata.name)
+    }
+
+    /// Returns kubectl's words that wait until it is ready, if it can be waited for.
+    fn readiness(&self) -> Option<&'static [&'static str]> {
+        match self.resource().as_str() {
+            _ if self.spec["updateStrategy"]["type"] == "OnDelete" => None,
+            "Deployment.apps" | "StatefulSet.apps" | "DaemonSet.apps" => Some(&["rollout", "status"]),
+            "Job.batch" => Some(&["wait", "--for", "condition=Complete"]),
+            "CustomResourceDefinition.apiextensions.k8s.io" => {
+                Some(&["wait", "--for", "condition=Established"])
+            }
+            _ => None,
+        }
+    }
+}
+
+pub(crate) fn run(step: &mut Step, args: &Args) -> Result {
+    if args.operation == Operation::Leftovers {
+        return report_leftovers(step, &args.name);
+    }
+    let lock = Retry::new(Duration::from_secs(1), Duration::from_secs(2))
+        .timeout(Duration::from_mins(1))
+        .run(|| Lock::acquire(format!("{RUN_DIR}/addons.lock").as_ref()));
+    let _lock = lock.context("waiting for another run that installs add-ons")?;
+    // With --namespace, kubectl would refuse objects that name another one.
+    let kubeconfig = format!("{FILES}/kubeconfig");
+    step.call(&["install", "-m", "0600", ADMIN_CONF, &kubeconfig])?;
+    step.search_path.0.insert(0, format!("{RUN_DIR}/bin").into());
+    step.environment = vec![("KUBECONFIG", kubeconfig)];
+    step.environment.extend(
+        ["HELM_CACHE_HOME", "HELM_CONFIG_HOME", "HELM_DATA_HOME"].map(|it| (it, format!("{FILES}/helm"))),
+    );
+    step.call(&["kubectl", "config", "set-context", "--current", "--namespace", &args.namespace])?;
+    let addon = Addon { step, args };
+    let recorded = addon.recorded()?;
+    let change = if args.operation == Operation::Install {
+        addon.install(recorded.as_ref())
+    } else {
+        addon.remove(recorded)
+    }?;
+    change.map_or(Ok(()), |(action, diff)| step.report_change(&format!("add-on {}", args.name), action, diff))
+}
+
+fn report_leftovers(step: &mut Step, wanted: &str) -> Result {
+    let labels = "jsonpath={.items[*].metadata.labels.bareplane-addon}";
+    let installed = with_retries(|| {
+        step.read(&[
+            "kubectl",
+            "-n",
+            "kube-system",
+            "get",
+            "configmap",
+            "-l",
+            "bareplane-addon",
+            "-o",
+            labels,
+        ])
+    })?;
+    for name in installed.split_whitespace().filter(|name| !wanted.split(',').any(|it| it == *name)) {
+        let fix = format!("to uninstall it, list it as {{name: {name}, remove: true}}");
+        let finding = step.finding("addon-left-over", "an installed add-on is not in the document", &fix);
+        step.out.emit(&Finding {
+            status: Status::Warn,
+            severity: Severity::Low,
+            ..finding.with_current(name)
+        })?;
+    }
+    Ok(())
+}
+
+/// The action and diff of a change, if there is one.
+type Outcome = Result<Option<(Action, Option<String>)>>;
+
+struct Addon<'a, 'b> {
+    step: &'a Step<'b>,
+    args: &'a Args,
+}
+
+impl Addon<'_, '_> {
+    fn file(&self, extension: &str) -> String {
+        format!("{FILES}/{}.{extension}", self.args.name)
+    }
+
+    fn record_name(&self) -> String {
+        format!("bareplane-addon-{}", self.args.name)
+    }
+
+    fn recorded(&self) -> cli::Result<Option<Record>> {
+        let get = [
+            "kubectl",
+            "-n",
+            "kube-system",
+            "get",
+            "configmap",
+            &self.record_name(),
+            "--ignore-not-found",
+            "-o",
+            "json",
+        ];
+        let reply = with_retries(|| self.step.read(&get))?;
+        (!reply.trim().is_empty()).then(|| Ok(parse::<ConfigMap>(&reply)?.data)).transpose()
+    }
+
+    fn record(&self, kind: &str, digest: &str, objects: &BTreeSet<String>) -> Result {
+        let Args { name, namespace, .. } = self.args;
+        let objects = objects.iter().map(String::as_str).collect::<Vec<_>>().join("\n");
+        let data = Record { kind: kind.into(), namespace: namespace.clone(), digest: digest.into(), objects };
+        let metadata = json!({"name": self.record_name(), "namespace": "kube-system", "labels": {"bareplane-addon": name}});
+        let map =
+            json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data}).to_string();
+        with_retries(|| {
+            self.step
+                .feed(&[&["kubectl", "apply", "--force-conflicts", "-f", "-"], &MANAGER[..]].concat(), &map)
+        })?;
+        Ok(fs::create_dir_all(MARKERS)
+            .and_then(|()| fs::write(format!("{MARKERS}/{name}"), ""))
+            .unavailable(MARKERS)?)
+    }
+
+    fn refuse(&self, check: &'static str, current: &str, why: &str, fix: &str) -> Stop {
+        let finding = self.step.finding(check, &format!("add-on {}: {why}", self.args.name), fix);
+        Finding { current: (!current.is_empty()).then(|| current.to_owned()), ..finding }.into()
+    }
+
+    fn timeout(&self) -> Duration {
+        Duration::from_secs(self.args.seconds.into())
+    }
+
+    /// Returns the difference that applying a manifest would make; `None` if there is none.
+    fn diff(&self, manifest: &str) -> cli::Result<Option<String>> {
+        if !has_objects(manifest) {
+            return Ok(None);
+        }
+        let output = self
+            .step
+            .run(&[&["kubectl", "diff", "--force-conflicts", "-f", "-"], &MANAGER[..]].concat(), manifest)?;
+        Ok((!output.exit.success()).then(|| condense(&text(&output.stdout))))
+    }
+
+    /// Returns the digest of a chart's files and values, since an archive's own changes with the time of packaging.
+    /// The second one has the files in the order of the locale, as earlier releases recorded it.
+    fn chart_digests(&self) -> cli::Result<[String; 2]> {
+        let sums = self.step.read(&[
+            "tar",
+            "-xzf",
+            &self.file("tgz"),
+            "--to-command",
+            r#"echo "$TAR_FILENAME $(sha256sum)""#,
+        ])?;
+        let mut lines: Vec<_> = sums.split_inclusive('\n').collect();
+        lines.sort_unstable();
+        let values = read_file(&self.file("values"));
+        Ok([lines.concat(), self.step.feed(&["sort"], &sums)?]
+            .map(|sums| files::sha256_hex((sums + &values).as_bytes())))
+    }
+
+    fn install(&self, recorded: Option<&Record>) -> Outcome {
+        let (Args { name, namespace, .. }, chart) = (self.args, self.file("tgz"));
+        let (kind, manifest, digests) = if exists(&chart) {
+            let release = self
+                .step
+                .read(&["helm", "get", "manifest", "--namespace", namespace, name])
+                .unwrap_or_default();
+            if recorded.is_none() && !release.is_empty() {
+                let why = "a release of this name exists, which cluster-up did not install";
+                return Err(self.refuse("addon-owner", "", why, "uninstall it, or leave the add-on out"));
+            }
+            ("chart", release, self.chart_digests()?.to_vec())
+        } else {
+            let bytes = fs::read(self.file("yaml")).invalid(format!("reading {}", self.file("yaml")))?;
+            ("manifest", text(&bytes), vec![files::sha256_hex(&bytes)])
+        };
+        let mut diff = None;
+        if let Some(record) = recorded {
+            if record.kind != kind || record.namespace != *namespace {
+                let why = format!("it is installed as a {} in {}", record.kind, record.namespace);
+                return Err(self.refuse("addon-moved", "", &why, "first remove it with `remove: true`"));
+            }
+            let is_current = digests.contains(&record.digest);
+            diff = if kind == "chart" && !is_current {
+                let values = self.file("values");
+                let template = [
+                    "helm",
+                    "template",
+                    "--namespace",
+                    namespace,
+                    "--values",
+                    &values,
+                    "--no-hooks",
+                    name,
+                    &chart,
+                ];
+                self.diff(&self.step.read(&template).unwrap_or_default())?
+            } else {
+                self.diff(&manifest)?
+            };
+            if is_current && diff.is_none() && !manifest.is_empty() {
+                return Ok(None);
+            }
+        }
+        match (self.step.is_apply(), kind) {
+            (false, _) => {}
+            (true, "chart") => self.install_chart(&digests[0])?,
+            (true, _) => self.install_manifest(&digests[0], recorded.map_or("", |record| &record.objects))?,
+        }
+        Ok(Some((
+            if recorded.is_some() { Action::Update } else { Action::Create },
+            diff.filter(|it| !it.is_empty()),
+        )))
+    }
+
+    fn apply(&self, file: &str, input: &str, is_forced: bool) -> Result {
+        let words: Vec<_> = ["kubectl", "apply", "-f", file]
+            .into_iter()
+            .chain(MANAGER)
+            .chain(is_forced.then_some("--force-conflicts"))
+            .collect();
+        let mut retry = Retry::new(Duration::from_secs(1), Duration::from_secs(2)).timeout(self.timeout());
+        loop {
+            let output = self.step.run(&words, input)?;
+            let errors = text(&output.stderr);
+            let first = errors.lines().find(|line| !line.starts_with("Warning:")).unwrap_or_default();
+            if output.exit.success() {
+                return Ok(());
+            } else if errors.contains("Apply failed with") && errors.contains("conflict") {
+                let why = "its objects exist, and belong to another tool";
+                return Err(self.refuse("addon-owner", first, why, "remove them, or leave the add-on out"));
+            } else if !TRANSIENT_ERRORS.iter().any(|it| errors.contains(it)) || retry.wait(None).is_err() {
+                return Err(self.refuse(
+                    "addon-invalid",
+                    first,
+                    "the API server refuses it",
+                    "correct the manifest",
+                ));
+            }
+        }
+    }
+
+    fn install_manifest(&self, digest: &str, recorded_objects: &str) -> Result {
+        let (namespace, file) = (&self.args.namespace, self.file("yaml"));
+        let before = lines(recorded_objects);
+        if !self.step.succeeds(&["kubectl", "get", "namespace", namespace]) {
+            self.step.call(&["kubectl", "create", "namespace", namespace])?;
+        }
+        self.apply(&file, "", !before.is_empty())?;
+        let objects = match parse(&self.step.read(&["kubectl", "get", "-f", &file, "-o", "json"])?)? {
+            Objects::One(object) => vec![object],
+            Objects::List { items } => items,
+        };
+        let now: BTreeSet<_> = objects.iter().map(Object::line).collect();
+        self.record("manifest", "", &(&before | &now))?;
+        let deadline = Instant::now() + self.timeout();
+        objects.iter().try_for_each(|object| self.wait_until_ready(object, deadline))?;
+        self.delete(&(&before - &now))?;
+        self.record("manifest", digest, &now)
+    }
+
+    fn wait_until_ready(&self, object: &Object, deadline: Instant) -> Result {
+        let Some(wait) = object.readiness() else { return Ok(()) };
+        let (kind, namespace, name) = (object.resource(), object.namespace(), &object.metadata.name);
+        let timeout =
+            format!("--timeout={}s", deadline.saturating_duration_since(Instant::now()).as_secs().max(1));
+        let output = self.step.run(
+            &[&["kubectl", "-n", namespace], wait, &[&timeout, &format!("{kind}/{name}")]].concat(),
+            "",
+        )?;
+        if output.exit.success() {
+            return Ok(());
+        }
+        let why = format!("{kind} {name} is not ready after {} s", self.args.seconds);
+        let fix = format!("see `kubectl -n {namespace} describe {kind} {name}`");
+        Err(self.refuse("addon-ready", &last_lines(&text(&output.stderr), 1), &why, &fix))
+    }
+
+    fn install_chart(&self, digest: &str) -> Result {
+        let (Args { name, namespace, seconds, .. }, chart) = (self.args, self.file("tgz"));
+        self.record("chart", "", &BTreeSet::new())?;
+        // The lock is held, so a pending revision is one of an interrupted run. Helm would refuse to continue.
+        let pending =
+            format!("owner=helm,name={name},status in (pending-install,pending-upgrade,pending-rollback)");
+        self.step.call(&["kubectl", "-n", namespace, "delete", "secret", "-l", &pending])?;
+        // Helm itself never upgrades the definitions in crds/.
+        let definitions = self.step.read(&["helm", "show", "crds", &chart])?;
+        if has_objects(&definitions) {
+            self.apply("-", &definitions, true)?;
+        }
+        let (values, timeout) = (self.file("values"), format!("--timeout={seconds}s"));
+        let mut words = vec![
+            "helm",
+            "upgrade",
+            "--install",
+            "--create-namespace",
+            "--namespace",
+            namespace,
+            name,
+            &chart,
+        ];
+        words.extend([
+            "--reset-values",
+            "--values",
+            &values,
+            "--skip-crds",
+            "--wait",
+            "--wait-for-jobs",
+            &timeout,
+        ]);
+        words.extend(
+            (!self.step.read(&["helm", "version", "--short"])?.starts_with("v3"))
+                .then_some("--force-conflicts"),
+        );
+        let output = self.step.run(&words, "")?;
+        if !output.exit.success() {
+            let fix = format!("see `helm -n {namespace} status {name}`");
+            return Err(self.refuse(
+                "addon-ready",
+                &last_lines(&text(&output.stderr), 2),
+                "Helm failed",
+                &fix,
+            ));
+        }
+        self.record("chart", digest, &BTreeSet::new())
+    }
+
+    fn delete(&self, objects: &BTreeSet<String>) -> Result {
+        for line in objects {
+            let [kind, namespace, name] = line.split(' ').collect::<Vec<_>>()[..] else { continue };
+            if may_hold_data(kind) {
+                cli::warn(format!("add-on {}: {kind} {name} stays, since it may hold data", self.args.name));
+            } else {
+                self.step.call(&[
+                    "kubectl",
+                    "-n",
+                    namespace,
+                    "delete",
+                    "--ignore-not-found",
+                    "--wait=false",
+                    "--",
+                    kind,
+                    name,
+                ])?;
+            }
+        }
+        Ok(())
+    }
+
+    fn remove(&self, recorded: Option<Record>) -> Outcome {
+        let Args { name, seconds, .. } = self.args;
+        if self.step.is_apply() {
+            if let Some(Record { kind, namespace, objects, .. }) = &recorded {
+                if kind == "chart" {
+                    let timeout = format!("--timeout={seconds}s");
+                    self.step.call(&[
+                        "helm",
+                        "uninstall",
+                        "--ignore-not-found",
+                        "--namespace",
+                        namespace,
+                        &timeout,
+                        name,
+                    ])?;
+                }
+                self.delete(&lines(objects))?;
+                self.step.call(&[
+                    "kubectl",
+                    "-n",
+                    "kube-system",
+                    "delete",
+                    "configmap",
+                    &self.record_name(),
+                ])?;
+            }
+            fs::remove_file(format!("{MARKERS}/{name}")).ok();
+        }
+        Ok(recorded.map(|_| (Action::Delete, None)))
+    }
+}
+
+fn parse<T: DeserializeOwned>(reply: &str) -> cli::Result<T> {
+    serde_json::from_str(reply).unavailable("reading kubectl's reply")
+}
+
+fn lines(text: &str) -> BTreeSet<String> {
+    text.lines().filter(|line| !line.is_empty()).map(str::to_owned).collect()
+}
+
+fn may_hold_data(kind: &str) -> bool {
+    ["Namespace", "CustomResourceDefinition.", "PersistentVolume"].iter().any(|start| kind.starts_with(start))
+}
+
+fn has_objects(manifest: &str) -> bool {
+    manifest
+        .lines()
+        .map(|line| line.trim_start_matches("---").trim())
+        .any(|line| !line.is_empty() && !line.starts_with('#'))
+}
+
+/// Shortens the output of `kubectl diff`, which masks the values of Secrets, and drops its temporary paths.
+fn condense(diff: &str) -> String {
+    let is_noise = |line: &&str| {
+        ["diff -u", "--- ", "-  generation: ", "+  generation: "].iter().any(|it| line.starts_with(it))
+    };
+    let lines = diff.lines().filter(|line| !is_noise(line)).take(MAX_DIFF_LINES);
+    lines
+        .map(|line| {
+            match line.strip_prefix("+++ ").and_then(|it| it.split('\t').next()?.rsplit('/').next()) {
+                Some(object) => format!("+++ {object}\n"),
+                None => format!("{line}\n"),
+            }
+        })
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_diff_names_objects_without_temporary_paths() {
+        let diff = "diff -u -N /tmp/L/apps.v1.Deployment.a.b /tmp/M/apps.v1.Deployment.a.b\n--- /tmp/L/apps.v1.Deployment.a.b\t2026\n\
+                    +++ /tmp/M/apps.v1.Deployment.a.b\t2026\n-  generation: 1\n+  generation: 2\n+  replicas: 2\n";
+        assert_eq!(condense(diff), "+++ apps.v1.Deployment.a.b\n+  replicas: 2\n");
+    }
+
+    #[test]
+    fn a_manifest_in_flow_style_has_objects_and_one_of_comments_has_none() {
+        assert!(has_objects("--- {apiVersion: v1, kind: ConfigMap}\n"));
+        assert!(!has_objects("---\n# Source: a/templates/b.yaml\n\n"));
+    }
+
+    #[test]
+    fn a_workload_that_is_replaced_only_on_deletion_is_not_waited_for() {
+        let object = |strategy: &str| {
+            let spec = json!({"updateStrategy": {"type": strategy}});
+            parse::<Object>(&json!({"apiVersion": "apps/v1", "kind": "DaemonSet", "metadata": {"name": "a"}, "spec": spec}).to_string()).unwrap()
+        };
+        assert_eq!(object("RollingUpdate").line(), "DaemonSet.apps default a");
+        assert!(object("RollingUpdate").readiness().is_some() && object("OnDelete").readiness().is_none());
+    }
+}

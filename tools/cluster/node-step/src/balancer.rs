@@ -1,0 +1,104 @@
+//! Installs a balancer's files with lb-render and lb-apply, and brings its units into line with them.
+
+use clap::Args as Group;
+use platform::Selinux;
+use records::{Action, Change, FileRecord};
+
+use crate::step::{self, PLATFORM, Result, Step, exists, pass_on_messages, text};
+
+const WATCHER: &str = "bareplane-vipcheck";
+/// The units, in the order in which they start.
+pub(crate) const UNITS: [&str; 4] = ["bareplane-notify", WATCHER, "haproxy", "keepalived"];
+const MASTER_SOCKET: &str = "/run/haproxy-master.sock";
+const KEEPALIVED_PID: &str = "/run/keepalived.pid";
+
+#[derive(Group)]
+#[group(skip)]
+pub(crate) struct Args {
+    /// This host's name in the document
+    name: String,
+    /// The directory from which the units run Bareplane's commands [default: this command's]
+    bin: Option<String>,
+}
+
+pub(crate) fn set_up(step: &mut Step, args: &Args) -> Result {
+    let _lock = step.lock()?;
+    let bin = args.bin.clone().unwrap_or_else(|| step.commands.display().to_string());
+    let render = [
+        "lb-render",
+        "--node",
+        &args.name,
+        "--current-sysctls",
+        "/proc/sys",
+        "--tools-dir",
+        &bin,
+        "--json",
+        PLATFORM,
+    ];
+    let rendered = step.run(&render, "")?;
+    pass_on_messages(&rendered, 0)?;
+    let files: Vec<FileRecord> = step::records(&rendered.stdout);
+    // A unit has a file or a drop-in. There is no watcher if keepalived runs the check itself.
+    let is_rendered = |unit: &str| files.iter().any(|file| file.path.contains(&format!("/{unit}.service")));
+    let drops_watcher = !is_rendered(WATCHER) && exists(&format!("/etc/systemd/system/{WATCHER}.service"));
+    let has_selinux =
+        step::platform()?.is_some_and(|platform| platform.defaults.selinux == Selinux::Configure);
+    let options: Vec<_> =
+        drops_watcher.then_some("--prune").into_iter().chain(has_selinux.then_some("--selinux")).collect();
+    let input = text(&rendered.stdout);
+    let plan = step.run(&[&["lb-apply", "plan"], &options[..]].concat(), &input)?;
+    if !step.is_apply() && !plan.exit.success() {
+        return step.pass_on(&plan);
+    }
+    pass_on_messages(&plan, 1)?;
+    if !plan.exit.success() {
+        apply_files(step, &options, &input, drops_watcher)?;
+    }
+    let changed: Vec<_> =
+        step::records::<Change>(&plan.stdout).into_iter().filter_map(|change| change.path).collect();
+    for unit in UNITS.into_iter().filter(|unit| is_rendered(unit)) {
+        if !step.unit("is-enabled", unit) {
+            let link = format!("/etc/systemd/system/multi-user.target.wants/{unit}.service");
+            step.change(&link, Action::Create, |step| step.call(&["systemctl", "-q", "enable", unit]))?;
+        }
+        // A unit whose file has changed keeps its old arguments until it is restarted.
+        if changed.iter().any(|path| path.ends_with(&format!("/{unit}.service"))) {
+            step.call(&["systemctl", "-q", "try-restart", unit])?;
+        }
+        if !step.unit("is-active", unit) {
+            let path = format!("/run/systemd/units/{unit}");
+            step.change(&path, Action::Update, |step| step.call(&["systemctl", "-q", "restart", unit]))?;
+        }
+    }
+    Ok(())
+}
+
+/// Reloads daemons that run with our sockets. Others are restarted, keepalived only after haproxy.
+fn apply_files(step: &mut Step, options: &[&str], files: &str, drops_watcher: bool) -> Result {
+    if drops_watcher {
+        step.call(&["systemctl", "-q", "disable", WATCHER])?;
+    }
+    let can_reload = exists(MASTER_SOCKET)
+        && exists(KEEPALIVED_PID)
+        && ["haproxy", "keepalived"].iter().any(|unit| step.unit("is-active", unit));
+    let reload: &[&str] = if can_reload {
+        &["--haproxy-master", MASTER_SOCKET, "--keepalived-pid", KEEPALIVED_PID]
+    } else {
+        &[]
+    };
+    let output = step.run(&[&["lb-apply", "apply"], options, reload].concat(), files)?;
+    step.pass_on(&output)?;
+    step.call(&["systemctl", "daemon-reload"])?;
+    if !can_reload {
+        step.call(&["systemctl", "stop", "keepalived"])?;
+        step.call(&["systemctl", "restart", "haproxy"])?;
+    }
+    if drops_watcher && step.unit("is-active", WATCHER) {
+        step.call(&["systemctl", "stop", WATCHER])?;
+    }
+    // A container cannot set all of them.
+    if let Err(error) = step.read(&["sysctl", "-q", "-p", "/etc/sysctl.d/60-bareplane-lb.conf"]) {
+        cli::warn(error.to_string());
+    }
+    Ok(())
+}

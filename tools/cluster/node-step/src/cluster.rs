@@ -1,0 +1,79 @@
+//! The steps around `kubeadm init` and `kubeadm join`.
+
+use clap::Args as Group;
+use process::ProcessExit;
+use records::Action;
+
+use crate::step::{
+    CA_CERTIFICATE, PLATFORM, Result, Step, failure, pass_on_messages, read_file, text, with_retries,
+};
+
+#[derive(Group)]
+pub(crate) struct Host {
+    /// This host's name in the document
+    name: String,
+}
+
+#[derive(Group)]
+pub(crate) struct JoinArgs {
+    /// The arguments of kubeadm-join
+    #[arg(value_name = "ARG", trailing_var_arg = true, allow_hyphen_values = true)]
+    args: Vec<String>,
+}
+
+#[derive(Group)]
+pub(crate) struct Manifest {
+    /// The manifest
+    file: String,
+}
+
+/// haproxy verifies the API servers with this CA, so it is created before they start.
+pub(crate) fn create_ca(step: &mut Step, host: &Host) -> Result {
+    let _lock = step.lock()?;
+    if !read_file(CA_CERTIFICATE).is_empty() {
+        return Ok(());
+    }
+    step.change(CA_CERTIFICATE, Action::Create, |step| {
+        let config = step.run(&["kubeadm-init", "render", "--host", &host.name, PLATFORM], "")?;
+        pass_on_messages(&config, 0)?;
+        step.feed(
+            &["kubeadm", "init", "phase", "certs", "ca", "--config", "/dev/stdin"],
+            &text(&config.stdout),
+        )?;
+        Ok(())
+    })
+}
+
+impl JoinArgs {
+    /// Runs kubeadm-join, which takes the node's lock itself. kubeadm gives up on some requests after one failure; the
+    /// second try resumes where the first ended.
+    pub(crate) fn run(&self, step: &mut Step, verb: &str) -> Result {
+        let words: Vec<_> =
+            ["kubeadm-join", verb].into_iter().chain(self.args.iter().map(String::as_str)).collect();
+        let first = step.run(&words, "")?;
+        let result = step.pass_on(&first);
+        if first.exit != ProcessExit::Code(3) {
+            return result;
+        }
+        cli::warn(format!("kubeadm-join {verb} failed: trying once more"));
+        let second = step.run(&words, "")?;
+        step.pass_on(&second)
+    }
+}
+
+pub(crate) fn apply_manifest(step: &mut Step, Manifest { file }: &Manifest) -> Result {
+    let kubectl = |verb| ["kubectl", verb, "--server-side", "--force-conflicts", "-f", file];
+    // `kubectl diff` exits with 1 both for a difference and for an unreachable cluster.
+    let differs = with_retries(|| {
+        let output = step.run(&kubectl("diff"), "")?;
+        match output.exit {
+            ProcessExit::Code(0) => Ok(false),
+            ProcessExit::Code(1) if !output.stdout.is_empty() => Ok(true),
+            _ => Err(failure(&kubectl("diff"), &output)),
+        }
+    })?;
+    if !differs {
+        return Ok(());
+    }
+    step.change(file, Action::Update, |step| Ok(with_retries(|| step.read(&kubectl("apply")).map(drop))?))
+}

@@ -1,0 +1,145 @@
+//! Runs one step of a cluster flow on this host.
+//!
+//! cluster-up(1), cluster-reset(1) and cluster-kubeconfig(1) copy it to the hosts and
+//! call it as root. They put the platform document at `/run/bareplane/platform.yaml`.
+//! Run a step by hand to see why it fails:
+//!
+//! ```sh
+//! $ node-step packages plan 1.36.3
+//! $ node-step balancer plan lb1
+//! ```
+//!
+//! # Exit status
+//!
+//! 0 nothing to change, or done; 1 changes are pending, or the step is refused (see the
+//! findings); 2 invalid arguments; 3 a program failed: try again. `sources` and
+//! `addon leftovers` end with 0 whatever they find.
+//!
+//! # Notes
+//!
+//! A plan writes nothing outside `/run/bareplane`. An apply that changes the host holds
+//! the node's lock. apt and dnf are given five minutes to get their own locks, and use
+//! the document's proxy.
+//!
+//! Other programs are looked for in the `PATH`, and first beside this command if the
+//! `PATH` lacks its directory. A step has no time limit of its own.
+
+mod addon;
+mod backup_timer;
+mod balancer;
+mod cluster;
+mod kubeconfig;
+mod packages;
+mod reset;
+mod sources;
+mod step;
+
+use std::process::ExitCode;
+
+use clap::{Args as Group, Parser, Subcommand, ValueEnum};
+use cli::Out;
+
+use crate::step::{Result, Step};
+
+#[derive(Parser)]
+struct Args {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Subcommand)]
+enum Command {
+    /// Report needed packages that no repository has
+    Sources(WithMode<sources::Args>),
+    /// Fail if the node has joined with another version
+    Version(WithMode<packages::Versions>),
+    /// Install kubelet, kubeadm and kubectl, unless the node has joined with another version
+    Packages(WithMode<packages::Versions>),
+    /// Install containerd, or upgrade it
+    Containerd(WithMode<packages::Containerd>),
+    /// Install the programs that are missing, in any version
+    Programs(WithMode<packages::Programs>),
+    /// Create the cluster's CA ahead of `kubeadm init`
+    Ca(WithMode<cluster::Host>),
+    /// Set up haproxy and keepalived
+    Balancer(WithMode<balancer::Args>),
+    /// Renew the join credentials, with a second try
+    Renew(WithMode<cluster::JoinArgs>),
+    /// Join the cluster, with a second try
+    Join(WithMode<cluster::JoinArgs>),
+    /// Apply a manifest to the cluster
+    Manifest(WithMode<cluster::Manifest>),
+    /// Install or remove an add-on whose files are in /run/bareplane/addons
+    Addon(WithMode<addon::Args>),
+    /// Set up the timer that backs up a control plane; `check` only validates the schedule
+    BackupTimer(WithMode<backup_timer::Args>),
+    /// Print the name and CA of this host's cluster
+    Identify,
+    /// Run `kubeadm reset`, and remove what it leaves
+    Reset(WithMode<reset::Args>),
+    /// Stop haproxy and keepalived, and remove the CA's certificate
+    #[command(alias = "stop_balancer")]
+    StopBalancer(WithMode<()>),
+    /// Check the cluster's name, and bind a user to a role
+    Bind(WithMode<kubeconfig::Binding>),
+    /// Print a new kubeconfig that the API server has accepted
+    Issue(kubeconfig::Request),
+}
+
+#[derive(Group)]
+struct WithMode<T: Group> {
+    /// Whether to make the changes
+    mode: Mode,
+    #[command(flatten)]
+    args: T,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Mode {
+    Check,
+    Plan,
+    Apply,
+}
+
+impl<T: Group> WithMode<T> {
+    fn run(&self, step: &mut Step, run: impl FnOnce(&mut Step, &T) -> Result) -> Result {
+        step.mode = self.mode;
+        run(step, &self.args)
+    }
+}
+
+fn main() -> ExitCode {
+    cli::main(&cli::tool!(), run)
+}
+
+fn run(args: &Args, out: &mut Out) -> cli::Result {
+    let mut step = Step::new(out)?;
+    let result = dispatch(&args.command, &mut step);
+    step.finish(result)
+}
+
+fn dispatch(command: &Command, step: &mut Step) -> Result {
+    step.keeps_history = !matches!(
+        command,
+        Command::BackupTimer(_) | Command::Reset(_) | Command::StopBalancer(_) | Command::Bind(_)
+    );
+    match command {
+        Command::Sources(call) => call.run(step, sources::check),
+        Command::Version(call) => call.run(step, packages::check_version),
+        Command::Packages(call) => call.run(step, packages::install_kubernetes),
+        Command::Containerd(call) => call.run(step, packages::install_containerd),
+        Command::Programs(call) => call.run(step, packages::install_programs),
+        Command::Ca(call) => call.run(step, cluster::create_ca),
+        Command::Balancer(call) => call.run(step, balancer::set_up),
+        Command::Renew(call) => call.run(step, |step, args| args.run(step, "renew")),
+        Command::Join(call) => call.run(step, |step, args| args.run(step, step.verb())),
+        Command::Manifest(call) => call.run(step, cluster::apply_manifest),
+        Command::Addon(call) => call.run(step, addon::run),
+        Command::BackupTimer(call) => call.run(step, backup_timer::run),
+        Command::Identify => reset::identify(step),
+        Command::Reset(call) => call.run(step, reset::reset),
+        Command::StopBalancer(call) => call.run(step, |step, ()| reset::stop_balancer(step)),
+        Command::Bind(call) => call.run(step, kubeconfig::bind),
+        Command::Issue(request) => kubeconfig::issue(step, request),
+    }
+}
