@@ -1,6 +1,6 @@
 //! Finds the programs of the running host.
 
-use std::ffi::OsString;
+use std::ffi::OsStr;
 use std::path::PathBuf;
 
 /// The directories in which programs are looked for, in order.
@@ -9,9 +9,9 @@ pub struct SearchPath(pub Vec<PathBuf>);
 
 impl SearchPath {
     /// Takes the value of `PATH`, and adds the system's directories, which sudo's `secure_path` may lack.
-    pub fn with_system_directories(path: Option<OsString>) -> Self {
+    pub fn with_system_directories(path: Option<&OsStr>) -> Self {
         let system = ["/usr/bin", "/usr/sbin", "/sbin"].map(PathBuf::from);
-        Self(std::env::split_paths(&path.unwrap_or_default()).chain(system).collect())
+        Self(path.iter().flat_map(std::env::split_paths).chain(system).collect())
     }
 
     /// Returns the path of a program; `None` if it is not installed.

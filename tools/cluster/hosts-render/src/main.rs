@@ -142,11 +142,15 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         }
         Command::Apply { options, keep } => {
             let platform = options.platform()?;
+            let _lock = options.target.lock_node()?;
             let inspection = options.inspect(&platform, Some(out))?.require_valid_markers()?;
             plan_apply::apply(&inspection.tree, &inspection.report.desired_entries, keep.keep, out)?;
             plan_apply::verify(&inspection.report, &options.inspect(&platform, None)?.report, out)
         }
-        Command::Undo(undo) => undo.run(checks::TOOL, out),
+        Command::Undo(undo) => {
+            let _lock = undo.root_args.lock_node()?;
+            undo.run(checks::TOOL, out)
+        }
     }
 }
 

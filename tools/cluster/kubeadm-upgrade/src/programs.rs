@@ -24,7 +24,7 @@ pub(crate) struct Programs {
 impl Programs {
     pub(crate) fn new(directory: Option<PathBuf>, is_live: bool) -> Self {
         let search_path = match directory {
-            None if is_live => SearchPath::with_system_directories(std::env::var_os("PATH")),
+            None if is_live => SearchPath::with_system_directories(std::env::var_os("PATH").as_deref()),
             directory => SearchPath(Vec::from_iter(directory)),
         };
         Self { search_path }

@@ -36,7 +36,7 @@ impl Transaction {
         if !prep.includes_packages() {
             return Ok(None);
         }
-        let search_path = SearchPath::with_system_directories(std::env::var_os("PATH"));
+        let search_path = SearchPath::with_system_directories(std::env::var_os("PATH").as_deref());
         let manager = PackageManager::detect(&search_path, &prep.target.root, Instant::now() + *prep.timeout);
         let manager = manager.context(CONTEXT)?.with_proxy(platform);
         // The old lists may still do.

@@ -12,10 +12,10 @@ use cli::Context;
 use files::Lock;
 use process::Retry;
 use records::{Action, Finding, Severity, Status};
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
+use crate::objects::{Object, Objects, condense, has_objects, lines, may_hold_data, parse};
 use crate::step::{
     ADMIN_CONF, RUN_DIR, Result, Step, Stop, exists, last_lines, read_file, text, with_retries,
 };
@@ -24,7 +24,6 @@ const FILES: &str = "/run/bareplane/addons";
 /// A file for each installed add-on, by which cluster-up knows to look for leftovers.
 const MARKERS: &str = "/var/lib/bareplane/addons";
 const MANAGER: [&str; 3] = ["--server-side", "--field-manager", "bareplane"];
-const MAX_DIFF_LINES: usize = 200;
 /// kubectl's messages while a definition, a namespace or a webhook of the manifest is not served yet.
 const TRANSIENT_ERRORS: [&str; 5] =
     ["no matches for kind", "failed calling webhook", "not found", "connection refused", "unable to"];
@@ -67,59 +66,6 @@ struct Record {
 #[derive(Deserialize)]
 struct ConfigMap {
     data: Record,
-}
-
-/// The reply of `kubectl get -f`.
-#[derive(Deserialize)]
-#[serde(untagged)]
-enum Objects {
-    One(Object),
-    List { items: Vec<Object> },
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Object {
-    api_version: String,
-    kind: String,
-    metadata: Metadata,
-    #[serde(default)]
-    spec: serde_json::Value,
-}
-
-#[derive(Deserialize)]
-struct Metadata {
-    name: String,
-    namespace: Option<String>,
-}
-
-impl Object {
-    fn resource(&self) -> String {
-        self.api_version
-            .split_once('/')
-            .map_or(self.kind.clone(), |(group, _)| format!("{}.{group}", self.kind))
-    }
-
-    fn namespace(&self) -> &str {
-        self.metadata.namespace.as_deref().unwrap_or("default")
-    }
-
-    fn line(&self) -> String {
-        format!("{} {} {}", self.resource(), self.namespace(), self.metadata.name)
-    }
-
-    /// Returns kubectl's words that wait until it is ready, if it can be waited for.
-    fn readiness(&self) -> Option<&'static [&'static str]> {
-        match self.resource().as_str() {
-            _ if self.spec["updateStrategy"]["type"] == "OnDelete" => None,
-            "Deployment.apps" | "StatefulSet.apps" | "DaemonSet.apps" => Some(&["rollout", "status"]),
-            "Job.batch" => Some(&["wait", "--for", "condition=Complete"]),
-            "CustomResourceDefinition.apiextensions.k8s.io" => {
-                Some(&["wait", "--for", "condition=Established"])
-            }
-            _ => None,
-        }
-    }
 }
 
 pub(crate) fn run(step: &mut Step, args: &Args) -> Result {
@@ -480,68 +426,5 @@ impl Addon<'_, '_> {
             fs::remove_file(format!("{MARKERS}/{name}")).ok();
         }
         Ok(recorded.map(|_| (Action::Delete, None)))
-    }
-}
-
-fn parse<T: DeserializeOwned>(reply: &str) -> cli::Result<T> {
-    serde_json::from_str(reply).unavailable("reading kubectl's reply")
-}
-
-fn lines(text: &str) -> BTreeSet<String> {
-    text.lines().filter(|line| !line.is_empty()).map(str::to_owned).collect()
-}
-
-fn may_hold_data(kind: &str) -> bool {
-    ["Namespace", "CustomResourceDefinition.", "PersistentVolume"].iter().any(|start| kind.starts_with(start))
-}
-
-fn has_objects(manifest: &str) -> bool {
-    manifest
-        .lines()
-        .map(|line| line.trim_start_matches("---").trim())
-        .any(|line| !line.is_empty() && !line.starts_with('#'))
-}
-
-/// Shortens the output of `kubectl diff`, which masks the values of Secrets, and drops its temporary paths.
-fn condense(diff: &str) -> String {
-    let is_noise = |line: &&str| {
-        ["diff -u", "--- ", "-  generation: ", "+  generation: "].iter().any(|it| line.starts_with(it))
-    };
-    let lines = diff.lines().filter(|line| !is_noise(line)).take(MAX_DIFF_LINES);
-    lines
-        .map(|line| {
-            match line.strip_prefix("+++ ").and_then(|it| it.split('\t').next()?.rsplit('/').next()) {
-                Some(object) => format!("+++ {object}\n"),
-                None => format!("{line}\n"),
-            }
-        })
-        .collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_diff_names_objects_without_temporary_paths() {
-        let diff = "diff -u -N /tmp/L/apps.v1.Deployment.a.b /tmp/M/apps.v1.Deployment.a.b\n--- /tmp/L/apps.v1.Deployment.a.b\t2026\n\
-                    +++ /tmp/M/apps.v1.Deployment.a.b\t2026\n-  generation: 1\n+  generation: 2\n+  replicas: 2\n";
-        assert_eq!(condense(diff), "+++ apps.v1.Deployment.a.b\n+  replicas: 2\n");
-    }
-
-    #[test]
-    fn a_manifest_in_flow_style_has_objects_and_one_of_comments_has_none() {
-        assert!(has_objects("--- {apiVersion: v1, kind: ConfigMap}\n"));
-        assert!(!has_objects("---\n# Source: a/templates/b.yaml\n\n"));
-    }
-
-    #[test]
-    fn a_workload_that_is_replaced_only_on_deletion_is_not_waited_for() {
-        let object = |strategy: &str| {
-            let spec = json!({"updateStrategy": {"type": strategy}});
-            parse::<Object>(&json!({"apiVersion": "apps/v1", "kind": "DaemonSet", "metadata": {"name": "a"}, "spec": spec}).to_string()).unwrap()
-        };
-        assert_eq!(object("RollingUpdate").line(), "DaemonSet.apps default a");
-        assert!(object("RollingUpdate").readiness().is_some() && object("OnDelete").readiness().is_none());
     }
 }

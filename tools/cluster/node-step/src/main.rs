@@ -29,6 +29,7 @@ mod backup_timer;
 mod balancer;
 mod cluster;
 mod kubeconfig;
+mod objects;
 mod packages;
 mod reset;
 mod sources;

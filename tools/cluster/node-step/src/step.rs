@@ -71,7 +71,7 @@ pub(crate) struct Step<'a> {
 
 impl<'a> Step<'a> {
     pub(crate) fn new(out: &'a mut Out) -> cli::Result<Self> {
-        let mut search_path = SearchPath::with_system_directories(env::var_os("PATH"));
+        let mut search_path = SearchPath::with_system_directories(env::var_os("PATH").as_deref());
         // Unlike the executable's path, the name of the call is not resolved to the target of a link.
         let called_as = PathBuf::from(env::args_os().next().unwrap_or_default());
         let called_as = if called_as.is_absolute() { Ok(called_as) } else { env::current_exe() };
@@ -157,6 +157,9 @@ impl<'a> Step<'a> {
     /// Runs the program `words[0]`, whatever its exit status.
     pub(crate) fn run(&self, words: &[&str], input: &str) -> cli::Result<RunOutput> {
         let context = describe(words);
+        if let Some(reason) = process::requested_reason() {
+            return Err(Error::unavailable(context, reason));
+        }
         let program = self.search_path.find(words[0]);
         let mut command =
             Command::new(program.ok_or_else(|| Error::unavailable(&context, "it is not installed"))?);

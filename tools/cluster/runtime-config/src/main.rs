@@ -216,8 +216,12 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             inspection.inspect_service();
             plan_apply::plan_report(&inspection.tree, &inspection.evaluation.report, out)
         }
-        Command::Apply { options, restart, keep } => apply(options, *restart, keep.keep, out),
+        Command::Apply { options, restart, keep } => {
+            let _lock = options.target.lock_node()?;
+            apply(options, *restart, keep.keep, out)
+        }
         Command::Undo(undo) => {
+            let _lock = undo.root_args.lock_node()?;
             let answer = undo.run(TOOL, out)?;
             if answer == Answer::Yes && undo.root_args.is_live() && service::is_running() {
                 cli::warn_with_hint(

@@ -351,7 +351,7 @@ impl PackageManager {
                 .map_err(|error| FailureReason::unavailable("failed", error.to_string()))?;
             let is_locked =
                 !output.exit.success() && output::is_locked(&String::from_utf8_lossy(&output.stderr));
-            if !is_locked || retry.wait(None).is_err() {
+            if !is_locked || process::requested_reason().is_some() || retry.wait(None).is_err() {
                 return Ok(output);
             }
         }

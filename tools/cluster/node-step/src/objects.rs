@@ -1,0 +1,127 @@
+//! Kubernetes objects in manifests, and in the replies and diffs of kubectl.
+
+use std::collections::BTreeSet;
+
+use cli::Context;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+
+const MAX_DIFF_LINES: usize = 200;
+
+/// The reply of `kubectl get -f`.
+#[derive(Deserialize)]
+#[serde(untagged)]
+pub(crate) enum Objects {
+    One(Object),
+    List { items: Vec<Object> },
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Object {
+    api_version: String,
+    kind: String,
+    pub(crate) metadata: Metadata,
+    #[serde(default)]
+    spec: serde_json::Value,
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Metadata {
+    pub(crate) name: String,
+    namespace: Option<String>,
+}
+
+impl Object {
+    pub(crate) fn resource(&self) -> String {
+        self.api_version
+            .split_once('/')
+            .map_or(self.kind.clone(), |(group, _)| format!("{}.{group}", self.kind))
+    }
+
+    pub(crate) fn namespace(&self) -> &str {
+        self.metadata.namespace.as_deref().unwrap_or("default")
+    }
+
+    pub(crate) fn line(&self) -> String {
+        format!("{} {} {}", self.resource(), self.namespace(), self.metadata.name)
+    }
+
+    /// Returns kubectl's words that wait until it is ready, if it can be waited for.
+    pub(crate) fn readiness(&self) -> Option<&'static [&'static str]> {
+        match self.resource().as_str() {
+            _ if self.spec["updateStrategy"]["type"] == "OnDelete" => None,
+            "Deployment.apps" | "StatefulSet.apps" | "DaemonSet.apps" => Some(&["rollout", "status"]),
+            "Job.batch" => Some(&["wait", "--for", "condition=Complete"]),
+            "CustomResourceDefinition.apiextensions.k8s.io" => {
+                Some(&["wait", "--for", "condition=Established"])
+            }
+            _ => None,
+        }
+    }
+}
+
+pub(crate) fn parse<T: DeserializeOwned>(reply: &str) -> cli::Result<T> {
+    serde_json::from_str(reply).unavailable("reading kubectl's reply")
+}
+
+pub(crate) fn lines(text: &str) -> BTreeSet<String> {
+    text.lines().filter(|line| !line.is_empty()).map(str::to_owned).collect()
+}
+
+pub(crate) fn may_hold_data(kind: &str) -> bool {
+    ["Namespace", "CustomResourceDefinition.", "PersistentVolume"].iter().any(|start| kind.starts_with(start))
+}
+
+pub(crate) fn has_objects(manifest: &str) -> bool {
+    manifest
+        .lines()
+        .map(|line| line.trim_start_matches("---").trim())
+        .any(|line| !line.is_empty() && !line.starts_with('#'))
+}
+
+/// Shortens the output of `kubectl diff`, which masks the values of Secrets, and drops its temporary paths.
+pub(crate) fn condense(diff: &str) -> String {
+    let is_noise = |line: &&str| {
+        ["diff -u", "--- ", "-  generation: ", "+  generation: "].iter().any(|it| line.starts_with(it))
+    };
+    let lines = diff.lines().filter(|line| !is_noise(line)).take(MAX_DIFF_LINES);
+    lines
+        .map(|line| {
+            match line.strip_prefix("+++ ").and_then(|it| it.split('\t').next()?.rsplit('/').next()) {
+                Some(object) => format!("+++ {object}\n"),
+                None => format!("{line}\n"),
+            }
+        })
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_diff_names_objects_without_temporary_paths() {
+        let diff = "diff -u -N /tmp/L/apps.v1.Deployment.a.b /tmp/M/apps.v1.Deployment.a.b\n--- /tmp/L/apps.v1.Deployment.a.b\t2026\n\
+                    +++ /tmp/M/apps.v1.Deployment.a.b\t2026\n-  generation: 1\n+  generation: 2\n+  replicas: 2\n";
+        assert_eq!(condense(diff), "+++ apps.v1.Deployment.a.b\n+  replicas: 2\n");
+    }
+
+    #[test]
+    fn a_manifest_in_flow_style_has_objects_and_one_of_comments_has_none() {
+        assert!(has_objects("--- {apiVersion: v1, kind: ConfigMap}\n"));
+        assert!(!has_objects("---\n# Source: a/templates/b.yaml\n\n"));
+    }
+
+    #[test]
+    fn a_workload_that_is_replaced_only_on_deletion_is_not_waited_for() {
+        let object = |strategy: &str| {
+            let spec = json!({"updateStrategy": {"type": strategy}});
+            parse::<Object>(&json!({"apiVersion": "apps/v1", "kind": "DaemonSet", "metadata": {"name": "a"}, "spec": spec}).to_string()).unwrap()
+        };
+        assert_eq!(object("RollingUpdate").line(), "DaemonSet.apps default a");
+        assert!(object("RollingUpdate").readiness().is_some() && object("OnDelete").readiness().is_none());
+    }
+}
