@@ -62,4 +62,9 @@ assert_no_failed_request
 assert_records 'any(.check == "shared-turn") and any(.step == "drain" and .error == "stalled") and all(.step != "run")'
 assert_stderr 'default/deployment/web (1 of 2 ready)'
 [ -z "$(cordoned)" ] || fail "$(cordoned) stays cordoned"
+expect 3 roll apply --drain --ready-timeout 3s -- true
+expect 1 roll status
+assert_records '.[0] | .error == "stalled" and .out_of_service == []'
+client curl -fsS --noproxy '*' --max-time 20 "$OBSERVED_URL" >/dev/null || fail "the second run has evicted the last replica"
+expect 0 roll abort
 proved "if a replacement cannot start, the roll stalls and the last replica keeps serving"

@@ -14,6 +14,8 @@ pub(crate) const UNREACHABLE: &str = "unreachable";
 pub(crate) const LOCKED: &str = "locked";
 /// The code of a roll that stops because pods do not become ready.
 pub(crate) const STALLED: &str = "stalled";
+/// The code of a roll that stops because `maintenance.check` does not pass.
+pub(crate) const CHECK_FAILED: &str = "check-failed";
 
 /// The exit status that a failure leads to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

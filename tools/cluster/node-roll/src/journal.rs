@@ -27,14 +27,18 @@ pub(crate) struct Journal {
     pub(crate) started_at: String,
     pub(crate) is_finished: bool,
     pub(crate) done: Vec<String>,
-    /// The hosts that are out of service.
+    /// The hosts whose turn has not ended.
     pub(crate) active: BTreeMap<String, Progress>,
-    /// The code of the failure that ended the last run.
+    /// The code of the last failure, until a turn ends.
     #[serde(default)]
     pub(crate) error: Option<String>,
 }
 
 impl Journal {
+    pub(crate) fn out_of_service(&self) -> Vec<String> {
+        self.active.iter().filter(|(_, progress)| !progress.is_back).map(|(name, _)| name.clone()).collect()
+    }
+
     /// Whether the operation is `name`, or a phase of it such as `NAME/workers` or `NAME-workers`.
     pub(crate) fn belongs_to(&self, name: &str) -> bool {
         self.name.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with(['/', '-']))
@@ -63,6 +67,8 @@ pub(crate) struct Progress {
     pub(crate) node: Option<NodeRef>,
     /// The workloads that had a ready replica on the node before its batch started.
     pub(crate) workloads: Vec<Baseline>,
+    /// Whether the host serves again, and the turn only waits for workloads or the site's check.
+    pub(crate) is_back: bool,
     /// Whether this roll cordoned the node.
     pub(crate) is_cordoned: bool,
     /// The servers that this roll drained, by balancer.

@@ -61,8 +61,10 @@
 //! ready, unless these find no node. Every turn, also without `--drain`, ends when the
 //! workloads that had a ready pod on the node have as many ready replicas as before, or
 //! as they want now. Otherwise the roll stops with the error `stalled`, which `status`
-//! shows too. Jobs are not waited for. A workload that had a failing replica before is
-//! waited for until `--drain-timeout`, and then left with a warning.
+//! shows too. The next run waits again, until `abort`.
+//!
+//! Jobs are not waited for. A workload that had a failing replica before is waited for
+//! until `--drain-timeout`, and then left with a warning.
 //!
 //! The document's `maintenance` sets the defaults of the options, further drain settings
 //! and a check of your own; see bareplane-platform(5).

@@ -15,7 +15,7 @@ use platform::{Host, Role};
 use records::{Rule, Severity};
 
 use crate::cluster::{Cluster, View};
-use crate::failure::{Failure, Kind, LOCKED, Result, UNREACHABLE};
+use crate::failure::{CHECK_FAILED, Failure, Kind, LOCKED, Result, STALLED, UNREACHABLE};
 use crate::guard::Guard;
 use crate::journal::{Journal, Stage};
 use crate::operation::{Operation, Reboot};
@@ -157,9 +157,7 @@ impl<'a> Roll<'a> {
             started_at: journal.map(|journal| journal.started_at.clone()),
             holder: reading.holder.clone(),
             done: journal.map(|journal| journal.done.clone()).unwrap_or_default(),
-            out_of_service: journal
-                .map(|journal| journal.active.keys().cloned().collect())
-                .unwrap_or_default(),
+            out_of_service: journal.map(Journal::out_of_service).unwrap_or_default(),
             error: journal
                 .filter(|_| state == RollState::Unfinished)
                 .and_then(|journal| journal.error.clone()),
@@ -176,10 +174,12 @@ impl<'a> Roll<'a> {
         if let Some(journal) = unfinished.as_ref().filter(|journal| journal.name != self.operation.name) {
             return self.yield_to(journal);
         }
-        replicas.update(|journal| journal.error = None)?;
+        let sequence = replicas.read(|journal| journal.sequence);
         let result = self.run(&replicas, unfinished.as_ref());
+        // A run that was refused at once leaves the journal as it is.
+        let has_written = replicas.read(|journal| journal.sequence != sequence && !journal.is_finished);
         if let Err(failure) = &result
-            && !replicas.read(|journal| journal.is_finished)
+            && (has_written || [STALLED, CHECK_FAILED].contains(&failure.code.as_str()))
         {
             // The failure may be that the journal cannot be written.
             let _ = replicas.update(|journal| journal.error = Some(failure.code.clone()));
@@ -223,6 +223,7 @@ impl<'a> Roll<'a> {
         }
         replicas.update(|journal| {
             journal.active.clear();
+            journal.error = None;
             journal.is_finished = true;
         })?;
         Ok(Answer::Yes)
@@ -251,10 +252,10 @@ impl<'a> Roll<'a> {
             replicas.update(|journal| {
                 journal.fingerprint.clone_from(&self.operation.fingerprint);
                 journal.done.clear();
-                journal
-                    .active
-                    .values_mut()
-                    .for_each(|progress| progress.stage = progress.stage.min(Stage::Running));
+                for progress in journal.active.values_mut() {
+                    progress.stage =
+                        progress.stage.min(if progress.is_back { Stage::Preparing } else { Stage::Running });
+                }
             })?;
         }
         first_failure(self.cluster.in_parallel(&hosts, |host| Turn::new(self, replicas, host).resume()))?;
@@ -435,7 +436,7 @@ fn is_node(host: &Host) -> bool {
 }
 
 fn unfinished_refusal(journal: &Journal) -> Failure {
-    let hosts: Vec<_> = journal.active.keys().map(String::as_str).collect();
+    let hosts = journal.out_of_service();
     let detail =
         if hosts.is_empty() { String::new() } else { format!(", with {} out of service", hosts.join(", ")) };
     let reason = format!("the roll `{}` of {} is unfinished{detail}", journal.name, journal.started_at);

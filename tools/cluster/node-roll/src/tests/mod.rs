@@ -392,6 +392,21 @@ fn a_replacement_that_never_starts_stalls_the_roll_until_it_does() {
 }
 
 #[test]
+fn a_stalled_drain_keeps_the_last_replica_in_the_next_run_too() {
+    let cluster = cluster(DEDICATED, "");
+    assert_eq!(roll(&cluster, "apply --select name=w1 --drain -- step").result, "0");
+    cluster.world().application.start_time = NEVER;
+    for _ in 0..2 {
+        assert_eq!(roll(&cluster, "apply --select name=w2 --drain -- step").hosts("error", "stalled"), "w2");
+        assert_unharmed(&cluster, "");
+        assert_eq!(roll(&cluster, "status").records[0]["out_of_service"], serde_json::json!([]));
+    }
+    cluster.world().application.repair();
+    assert_eq!(roll(&cluster, "apply --select name=w2 --drain -- step").hosts("step", "run"), "w2");
+    assert_unharmed(&cluster, "");
+}
+
+#[test]
 fn a_daemon_set_that_the_step_breaks_keeps_the_node_cordoned() {
     let cluster = cluster(DEDICATED, "");
     cluster.world().application.daemon_start_time = NEVER;

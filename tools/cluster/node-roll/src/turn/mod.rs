@@ -15,7 +15,7 @@ use maintenance::survey;
 use platform::{Host, Role};
 
 use crate::cluster::{Cluster, View};
-use crate::failure::{Failure, Kind, Result};
+use crate::failure::{Failure, Kind, Result, STALLED};
 use crate::journal::{Progress, Stage};
 use crate::operation::{Operation, Reboot};
 use crate::program;
@@ -61,8 +61,15 @@ impl<'a> Turn<'a> {
     pub(crate) fn resume(&self) -> Result {
         let view = self.step("resume", || {
             self.wait_for_host(None)?;
-            match self.progress().stage {
-                Stage::Preparing => self.roll.wait_until_spared(&[self.host], Some(self.host)),
+            let progress = self.progress();
+            match progress.stage {
+                Stage::Preparing => {
+                    // A node that was put back may have got other pods.
+                    if let Some(node) = progress.node.filter(|_| progress.is_back) {
+                        self.inspect_node(&node.name)?;
+                    }
+                    self.roll.wait_until_spared(&[self.host], Some(self.host))
+                }
                 Stage::Running => self.wait_until_continuable(),
                 Stage::Rebooting | Stage::Returning => Ok(self.cluster.view(self.name)),
             }
@@ -83,16 +90,20 @@ impl<'a> Turn<'a> {
             && let Err(failure) = self.take_out(view)
         {
             // Nothing was done to the host itself, so it can serve again.
-            let is_back = stage == Stage::Preparing && self.put_back().and_then(|()| self.end(false)).is_ok();
-            return Err(if is_back {
-                failure.or_hint("run again to continue")
-            } else {
-                self.explain(failure)
-            });
+            if stage != Stage::Preparing || self.put_back().is_err() {
+                return Err(self.explain(failure));
+            }
+            // A new turn would take the stalled workload for one that was failing before, and evict its last replica.
+            if failure.code != STALLED {
+                let _ = self.end(false);
+            }
+            return Err(failure.or_hint("run again to continue"));
         }
-        self.while_kept_drained(|| self.work())
-            .and_then(|()| self.put_back())
-            .map_err(|failure| self.explain(failure))?;
+        if !self.progress().is_back {
+            self.while_kept_drained(|| self.work())
+                .and_then(|()| self.put_back())
+                .map_err(|failure| self.explain(failure))?;
+        }
         // The host stays in the journal meanwhile, so that the next run cannot take another before this holds.
         self.wait_for_workloads()?;
         self.run_site_check()?;
@@ -102,6 +113,9 @@ impl<'a> Turn<'a> {
     }
 
     fn explain(&self, failure: Failure) -> Failure {
+        if self.progress().is_back {
+            return failure.or_hint("run again to continue");
+        }
         let hint = format!("{} stays out of service: run again to continue, or `node-roll abort`", self.name);
         Failure {
             hint: Some(failure.hint.as_ref().map_or(hint.clone(), |own| format!("{own}; {hint}"))),
@@ -110,6 +124,7 @@ impl<'a> Turn<'a> {
     }
 
     fn take_out(&self, view: &View) -> Result {
+        self.record(|progress| progress.is_back = false)?;
         self.drain_in_balancers(view)?;
         if let Some(policy) = self.operation.drain.as_ref().filter(|_| self.progress().node.is_some()) {
             self.drain_node(view, policy)?;
@@ -256,7 +271,8 @@ impl<'a> Turn<'a> {
         self.uncordon()?;
         self.return_to_balancers()?;
         self.return_to_election()?;
-        self.wait_for_holder()
+        self.wait_for_holder()?;
+        self.record(|progress| progress.is_back = true)
     }
 
     fn repeat_check(&self) -> Result {
@@ -278,6 +294,7 @@ impl<'a> Turn<'a> {
     fn end(&self, is_done: bool) -> Result {
         self.replicas.update(|journal| {
             journal.active.remove(self.name);
+            journal.error = None;
             if is_done && !journal.done.iter().any(|name| name == self.name) {
                 journal.done.push(self.name.to_owned());
             }

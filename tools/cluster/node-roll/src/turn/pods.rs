@@ -155,7 +155,7 @@ fn pair(baselines: &[Baseline], pods: NodePods) -> impl Iterator<Item = (&Baseli
 }
 
 fn stall(workloads: &[String]) -> Failure {
-    Failure::unavailable(STALLED, format!("pods do not become ready: {}", workloads.join(", "))).or_hint(
-        "repair or scale down that workload, or raise maintenance.drain.replacement_timeout_s, and run again",
-    )
+    let hint =
+        "repair or scale down that workload and run again; after `node-roll abort`, it is not waited for";
+    Failure::unavailable(STALLED, format!("pods do not become ready: {}", workloads.join(", "))).or_hint(hint)
 }

@@ -7,7 +7,7 @@ use cli::Context;
 use process::{ProcessExit, RunOptions};
 
 use super::Turn;
-use crate::failure::{Failure, Kind, Result};
+use crate::failure::{CHECK_FAILED, Failure, Kind, Result};
 
 /// The least time limit of one attempt, so that the last one can still tell its reason.
 const MIN_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -39,7 +39,7 @@ impl Turn<'_> {
             });
             let detail = text.trim_end().lines().last().map(|line| format!(": {line}")).unwrap_or_default();
             let message = format!("after {}, maintenance.check {outcome}{detail}", self.name);
-            Err(Failure::new(Kind::Refused, "check-failed", message)
+            Err(Failure::new(Kind::Refused, CHECK_FAILED, message)
                 .or_hint("run again when it passes, or end the roll with `node-roll abort`"))
         };
         self.step("between-nodes", || self.cluster.wait_for(timeout, attempt))
