@@ -23,7 +23,8 @@ impl WorkloadId {
         let owner = pod.metadata.controller().filter(|owner| owner.kind != "Job")?;
         let hash = pod.metadata.labels.get("pod-template-hash").filter(|_| owner.kind == "ReplicaSet");
         let deployment = hash.and_then(|hash| owner.name.strip_suffix(hash.as_str())?.strip_suffix('-'));
-        (!pod.is_mirror() && !pod.is_finished()).then(|| Self {
+        // A daemon set's pod that failed at a shutdown stands for its successor, until the controller replaces it.
+        (!pod.is_mirror() && (!pod.is_finished() || pod.is_daemon_set_pod())).then(|| Self {
             namespace: pod.metadata.namespace.clone(),
             kind: deployment.map_or(owner.kind.as_str(), |_| "Deployment").to_owned(),
             name: deployment.unwrap_or(&owner.name).to_owned(),
