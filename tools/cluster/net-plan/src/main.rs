@@ -29,8 +29,8 @@
 //!
 //! # Checks
 //!
-//! - overlap: two networks overlap, or a virtual address lies in the pod or service
-//!   network
+//! - overlap: two networks overlap, or a virtual address or `network.api_endpoint`
+//!   lies in the pod or service network
 //! - reserved: link-local, loopback or multicast addresses; docker0's and
 //!   documentation addresses only warn
 //! - route: a route of the machine leads into the pod or service network

@@ -52,9 +52,12 @@ impl NetworkPlan {
         Ok(Self { platform, networks, yaml_tree: tree, file: file.to_owned() })
     }
 
-    /// Returns the virtual addresses, each with its document path.
+    /// Returns the virtual addresses and that of the site's balancer, each with its document path.
     pub(crate) fn vips(&self) -> impl Iterator<Item = (String, IpAddr)> {
-        self.platform.network.vips.iter().enumerate().map(|(n, vip)| (format!("network.vips[{n}]"), *vip))
+        let vips = self.platform.network.vips.iter().enumerate();
+        let endpoint = self.platform.api_endpoint().and_then(|(host, _)| host.parse().ok());
+        vips.map(|(n, vip)| (format!("network.vips[{n}]"), *vip))
+            .chain(endpoint.map(|address| ("network.api_endpoint".to_owned(), address)))
     }
 
     /// Counts the hosts that need a pod CIDR.

@@ -12,6 +12,9 @@ pub(crate) fn suggestions(plan: &NetworkPlan, routes: &[Route]) -> (Vec<Differen
     let (internal_networks, physical_networks): (Vec<_>, Vec<_>) =
         plan.networks.iter().partition(|network| network.is_cluster_internal());
     let mut occupied_cidrs: Vec<Cidr> = physical_networks.iter().map(|network| network.cidr).collect();
+    occupied_cidrs.extend(
+        plan.vips().filter_map(|(_, vip)| Cidr::enclosing(vip, if vip.is_ipv4() { 32 } else { 128 })),
+    );
     occupied_cidrs.extend(routes.iter().filter_map(Route::external_destination));
     occupied_cidrs.extend(cidr::reserved_ranges().map(|range| range.cidr));
     let (mut replacements, mut unresolved_paths) = (Vec::new(), Vec::new());
