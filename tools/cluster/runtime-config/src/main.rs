@@ -239,6 +239,7 @@ fn apply(options: &ConfigArgs, restart: bool, keep: usize, out: &mut Out) -> cli
         return Err(Error::invalid("reading arguments", "--restart is for the running machine"));
     }
     let platform = options.platform()?;
+    let _lock = options.target.lock_node()?;
     let release = options.require_release(&platform)?;
     let initial_inspection = options.inspect(&platform, release, Some(out))?.require_editable()?;
     let report = &initial_inspection.evaluation.report;
