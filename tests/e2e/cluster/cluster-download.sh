@@ -65,7 +65,9 @@ expect 0 download --out planned
 expect 0 download
 assert_records 'map(.name) == ["kubernetes-key", "calico", "addons/web"] and all(.verified_by == "first-use")'
 assert_proxied pkgs.k8s.io
-grep -q "$first" site/platform.lock && grep -q "$(sha256sum <$calico | cut -c1-64)" site/platform.lock || fail "the lock file: $(cat site/platform.lock)"
+for identity in "$first" "$(sha256sum <$calico | cut -c1-64)"; do
+  grep -q "$identity" site/platform.lock || fail "the lock file lacks $identity"
+done
 proved "downloads need a trusted certificate, use the proxy, and are recorded unless --out is given"
 
 cp -r site remote

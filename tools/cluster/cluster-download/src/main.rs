@@ -56,7 +56,11 @@
 //!
 //! # Notes
 //!
-//! The proxy is that of `--proxy`, else `network.proxy`, else the environment's.
+//! The proxy is that of `--proxy`, else `network.proxy`, else the environment's. Away from
+//! the site, `--proxy none --mirror https://pkgs.k8s.io --docker-mirror https://download.docker.com`
+//! saves upstream's keys for the site's mirrors.
+//!
+//! After a move to a mirror with another key, remove the saved key and its entry in the lock file.
 
 // `artifact` lists what the document needs. `fetch` downloads it, `trust` verifies it, and `lock` remembers
 // first uses.
