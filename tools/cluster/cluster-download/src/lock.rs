@@ -25,9 +25,8 @@ pub(crate) struct Lock {
 impl Lock {
     pub(crate) fn read(path: PathBuf) -> Result<Self> {
         let content = if path.exists() {
-            let context = format!("reading {}", path.display());
-            let bytes = files::read_versioned(&path, MAX_BYTES, VERSION).invalid(&context)?;
-            serde_json::from_slice(&bytes).invalid(context)?
+            let bytes = files::read_versioned(&path, MAX_BYTES, VERSION).context("reading the lock file")?;
+            serde_json::from_slice(&bytes).invalid(format!("reading {}", path.display()))?
         } else {
             Content { version: VERSION, downloads: BTreeMap::new() }
         };
