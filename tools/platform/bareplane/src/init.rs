@@ -24,7 +24,7 @@ const CLUSTER_NETWORKS: [[&str; 2]; 3] = [
 ];
 const MAX_PARALLEL_LOGINS: usize = 50;
 const TESTED_VERSIONS: &str =
-    "Bareplane's tests run Kubernetes 1.33.4 and 1.34.3, but not these versions, and no Calico";
+    "Bareplane's tests run Kubernetes 1.33.4 and 1.34.3, but neither 1.36.3 nor Calico";
 const SUDO_VARIABLE: &str = "BAREPLANE_SUDO_PASSWORD";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]

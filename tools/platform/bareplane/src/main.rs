@@ -12,7 +12,7 @@
 //! $ bareplane init --out new.yaml && bareplane inventory get 'network.vips[0]' new.yaml
 //! bareplane: wrote new.yaml; edit it, then run: cluster-up --plan new.yaml
 //! bareplane: to apply that plan: cluster-up new.yaml
-//! bareplane: Bareplane's tests run Kubernetes 1.33.4 and 1.34.3, but not these versions, and no Calico
+//! bareplane: Bareplane's tests run Kubernetes 1.33.4 and 1.34.3, but neither 1.36.3 nor Calico
 //! 10.77.0.100
 //! ```
 //!
