@@ -216,10 +216,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             inspection.inspect_service();
             plan_apply::plan_report(&inspection.tree, &inspection.evaluation.report, out)
         }
-        Command::Apply { options, restart, keep } => {
-            let _lock = options.target.lock_node()?;
-            apply(options, *restart, keep.keep, out)
-        }
+        Command::Apply { options, restart, keep } => apply(options, *restart, keep.keep, out),
         Command::Undo(undo) => {
             let _lock = undo.root_args.lock_node()?;
             let answer = undo.run(TOOL, out)?;
@@ -352,7 +349,7 @@ impl Inspection {
             report
                 .fail("restart", reason)
                 .file(CONFIG_FILE)
-                .fix("apply --restart, or `systemctl daemon-reload && systemctl restart containerd`");
+                .fix("`runtime-config apply --restart`, or `systemctl daemon-reload && systemctl restart containerd`");
         }
     }
 

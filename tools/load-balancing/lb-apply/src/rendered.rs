@@ -31,8 +31,9 @@ const STALE_FILE_RULE: Rule = Rule::new(
     "an earlier render had this file, and this one does not",
 );
 const OTHER_NODE_RULE: Rule =
-    Rule::new("lb-apply", "other-node", Severity::High, "the file was rendered for another node")
-        .fix("check --node; if the machine was renamed or cloned, add --force");
+    Rule::new("lb-apply", "other-node", Severity::High, "the file was rendered for another node").fix(
+        "check the host's name; if the machine was renamed or cloned, run `lb-apply apply --force` there",
+    );
 
 /// Returns the node in a file's header.
 pub(crate) fn header_node(content: &str) -> Option<&str> {
