@@ -66,7 +66,7 @@ impl Facts {
                     .warn(CHECK, "this node has joined with another containerd, and stays at that version")
                     .current(installed.pattern())
                     .want(planned.pattern())
-                    .fix("upgrade the node with cluster-up, or use --force");
+                    .fix("upgrade the node with cluster-up, or use `repo-setup apply --force`");
                 Some(installed)
             }
             (Some(installed), planned) => planned.or(Some(installed)),

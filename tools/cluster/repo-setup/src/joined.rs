@@ -46,7 +46,7 @@ pub(crate) fn is_other_version(
     let finding =
         report.fail(VERSION_CHECK, "this node has joined a cluster with another version of Kubernetes");
     finding.current(current_version).want(desired.version_pattern.trim_end_matches(['-', '.', '*']));
-    finding.fix("restore the version, or use --force as the first step of `kubeadm upgrade` on this node");
+    finding.fix("restore the version, or use `repo-setup apply --force` as the first step of `kubeadm upgrade` on this node");
     finding.reference("https://kubernetes.io/docs/tasks/administer-cluster/kubeadm/kubeadm-upgrade/");
     finding.severity = Severity::Critical;
     Ok(true)

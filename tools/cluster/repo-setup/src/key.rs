@@ -70,7 +70,7 @@ pub(crate) fn validate(
             .warn("key-fingerprint", "not the upstream key, and no fingerprint is given")
             .file(file)
             .current(format_fingerprints(all_keys()))
-            .fix("compare it, then pin it with --fingerprint");
+            .fix("compare it, then pin it in the document's packages.*.fingerprints");
     }
     let keys: Vec<&Key> = if pinned_keys.is_empty() { all_keys().collect() } else { pinned_keys };
     check_expiry(&keys, file, policy, report).then_some(keyring)
