@@ -83,7 +83,7 @@ repository() {
 }
 use_sources "[trusted=yes] http://mirror.lab.example"
 document "{url: 'http://127.0.0.1:$port'}"
-on_host dpkg --purge lab-a >/dev/null
+on_host sh -c 'dpkg --purge lab-a && apt-get clean' >/dev/null
 expect 0 step programs apply /usr/bin/lab-a
 grep -q 'GET http://mirror.lab.example/.*lab-a.* 200' server.log || fail "the package did not come through the proxy"
 expect 0 repository apply
