@@ -20,6 +20,7 @@ NOT_APPLICABLE: dict[tuple[str, type[Plugin]], str] = {
     ("ci-render", ChangeCommand): "it renders one whole file; its change record is the diff that --check prints",
     ("dag-render", ScheduledCommand): "--state is written into the DAG, for the commands that Airflow runs",
     ("node-roll", ChangeCommand): "it runs any step and manages no state of a document; its unit tests kill it before each change",
+    ("node-step", ChangeCommand): "it runs single steps of the flows, without a journal; the flows' tests repeat them",
     ("spark-render", ScheduledCommand): "--checkpoint is written into the job, for Spark",
     ("vip-status", ScheduledCommand): "--state is the file of ha-notify, which it only reads",
 }

@@ -51,8 +51,12 @@ pub(crate) fn check(step: &mut Step, args: &Args) -> Result {
         return Ok(());
     }
     let scratch = tempfile::Builder::new().prefix("sources.").tempdir_in(RUN_DIR).unavailable(RUN_DIR)?;
-    // apt downloads and verifies as an ordinary user.
-    fs::set_permissions(scratch.path(), Permissions::from_mode(0o755)).unavailable(RUN_DIR)?;
+    // apt reads the keys as an ordinary user, and cp leaves a directory private if it creates it for a missing file.
+    for path in ["", "etc", "etc/apt"].map(|name| scratch.path().join(name)) {
+        fs::create_dir_all(&path)
+            .and_then(|()| fs::set_permissions(&path, Permissions::from_mode(0o755)))
+            .unavailable(RUN_DIR)?;
+    }
     let root = scratch.path().to_string_lossy();
     let mut findings = stage(step, args, &root)?;
     if findings.is_empty() && !needed.is_empty() {
