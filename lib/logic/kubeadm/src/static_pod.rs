@@ -81,7 +81,8 @@ impl StaticPod {
         }
     }
 
-    pub(crate) fn stopped_path(self) -> String {
+    /// Returns the manifest's path while the pod is stopped.
+    pub fn stopped_path(self) -> String {
         format!("{MANIFESTS_DIR}/.{}.yaml.stopped", self.name())
     }
 }

@@ -12,6 +12,7 @@ use x509::CertificateSource;
 
 use crate::agreement::Restore;
 use crate::backup::Backup;
+use crate::former::{self, FormerManifests};
 
 const PEM_LINE_BYTES: usize = 64;
 
@@ -51,6 +52,11 @@ const VERSION: Rule = rule(
     "the backup is from a newer minor version, whose data this node may not read",
     "choose an older backup, or reset all control planes and set cluster.kubernetes to the backup's version",
 );
+const NO_FORMER: Rule = rule(
+    "version",
+    "the document has the backup's version, but /etc/kubernetes/tmp has no manifest of that version",
+    "run `kubeadm reset` here, and cluster-up joins it again; or set cluster.kubernetes to the version that runs",
+);
 const EXPIRED: Rule = rule(
     "certificate",
     "this certificate has expired, so the control plane would not start",
@@ -73,13 +79,21 @@ const UNENCRYPTED: Rule = rule(
 );
 
 /// Returns the findings that forbid the restore on this host.
-pub(crate) fn check(node: &Node, backup: &Backup, restore: &Restore) -> cli::Result<Vec<Finding>> {
+pub(crate) fn check(
+    node: &Node,
+    backup: &Backup,
+    restore: &Restore,
+    former: &FormerManifests,
+) -> cli::Result<Vec<Finding>> {
     backup.verify()?;
     let fail = |rule: Rule| rule.finding(&node.host.name, Status::Fail);
     let mut findings: Vec<_> =
         restore.running_outside.iter().map(|host| LEFT_OUT.finding(host, Status::Fail)).collect();
     findings.extend(restore.is_refused.then(|| fail(HEALTHY)));
     findings.extend(check_cluster(node, backup)?);
+    findings.extend(
+        former.missing.iter().map(|pod| Finding { file: Some(pod.manifest_path()), ..fail(NO_FORMER) }),
+    );
     if node.has_static_pods() {
         let data_dir = node.etcd.as_ref().and_then(|etcd| etcd.flag_file("--data-dir"));
         findings.extend((data_dir.is_none() || node.api_server.is_none()).then(|| fail(NO_ETCD)));
@@ -172,9 +186,8 @@ fn check_encryption(node: &Node, metadata: &Metadata) -> Option<Finding> {
 }
 
 /// Returns the major and minor version in an image's tag.
-fn minor_version(image: &str) -> Option<(u32, u32)> {
-    let tag = image.split('@').next()?.rsplit('/').next()?.split_once(':')?.1;
-    let mut numbers = tag.trim_start_matches('v').split('.').map(str::parse);
+pub(crate) fn minor_version(image: &str) -> Option<(u32, u32)> {
+    let mut numbers = former::tag(image)?.trim_start_matches('v').split('.').map(str::parse);
     Some((numbers.next()?.ok()?, numbers.next()?.ok()?))
 }
 

@@ -45,6 +45,13 @@
 //! kubeadm issues the node's missing certificates. Run cluster-up afterwards if
 //! `cluster.encryption` has changed since the backup. A plain snapshot has no keys.
 //!
+//! # Back from an upgrade
+//!
+//! If `cluster.kubernetes` is the version of the backup, and the static pods have a later
+//! one, they get the manifests that the upgrade left in `/etc/kubernetes/tmp`. Run
+//! cluster-up afterwards, which takes the kubelets back. With any other version in the
+//! document, the manifests stay.
+//!
 //! # Checks
 //!
 //! - healthy: etcd has a quorum, and data that is not older than the backup (`--force`
@@ -52,14 +59,15 @@
 //! - other-cluster: the backup has another cluster name, CA or etcd CA
 //! - left-out: etcd runs on a control plane that is not among `--members`
 //! - layout: etcd is external, has `--wal-dir`, or kubeadm's files are incomplete
-//! - version: the backup is from a newer minor version of etcd or Kubernetes
+//! - version: the backup is from a newer minor version of etcd or Kubernetes, or the
+//!   manifests from before an upgrade are gone
 //! - certificate: a certificate of this node has expired
 //! - keys: the backup lacks keys that this node needs, or the API server cannot mount them
 //!
 //! # Files
 //!
 //! - `/var/lib/etcd/member.before-ID`: the former data; remove it when all is well
-//! - `/var/lib/bareplane/restore/before-ID`: the keys that were replaced
+//! - `/var/lib/bareplane/restore/before-ID`: the keys and manifests that were replaced
 //! - `/var/lib/bareplane/restore/state.json`: the latest restore and its phase; without
 //!   it, the next run starts over
 //! - `/var/lib/bareplane/kubeadm/lock`: held by every change of this node
@@ -80,11 +88,12 @@
 
 // `survey` writes this host's `etcd-restore` record, and `agreement` derives the same `Restore` on every host
 // from all of them. `guard` checks it. `phases` carries it out, with `data` for etcd's directory and `keys`
-// for the other files.
+// for the other files. `former` finds the manifests from before an upgrade.
 mod agreement;
 mod backup;
 mod data;
 mod etcdutl;
+mod former;
 mod guard;
 mod keys;
 mod phases;
@@ -103,6 +112,7 @@ use platform::Role;
 
 use crate::agreement::Restore;
 use crate::backup::Backup;
+use crate::former::FormerManifests;
 use crate::phases::Run;
 use crate::state::{Phase, STATE_DIR};
 
@@ -209,23 +219,25 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             Ok(Answer::Yes)
         }
         Command::Plan(options) => {
-            let (node, backup) = options.node.open()?;
+            let (mut node, backup) = options.node.open()?;
             let restore = options.agree(&node, &backup)?;
-            Run::resume(&node, &backup, &restore)?.plan(out)
+            let former = FormerManifests::adopt(&mut node, &backup)?;
+            Run::resume(&node, &backup, &restore, &former)?.plan(out)
         }
         Command::Apply { options, until, etcdutl, kubeadm, timeout } => {
             let (mut node, backup) = options.node.open()?;
             let restore = options.agree(&node, &backup)?;
             // A killed run may have left one behind that holds the lock and waits for the other members. They
             // start only when this host has confirmed the earlier phases.
-            if Run::resume(&node, &backup, &restore)?.has_passed(*until) {
+            if Run::resume(&node, &backup, &restore, &FormerManifests::default())?.has_passed(*until) {
                 return Ok(Answer::Yes);
             }
             let _lock = node.lock(Instant::now() + **timeout)?;
             node.create_private_dir(STATE_DIR)?;
+            let former = FormerManifests::adopt(&mut node, &backup)?;
             let tools =
                 phases::Tools { etcdutl: etcdutl.as_deref(), kubeadm, deadline: Instant::now() + **timeout };
-            Run::resume(&node, &backup, &restore)?.apply(*until, &tools, out)
+            Run::resume(&node, &backup, &restore, &former)?.apply(*until, &tools, out)
         }
     }
 }

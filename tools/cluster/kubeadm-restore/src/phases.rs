@@ -16,6 +16,7 @@ use records::{Action, Change, NextStep};
 use crate::agreement::Restore;
 use crate::backup::Backup;
 use crate::data::DataDir;
+use crate::former::{self, FormerManifests};
 use crate::state::{Phase, STATE_DIR, STATE_PATH, State};
 use crate::{guard, keys, survey};
 
@@ -33,18 +34,24 @@ pub(crate) struct Run<'a> {
     node: &'a Node,
     backup: &'a Backup,
     restore: &'a Restore,
+    former: &'a FormerManifests,
     /// The phase that this host has reached; `None` before the first.
     phase: Option<Phase>,
 }
 
 impl<'a> Run<'a> {
-    pub(crate) fn resume(node: &'a Node, backup: &'a Backup, restore: &'a Restore) -> cli::Result<Self> {
+    pub(crate) fn resume(
+        node: &'a Node,
+        backup: &'a Backup,
+        restore: &'a Restore,
+        former: &'a FormerManifests,
+    ) -> cli::Result<Self> {
         let state = State::load(node)?.filter(|state| {
             state.id == restore.id
                 && state.snapshot == backup.snapshot_hash
                 && state.members == restore.members
         });
-        Ok(Self { node, backup, restore, phase: state.map(|state| state.phase) })
+        Ok(Self { node, backup, restore, former, phase: state.map(|state| state.phase) })
     }
 
     /// Prints the findings, or else the changes that remain.
@@ -64,6 +71,7 @@ impl<'a> Run<'a> {
         if self.phase < Some(Phase::Replaced) {
             paths.push(self.data_dir()?.member_path());
             paths.extend(self.files_to_restore()?.into_iter().map(|file| file.path));
+            paths.extend(self.former.found.iter().map(|(pod, _)| pod.manifest_path()));
         }
         if let Some(archive) = &self.backup.archive {
             let missing = keys::missing_certificates(self.node, archive)?;
@@ -74,7 +82,30 @@ impl<'a> Run<'a> {
             );
         }
         paths.iter().try_for_each(|path| out.emit(&self.change(path)))?;
+        self.explain_versions(out)?;
         Ok(Answer::No)
+    }
+
+    fn explain_versions(&self, out: &mut Out) -> cli::Result<()> {
+        let wanted = &self.node.platform.cluster.kubernetes;
+        if self.former.needs_downgrade {
+            let why = format!("the kubelets and the other packages have to go back to {wanted} too");
+            return out.emit(&NextStep { why, ..self.join_later() });
+        }
+        let saved =
+            self.backup.metadata().and_then(|metadata| former::tag(metadata.api_server_image.as_deref()?));
+        let running = self.node.api_server.as_ref().and_then(|api| former::tag(api.image()?));
+        if let Some((saved, running)) = saved.zip(running).filter(|(saved, running)| saved != running) {
+            cli::warn_with_hint(
+                format!("the backup is from {saved}, and this control plane stays at {running}"),
+                "to go back to the backup's version too, set cluster.kubernetes to it first",
+            );
+        }
+        Ok(())
+    }
+
+    fn saved_dir(&self) -> String {
+        format!("{STATE_DIR}/before-{}", self.restore.id)
     }
 
     pub(crate) fn apply(mut self, until: Phase, tools: &Tools, out: &mut Out) -> cli::Result {
@@ -130,7 +161,7 @@ impl<'a> Run<'a> {
         if self.phase > Some(Phase::Prepared) {
             return Ok(Answer::Yes);
         }
-        out.emit_findings(guard::check(self.node, self.backup, self.restore)?)
+        out.emit_findings(guard::check(self.node, self.backup, self.restore, self.former)?)
     }
 
     fn reach(&mut self, phase: Phase) -> cli::Result<()> {
@@ -160,7 +191,7 @@ impl<'a> Run<'a> {
     fn restore_files(&self, files: &[NodeFile], out: &mut Out) -> cli::Result<()> {
         for file in files {
             let change = self.change(&file.path);
-            keys::restore_file(self.node, file, &format!("{STATE_DIR}/before-{}", self.restore.id))?;
+            keys::restore_file(self.node, file, &self.saved_dir())?;
             out.emit(&change)?;
         }
         Ok(())
@@ -197,6 +228,10 @@ impl<'a> Run<'a> {
         // The pods may have been started again since an interrupted run.
         self.stop(deadline)?;
         self.restore_files(&self.files_to_restore()?, out)?;
+        self.former.restore(self.node, &self.saved_dir())?;
+        for (pod, _) in &self.former.found {
+            out.emit(&self.node.change(&pod.manifest_path(), Action::Update))?;
+        }
         let change = self.change(&data.member_path());
         data.swap()?;
         out.emit(&change)
