@@ -104,6 +104,34 @@ assert_records 'map(select(.check).why) | length == 1 and (.[0] | startswith("ma
 proved "settings that only a node's files have are not dropped, and a copy of a manifest is named"
 
 node control-plane 1.34.3
+rm "$NODE"/api/*daemonsets_kube-proxy
+expect 0 upgrade apply -- --certificate-renewal=false
+grep -q -- '--skip-phases=addon/kube-proxy$' "$NODE/log" || fail "kubeadm would install kube-proxy: $(cat "$NODE/log")"
+node control-plane 1.34.3
+sed -i 's|"containers"|"nodeSelector": {"dns": "true"}, &|' "$NODE"/api/*deployments_coredns
+assert_refused lost-setting
+expect 0 upgrade apply -- --skip-phases addon/coredns
+proved "a deleted add-on stays away, and an edited one is upgraded only if kubeadm skips it"
+
+node worker 1.35.4
+document 1.34.3
+assert_refused kubernetes-version
+control_plane_has 1.34.3
+expect 0 upgrade apply
+assert_running kubelet 1.34.3
+document 1.35.4
+proved "a kubelet goes back only after the control plane has"
+
+node control-plane 1.34.3
+mkdir -p "$NODE/var/lib/bareplane/kubeadm"
+expect 3 flock --close "$NODE/var/lib/bareplane/kubeadm/lock" \
+  kubeadm-upgrade apply --timeout 1s --root "$NODE" --programs "$NODE/programs" platform.yaml
+expect 3 flock --close "$NODE/var/lib/bareplane/kubeadm/lock" kubeadm-renew apply --timeout 1s --root "$NODE" platform.yaml
+assert_stderr "waiting for another change of this node"
+assert_log ""
+proved "an upgrade and a renewal wait for the same lock"
+
+node control-plane 1.34.3
 mkdir -p "$NODE/var/lib/bareplane/kubeadm"
 echo '{"version": 1, "is_init": true, "ca": [], "observed": {}, "desired": {"options": {"explicit": {"patch etcd.yaml": "sha256:0"}}}}' \
   >"$NODE/var/lib/bareplane/kubeadm/settings.json"

@@ -7,11 +7,17 @@
 //! Each init, join and reconfiguration stores a `baseline` of the desired and observed settings. The baseline distinguishes a
 //! setting that was removed from the documents from a default of kubeadm, and replaces sources that cannot be
 //! read. Nodes without a baseline are compared with the tables in `defaults`.
+//!
+//! Before kubeadm writes a file or an add-on again, `upgrade` and `addons` compare it whole, with `fields`.
 
+mod addons;
 mod baseline;
 mod compare;
 mod defaults;
 mod desired;
+#[cfg(test)]
+mod edit_tests;
+mod fields;
 mod observed;
 mod settings;
 #[cfg(test)]
@@ -22,11 +28,13 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+pub use addons::Addon;
 pub use compare::Difference;
 pub use desired::DesiredSettings;
+pub use fields::Edit;
 pub use observed::{ConnectApi, GetObject, InspectionScope};
 pub use settings::environment_flags;
-pub use upgrade::LostSetting;
+pub use upgrade::{KUBELET_INSTANCE_CONFIG, Rewrite};
 
 /// The settings of one file or component as flat strings, keyed by name, such as `--secure-port`.
 pub type Settings = BTreeMap<String, String>;

@@ -3,8 +3,8 @@
 use serde_json::Value;
 use yaml::{MAX_BYTES, Problem, parse};
 
-use crate::Result;
 use crate::error::invalid;
+use crate::{NodeRoot, Result};
 
 /// A user-supplied kubeadm document, such as a `KubeProxyConfiguration`.
 #[derive(Clone, Debug)]
@@ -27,6 +27,22 @@ impl ExtraConfig {
         }
         let message = "a kubeadm document needs apiVersion and kind".to_owned();
         Err(vec![Problem { line: tree.line, column: tree.column, path: String::new(), message, hint: None }])
+    }
+
+    /// Creates a document with nothing but the `controlPlaneEndpoint`.
+    pub fn with_endpoint(endpoint: &str) -> Self {
+        Self(serde_json::json!({"kind": "ClusterConfiguration", "controlPlaneEndpoint": endpoint}))
+    }
+
+    pub(crate) fn endpoint(&self) -> Option<&str> {
+        self.0["controlPlaneEndpoint"].as_str()
+    }
+
+    /// Returns the directory of patches that a `JoinConfiguration` among `configs` names, if the node has it.
+    pub fn patches_for_join(configs: &[Self], node: &NodeRoot) -> Option<String> {
+        let mut joins = configs.iter().filter(|config| config.has_kind("JoinConfiguration"));
+        let directory = joins.find_map(|config| config.0["patches"]["directory"].as_str())?;
+        node.path(directory).is_dir().then(|| directory.to_owned())
     }
 
     pub(crate) fn has_kind(&self, kind: &str) -> bool {

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::node_root::{KUBELET_CONF, MANIFESTS_DIR, image_repository_and_tag};
+use crate::node_root::{ADMIN_CONF, KUBELET_CONF, MANIFESTS_DIR, image_repository_and_tag};
 use crate::preflight::program_version;
 use crate::{Error, NodeRoot, Result};
 
@@ -65,6 +65,18 @@ impl NodeRoot {
     pub fn ca_pins(&self) -> Result<Vec<String>> {
         let Some(pem) = self.read_text("/etc/kubernetes/pki/ca.crt")? else { return Ok(Vec::new()) };
         Ok(x509::parse_certificates(pem.as_bytes())?.iter().map(x509::Certificate::public_key_pin).collect())
+    }
+
+    /// Returns the cluster's endpoint. admin.conf takes precedence, because a control plane's kubelet may use its
+    /// local API server.
+    pub fn endpoint(&self) -> Result<Option<String>> {
+        for path in [ADMIN_CONF, KUBELET_CONF] {
+            let kubeconfig = self.read_yaml(path)?.unwrap_or_default();
+            if let Some(server) = kubeconfig["clusters"][0]["cluster"]["server"].as_str() {
+                return Ok(Some(server.trim_start_matches("https://").trim_end_matches('/').into()));
+            }
+        }
+        Ok(None)
     }
 
     /// Returns the node name in the kubelet's client certificate.

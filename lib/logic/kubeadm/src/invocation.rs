@@ -7,6 +7,9 @@ use std::time::Duration;
 
 use fault::{Fault, FaultKind};
 use process::{OutputSink, ProcessExit, ProcessOutcome, ProcessSet, ProcessSpec, StopSignal};
+use serde_json::Value;
+
+use crate::NodeRoot;
 
 /// Maximum output captured from each of stdout and stderr.
 const MAX_OUTPUT_BYTES: usize = 1 << 20;
@@ -116,6 +119,19 @@ impl Invocation {
         ignore_flag(&format!("File{ETC_KUBERNETES_CHECK}-pki-ca.crt"), args)
     }
 
+    /// Returns the `--ignore-preflight-errors` flag for a data directory of etcd that is an empty file system of its
+    /// own. kubeadm demands a directory without any entry.
+    pub fn ignore_lost_and_found_flag(
+        node: &NodeRoot,
+        documents: &[Value],
+        args: &[String],
+    ) -> Option<String> {
+        let directory = documents.iter().find_map(|document| document["etcd"]["local"]["dataDir"].as_str());
+        let directory = directory.unwrap_or("/var/lib/etcd");
+        node.list_directory(directory).ok().filter(|names| *names == ["lost+found"])?;
+        ignore_flag(&format!("DirAvailable-{}", directory.replace('/', "-")), args)
+    }
+
     /// Returns the command line, for display.
     pub fn command_line(&self) -> String {
         std::iter::once("kubeadm").chain(self.args.iter().map(String::as_str)).collect::<Vec<_>>().join(" ")
@@ -191,6 +207,19 @@ impl Invocation {
     }
 }
 
+/// Removes `--skip-phases` from kubeadm's arguments, and returns the phases that it names.
+pub fn take_skipped_phases(args: &mut Vec<String>) -> Vec<String> {
+    let (mut phases, mut rest) = (Vec::new(), std::mem::take(args).into_iter());
+    while let Some(arg) = rest.next() {
+        match arg.strip_prefix("--skip-phases=").map(str::to_owned) {
+            Some(list) => phases.push(list),
+            None if arg == "--skip-phases" => phases.extend(rest.next()),
+            None => args.push(arg),
+        }
+    }
+    phases.iter().flat_map(|list| list.split_terminator(',')).map(str::to_owned).collect()
+}
+
 fn ignore_flag(checks: &str, args: &[String]) -> Option<String> {
     let lists = args.iter().filter_map(|arg| arg.strip_prefix(IGNORE_PREFLIGHT_FLAG));
     let ignores_all = lists.flat_map(|list| list.split(',')).any(|check| check == "all");
@@ -258,6 +287,26 @@ mod tests {
         );
         let flag = Invocation::ignore_leftovers_flag(8443, &args("--ignore-preflight-errors=Swap")).unwrap();
         assert!(flag.starts_with("--ignore-preflight-errors=File") && flag.contains(",Port-8443,"), "{flag}");
+    }
+
+    #[test]
+    fn accepts_a_disk_for_etcd_only_while_it_is_empty() {
+        let dir = tempfile::tempdir().unwrap();
+        let node = NodeRoot::new(dir.path());
+        let documents = [serde_json::json!({"etcd": {"local": {"dataDir": "/srv/etcd"}}})];
+        let flag = || Invocation::ignore_lost_and_found_flag(&node, &documents, &[]);
+        assert_eq!(flag(), None);
+        std::fs::create_dir_all(node.path("/srv/etcd/lost+found")).unwrap();
+        assert_eq!(flag().unwrap(), "--ignore-preflight-errors=DirAvailable--srv-etcd");
+        std::fs::create_dir(node.path("/srv/etcd/member")).unwrap();
+        assert_eq!(flag(), None);
+    }
+
+    #[test]
+    fn takes_skipped_phases_in_both_forms() {
+        let mut args = ["--skip-phases", "a,b", "-v=2", "--skip-phases=c"].map(str::to_owned).to_vec();
+        assert_eq!(take_skipped_phases(&mut args), ["a", "b", "c"]);
+        assert_eq!(args, ["-v=2"]);
     }
 
     #[test]

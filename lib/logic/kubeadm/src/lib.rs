@@ -41,14 +41,14 @@ pub use api_server::api_server_files;
 pub use credentials::{Credentials, ca_pin, parse_join_command, validate_ca_pin};
 pub use document::{ApiVersion, change_record, node_address, to_yaml_documents, whole_hours};
 pub use drift::{
-    ConnectApi, DesiredSettings, Difference, GetObject, InspectionScope, LostSetting, Settings, Source,
-    environment_flags,
+    Addon, ConnectApi, DesiredSettings, Difference, Edit, GetObject, InspectionScope,
+    KUBELET_INSTANCE_CONFIG, Rewrite, Settings, Source, environment_flags,
 };
 pub use error::{Error, Result};
 pub use extra_config::ExtraConfig;
 pub use init::{EtcdTlsFiles, InitOptions, control_plane_endpoint, render_init_config};
 pub use inspect::InstalledComponent;
-pub use invocation::{Invocation, RunError};
+pub use invocation::{Invocation, RunError, take_skipped_phases};
 pub use join::{JoinOptions, render_join_config};
 pub use node_root::{ADMIN_CONF, KUBELET_CONF, NodeRoot, Operation, Stage};
 pub use offline_config::OfflineConfig;

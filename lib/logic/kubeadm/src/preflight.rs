@@ -134,7 +134,7 @@ impl<'a> NodeChecker<'a> {
     /// Calico can mistake it.
     fn check_held_vip(&mut self, vip: IpAddr) {
         let cni = self.platform.cluster.cni.as_ref();
-        let finding = if !self.host.has_role(Role::Lb) {
+        let finding = if !self.host.has_role(Role::Lb) && self.platform.has_balancers() {
             self.add_finding(
                 "vip",
                 Status::Fail,

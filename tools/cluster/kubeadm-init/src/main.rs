@@ -88,6 +88,8 @@
 //! no undo; `kubeadm reset` deletes the node's state and, with it, the cluster's
 //! data.
 //!
+//! etcd's data directory may be a new file system, with nothing but `lost+found`.
+//!
 //! The options, and with `--root` the settings in the API, are compared with
 //! `settings.json`. After changing them by hand, record that with `apply --force`.
 //! Nodes that were set up without this file are compared with kubeadm's defaults.

@@ -129,6 +129,12 @@ impl InitContext {
         let mut args: Vec<_> = ["init", "--config", "/dev/stdin", "--upload-certs"].map(str::to_owned).into();
         if matches!(stage, Stage::Unfinished { operation: Operation::Init, .. }) {
             args.extend(Invocation::ignore_leftovers_flag(self.platform.network.api_port, &self.extra_args));
+        } else if let Ok(desired) = self.desired_settings() {
+            args.extend(Invocation::ignore_lost_and_found_flag(
+                &self.node_root,
+                desired.documents(),
+                &self.extra_args,
+            ));
         }
         args.extend(self.extra_args.iter().cloned());
         Invocation { program: self.kubeadm_program.clone(), args, config, secrets: Vec::new(), timeout }

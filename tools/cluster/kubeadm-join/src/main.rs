@@ -81,6 +81,9 @@
 //! `apply` waits up to 90 s for the cluster's address: balancers give it up while
 //! no API server is ready, as can happen while another control plane joins.
 //!
+//! kubeadm's `--skip-phases` may name the add-ons, as for kubeadm-init(1); they are
+//! not passed on. etcd's data directory may hold `lost+found`.
+//!
 //! If `apply` is interrupted, `check` fails until you run it again. To undo a join,
 //! use `kubeadm reset`.
 //!

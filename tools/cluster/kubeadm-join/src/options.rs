@@ -43,7 +43,7 @@ pub(crate) struct JoinArgs {
     /// A DNS name for the API, as given to kubeadm-init; only compared with the node
     #[arg(long, value_name = "NAME")]
     endpoint: Option<String>,
-    /// Extra kubeadm configuration, as given to kubeadm-init; only compared with the node
+    /// Extra kubeadm configuration, as given to kubeadm-init; only compared, but for a `JoinConfiguration`'s patches
     #[arg(long, value_name = "FILE")]
     extra: Vec<Input>,
     /// The kubeadm program to run
@@ -110,6 +110,10 @@ impl JoinArgs {
         let host_name = host.name.clone();
         let root = self.root.canonicalize().context(format!("opening {}", self.root.display()))?;
         let mut extra_args = self.words.clone();
+        let mut skipped_phases = kubeadm::take_skipped_phases(&mut extra_args);
+        // The flows give init and join the same arguments, but join installs no add-on.
+        skipped_phases.retain(|phase| !phase.starts_with("addon"));
+        extra_args.extend(skipped_phases.iter().map(|phase| format!("--skip-phases={phase}")));
         if !target.is_live() {
             extra_args.extend(["--rootfs".to_owned(), root.display().to_string()]);
         }
@@ -229,7 +233,10 @@ impl JoinContext {
             api_version: self.api_version,
             credentials: self.require_credentials()?,
             cri_socket: self.cri_socket.clone(),
-            patches: self.patches.clone(),
+            patches: self
+                .patches
+                .clone()
+                .or_else(|| ExtraConfig::patches_for_join(&self.extra_configs, &self.node_root)),
             control_plane: self.is_control_plane,
             redact_secrets: omit_secrets,
         };
@@ -248,6 +255,12 @@ impl JoinContext {
             }
         } else if !self.is_control_plane && self.has_balancer_ca() {
             args.extend(Invocation::ignore_ca_file_flag(&self.extra_args));
+        } else if let Some(desired) = self.desired_settings().ok().filter(|_| self.is_control_plane) {
+            args.extend(Invocation::ignore_lost_and_found_flag(
+                &self.node_root,
+                desired.documents(),
+                &self.extra_args,
+            ));
         }
         args.extend(self.extra_args.iter().cloned());
         let secrets = self.credentials.as_ref().map(Credentials::secrets).unwrap_or_default();

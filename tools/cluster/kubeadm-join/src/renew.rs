@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use clap::Args;
 use cli::{Answer, Context, Error, Input, Out, StepReporter};
-use kubeadm::{CertificateKey, Credentials, InitOptions, Invocation, NodeRoot, Stage, Token};
+use kubeadm::{CertificateKey, Credentials, ExtraConfig, InitOptions, Invocation, NodeRoot, Stage, Token};
 use plan_apply::RootArgs;
 
 use crate::options::ConfigVersion;
@@ -66,7 +66,7 @@ impl RenewArgs {
         } else {
             Some(CertificateKey::generate().context("creating a key")?)
         };
-        let init_options = InitOptions {
+        let mut init_options = InitOptions {
             api_version: self.config_version.into(),
             endpoint: self.endpoint.clone(),
             token_ttl_hours: token_hours,
@@ -75,6 +75,11 @@ impl RenewArgs {
             redact_secrets: false,
             ..InitOptions::default()
         };
+        // An extra document of kubeadm-init may have named the endpoint.
+        if kubeadm::control_plane_endpoint(&platform, &init_options).is_err() {
+            let endpoint = node_root.endpoint().context("reading the cluster's endpoint")?;
+            init_options.extra_configs.extend(endpoint.as_deref().map(ExtraConfig::with_endpoint));
+        }
         let mut credentials = Credentials {
             endpoint: kubeadm::control_plane_endpoint(&platform, &init_options)
                 .context("reading the platform")?,

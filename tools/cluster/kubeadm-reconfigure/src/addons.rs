@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use cli::{Context, Error};
-use kubeadm::{Difference, NodeChecker};
+use kubeadm::{Addon, Difference, NodeChecker};
 use kubernetes::{Client, ObjectMeta};
 use process::StopSignal;
 use records::Status;
@@ -27,42 +27,6 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// Time for which all pods must stay ready. kube-proxy has no probe, so it is Ready until it exits.
 const SETTLE_TIME: Duration = Duration::from_secs(6);
 const MAX_RESTARTS: u64 = 2;
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Addon {
-    KubeProxy,
-    CoreDns,
-}
-
-impl Addon {
-    pub(crate) const ALL: [Self; 2] = [Self::KubeProxy, Self::CoreDns];
-
-    /// Returns the name of kubeadm's phase, the workload and its container.
-    pub(crate) fn name(self) -> &'static str {
-        if self == Self::KubeProxy { "kube-proxy" } else { "coredns" }
-    }
-
-    pub(crate) fn object_name(self) -> &'static str {
-        if self == Self::KubeProxy { "daemonset/kube-proxy" } else { "deployment/coredns" }
-    }
-
-    /// Returns whether an uploaded setting is about this add-on's image.
-    pub(crate) fn owns(self, setting: &str) -> bool {
-        setting.starts_with(&format!("addon {} ", self.name()))
-    }
-
-    fn path(self) -> String {
-        format!("/apis/apps/v1/namespaces/kube-system/{}", self.object_name().replace('/', "s/"))
-    }
-
-    fn pod_selector(self) -> &'static str {
-        if self == Self::KubeProxy {
-            "labelSelector=k8s-app%3Dkube-proxy"
-        } else {
-            "labelSelector=k8s-app%3Dkube-dns"
-        }
-    }
-}
 
 /// The merge patches that change an add-on, and those that restore it.
 pub(crate) struct AddonChange {
@@ -219,6 +183,8 @@ impl AddonChange {
         }
         let context = format!("waiting for {}", self.addon.name());
         let stop = StopSignal::on_signals().context(&context)?;
+        let label = if self.addon == Addon::KubeProxy { "kube-proxy" } else { "kube-dns" };
+        let selector = format!("labelSelector=k8s-app%3D{label}");
         let (mut progress_at, mut most_ready, mut complete_at) = (Instant::now(), 0, None);
         loop {
             stop.sleep(POLL_INTERVAL);
@@ -227,11 +193,7 @@ impl AddonChange {
             }
             let workload: Workload = get(client, &self.addon.path())?.unwrap_or_default();
             let pods: Vec<Pod> = client
-                .list(
-                    "/api/v1/namespaces/kube-system/pods",
-                    self.addon.pod_selector(),
-                    Instant::now() + REQUEST_TIMEOUT,
-                )
+                .list("/api/v1/namespaces/kube-system/pods", &selector, Instant::now() + REQUEST_TIMEOUT)
                 .context(&context)?;
             let ready_count = match count_ready(&pods, &self.revision) {
                 Ok(count) => count,

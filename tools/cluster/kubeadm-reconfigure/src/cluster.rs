@@ -3,13 +3,13 @@
 use std::time::{Duration, Instant};
 
 use cli::{Context, StepReporter};
-use kubeadm::{DesiredSettings, Difference, NodeChecker, Source};
+use kubeadm::{Addon, DesiredSettings, Difference, NodeChecker, Source};
 use kubeadm_options::{CLUSTER_SCOPE, local_client};
 use kubernetes::Client;
 use records::{Action, Change, Finding, Status};
 use serde_json::Value;
 
-use crate::addons::{self, Addon, AddonChange, Rollout};
+use crate::addons::{self, AddonChange, Rollout};
 use crate::journal::Journal;
 use crate::plan::{self, Differences, NodePlan};
 use crate::render::Renderer;

@@ -35,11 +35,14 @@
 //! - the kubelet's cgroup driver, runtime and directories
 //!
 //! Unless `--force` is given, it also refuses to lose what the documents never had: a
-//! flag, volume or field that was set by hand, patches, and keys in your own
-//! encryption file. If its file needs no other change, such a setting is an ordinary
-//! finding. Other edits of a manifest, such as resources, are lost when it is
-//! written again: use `--patches`. A new certificate keeps names that were added by
-//! hand. Taints are reported, not changed.
+//! flag, volume, probe, container or any other field that was changed by hand, patches,
+//! and keys in your own encryption file. If its file needs no other change, a flag,
+//! volume, variable or field of the kubelet is an ordinary finding. Keep other edits of
+//! a manifest with `--patches`, or with `patches.directory` in `--extra`: that of an
+//! `InitConfiguration` on the first control plane, and of a `JoinConfiguration` on the
+//! other nodes. A new certificate keeps names that were added by hand.
+//! Taints are reported, not changed, and so is a kube-proxy that `cluster.kube_proxy`
+//! does not want.
 //!
 //! # Encryption keys
 //!

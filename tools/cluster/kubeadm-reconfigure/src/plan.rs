@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cli::Context;
 use kubeadm::encryption::{ENCRYPTION_CONFIG, ENCRYPTION_FLAG};
+use kubeadm::static_pod::{StaticPod, StaticPods};
 use kubeadm::{DesiredSettings, Difference, NodeChecker, NodeRoot, Settings, Source};
 use records::{Action, Change, Finding};
 
@@ -186,6 +187,12 @@ pub(crate) fn changed_settings<'a>(
     values.filter(|(_, before, after)| before != after).collect()
 }
 
+/// Returns the directory on the node that holds etcd's data.
+fn etcd_data_dir(view: &NodeRoot) -> cli::Result<Option<String>> {
+    let manifest = StaticPods::new(view).manifest(StaticPod::Etcd).context("reading etcd's manifest")?;
+    Ok(manifest.and_then(|manifest| manifest.flag_file("--data-dir")))
+}
+
 struct Planner<'a> {
     node: &'a Request,
     view: &'a NodeRoot,
@@ -317,13 +324,20 @@ impl Planner<'_> {
         let staged_settings =
             plan.desired.read_node(refusals, &staged).context("reading the new settings")?;
         let no_settings = Settings::new();
-        let mut diffs = BTreeMap::new();
+        let mut diffs = self.check_edits(plan, &staged, refusals)?;
+        let keeps_etcd_data = etcd_data_dir(self.view)? == etcd_data_dir(&staged)?;
         for (&source, before) in &self.current {
             for (name, before, after) in
                 changed_settings(before, staged_settings.get(&source).unwrap_or(&no_settings))
             {
                 plan.has_new_images |= name.starts_with("image ");
-                self.check_setting(source, (name, before, after), refusals);
+                // The documents may follow a directory that was mounted by hand.
+                if !(keeps_etcd_data
+                    && source == Source::Etcd
+                    && matches!(name, "--data-dir" | "volume etcd-data"))
+                {
+                    self.check_setting(source, (name, before, after), refusals);
+                }
                 let path = match (source.file(), name.strip_prefix("file ")) {
                     (_, Some(path)) => path.to_owned(),
                     (Some(path), None) => path,
@@ -351,6 +365,41 @@ impl Planner<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Refuses to drop other edits of the rewritten files, such as resources or probes. Returns their diff by path.
+    fn check_edits(
+        &self,
+        plan: &NodePlan,
+        staged: &NodeRoot,
+        refusals: &mut NodeChecker,
+    ) -> cli::Result<BTreeMap<String, String>> {
+        let (former_patches, _) =
+            plan.desired.recorded_and_current_patches(self.view).context("reading the patches")?;
+        let may_be_patched = plan.has_new_patches && !former_patches.is_empty();
+        let mut diffs = BTreeMap::<_, String>::new();
+        for &source in plan.components.values().flat_map(|change| &change.rewritten) {
+            let Some(path) = source.file() else { continue };
+            for edit in self.view.unreported_edits(source, staged).context("comparing the files")? {
+                if !self.current[&source].contains_key(&edit.name) {
+                    let restored = edit.value.is_none().then_some("kubeadm's default");
+                    diffs.entry(path.clone()).or_default().push_str(&diff_lines(
+                        &edit.name,
+                        edit.value.as_deref(),
+                        restored,
+                    ));
+                }
+                if !self.node.is_forced && !may_be_patched {
+                    let reason =
+                        format!("{} was changed by hand, and this change would undo that", edit.name);
+                    refuse(refusals, source.check_name(), reason)
+                        .fix("put it into a patch of kubeadm, or undo it with `kubeadm-reconfigure apply --force`")
+                        .file(&path)
+                        .current = edit.value;
+                }
+            }
+        }
+        Ok(diffs)
     }
 
     fn check_setting(

@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use cli::{Answer, Context, Error, Out, StepReporter};
-use kubeadm::RunError;
 use kubeadm::static_pod::StaticPod;
+use kubeadm::{Addon, RunError};
 use kubeadm_options::poll;
 use node::package_manager::{Package, PackageManager};
 use process::{ProcessExit, RunOutput, StopSignal};
@@ -17,9 +17,10 @@ use crate::installation::{self, Installation, KUBEADM_FLAGS, NodeState, PAUSE_FL
 use crate::kubeadm_run::{self, Kubeadm, TMP_DIR};
 use crate::options::UpgradeArgs;
 use crate::progress::Progress;
+use crate::render::Renderer;
 use crate::versions::{self, Version};
 use crate::work::{self, Phase, REMOVES_PAUSE_FLAG, Stage, Work};
-use crate::{preflight, programs, refusal, skew};
+use crate::{edits, preflight, programs, refusal, skew};
 
 const PACKAGES: &str = "changing packages";
 /// Time limit for a restarted component to report its version.
@@ -72,7 +73,8 @@ struct Upgrade<'a> {
 
 impl Upgrade<'_> {
     fn check(&self) -> cli::Result<Vec<Finding>> {
-        let mut findings = preflight::check(self.node, self.args, &self.state, &self.work)?;
+        let mut findings =
+            preflight::check(self.node, self.args, &self.state, &self.work, Some(&self.progress))?;
         if let Some(unknown) = findings.iter().find(|finding| finding.status == Status::Unknown) {
             return Err(Error::unavailable(
                 "checking the node",
@@ -105,8 +107,11 @@ impl Upgrade<'_> {
     }
 
     fn run_stages(&mut self) -> cli::Result {
+        if self.work.kubeadm_stage.is_some() && self.work.phase == Phase::NotStarted {
+            self.progress.checked_files = Some(edits::digest(self.node, self.args)?);
+        }
         if self.work.needs_preparation {
-            self.step("prepare", Self::prepare)?;
+            self.step("prepare", |upgrade| upgrade.prepare().map(|()| upgrade.pull_images()))?;
         }
         if self.work.kubeadm_stage.is_some_and(|stage| stage <= self.args.stop_after) {
             let findings = self.upgrade_with_kubeadm();
@@ -208,6 +213,19 @@ impl Upgrade<'_> {
         self.record(|progress| progress.is_prepared = true)
     }
 
+    /// Pulls a control plane's images before its turn. kubeadm's own checks decide whether a missing one matters.
+    fn pull_images(&self) {
+        if !self.node.is_live || self.work.kubeadm_stage != Some(Stage::ControlPlane) {
+            return;
+        }
+        let config = self
+            .node
+            .api()
+            .and_then(|api| api.cluster_config().context("reading the cluster's configuration"));
+        let failures = config.and_then(|config| Renderer::new(self.node, self.args, &config)?.pull_images());
+        failures.unwrap_or_else(|error| vec![error.to_string()]).into_iter().for_each(cli::warn);
+    }
+
     /// A node whose packages come from a repository that repo-setup does not know is left as it is.
     fn switch_repository(&mut self, repository: &str) -> cli::Result<()> {
         let mut args: Vec<OsString> = ["apply", "--force", "--repos", repository].map(Into::into).into();
@@ -295,6 +313,7 @@ impl Upgrade<'_> {
     /// Returns the findings of kubeadm's own checks, if they refuse.
     fn upgrade_with_kubeadm(&mut self) -> cli::Result<Vec<Finding>> {
         let (node, phase) = (self.node, self.work.phase);
+        let mut known_cluster = None;
         if self.state.is_control_plane {
             let pods = node.pods();
             let stopped = pods.stopped().context("reading the manifests")?;
@@ -308,9 +327,10 @@ impl Upgrade<'_> {
             let is_begun = cluster.configured_version().as_ref() == Some(&node.target.kubernetes)
                 && cluster.api_servers.values().any(|version| *version == node.target.kubernetes);
             self.progress.is_first |= !is_begun;
+            known_cluster = Some(cluster);
         }
         self.record(|progress| progress.phase = Phase::KubeadmRunning)?;
-        match self.kubeadm().upgrade(self.args)? {
+        match self.kubeadm().upgrade(self.args, known_cluster.as_ref())? {
             Ok(()) => {}
             Err(RunError::Preflight(checks)) => {
                 self.record(|progress| progress.phase = phase)?;
@@ -363,8 +383,8 @@ impl Upgrade<'_> {
                 _ => api.cluster().context(CONTEXT),
             })?;
         let has_own_proxy = cluster.config["proxy"]["disabled"] == true
-            || kubeadm_run::flag_value(&self.args.words, "--skip-phases")
-                .is_some_and(|phases| phases.contains("addon"));
+            || !node.platform.cluster.kube_proxy
+            || kubeadm_run::is_skipped(self.args, Addon::KubeProxy);
         if !has_own_proxy
             && cluster.api_servers.values().all(|version| version == wanted)
             && let Some(proxy) = api.kube_proxy().context(CONTEXT)?.filter(|proxy| proxy != wanted)

@@ -137,9 +137,8 @@ impl Api {
 
     /// Returns the version of kube-proxy's `DaemonSet`; `None` if there is none.
     pub(crate) fn kube_proxy(&self) -> Result<Option<Version>> {
-        let path = "/apis/apps/v1/namespaces/kube-system/daemonsets/kube-proxy";
         Ok(self
-            .find::<DaemonSet>(path)?
+            .find::<DaemonSet>(&kubeadm::Addon::KubeProxy.path())?
             .and_then(|set| container_version(&set.spec.template.spec, "kube-proxy")))
     }
 

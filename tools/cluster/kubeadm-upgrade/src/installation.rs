@@ -23,6 +23,8 @@ use crate::work::Target;
 pub(crate) const KUBEADM_FLAGS: &str = "/var/lib/kubelet/kubeadm-flags.env";
 /// The flag that kubeadm wrote until 1.34, and with which the kubelet of 1.35 does not start.
 pub(crate) const PAUSE_FLAG: &str = "--pod-infra-container-image";
+/// The flag that kubeadm 1.34 replaces with a field of the kubelet's instance configuration.
+pub(crate) const SOCKET_FLAG: &str = "--container-runtime-endpoint";
 const READING_FILES: &str = "reading the node's files";
 const COMMAND_TIMEOUT: Duration = Duration::from_mins(5);
 
@@ -72,6 +74,8 @@ pub(crate) struct NodeState {
     pub(crate) containerd: Daemon,
     /// Whether kubeadm's flags for the kubelet include [`PAUSE_FLAG`].
     pub(crate) has_pause_flag: bool,
+    /// Whether the kubelet is newer than the API server, which has the wanted version, as after a restore.
+    pub(crate) is_going_back: bool,
 }
 
 /// The versions of the programs that do not run all the time.
@@ -105,7 +109,11 @@ impl Installation {
             static_pods.first().filter(|(pod, _)| *pod == StaticPod::Etcd).map(|(_, etcd)| etcd.clone());
         static_pods.retain(|(pod, _)| *pod != StaticPod::Etcd);
         let kubelet = self.daemon("kubelet");
+        let wanted = &self.target.kubernetes;
+        let server_version = || self.api().ok()?.server_version(None).ok().flatten();
         Ok(NodeState {
+            is_going_back: kubelet.versions().any(|version| version > wanted)
+                && server_version().as_ref() == Some(wanted),
             is_control_plane: self.is_control_plane()?,
             static_pods,
             etcd,

@@ -10,16 +10,21 @@ use std::time::{Duration, Instant, SystemTime};
 use cli::{Context, Error};
 use files::Attributes;
 use kubeadm::static_pod::{PodError, StaticPod};
-use kubeadm::{Invocation, RunError};
+use kubeadm::{Addon, Invocation, KUBELET_INSTANCE_CONFIG, RunError};
+use kubeadm_options::poll;
 use process::StopSignal;
+use serde_json::json;
 
-use crate::installation::Installation;
+use crate::cluster::Cluster;
+use crate::installation::{Installation, KUBEADM_FLAGS, SOCKET_FLAG};
 use crate::options::UpgradeArgs;
 use crate::progress::Progress;
-use crate::versions::Version;
+use crate::render::{self, Renderer};
+use crate::versions::{self, Version};
+use crate::{edits, restart};
 
 pub(crate) const TMP_DIR: &str = "/etc/kubernetes/tmp";
-const MANIFEST_BACKUP: &str = "kubeadm-backup-manifests";
+pub(crate) const MANIFEST_BACKUP: &str = "kubeadm-backup-manifests";
 const DISPOSABLE: [&str; 3] = ["kubeadm-backup-etcd", "kubeadm-upgraded-manifests", "kubeadm-kubelet-"];
 /// The certificates that an upgrade renews: the name for `kubeadm certs renew`, and the file without extension.
 const CERTIFICATES: [(&str, &str); 7] = [
@@ -34,10 +39,16 @@ const CERTIFICATES: [(&str, &str); 7] = [
 /// The flags that `upgrade apply` has and `upgrade node` rejects.
 const APPLY_ONLY_FLAGS: [&str; 6] =
     ["--allow-experimental-upgrades", "--allow-release-candidate-upgrades", "--force", "-f", "--yes", "-y"];
+/// The flags that kubeadm accepts beside `--config`, and that do not concern the static pods.
+const GENERAL_FLAGS: [&str; 3] = ["--ignore-preflight-errors", "-v", "--v"];
+/// The first kubeadm whose upgrade has phases for the preflight checks and the add-ons.
+const HAS_PHASES: u64 = 32;
+const MOVES_SOCKET_FLAG: u64 = 34;
+const CONFIG_PATH: &str = "/var/lib/bareplane/kubeadm/upgrade-config.yaml";
 const MAX_ATTEMPTS: u32 = 5;
 const RETRY_DELAY: Duration = Duration::from_secs(3);
 /// The time that kubeadm too gives a static pod to start.
-const POD_TIMEOUT: Duration = Duration::from_mins(5);
+pub(crate) const POD_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// Returns the directory of kubeadm's patches. One from `--extra` counts only where it was used before: it is
 /// a path on the node, and need not exist on every one.
@@ -58,11 +69,22 @@ pub(crate) fn patches_directory(node: &Installation, args: &UpgradeArgs) -> cli:
     }))
 }
 
-pub(crate) fn flag_value(words: &[String], flag: &str) -> Option<String> {
+fn flag_value(words: &[String], flag: &str) -> Option<String> {
     words.iter().enumerate().find_map(|(index, word)| match word.strip_prefix(flag)? {
         "" => words.get(index + 1).cloned(),
         rest => rest.strip_prefix('=').map(str::to_owned),
     })
+}
+
+/// Returns whether the user has told kubeadm to skip this add-on.
+pub(crate) fn is_skipped(args: &UpgradeArgs, addon: Addon) -> bool {
+    let phases = kubeadm::take_skipped_phases(&mut args.words.clone());
+    phases.iter().any(|phase| phase == "addon" || phase.strip_prefix("addon/") == Some(addon.name()))
+}
+
+fn has_only_general_flags(words: &[String]) -> bool {
+    let mut flags = words.iter().filter(|word| word.starts_with('-'));
+    flags.all(|flag| GENERAL_FLAGS.contains(&flag.split('=').next().unwrap_or(flag)))
 }
 
 /// Returns kubeadm's arguments. `first` is the version, on the first control plane.
@@ -71,7 +93,9 @@ fn arguments(first: Option<&Version>, patches: Option<String>, words: &[String])
     match first {
         Some(version) => {
             args.extend(["apply".into(), format!("v{version}"), "--yes".into()]);
-            args.extend((!version.prerelease.is_empty()).then(|| APPLY_ONLY_FLAGS[0].into()));
+            // kubeadm rejects this flag beside a configuration file.
+            let has_config = flag_value(words, "--config").is_some();
+            args.extend((!version.prerelease.is_empty() && !has_config).then(|| APPLY_ONLY_FLAGS[0].into()));
         }
         None => args.push("node".into()),
     }
@@ -112,14 +136,127 @@ pub(crate) struct Kubeadm<'a> {
 }
 
 impl Kubeadm<'_> {
-    /// Runs `kubeadm upgrade`, again after a transient failure.
-    pub(crate) fn upgrade(&self, args: &UpgradeArgs) -> cli::Result<Result<(), RunError>> {
-        let first = self.progress.is_first.then_some(&self.node.target.kubernetes);
-        let args = arguments(first, patches_directory(self.node, args)?, &args.words);
+    /// Runs `kubeadm upgrade`. `cluster` is given on a control plane.
+    pub(crate) fn upgrade(
+        &self,
+        args: &UpgradeArgs,
+        cluster: Option<&Cluster>,
+    ) -> cli::Result<Result<(), RunError>> {
+        let (node, wanted) = (self.node, &self.node.target.kubernetes);
+        let first = self.progress.is_first.then_some(wanted);
+        let mut words = args.words.clone();
+        let mut skipped = kubeadm::take_skipped_phases(&mut words);
+        let mut variables = Vec::new();
+        if let Some(cluster) = cluster {
+            variables = render::proxy_variables(node, &cluster.config);
+            let is_plain =
+                has_only_general_flags(&words) && skipped.iter().all(|phase| phase.starts_with("addon"));
+            for addon in edits::unwanted_addons(node, &node.api()?, &cluster.config)? {
+                cli::verbose(format!("{} is not kubeadm's, so its phase is skipped", addon.name()));
+                skipped.push(format!("addon/{}", addon.name()));
+            }
+            if let Some(manifests) = is_plain.then(|| self.manifests_for_one_restart(args, cluster)).flatten()
+            {
+                let mut preflight = arguments(first, None, &words);
+                preflight.splice(2..2, ["phase", "preflight"].map(str::to_owned));
+                if let Err(failure) = self.run(&preflight, &variables)? {
+                    return Ok(Err(failure));
+                }
+                let renewal =
+                    self.invocation(&["certs", "renew", "all", "--cert-dir", &node.certificates_dir])?;
+                renewal.run().context("renewing the certificates")?;
+                restart::replace_pods(node, &manifests, self.deadline)?;
+                skipped.push("preflight".into());
+            }
+            self.wait_for_mirror_pod(cluster)?;
+        }
+        if versions::minor(wanted) < HAS_PHASES {
+            skipped.retain(|phase| !phase.starts_with("addon"));
+        }
+        self.restore_socket_flag()?;
+        let mut patches = patches_directory(node, args)?;
+        if !skipped.is_empty() && has_only_general_flags(&words) && versions::minor(wanted) >= HAS_PHASES {
+            let options = json!({"skipPhases": skipped, "patches": patches.take().map(|path| json!({"directory": path}))});
+            let mut config = json!({"apiVersion": "kubeadm.k8s.io/v1beta4", "kind": "UpgradeConfiguration"});
+            config[if first.is_some() { "apply" } else { "node" }] = options;
+            if first.is_some_and(|version| !version.prerelease.is_empty()) {
+                config["apply"]["allowExperimentalUpgrades"] = true.into();
+            }
+            node.write(CONFIG_PATH, format!("---\n{config}\n").as_bytes(), 0o600)?;
+            words.push(format!("--config={CONFIG_PATH}"));
+        } else if !skipped.is_empty() {
+            words.push(format!("--skip-phases={}", skipped.join(",")));
+        }
+        let result = self.run(&arguments(first, patches, &words), &variables);
+        node.remove(CONFIG_PATH)?;
+        result
+    }
+
+    /// Returns the new manifests if all static pods can be replaced at once, while other control planes serve.
+    fn manifests_for_one_restart(
+        &self,
+        args: &UpgradeArgs,
+        cluster: &Cluster,
+    ) -> Option<Vec<(StaticPod, String)>> {
+        let node = self.node;
+        if !node.is_live
+            || cluster.api_servers.len() < 2
+            || versions::minor(&node.target.kubernetes) < HAS_PHASES
+            || self.has_new_api_server()
+        {
+            return None;
+        }
+        let manifests = Renderer::new(node, args, &cluster.config).and_then(|renderer| renderer.manifests());
+        let manifests =
+            manifests.and_then(|manifests| restart::check_etcd(node, &manifests).map(|()| manifests));
+        manifests
+            .inspect_err(|error| cli::verbose(format!("kubeadm restarts the static pods in turn: {error}")))
+            .ok()
+    }
+
+    fn has_new_api_server(&self) -> bool {
+        let manifest = self.node.pods().manifest(StaticPod::ApiServer).ok().flatten();
+        manifest.and_then(|manifest| versions::from_image(manifest.image()?)).as_ref()
+            == Some(&self.node.target.kubernetes)
+    }
+
+    /// kubeadm upgrades the add-ons once all API servers have the image of this node's. While the API still has this
+    /// node's former pod, it would do so too early.
+    fn wait_for_mirror_pod(&self, cluster: &Cluster) -> cli::Result<()> {
+        const CONTEXT: &str = "waiting for the API server's pod";
+        if !self.node.is_live || cluster.api_servers.len() < 2 || !self.has_new_api_server() {
+            return Ok(());
+        }
+        let (api, name) = (self.node.api()?, self.node.name()?);
+        poll(self.pod_deadline(), || match api.cluster().context(CONTEXT)?.api_servers.get(&name) {
+            Some(version) if *version == self.node.target.kubernetes => Ok(()),
+            _ => Err(Error::unavailable(CONTEXT, "the kubelet has not reported it")
+                .hint("see `journalctl -u kubelet`")),
+        })
+    }
+
+    /// On the way back from 1.34, makes the runtime's socket a flag again: older kubeadms do not write the field.
+    fn restore_socket_flag(&self) -> cli::Result<()> {
+        let node = self.node;
+        if versions::minor(&node.target.kubernetes) >= MOVES_SOCKET_FLAG
+            || !node.root.path(KUBELET_INSTANCE_CONFIG).exists()
+        {
+            return Ok(());
+        }
+        let flags = node.text(KUBEADM_FLAGS);
+        if !flags.contains(SOCKET_FLAG) {
+            let flags = flags.replacen("=\"", &format!("=\"{SOCKET_FLAG}={} ", render::cri_socket(node)), 1);
+            node.root.write_text(KUBEADM_FLAGS, &flags).context("writing the kubelet's flags")?;
+        }
+        node.remove(KUBELET_INSTANCE_CONFIG)
+    }
+
+    /// Runs kubeadm, again after a transient failure.
+    fn run(&self, args: &[String], variables: &[(String, String)]) -> cli::Result<Result<(), RunError>> {
         let stop = StopSignal::on_signals().unavailable("catching signals")?;
         let mut attempt = 1;
         loop {
-            match self.invocation(&args)?.run() {
+            match self.invocation(args)?.run_with_env(variables) {
                 Err(failure) if attempt < MAX_ATTEMPTS && is_transient(&failure) && !stop.is_requested() => {
                     cli::warn(format!("kubeadm failed, and is run again: {failure}"));
                     self.remove_copies()?;

@@ -28,10 +28,14 @@
 //! # Stages
 //!
 //! - prepare: switches the package repository with repo-setup(1), installs kubeadm
-//!   alone, and downloads the other packages. Nothing that runs is changed
+//!   alone, and downloads the other packages and a control plane's images. Nothing
+//!   that runs is changed
 //! - control-plane: `kubeadm upgrade apply` on the first control plane, `kubeadm
 //!   upgrade node` on the others. kubeadm also upgrades etcd and the add-ons,
-//!   and renews the certificates
+//!   and renews the certificates. While other control planes serve and all members of
+//!   etcd are healthy, the four static pods first get kubeadm's new manifests in one
+//!   restart, and the former ones back if they do not start. An add-on that is absent,
+//!   or that `cluster.kube_proxy` excludes, is not installed
 //! - node: `kubeadm upgrade node` on a worker; containerd, if it is older than
 //!   `cluster.runtime.containerd`; its configuration and pause image, with
 //!   runtime-config(1); then kubelet and kubectl. It ends when the node reports the
@@ -42,14 +46,17 @@
 //!
 //! # Checks
 //!
-//! - kubernetes-version: no downgrade, and no skipped minor version
+//! - kubernetes-version: no downgrade, and no skipped minor version. A kubelet does go
+//!   back to the version of the API servers, as after a restore
 //! - version-skew: no kubelet becomes newer than an API server, or falls more than
 //!   three minor versions behind one; API servers stay within one minor version
 //! - etcd-version: etcd 3.6 needs 3.5.20 first, and 3.5.26 is advised; 3.7 needs
 //!   3.6.11
 //! - kubeadm-config: the new kubeadm and etcd accept the cluster's configuration
-//! - lost-setting: kubeadm rewrites the static pods and the kubelet's configuration,
-//!   which drops flags, volumes, variables and fields that were set by hand
+//! - lost-setting: kubeadm rewrites the static pods, the kubelet's configuration,
+//!   kube-proxy and `CoreDNS`, which undoes edits by hand. Each is compared whole with
+//!   what the node's kubeadm renders, or else with kubeadm's known defaults. An edit
+//!   that may come from a patch or a controller is a warning
 //! - second-manifest: the kubelet may run a copy of a manifest instead of the new one
 //! - patches: the node was set up with patches, which must be given again
 //! - kubelet-flags: the new kubelet would not start with a flag that is set
@@ -64,7 +71,8 @@
 //! - `/var/lib/bareplane/kubeadm/upgrade.json`: exists while an upgrade is unfinished
 //! - `/var/lib/bareplane/kubeadm/settings.json`: updated with what kubeadm wrote
 //! - `/var/lib/bareplane/kubeadm/lock`: held by every change of this node
-//! - `/etc/kubernetes/tmp`: the former manifests stay there. The copies of etcd's data
+//! - `/etc/kubernetes/tmp`: the former manifests stay there, for kubeadm-restore(1).
+//!   The copies of etcd's data
 //!   that this upgrade made are deleted once the control plane is ready
 //!
 //! # Exit status
@@ -77,8 +85,9 @@
 //!
 //! After an interruption, run `apply` again. It puts back a manifest that kubeadm had
 //! moved away, rolls back a new one that does not start (except etcd's), and repeats
-//! kubeadm's run. There is no undo. To give up an upgrade that has changed no static
-//! pod and no kubelet, restore the version in the document and run `apply`.
+//! kubeadm's run. To give up an upgrade that has changed no static pod and no kubelet,
+//! restore the version in the document and run `apply`. Later, the way back is the
+//! backup: see kubeadm-restore(1).
 //!
 //! Holds of apt and version locks of dnf are kept, at the new version. Until its turn
 //! comes, the kubelet is held, so that no other package upgrade installs it.
@@ -88,14 +97,18 @@
 // `installation` reads the versions on this node, `cluster` those in the API, and `progress` the record of an
 // unfinished upgrade. `work` decides what is due; `skew` and `preflight` decide whether it may start. `apply`
 // runs the stages, with `kubeadm_run` for kubeadm and what it leaves behind.
+// `render` has kubeadm render the new files, for `edits`, which compares them, and for `restart`.
 mod apply;
 mod cluster;
+mod edits;
 mod installation;
 mod kubeadm_run;
 mod options;
 mod preflight;
 mod programs;
 mod progress;
+mod render;
+mod restart;
 mod skew;
 mod versions;
 mod work;
@@ -175,7 +188,7 @@ fn plan(args: &UpgradeArgs, out: &mut Out) -> cli::Result {
     if is_due {
         let changes = work.changes(&node.host.name, &state, &node.tools(), &node.target, args.stop_after);
         changes.iter().try_for_each(|change| out.emit(change))?;
-        findings.extend(preflight::check(&node, args, &state, &work)?);
+        findings.extend(preflight::check(&node, args, &state, &work, progress.as_ref())?);
         if work.phase != Phase::NotStarted {
             let reason = "an earlier upgrade of this node was not finished, and will be continued";
             findings.push(warning(&node.host.name, "unfinished-upgrade", reason));

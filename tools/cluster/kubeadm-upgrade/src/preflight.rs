@@ -9,8 +9,10 @@ use process::ProcessExit;
 use records::{Finding, Status};
 use serde_json::Value;
 
+use crate::edits::{self, Comparison};
 use crate::installation::{self, Installation, KUBEADM_FLAGS, NodeState, PAUSE_FLAG};
 use crate::options::UpgradeArgs;
+use crate::progress::Progress;
 use crate::versions::{self, Version, minor, series};
 use crate::work::{Phase, REMOVES_PAUSE_FLAG, Work};
 use crate::{kubeadm_run, programs, refusal, warning};
@@ -27,6 +29,7 @@ pub(crate) fn check(
     args: &UpgradeArgs,
     state: &NodeState,
     work: &Work,
+    progress: Option<&Progress>,
 ) -> cli::Result<Vec<Finding>> {
     let mut findings = Vec::new();
     if work.kubeadm_stage.is_some() {
@@ -40,7 +43,7 @@ pub(crate) fn check(
         findings.extend(check_kubelet_flags(host, &kubelet_flag_files(node), wanted));
         findings.extend(check_containerd_minimum(host, state.containerd.in_effect(), wanted));
         findings.extend(check_disk_space(node));
-        findings.extend(check_configuration(node, args)?);
+        findings.extend(check_configuration(node, args, state, progress)?);
     }
     if let Some((current, wanted)) = state.containerd.in_effect().zip(work.containerd.as_ref()) {
         findings.extend(check_containerd_path(host, current, wanted));
@@ -104,7 +107,12 @@ fn check_kubelet_flags(host: &str, files: &[(String, String)], wanted: &Version)
 }
 
 /// Compares the node's files with the configuration in the cluster, from which kubeadm writes them again.
-fn check_configuration(node: &Installation, args: &UpgradeArgs) -> cli::Result<Vec<Finding>> {
+fn check_configuration(
+    node: &Installation,
+    args: &UpgradeArgs,
+    state: &NodeState,
+    progress: Option<&Progress>,
+) -> cli::Result<Vec<Finding>> {
     let host = &node.host.name;
     let configs = node.api().and_then(|api| {
         api.cluster_config()
@@ -119,21 +127,12 @@ fn check_configuration(node: &Installation, args: &UpgradeArgs) -> cli::Result<V
             return Ok(vec![Finding { status: Status::Unknown, ..finding.with_current(error) }]);
         }
     };
-    let has_patches = kubeadm_run::patches_directory(node, args)?.is_some();
-    let lost =
-        node.root.settings_lost_by_upgrade(&node.platform, &node.host, &cluster, &kubelet, has_patches);
-    let findings = lost.context("comparing the settings")?.into_iter().map(|setting| {
-        let finding = if let Some(name) = setting.name.strip_prefix("second manifest ") {
-            let why = format!("{name} is a second manifest of this pod, which may run instead of the upgraded one");
-            refusal(host, "second-manifest", why, "move the copy out of /etc/kubernetes/manifests")
-        } else {
-            let why = format!("{} was set by hand in {}, and kubeadm would drop it", setting.name, setting.file);
-            let fix = "put it into the document and roll that out before you raise the version, or remove it from the file";
-            refusal(host, "lost-setting", why, fix).with_current(setting.value)
-        };
-        Finding { file: Some(setting.file), ..finding }
-    });
-    Ok(findings.chain(check_cgroup(node, &kubelet)).collect())
+    let has_passed =
+        progress.and_then(|progress| progress.checked_files.as_ref()) == Some(&edits::digest(node, args)?);
+    let mut findings =
+        Comparison { node, args, state, cluster: &cluster, kubelet: &kubelet, has_passed }.findings()?;
+    findings.extend(check_cgroup(node, &kubelet));
+    Ok(findings)
 }
 
 fn check_cgroup(node: &Installation, cluster_kubelet_config: &Value) -> Option<Finding> {

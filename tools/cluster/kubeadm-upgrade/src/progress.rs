@@ -29,6 +29,8 @@ pub(crate) struct Progress {
     pub(crate) is_installing: bool,
     /// The names that /etc/kubernetes/tmp had before the upgrade. They are neither used nor deleted.
     pub(crate) earlier_backups: Vec<String>,
+    /// The digest of the node's files when they were last found to have no edits by hand.
+    pub(crate) checked_files: Option<String>,
 }
 
 impl Progress {

@@ -19,7 +19,8 @@ const MAX_KUBELET_SKEW: u64 = 3;
 /// Checks that this node's components can reach their versions in one step.
 pub(crate) fn check_node(host: &str, state: &NodeState, target: &Target, work: &Work) -> Vec<Finding> {
     let pods = state.static_pods.iter().filter(|(_, version)| !target.accepts_static_pod(version));
-    let kubelets = state.kubelet.versions().map(|version| ("kubelet", version));
+    let kubelets =
+        state.kubelet.versions().filter(|_| !state.is_going_back).map(|version| ("kubelet", version));
     let mut components = pods.map(|(pod, version)| (pod.name(), version)).chain(kubelets);
     if let Some(finding) =
         components.find_map(|(name, version)| check_path(host, name, version, &target.kubernetes))
@@ -52,7 +53,9 @@ fn check_path(target: &str, component: &str, from: &Version, to: &Version) -> Op
     let (why, fix) = if from > to {
         (
             format!("{component} is newer than the document's version, and kubeadm does not downgrade"),
-            format!("set the version in the document to {from} or newer"),
+            format!(
+                "set the version in the document to {from} or newer; to go back, restore a backup of {to} first"
+            ),
         )
     } else if minor(to) > minor(from) + 1 {
         (
@@ -96,7 +99,8 @@ pub(crate) fn check_cluster(platform: &Platform, selected: &[String], cluster: &
     }
     for (node, current) in &cluster.kubelets {
         if let Some(target) = target_of(node).filter(|target| target != current) {
-            let finding = check_path(node, "kubelet", current, &target);
+            let is_going_back = *current > target && cluster.api_servers.values().max() == Some(&target);
+            let finding = check_path(node, "kubelet", current, &target).filter(|_| !is_going_back);
             findings.extend(finding.or_else(|| check_kubelet(node, &target, &api_servers)));
         }
     }

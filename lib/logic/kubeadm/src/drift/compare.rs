@@ -128,7 +128,26 @@ impl NodeChecker<'_> {
             self.compare_host_names(desired, actual);
         }
         self.compare_encryption(node)?;
+        self.compare_kube_proxy(observed_settings.has_kube_proxy);
         Ok(differences_by_source)
+    }
+
+    /// kube-proxy is neither installed nor deleted on a running cluster: that changes the rules of every node.
+    fn compare_kube_proxy(&mut self, is_installed: Option<bool>) {
+        let (status, message, fix) = match (is_installed, self.platform.cluster.kube_proxy) {
+            (Some(true), false) => (
+                Status::Fail,
+                "kube-proxy is installed, but cluster.kube_proxy is false",
+                "once the network plugin handles Services: `kubectl -n kube-system delete daemonset,configmap kube-proxy`",
+            ),
+            (Some(false), true) => (
+                Status::Warn,
+                "kube-proxy is not installed",
+                "set cluster.kube_proxy to false, or install it with `kubeadm init phase addon kube-proxy`",
+            ),
+            _ => return,
+        };
+        self.add_finding(Source::KubeProxy.check_name(), status, message).fix(fix);
     }
 
     /// Compares the API server's keys with `cluster.encryption`. Without that field, a file of the user's own is

@@ -164,21 +164,8 @@ fn cluster_dns(service_subnets: &str) -> Option<IpAddr> {
 /// Returns whether a setting is expected although the documents do not specify it: kubeadm writes it
 /// depending on its version or the host, or another component owns it.
 pub(super) fn is_incidental(source: Source, name: &str, value: &str) -> bool {
-    const BUILTIN_VOLUMES: [&str; 11] = [
-        "ca-certs",
-        "etc-ca-certificates",
-        "etc-pki",
-        "etc-pki-ca-trust",
-        "etc-pki-tls-certs",
-        "etcd-data",
-        "flexvolume-dir",
-        "k8s-certs",
-        "kubeconfig",
-        "usr-local-share-ca-certificates",
-        "usr-share-ca-certificates",
-    ];
     if let Some(volume) = name.strip_prefix("volume ") {
-        return BUILTIN_VOLUMES.contains(&volume) || volume.starts_with("etcd-certs");
+        return is_builtin_volume(volume, value);
     }
     if let Some(variable) = name.strip_prefix("env ") {
         return variable.to_lowercase().ends_with("_proxy");
@@ -192,7 +179,8 @@ pub(super) fn is_incidental(source: Source, name: &str, value: &str) -> bool {
         // Both flags are empty if the CA's key is stored elsewhere.
         Source::ControllerManager => {
             name.starts_with("image")
-                || matches!(name, "--cluster-signing-cert-file" | "--cluster-signing-key-file")
+                || (matches!(name, "--cluster-signing-cert-file" | "--cluster-signing-key-file")
+                    && matches!(value.rsplit('/').next(), Some("" | "ca.crt" | "ca.key")))
         }
         Source::Etcd => {
             name.starts_with("image")
@@ -222,6 +210,25 @@ pub(super) fn is_incidental(source: Source, name: &str, value: &str) -> bool {
         Source::Node => name != "taint node-role.kubernetes.io/control-plane:NoSchedule",
         Source::Options => false,
         Source::Version | Source::Membership | Source::Certificates => true,
+    }
+}
+
+/// Returns whether a mount, as `HOST_PATH:PATH…`, is one of kubeadm's. Those have the same path on both sides.
+fn is_builtin_volume(name: &str, mount: &str) -> bool {
+    let mut paths = mount.split(" (").next().unwrap_or_default().split(':');
+    let Some(path) = paths.next().filter(|host_path| paths.next() == Some(host_path)) else { return false };
+    match name {
+        "ca-certs" => path == "/etc/ssl/certs",
+        "etc-ca-certificates"
+        | "etc-pki"
+        | "etc-pki-ca-trust"
+        | "etc-pki-tls-certs"
+        | "usr-local-share-ca-certificates"
+        | "usr-share-ca-certificates" => path.replace('/', "-") == format!("-{name}"),
+        _ => {
+            matches!(name, "etcd-data" | "flexvolume-dir" | "k8s-certs" | "kubeconfig")
+                || name.starts_with("etcd-certs")
+        }
     }
 }
 

@@ -44,7 +44,7 @@ impl DesiredSettings {
         node: &NodeRoot,
     ) -> Result<Self> {
         // Control planes that joined never received the first one's `InitConfiguration`.
-        let options = if node.was_joined()? { cluster_wide_options(options) } else { options.clone() };
+        let options = if node.was_joined()? { cluster_wide_options(options, node) } else { options.clone() };
         Self::new(Operation::Init, platform, host, &options, node)
     }
 
@@ -59,7 +59,7 @@ impl DesiredSettings {
         credentials: Option<&Credentials>,
         node: &NodeRoot,
     ) -> Result<Self> {
-        let mut options = cluster_wide_options(options);
+        let mut options = cluster_wide_options(options, node);
         // Several control planes without a VIP are behind an external balancer, whose address is not in the
         // documents.
         let is_endpoint_known =
@@ -139,12 +139,14 @@ impl DesiredSettings {
             uploaded_settings.extend(shared_names.map(|name| san_setting(settings::UPLOADED_NAMES, &name)));
             uploaded_settings.extend(addon_settings(cluster));
             explicit_by_source.extend(static_pod_settings(init_config, cluster));
+            let proxy_config =
+                platform.cluster.kube_proxy.then(|| flatten(find_kind("KubeProxyConfiguration")));
             let files = crate::api_server_files(&platform.cluster)?;
             let file_settings = files.iter().map(|(path, content)| settings::file_setting(path, content));
             explicit_by_source.entry(Source::ApiServer).or_default().extend(file_settings);
             explicit_by_source.extend([
                 (Source::Certificates, certificate_settings(platform, cluster, address)),
-                (Source::KubeProxy, flatten(find_kind("KubeProxyConfiguration"))),
+                (Source::KubeProxy, proxy_config.unwrap_or_default()),
                 (Source::ClusterConfig, api_only_settings),
                 (Source::UploadedConfig, uploaded_settings),
                 (Source::Node, node_object_settings(registration)),
@@ -192,14 +194,16 @@ impl DesiredSettings {
     }
 }
 
-fn cluster_wide_options(options: &InitOptions) -> InitOptions {
+fn cluster_wide_options(options: &InitOptions, node: &NodeRoot) -> InitOptions {
     let cluster_wide_configs: Vec<ExtraConfig> = options
         .extra_configs
         .iter()
         .filter(|cluster_wide_configs| !cluster_wide_configs.has_kind("InitConfiguration"))
         .cloned()
         .collect();
-    InitOptions { extra_configs: cluster_wide_configs, skip_phases: Vec::new(), ..options.clone() }
+    let patches =
+        options.patches.clone().or_else(|| ExtraConfig::patches_for_join(&options.extra_configs, node));
+    InitOptions { extra_configs: cluster_wide_configs, patches, skip_phases: Vec::new(), ..options.clone() }
 }
 
 /// Collects the settings whose value is not null.

@@ -4,13 +4,15 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::Path;
 
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::desired::API_CERTIFICATE;
 use super::settings::{self, PRESENT, array_items, flatten, san_setting, value_text};
-use super::{DesiredSettings, Settings, Source};
+use super::{Addon, DesiredSettings, Settings, Source};
 use crate::document::node_address;
-use crate::node_root::{ADMIN_CONF, KUBELET_CONF, MANIFESTS_DIR, image_repository_and_tag};
+use crate::node_root::{ADMIN_CONF, MANIFESTS_DIR, image_repository_and_tag};
 use crate::{NodeChecker, NodeRoot, Result};
 
 /// Flags that override a field of the kubelet's configuration file.
@@ -52,6 +54,8 @@ pub(super) struct ObservedSettings {
     pub(super) sections: BTreeMap<Source, Settings>,
     /// The error from reading the API, if that failed.
     pub(super) api_error: Option<String>,
+    /// Whether kube-proxy's `DaemonSet` exists; `None` if that is unknown, or kubeadm was told to leave it out.
+    pub(super) has_kube_proxy: Option<bool>,
 }
 
 impl ObservedSettings {
@@ -77,7 +81,7 @@ impl ObservedSettings {
                 .map(|settings| (Source::Certificates, settings)),
         );
         sections.extend(read_kubelet(node, desired)?);
-        let mut observed_settings = Self { sections, api_error: None };
+        let mut observed_settings = Self { sections, ..Self::default() };
         if let InspectionScope::Cluster(connect) = scope
             && desired.sections.keys().any(|source| source.is_in_api())
         {
@@ -87,12 +91,15 @@ impl ObservedSettings {
             );
             let node_name = node_name.as_deref().unwrap_or(&checker.host.name);
             // The node's own API server is reachable without the balancers.
-            match connect(&node.path(ADMIN_CONF), server)
-                .and_then(|get_object| read_api_objects(&get_object, node_name, desired))
-            {
-                Ok(sections) => observed_settings.sections.extend(sections),
-                Err(error) => observed_settings.api_error = Some(format!("{server}: {error}")),
-            }
+            let result = connect(&node.path(ADMIN_CONF), server).and_then(|get_object| {
+                observed_settings.read_api_objects(
+                    &get_object,
+                    node_name,
+                    desired,
+                    checker.platform.cluster.kube_proxy,
+                )
+            });
+            observed_settings.api_error = result.err().map(|error| format!("{server}: {error}"));
         }
         Ok(observed_settings)
     }
@@ -108,19 +115,10 @@ impl DesiredSettings {
     }
 }
 
-/// Reads the endpoint and the CA pins. admin.conf takes precedence, because a control plane's kubelet may use
-/// its local API server.
+/// Reads the endpoint and the CA pins.
 fn read_membership(node: &NodeRoot) -> Result<Settings> {
-    let mut settings = Settings::new();
-    for path in [KUBELET_CONF, ADMIN_CONF] {
-        let Some(kubeconfig) = node.read_yaml(path)? else { continue };
-        if let Some(server) = kubeconfig["clusters"][0]["cluster"]["server"].as_str() {
-            settings.insert(
-                "endpoint".into(),
-                server.trim_start_matches("https://").trim_end_matches('/').into(),
-            );
-        }
-    }
+    let mut settings: Settings =
+        node.endpoint()?.map(|endpoint| ("endpoint".into(), endpoint)).into_iter().collect();
     let pins = node.ca_pins()?;
     if !pins.is_empty() {
         settings.insert("CA".into(), pins.join(","));
@@ -225,48 +223,119 @@ fn read_kubelet(node: &NodeRoot, desired: &DesiredSettings) -> Result<Vec<(Sourc
     Ok(sections)
 }
 
-/// Reads the settings that the cluster's objects hold.
-fn read_api_objects(
-    get_object: &GetObject,
-    node: &str,
-    desired: &DesiredSettings,
-) -> Result<Vec<(Source, Settings)>, String> {
-    let config_map = |name: &str, key: &str| -> Result<Value, String> {
-        let config_map_json = get_object(&format!("/api/v1/namespaces/kube-system/configmaps/{name}"))?;
-        let Some(document) = config_map_json["data"][key].as_str() else { return Ok(Value::Null) };
-        let document = yaml::parse(document)
-            .map_err(|problems| problems.iter().map(ToString::to_string).collect::<Vec<_>>().join("; "))?;
-        Ok(document.value.to_json())
-    };
-    let cluster = config_map("kubeadm-config", "ClusterConfiguration")?;
-    let (mut uploaded_settings, api_only_settings) = settings::split_cluster_configuration(&cluster);
-    uploaded_settings
-        .extend(settings::uploaded_kubelet_settings(&flatten(&config_map("kubelet-config", "kubelet")?)));
-    let names = array_items(&cluster["apiServer"]["certSANs"]).iter();
-    uploaded_settings.extend(names.map(|name| san_setting(settings::UPLOADED_NAMES, &value_text(name))));
-    for (kind, addon) in [("daemonsets", "kube-proxy"), ("deployments", "coredns")] {
-        let workload = get_object(&format!("/apis/apps/v1/namespaces/kube-system/{kind}/{addon}"))?;
-        let containers = array_items(&workload["spec"]["template"]["spec"]["containers"]);
-        let container = containers.iter().find(|container| container["name"] == addon);
-        let image = container.and_then(|container| image_repository_and_tag(container["image"].as_str()?));
-        for (part, value) in [("repository", image.map(|image| image.0)), ("tag", image.map(|image| image.1))]
-        {
-            let name = format!("{}{addon} image {part}", settings::ADDON_PREFIX);
-            // An add-on that is not installed cannot differ.
-            if let Some(value) = value.or(desired.explicit(Source::UploadedConfig, &name)) {
-                uploaded_settings.insert(name, value.to_owned());
+#[derive(Deserialize)]
+struct ConfigMap {
+    #[serde(default)]
+    data: Settings,
+}
+
+#[derive(Deserialize)]
+struct Workload {
+    spec: WorkloadSpec,
+}
+
+#[derive(Deserialize)]
+struct WorkloadSpec {
+    template: PodTemplate,
+}
+
+#[derive(Deserialize)]
+struct PodTemplate {
+    spec: PodSpec,
+}
+
+#[derive(Deserialize)]
+struct PodSpec {
+    containers: Vec<Container>,
+}
+
+#[derive(Deserialize)]
+struct Container {
+    name: String,
+    image: String,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct NodeObject {
+    metadata: NodeMetadata,
+    spec: NodeSpec,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct NodeMetadata {
+    labels: Settings,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct NodeSpec {
+    /// Unparsed, like the taints of the documents that they are compared with.
+    taints: Vec<Value>,
+}
+
+fn decode<T: DeserializeOwned>(get_object: &GetObject, path: &str) -> Result<Option<T>, String> {
+    serde_json::from_value(get_object(path)?).map_err(|error| format!("{path}: {error}"))
+}
+
+impl ObservedSettings {
+    /// Adds the settings that the cluster's objects hold.
+    fn read_api_objects(
+        &mut self,
+        get_object: &GetObject,
+        node: &str,
+        desired: &DesiredSettings,
+        wants_kube_proxy: bool,
+    ) -> Result<(), String> {
+        let config_map = |name: &str, key: &str| -> Result<Value, String> {
+            let config_map = decode::<ConfigMap>(
+                get_object,
+                &format!("/api/v1/namespaces/kube-system/configmaps/{name}"),
+            )?;
+            let Some(document) = config_map.and_then(|mut map| map.data.remove(key)) else {
+                return Ok(Value::Null);
+            };
+            let document = yaml::parse(&document).map_err(|problems| {
+                problems.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")
+            })?;
+            Ok(document.value.to_json())
+        };
+        let cluster = config_map("kubeadm-config", "ClusterConfiguration")?;
+        let (mut uploaded_settings, api_only_settings) = settings::split_cluster_configuration(&cluster);
+        uploaded_settings
+            .extend(settings::uploaded_kubelet_settings(&flatten(&config_map("kubelet-config", "kubelet")?)));
+        let names = array_items(&cluster["apiServer"]["certSANs"]).iter();
+        uploaded_settings.extend(names.map(|name| san_setting(settings::UPLOADED_NAMES, &value_text(name))));
+        for addon in Addon::ALL {
+            let workload = decode::<Workload>(get_object, &addon.path())?;
+            if addon == Addon::KubeProxy && (workload.is_some() || cluster["proxy"]["disabled"] != true) {
+                self.has_kube_proxy = Some(workload.is_some());
+            }
+            let mut containers = workload.iter().flat_map(|workload| &workload.spec.template.spec.containers);
+            let container = containers.find(|container| container.name == addon.name());
+            let image = container.and_then(|container| image_repository_and_tag(&container.image));
+            for (part, value) in
+                [("repository", image.map(|image| image.0)), ("tag", image.map(|image| image.1))]
+            {
+                let name = format!("{}{} image {part}", settings::ADDON_PREFIX, addon.name());
+                // An add-on that is not installed cannot differ.
+                if let Some(value) = value.or(desired.explicit(Source::UploadedConfig, &name)) {
+                    uploaded_settings.insert(name, value.to_owned());
+                }
             }
         }
+        let node = decode::<NodeObject>(get_object, &format!("/api/v1/nodes/{node}"))?.unwrap_or_default();
+        let mut node_settings: Settings = node.spec.taints.iter().map(settings::taint_setting).collect();
+        node_settings
+            .extend(node.metadata.labels.into_iter().map(|(key, value)| (format!("label {key}"), value)));
+        let proxy_config = wants_kube_proxy.then(|| config_map("kube-proxy", "config.conf")).transpose()?;
+        self.sections.extend([
+            (Source::KubeProxy, flatten(&proxy_config.unwrap_or_default())),
+            (Source::ClusterConfig, api_only_settings),
+            (Source::UploadedConfig, uploaded_settings),
+            (Source::Node, node_settings),
+        ]);
+        Ok(())
     }
-    let node = get_object(&format!("/api/v1/nodes/{node}"))?;
-    let mut node_settings: Settings =
-        array_items(&node["spec"]["taints"]).iter().map(settings::taint_setting).collect();
-    let labels = node["metadata"]["labels"].as_object().into_iter().flatten();
-    node_settings.extend(labels.map(|(key, value)| (format!("label {key}"), value_text(value))));
-    Ok(vec![
-        (Source::KubeProxy, flatten(&config_map("kube-proxy", "config.conf")?)),
-        (Source::ClusterConfig, api_only_settings),
-        (Source::UploadedConfig, uploaded_settings),
-        (Source::Node, node_settings),
-    ])
 }

@@ -131,6 +131,21 @@ fn reports_a_changed_patch_until_it_is_accepted() {
 }
 
 #[test]
+fn a_joined_node_takes_the_patches_of_a_join_configuration_if_it_has_them() {
+    let mut node = TestNode::new();
+    let extra =
+        "{apiVersion: kubeadm.k8s.io/v1beta4, kind: JoinConfiguration, patches: {directory: /patches}}";
+    node.options.extra_configs.push(ExtraConfig::parse(extra).unwrap());
+    let has_patches = || {
+        let host = node.platform.host("w1").unwrap();
+        DesiredSettings::for_join(&node.platform, host, &node.options, None, &node.root).unwrap().has_patches
+    };
+    assert!(!has_patches());
+    node.write("/patches/kubeletconfiguration.yaml", "maxPods: 50");
+    assert!(has_patches());
+}
+
+#[test]
 fn kubelet_extra_args_override_its_config_file() {
     let node = TestNode::new();
     node.write("/var/lib/kubelet/config.yaml", "cgroupDriver: systemd\nmaxPods: 110\n");

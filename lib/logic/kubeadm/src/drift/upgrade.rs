@@ -1,73 +1,182 @@
 //! The settings of a node across `kubeadm upgrade`, which writes the static pods and the kubelet's
 //! configuration again from the cluster's `ConfigMaps`.
 
+use std::collections::BTreeMap;
+
 use platform::{Host, Platform};
 use serde_json::Value;
 
 use super::baseline::Baseline;
 use super::defaults::{implied_settings, is_default, is_incidental};
 use super::desired::static_pod_settings;
+use super::fields::{Edit, edited_fields, object_fields, stock_fields, without_tag};
 use super::observed::read_static_pod;
-use super::settings::{flatten, is_equivalent};
+use super::settings::{array_items, env_setting, flatten, is_equivalent, is_zero};
 use super::{Settings, Source};
 use crate::document::node_address;
 use crate::{NodeRoot, Result};
 
+/// The kubelet's settings that kubeadm keeps for each node, from 1.34.
+pub const KUBELET_INSTANCE_CONFIG: &str = "/var/lib/kubelet/instance-config.yaml";
 /// Settings that kubeadm takes from the node, not from the cluster's configuration.
-const NODE_SETTINGS: [&str; 4] =
-    ["--advertise-address", "--secure-port", "containerRuntimeEndpoint", "resolvConf"];
-/// The kinds of a static pod's settings that its manifest holds.
-const MANIFEST_SETTINGS: [&str; 4] = ["--", "volume ", "env ", "image repository"];
+const NODE_SETTINGS: [&str; 2] = ["--advertise-address", "--secure-port"];
+/// Settings that an upgrade is meant to change, that it leaves alone, or that etcd reads only at its first start.
+const IGNORED_SETTINGS: [&str; 4] = ["image tag", "--name", "--initial-cluster", "--initial-cluster-state"];
 const SECOND_MANIFEST: &str = "second manifest ";
 
-/// A setting in one of a node's files that an upgrade would not keep.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LostSetting {
-    /// The file's path on the node.
-    pub file: String,
-    /// The flag, volume, variable or field; or `second manifest NAME` for a copy of the manifest.
-    pub name: String,
-    /// The value in effect; a digest for a variable.
-    pub value: String,
+/// The inputs from which `kubeadm upgrade` writes a node's files and the add-ons again.
+#[derive(Debug)]
+pub struct Rewrite<'a> {
+    /// The cluster's `ClusterConfiguration`.
+    pub cluster: &'a Value,
+    /// The cluster's `KubeletConfiguration`.
+    pub kubelet: &'a Value,
+    /// The names of the files in the directory of patches.
+    pub patches: Vec<String>,
+    /// The proxy variables in kubeadm's environment.
+    pub proxy_variables: Vec<(String, String)>,
+    /// The files that the node's kubeadm has rendered from these inputs, as far as it can.
+    pub rendered: BTreeMap<Source, String>,
+    /// Whether that kubeadm has the minor version of the node's static pods.
+    pub is_same_version: bool,
+}
+
+impl Rewrite<'_> {
+    /// Returns whether there is a patch for this target of kubeadm, such as `etcd` or `kubeletconfiguration`.
+    pub fn has_patch(&self, target: &str) -> bool {
+        self.patches.iter().any(|name| name.starts_with(target))
+    }
+
+    /// Returns whether kubeadm writes this setting by itself, although no configuration has it.
+    fn is_unconfigured_default(&self, source: Source, name: &str, value: &str) -> bool {
+        if name.starts_with("env ") {
+            let mut settings = (self.proxy_variables.iter())
+                .map(|(name, value)| env_setting(&serde_json::json!({"name": name, "value": value})));
+            return source != Source::Etcd && settings.any(|own| own.0 == name && own.1 == value);
+        }
+        NODE_SETTINGS.contains(&name) || is_written_unasked(source, name, value)
+    }
+}
+
+/// Like [`is_incidental`], without the zeros and the resolver that only an administrator gives the kubelet.
+fn is_written_unasked(source: Source, name: &str, value: &str) -> bool {
+    is_default(source, name, value)
+        || match (source, name) {
+            (Source::KubeletConfig, "resolvConf") => value == "/run/systemd/resolve/resolv.conf",
+            (Source::KubeletConfig, _) => value == "0s" || (is_zero(value) && name.starts_with("logging.")),
+            _ => is_incidental(source, name, value),
+        }
 }
 
 impl NodeRoot {
-    /// Returns the settings that kubeadm neither wrote nor would write from the cluster's `ClusterConfiguration`
-    /// and `KubeletConfiguration`. With patches and no baseline they cannot be told from a patch's.
+    /// Returns the edits of the static pods and the kubelet's configuration that an upgrade would not keep.
     ///
     /// # Errors
     /// Fails if one of the node's files cannot be read or parsed.
-    pub fn settings_lost_by_upgrade(
+    pub fn edits_lost_by_upgrade(
         &self,
         platform: &Platform,
         host: &Host,
-        cluster: &Value,
-        kubelet: &Value,
-        has_patches: bool,
-    ) -> Result<Vec<LostSetting>> {
+        rewrite: &Rewrite,
+    ) -> Result<Vec<(Source, Edit)>> {
         let (baseline, address) = (Baseline::load(self)?, node_address(platform, host)?);
-        let mut configured = static_pod_settings(&Value::Null, cluster);
-        configured.push((Source::KubeletConfig, flatten(kubelet)));
+        let mut configured = static_pod_settings(&Value::Null, rewrite.cluster);
+        let mut kubelet = flatten(rewrite.kubelet);
+        let instance = self.read_yaml(KUBELET_INSTANCE_CONFIG)?;
+        kubelet.extend(instance.iter().flat_map(flatten).filter(|(_, value)| !is_zero(value)));
+        configured.push((Source::KubeletConfig, kubelet));
         let mut lost = Vec::new();
         for (source, explicit) in configured {
-            let implied = implied_settings(source, cluster, address);
+            let Some(current) = self.read_rewritten(source)? else { continue };
+            let staged = (rewrite.rendered.get(&source))
+                .map(|text| self.with_files([(source.file().unwrap_or_default(), Some(text.clone()))]));
+            let rendered = staged.as_ref().map(|staged| staged.read_rewritten(source)).transpose()?.flatten();
             let written = baseline.as_ref().and_then(|baseline| baseline.observed_settings.get(&source));
+            let implied = implied_settings(source, rewrite.cluster, address);
+            let comparison = Comparison {
+                source,
+                rewrite,
+                explicit: &explicit,
+                implied: &implied,
+                rendered: rendered.as_ref(),
+                written,
+            };
+            let target =
+                if source == Source::KubeletConfig { "kubeletconfiguration" } else { source.check_name() };
+            let may_be_patched = staged.is_none() && rewrite.has_patch(target);
+            let mut edits = comparison.edits(&current);
+            let mut fields = self.edited_pod_fields(source, staged.as_ref(), rewrite.is_same_version)?;
+            // The baseline has the flags, volumes and variables of patches, but not their other fields.
+            let uncertain = edits.iter_mut().filter(|_| written.is_none()).chain(&mut fields);
+            uncertain.for_each(|edit| {
+                edit.is_certain &= !may_be_patched || edit.name.starts_with(SECOND_MANIFEST);
+            });
+            lost.extend(edits.into_iter().chain(fields).map(|edit| (source, edit)));
+        }
+        Ok(lost)
+    }
+
+    /// Returns the edits that replacing a file with that of `staged` would lose, and that the drift check does not
+    /// report as differences.
+    ///
+    /// # Errors
+    /// Fails if one of the files cannot be read or parsed.
+    pub fn unreported_edits(&self, source: Source, staged: &Self) -> Result<Vec<Edit>> {
+        let mut edits = self.edited_pod_fields(source, Some(staged), false)?;
+        if source == Source::KubeletConfig || source == Source::Etcd {
+            let written =
+                Baseline::load(self)?.and_then(|mut baseline| baseline.observed_settings.remove(&source));
+            let known = [written, staged.read_rewritten(source)?];
             for (name, value) in self.read_rewritten(source)?.unwrap_or_default() {
-                let is_from_kubeadm = match explicit.get(&name).or(implied.get(&name)) {
-                    Some(expected) => is_equivalent(expected, &value),
-                    None => is_incidental(source, &name, &value) || is_default(source, &name, &value),
-                };
-                let is_kept = is_from_kubeadm
-                    || NODE_SETTINGS.contains(&name.as_str())
-                    || written.map_or(has_patches, |written| written.get(&name) == Some(&value))
-                    || (source != Source::KubeletConfig
-                        && !MANIFEST_SETTINGS.iter().any(|kind| name.starts_with(kind)));
-                if !is_kept || name.starts_with(SECOND_MANIFEST) {
-                    lost.push(LostSetting { file: source.file().unwrap_or_default(), name, value });
+                let is_own = name.starts_with("env ") || !is_written_unasked(source, &name, &value);
+                let is_known = known.iter().flatten().any(|known| known.get(&name) == Some(&value));
+                if is_own && !is_known && is_incidental(source, &name, &value) {
+                    edits.push(Edit::new(&name, Some(&value)));
                 }
             }
         }
-        Ok(lost)
+        Ok(edits)
+    }
+
+    fn edited_pod_fields(
+        &self,
+        source: Source,
+        staged: Option<&Self>,
+        is_same_version: bool,
+    ) -> Result<Vec<Edit>> {
+        if !Source::STATIC_PODS.contains(&source) {
+            return Ok(Vec::new());
+        }
+        let rendered = staged.map(|staged| staged.other_pod_fields(source)).transpose()?;
+        let stock = stock_fields(&["static-pod", source.check_name()]);
+        Ok(edited_fields(&self.other_pod_fields(source)?, rendered.as_ref(), &stock, is_same_version))
+    }
+
+    /// Returns the fields of a manifest that [`read_static_pod`] leaves out.
+    fn other_pod_fields(&self, source: Source) -> Result<Settings> {
+        let (pod, main) =
+            (self.read_yaml(&source.file().unwrap_or_default())?.unwrap_or_default(), source.check_name());
+        let mut fields = object_fields(&pod, main);
+        let container =
+            array_items(&pod["spec"]["containers"]).iter().find(|container| container["name"] == main);
+        for mount in container.into_iter().flat_map(|container| array_items(&container["volumeMounts"])) {
+            let name = mount["name"].as_str().unwrap_or_default();
+            for field in ["name", "mountPath", "readOnly", "hostPath.path", "hostPath.type"] {
+                fields.remove(&format!("container.volumeMounts[{name}].{field}"));
+                fields.remove(&format!("spec.volumes[{name}].{field}"));
+            }
+        }
+        fields.retain(|name, value| {
+            match name.as_str() {
+                "container.command" => value.truncate(value.find(" -").unwrap_or(value.len())),
+                "container.image" => {
+                    without_tag(value).rsplit('/').next().unwrap_or_default().clone_into(value);
+                }
+                _ => return name != "container.args" && !name.starts_with("container.env["),
+            }
+            value != main
+        });
+        Ok(fields)
     }
 
     /// Returns the names of the patches that the node was set up with; `None` without a baseline.
@@ -117,5 +226,57 @@ impl NodeRoot {
         } else {
             read_static_pod(self, source)
         }
+    }
+}
+
+/// The references for the flags, volumes and variables of a static pod, or the fields of the kubelet.
+struct Comparison<'a> {
+    source: Source,
+    rewrite: &'a Rewrite<'a>,
+    explicit: &'a Settings,
+    implied: &'a Settings,
+    rendered: Option<&'a Settings>,
+    /// The settings that kubeadm has last written, according to the baseline.
+    written: Option<&'a Settings>,
+}
+
+impl Comparison<'_> {
+    fn edits(&self, current: &Settings) -> Vec<Edit> {
+        let changed = current.iter().filter(|(name, value)| !self.is_kept(name, value));
+        let mut edits: Vec<_> = changed.map(|(name, value)| Edit::new(name, Some(value))).collect();
+        let mut expected = self.implied.clone();
+        expected.extend(self.explicit.clone());
+        for (name, value) in expected.iter().filter(|(name, _)| !current.contains_key(*name)) {
+            let has = |settings: Option<&Settings>| settings.map(|settings| settings.contains_key(name));
+            if has(self.rendered) == Some(false) || is_written_unasked(self.source, name, value) {
+                continue;
+            }
+            // A setting that only the cluster's configuration has may be new there.
+            let is_explicit = self.explicit.contains_key(name);
+            let is_certain = has(self.written).unwrap_or(self.rendered.is_some() && !is_explicit);
+            if is_certain
+                || (is_explicit && (self.rendered.is_some() || self.source == Source::KubeletConfig))
+            {
+                edits.push(Edit { is_certain, ..Edit::new(name, None) });
+            }
+        }
+        edits
+    }
+
+    fn is_kept(&self, name: &str, value: &str) -> bool {
+        if name.starts_with(SECOND_MANIFEST) {
+            return false;
+        }
+        let configured = self.explicit.get(name).or(self.implied.get(name));
+        let [rendered, written] = [self.rendered, self.written].map(|settings| settings?.get(name));
+        let is_default = configured.is_none()
+            && rendered.is_none()
+            && self.rewrite.is_unconfigured_default(self.source, name, value);
+        // Until 1.33 the kubelet gets the runtime's socket as a flag, which overrides the field.
+        let is_overridden = name == "containerRuntimeEndpoint" && configured.is_none_or(String::is_empty);
+        is_default
+            || is_overridden
+            || IGNORED_SETTINGS.contains(&name)
+            || [configured, rendered, written].into_iter().flatten().any(|known| is_equivalent(known, value))
     }
 }
