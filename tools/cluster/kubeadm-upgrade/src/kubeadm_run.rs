@@ -166,7 +166,7 @@ impl Kubeadm<'_> {
                     self.invocation(&["certs", "renew", "all", "--cert-dir", &node.certificates_dir])?;
                 renewal.run().context("renewing the certificates")?;
                 restart::replace_pods(node, &manifests, self.deadline)?;
-                skipped.push("preflight".into());
+                skipped.extend(["preflight", "control-plane"].map(str::to_owned));
             }
             self.wait_for_mirror_pod(cluster)?;
         }
@@ -203,6 +203,8 @@ impl Kubeadm<'_> {
             || cluster.api_servers.len() < 2
             || versions::minor(&node.target.kubernetes) < HAS_PHASES
             || self.has_new_api_server()
+            // A dry run does not create the users of this feature.
+            || cluster.config["featureGates"]["RootlessControlPlane"] == true
         {
             return None;
         }

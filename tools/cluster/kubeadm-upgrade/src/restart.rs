@@ -1,7 +1,7 @@
 //! Replaces all static pods of a control plane in one restart.
 //!
 //! kubeadm replaces one after another, and waits for each to appear in the API, which the kubelet cannot report while
-//! the node's own etcd or API server is down. It then finds the manifests up to date, or corrects them.
+//! the node's own etcd or API server is down. Its other phases run afterwards.
 
 use std::net::TcpStream;
 use std::time::{Duration, Instant, SystemTime};
@@ -19,6 +19,7 @@ use crate::versions;
 /// Time for the API server's last requests. After them it would wait for watches, which never end.
 const GRACE_PERIOD: Duration = Duration::from_secs(10);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+const CLEANUP_TIMEOUT: Duration = Duration::from_secs(5);
 const MIN_ETCD_MEMBERS: usize = 3;
 
 type Manifests = [(StaticPod, String)];
@@ -93,7 +94,18 @@ fn stop(node: &Installation, manifests: &Manifests, deadline: Instant) -> Result
             let _ = kill(Pid::from_raw(pid), Signal::SIGKILL);
         }
     }
-    pods.stop(&all, deadline)
+    let etcd = pods.process(StaticPod::Etcd).filter(|_| all.contains(&StaticPod::Etcd));
+    pods.stop(&all, deadline)?;
+    // The kubelet delays a new pod by ten seconds if it has not yet cleaned up after the former one.
+    if let Some(directory) = etcd.map(|etcd| node.root.path("/var/lib/kubelet/pods").join(etcd.pod_uid)) {
+        let pending = || Error::unavailable("stopping etcd", "its pod still exists");
+        let _ =
+            poll(
+                Instant::now() + CLEANUP_TIMEOUT,
+                || if directory.exists() { Err(pending()) } else { Ok(()) },
+            );
+    }
+    Ok(())
 }
 
 fn start(node: &Installation, manifests: &Manifests, deadline: Instant) -> Result<(), PodError> {
@@ -102,8 +114,7 @@ fn start(node: &Installation, manifests: &Manifests, deadline: Instant) -> Resul
     for (pod, manifest) in manifests {
         node.root.write_text(&pod.manifest_path(), manifest)?;
         pods.request_start(*pod)?;
-        // The pods that follow need these two.
-        if *pod <= StaticPod::ApiServer {
+        if *pod == StaticPod::Etcd {
             wait(*pod)?;
         }
     }
