@@ -59,7 +59,7 @@ pub(crate) struct Member {
     pub(crate) is_learner: bool,
 }
 
-/// The response to `MemberList`, `MemberRemove` and `MemberPromote`.
+/// The response to `MemberList` and `MemberRemove`.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct MembersResponse {
     #[prost(message, optional, tag = "1")]

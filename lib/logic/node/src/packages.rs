@@ -8,18 +8,6 @@ use platform::Role;
 use crate::{Machine, Requirements, Result};
 use file_transaction::InspectionReport;
 
-/// The package upgrades to install.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Upgrade {
-    /// No upgrades.
-    #[default]
-    None,
-    /// Security upgrades only.
-    Security,
-    /// All upgrades.
-    All,
-}
-
 /// A program, and its package on Debian and RHEL.
 type RequiredProgram = (&'static str, &'static str, &'static str);
 

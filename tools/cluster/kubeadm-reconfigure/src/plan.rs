@@ -4,14 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cli::Context;
 use kubeadm::encryption::{ENCRYPTION_CONFIG, ENCRYPTION_FLAG};
+use kubeadm::static_pod::{StaticPod, StaticPods};
 use kubeadm::{DesiredSettings, Difference, NodeChecker, NodeRoot, Settings, Source};
 use records::{Action, Change, Finding};
 
 use crate::encryption::{self, ManagedKeys};
 use crate::journal::{Files, Journal};
 use crate::limits;
-use crate::node::{Node, Scope, refuse};
 use crate::render::{CERTIFICATES, Renderer};
+use crate::request::{Request, Scope, refuse};
 use crate::restart::Component;
 
 pub(crate) type Differences = BTreeMap<Source, Vec<Difference>>;
@@ -41,7 +42,7 @@ pub(crate) struct NodePlan {
 
 impl NodePlan {
     /// Plans from the state before an unfinished change, since `apply` first restores that.
-    pub(crate) fn make(node: &Node) -> cli::Result<Self> {
+    pub(crate) fn make(node: &Request) -> cli::Result<Self> {
         let journal = Journal::load(&node.root, Scope::Node)?;
         let unfinished_change = journal.as_ref().map(|_| Journal::change_record(node, Scope::Node));
         let view = node.root.with_files(journal.map(|journal| journal.files).unwrap_or_default());
@@ -84,7 +85,12 @@ impl NodePlan {
         view.with_files(self.components.values().flat_map(|change| change.files.clone()))
     }
 
-    fn predict_findings(&mut self, node: &Node, view: &NodeRoot, present: Vec<Finding>) -> cli::Result<()> {
+    fn predict_findings(
+        &mut self,
+        node: &Request,
+        view: &NodeRoot,
+        present: Vec<Finding>,
+    ) -> cli::Result<()> {
         if self.components.is_empty() && !self.has_new_patches {
             self.findings = present;
             return Ok(());
@@ -104,7 +110,7 @@ impl NodePlan {
 }
 
 fn compare(
-    node: &Node,
+    node: &Request,
     view: &NodeRoot,
     desired: &DesiredSettings,
 ) -> cli::Result<(Vec<Finding>, Differences)> {
@@ -117,14 +123,14 @@ fn compare(
             .iter()
             .any(|source| source.check_name() == finding.check)
     };
-    checker.findings.retain(|finding| node.tree.is_some() || !is_about_api(finding));
+    checker.findings.retain(|finding| !node.is_live || !is_about_api(finding));
     Ok((checker.findings, differences))
 }
 
 /// Returns the path and content of the baseline for a node whose `rewritten` sources have their new files.
 /// Sources that still differ keep their record, which tells a removed setting from one added by hand.
 pub(crate) fn updated_baseline(
-    node: &Node,
+    node: &Request,
     view: &NodeRoot,
     desired: &DesiredSettings,
     rewritten: &[Source],
@@ -148,7 +154,7 @@ pub(crate) fn is_manual(difference: &Difference) -> bool {
     difference.is_manual && !names_managed_keys
 }
 
-pub(crate) fn is_due(node: &Node, difference: &Difference) -> bool {
+pub(crate) fn is_due(node: &Request, difference: &Difference) -> bool {
     if is_manual(difference) { node.is_forced } else { difference.is_certain }
 }
 
@@ -181,8 +187,14 @@ pub(crate) fn changed_settings<'a>(
     values.filter(|(_, before, after)| before != after).collect()
 }
 
+/// Returns the directory on the node that holds etcd's data.
+fn etcd_data_dir(view: &NodeRoot) -> cli::Result<Option<String>> {
+    let manifest = StaticPods::new(view).manifest(StaticPod::Etcd).context("reading etcd's manifest")?;
+    Ok(manifest.and_then(|manifest| manifest.flag_file("--data-dir")))
+}
+
 struct Planner<'a> {
-    node: &'a Node,
+    node: &'a Request,
     view: &'a NodeRoot,
     current: BTreeMap<Source, Settings>,
     differences: Differences,
@@ -312,13 +324,20 @@ impl Planner<'_> {
         let staged_settings =
             plan.desired.read_node(refusals, &staged).context("reading the new settings")?;
         let no_settings = Settings::new();
-        let mut diffs = BTreeMap::new();
+        let mut diffs = self.check_edits(plan, &staged, refusals)?;
+        let keeps_etcd_data = etcd_data_dir(self.view)? == etcd_data_dir(&staged)?;
         for (&source, before) in &self.current {
             for (name, before, after) in
                 changed_settings(before, staged_settings.get(&source).unwrap_or(&no_settings))
             {
                 plan.has_new_images |= name.starts_with("image ");
-                self.check_setting(source, (name, before, after), refusals);
+                // The documents may follow a directory that was mounted by hand.
+                if !(keeps_etcd_data
+                    && source == Source::Etcd
+                    && matches!(name, "--data-dir" | "volume etcd-data"))
+                {
+                    self.check_setting(source, (name, before, after), refusals);
+                }
                 let path = match (source.file(), name.strip_prefix("file ")) {
                     (_, Some(path)) => path.to_owned(),
                     (Some(path), None) => path,
@@ -346,6 +365,41 @@ impl Planner<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Refuses to drop other edits of the rewritten files, such as resources or probes. Returns their diff by path.
+    fn check_edits(
+        &self,
+        plan: &NodePlan,
+        staged: &NodeRoot,
+        refusals: &mut NodeChecker,
+    ) -> cli::Result<BTreeMap<String, String>> {
+        let (former_patches, _) =
+            plan.desired.recorded_and_current_patches(self.view).context("reading the patches")?;
+        let may_be_patched = plan.has_new_patches && !former_patches.is_empty();
+        let mut diffs = BTreeMap::<_, String>::new();
+        for &source in plan.components.values().flat_map(|change| &change.rewritten) {
+            let Some(path) = source.file() else { continue };
+            for edit in self.view.unreported_edits(source, staged).context("comparing the files")? {
+                if !self.current[&source].contains_key(&edit.name) {
+                    let restored = edit.value.is_none().then_some("kubeadm's default");
+                    diffs.entry(path.clone()).or_default().push_str(&diff_lines(
+                        &edit.name,
+                        edit.value.as_deref(),
+                        restored,
+                    ));
+                }
+                if !self.node.is_forced && !may_be_patched {
+                    let reason =
+                        format!("{} was changed by hand, and this change would undo that", edit.name);
+                    refuse(refusals, source.check_name(), reason)
+                        .fix("put it into a patch of kubeadm, or undo it with `kubeadm-reconfigure apply --force`")
+                        .file(&path)
+                        .current = edit.value;
+                }
+            }
+        }
+        Ok(diffs)
     }
 
     fn check_setting(

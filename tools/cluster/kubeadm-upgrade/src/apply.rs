@@ -5,29 +5,29 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use cli::{Answer, Context, Error, Out, StepReporter};
-use files::Lock;
-use kubeadm::RunError;
-use kubeadm::static_pod::{StaticPod, StaticPods};
+use kubeadm::static_pod::StaticPod;
+use kubeadm::{Addon, RunError};
+use kubeadm_options::poll;
+use node::package_manager::{Package, PackageManager};
 use process::{ProcessExit, RunOutput, StopSignal};
 use records::{Change, Finding, Status, Step};
 
 use crate::cluster::VersionsByNode;
+use crate::installation::{self, Installation, KUBEADM_FLAGS, NodeState, PAUSE_FLAG};
 use crate::kubeadm_run::{self, Kubeadm, TMP_DIR};
-use crate::node::{self, KUBEADM_FLAGS, Node, NodeState, PAUSE_FLAG};
 use crate::options::UpgradeArgs;
-use crate::packages::{Package, PackageManager};
 use crate::progress::Progress;
+use crate::render::Renderer;
 use crate::versions::{self, Version};
 use crate::work::{self, Phase, REMOVES_PAUSE_FLAG, Stage, Work};
-use crate::{preflight, programs, refusal, skew};
+use crate::{edits, preflight, programs, refusal, skew};
 
-const STATE_DIR: &str = "/var/lib/bareplane/kubeadm";
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
+const PACKAGES: &str = "changing packages";
 /// Time limit for a restarted component to report its version.
 const RESTART_TIMEOUT: Duration = Duration::from_mins(5);
 
 pub(crate) fn run(args: &UpgradeArgs, timeout: Duration, out: &mut Out) -> cli::Result {
-    let node = args.node.open()?;
+    let mut node = args.node.open()?;
     if !node.programs.can_run() {
         let reason = "a directory tree has no package manager and no running kubelet";
         return Err(Error::invalid("reading arguments", reason).hint("run it on the node, without --root"));
@@ -36,7 +36,7 @@ pub(crate) fn run(args: &UpgradeArgs, timeout: Duration, out: &mut Out) -> cli::
         return Ok(Answer::Yes);
     }
     let deadline = Instant::now() + timeout;
-    let _lock = lock(&node, deadline)?;
+    let _lock = node.node.lock(deadline)?;
     let (state, progress) = (node.state()?, Progress::load(&node.root)?);
     let work = Work::new(&state, &node.target, progress.as_ref());
     let mut findings = skew::check_node(&node.host.name, &state, &node.target, &work);
@@ -59,31 +59,8 @@ pub(crate) fn run(args: &UpgradeArgs, timeout: Duration, out: &mut Out) -> cli::
     if upgrade.refuses(&findings)? { Ok(Answer::No) } else { upgrade.run_stages() }
 }
 
-/// Waits for the lock that kubeadm-init and kubeadm-join use too. Programs inherit it, so a run also waits for
-/// a kubeadm or package manager that has outlived an earlier one.
-fn lock(node: &Node, deadline: Instant) -> cli::Result<Lock> {
-    let directory = node.root.path(STATE_DIR);
-    std::fs::create_dir_all(&directory).unavailable(format!("creating {STATE_DIR}"))?;
-    let lock = poll(deadline, || Lock::acquire(&directory.join("lock")).context("waiting for another run"))?;
-    lock.share_with_children().context("sharing the lock")?;
-    Ok(lock)
-}
-
-/// Repeats `attempt` while it fails with status 3, until the deadline or a termination signal.
-fn poll<T>(deadline: Instant, mut attempt: impl FnMut() -> cli::Result<T>) -> cli::Result<T> {
-    let stop = StopSignal::on_signals().unavailable("catching signals")?;
-    loop {
-        match attempt() {
-            Err(error) if error.status() == 3 && Instant::now() < deadline && !stop.is_requested() => {
-                stop.sleep(POLL_INTERVAL);
-            }
-            result => return result,
-        }
-    }
-}
-
 struct Upgrade<'a> {
-    node: &'a Node,
+    node: &'a Installation,
     args: &'a UpgradeArgs,
     deadline: Instant,
     /// The versions at the start of this run.
@@ -94,9 +71,10 @@ struct Upgrade<'a> {
     steps: StepReporter<'a>,
 }
 
-impl<'a> Upgrade<'a> {
+impl Upgrade<'_> {
     fn check(&self) -> cli::Result<Vec<Finding>> {
-        let mut findings = preflight::check(self.node, self.args, &self.state, &self.work)?;
+        let mut findings =
+            preflight::check(self.node, self.args, &self.state, &self.work, Some(&self.progress))?;
         if let Some(unknown) = findings.iter().find(|finding| finding.status == Status::Unknown) {
             return Err(Error::unavailable(
                 "checking the node",
@@ -129,8 +107,11 @@ impl<'a> Upgrade<'a> {
     }
 
     fn run_stages(&mut self) -> cli::Result {
+        if self.work.kubeadm_stage.is_some() && self.work.phase == Phase::NotStarted {
+            self.progress.checked_files = Some(edits::digest(self.node, self.args)?);
+        }
         if self.work.needs_preparation {
-            self.step("prepare", Self::prepare)?;
+            self.step("prepare", |upgrade| upgrade.prepare().map(|()| upgrade.pull_images()))?;
         }
         if self.work.kubeadm_stage.is_some_and(|stage| stage <= self.args.stop_after) {
             let findings = self.upgrade_with_kubeadm();
@@ -172,8 +153,10 @@ impl<'a> Upgrade<'a> {
         self.progress.store(&self.node.root)
     }
 
-    fn manager(&self) -> cli::Result<PackageManager<'a>> {
-        PackageManager::detect(self.node, self.deadline)
+    fn manager(&self) -> cli::Result<PackageManager> {
+        let manager =
+            PackageManager::detect(&self.node.programs.search_path, &self.node.root.path("/"), self.deadline);
+        Ok(manager.context(PACKAGES)?.with_proxy(&self.node.platform))
     }
 
     fn kubeadm(&self) -> Kubeadm<'_> {
@@ -188,10 +171,11 @@ impl<'a> Upgrade<'a> {
         let (node, manager) = (self.node, self.manager()?);
         let needs_docker = self.work.containerd.is_some() || self.progress.containerd.is_some();
         if !self.is_resumed {
-            self.progress.held_packages = manager.held_packages()?;
+            self.progress.held_packages = manager.held_packages().context(PACKAGES)?;
             self.progress.earlier_backups = node.list(TMP_DIR);
         }
-        if manager.needs_temporary_holds() {
+        // For dnf, repo-setup's exclusions keep a general upgrade from installing the repository's kubelet.
+        if manager.is_apt() {
             let containerd = manager.installed_containerd().filter(|_| needs_docker);
             for name in containerd.into_iter().chain(["kubelet"]).map(str::to_owned) {
                 if !self.progress.held_packages.contains(&name)
@@ -206,24 +190,40 @@ impl<'a> Upgrade<'a> {
         self.progress.phase = self.work.phase;
         self.record(|progress| progress.is_prepared = false)?;
         if self.progress.is_installing {
-            manager.recover()?;
+            manager.recover().context(PACKAGES)?;
         }
-        manager.hold(&self.progress.temporary_holds)?;
+        manager.hold(&self.progress.temporary_holds).context(PACKAGES)?;
         self.switch_repository("kubernetes")?;
         if needs_docker {
             self.switch_repository("docker")?;
         }
-        manager.refresh();
+        // A repository that has nothing to do with the upgrade may be broken.
+        if let Some(problem) = manager.refresh().unwrap_or_else(|error| Some(error.message)) {
+            cli::warn(problem);
+        }
         let containerd =
-            self.work.containerd.as_ref().map(|wanted| manager.containerd(wanted)).transpose()?;
+            self.work.containerd.as_ref().map(|wanted| find_containerd(&manager, wanted)).transpose()?;
         self.install_kubernetes(&["kubeadm"])?;
         if !self.work.needs_restart {
             return self.finish();
         }
         let mut packages = self.outdated_packages(&["kubelet", "kubectl"])?;
         packages.extend(containerd);
-        self.transact(|manager| manager.download(&packages))?;
+        self.transact(|manager| manager.download(&packages).context(PACKAGES))?;
         self.record(|progress| progress.is_prepared = true)
+    }
+
+    /// Pulls a control plane's images before its turn. kubeadm's own checks decide whether a missing one matters.
+    fn pull_images(&self) {
+        if !self.node.is_live || self.work.kubeadm_stage != Some(Stage::ControlPlane) {
+            return;
+        }
+        let config = self
+            .node
+            .api()
+            .and_then(|api| api.cluster_config().context("reading the cluster's configuration"));
+        let failures = config.and_then(|config| Renderer::new(self.node, self.args, &config)?.pull_images());
+        failures.unwrap_or_else(|error| vec![error.to_string()]).into_iter().for_each(cli::warn);
     }
 
     /// A node whose packages come from a repository that repo-setup does not know is left as it is.
@@ -247,14 +247,16 @@ impl<'a> Upgrade<'a> {
     }
 
     fn pass_on_changes(&mut self, output: &RunOutput) -> cli::Result<()> {
-        node::records::<Change>(output, "change").iter().try_for_each(|change| self.steps.out.emit(change))
+        installation::records::<Change>(output, "change")
+            .iter()
+            .try_for_each(|change| self.steps.out.emit(change))
     }
 
     /// Runs a transaction of the package manager, and restores the holds whatever its result.
     fn transact(&mut self, transaction: impl FnOnce(&PackageManager) -> cli::Result<()>) -> cli::Result<()> {
         let manager = self.manager()?;
         if self.progress.is_installing {
-            manager.recover()?;
+            manager.recover().context(PACKAGES)?;
         }
         self.record(|progress| progress.is_installing = true)?;
         let result = transaction(&manager);
@@ -265,14 +267,14 @@ impl<'a> Upgrade<'a> {
                 containerd.clone_into(name);
             }
         }
-        let held = manager.held_packages()?;
+        let held = manager.held_packages().context(PACKAGES)?;
         let wanted = self.progress.held_packages.iter().chain(&self.progress.temporary_holds);
         let restored = manager.hold(&wanted.filter(|name| !held.contains(name)).cloned().collect::<Vec<_>>());
         if result.is_err() {
             // The repository or the package lists may have changed since the preparation.
             self.record(|progress| progress.is_prepared = false)?;
         }
-        result.and(restored)?;
+        result.and(restored.context(PACKAGES))?;
         self.record(|progress| progress.is_installing = false)
     }
 
@@ -285,7 +287,7 @@ impl<'a> Upgrade<'a> {
     fn install_kubernetes(&mut self, names: &[&str]) -> cli::Result<()> {
         let (node, packages) = (self.node, self.outdated_packages(names)?);
         let before: Vec<_> = packages.iter().map(|package| node.installed_version(&package.name)).collect();
-        self.transact(|manager| manager.install(&packages))?;
+        self.transact(|manager| manager.install(&packages).context(PACKAGES))?;
         for (Package { name, .. }, before) in packages.iter().zip(before) {
             let wanted = &node.target.kubernetes;
             self.require_installed(name, |version| version == wanted)?;
@@ -311,8 +313,9 @@ impl<'a> Upgrade<'a> {
     /// Returns the findings of kubeadm's own checks, if they refuse.
     fn upgrade_with_kubeadm(&mut self) -> cli::Result<Vec<Finding>> {
         let (node, phase) = (self.node, self.work.phase);
+        let mut known_cluster = None;
         if self.state.is_control_plane {
-            let pods = StaticPods::new(&node.root);
+            let pods = node.pods();
             let stopped = pods.stopped().context("reading the manifests")?;
             pods.start(&stopped, self.restart_deadline()).context("starting the control plane")?;
             if phase == Phase::KubeadmRunning {
@@ -324,9 +327,10 @@ impl<'a> Upgrade<'a> {
             let is_begun = cluster.configured_version().as_ref() == Some(&node.target.kubernetes)
                 && cluster.api_servers.values().any(|version| *version == node.target.kubernetes);
             self.progress.is_first |= !is_begun;
+            known_cluster = Some(cluster);
         }
         self.record(|progress| progress.phase = Phase::KubeadmRunning)?;
-        match self.kubeadm().upgrade(self.args)? {
+        match self.kubeadm().upgrade(self.args, known_cluster.as_ref())? {
             Ok(()) => {}
             Err(RunError::Preflight(checks)) => {
                 self.record(|progress| progress.phase = phase)?;
@@ -368,13 +372,8 @@ impl<'a> Upgrade<'a> {
             return Err(error.hint("check for a patch that sets the image, and for --skip-phases"));
         }
         self.kubeadm().wait_for_pods()?;
-        let manifest = StaticPods::new(&node.root).manifest(StaticPod::ApiServer).context(CONTEXT)?;
-        let own_server = manifest.filter(|_| node.is_live).and_then(|manifest| {
-            Some(SocketAddr::new(
-                manifest.flag("--advertise-address")?.parse().ok()?,
-                manifest.flag("--secure-port")?.parse().ok()?,
-            ))
-        });
+        let manifest = node.pods().manifest(StaticPod::ApiServer).context(CONTEXT)?;
+        let own_server = manifest.filter(|_| node.is_live).and_then(|manifest| manifest.api_address());
         let api = node.api()?;
         let cluster =
             poll(self.restart_deadline(), || match api.server_version(own_server).context(CONTEXT)? {
@@ -384,8 +383,8 @@ impl<'a> Upgrade<'a> {
                 _ => api.cluster().context(CONTEXT),
             })?;
         let has_own_proxy = cluster.config["proxy"]["disabled"] == true
-            || kubeadm_run::flag_value(&self.args.words, "--skip-phases")
-                .is_some_and(|phases| phases.contains("addon"));
+            || !node.platform.cluster.kube_proxy
+            || kubeadm_run::is_skipped(self.args, Addon::KubeProxy);
         if !has_own_proxy
             && cluster.api_servers.values().all(|version| version == wanted)
             && let Some(proxy) = api.kube_proxy().context(CONTEXT)?.filter(|proxy| proxy != wanted)
@@ -438,7 +437,11 @@ impl<'a> Upgrade<'a> {
                 .as_ref()
                 .is_none_or(|version| versions::is_older(version, wanted));
             self.transact(|manager| {
-                if is_outdated { manager.install(&[manager.containerd(wanted)?]) } else { Ok(()) }
+                if is_outdated {
+                    manager.install(&[find_containerd(manager, wanted)?]).context(PACKAGES)
+                } else {
+                    Ok(())
+                }
             })?;
             self.require_installed("containerd", |version| !versions::is_older(version, wanted))?;
             node.programs.systemctl(&["daemon-reload"])?;
@@ -451,7 +454,7 @@ impl<'a> Upgrade<'a> {
         }
         let output = node.run_command("runtime-config", &args)?;
         self.pass_on_changes(&output)?;
-        let has_failed = node::records::<Step>(&output, "step").iter().any(|step| !step.ok);
+        let has_failed = installation::records::<Step>(&output, "step").iter().any(|step| !step.ok);
         match (output.exit, &wanted) {
             (ProcessExit::Code(0), _) => {}
             // The configuration has faults, but containerd goes on as before.
@@ -487,11 +490,7 @@ impl<'a> Upgrade<'a> {
     fn upgrade_kubelet(&mut self) -> cli::Result<()> {
         const CONTEXT: &str = "waiting for the kubelet";
         let (node, wanted) = (self.node, &self.node.target.kubernetes);
-        let name = node
-            .root
-            .node_name()
-            .context("reading the node's name")?
-            .unwrap_or_else(|| node.host.name.clone());
+        let name = node.name()?;
         let api = node.api()?;
         self.install_kubernetes(&["kubelet", "kubectl"])?;
         let before = api.node_report(&name).ok();
@@ -515,14 +514,22 @@ impl<'a> Upgrade<'a> {
     }
 
     fn finish(&self) -> cli::Result<()> {
-        self.manager()?.release(&self.progress.temporary_holds)?;
+        self.manager()?.release(&self.progress.temporary_holds).context(PACKAGES)?;
         Progress::remove(&self.node.root)
     }
 }
 
+fn find_containerd(manager: &PackageManager, wanted: &Version) -> cli::Result<Package> {
+    manager.containerd(wanted).context(PACKAGES)?.ok_or_else(|| {
+        let reason = format!("no repository of this node has containerd {}", versions::as_written(wanted));
+        Error::invalid("looking for containerd", reason)
+            .hint("add Docker's repository with packages.docker or --docker-key, or correct cluster.runtime.containerd")
+    })
+}
+
 /// Returns the first failure that one of Bareplane's commands found, or else its message.
 fn failure_reason(output: &RunOutput) -> String {
-    let failure = node::records::<Finding>(output, "finding").into_iter().find(Finding::is_failing);
+    let failure = installation::records::<Finding>(output, "finding").into_iter().find(Finding::is_failing);
     failure.map_or_else(
         || programs::failure_reason(output),
         |finding| format!("{}: {}", finding.check, finding.why),

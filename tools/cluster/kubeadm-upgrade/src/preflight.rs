@@ -4,13 +4,15 @@ use std::fs;
 use std::path::Path;
 
 use cli::Context;
-use kubeadm::static_pod::{StaticPod, StaticPods};
+use node::ContainerdSupport;
 use process::ProcessExit;
 use records::{Finding, Status};
 use serde_json::Value;
 
-use crate::node::{self, KUBEADM_FLAGS, Node, NodeState, PAUSE_FLAG};
+use crate::edits::{self, Comparison};
+use crate::installation::{self, Installation, KUBEADM_FLAGS, NodeState, PAUSE_FLAG};
 use crate::options::UpgradeArgs;
+use crate::progress::Progress;
 use crate::versions::{self, Version, minor, series};
 use crate::work::{Phase, REMOVES_PAUSE_FLAG, Work};
 use crate::{kubeadm_run, programs, refusal, warning};
@@ -19,15 +21,15 @@ use crate::{kubeadm_run, programs, refusal, warning};
 const REMOVED_KUBELET_FLAGS: [(&str, u64); 3] =
     [("--cloud-config", 34), ("--register-schedulable", 34), (PAUSE_FLAG, 35)];
 const REJECTS_CGROUP_V1: u64 = 35;
-const NEEDS_CONTAINERD_2: u64 = 38;
 
 /// Returns the findings for a node on which `work` is due. An upgrade that has begun is not checked again: its
 /// files are half rewritten, and only finishing it helps.
 pub(crate) fn check(
-    node: &Node,
+    node: &Installation,
     args: &UpgradeArgs,
     state: &NodeState,
     work: &Work,
+    progress: Option<&Progress>,
 ) -> cli::Result<Vec<Finding>> {
     let mut findings = Vec::new();
     if work.kubeadm_stage.is_some() {
@@ -41,7 +43,7 @@ pub(crate) fn check(
         findings.extend(check_kubelet_flags(host, &kubelet_flag_files(node), wanted));
         findings.extend(check_containerd_minimum(host, state.containerd.in_effect(), wanted));
         findings.extend(check_disk_space(node));
-        findings.extend(check_configuration(node, args)?);
+        findings.extend(check_configuration(node, args, state, progress)?);
     }
     if let Some((current, wanted)) = state.containerd.in_effect().zip(work.containerd.as_ref()) {
         findings.extend(check_containerd_path(host, current, wanted));
@@ -50,7 +52,7 @@ pub(crate) fn check(
     Ok(findings)
 }
 
-fn check_patches(node: &Node, args: &UpgradeArgs) -> cli::Result<Option<Finding>> {
+fn check_patches(node: &Installation, args: &UpgradeArgs) -> cli::Result<Option<Finding>> {
     let recorded = node.root.recorded_patches().context("reading the node's settings")?.unwrap_or_default();
     let why = match kubeadm_run::patches_directory(node, args)? {
         Some(directory) if !node.root.path(&directory).is_dir() => {
@@ -70,7 +72,7 @@ fn check_patches(node: &Node, args: &UpgradeArgs) -> cli::Result<Option<Finding>
 }
 
 /// Returns the path and text of each file that can give the kubelet flags.
-fn kubelet_flag_files(node: &Node) -> Vec<(String, String)> {
+fn kubelet_flag_files(node: &Installation) -> Vec<(String, String)> {
     let mut paths =
         vec![KUBEADM_FLAGS.to_owned(), "/etc/default/kubelet".into(), "/etc/sysconfig/kubelet".into()];
     for units in ["/etc/systemd/system", "/usr/lib/systemd/system"] {
@@ -83,7 +85,7 @@ fn kubelet_flag_files(node: &Node) -> Vec<(String, String)> {
             names.map(|name| format!("{drop_ins}/{name}")).chain([format!("{units}/kubelet.service")]),
         );
     }
-    paths.iter().map(|path| (path.clone(), node.read(path))).collect()
+    paths.iter().map(|path| (path.clone(), node.text(path))).collect()
 }
 
 fn check_kubelet_flags(host: &str, files: &[(String, String)], wanted: &Version) -> Vec<Finding> {
@@ -105,7 +107,12 @@ fn check_kubelet_flags(host: &str, files: &[(String, String)], wanted: &Version)
 }
 
 /// Compares the node's files with the configuration in the cluster, from which kubeadm writes them again.
-fn check_configuration(node: &Node, args: &UpgradeArgs) -> cli::Result<Vec<Finding>> {
+fn check_configuration(
+    node: &Installation,
+    args: &UpgradeArgs,
+    state: &NodeState,
+    progress: Option<&Progress>,
+) -> cli::Result<Vec<Finding>> {
     let host = &node.host.name;
     let configs = node.api().and_then(|api| {
         api.cluster_config()
@@ -120,29 +127,20 @@ fn check_configuration(node: &Node, args: &UpgradeArgs) -> cli::Result<Vec<Findi
             return Ok(vec![Finding { status: Status::Unknown, ..finding.with_current(error) }]);
         }
     };
-    let has_patches = kubeadm_run::patches_directory(node, args)?.is_some();
-    let lost =
-        node.root.settings_lost_by_upgrade(&node.platform, &node.host, &cluster, &kubelet, has_patches);
-    let findings = lost.context("comparing the settings")?.into_iter().map(|setting| {
-        let finding = if let Some(name) = setting.name.strip_prefix("second manifest ") {
-            let why = format!("{name} is a second manifest of this pod, which may run instead of the upgraded one");
-            refusal(host, "second-manifest", why, "move the copy out of /etc/kubernetes/manifests")
-        } else {
-            let why = format!("{} was set by hand in {}, and kubeadm would drop it", setting.name, setting.file);
-            let fix = "put it into the document and roll that out before you raise the version, or remove it from the file";
-            refusal(host, "lost-setting", why, fix).with_current(setting.value)
-        };
-        Finding { file: Some(setting.file), ..finding }
-    });
-    Ok(findings.chain(check_cgroup(node, &kubelet)).collect())
+    let has_passed =
+        progress.and_then(|progress| progress.checked_files.as_ref()) == Some(&edits::digest(node, args)?);
+    let mut findings =
+        Comparison { node, args, state, cluster: &cluster, kubelet: &kubelet, has_passed }.findings()?;
+    findings.extend(check_cgroup(node, &kubelet));
+    Ok(findings)
 }
 
-fn check_cgroup(node: &Node, cluster_kubelet_config: &Value) -> Option<Finding> {
+fn check_cgroup(node: &Installation, cluster_kubelet_config: &Value) -> Option<Finding> {
     let has = |name: &str| node.root.path("/sys/fs/cgroup").join(name).exists();
     let is_v1 = !has("cgroup.controllers") && has("memory");
     // A patch may set the field on this node alone.
     let own_config =
-        yaml::parse(&node.read("/var/lib/kubelet/config.yaml")).map(|config| config.value.to_json());
+        yaml::parse(&node.text("/var/lib/kubelet/config.yaml")).map(|config| config.value.to_json());
     let is_allowed = [cluster_kubelet_config, &own_config.unwrap_or_default()]
         .iter()
         .any(|config| config["failCgroupV1"] == false);
@@ -153,8 +151,8 @@ fn check_cgroup(node: &Node, cluster_kubelet_config: &Value) -> Option<Finding> 
     })
 }
 
-fn check_disk_space(node: &Node) -> Option<Finding> {
-    let manifest = StaticPods::new(&node.root).manifest(StaticPod::Etcd).ok()??;
+fn check_disk_space(node: &Installation) -> Option<Finding> {
+    let manifest = node.etcd.as_ref()?;
     let needed_bytes = size_of(&node.root.path(&manifest.flag_file("--data-dir")?));
     let statistics = nix::sys::statvfs::statvfs(&node.root.path("/etc/kubernetes")).ok()?;
     let free_bytes = u128::from(statistics.blocks_available()) * u128::from(statistics.fragment_size());
@@ -182,8 +180,9 @@ fn size_of(directory: &Path) -> u64 {
 
 /// A control plane's `kubeadm upgrade` runs before its containerd is replaced, so that takes a run of its own.
 fn check_containerd_minimum(host: &str, current: Option<&Version>, kubernetes: &Version) -> Option<Finding> {
-    let current =
-        current.filter(|current| series(current) < (2, 0) && minor(kubernetes) >= NEEDS_CONTAINERD_2)?;
+    let current = current.filter(|current| {
+        ContainerdSupport::of(current.numbers[0], minor(kubernetes)) == ContainerdSupport::Removed
+    })?;
     let fix = "raise cluster.runtime.containerd and roll that out before you raise cluster.kubernetes";
     let why = "Kubernetes 1.38 and later do not support containerd 1.x";
     Some(refusal(host, "containerd", why, fix).with_current(current).with_expected("2.0"))
@@ -202,7 +201,7 @@ fn check_containerd_path(host: &str, from: &Version, to: &Version) -> Option<Fin
 }
 
 /// Asks runtime-config whether it can make the configuration fit the new containerd.
-fn check_containerd_config(node: &Node, wanted: &Version) -> cli::Result<Vec<Finding>> {
+fn check_containerd_config(node: &Installation, wanted: &Version) -> cli::Result<Vec<Finding>> {
     let version = versions::as_written(wanted);
     let output =
         node.run_command("runtime-config", &["plan", "--containerd-version", &version].map(Into::into))?;
@@ -216,7 +215,7 @@ fn check_containerd_config(node: &Node, wanted: &Version) -> cli::Result<Vec<Fin
             fix,
         )]);
     }
-    let findings = node::records::<Finding>(&output, "finding").into_iter();
+    let findings = installation::records::<Finding>(&output, "finding").into_iter();
     let failures = findings.filter(|finding| finding.status == Status::Fail && finding.check != "restart");
     let refusals = failures.map(|failure| Finding {
         fix: failure.fix,

@@ -6,6 +6,8 @@ mod address;
 mod backends;
 mod control_plane;
 mod node;
+mod pods;
+mod site_check;
 
 use std::time::Duration;
 
@@ -13,13 +15,14 @@ use maintenance::survey;
 use platform::{Host, Role};
 
 use crate::cluster::{Cluster, View};
-use crate::failure::{Failure, Kind, Result};
+use crate::failure::{Failure, Kind, Result, STALLED};
 use crate::journal::{Progress, Stage};
-use crate::operation::{Drain, Operation, Reboot};
+use crate::operation::{Operation, Reboot};
 use crate::program;
 use crate::protocol::{ApiRequest, EtcdRequest, HostState, Request};
 use crate::replicas::{Replicas, is_replica};
 use crate::roll::{Roll, SETTLE_TIMEOUT};
+use crate::workload::Baseline;
 
 /// The time between the two probes that must both find a host ready.
 const STABILITY_INTERVAL: Duration = Duration::from_secs(1);
@@ -39,13 +42,16 @@ impl<'a> Turn<'a> {
     }
 
     /// Runs the turn of a host that is in service. The guard has accepted `view`.
-    pub(crate) fn start(&self, node_name: Option<&str>, view: &View) -> Result {
+    pub(crate) fn start(&self, node_name: Option<&str>, workloads: &[Baseline], view: &View) -> Result {
         self.step("guard", || {
             self.host_state()?;
             let node = node_name.map(|name| self.inspect_node(name)).transpose()?.flatten();
             self.replicas.update(|journal| {
                 self.roll.begin(journal);
-                journal.active.insert(self.name.to_owned(), Progress { node, ..Progress::default() });
+                journal.active.insert(
+                    self.name.to_owned(),
+                    Progress { node, workloads: workloads.to_vec(), ..Progress::default() },
+                );
             })
         })?;
         self.run(view)
@@ -55,8 +61,15 @@ impl<'a> Turn<'a> {
     pub(crate) fn resume(&self) -> Result {
         let view = self.step("resume", || {
             self.wait_for_host(None)?;
-            match self.progress().stage {
-                Stage::Preparing => self.roll.wait_until_spared(&[self.host], Some(self.host)),
+            let progress = self.progress();
+            match progress.stage {
+                Stage::Preparing => {
+                    // A node that was put back may have got other pods.
+                    if let Some(node) = progress.node.filter(|_| progress.is_back) {
+                        self.inspect_node(&node.name)?;
+                    }
+                    self.roll.wait_until_spared(&[self.host], Some(self.host))
+                }
                 Stage::Running => self.wait_until_continuable(),
                 Stage::Rebooting | Stage::Returning => Ok(self.cluster.view(self.name)),
             }
@@ -77,22 +90,32 @@ impl<'a> Turn<'a> {
             && let Err(failure) = self.take_out(view)
         {
             // Nothing was done to the host itself, so it can serve again.
-            let is_back = stage == Stage::Preparing && self.put_back().and_then(|()| self.end(false)).is_ok();
-            return Err(if is_back {
-                failure.or_hint("run again to continue")
-            } else {
-                self.explain(failure)
-            });
+            if stage != Stage::Preparing || self.put_back().is_err() {
+                return Err(self.explain(failure));
+            }
+            // A new turn would take the stalled workload for one that was failing before, and evict its last replica.
+            if failure.code != STALLED {
+                let _ = self.end(false);
+            }
+            return Err(failure.or_hint("run again to continue"));
         }
-        self.while_kept_drained(|| self.work())
-            .and_then(|()| self.put_back())
-            .map_err(|failure| self.explain(failure))?;
+        if !self.progress().is_back {
+            self.while_kept_drained(|| self.work())
+                .and_then(|()| self.put_back())
+                .map_err(|failure| self.explain(failure))?;
+        }
+        // The host stays in the journal meanwhile, so that the next run cannot take another before this holds.
+        self.wait_for_workloads()?;
+        self.run_site_check()?;
         let is_confirmed = self.repeat_check();
         self.end(is_confirmed.is_ok())?;
         is_confirmed
     }
 
     fn explain(&self, failure: Failure) -> Failure {
+        if self.progress().is_back {
+            return failure.or_hint("run again to continue");
+        }
         let hint = format!("{} stays out of service: run again to continue, or `node-roll abort`", self.name);
         Failure {
             hint: Some(failure.hint.as_ref().map_or(hint.clone(), |own| format!("{own}; {hint}"))),
@@ -101,9 +124,10 @@ impl<'a> Turn<'a> {
     }
 
     fn take_out(&self, view: &View) -> Result {
+        self.record(|progress| progress.is_back = false)?;
         self.drain_in_balancers(view)?;
-        if self.operation.drain != Drain::None && self.progress().node.is_some() {
-            self.drain_node(view)?;
+        if let Some(policy) = self.operation.drain.as_ref().filter(|_| self.progress().node.is_some()) {
+            self.drain_node(view, policy)?;
             // A drain can take minutes.
             if self.progress().stage == Stage::Preparing && is_replica(self.host) {
                 self.roll.wait_until_spared(&[self.host], Some(self.host))?;
@@ -127,7 +151,8 @@ impl<'a> Turn<'a> {
         if self.progress().stage == Stage::Rebooting {
             self.reboot()?;
         }
-        let result = self.step("ready", || self.wait_until_ready());
+        let result =
+            self.step("ready", || self.wait_until_ready()).and_then(|()| self.wait_for_daemon_sets());
         if result.is_err() && !self.operation.step.is_empty() {
             // The user may correct the step's input, which then has to run again.
             let _ = self.record(|progress| progress.stage = Stage::Running);
@@ -246,7 +271,8 @@ impl<'a> Turn<'a> {
         self.uncordon()?;
         self.return_to_balancers()?;
         self.return_to_election()?;
-        self.wait_for_holder()
+        self.wait_for_holder()?;
+        self.record(|progress| progress.is_back = true)
     }
 
     fn repeat_check(&self) -> Result {
@@ -268,6 +294,7 @@ impl<'a> Turn<'a> {
     fn end(&self, is_done: bool) -> Result {
         self.replicas.update(|journal| {
             journal.active.remove(self.name);
+            journal.error = None;
             if is_done && !journal.done.iter().any(|name| name == self.name) {
                 journal.done.push(self.name.to_owned());
             }
