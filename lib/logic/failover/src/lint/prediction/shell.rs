@@ -247,7 +247,7 @@ mod tests {
         for text in [
             "#!/bin/bash\nn=$(ps -C haproxy --no-heading | wc -l)\nif [ $n -eq 0 ]; then\n systemctl stop keepalived\nfi\n",
             "#!/bin/sh\nfor i in 1 2 3; do\n pidof haproxy && exit 0\ndone\nexit 1\n",
-            "#!/bin/sh\necho well\n",
+            "#!/bin/sh\nsite-check\n",
         ] {
             assert!(
                 matches!(script_results(text).0, ProbeResult::Unknown(_)),
@@ -255,5 +255,6 @@ mod tests {
                 script_results(text)
             );
         }
+        assert!(matches!(script_results("#!/bin/sh\necho well\n").0, ProbeResult::Passes(_)));
     }
 }
