@@ -10,7 +10,7 @@ use data_encoding::{BASE64, BASE64URL_NOPAD};
 use ring::hmac;
 use serde_json::Value;
 
-use crate::{Result, Token};
+use crate::Token;
 
 /// The reason why a cluster-info failed verification.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -53,7 +53,7 @@ pub fn verify(
     config_map: &str,
     token: &Token,
     pin: Option<&str>,
-) -> std::result::Result<ClusterInfo, VerifyError> {
+) -> Result<ClusterInfo, VerifyError> {
     let malformed = |reason: &str| VerifyError::Malformed(reason.to_owned());
     let config_map_json: Value = serde_json::from_str(config_map).map_err(|_| malformed("no JSON"))?;
     let config_map_data = &config_map_json["data"];
@@ -119,7 +119,7 @@ fn has_valid_signature(text: &str, jws: &str, token: &Token) -> bool {
 }
 
 /// Parses a kubeconfig as kubeadm writes it, with exactly one `server` and one CA entry.
-fn parse_kubeconfig(kubeconfig: &str) -> std::result::Result<ClusterInfo, String> {
+fn parse_kubeconfig(kubeconfig: &str) -> Result<ClusterInfo, String> {
     let single_field = |name: &str| {
         let line = kubeconfig.lines().map(|line| line.trim().trim_start_matches("- "));
         let mut lines = line.filter_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
