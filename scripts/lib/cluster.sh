@@ -14,12 +14,10 @@ DIR=/run/bareplane
 # The commands that node-roll runs on the hosts.
 ROLL_COMMANDS=(node-roll)
 
-VERB=apply PLATFORM="" COMMANDS="" SELECT="" FORMAT="" OPERANDS=() TRAILING_ARGS=()
+VERB=apply PLATFORM="" COMMANDS="" SELECT="" FORMAT="" TRAILING_ARGS=()
 SSH_OPTIONS=() ACCEPT_NEW=() ROLL_OPTIONS=() SERIAL=()
 # A flow's own options, which parse_options passes to the flow's `set_option NAME [VALUE]`.
 VALUE_OPTIONS="" FLAG_OPTIONS=""
-# The number of operands that may follow the platform document.
-MAX_OPERANDS=0
 # A regular expression for messages of the hosts that are not shown.
 HIDDEN_MESSAGES=""
 STEP_COUNT=0 step_number=0 has_differences=0 is_complete=false has_checked_hosts="" renderer="" CLOSING_LINE=""
@@ -28,13 +26,13 @@ usage_error() { die 2 "$1 (\`${0##*/} --help\`)"; }
 
 # parse_options ARG…: sets the variables above. Arguments after `--` go to TRAILING_ARGS.
 parse_options() {
-  local with_value=" --platform --ssh-config --commands --select --max-unavailable --format $VALUE_OPTIONS "
+  local with_value=" --platform --ssh-config --commands --select --max-unavailable --format $VALUE_OPTIONS " operands=() documents=()
   while [ $# -gt 0 ]; do
     [[ $1 != --*=* || $with_value != *" ${1%%=*} "* ]] || set -- "${1%%=*}" "${1#*=}" "${@:2}"
     [[ $with_value != *" $1 "* || -n ${2:-} ]] || usage_error "$1 takes a value"
     case $1 in
       --plan) VERB=plan ;;
-      --platform) OPERANDS=(${PLATFORM:+"$PLATFORM"} "${OPERANDS[@]}") PLATFORM=$2 ;;
+      --platform) documents+=("$2") ;;
       --ssh-config) SSH_OPTIONS+=(--ssh-config "$(readlink -m "$2")") ;;
       --become) SSH_OPTIONS+=(--become) ;;
       --accept-new) ACCEPT_NEW=(--accept-new) ;;
@@ -61,14 +59,20 @@ parse_options() {
           usage_error "no such option: $1"
         fi
         ;;
-      *) if [ -z "$PLATFORM" ]; then PLATFORM=$1; else OPERANDS+=("$1"); fi ;;
+      *) operands+=("$1") ;;
     esac
     [[ $with_value != *" $1 "* ]] || shift
     shift
   done
-  PLATFORM=${PLATFORM:-${BAREPLANE_PLATFORM:-}}
+  # A file named like a verb is the document, unless another is given.
+  if [[ ${operands[0]:-} =~ ^(plan|apply)$ && ($((${#operands[@]} + ${#documents[@]})) -gt 1 || ! -f ${operands[0]}) ]]; then
+    [ "${operands[0]}" = apply ] || VERB=plan
+    operands=("${operands[@]:1}")
+  fi
+  documents+=("${operands[@]}")
+  PLATFORM=${documents[0]:-${BAREPLANE_PLATFORM:-}}
   [ -n "$PLATFORM" ] || usage_error "${0##*/} takes a platform document"
-  [ ${#OPERANDS[@]} -le "$MAX_OPERANDS" ] || usage_error "one argument too many: ${OPERANDS[MAX_OPERANDS]}"
+  [ ${#documents[@]} -le 1 ] || usage_error "one argument too many: ${documents[1]}"
 }
 
 # need_local NAME…: ends the run unless all of these commands are in the local PATH.
