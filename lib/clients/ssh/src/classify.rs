@@ -59,6 +59,11 @@ pub fn parse_failure(log: &str) -> Option<SshError> {
     )
 }
 
+/// Returns whether a host key failure is about a key that differs from the known one.
+pub fn is_changed_key(log: &str) -> bool {
+    log.contains("Offending")
+}
+
 /// Returns whether stderr ends with ssh's message about a dropped connection. Without a terminal, ssh prints
 /// it to stderr instead of its log, and ends it with CRLF.
 pub fn is_connection_dropped(stderr: &CapturedOutput) -> bool {

@@ -24,17 +24,20 @@ pub fn batch_args(connect_timeout: Duration, accept_new: bool, extra_options: Ve
     ["-T", "-e", "none"].map(OsString::from).into_iter().chain(options).collect()
 }
 
-/// Returns the last arguments before the remote command: the host's name if there is an ssh configuration,
-/// otherwise the port, user, key and address of its record.
+/// Returns the last arguments before the remote command. With `config`, that file alone says how to reach the
+/// host by its name. Otherwise the record does: by `ssh.host` with the user's or its own configuration, or else
+/// by address.
 pub fn destination_args(host: &HostEntry, config: Option<&Path>) -> Vec<OsString> {
+    let ssh = &host.ssh;
     if let Some(file) = config {
-        return vec!["-F".into(), file.into(), "--".into(), host.name.as_str().into()];
+        return vec!["-F".into(), file.into(), "--".into(), ssh.host.as_ref().unwrap_or(&host.name).into()];
     }
-    let mut args: Vec<OsString> = vec!["-p".into(), host.ssh.port.to_string().into()];
-    args.extend(host.ssh.user.iter().flat_map(|user| ["-l".into(), user.into()]));
-    args.extend(host.ssh.key.iter().flat_map(|key| ["-i".into(), key.into()]));
-    args.extend(["--".into(), address(host).into()]);
-    args
+    // The default port must not override that of the configuration.
+    let port = (ssh.host.is_none() || ssh.port != 22).then(|| ssh.port.to_string());
+    let options = [("-F", &ssh.config), ("-p", &port), ("-l", &ssh.user), ("-i", &ssh.key)];
+    let options =
+        options.into_iter().filter_map(|(option, value)| Some([option.into(), value.as_ref()?.into()]));
+    options.flatten().chain(["--".into(), ssh.host.clone().unwrap_or_else(|| address(host)).into()]).collect()
 }
 
 /// Returns the address to connect to without an ssh configuration: IPv4, else IPv6, else the host's name.

@@ -75,13 +75,66 @@ fn lookup_placeholder(name: &str, host: &HostEntry) -> PlaceholderLookup {
     host_value.map_or(PlaceholderLookup::Missing, PlaceholderLookup::Found)
 }
 
+/// The way to become root on a host. It has no `Debug`, since it holds a secret.
+#[derive(Clone, PartialEq, Eq)]
+pub enum Sudo {
+    /// The login is root's.
+    Off,
+    /// `sudo -n`, which fails if it needs a password.
+    NoPassword,
+    /// sudo reads this password, a line that is not empty, from standard input.
+    Password(String),
+}
+
+impl Sudo {
+    /// Returns the way for a host: with its password if there is one, and else as the option or its record says.
+    ///
+    /// # Errors
+    /// Fails if the password is empty or has several lines.
+    pub fn new(host: &HostEntry, is_requested: bool, password: Option<String>) -> Result<Self, &'static str> {
+        match password {
+            Some(password) if password.is_empty() || password.contains(['\n', '\r']) => {
+                Err("expected one line that is not empty")
+            }
+            Some(password) => Ok(Self::Password(password)),
+            None if is_requested || host.ssh.sudo => Ok(Self::NoPassword),
+            None => Ok(Self::Off),
+        }
+    }
+
+    /// Returns the command line that runs `program`, a quoted program with its arguments, as root.
+    ///
+    /// With a password, a first sudo gets only that, so a wrong one is tried once and no input is taken for a
+    /// second try. Whether the second sudo asks is up to sudoers, so its shell skips the input up to an empty line.
+    pub fn command(&self, program: &str) -> String {
+        match self {
+            Self::Off => program.to_owned(),
+            Self::NoPassword => format!("sudo -n {program}"),
+            Self::Password(_) => {
+                let as_root =
+                    format!(r#"(while IFS= read -r line && [ -n "$line" ]; do :; done); exec {program}"#);
+                let check = r#"(IFS= read -r line && printf '%s\n' "$line" | sudo -S -p '' sh -c :)"#;
+                let both = format!("{check} && exec sudo -S -p '' sh -c {}", shell_quote(&as_root));
+                format!("sh -c {}", shell_quote(&both))
+            }
+        }
+    }
+
+    /// Returns the bytes that must precede the program's own input.
+    pub fn input(&self) -> Vec<u8> {
+        match self {
+            Self::Password(password) => format!("{password}\n{password}\n\n").into_bytes(),
+            _ => Vec::new(),
+        }
+    }
+}
+
 /// Wraps a command so that it runs under `sh`, whatever the remote login shell is.
 ///
 /// `exit $?` keeps a parent shell alive, so that death by signal N gives 128 + N instead of ssh's 255.
 /// timeout(1), if installed, stops a command that would outlive the ssh client.
-pub fn wrap_command(command: &str, become_root: bool, timeout_secs: u64) -> String {
-    let sudo = if become_root { "sudo -n " } else { "" };
-    let shell = format!("{sudo}sh -c {}", shell_quote(&format!("{command}\nexit $?")));
+pub fn wrap_command(command: &str, sudo: &Sudo, timeout_secs: u64) -> String {
+    let shell = sudo.command(&format!("sh -c {}", shell_quote(&format!("{command}\nexit $?"))));
     let with_timeout = format!(
         "if command -v timeout >/dev/null 2>&1; then timeout -k 5 {timeout_secs} {shell}; else {shell}; fi"
     );
@@ -110,17 +163,25 @@ mod tests {
         for arg in
             ["", "a b", "it's", "$(reboot)", "`x`", "a\nb", "\\", "'; rm -rf /; '", "*", "~", "-n", "é"]
         {
-            let (stdout, _) = run_shell(&wrap_command(&format!("printf %s {}", shell_quote(arg)), false, 60));
+            let (stdout, _) =
+                run_shell(&wrap_command(&format!("printf %s {}", shell_quote(arg)), &Sudo::Off, 60));
             assert_eq!(stdout, arg);
         }
     }
 
     #[test]
     fn forwards_exit_statuses_and_reports_signals_as_128_plus_n() {
-        assert_eq!(run_shell(&wrap_command("exit 255", false, 60)).1, Some(255));
-        assert_eq!(run_shell(&wrap_command("kill -9 $$", false, 60)).1, Some(137));
-        assert_eq!(run_shell(&wrap_command("sh -c 'kill -TERM $$'", false, 60)).1, Some(143));
-        assert_eq!(run_shell(&wrap_command("false # comment", false, 60)).1, Some(1));
+        assert_eq!(run_shell(&wrap_command("exit 255", &Sudo::Off, 60)).1, Some(255));
+        assert_eq!(run_shell(&wrap_command("kill -9 $$", &Sudo::Off, 60)).1, Some(137));
+        assert_eq!(run_shell(&wrap_command("sh -c 'kill -TERM $$'", &Sudo::Off, 60)).1, Some(143));
+        assert_eq!(run_shell(&wrap_command("false # comment", &Sudo::Off, 60)).1, Some(1));
+    }
+
+    #[test]
+    fn a_password_is_one_line_and_stays_out_of_the_command() {
+        let sudo = |password: &str| Sudo::new(&host(), false, Some(password.into()));
+        assert!(sudo("").is_err() && sudo("a\nb").is_err());
+        assert!(!wrap_command("id", &sudo("hunter2").unwrap(), 60).contains("hunter2"));
     }
 
     #[test]

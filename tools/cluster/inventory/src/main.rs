@@ -72,7 +72,7 @@ use std::collections::BTreeSet;
 use std::process::ExitCode;
 
 use clap::{Args as Group, Parser, Subcommand};
-use cli::{Answer, Error, Input};
+use cli::{Answer, Context, Error, Input};
 use host_records::HostEntry;
 use platform::{Platform, Selector};
 
@@ -171,12 +171,32 @@ struct SelectionArgs {
 
 impl SelectionArgs {
     fn hosts(&self) -> cli::Result<Vec<HostEntry>> {
-        let platform = self.file.parse_document(platform::parse)?;
+        let platform = read_with_paths(&self.file)?;
         warn_implicit_etcd_members(&platform);
         self.select.iter().for_each(|select| warn_unknown_labels(select, &platform));
         let is_selected = |host: &HostEntry| self.select.as_ref().is_none_or(|select| select.matches(host));
         Ok(platform.host_entries().filter(is_selected).collect())
     }
+}
+
+/// Reads the document, and makes its paths absolute, so that its host records work in any directory.
+fn read_with_paths(file: &Input) -> cli::Result<Platform> {
+    let mut platform = file.parse_document(platform::parse)?;
+    if let Input::File(path) = file {
+        let path = std::path::absolute(path).context("locating the document")?;
+        platform.resolve_paths(path.parent().unwrap_or(&path));
+    }
+    Ok(platform)
+}
+
+/// Reports the document's errors, and warns of what would stop a part of cluster-up.
+fn validate(file: &Input) -> cli::Result {
+    let problems =
+        file.parse_document(|text| platform::parse(text).map(|_| platform::setup_problems(text)))?;
+    for found in problems {
+        cli::warn(format!("cluster-up would refuse its part {}: {}", found.part, found.problem));
+    }
+    Ok(Answer::Yes)
 }
 
 /// Warns of control planes that count as etcd members although the document does not give them that role.
@@ -200,7 +220,7 @@ fn main() -> ExitCode {
 fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
     let Some(command) = &args.command else { return run_inventory_script(&args.script, None, out) };
     match command {
-        Command::Validate { file } => file.parse_document(platform::parse).map(|_| Answer::Yes),
+        Command::Validate { file } => validate(file),
         Command::Normalise { file } => {
             print_value(&value::to_normalised_json(&file.parse_document(platform::parse)?)?, out)
         }
@@ -209,7 +229,7 @@ fn run(args: &Args, out: &mut cli::Out) -> cli::Result {
             None => Ok(Answer::No),
         },
         Command::Select { expression, file } => {
-            let platform = file.parse_document(platform::parse)?;
+            let platform = read_with_paths(file)?;
             warn_implicit_etcd_members(&platform);
             warn_unknown_labels(expression, &platform);
             emit_hosts(platform.host_entries().filter(|host| expression.matches(host)), out)

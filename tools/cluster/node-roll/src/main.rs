@@ -320,7 +320,10 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         Command::Plan(options) | Command::Apply(options) => options.with_work()?,
         Command::Guard(options) | Command::Status(options) | Command::Abort(options) => options,
     };
-    let platform = options.file.parse_document(platform::parse)?;
+    let mut platform = options.file.parse_document(platform::parse)?;
+    if let Input::File(path) = &options.file {
+        platform.resolve_paths(path.parent().unwrap_or(path));
+    }
     let entries: Vec<_> = platform.host_entries().collect();
     let sessions = Sessions::new(&options.connection, &entries);
     execute(&args.command, options, &platform, &sessions, &Mutex::new(out)).or_else(Failure::into_answer)

@@ -82,17 +82,23 @@ struct Session {
 
 impl Session {
     fn open(options: &ConnectionArgs, host: &HostEntry) -> Result<Self> {
-        let sudo = if options.become_root { "sudo -n " } else { "" };
+        let invalid = |reason: &str| cli::Error::invalid("reading the password for sudo", reason);
+        let secret = host.ssh.sudo_password.as_deref().map(str::parse::<fault::SecretRef>).transpose();
+        let password =
+            secret.map_err(|reason| invalid(&reason))?.as_ref().map(cli::read_secret).transpose()?;
+        let sudo = remote::Sudo::new(host, options.become_root, password).map_err(invalid)?;
         let agent = remote::shell_quote(&format!("{}/node-roll", options.commands));
         let mut ssh = Command::new(&options.ssh)
             .args(client::batch_args(*options.connect_timeout, options.accept_new, Vec::new()))
             .args(client::destination_args(host, options.ssh_config.as_deref()))
-            .arg(format!("{sudo}{agent} agent"))
+            .arg(sudo.command(&format!("{agent} agent")))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
             .spawn()
             .invalid(format!("running {}", options.ssh.display()))?;
+        // If ssh has ended already, the reader reports why.
+        let _ = ssh.stdin.as_mut().map(|stdin| stdin.write_all(&sudo.input()));
         let mut session = Self {
             requests: spawn_writer(ssh.stdin.take()),
             replies: spawn_reply_reader(ssh.stdout.take()),

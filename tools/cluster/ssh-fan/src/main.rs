@@ -40,8 +40,13 @@
 //! must be known, and ssh never prompts. Nothing is forwarded.
 //!
 //! Address, port, user and key come from the host record, or, with `--ssh-config`,
-//! from that file. To reuse connections in the next run, add `--control-path DIR
+//! from that file. A record with `ssh.host` is reached by that name, with your ssh
+//! configuration. To reuse connections in the next run, add `--control-path DIR
 //! --keep 1m`.
+//!
+//! `--become`, or `ssh.sudo` in the record, runs the command with sudo. Its password
+//! comes from `--sudo-password` or `ssh.sudo_password`. It travels on standard input,
+//! never in a command line, and a wrong one is tried once for each host.
 //!
 //! After `--host-timeout`, the remote command is stopped too, within two seconds,
 //! if the host has timeout(1).
@@ -90,6 +95,7 @@ mod resume;
 mod scheduler;
 mod session;
 
+use std::cell::RefCell;
 use std::collections::HashSet;
 use std::fs;
 use std::path::PathBuf;
@@ -206,7 +212,13 @@ fn run(args: &Cli, out: &mut Out) -> cli::Result {
 /// Reads the hosts to work on, without those that succeeded according to `--resume`.
 fn read_hosts(schedule: &ScheduleArgs) -> cli::Result<Vec<HostEntry>> {
     let mut hosts: Vec<HostEntry> = match &schedule.platform {
-        Some(file) => file.parse_document(platform::parse)?.host_entries().collect(),
+        Some(file) => {
+            let mut platform = file.parse_document(platform::parse)?;
+            if let Input::File(path) = file {
+                platform.resolve_paths(path.parent().unwrap_or(path));
+            }
+            platform.host_entries().collect()
+        }
         None => schedule.hosts.records()?.collect::<cli::Result<_>>()?,
     };
     if hosts.is_empty() {
@@ -243,8 +255,13 @@ fn run_on_hosts(
     } else {
         MAX_OUTPUT_BYTES
     });
-    let session_config =
-        SessionConfig { connection, log_dir: log_dir.path(), max_output_bytes: limit_output };
+    let session_config = SessionConfig {
+        connection,
+        sudo: connection.sudo(hosts)?,
+        last_input: RefCell::default(),
+        log_dir: log_dir.path(),
+        max_output_bytes: limit_output,
+    };
     let summary =
         Scheduler::new(hosts, &common.schedule, session_config, operation, out).run(&stop_signal)?;
     report_summary(summary)

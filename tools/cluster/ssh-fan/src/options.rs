@@ -1,11 +1,15 @@
 //! Options shared by all subcommands.
 
+use std::collections::HashMap;
 use std::ffi::OsString;
 use std::path::PathBuf;
 
 use clap::Args;
-use cli::Input;
+use cli::{Error, Input};
+use fault::SecretRef;
+use host_records::HostEntry;
 use ssh::CountOrPercent;
+use ssh::remote::Sudo;
 
 /// Options for host selection, concurrency, retries and time limits.
 #[derive(Args, Debug)]
@@ -68,7 +72,10 @@ pub(crate) struct ConnectionArgs {
     pub(crate) fast_kex: bool,
     /// Run as root, with `sudo -n`
     #[arg(long = "become")]
-    pub(crate) become_root: bool,
+    become_root: bool,
+    /// Run as root, with this password for sudo: `env:NAME` or `file:PATH`
+    #[arg(long, value_name = "SECRET")]
+    sudo_password: Option<SecretRef>,
     /// Keep at most this many bytes of each output stream, from its start and end
     /// [default: 256 KiB; 64 MiB with --records]
     #[arg(long, value_name = "BYTES")]
@@ -79,6 +86,24 @@ pub(crate) struct ConnectionArgs {
 }
 
 impl ConnectionArgs {
+    /// Returns the way to become root on each host. Each password is read once, since it may come from a pipe.
+    pub(crate) fn sudo(&self, hosts: &[HostEntry]) -> cli::Result<Vec<Sudo>> {
+        let invalid = |reason: &str| Error::invalid("reading the password for sudo", reason);
+        let mut passwords = HashMap::new();
+        let mut ways = Vec::new();
+        for host in hosts {
+            let reference =
+                self.sudo_password.as_ref().map(ToString::to_string).or(host.ssh.sudo_password.clone());
+            if let Some(text) = reference.as_ref().filter(|text| !passwords.contains_key(*text)) {
+                let secret = text.parse::<SecretRef>().map_err(|reason| invalid(&reason))?;
+                passwords.insert(text.clone(), cli::read_secret(&secret)?);
+            }
+            let password = reference.and_then(|text| passwords.get(&text).cloned());
+            ways.push(Sudo::new(host, self.become_root, password).map_err(invalid)?);
+        }
+        Ok(ways)
+    }
+
     /// Returns the ssh arguments common to all hosts; see `ssh_config(5)` for the options.
     pub(crate) fn ssh_args(&self) -> Vec<OsString> {
         let mut options = Vec::new();

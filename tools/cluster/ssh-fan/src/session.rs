@@ -1,5 +1,6 @@
 //! Builds the ssh process for a host, and converts its outcome to a result record.
 
+use std::cell::RefCell;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -11,14 +12,18 @@ use cluster_records::{SshError, SshResult};
 use data_encoding::BASE64;
 use host_records::HostEntry;
 use process::{CapturedOutput, OutputSink, ProcessExit, ProcessOutcome, ProcessSpec};
-use ssh::{classify, client, remote};
+use ssh::remote::{self, Sudo};
+use ssh::{classify, client};
 
 use crate::options::ConnectionArgs;
 
 /// Settings shared by all ssh sessions of a run.
-#[derive(Debug)]
 pub(crate) struct SessionConfig<'a> {
     pub(crate) connection: &'a ConnectionArgs,
+    /// The way to become root, by the host's index.
+    pub(crate) sudo: Vec<Sudo>,
+    /// The last input with a password before it. Hosts share it, since it may be large.
+    pub(crate) last_input: RefCell<Arc<Vec<u8>>>,
     /// A private directory for ssh's own log files.
     pub(crate) log_dir: &'a Path,
     /// Maximum number of bytes captured from each output stream.
@@ -53,7 +58,7 @@ impl SessionConfig<'_> {
         }
         command.args(destination);
         let remote_timeout_secs = timeout.as_secs().saturating_add(2);
-        command.arg(remote::wrap_command(&task.command, self.connection.become_root, remote_timeout_secs));
+        command.arg(remote::wrap_command(&task.command, &self.sudo[host_index], remote_timeout_secs));
         let sink = |extension: &str| match &self.connection.output_dir {
             Some(directory) => {
                 File::create(directory.join(format!(".{}.{extension}.part", host.name))).map(OutputSink::File)
@@ -62,11 +67,22 @@ impl SessionConfig<'_> {
         };
         Ok(ProcessSpec {
             command,
-            input: Arc::clone(&task.stdin_bytes),
+            input: self.input(&self.sudo[host_index].input(), task),
             timeout,
             stdout: sink("out")?,
             stderr: sink("err")?,
         })
+    }
+
+    fn input(&self, prefix: &[u8], task: &Task) -> Arc<Vec<u8>> {
+        if prefix.is_empty() {
+            return Arc::clone(&task.stdin_bytes);
+        }
+        let mut last = self.last_input.borrow_mut();
+        if last.strip_prefix(prefix) != Some(task.stdin_bytes.as_slice()) {
+            *last = Arc::new([prefix, task.stdin_bytes.as_slice()].concat());
+        }
+        Arc::clone(&last)
     }
 
     /// Converts the outcome of an ssh process to a result record.
