@@ -1,51 +1,125 @@
 # shellcheck shell=bash disable=SC2154 # cluster-up and lib/cluster.sh set the variables
-# The optional sections of the document. Each has a part, which runs if the document has the section or a host has its
-# remains.
+# The optional parts of cluster-up. Add-ons are fetched here, and installed on the first control plane. Monitoring and
+# logging are set up on their servers from here, and on the hosts by node-agents(1).
 
-OPTIONAL_PARTS="addons monitoring logging updates"
+ARRIVAL_TIMEOUT=120
+has_copied_addons=""
 
-# setting FILTER: applies the jq filter to the document.
-setting() { jq -r "$1" "$WORK/platform.json"; }
-
-# document_path PATH: resolves a path of the document, which is relative to it.
-document_path() { if [[ $1 == /* ]]; then echo "$1"; else echo "$(dirname -- "$PLATFORM")/$1"; fi; }
-
-# Sets SECTIONS to the optional parts that the document has. Most have none, and jq is slow for a thousand hosts.
-read_sections() {
-  inventory normalise "$PLATFORM" >"$WORK/platform.json"
-  SECTIONS=$(sed -n 's/image_updates/updates/; s/^  "\(addons\|monitoring\|logging\|updates\)":.*/\1/p' "$WORK/platform.json" | xargs)
+# stage_addon NAME PATH VERSION
+stage_addon() { SUBJECT=$1 judge addon fetch_addon "$2" "$3"; }
+# fetch_addon PATH VERSION: puts its file into $WORK/fetched, and prints the metadata of a chart with a version.
+fetch_addon() {
+  rm -rf "$WORK/fetched" && mkdir "$WORK/fetched"
+  if [ -d "$1" ]; then helm package --destination "$WORK/fetched" -- "$1" >/dev/null; else cp -- "$1" "$WORK/fetched"; fi || return 2
+  [ -z "$2" ] || helm show chart "$WORK"/fetched/* || return 2
 }
 
-has_section() { [[ " $SECTIONS " == *" $1 "* ]]; }
-uses_section() { has_section "$1" && is_selected "$1"; }
-
-# Lists the parts of this run in `parts`, and counts its steps.
-choose_parts() {
-  local part
-  parts=()
-  for part in $ALL_PARTS; do
-    is_selected "$part" || continue
-    [[ " $OPTIONAL_PARTS " != *" $part "* ]] || has_section "$part" || grep -qsE "\"sections\":\"[a-z ]*$part" "$WORK/state" || continue
-    parts+=("$part")
-  done
-  STEP_COUNT=$((${#parts[@]} + 1))
-  [ -z "$KUBECONFIG_OUT" ] || STEP_COUNT=$((STEP_COUNT + 1))
-}
-
-# Checks the local commands, secrets and downloads of the sections. Names all that are missing.
+# Fetches all add-ons and reads all secrets, so that a missing one ends the run before any change.
 stage_sections() {
-  local name absent=() status=0
-  for name in $({ section_commands && addon_commands; } | xargs -n 1 | sort -u); do command -v "$name" >/dev/null || absent+=("$name"); done
-  [ ${#absent[@]} = 0 ] || { say "not in the PATH: ${absent[*]}; \`bareplane NAME\` names the package of ours" && return 2; }
-  stage_addons || status=$?
-  stage_agents || status=$?
-  return $status
+  local section
+  ! is addon-download-due || judge addon-downloads cluster-download --only addons --out "$WORK/addon-downloads" "$PLATFORM"
+  each 3 addon-sources stage_addon
+  decide sections
+  for section in $(flow get staged-sections); do
+    judge local-result node-agents stage --only "$section" --out "$WORK/$section" "$PLATFORM"
+  done
 }
 
-# print_finding HOST CHECK WHY FIX
-print_finding() {
-  jq -nc -L "$LIB/cluster" --arg tool "${0##*/}" 'include "findings"; $ARGS.positional as [$host, $check, $why, $fix]
-    | finding($host; $check; $why; $fix)' --args "$@"
-  # shellcheck disable=SC2034 # for end_flow
-  has_differences=1
+remove_addon_files() { ssh_fan seed run -- rm -rf "$DIR/addons" >/dev/null 2>&1; }
+
+copy_addons() {
+  local MODE=strict files=("$WORK"/addons/*)
+  [ -z "$has_copied_addons" ] || return 0
+  has_copied_addons=yes
+  at_exit remove_addon_files
+  fan seed run -- mkdir -p -m 0700 "$DIR/addons"
+  [ ! -e "${files[0]}" ] || fan seed copy "${files[@]}" "$DIR/addons/"
+  [ -z "$(flow get helm)" ] || COMMANDS="" BIN=$DIR/bin install_commands seed helm
+}
+
+# run_addon install|remove NAME NAMESPACE TIMEOUT
+run_addon() {
+  copy_addons
+  local FAN_OPTIONS=(--host-timeout "$(($4 * 2 + 300))s")
+  run_step seed addon "$VERB" "$@"
+}
+
+# Installs or removes the add-ons of the running part.
+install_addons() {
+  has chosen || return 0
+  if is present; then each 4 addon-steps run_addon; elif [ "$VERB" = plan ]; then decide plan-addons; fi
+}
+
+part_addons() {
+  install_addons
+  has chosen && is present || return 0
+  copy_addons
+  run_step seed addon "$VERB" leftovers "$(flow get addon-names)"
+}
+
+part_updates() { install_addons; }
+
+# on_server DECISION NAME COMMAND ARG…: plans or applies a document on a server. Its undo journal stays on this machine.
+on_server() {
+  local journal=()
+  [ "$VERB" = plan ] || journal=(--journal "${XDG_STATE_HOME:-$HOME/.local/state}/bareplane/$CLUSTER/undo/$3/objects.json")
+  SUBJECT=$2 judge "$1" "$3" "$VERB" --platform "$PLATFORM" "${journal[@]}" "${@:4}"
+}
+
+remove_agent_secrets() { ssh_fan seen,selected run -- rm -rf "$DIR/agents" >/dev/null 2>&1; }
+
+# copy_secrets HOSTS FILE…
+copy_secrets() {
+  [ -e "${2:-}" ] || return 0
+  [[ " ${EXIT_FUNCTIONS[*]} " == *" remove_agent_secrets "* ]] || at_exit remove_agent_secrets
+  strictly fan "$1" run -- mkdir -p -m 0700 "$DIR/agents"
+  strictly fan "$1" copy "${@:2}" "$DIR/agents/"
+}
+
+# run_agents HOSTS SECTION
+run_agents() {
+  install_commands "$1" node-agents
+  continuing run_command "$1" node-agents "$VERB" --only "$2" --files "$DIR/agents" --tools-dir "$INSTALLED_BIN" "${HOST_ARGS[@]}"
+}
+
+part_monitoring() {
+  if ! is configured; then
+    say "the hosts stay in Zabbix with their history; disable or delete them there"
+    run_agents chosen monitoring
+    return
+  fi
+  run_step chosen programs "$VERB" /usr/sbin/zabbix_agentd=zabbix-agent,/usr/bin/jq
+  zbx-lld --template >"$WORK/templates.yaml"
+  flow hosts documented,selected >"$WORK/monitored"
+  with zabbix-args on_server zabbix zabbix zbx-sync --import "$WORK/templates.yaml" --template 'Bareplane checks' \
+    --bmc-template 'Bareplane machine' --interfaces agent --tag 'role={role}' "$WORK/monitored"
+  [ "$VERB" = plan ] || install_commands monitored zbx-send
+  [ "$VERB" = plan ] || with poller-commands install_commands monitored,poller
+  copy_secrets monitored "$WORK/monitoring/zabbix.psk"
+  copy_secrets monitored,poller "$WORK"/monitoring/bmc-*
+  run_agents monitored monitoring
+}
+
+await_logs() {
+  local deadline=$((SECONDS + ARRIVAL_TIMEOUT)) stream
+  stream=$(flow get journal-stream)
+  while judge heartbeats quietly es-query --platform "$PLATFORM" --index "$stream" --since 5m --limit 100000 \
+    'process.name:"bareplane-heartbeat"' && has silent; do
+    [ $SECONDS -lt $deadline ] || { cat "$WORK/messages" >&2 && break; }
+    sleep 2
+  done
+  decide silent-hosts
+}
+
+part_logging() {
+  local dashboards
+  is configured || { run_agents chosen logging && return; }
+  on_server server elasticsearch es-setup --kind "$(flow get log-server-kind)" "$WORK/streams.json"
+  load dashboards dashboards
+  [ ${#dashboards[@]} = 0 ] || on_server server kibana kibana-objects "${dashboards[0]:-$LIB/../logs-dashboards.yaml}"
+  [ "$VERB" = plan ] || with shipper-commands install_commands chosen
+  [ "$VERB" = plan ] || with pod-shipper-commands install_commands chosen,nodes
+  copy_secrets chosen "$WORK"/logging/*
+  run_agents chosen logging
+  [ "$VERB" = plan ] || await_logs
 }

@@ -94,12 +94,16 @@ for JOINED in false true; do
 done
 proved "a plan for 1,000 workers starts as many programs as one for 3, whether they have joined or not"
 
+expect 0 cluster-flow --dir run start cluster-up -- plan platform.yaml
+expect 1 cluster-flow --dir run is running
+sed s/pod_cidr/podCIDR/ platform.yaml >typo.yaml
+for flow in "$ROOT"/scripts/cluster-{up,reboot,renew,backup}; do expect 2 "$flow" plan typo.yaml; done
+proved "an invalid document is status 2, not a pending change"
+
 expect 0 "$ROOT/scripts/cluster-up" --version
 [ "$(cat "$OUT")" = "cluster-up $(inventory --version | cut -d' ' -f2)" ] || fail "no version"
 mkdir few
-ln -s "$BAREPLANE_BIN"/{inventory,net-plan} few
-sed -i 's/name: lab,/& cni: {calico: v3.31.7},/' platform.yaml
+ln -s "$BAREPLANE_BIN"/{cluster-flow,net-plan} few
 JOINED=false PATH=$WORK/client:$WORK/few:/usr/bin:/bin expect 2 "$ROOT/scripts/cluster-up" --key absent.asc --kubeconfig-out absent/admin.conf platform.yaml
 for pattern in 'not in the PATH: .*hosts-render.* lb-stats' 'cannot read absent.asc' 'cannot write .*/admin.conf'; do assert_stderr "$pattern"; done
-assert_records 'map(.check) == ["calico-manifest"]'
 proved "missing local commands and files are all named in one run"

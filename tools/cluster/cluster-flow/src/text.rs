@@ -1,0 +1,319 @@
+//! Renders a flow's output for people. Changes and findings that hosts have in common are printed once, when a
+//! line of another kind follows. The record `flow-end` brings the total.
+
+use std::collections::{BTreeSet, HashMap};
+use std::io::{BufRead, Write};
+
+use cli::Out;
+use cluster_records::RollHost;
+use serde::Deserialize;
+use serde_json::Value;
+
+use crate::reply::{HostResult, Outline};
+use crate::run::Run;
+
+const DEFAULT_WIDTH: usize = 80;
+const MIN_WIDTH: usize = 40;
+const HOST_COLUMN: usize = 48;
+const MAX_LISTED_HOSTS: usize = 20;
+const MAX_DIFF_BYTES: usize = 400;
+const MAX_DIFF_LINES: usize = 4;
+
+/// The fields of a change or a finding. Without its subject, it is what hosts can have in common.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Deserialize)]
+#[serde(default)]
+struct Entry {
+    host: Option<String>,
+    target: Option<String>,
+    action: Option<String>,
+    path: Option<String>,
+    diff: Option<String>,
+    status: Option<String>,
+    check: String,
+    why: Option<String>,
+    file: Option<String>,
+    current: Option<String>,
+    want: Option<String>,
+    fix: Option<String>,
+    #[serde(rename = "ref")]
+    reference: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct StepRecord {
+    host: Option<String>,
+    step: String,
+    ok: bool,
+    #[serde(default)]
+    elapsed_ms: u64,
+    error: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct FlowEnd {
+    status: u8,
+    is_complete: bool,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Renderer {
+    tool: String,
+    is_plan: bool,
+    width: usize,
+    /// The hosts of each entry that is not printed yet, and its position.
+    pending: HashMap<Entry, (usize, BTreeSet<String>)>,
+    changed_hosts: BTreeSet<String>,
+    changes: usize,
+    findings: usize,
+    turns: usize,
+    steps: usize,
+    others: usize,
+}
+
+/// Copies the input as text. If the flow prints records, they pass unchanged, and the total is a message.
+pub(crate) fn render(
+    run: &Run,
+    columns: usize,
+    input: impl BufRead,
+    out: &mut Out,
+) -> Result<(), std::io::Error> {
+    let mut renderer = Renderer::new(run, if columns == 0 { DEFAULT_WIDTH } else { columns.max(MIN_WIDTH) });
+    for line in input.split(b'\n') {
+        let line = String::from_utf8_lossy(&line?).into_owned();
+        let is_last = Outline::parse(&line).record == "flow-end";
+        let mut lines = renderer.push(&line);
+        if !run.options.is_text() {
+            if is_last {
+                return renderer.total(&line).map_or(Ok(()), |total| writeln!(std::io::stderr(), "{total}"));
+            }
+            lines = vec![line];
+        }
+        let text: String = lines.iter().map(|line| format!("{line}\n")).collect();
+        out.write(text.as_bytes()).and_then(|()| out.flush()).map_err(std::io::Error::other)?;
+        // A shared ssh connection may keep the pipe open.
+        if is_last {
+            break;
+        }
+    }
+    Ok(())
+}
+
+pub(crate) fn plural(count: usize, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
+/// Text from a host must not drive the terminal.
+fn printable(text: &str) -> String {
+    text.replace(char::is_control, " ")
+}
+
+fn length(text: &str) -> usize {
+    text.chars().count()
+}
+
+fn join(parts: &[&Option<String>]) -> String {
+    parts.iter().filter_map(|part| part.as_deref()).collect::<Vec<_>>().join(": ")
+}
+
+/// Lists as many hosts as fit into `room` columns.
+fn list_hosts(hosts: &BTreeSet<String>, room: usize) -> String {
+    let names: Vec<_> = hosts.iter().map(String::as_str).collect();
+    let mut lists = (1..=names.len().min(MAX_LISTED_HOSTS)).rev().map(|shown| match names.len() - shown {
+        0 => names.join(" "),
+        more => format!("{} and {more} more", names[..shown].join(" ")),
+    });
+    let fallback = || if names.len() == 1 { names.join("") } else { plural(names.len(), "host") };
+    printable(&lists.find(|list| length(list) <= room).unwrap_or_else(fallback))
+}
+
+/// Returns the changed lines of a short diff. A long one is left to the records.
+fn short_diff(diff: &str) -> Option<String> {
+    let is_changed =
+        |line: &&str| line.starts_with(['+', '-']) && !line.starts_with("+++ ") && !line.starts_with("--- ");
+    let lines: Vec<_> = diff.lines().filter(is_changed).collect();
+    (diff.len() < MAX_DIFF_BYTES && (1..=MAX_DIFF_LINES).contains(&lines.len())).then(|| lines.join("\n"))
+}
+
+impl Renderer {
+    pub(crate) fn new(run: &Run, width: usize) -> Self {
+        Self { tool: run.tool.clone(), is_plan: run.is_plan(), width, ..Self::default() }
+    }
+
+    /// Returns the lines that are due after this line of the flow.
+    pub(crate) fn push(&mut self, line: &str) -> Vec<String> {
+        let kind = Outline::parse(line).record;
+        if let ("change" | "finding", Ok(entry)) = (kind.as_str(), serde_json::from_str(line)) {
+            self.add(entry);
+            return Vec::new();
+        }
+        let mut groups: Vec<_> = self.pending.drain().collect();
+        groups.sort_by_key(|(_, (position, _))| *position);
+        let mut lines: Vec<_> =
+            groups.iter().flat_map(|(entry, (_, hosts))| self.render_entry(entry, hosts)).collect();
+        match kind.as_str() {
+            "" if line.starts_with('[') => lines.push(printable(line)),
+            "" if line.starts_with("hint: ") => lines.extend(self.wrap("      ", 12, line)),
+            "" => lines.extend(self.wrap(
+                "  ",
+                6,
+                line.strip_prefix(&format!("{}: ", self.tool)).unwrap_or(line),
+            )),
+            "flow-end" => lines.extend(self.total(line)),
+            _ => {
+                let text = self.describe(&kind, line).unwrap_or_else(|_| line.to_owned());
+                lines.extend(self.wrap("  ", 6, &text));
+            }
+        }
+        lines
+    }
+
+    fn add(&mut self, mut entry: Entry) {
+        let subject = entry.host.take().or_else(|| entry.target.clone()).unwrap_or_default();
+        if let Some(action) = &entry.action {
+            let shows_diff =
+                action == "update" || entry.path.as_ref().is_some_and(|path| path.starts_with("/usr/bin/"));
+            entry.diff = entry.diff.as_deref().filter(|_| shows_diff).and_then(short_diff);
+            entry.path = entry.path.or(entry.target.take());
+            self.changes += 1;
+            self.changed_hosts.insert(subject.clone());
+        }
+        self.findings += usize::from(matches!(entry.status.as_deref(), Some("fail" | "unknown")));
+        entry.target.take_if(|target| *target == subject);
+        let position = self.pending.len();
+        self.pending.entry(entry).or_insert((position, BTreeSet::new())).1.insert(subject);
+    }
+
+    /// Breaks the text at spaces. The first line starts with `lead`, the others with `indent` spaces.
+    fn wrap(&self, lead: &str, indent: usize, text: &str) -> Vec<String> {
+        let mut lines = vec![lead.to_owned()];
+        for (index, word) in printable(text).split_whitespace().enumerate() {
+            match lines.last_mut() {
+                Some(line) if index == 0 => line.push_str(word),
+                Some(line) if length(line) + length(word) < self.width => line.push_str(&format!(" {word}")),
+                _ => lines.push(format!("{:indent$}{word}", "")),
+            }
+        }
+        lines
+    }
+
+    fn render_entry(&self, entry: &Entry, hosts: &BTreeSet<String>) -> Vec<String> {
+        let Some(action) = &entry.action else { return self.render_finding(entry, hosts) };
+        let head = printable(&format!("  {action} {}", entry.path.as_deref().unwrap_or_default()));
+        let column = HOST_COLUMN.max(length(&head) + 2);
+        let mut lines = match self.width.checked_sub(column) {
+            Some(room @ 8..) => vec![format!("{head:column$}{}", list_hosts(hosts, room))],
+            _ => vec![
+                head,
+                format!("{:HOST_COLUMN$}{}", "", list_hosts(hosts, self.width.saturating_sub(HOST_COLUMN))),
+            ],
+        };
+        for line in entry.diff.iter().flat_map(|diff| diff.lines()).map(printable) {
+            let room = self.width - 9;
+            lines.push(if length(&line) > room + 3 {
+                format!("      {line:.room$}...")
+            } else {
+                format!("      {line}")
+            });
+        }
+        lines
+    }
+
+    fn render_finding(&self, entry: &Entry, hosts: &BTreeSet<String>) -> Vec<String> {
+        let status = entry.status.as_deref().unwrap_or_default().to_uppercase();
+        let text = join(&[&entry.target, &entry.file, &entry.why]);
+        let mut lines =
+            self.wrap("  ", 6, &format!("{status} {} ({}): {text}", entry.check, list_hosts(hosts, 40)));
+        // The flow runs these commands itself.
+        let is_own_step = |fix: &str| {
+            let command = fix
+                .trim_end_matches(" continues")
+                .strip_prefix('`')
+                .and_then(|rest| rest.strip_suffix(" apply`"));
+            command.is_some_and(|command| !command.contains(' '))
+        };
+        let fix = entry
+            .fix
+            .clone()
+            .map(|fix| if is_own_step(&fix) { format!("run `{} apply`", self.tool) } else { fix });
+        for (label, value) in [("found:", &entry.current), ("want:", &entry.want), ("fix:", &fix)] {
+            for value in value.iter().filter(|value| !value.is_empty()) {
+                lines.extend(self.wrap(&format!("      {label:7}"), 13, value));
+            }
+        }
+        match entry.reference.as_deref().filter(|url| url.starts_with("http")).map(printable) {
+            Some(url) if length(&url) + 13 > self.width => lines.extend(["      see:".to_owned(), url]),
+            Some(url) => lines.push(format!("      see:   {url}")),
+            None => {}
+        }
+        lines
+    }
+
+    /// Counts a record of another kind, and returns its text.
+    fn describe(&mut self, kind: &str, line: &str) -> serde_json::Result<String> {
+        Ok(match kind {
+            "step" => {
+                let step: StepRecord = serde_json::from_str(line)?;
+                *if step.ok { &mut self.steps } else { &mut self.others } += 1;
+                let mut outcome = if step.ok { "done" } else { "FAILED" }.to_owned();
+                if step.elapsed_ms >= 1000 {
+                    outcome += &format!(" in {} s", (step.elapsed_ms + 500) / 1000);
+                }
+                join(&[&step.host, &Some(step.step), &Some(outcome), &step.error])
+            }
+            "roll-host" => {
+                let turn: RollHost = serde_json::from_str(line)?;
+                self.turns += 1;
+                format!("turn {}: {}: {}", turn.batch, turn.host, turn.steps.join(", "))
+            }
+            "ssh-result" => {
+                let result: HostResult = serde_json::from_str(line)?;
+                let messages =
+                    result.stderr.clone().filter(|text| !text.is_empty() && result.reason.is_none());
+                format!("{}: {}", result.host, messages.unwrap_or_else(|| result.failure_reason()))
+            }
+            _ => {
+                let mut fields: serde_json::Map<String, Value> = serde_json::from_str(line)?;
+                self.others += 1;
+                let plain = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+                fields.retain(|_, value| !value.is_null());
+                let mut words: Vec<_> = ["host", "record"]
+                    .iter()
+                    .filter_map(|name| fields.shift_remove(*name))
+                    .map(|value| plain(&value))
+                    .collect();
+                words.extend(fields.iter().map(|(name, value)| format!("{name}={}", plain(value))));
+                words.join(" ")
+            }
+        })
+    }
+
+    /// Returns the last line; `None` for a run that failed before it had anything to count.
+    fn total(&self, line: &str) -> Option<String> {
+        let end: FlowEnd = serde_json::from_str(line).ok()?;
+        if self.changes + self.findings + self.steps == 0 && end.status > 1 {
+            return None;
+        }
+        let is_stopped = end.status != 0 && !end.is_complete;
+        let outcome = match (is_stopped, self.is_plan) {
+            (true, true) => "Plan stopped; nothing was changed",
+            (true, false) => "Stopped",
+            (false, true) => "Plan",
+            (false, false) if end.status == 0 => "Done",
+            (false, false) => "Done, with problems",
+        };
+        let change = if is_stopped && self.is_plan { "pending change" } else { "change" };
+        let hosts = plural(self.changed_hosts.len(), "host");
+        let counts = [
+            (self.changes, format!("{} on {hosts}", plural(self.changes, change))),
+            (self.turns, plural(self.turns, "host turn")),
+            (self.steps, plural(self.steps, "step")),
+        ];
+        let mut totals: Vec<_> =
+            counts.into_iter().filter(|(count, _)| *count > 0).map(|(_, text)| text).collect();
+        if totals.is_empty() && self.others == 0 && !(is_stopped && self.is_plan) {
+            totals.push("no changes".into());
+        }
+        totals.extend((self.findings > 0).then(|| plural(self.findings, "finding")));
+        Some(if totals.is_empty() { outcome.into() } else { format!("{outcome}: {}", totals.join(", ")) })
+    }
+}
