@@ -71,9 +71,12 @@ impl Run {
         let mut absent = self.local_commands(&self.document()?);
         absent.retain(|name| !is_in_path(name));
         self.lacks_local_commands = !absent.is_empty();
-        if self.lacks_local_commands {
+        if absent.extract_if(.., |name| *name == "helm").count() > 0 {
+            problems.push("not in the PATH: helm; install helm on this machine".to_owned());
+        }
+        if !absent.is_empty() {
             problems.push(format!(
-                "not in the PATH: {}; `bareplane NAME` names the package of ours",
+                "not in the PATH: {}; `bareplane NAME` names the package",
                 absent.join(" ")
             ));
         }
