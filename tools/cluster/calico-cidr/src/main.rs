@@ -95,7 +95,8 @@
 //!   older releases from 3.15
 //! - manifest: an upgrade is due, but there is no manifest, or only the operator's
 //!   Installation, which has no version
-//! - kubernetes: a warning if this Calico is not tested with `cluster.kubernetes`
+//! - kubernetes: a warning if this Calico is not tested with `cluster.kubernetes`,
+//!   a pass if it is, and no finding for a Calico whose range is unknown
 //!
 //! # Exit status
 //!

@@ -185,15 +185,20 @@ fn check(offered: &Offered, installed: &[SemanticVersion], target: &SemanticVers
 fn check_kubernetes(calico: &SemanticVersion, kubernetes: &SemanticVersion) -> Option<Finding> {
     let (_, oldest, newest) =
         TESTED_KUBERNETES.iter().find(|(minor, ..)| calico.numbers[..2] == [3, *minor])?;
-    (!(*oldest..=*newest).contains(&kubernetes.numbers[1])).then(|| Finding {
+    let (status, severity, verb) = if (*oldest..=*newest).contains(&kubernetes.numbers[1]) {
+        (Status::Pass, Severity::Info, "is")
+    } else {
+        (Status::Warn, Severity::Medium, "is not")
+    };
+    Some(Finding {
         tool: "calico-cidr".into(),
         target: "calico".into(),
         check: "kubernetes".into(),
-        status: Status::Warn,
-        severity: Severity::Medium,
+        status,
+        severity,
         current: Some(kubernetes.to_string()),
         want: Some(format!("1.{oldest} to 1.{newest}")),
-        why: format!("Calico {} is not tested with this version of Kubernetes", name(calico)),
+        why: format!("Calico {} {verb} tested with this version of Kubernetes", name(calico)),
         reference: Some(REQUIREMENTS_URL.into()),
         ..Finding::default()
     })
@@ -252,8 +257,8 @@ mod tests {
 
     #[test]
     fn warns_only_where_the_tested_versions_are_known() {
-        assert!(check_kubernetes(&v("3.32.1"), &v("1.37.0")).is_some());
-        assert!(check_kubernetes(&v("3.32.1"), &v("1.36.3")).is_none());
+        assert_eq!(check_kubernetes(&v("3.32.1"), &v("1.37.0")).unwrap().status, Status::Warn);
+        assert_eq!(check_kubernetes(&v("3.32.1"), &v("1.36.3")).unwrap().status, Status::Pass);
         assert!(check_kubernetes(&v("3.40.0"), &v("1.36.3")).is_none());
     }
 }

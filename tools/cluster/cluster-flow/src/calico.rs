@@ -109,6 +109,7 @@ impl Run {
     /// Judges `calico-cidr versions`. Without a manifest, an outdated Calico is reported but forbids nothing.
     pub(crate) fn judge_calico_versions(&mut self, reply: &Reply) -> Outcome {
         let mut findings = reply.findings()?;
+        findings.retain(|finding| finding.status != Status::Pass);
         self.calico.changes = reply.changes()?;
         if self.sources.calico.file().is_none() {
             for mut finding in findings.extract_if(.., |finding| finding.check == "manifest") {
