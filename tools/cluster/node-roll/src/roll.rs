@@ -216,8 +216,9 @@ impl<'a> Roll<'a> {
                 Ok(()) => {}
                 Err(failure) if force => cli::warn(format!("{name} is left as it is: {}", failure.message)),
                 Err(failure) => {
-                    return Err(failure
-                        .or_hint("repair the host, or leave it as it is with --force --ready-timeout 0s"));
+                    return Err(failure.or_hint(
+                        "repair the host, or leave it as it is: `node-roll abort --force --ready-timeout 0s`",
+                    ));
                 }
             }
         }
