@@ -306,8 +306,15 @@ struct ConnectionArgs {
     #[arg(long = "become")]
     become_root: bool,
     /// The directory of node-roll on the hosts; the step's program is looked for there first
-    #[arg(long, value_name = "DIR", default_value = "/usr/local/bin")]
-    commands: String,
+    /// [default: the document's, or /usr/local/bin]
+    #[arg(long, value_name = "DIR")]
+    commands: Option<String>,
+}
+
+impl ConnectionArgs {
+    fn commands_dir<'a>(&'a self, platform: &'a Platform) -> &'a str {
+        self.commands.as_deref().or(platform.defaults.commands.as_deref()).unwrap_or("/usr/local/bin")
+    }
 }
 
 fn main() -> ExitCode {
@@ -325,7 +332,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         platform.resolve_paths(path.parent().unwrap_or(path));
     }
     let entries: Vec<_> = platform.host_entries().collect();
-    let sessions = Sessions::new(&options.connection, &entries);
+    let sessions = Sessions::new(&options.connection, options.connection.commands_dir(&platform), &entries);
     execute(&args.command, options, &platform, &sessions, &Mutex::new(out)).or_else(Failure::into_answer)
 }
 
@@ -433,7 +440,7 @@ impl RollArgs {
             check: self.check.clone(),
             repeats_check: self.recheck,
             stdin,
-            commands_dir: self.connection.commands.clone(),
+            commands_dir: self.connection.commands_dir(platform).to_owned(),
             document_dir: self.document_dir().to_owned(),
             drain: self.drain.then(|| DrainPolicy {
                 force: self.force || drain.force,

@@ -31,13 +31,14 @@ const NOT_FOUND: i32 = 127;
 
 pub(crate) struct Sessions<'a> {
     options: &'a ConnectionArgs,
+    commands_dir: &'a str,
     hosts: HashMap<&'a str, (&'a HostEntry, Mutex<Option<Session>>)>,
 }
 
 impl<'a> Sessions<'a> {
-    pub(crate) fn new(options: &'a ConnectionArgs, hosts: &'a [HostEntry]) -> Self {
+    pub(crate) fn new(options: &'a ConnectionArgs, commands_dir: &'a str, hosts: &'a [HostEntry]) -> Self {
         let hosts = hosts.iter().map(|host| (host.name.as_str(), (host, Mutex::new(None)))).collect();
-        Self { options, hosts }
+        Self { options, commands_dir, hosts }
     }
 }
 
@@ -48,7 +49,8 @@ impl Transport for Sessions<'_> {
         };
         let mut slot = slot.lock().unwrap_or_else(PoisonError::into_inner);
         let open_session = slot.take().and_then(|mut session| session.is_open().then_some(session));
-        let mut session = open_session.map_or_else(|| Session::open(self.options, entry), Ok)?;
+        let mut session =
+            open_session.map_or_else(|| Session::open(self.options, self.commands_dir, entry), Ok)?;
         let reply = session.call(request)?;
         *slot = Some(session);
         reply
@@ -81,13 +83,13 @@ struct Session {
 }
 
 impl Session {
-    fn open(options: &ConnectionArgs, host: &HostEntry) -> Result<Self> {
+    fn open(options: &ConnectionArgs, commands_dir: &str, host: &HostEntry) -> Result<Self> {
         let invalid = |reason: &str| cli::Error::invalid("reading the password for sudo", reason);
         let secret = host.ssh.sudo_password.as_deref().map(str::parse::<fault::SecretRef>).transpose();
         let password =
             secret.map_err(|reason| invalid(&reason))?.as_ref().map(cli::read_secret).transpose()?;
         let sudo = remote::Sudo::new(host, options.become_root, password).map_err(invalid)?;
-        let agent = remote::shell_quote(&format!("{}/node-roll", options.commands));
+        let agent = remote::shell_quote(&format!("{commands_dir}/node-roll"));
         let mut ssh = Command::new(&options.ssh)
             .args(client::batch_args(*options.connect_timeout, options.accept_new, Vec::new()))
             .args(client::destination_args(host, options.ssh_config.as_deref()))
@@ -111,7 +113,7 @@ impl Session {
                 .or_hint("install the same release on the hosts")),
             Ok(Err(failure)) => Err(failure),
             Err(RecvTimeoutError::Timeout) => Err(Failure::unavailable(UNREACHABLE, "no answer after login")),
-            Err(RecvTimeoutError::Disconnected) => Err(session.login_failure(&options.commands)),
+            Err(RecvTimeoutError::Disconnected) => Err(session.login_failure(commands_dir)),
         }
     }
 
