@@ -1,15 +1,7 @@
 //! Builds the command line for the remote shell: quoting, placeholders and the timeout wrapper.
 
 use host_records::HostEntry;
-
-/// Quotes an argument so that any POSIX shell reads it back unchanged.
-pub fn shell_quote(arg: &str) -> String {
-    let is_safe = |c: char| c.is_ascii_alphanumeric() || "_@%+=:,./-".contains(c);
-    if !arg.is_empty() && arg.chars().all(is_safe) {
-        return arg.to_owned();
-    }
-    format!("'{}'", arg.replace('\'', r"'\''"))
-}
+use quoting::shell_word;
 
 /// Replaces placeholders such as `{name}` with the host's values. `{{` is a literal brace; templates of other
 /// tools, such as `{{.Names}}` or `{{ item }}`, are kept.
@@ -114,8 +106,8 @@ impl Sudo {
                 let as_root =
                     format!(r#"(while IFS= read -r line && [ -n "$line" ]; do :; done); exec {program}"#);
                 let check = r#"(IFS= read -r line && printf '%s\n' "$line" | sudo -S -p '' sh -c :)"#;
-                let both = format!("{check} && exec sudo -S -p '' sh -c {}", shell_quote(&as_root));
-                format!("sh -c {}", shell_quote(&both))
+                let both = format!("{check} && exec sudo -S -p '' sh -c {}", shell_word(&as_root));
+                format!("sh -c {}", shell_word(&both))
             }
         }
     }
@@ -134,11 +126,11 @@ impl Sudo {
 /// `exit $?` keeps a parent shell alive, so that death by signal N gives 128 + N instead of ssh's 255.
 /// timeout(1), if installed, stops a command that would outlive the ssh client.
 pub fn wrap_command(command: &str, sudo: &Sudo, timeout_secs: u64) -> String {
-    let shell = sudo.command(&format!("sh -c {}", shell_quote(&format!("{command}\nexit $?"))));
+    let shell = sudo.command(&format!("sh -c {}", shell_word(&format!("{command}\nexit $?"))));
     let with_timeout = format!(
         "if command -v timeout >/dev/null 2>&1; then timeout -k 5 {timeout_secs} {shell}; else {shell}; fi"
     );
-    format!("exec sh -c {}", shell_quote(&format!("{with_timeout}\nexit $?")))
+    format!("exec sh -c {}", shell_word(&format!("{with_timeout}\nexit $?")))
 }
 
 #[cfg(test)]
@@ -164,7 +156,7 @@ mod tests {
             ["", "a b", "it's", "$(reboot)", "`x`", "a\nb", "\\", "'; rm -rf /; '", "*", "~", "-n", "é"]
         {
             let (stdout, _) =
-                run_shell(&wrap_command(&format!("printf %s {}", shell_quote(arg)), &Sudo::Off, 60));
+                run_shell(&wrap_command(&format!("printf %s {}", shell_word(arg)), &Sudo::Off, 60));
             assert_eq!(stdout, arg);
         }
     }

@@ -49,11 +49,7 @@ pub struct ClusterInfo {
 ///
 /// # Errors
 /// Fails if the input is malformed, the signature is missing or invalid, or the CA does not match.
-pub fn verify(
-    config_map: &str,
-    token: &Token,
-    pin: Option<&str>,
-) -> Result<ClusterInfo, VerifyError> {
+pub fn verify(config_map: &str, token: &Token, pin: Option<&str>) -> Result<ClusterInfo, VerifyError> {
     let malformed = |reason: &str| VerifyError::Malformed(reason.to_owned());
     let config_map_json: Value = serde_json::from_str(config_map).map_err(|_| malformed("no JSON"))?;
     let config_map_data = &config_map_json["data"];

@@ -75,10 +75,8 @@ impl Run {
             problems.push("not in the PATH: helm; install helm on this machine".to_owned());
         }
         if !absent.is_empty() {
-            problems.push(format!(
-                "not in the PATH: {}; `bareplane NAME` names the package",
-                absent.join(" ")
-            ));
+            problems
+                .push(format!("not in the PATH: {}; `bareplane NAME` names the package", absent.join(" ")));
         }
         let given = self.sources.named().into_iter().filter_map(|(_, source)| source.file());
         let extra = self.options.all("extra").iter().map(Path::new);
@@ -287,7 +285,7 @@ impl Run {
         }
         self.save_file(Some("localhost"), "localhost", &path, content.as_bytes())?;
         if !self.is_plan() {
-            let path = ssh::remote::shell_quote(&path.to_string_lossy());
+            let path = quoting::shell_word(&path.to_string_lossy());
             self.closing_line = Some(format!("use the cluster with: export KUBECONFIG={path}"));
         }
         Ok(())

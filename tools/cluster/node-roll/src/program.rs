@@ -52,9 +52,9 @@ impl<'a> Programs<'a> {
     fn shell_args(&self, host: &str, line: &str) -> Result<Vec<String>> {
         let entry = self.entry(host)?;
         let quoted = HostEntry {
-            cluster: remote::shell_quote(&entry.cluster),
-            os: entry.os.as_deref().map(remote::shell_quote),
-            interface: entry.interface.as_deref().map(remote::shell_quote),
+            cluster: quoting::shell_word(&entry.cluster),
+            os: entry.os.as_deref().map(quoting::shell_word),
+            interface: entry.interface.as_deref().map(quoting::shell_word),
             ..entry.clone()
         };
         Ok(vec!["sh".into(), "-c".into(), remote::expand_placeholders(line, &quoted).map_err(invalid)?])

@@ -89,7 +89,7 @@ impl Session {
         let password =
             secret.map_err(|reason| invalid(&reason))?.as_ref().map(cli::read_secret).transpose()?;
         let sudo = remote::Sudo::new(host, options.become_root, password).map_err(invalid)?;
-        let agent = remote::shell_quote(&format!("{commands_dir}/node-roll"));
+        let agent = quoting::shell_word(&format!("{commands_dir}/node-roll"));
         let mut ssh = Command::new(&options.ssh)
             .args(client::batch_args(*options.connect_timeout, options.accept_new, Vec::new()))
             .args(client::destination_args(host, options.ssh_config.as_deref()))

@@ -64,7 +64,7 @@ impl RemoteCommand {
         let quoted_args = self
             .args
             .iter()
-            .map(|arg| remote::expand_placeholders(arg, host).map(|arg| remote::shell_quote(&arg)));
+            .map(|arg| remote::expand_placeholders(arg, host).map(|arg| quoting::shell_word(&arg)));
         Ok(quoted_args.collect::<Result<Vec<_>, _>>()?.join(" "))
     }
 }

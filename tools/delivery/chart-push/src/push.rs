@@ -34,7 +34,11 @@ enum PushOutcome {
     Closed(String),
     CommandFailed(u8),
     /// The server or a safety check rejected the edit.
-    Rejected { error: &'static str, reason: String, hint: Option<&'static str> },
+    Rejected {
+        error: &'static str,
+        reason: String,
+        hint: Option<&'static str>,
+    },
 }
 
 /// The staged result of the command.

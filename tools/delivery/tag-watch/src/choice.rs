@@ -31,7 +31,11 @@ pub(crate) struct SelectOptions<'a> {
 #[derive(Debug)]
 pub(crate) enum SelectError {
     /// No tag matches, or a safety check rejects the best one.
-    NoTag { code: &'static str, reason: String, hint: &'static str },
+    NoTag {
+        code: &'static str,
+        reason: String,
+        hint: &'static str,
+    },
     Registry(registry::Error),
     /// The registry was unavailable for another image, and is not queried again.
     Skipped,

@@ -71,7 +71,10 @@ impl InputChecksum {
 /// The checkpoint file, locked against concurrent runs.
 #[derive(Debug)]
 pub(crate) enum Checkpoint {
-    File { path: PathBuf, _lock: files::Lock },
+    File {
+        path: PathBuf,
+        _lock: files::Lock,
+    },
     /// The checkpoint of `--into` batches, each of which is a separate input.
     Batches(BatchState),
 }
