@@ -10,6 +10,11 @@ libfuzzer_sys::fuzz_target!(|text: &str| {
     output::dnf_updates(text);
     output::is_locked(text);
     assert!(output::apt_simulation(text, true).len() <= output::apt_simulation(text, false).len());
-    assert!(output::cause(text, text).into_iter().chain(output::fetch_warning(text)).all(|line| !line.contains('\n')));
+    assert!(
+        output::cause(text, text)
+            .into_iter()
+            .chain(output::fetch_warning(text))
+            .all(|line| !line.contains('\n'))
+    );
     assert!(sources::hosts(text).all(|host| !host.contains(['"', ';', '@', ' '])));
 });
