@@ -68,10 +68,6 @@ pub(crate) fn check(step: &mut Step, args: &Args) -> Result {
 /// Copies the sources to `root`, and sets them up there. Returns the reasons for which repo-setup refuses.
 fn stage(step: &Step, args: &Args, root: &str) -> Result<Vec<Finding>> {
     let paths = package_manager::sources::PATHS.map(|path| format!("/{path}"));
-    // cp leaves a parent that it has created private if the file below it is missing, and apt must enter it.
-    for name in ["etc/apt", "etc/pki"] {
-        fs::create_dir_all(format!("{root}/{name}")).unavailable(RUN_DIR)?;
-    }
     // Each distribution has only some of them.
     step.run(
         &[&["cp", "-aL", "--parents", "-t", root], &paths.each_ref().map(String::as_str)[..]].concat(),
