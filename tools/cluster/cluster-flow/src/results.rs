@@ -110,6 +110,7 @@ impl Run {
     pub(crate) fn judge_logins(&mut self, reply: &Reply) -> Outcome {
         let results: Vec<HostResult> = reply.records("ssh-result")?;
         if results.is_empty() {
+            reply.text.lines().for_each(|line| self.print(line));
             let messages = std::fs::read_to_string(self.dir.join("messages")).unwrap_or_default();
             self.output.extend(messages.lines().map(|line| Line::Message(line.to_owned())));
             return Err(Stop::Status(if reply.status == 0 { 3 } else { reply.status }));
