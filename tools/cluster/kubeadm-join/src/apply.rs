@@ -96,7 +96,7 @@ fn check_machine(ctx: &JoinContext, stage: Stage) -> cli::Result<NodeChecker<'_>
         checker
             .add_finding("encryption-keys", Status::Fail, reason)
             .file(ENCRYPTION_CONFIG)
-            .fix("copy this file from a running control plane, or give a copy to `kubeadm-join --encryption-config`");
+            .fix("copy this file from a running control plane, or give it to `kubeadm-join apply --encryption-config FILE`");
     }
     if !ctx.is_live {
         checker.add_finding(
