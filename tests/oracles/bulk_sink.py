@@ -23,7 +23,7 @@ class Handler(http_stub.Handler):
         self.respond(200, head + b'"items":[' + b",".join([b'{"create":{"status":201}}'] * documents) + b"]}")
 
     def do_GET(self) -> None:
-        self.respond(200, b'{"version":{"number":"8.19.0"},"count":%d}' % count)
+        self.respond(200, b'{"version":{"number":"8.19.0"},"count":%d,"_shards":{"total":1,"successful":1,"failed":0}}' % count)
 
     do_HEAD = do_GET
 

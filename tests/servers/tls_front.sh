@@ -7,7 +7,7 @@
 #   tls_front NAME PORT [OPTIONS]       serves the plain server at PORT with NAME's certificate, on all addresses; sets
 #                                       TLS_PORT. OPTIONS are socat's, such as verify=1,cafile=ca.crt. BACKEND_HOST replaces
 #                                       127.0.0.1
-#   counting_server                     starts a plain server that responds {"count":1} below /_ok and with 401
+#   counting_server                     starts a plain server that responds with a count of 1 below /_ok and with 401
 #                                       elsewhere, and logs to the file `requests`; sets PLAIN_PORT
 #   tls_fronts_down                     stops all of them
 
@@ -49,7 +49,7 @@ class Handler(http_stub.Handler):
 
     def handle_request(self):
         self.read_body()
-        self.respond(200 if self.path.startswith("/_ok") else 401, b'{"count":1}')
+        self.respond(200 if self.path.startswith("/_ok") else 401, b'{"count":1,"_shards":{"total":1,"successful":1,"failed":0}}')
 
 http_stub.Server(sys.argv[1], Handler, address="").serve_forever()
 END
