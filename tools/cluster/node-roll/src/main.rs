@@ -67,7 +67,8 @@
 //! until `--drain-timeout`, and then left with a warning.
 //!
 //! The document's `maintenance` sets the defaults of the options, further drain settings
-//! and a check of your own; see bareplane-platform(5).
+//! and a check of your own, and `defaults.commands` that of `--commands`; see
+//! bareplane-platform(5). By default, pods have ten minutes to become ready.
 //!
 //! # Steps
 //!
@@ -260,7 +261,7 @@ struct RollArgs {
     /// Move the virtual address also from balancers that have further roles
     #[arg(long)]
     hand_over: bool,
-    /// Work on N workers at once, or on N% of the selected ones; at most on 100 [default: the document's, or 1]
+    /// Work on N workers at once, or on N% of the selected ones; at most on 100 [default: 1]
     #[arg(long, value_name = "N|N%")]
     max_unavailable: Option<CountOrPercent>,
     /// Go on if the cluster has no second control plane, balancer or server of a listener
@@ -269,13 +270,13 @@ struct RollArgs {
     /// Time for requests and sessions to end before they are cut
     #[arg(long, value_name = "TIME", default_value = "10s")]
     grace_period: cli::Duration,
-    /// Time limit for evicting a node's pods [default: the document's, or 5m]
+    /// Time limit for evicting a node's pods [default: 5m]
     #[arg(long, value_name = "TIME")]
     drain_timeout: Option<cli::Duration>,
     /// Time limit for the step or a check on one host
     #[arg(long, value_name = "TIME", default_value = "30m")]
     host_timeout: cli::Duration,
-    /// Time limit for a host to boot, and for it and the pods to become ready [default: 15m; for pods the document's, or 10m]
+    /// Time limit for a host to boot, and to become ready; if given, also for the pods [default: 15m]
     #[arg(long, value_name = "TIME")]
     ready_timeout: Option<cli::Duration>,
     #[command(flatten)]
@@ -306,7 +307,7 @@ struct ConnectionArgs {
     #[arg(long = "become")]
     become_root: bool,
     /// The directory of node-roll on the hosts; the step's program is looked for there first
-    /// [default: the document's, or /usr/local/bin]
+    /// [default: /usr/local/bin]
     #[arg(long, value_name = "DIR")]
     commands: Option<String>,
 }
