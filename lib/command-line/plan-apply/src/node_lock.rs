@@ -47,6 +47,12 @@ impl NodeLock {
         lock.share_with_children().context(CONTEXT)?;
         Ok(Self { _own_lock: Some(lock) })
     }
+
+    /// Returns whether a change of this node has ever taken the lock. If not, checks need none, and a refusal
+    /// leaves the node untouched.
+    pub fn exists(root: &Path) -> bool {
+        root.join(DIRECTORY).exists()
+    }
 }
 
 /// Looks for an open descriptor of the file that holds a lock (`proc_pid_fdinfo(5)`).

@@ -205,7 +205,9 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         Command::Apply { options, credentials, timeout, force } => {
             let ctx = options.resolve()?;
             ctx.render_config(None)?;
-            let _lock = NodeLock::acquire(&ctx.node_root.path("/"), Instant::now() + **timeout)?;
+            let root = ctx.node_root.path("/");
+            let lock = || NodeLock::acquire(&root, Instant::now() + **timeout);
+            let _early_lock = (*force || NodeLock::exists(&root)).then(lock).transpose()?;
             let stage = ctx.stage()?;
             if stage == Stage::ControlPlane {
                 if *force {
@@ -222,6 +224,10 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
                 return Ok(Answer::No);
             }
             checker.failures_and_warnings().for_each(cli::warn_finding);
+            let _lock = lock()?;
+            if ctx.stage()? != stage {
+                return Err(cli::Error::unavailable("beginning", "another run has changed this node"));
+            }
             apply(&ctx, stage, credentials.clone(), **timeout, out)
         }
     }

@@ -181,7 +181,9 @@ fn check_cluster(credentials: &Credentials, checker: &mut NodeChecker) {
 }
 
 pub(crate) fn apply(ctx: &JoinContext, timeout: Duration, force: bool, out: &mut Out) -> cli::Result {
-    let _lock = NodeLock::acquire(&ctx.node_root.path("/"), Instant::now() + timeout)?;
+    let root = ctx.node_root.path("/");
+    let lock = || NodeLock::acquire(&root, Instant::now() + timeout);
+    let _early_lock = (force || NodeLock::exists(&root)).then(lock).transpose()?;
     let stage = ctx.stage()?;
     let desired_settings = ctx.desired_settings()?;
     if ctx.has_joined(stage) {
@@ -204,6 +206,10 @@ pub(crate) fn apply(ctx: &JoinContext, timeout: Duration, force: bool, out: &mut
         checker.failures_and_warnings().for_each(cli::warn_finding);
     }
     let invocation = ctx.kubeadm_invocation(stage, ctx.render_config(false)?, timeout);
+    let _lock = lock()?;
+    if ctx.stage()? != stage {
+        return Err(cli::Error::unavailable("beginning", "another run has changed this node"));
+    }
     ctx.node_root.start_run(Operation::Join).context("beginning")?;
     ctx.write_api_server_files()?;
     let mut steps = StepReporter::new(out);
