@@ -71,7 +71,9 @@ unpack_packages() {
   local apt=(apt-get -q -o "Dir::State::Lists=$state/lists" -o "Dir::Cache=$state" -o Debug::NoLocking=true)
   local download=(install -y --no-install-recommends --reinstall --download-only)
   mkdir -p "$state"/{lists,archives}/partial && exec 9>"$state/lock" && flock 9 || return 1
-  "${apt[@]}" "${download[@]}" "$@" || { "${apt[@]}" update && "${apt[@]}" "${download[@]}" "$@"; } || return 1
+  # Without package lists, apt downloads nothing for an installed package, and succeeds.
+  { compgen -G "$state/lists/*Packages*" >/dev/null && "${apt[@]}" "${download[@]}" "$@"; } ||
+    { "${apt[@]}" update && "${apt[@]}" "${download[@]}" "$@"; } || return 1
   for archive in "$state"/archives/*.deb; do
     dpkg-deb --extract "$archive" "$UNPACKED" && rm "$archive" || return 1
   done

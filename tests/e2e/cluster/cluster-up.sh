@@ -223,7 +223,7 @@ hosts exec cp1 rm /var/lib/bareplane/kubeadm/credentials.json
 hosts exec w1 sh -c 'systemctl stop kubelet && rm -rf /etc/kubernetes/kubelet.conf /etc/kubernetes/pki /var/lib/kubelet/pki /var/lib/kubelet/config.yaml'
 within 60 kubectl delete node w1 --ignore-not-found
 hosts exec w1 ip route add unreachable 10.79.2.100
-hosts exec w1 timeout 600 sh -c 'until pgrep -f "^kubeadm-join apply"; do sleep 0.2; done; sleep 12; ip route del unreachable 10.79.2.100' >/dev/null &
+hosts exec w1 timeout 600 sh -c 'until pgrep -f "^[^ ]*kubeadm-join apply"; do sleep 0.2; done; sleep 12; ip route del unreachable 10.79.2.100' >/dev/null &
 expect 0 up
 wait $! || fail "the VIP was not unreachable while w1 joined"
 assert_records 'any(.[]; .step == "kubeadm-join" and .host == "w1" and .ok)'
