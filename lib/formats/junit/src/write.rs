@@ -16,6 +16,8 @@ pub fn write(suite: &str, cases: &[TestCase]) -> String {
 pub fn write_suites(name: Option<&str>, suites: &[(impl AsRef<str>, impl AsRef<[TestCase]>)]) -> String {
     let name = name.map(|name| format!(r#"name="{}" "#, escape(name, true))).unwrap_or_default();
     let totals = counters(&suites.iter().flat_map(|(_, cases)| cases.as_ref()));
+    // The schema of Jenkins' xUnit plugin allows `skipped` only in a suite.
+    let totals = totals.rsplit_once(' ').map_or("", |(others, _)| others);
     let mut xml = format!("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites {name}{totals}>\n");
     let mut names = UniqueNames::default();
     for (suite, cases) in suites {
