@@ -121,12 +121,13 @@ bench-partners *args:
 bench-logs *args:
     tests/bench/logs {{args}}
 
-# Benchmark the image commands against plain unpacking, Trivy and skopeo
+# Benchmark the image commands against plain unpacking, Trivy, skopeo and buildah (root)
 bench-images:
     tests/bench/images-read
     tests/bench/images-scan
     tests/bench/images-vulndb
     tests/bench/images-push
+    tests/bench/images-build
 
 # Compare the findings of img-scan, Trivy and Grype in thirty images with the ground truth (root)
 bench-images-beside *args:

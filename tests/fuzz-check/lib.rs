@@ -28,6 +28,7 @@ targets! {
     certificates
     checkpoint
     dnf
+    dockerfile
     envelope
     fluent
     frames

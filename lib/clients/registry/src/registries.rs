@@ -46,6 +46,12 @@ impl Registries {
         Repository::open(&self.config, reference, permission, hosts.collect::<Result<_>>()?)
     }
 
+    /// Returns the repositories of `registry` that may hold the blobs of an image: its own, or its mirrors'.
+    pub fn mount_sources(&self, image: &Reference, registry: &str) -> Vec<String> {
+        let endpoints = endpoint::for_pull(&self.config, image).unwrap_or_default().into_iter();
+        endpoints.filter(|(endpoint, _)| endpoint.authority == registry).map(|(_, name)| name).collect()
+    }
+
     fn host(&self, endpoint: Endpoint) -> Result<Arc<LazyHost>> {
         let mut hosts = self.hosts.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(host) = hosts.get(&endpoint) {

@@ -132,8 +132,17 @@ impl ConnectionArgs {
     /// # Errors
     /// Fails if a secret or a certificate cannot be read.
     pub fn client_for_servers(&self, servers: Vec<String>, ctx: &RunContext) -> Result<ApiClient> {
-        let (url, all_urls) = (servers.first().cloned().unwrap_or_default(), servers.join(","));
-        let client = Client::new(&Options { servers, ..self.client_options()? });
+        self.client_with(&Options { servers, ..self.client_options()? }, ctx)
+    }
+
+    /// Like [`ConnectionArgs::client_for_servers`], with changed [`TransportArgs::client_options`].
+    ///
+    /// # Errors
+    /// Fails if a certificate is invalid.
+    pub fn client_with(&self, options: &Options, ctx: &RunContext) -> Result<ApiClient> {
+        let (url, all_urls) =
+            (options.servers.first().cloned().unwrap_or_default(), options.servers.join(","));
+        let client = Client::new(options);
         Ok(ApiClient {
             client: client.context(format!("asking {all_urls}"))?.with_stop(&ctx.stop),
             stop: Arc::clone(&ctx.stop),

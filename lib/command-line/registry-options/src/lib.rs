@@ -34,7 +34,7 @@ pub struct RegistryArgs {
     pub route: RouteArgs,
     /// Mirrors and certificates for each registry, as in /etc/containerd/certs.d or /etc/docker/certs.d
     #[arg(long, value_name = "DIR")]
-    hosts_dir: Option<PathBuf>,
+    pub hosts_dir: Option<PathBuf>,
     /// Time limit for a response, and for a transfer without progress
     #[arg(long, visible_alias = "stall", value_name = "TIME", default_value = "1m")]
     stall_timeout: Duration,
@@ -43,7 +43,7 @@ pub struct RegistryArgs {
     tries: u32,
     /// Time limit for the whole run
     #[arg(long, value_name = "TIME", default_value = "1h")]
-    timeout: Duration,
+    pub timeout: Duration,
 }
 
 /// The options for reaching registries, which also apply to programs that pull on a command's behalf.
@@ -106,6 +106,13 @@ impl FromStr for LoginArg {
 }
 
 impl RegistryArgs {
+    /// Whether an option or GitLab's variable gives logins, which other programs would not find on their own.
+    pub fn has_own_logins(&self) -> bool {
+        !self.login.is_empty()
+            || self.auth_file.is_some()
+            || env::var_os("DOCKER_AUTH_CONFIG").is_some_and(|value| !value.is_empty())
+    }
+
     /// Builds the connection settings for registries: credentials, mirrors, proxy, TLS, timeouts and retries.
     ///
     /// # Errors
@@ -156,10 +163,14 @@ impl RegistryArgs {
             |name, relative| env_var(name).map(|directory| Path::new(&directory).join(relative));
         let docker_config_path = path_from_env("DOCKER_CONFIG", "config.json")
             .or_else(|| path_from_env("HOME", ".docker/config.json"));
-        let podman_auth_path = path_from_env("XDG_RUNTIME_DIR", "containers/auth.json");
-        podman_auth_path
+        // The order of containers-auth.json(5).
+        let session_path = path_from_env("XDG_RUNTIME_DIR", "containers/auth.json")
+            .unwrap_or_else(|| format!("/run/containers/{}/auth.json", nix::unistd::getuid()).into());
+        let persistent_path = path_from_env("XDG_CONFIG_HOME", "containers/auth.json")
+            .or_else(|| path_from_env("HOME", ".config/containers/auth.json"));
+        [Some(session_path), persistent_path, docker_config_path]
             .into_iter()
-            .chain(docker_config_path)
+            .flatten()
             .filter(|path| path.exists())
             .try_for_each(|path| load_auth_file(&path))
     }

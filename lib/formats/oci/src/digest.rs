@@ -61,7 +61,7 @@ impl Digest {
     }
 
     /// Returns the path of the blob in an OCI layout: `blobs/sha256/…`.
-    pub(crate) fn blob_path(&self) -> String {
+    pub fn blob_path(&self) -> String {
         format!("blobs/{}/{}", self.algorithm().name(), self.hex())
     }
 

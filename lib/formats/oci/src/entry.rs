@@ -14,6 +14,8 @@ pub struct Entry<'a> {
     pub mode: u32,
     /// The user ID and group ID.
     pub owner: (u32, u32),
+    /// The attribute `security.capability`; empty if there is none, and for a root file system directory.
+    pub capabilities: &'a [u8],
 }
 
 /// The type of a layer entry.

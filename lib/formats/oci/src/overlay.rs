@@ -147,7 +147,15 @@ mod tests {
     fn outline(entries: &[(&str, EntryKind<'_>)]) -> LayerOutline {
         let mut builder = OutlineBuilder::new(&Limits::default());
         for (path, kind) in entries {
-            builder.add(&Entry { path: path.as_bytes(), kind: *kind, mode: 0o644, owner: (0, 0) }).unwrap();
+            builder
+                .add(&Entry {
+                    path: path.as_bytes(),
+                    kind: *kind,
+                    mode: 0o644,
+                    owner: (0, 0),
+                    capabilities: &[],
+                })
+                .unwrap();
         }
         builder.finish()
     }

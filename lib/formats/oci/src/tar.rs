@@ -63,6 +63,7 @@ pub(crate) struct TarEntry {
     pub(crate) mode: u32,
     /// The user ID and group ID.
     pub(crate) owner: (u32, u32),
+    pub(crate) capabilities: Vec<u8>,
     /// The map of data segments, if the file is sparse.
     pub(crate) sparse_map: Option<SparseMap>,
 }
@@ -79,6 +80,7 @@ struct Extensions {
     size: Option<u64>,
     uid: Option<u64>,
     gid: Option<u64>,
+    capabilities: Vec<u8>,
     sparse: sparse::PaxSparseRecords,
 }
 
@@ -176,7 +178,7 @@ impl<I: TarInput> TarReader<I> {
             number.and_then(|number| u32::try_from(number).ok()).unwrap_or(u32::MAX)
         };
         let owner = (parse_id(extensions.uid, &header[UID]), parse_id(extensions.gid, &header[GID]));
-        Ok(TarEntry { type_flag, size, mode, owner, sparse_map })
+        Ok(TarEntry { type_flag, size, mode, owner, capabilities: extensions.capabilities, sparse_map })
     }
 
     /// Reads an old GNU sparse map: four segments in the header, and more in the blocks after it.
@@ -311,6 +313,7 @@ impl Extensions {
                 }
                 b"uid" => self.uid = parse_decimal(value),
                 b"gid" => self.gid = parse_decimal(value),
+                b"SCHILY.xattr.security.capability" => value.clone_into(&mut self.capabilities),
                 _ => {
                     if let Some(key) = key.strip_prefix(b"GNU.sparse.") {
                         self.sparse.apply_record(key, value)?;

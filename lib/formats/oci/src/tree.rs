@@ -68,8 +68,13 @@ pub(crate) fn walk_tree(
         } else {
             EntryKind::Special
         };
-        let entry =
-            Entry { path, kind, mode: metadata.mode() & 0o7777, owner: (metadata.uid(), metadata.gid()) };
+        let entry = Entry {
+            path,
+            kind,
+            mode: metadata.mode() & 0o7777,
+            owner: (metadata.uid(), metadata.gid()),
+            capabilities: &[],
+        };
         builder.add(&entry)?;
         let mut file = LazyFile { path: &host_path, file: (!metadata.is_file()).then(empty_reader) };
         visit(&entry, &mut EntryContent { inner: &mut file }).or_else(skip_if_denied)?;

@@ -39,7 +39,13 @@ pub(crate) fn walk_tar<I: TarInput>(
             // Runtimes do not extract other entry types.
             _ => continue,
         };
-        let entry = Entry { path: &path, kind, mode: member.mode, owner: member.owner };
+        let entry = Entry {
+            path: &path,
+            kind,
+            mode: member.mode,
+            owner: member.owner,
+            capabilities: &member.capabilities,
+        };
         builder.add(&entry)?;
         let mut stored_content = tar.body();
         match member.sparse_map.take() {

@@ -4,71 +4,65 @@ use std::ffi::OsString;
 use std::fs::File;
 use std::io;
 use std::os::fd::AsFd;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use cli::{Context, Error};
+use nix::unistd::{Uid, User};
 use oci::{Digest, ImageLocation, ImageSource, Manifest, Reference};
 use process::{OutputSink, ProcessExit, ProcessSet, ProcessSpec, RunOptions, StopSignal};
-use tempfile::TempDir;
 
-use crate::base::{self, BaseImage};
-use crate::output::{READ_CONTEXT, single_image};
+use crate::base::BaseImage;
+use crate::output::{Build, READ_CONTEXT, single_image};
 use crate::recipe::{Driver, Recipe, command_line};
 use crate::registries::PullSettings;
 
-const MAX_BUILD_FILE_BYTES: u64 = 16 << 20;
 /// Time that a builder gets to clean up after SIGTERM. Also the timeout of queries to the builder.
 const GRACE_PERIOD: Duration = Duration::from_secs(8);
+const RUNNER_HINT: &str = "run the job as root, with Docker's options `--security-opt seccomp=unconfined --security-opt \
+    apparmor=unconfined` (in ci.yaml `user` and `container_options`; for GitLab, the runner's `security_opt`); or use \
+    no RUN, which needs no builder";
 
-/// Runs the commands of a build in sequence, with a temporary directory for their output.
+/// Runs the commands of a build in sequence.
 pub(crate) struct Builder<'a> {
     recipe: &'a Recipe<'a>,
-    stop: StopSignal,
+    driver: Driver,
+    stop: &'a StopSignal,
     deadline: Instant,
-    work_dir: TempDir,
+    work_dir: &'a Path,
     pull_settings: PullSettings,
     build_count: u32,
 }
 
 impl<'a> Builder<'a> {
-    /// Creates the temporary directory next to the output, whose file system must have space for the image
-    /// anyway.
-    pub(crate) fn new(recipe: &'a Recipe<'a>, stop: StopSignal, deadline: Instant) -> cli::Result<Self> {
-        let (ImageLocation::Layout { directory: output, .. } | ImageLocation::Archive { file: output, .. }) =
-            &recipe.args.output
-        else {
-            let reason = format!("{}: not oci:DIR:NAME or oci-archive:FILE:NAME", recipe.args.output);
-            return Err(
-                Error::invalid("reading --output", reason).hint("then use img-push to copy it to a registry")
-            );
-        };
-        let parent = match output.parent() {
-            Some(parent) if !parent.as_os_str().is_empty() => parent,
-            _ => Path::new("."),
-        };
-        std::fs::create_dir_all(parent).context(format!("making {}", parent.display()))?;
-        let parent = dir_outside_context(&recipe.args.context, parent);
-        let context = format!("making a folder in {}", parent.display());
-        let work_dir = tempfile::Builder::new().prefix(".img-build.").tempdir_in(parent).context(context)?;
-        let pull_settings = PullSettings::new(&recipe.args.registries, recipe.args.driver, work_dir.path())?;
-        Ok(Self { recipe, stop, deadline, work_dir, pull_settings, build_count: 0 })
+    pub(crate) fn new(
+        recipe: &'a Recipe<'a>,
+        stop: &'a StopSignal,
+        deadline: Instant,
+        work_dir: &'a Path,
+    ) -> cli::Result<Self> {
+        let driver = recipe.args.driver.unwrap_or_default();
+        let mut pull_settings = PullSettings::new(recipe.args, work_dir)?;
+        if driver == Driver::Buildah {
+            pull_settings.add_logins(recipe, work_dir)?;
+        }
+        Ok(Self { recipe, driver, stop, deadline, work_dir, pull_settings, build_count: 0 })
     }
 
     /// Builds the image and opens the result.
-    pub(crate) fn build(&mut self) -> cli::Result<ImageSource> {
+    pub(crate) fn build(&mut self) -> cli::Result<Build> {
         self.build_count += 1;
         let is_first = self.build_count == 1;
-        let export_path = self.work_dir.path().join(self.build_count.to_string());
+        let export_path = self.work_dir.join(self.build_count.to_string());
         let id_file = export_path.with_extension("id");
         let read_image_id = || {
             let id = files::read(&id_file, 1000).context("reading what was built")?;
             Ok::<_, Error>(String::from_utf8_lossy(&id).trim().to_owned())
         };
-        let location = match self.recipe.args.driver {
-            Driver::Buildah => {
+        let location = match self.driver {
+            Driver::Buildah | Driver::Builtin => {
                 let mut argv = self.recipe.buildah_command(&id_file, is_first);
                 // After `buildah build`, so that the user's further options override them.
                 argv.splice(2..2, self.pull_settings.options.iter().cloned());
@@ -95,7 +89,8 @@ impl<'a> Builder<'a> {
                 ImageLocation::Archive { file: export_path, name: None }
             }
         };
-        single_image(location.open_source().context("reading what was built")?)
+        let source = single_image(location.open_source().context(READ_CONTEXT)?)?;
+        Ok(Build { base: if is_first { self.base_image(&source)? } else { None }, source })
     }
 
     /// Runs a command, sending its output to this process's standard error.
@@ -126,7 +121,7 @@ impl<'a> Builder<'a> {
         start_result.unavailable("building").map_err(|error| {
             if is_missing { error.hint(format!("install {name}, or choose another --driver")) } else { error }
         })?;
-        let Some(((), outcome)) = children.wait(&self.stop, Some(self.deadline)).into_iter().next() else {
+        let Some(((), outcome)) = children.wait(self.stop, Some(self.deadline)).into_iter().next() else {
             children.terminate_all(GRACE_PERIOD);
             let reason =
                 if self.stop.is_requested() { self.stop.reason() } else { "deadline: --timeout reached" };
@@ -134,26 +129,16 @@ impl<'a> Builder<'a> {
         };
         match outcome.exit {
             Some(ProcessExit::Code(0)) => Ok(()),
-            Some(ProcessExit::Code(_)) if !self.is_daemon_reachable() => {
-                Err(Error::unavailable("building", format!("the service of {name} does not answer")))
-            }
-            Some(ProcessExit::Code(status)) => {
-                Err(Error::invalid("building", format!("{name} answered {status}: the log above says why")))
-            }
+            Some(ProcessExit::Code(status)) => Err(self.explain_failure(&name, status)),
             _ => Err(Error::unavailable("building", format!("{name} was killed"))),
         }
     }
 
     /// Returns the base image, or `None` if there is none or it cannot be determined.
-    pub(crate) fn base_image(&self, built_image: &ImageSource) -> cli::Result<Option<BaseImage>> {
-        let build_file =
-            files::read(&self.recipe.build_file, MAX_BUILD_FILE_BYTES).context("reading the recipe")?;
-        let args = self.recipe.args;
-        let base_name = base::find_base_name(
-            &String::from_utf8_lossy(&build_file),
-            args.target.as_deref(),
-            &args.build_arg,
-        );
+    fn base_image(&self, built_image: &ImageSource) -> cli::Result<Option<BaseImage>> {
+        let base_name = self.recipe.dockerfile().ok().and_then(|file| {
+            file.base_image(file.find_stage(self.recipe.args.target.as_deref())?).map(str::to_owned)
+        });
         let manifest = built_image
             .read_document(&built_image.root)
             .and_then(|bytes| Manifest::parse(&bytes))
@@ -167,8 +152,8 @@ impl<'a> Builder<'a> {
 
     /// Queries the builder for the digest that the base image had when it was pulled.
     fn pulled_digest(&self, name: &Reference) -> cli::Result<Option<Digest>> {
-        let (program, query_args): (&str, &[&str]) = match self.recipe.args.driver {
-            Driver::Buildah => {
+        let (program, query_args): (&str, &[&str]) = match self.driver {
+            Driver::Buildah | Driver::Builtin => {
                 ("buildah", &["inspect", "--type", "image", "--format", "{{.FromImageDigest}}"])
             }
             Driver::Docker => {
@@ -205,41 +190,37 @@ impl<'a> Builder<'a> {
         Ok(stdout.lines().find_map(|line| line.trim().rsplit('@').next()?.parse().ok()))
     }
 
-    /// Returns whether the builder's daemon responds. Always true for buildah, which has no daemon.
-    fn is_daemon_reachable(&self) -> bool {
-        let (program, query_args): (&str, &[&str]) = match self.recipe.args.driver {
-            Driver::Buildah => return true,
-            Driver::Docker => ("docker", &["version"]),
-            Driver::Buildkit => ("buildctl", &["debug", "workers"]),
+    /// Tells a build that failed from a builder that cannot work here.
+    fn explain_failure(&self, name: &str, status: i32) -> Error {
+        let succeeds = |words: &[&str]| {
+            let query = process::run(Command::new(name).args(words), &RunOptions::with_timeout(GRACE_PERIOD));
+            query.is_ok_and(|output| output.exit.success())
         };
-        let query_result =
-            process::run(Command::new(program).args(query_args), &RunOptions::with_timeout(GRACE_PERIOD));
-        query_result.is_ok_and(|output| output.exit.success())
-    }
-}
-
-/// Returns `dir`, or `$TMPDIR` (default `/var/tmp`) if `dir` is inside the build context, where a step such
-/// as `COPY .` would copy its contents into the image.
-fn dir_outside_context(context: &Path, dir: &Path) -> PathBuf {
-    let is_inside = dir.canonicalize().and_then(|dir| Ok(dir.starts_with(context.canonicalize()?)));
-    if is_inside.unwrap_or(false) {
-        let tmpdir = std::env::var_os("TMPDIR").filter(|dir| !dir.is_empty());
-        tmpdir.unwrap_or_else(|| "/var/tmp".into()).into()
-    } else {
-        dir.to_owned()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn work_dir_is_outside_the_build_context() {
-        let context = tempfile::tempdir().unwrap();
-        let output = context.path().join("out");
-        std::fs::create_dir(&output).unwrap();
-        assert!(!dir_outside_context(context.path(), &output).starts_with(context.path()));
-        assert_eq!(dir_outside_context(&output, context.path()), context.path());
+        let is_denied = |namespaces: &[&str]| {
+            let options = RunOptions::with_timeout(GRACE_PERIOD);
+            let probe = process::run(Command::new("unshare").args(namespaces).arg("true"), &options);
+            probe.is_ok_and(|output| output.exit == ProcessExit::Code(1))
+        };
+        let uid = Uid::current();
+        let forbidden = |reason| {
+            Error::invalid("building", format!("buildah cannot run here: {reason}")).hint(RUNNER_HINT)
+        };
+        match self.driver {
+            Driver::Docker if !succeeds(&["version"]) => {}
+            Driver::Buildkit if !succeeds(&["debug", "workers"]) => {}
+            Driver::Buildah if !uid.is_root() && matches!(User::from_uid(uid), Ok(None)) => {
+                return forbidden(format!("the user {uid} has no account"));
+            }
+            Driver::Buildah if is_denied(&["--mount"]) && is_denied(&["--map-root-user", "--mount"]) => {
+                return forbidden("it may not create namespaces or mounts".to_owned());
+            }
+            _ => {
+                return Error::invalid(
+                    "building",
+                    format!("{name} answered {status}: the log above says why"),
+                );
+            }
+        }
+        Error::unavailable("building", format!("the service of {name} does not answer"))
     }
 }

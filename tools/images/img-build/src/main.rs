@@ -1,13 +1,12 @@
-//! Builds an image with buildah, Docker or BuildKit into an OCI layout or archive.
+//! Builds an image, without privileges if it only copies files.
 //!
 //! It prints one record with the digest of the image, which is also its digest in a registry. The log
-//! of the builder goes to standard error.
+//! of a builder goes to standard error.
 //!
 //! To build, push and sign an image:
 //!
 //! ```sh
-//! $ img-build --label org.opencontainers.image.revision=$(git rev-parse HEAD) -o oci:build:1 . >image.json
-//! $ img-push oci:build:1 registry.lan/team/app:1
+//! $ img-build --label org.opencontainers.image.revision=$(git rev-parse HEAD) -o registry.lan/team/app:1 . >image.json
 //! $ img-sign sign --key cosign.key registry.lan/team/app@$(jq -r .digest image.json)
 //! ```
 //!
@@ -19,8 +18,24 @@
 //! status 2
 //! ```
 //!
+//! # Without a builder
+//! img-build itself builds a file that copies files onto a base and sets metadata. That needs no daemon, root,
+//! namespaces or account. It covers `FROM` with `ARG` and stages, `COPY` (with `--from`, `--chown`, an octal
+//! `--chmod` and `.dockerignore`), `ADD` of local files other than archives, `ENV`, `LABEL`, `MAINTAINER`, `USER`,
+//! `WORKDIR`, `EXPOSE`, `VOLUME`, `STOPSIGNAL`, `ENTRYPOINT` and `CMD`.
+//!
+//! Anything else in a needed stage, such as `RUN`, goes to buildah, and a message names it. So does a build with
+//! `--tag` or further options, one whose base is in buildah's store or cannot be pulled, and any pull on a machine
+//! whose `registries.conf` or `policy.json` has rules. `--driver builtin` never starts a builder.
+//!
+//! If the output is in the base's registry, or in that of its mirror, the base's layers are mounted. They are read
+//! only for an owner's name, or for a path below a system directory (`/usr`, `/opt`, `/home`, …) or one that the
+//! base's configuration or history names. A message lists the other paths, such as `/app`, which the base is assumed
+//! not to have. For a layout or an archive nothing is assumed.
+//!
 //! # Reproducible builds
-//! `--source-date-epoch` sets all times in the image, so that equal content has equal digests.
+//! Without a builder, the same input gives the same digest: all times are those of the last Git commit, or 1970.
+//! `--source-date-epoch` sets them, also for a builder.
 //! `--verify-reproducible` builds twice without a cache. If the results differ, it names the steps and
 //! exits with status 1.
 //!
@@ -35,39 +50,45 @@
 //! If the builder does not report the digest, it is left out, with a warning.
 //!
 //! # Registries
-//! buildah pulls with the registry options, and with the logins of `buildah login`. It passes the proxy on to
-//! the build steps. Without `--proxy` it reads the proxy variables itself, and uses them for private addresses
+//! A name without a registry is one of Docker Hub. buildah pulls with the registry options too, and passes the
+//! proxy on to the build steps. Without `--proxy` it reads the proxy variables itself, and uses them for private addresses
 //! too. It cannot pin a certificate, and mirrors only named registries. The daemons of Docker and BuildKit
-//! pull with their own settings, so the options are refused with them.
+//! pull with their own settings, so with them the options are only for a push.
 //!
 //! # Interruption
 //! On a signal or when `--timeout` is over, the builder is stopped (SIGTERM, some seconds later
 //! SIGKILL). The layout never has half an image.
 //!
 //! # Exit status
-//! 0 the image is built; 1 it is not reproducible; 2 invalid arguments, or the build failed: see the
-//! log; 3 the builder is missing or does not answer, or the time limit is over.
+//! 0 the image is built; 1 it is not reproducible; 2 invalid arguments, the build failed, or the runner forbids
+//! the builder; 3 the builder is missing, it or a registry does not answer, or the time limit is over.
 
-// `Recipe` turns the options into the command line of the chosen builder, `Builder` runs it in a temporary
-// directory, `registries` passes on the registry options, `base` finds the base image, and `output` compares
-// builds and writes the image.
+// `builtin` builds without a builder. Otherwise `Recipe` turns the options into the command line of the chosen
+// builder, `Builder` runs it, and `registries` passes on the registry options. `output` compares builds and writes
+// the image, with its `base`.
 mod base;
 mod builder;
+mod builtin;
 mod output;
 mod recipe;
 mod registries;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Instant, SystemTime};
 
 use clap::Parser;
 use cli::{Answer, Context, Error, Out};
+use image_records::BuiltImage;
 use oci::ImageLocation;
 use process::StopSignal;
 
 use crate::builder::Builder;
+use crate::builtin::Failure;
+use crate::output::Build;
 use crate::recipe::{Driver, KeyValue, Recipe, Secret};
+
+const MAX_TIMEOUT: std::time::Duration = std::time::Duration::from_hours(24 * 365);
 
 #[derive(Parser)]
 #[command(version)]
@@ -78,12 +99,12 @@ struct Args {
     /// Build file [default: Containerfile or Dockerfile in the build context]
     #[arg(short, long, value_name = "FILE")]
     file: Option<PathBuf>,
-    /// Where to save the image: oci:DIR:NAME or oci-archive:FILE:NAME
+    /// Where to save the image: oci:DIR:NAME, oci-archive:FILE:NAME or REGISTRY/NAME:TAG
     #[arg(short, long, value_name = "IMAGE")]
     output: ImageLocation,
-    /// Builder to use
-    #[arg(long, value_enum, default_value_t)]
-    driver: Driver,
+    /// Builder to use; without this option, only for what img-build cannot build itself [default: buildah]
+    #[arg(long, value_enum)]
+    driver: Option<Driver>,
     /// Also store the image in the builder under this name
     #[arg(short, long, value_name = "NAME")]
     tag: Vec<String>,
@@ -108,14 +129,11 @@ struct Args {
     /// Build twice without a cache and compare the results
     #[arg(long)]
     verify_reproducible: bool,
-    /// Time limit for the whole run
-    #[arg(long, value_name = "TIME", default_value = "1h")]
-    timeout: cli::Duration,
     /// Further options for the builder
     #[arg(last = true, value_name = "OPTION")]
     more: Vec<String>,
     #[command(flatten)]
-    registries: registry_options::RouteArgs,
+    registries: registry_options::RegistryArgs,
 }
 
 impl Args {
@@ -138,7 +156,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         let hint = format!("use --secret id={name},src=FILE instead");
         cli::warn_with_hint(format!("--build-arg {name}: its value stays readable in the image"), hint);
     }
-    if args.driver == Driver::Buildkit && !args.tag.is_empty() {
+    if args.driver == Some(Driver::Buildkit) && !args.tag.is_empty() {
         let reason = "BuildKit keeps no images";
         return Err(Error::invalid("reading --tag", reason).hint("with BuildKit, --output names the image"));
     }
@@ -147,24 +165,65 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         let hint = "--source-date-epoch \"$(git log -1 --format=%ct)\"";
         return Err(Error::invalid("reading --verify-reproducible", reason).hint(hint));
     }
-    let stop = StopSignal::on_signals().unavailable("waiting for signals")?;
+    let deadline = started_at + (*args.registries.timeout).min(MAX_TIMEOUT);
+    let stop = StopSignal::on_signals().and_then(|stop| stop.with_deadline(Some(deadline)));
+    let stop = stop.unavailable("waiting for signals")?;
     let recipe = Recipe::new(args, epoch)?;
     if let Some(output) = recipe.output_in_context() {
         let reason = "the previous image is inside the build folder: `COPY .` copies it into the new one";
         cli::warn_with_hint(format!("{output}: {reason}"), format!("add {output} to .dockerignore"));
     }
-    let mut builder = Builder::new(&recipe, stop, started_at + *args.timeout)?;
-    let first_build = builder.build()?;
-    let mut reproducible = None;
-    if args.verify_reproducible {
-        let differences = output::differences(&first_build, &builder.build()?)?;
-        differences.iter().for_each(cli::warn);
-        reproducible = Some(differences.is_empty());
-    }
-    let base = builder.base_image(&first_build)?;
-    let image = output::write_image(&first_build, base.as_ref(), &args.output, started_at, reproducible)?;
-    out.emit(&image)?;
+    let work_dir = output::create_work_dir(args)?;
+    let with_builder = || {
+        let mut builder = Builder::new(&recipe, &stop, deadline, work_dir.path())?;
+        Ok((builder.build()?, args.verify_reproducible.then(|| builder.build()).transpose()?))
+    };
+    let (first, second) = match args.driver {
+        None | Some(Driver::Builtin) => build_or_delegate(&recipe, work_dir.path(), with_builder),
+        Some(_) => with_builder(),
+    }?;
+    let differences = second.map(|second| output::differences(&first.source, &second.source)).transpose()?;
+    differences.iter().flatten().for_each(cli::warn);
+    let reproducible = differences.map(|differences| differences.is_empty());
+    let image = output::write_image(&first, args)?;
+    let duration_ms = u64::try_from(started_at.elapsed().as_millis()).unwrap_or(u64::MAX);
+    out.emit(&BuiltImage { image, duration_ms, reproducible })?;
     Ok(Answer::from(reproducible != Some(false)))
+}
+
+/// A build, and with `--verify-reproducible` its repetition.
+type Builds = (Build, Option<Build>);
+
+/// Builds without a builder. What that cannot do goes to `with_builder`, unless `--driver` forbids it.
+fn build_or_delegate(
+    recipe: &Recipe,
+    work_dir: &Path,
+    with_builder: impl FnOnce() -> cli::Result<Builds>,
+) -> cli::Result<Builds> {
+    let (args, may_delegate) = (recipe.args, recipe.args.driver.is_none());
+    let build = || {
+        if !args.tag.is_empty() || !args.more.is_empty() {
+            return Err(Failure::Unsupported("--tag and the options after -- need a builder".to_owned()));
+        }
+        builtin::build(recipe, work_dir)
+    };
+    match build().and_then(|first| Ok((first, args.verify_reproducible.then(build).transpose()?))) {
+        Ok(builds) => Ok(builds),
+        Err(Failure::Unsupported(reason)) if may_delegate => {
+            cli::info(format!("{reason}: starting buildah"));
+            with_builder()
+        }
+        Err(Failure::Unsupported(reason)) => {
+            Err(Error::invalid("building without a builder", reason).hint("leave out --driver builtin"))
+        }
+        // buildah may have the image in its store, or certificates of its own.
+        Err(Failure::Pull(error)) if may_delegate && process::requested_reason().is_none() => {
+            cli::info(format!("{error}: trying buildah"));
+            with_builder().map_err(|_| error)
+        }
+        Err(Failure::Pull(error) | Failure::Other(error)) => Err(error),
+        Err(Failure::NeedsBase) => Err(Error::invalid("building", "the base image was not read")),
+    }
 }
 
 /// Returns the timestamp for all times in the image: the option's value, else `SOURCE_DATE_EPOCH`.

@@ -1,14 +1,78 @@
 //! Compares built images, writes them to the output and describes them.
 
-use std::time::Instant;
+use std::io::{Cursor, Read};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use cli::{Context, Error};
-use image_records::BuiltImage;
-use oci::{ArchiveWriter, Descriptor, Image, ImageLocation, ImageSink, ImageSource, Index, Layout, Manifest};
+use oci::{ArchiveWriter, BlobStore, Descriptor, Image, ImageLocation, ImageSource, Index, Layout};
+use registry::{CopyTarget, Permission, Registries};
+use tempfile::TempDir;
 
+use crate::Args;
 use crate::base::BaseImage;
 
+const PARALLEL_BLOBS: usize = 3;
 pub(crate) const READ_CONTEXT: &str = "reading what was built";
+
+/// The result of a build, before its base is recorded in it.
+pub(crate) struct Build {
+    pub(crate) source: ImageSource,
+    pub(crate) base: Option<BaseImage>,
+}
+
+#[derive(Debug)]
+struct ManifestInMemory {
+    blobs: Arc<dyn BlobStore>,
+    manifest: Vec<u8>,
+}
+
+impl BlobStore for ManifestInMemory {
+    fn open_blob(&self, blob: &Descriptor, offset: u64) -> oci::Result<Box<dyn Read + Send>> {
+        self.blobs.open_blob(blob, offset)
+    }
+
+    fn open_manifest(&self, _: &Descriptor) -> oci::Result<Box<dyn Read + Send>> {
+        Ok(Box::new(Cursor::new(self.manifest.clone())))
+    }
+}
+
+/// Returns the image that a manifest makes of a store's blobs.
+pub(crate) fn with_manifest(blobs: Arc<dyn BlobStore>, media_type: &str, manifest: Vec<u8>) -> ImageSource {
+    let root = Descriptor::from_content(media_type, &manifest);
+    let store = Arc::new(ManifestInMemory { blobs, manifest });
+    ImageSource { store, root, names: Vec::new(), is_synthesized: false }
+}
+
+/// Creates the temporary directory: next to the output, whose file system must have space for the image anyway,
+/// but never in the build context, where `COPY .` would copy it.
+pub(crate) fn create_work_dir(args: &Args) -> cli::Result<TempDir> {
+    registry::check_reference(&args.output).context("reading --output")?;
+    let parent = match &args.output {
+        ImageLocation::Layout { directory: path, .. } | ImageLocation::Archive { file: path, .. } => {
+            let parent =
+                path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
+            std::fs::create_dir_all(parent).context(format!("making {}", parent.display()))?;
+            dir_outside_context(&args.context, parent)
+        }
+        output if registry::parse_reference(output).is_some() => temporary_dir(),
+        output => {
+            let reason = format!("{output}: not oci:DIR:NAME, oci-archive:FILE:NAME or REGISTRY/NAME:TAG");
+            return Err(Error::invalid("reading --output", reason));
+        }
+    };
+    let work_dir = tempfile::Builder::new().prefix(".img-build.").tempdir_in(&parent);
+    work_dir.context(format!("making a folder in {}", parent.display()))
+}
+
+fn temporary_dir() -> PathBuf {
+    std::env::var_os("TMPDIR").filter(|dir| !dir.is_empty()).unwrap_or_else(|| "/var/tmp".into()).into()
+}
+
+fn dir_outside_context(context: &Path, dir: &Path) -> PathBuf {
+    let is_inside = dir.canonicalize().and_then(|dir| Ok(dir.starts_with(context.canonicalize()?)));
+    if is_inside.unwrap_or(false) { temporary_dir() } else { dir.to_owned() }
+}
 
 /// Returns the only image of a build result. Since version 29, Docker Engine wraps the image in an index with
 /// a provenance attestation, which differs in every build.
@@ -57,63 +121,59 @@ pub(crate) fn differences(first: &ImageSource, second: &ImageSource) -> cli::Res
     Ok(messages)
 }
 
-/// Writes the image to `output`, verifying digests and adding the base image annotations, and returns its
-/// record.
-pub(crate) fn write_image(
-    source: &ImageSource,
-    base: Option<&BaseImage>,
-    output: &ImageLocation,
-    started_at: Instant,
-    reproducible: Option<bool>,
-) -> cli::Result<BuiltImage> {
-    let context = format!("writing {output}");
-    let (mut root, mut manifest_bytes) =
-        (source.root.clone(), source.read_document(&source.root).context(READ_CONTEXT)?);
+/// Writes the image to the output, with the annotations of its base and with verified digests, and describes it.
+pub(crate) fn write_image(build: &Build, args: &Args) -> cli::Result<image_records::Image> {
+    let Build { source: ImageSource { store, root, .. }, base } = build;
+    let mut manifest = build.source.read_document(root).context(READ_CONTEXT)?;
     if let Some(base) = base {
-        let revision = base.annotate(&root, &manifest_bytes).context(READ_CONTEXT)?;
-        (root.digest, root.size, manifest_bytes) =
-            (revision.new_descriptor.digest, revision.new_descriptor.size, revision.bytes);
+        manifest = base.annotate(root, &manifest).context(READ_CONTEXT)?.bytes;
     }
-    let manifest = Manifest::parse(&manifest_bytes).context(READ_CONTEXT)?;
-    let write_to = |sink: &dyn ImageSink, name: &Option<String>| -> oci::Result<()> {
-        for blob in std::iter::once(&manifest.config).chain(&manifest.layers) {
-            if !sink.has_blob(blob)? {
-                sink.put(blob, &mut source.store.open_blob(blob, 0)?)?;
-            }
-        }
-        sink.put_manifest(&root, &manifest_bytes)?;
-        sink.publish(&root, name.as_deref())
+    let (source, output) = (with_manifest(Arc::clone(store), &root.media_type, manifest), &args.output);
+    let context = format!("writing {output}");
+    let copy = |target: CopyTarget, name: &Option<String>| {
+        registry::copy(&source, target, name.as_deref(), PARALLEL_BLOBS, &Arc::default())
+            .map_err(|error| registry_options::registry_error(&context, error.code(), error))
     };
-    let name = match output {
-        ImageLocation::Layout { directory, name } => {
-            Layout::create(directory).and_then(|layout| write_to(&layout, name)).context(&context)?;
-            name
+    let name = match (output, registry::parse_reference(output)) {
+        (_, Some(reference)) => {
+            let registries = Registries::new(args.registries.access()?).context("reading arguments")?;
+            let repository = registries.repository(&reference, Permission::Push).context(&context)?;
+            let mount_sources =
+                base.iter().flat_map(|base| registries.mount_sources(&base.name, &reference.registry));
+            let report =
+                copy(CopyTarget::Registry(&repository.with_mount_sources(mount_sources)), &reference.tag)?;
+            cli::verbose(format!("{} blobs uploaded, {} mounted", report.uploaded, report.mounted));
+            reference.tag
         }
-        ImageLocation::Archive { file, name } => {
-            let write_result = ArchiveWriter::create(file).and_then(|archive| {
-                write_to(&archive, name)?;
-                archive.finish()
-            });
-            write_result.context(&context)?;
-            name
+        (ImageLocation::Archive { file, name }, _) => {
+            let archive = ArchiveWriter::create(file).context(&context)?;
+            copy(CopyTarget::Other(&archive), name)?;
+            archive.finish().context(&context)?;
+            name.clone()
         }
-        _ => return Err(Error::invalid(context, "not oci:DIR:NAME or oci-archive:FILE:NAME")),
+        (ImageLocation::Layout { directory, name }, _) => {
+            copy(CopyTarget::Other(&Layout::create(directory).context(&context)?), name)?;
+            name.clone()
+        }
+        _ => return Err(Error::invalid(context, "not a layout, an archive or a registry")),
     };
-    // Read the image back, so that the record describes what was really written.
-    let image = output.open_image(None).context(format!("reading {output}"))?;
-    let tags: Vec<_> = name.iter().cloned().collect();
-    let image = image.to_record(&output.to_string(), &tags);
-    Ok(BuiltImage {
-        image: image.ok_or_else(|| Error::invalid(format!("reading {output}"), "no image"))?,
-        duration_ms: u64::try_from(started_at.elapsed().as_millis()).unwrap_or(u64::MAX),
-        reproducible,
-    })
+    let image = Image::open(&source, None).context(READ_CONTEXT)?;
+    image.to_record(&output.to_string(), name.as_slice()).ok_or_else(|| Error::invalid(context, "no image"))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use oci::{media_type, to_json};
+    use oci::{ImageSink, media_type, to_json};
+
+    #[test]
+    fn work_dir_is_outside_the_build_context() {
+        let context = tempfile::tempdir().unwrap();
+        let output = context.path().join("out");
+        std::fs::create_dir(&output).unwrap();
+        assert!(!dir_outside_context(context.path(), &output).starts_with(context.path()));
+        assert_eq!(dir_outside_context(&output, context.path()), context.path());
+    }
 
     #[test]
     fn finds_the_image_next_to_its_provenance_attestation() {

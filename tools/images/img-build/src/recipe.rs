@@ -2,14 +2,20 @@
 
 use std::ffi::OsString;
 use std::fmt;
-use std::fs::read_to_string;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::str::FromStr;
+use std::time::Duration;
 
-use cli::{Context, Error};
+use cli::{Context, Error, Input};
+use dockerfile::{Dockerfile, Ignore, Variables};
+use oci::Platform;
+use process::RunOptions;
 
 use crate::Args;
+
+const MAX_BUILD_FILE_BYTES: u64 = 16 << 20;
 
 /// The builder to run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
@@ -21,6 +27,8 @@ pub(crate) enum Driver {
     Docker,
     /// BuildKit, through `buildctl`
     Buildkit,
+    /// None: refuse what img-build cannot build itself
+    Builtin,
 }
 
 /// A `NAME=VALUE` argument.
@@ -130,22 +138,51 @@ impl<'a> Recipe<'a> {
         Ok(Self { args, build_file: file, epoch })
     }
 
-    /// Returns the relative path of the previous build's output, if it is inside the build context and no
-    /// ignore file lists it.
+    pub(crate) fn build_args(&self) -> Variables {
+        self.args.build_arg.iter().map(|pair| (pair.name.clone(), pair.value.clone())).collect()
+    }
+
+    pub(crate) fn dockerfile(&self) -> Result<Dockerfile, crate::builtin::Failure> {
+        let bytes = files::read(&self.build_file, MAX_BUILD_FILE_BYTES).context("reading the build file")?;
+        let (host, build_args) = (Platform::host(), self.build_args());
+        let values = [("PLATFORM", host.to_string()), ("OS", host.os), ("ARCH", host.architecture)];
+        let pairs = ["BUILD", "TARGET"].iter().flat_map(|side| {
+            values.iter().map(move |(name, value)| (format!("{side}{name}"), value.clone()))
+        });
+        Ok(Dockerfile::parse(&String::from_utf8_lossy(&bytes), pairs.collect(), &build_args)?)
+    }
+
+    /// Reads the first ignore file that exists, in buildah's order.
+    pub(crate) fn ignore(&self) -> cli::Result<Ignore> {
+        let names = ["containerignore", "dockerignore"];
+        let specific = names.map(|name| self.build_file.with_added_extension(name));
+        let general = names.map(|name| self.args.context.join(format!(".{name}")));
+        let file = specific.into_iter().chain(general).find(|path| path.exists());
+        let text = file.map(|path| Input::File(path).read_text(MAX_BUILD_FILE_BYTES)).transpose()?;
+        Ok(Ignore::parse(&text.unwrap_or_default()))
+    }
+
+    /// Returns the time for an image that must not depend on the clock. tag-watch orders images by it.
+    pub(crate) fn epoch_or_commit_time(&self) -> u64 {
+        let commit_time = || {
+            let mut git = Command::new("git");
+            git.arg("-C").arg(&self.args.context).args(["log", "-1", "--no-show-signature", "--format=%ct"]);
+            let output = process::run(&mut git, &RunOptions::with_timeout(Duration::from_mins(1))).ok()?;
+            String::from_utf8_lossy(&output.stdout).trim().parse::<u32>().ok().map(u64::from)
+        };
+        self.epoch.or_else(commit_time).unwrap_or_else(|| {
+            cli::info("the image is dated 1970: there is no Git commit, and no --source-date-epoch");
+            0
+        })
+    }
+
+    /// Returns the relative path of the previous build's output, if it is inside the build context and not
+    /// ignored.
     pub(crate) fn output_in_context(&self) -> Option<String> {
         let context = self.args.context.canonicalize().ok()?;
         let output = self.args.output.path()?.canonicalize().ok()?;
         let output = output.strip_prefix(&context).ok()?.to_str().filter(|path| !path.is_empty())?;
-        let next_to_build_file =
-            |extension| PathBuf::from(format!("{}.{extension}", self.build_file.display()));
-        let ignore_files = [".containerignore", ".dockerignore"].map(|name| context.join(name));
-        let mut ignore_files =
-            ignore_files.into_iter().chain(["containerignore", "dockerignore"].map(next_to_build_file));
-        let is_ignored = ignore_files.any(|file| {
-            read_to_string(file)
-                .is_ok_and(|text| text.lines().any(|line| ignore_pattern_matches(line, output)))
-        });
-        (!is_ignored).then(|| output.to_owned())
+        (!self.ignore().ok()?.excludes(output)).then(|| output.to_owned())
     }
 
     /// Returns the buildah command line. Steps run in a chroot, the only isolation that works inside a
@@ -214,14 +251,6 @@ impl<'a> Recipe<'a> {
         argv.extend(more.iter().map(OsString::from));
         argv
     }
-}
-
-/// Returns whether a `.dockerignore` line matches a path. Approximate, since it only decides on a warning.
-fn ignore_pattern_matches(line: &str, path: &str) -> bool {
-    let line = line.trim().trim_start_matches("./");
-    !line.is_empty()
-        && !line.starts_with(['#', '!'])
-        && line.split('*').all(|part| path.contains(part.trim_matches('/')))
 }
 
 #[cfg(test)]

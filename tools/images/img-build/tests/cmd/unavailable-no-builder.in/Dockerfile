@@ -1,1 +1,2 @@
 FROM scratch
+RUN true
