@@ -87,7 +87,7 @@ assert_severities pkg:npm/unrated@1.0.0 unknown
 gate 0 'max: {critical: 0, high: 0}'
 assert_stderr "unknown severity, to which no limit of the policy applies: 1"
 gate 0 'max: {critical: 0, unknown: 1}'
-[ ! -s "$ERR" ] || fail "a policy that allows it still warns"
+! grep "unknown severity" "$ERR" || fail "a policy that allows it still warns"
 gate 1 'max: {critical: 0, unknown: 0}'
 proved "an unknown severity does not pass a limit silently"
 

@@ -11,10 +11,16 @@ pub enum Runtime {
     Nginx,
     /// Node.js.
     Node,
+    /// PHP.
+    Php,
+    /// The PostgreSQL server.
+    Postgresql,
     /// `CPython`.
     Python,
     /// The Redis server.
     Redis,
+    /// Ruby.
+    Ruby,
 }
 
 impl Runtime {
@@ -24,6 +30,9 @@ impl Runtime {
             "java" | "jdk" | "jre" | "openjdk" => Self::Java,
             "nginx" => Self::Nginx,
             "node" | "nodejs" => Self::Node,
+            "php" | "php-cli" | "php-fpm" => Self::Php,
+            "postgresql" => Self::Postgresql,
+            "ruby" => Self::Ruby,
             "python" => Self::Python,
             "redis" | "redis-server" => Self::Redis,
             _ => return None,
@@ -36,24 +45,40 @@ impl Runtime {
             Self::Java => "java",
             Self::Nginx => "nginx",
             Self::Node => "node",
+            Self::Php => "php",
+            Self::Postgresql => "postgresql",
+            Self::Ruby => "ruby",
             Self::Python => "python",
             Self::Redis => "redis",
         }
     }
 
-    /// Converts a version to the form that advisories use: Java's `1.8.0_452-b09` becomes `8.0.452`.
+    /// Converts a version to the form that advisories use: Java's `1.8.0_452-b09` becomes `8.0.452`, and PostgreSQL's
+    /// `16.4` becomes `16.4.0`.
     pub fn advisory_version(self, version: &str) -> String {
-        if self != Self::Java {
-            return version.to_owned();
+        match self {
+            Self::Java => {
+                let version = version.split(['+', '-']).next().unwrap_or_default();
+                version.strip_prefix("1.").unwrap_or(version).replace('_', ".")
+            }
+            Self::Postgresql if version.matches('.').count() == 1 => format!("{version}.0"),
+            _ => version.to_owned(),
         }
-        let version = version.split(['+', '-']).next().unwrap_or_default();
-        version.strip_prefix("1.").unwrap_or(version).replace('_', ".")
     }
 
     /// Removes the runtimes that a distribution's or Bitnami's package accounts for, by name and directory.
     /// Distributions backport fixes, so only their own advisories apply.
     pub fn remove_packaged(packages: &mut Vec<Package>) {
-        let runtimes = [Self::Java, Self::Nginx, Self::Node, Self::Python, Self::Redis];
+        let runtimes = [
+            Self::Java,
+            Self::Nginx,
+            Self::Node,
+            Self::Php,
+            Self::Postgresql,
+            Self::Python,
+            Self::Redis,
+            Self::Ruby,
+        ];
         let packaged = |is_source: fn(PackageType) -> bool| -> Vec<Self> {
             let names = || packages.iter().filter(|package| is_source(package.kind));
             let is_packaged = |runtime: &Self| names().any(|package| runtime.is_package_name(&package.name));
@@ -79,7 +104,7 @@ impl Runtime {
                 name == "java" || name == "jre" || name.contains("openjdk") || name.contains("corretto")
             }
             Self::Node => name == "node" || name.starts_with("nodejs"),
-            _ => name.starts_with(self.name()),
+            _ => name.trim_start_matches("lib").starts_with(self.name()),
         }
     }
 }

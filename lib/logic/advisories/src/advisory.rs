@@ -78,6 +78,10 @@ pub struct AffectedPackage {
     pub stream: String,
     /// Whether `name` is that of a binary package, so that other packages of a source of this name are not meant.
     pub is_binary_only: bool,
+    /// The only architecture that the ranges hold for, such as `aarch64`; empty if they hold for all.
+    pub architecture: String,
+    /// The binary packages that are built from this source package, if the feed lists them.
+    pub binaries: Vec<String>,
 }
 
 impl AffectedPackage {
@@ -93,6 +97,8 @@ impl AffectedPackage {
             severity: Severity::Unknown,
             stream: String::new(),
             is_binary_only: false,
+            architecture: String::new(),
+            binaries: Vec::new(),
         }
     }
 

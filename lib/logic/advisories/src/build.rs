@@ -15,7 +15,7 @@ use crate::encoding::Writer;
 use crate::feed::FeedError;
 use crate::module_streams::{infer_streams, module_component};
 use crate::packed::PackedAdvisory;
-use crate::record::{Dataset, Header, PackageEntry, Vulnerability, hash_key, package_key};
+use crate::record::{Dataset, Header, PackageEntry, Vulnerability, hash_key, package_key, sources_key};
 use crate::severity::{best_vector, cvss_severity, first_known_severity};
 use crate::store;
 
@@ -56,6 +56,8 @@ struct Index<'a> {
     extents: HashMap<&'a str, Extent>,
     /// The mentions of each package, by package key.
     mentions: HashMap<String, Vec<Mention<'a>>>,
+    /// The source packages of binary packages, by [`sources_key`].
+    sources: HashMap<String, BTreeSet<&'a str>>,
     /// A distribution's "not affected" entry is needed for these vulnerabilities, because a language package
     /// inside the distribution's package may appear affected.
     language_vulnerabilities: HashSet<Extent>,
@@ -134,6 +136,7 @@ impl Builder {
         for (feed_index, feed) in self.feeds.iter().enumerate() {
             feed.advisories.iter().for_each(|advisory| index.add_packages(advisory, feed_index));
         }
+        index.mentions.extend(index.sources.keys().map(|key| (key.clone(), Vec::new())));
         let bucket_count = index.mentions.len().max(1) as u64;
         let mut body = self.encode_hash_table(&mut index, bucket_count);
         let header = Header {
@@ -223,7 +226,10 @@ impl Builder {
             while let Some((key, mentions)) =
                 packages.next_if(|(key, _)| hash_key(key) % bucket_count == bucket)
             {
-                let entries = self.encode_entries(index, &mentions);
+                let mut entries = self.encode_entries(index, &mentions);
+                if let Some(sources) = index.sources.get(&key) {
+                    entries.write_str_list(&Vec::from_iter(sources));
+                }
                 if !entries.is_empty() {
                     table.write_str(&key);
                     table.write_bytes(&entries);
@@ -271,6 +277,12 @@ impl<'a> Index<'a> {
             let counts = self.dataset_counts.entry((package.kind, package.distro)).or_default();
             counts.resize(feed_index + 1, 0);
             counts[feed_index] += 1;
+            if !package.binaries.is_empty() {
+                self.sources.entry(sources_key(package.distro, "")).or_default();
+                for binary in package.binaries.split(' ') {
+                    self.sources.entry(sources_key(package.distro, binary)).or_default().insert(package.name);
+                }
+            }
             for name in lookup_names(package.kind, package.name) {
                 let mentions = self.mentions.entry(package_key(package.kind, package.distro, &name));
                 // Most packages are mentioned once.

@@ -16,6 +16,7 @@ use crate::encoding::{DecodeError, Reader, saturating_usize};
 use crate::malware::is_malware;
 use crate::record::{
     Dataset, Header, PackageEntry, Vulnerability, first_fixed_version, hash_key, package_key,
+    purl_architecture, sources_key,
 };
 use crate::severity::{first_known_severity, rating_from_title};
 use crate::store::Store;
@@ -107,12 +108,32 @@ impl Database {
             .date
             .clone()
             .map(|date| end_of_life.filter(|end_of_life| *end_of_life < date).unwrap_or(date));
-        let updated_at =
-            date.as_deref().and_then(|date| time::to_system_time(time::parse_unix_seconds(date)));
-        // A date after `now` indicates clock skew, not stale data.
-        let is_fresh = updated_at
-            .is_some_and(|updated_at| now.duration_since(updated_at).unwrap_or_default() <= max_age);
-        (if is_fresh { DataState::Ok } else { DataState::Stale }, date)
+        (freshness(date.as_deref(), now, max_age), date)
+    }
+
+    /// Returns the state of the list of exploited vulnerabilities.
+    pub fn exploited_list_state(&self, now: SystemTime, max_age: Duration) -> DataState {
+        let feed = self.header.feeds.iter().find(|feed| feed.name == "kev");
+        let date = feed.and_then(|feed| feed.date.as_deref());
+        if self.header.has_exploited_list { freshness(date, now, max_age) } else { DataState::None }
+    }
+
+    /// Returns the source packages with advisories that a Debian binary package is built from; `None` if the feed of
+    /// its release does not list binary packages.
+    ///
+    /// # Errors
+    /// As [`Database::find_vulnerabilities`].
+    pub fn find_sources(&self, package: &Package) -> Result<Option<Vec<String>>, Error> {
+        let dataset = self.find_dataset(package.kind, package.distro.as_deref());
+        let Some(dataset) = dataset.filter(|_| package.kind == PackageType::Deb) else { return Ok(None) };
+        if self.read_key(&sources_key(&dataset.distro, ""))?.is_empty() {
+            return Ok(None);
+        }
+        let list = self.read_key(&sources_key(&dataset.distro, &package.name))?;
+        let names = if list.is_empty() { Ok(Vec::new()) } else { Reader(&list).read_str_list() };
+        Ok(Some(
+            names.map_err(|error| self.store.decode_error(error))?.into_iter().map(str::to_owned).collect(),
+        ))
     }
 
     /// Returns the vulnerabilities of a package, one match each, sorted by ID.
@@ -131,15 +152,24 @@ impl Database {
         let source = source.map(|name| (name, package.source_version.as_deref().unwrap_or(binary.1)));
         let (name, version) = source.unwrap_or(binary);
         let mut installed_version = parse_comparable(package.kind, version);
-        let line = (package.kind == PackageType::Rpm).then(|| BuildLine::new(package));
         let mut matches = Vec::new();
+        if source.is_none() {
+            for source in self.find_sources(package)?.iter().flatten().filter(|source| *source != name) {
+                matches.extend(self.match_name(
+                    dataset,
+                    (source, false),
+                    installed_version.as_ref(),
+                    package,
+                )?);
+            }
+        }
         // RPM feeds name binary packages, and some also the source package. Wolfi's feed names either.
         if matches!(package.kind, PackageType::Rpm | PackageType::Apk) && (name, version) != binary {
             matches = self.match_name(
                 dataset,
                 (binary.0, true),
                 parse_comparable(package.kind, binary.1).as_ref(),
-                line.as_ref(),
+                package,
             )?;
             // The file name of a source RPM does not include the epoch.
             if package.kind == PackageType::Rpm && !version.contains(':') {
@@ -147,7 +177,7 @@ impl Database {
             }
         }
         let name = (name, (name, version) == binary);
-        matches.extend(self.match_name(dataset, name, installed_version.as_ref(), line.as_ref())?);
+        matches.extend(self.match_name(dataset, name, installed_version.as_ref(), package)?);
         matches.sort_by(|a, b| a.id.cmp(&b.id));
         let scheme = Scheme::for_package_type(package.kind);
         matches.dedup_by(|next, first| next.id == first.id && first.merge(scheme, next));
@@ -185,8 +215,8 @@ impl Database {
         Ok(not_affected)
     }
 
-    /// Returns whether the database has an entry under the binary name of a distribution's package. If the
-    /// source package's name is missing, only such an entry can match.
+    /// Returns whether the database has an entry on any version of a package: under the name of its source package,
+    /// or else under its own.
     ///
     /// # Errors
     /// As [`Database::find_vulnerabilities`].
@@ -194,7 +224,10 @@ impl Database {
         let Some(dataset) = self.find_dataset(package.kind, package.distro.as_deref()) else {
             return Ok(false);
         };
-        Ok(!self.read_entries(dataset, &package.name)?.is_empty())
+        let mut names = package.source_name.iter().chain([&package.name]);
+        names.try_fold(false, |has_entries, name| {
+            Ok(has_entries || !self.read_entries(dataset, name)?.is_empty())
+        })
     }
 
     /// Finds the dataset for a package type and release.
@@ -222,8 +255,10 @@ impl Database {
         dataset: &Dataset,
         (name, is_binary): (&str, bool),
         installed: Option<&Version<'_>>,
-        line: Option<&BuildLine>,
+        package: &Package,
     ) -> Result<Vec<VulnerabilityMatch>, Error> {
+        let line = (package.kind == PackageType::Rpm).then(|| BuildLine::new(package));
+        let architecture = purl_architecture(&package.purl);
         let encoded_entries = self.read_entries(dataset, name)?;
         let entries = self.decode_entries(&encoded_entries)?;
         let mut vulnerabilities: BTreeMap<(u64, u64), Vec<&PackageEntry<'_>>> = BTreeMap::new();
@@ -233,8 +268,12 @@ impl Database {
         let scheme = Scheme::for_package_type(dataset.kind);
         let mut matches = Vec::new();
         for mut entries in vulnerabilities.into_values() {
-            if let Some(line) = line {
+            if let Some(line) = &line {
                 line.retain(&mut entries);
+            }
+            if architecture.is_some() && entries.iter().any(|entry| entry.architecture() == architecture) {
+                entries
+                    .retain(|entry| entry.architecture().is_none() || entry.architecture() == architecture);
             }
             let hit =
                 entries.iter().find_map(|entry| Some((entry, entry.matching_range(scheme, installed)?)));
@@ -261,15 +300,19 @@ impl Database {
     fn read_entries(&self, dataset: &Dataset, name: &str) -> Result<Vec<u8>, Error> {
         let mut entries = Vec::new();
         for name in lookup_names(dataset.kind, name) {
-            let key = package_key(dataset.kind, &dataset.distro, &name);
-            let bucket = hash_key(&key) % self.header.bucket_count;
-            let to_error = |to_error| self.store.decode_error(to_error);
-            let (offset, length) =
-                Header::bucket_extent(&self.store.read_body_range(bucket * 8, 16)?).map_err(to_error)?;
-            let packages = self.store.read_body_range(offset, length)?;
-            entries.extend_from_slice(find_in_bucket(&packages, &key).map_err(to_error)?);
+            entries.extend(self.read_key(&package_key(dataset.kind, &dataset.distro, &name))?);
         }
         Ok(entries)
+    }
+
+    /// Reads the value of a key in the hash table; empty if the key is not there.
+    fn read_key(&self, key: &str) -> Result<Vec<u8>, Error> {
+        let bucket = hash_key(key) % self.header.bucket_count;
+        let to_error = |error| self.store.decode_error(error);
+        let (offset, length) =
+            Header::bucket_extent(&self.store.read_body_range(bucket * 8, 16)?).map_err(to_error)?;
+        let packages = self.store.read_body_range(offset, length)?;
+        Ok(find_in_bucket(&packages, key).map_err(to_error)?.to_owned())
     }
 
     fn decode_entries<'a>(&self, entries: &'a [u8]) -> Result<Vec<PackageEntry<'a>>, Error> {
@@ -326,6 +369,14 @@ impl Database {
             aliases: vulnerability.aliases,
         })
     }
+}
+
+/// Data without a date is stale. A date after `now` indicates clock skew, not stale data.
+fn freshness(date: Option<&str>, now: SystemTime, max_age: Duration) -> DataState {
+    let updated_at = date.and_then(|date| time::to_system_time(time::parse_unix_seconds(date)));
+    let is_fresh =
+        updated_at.is_some_and(|updated_at| now.duration_since(updated_at).unwrap_or_default() <= max_age);
+    if is_fresh { DataState::Ok } else { DataState::Stale }
 }
 
 /// Returns the severity for a package from the ratings of all matching entries, independent of feed order.

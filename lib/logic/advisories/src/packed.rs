@@ -12,8 +12,8 @@ use crate::encoding::{DecodeError, Reader, Writer};
 use crate::feed::FeedError;
 use crate::malware::is_malware;
 use crate::record::{
-    BINARY_ONLY_TAG, PACKAGE_TYPES_BY_CODE, PackageEntry, SEVERITIES_BY_CODE, StoredRange, from_stored_code,
-    to_stored_code,
+    ARCHITECTURE_TAG, BINARY_ONLY_TAG, PACKAGE_TYPES_BY_CODE, PackageEntry, SEVERITIES_BY_CODE, StoredRange,
+    from_stored_code, to_stored_code,
 };
 use crate::time;
 
@@ -43,6 +43,8 @@ pub(crate) struct PackageView<'a> {
     pub(crate) name: &'a str,
     /// An entry without vulnerability and feed, whose `id` holds only what follows the advisory's ID.
     pub(crate) entry: PackageEntry<'a>,
+    /// The names of its binary packages, separated by spaces.
+    pub(crate) binaries: &'a str,
 }
 
 impl PackedAdvisory {
@@ -71,6 +73,7 @@ impl PackedAdvisory {
             out.write_str(&package.distro);
             out.write_str(&package.name);
             package_entry(&advisory.summary, package).write(&mut out);
+            out.write_str(&package.binaries.join(" "));
         }
         // A copy has the exact size. Shrinking `out` would leave a gap after each advisory.
         Ok(Self(out.as_slice().into()))
@@ -126,6 +129,7 @@ impl<'a> PackageView<'a> {
             distro: reader.read_str()?,
             name: reader.read_str()?,
             entry: PackageEntry::read(reader)?,
+            binaries: reader.read_str()?,
         })
     }
 }
@@ -141,7 +145,10 @@ fn package_entry<'a>(summary: &str, package: &'a AffectedPackage) -> PackageEntr
     let has_module_fix = package.kind == PackageType::Rpm && package.ranges.iter().any(is_module_fix);
     let title = if package.stream.is_empty() { summary } else { &package.stream };
     let streams = streams_in_title(if has_module_fix { title } else { "" });
-    let tags = streams.chain(package.is_binary_only.then_some(BINARY_ONLY_TAG));
+    let architecture =
+        (!package.architecture.is_empty()).then(|| format!("{ARCHITECTURE_TAG}{}", package.architecture));
+    let tags =
+        streams.chain(package.is_binary_only.then_some(BINARY_ONLY_TAG)).chain(architecture.as_deref());
     PackageEntry {
         vulnerability_extent: (0, 0),
         feed_index: 0,

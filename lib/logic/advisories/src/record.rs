@@ -3,7 +3,7 @@
 //! ```text
 //! header           feeds, datasets, bucket count, offset of the vulnerabilities
 //! buckets          offset of each hash bucket's packages
-//! packages         key and entries: vulnerability, feed, versions
+//! packages         key and entries: vulnerability, feed, versions; or key and names of source packages
 //! vulnerabilities  IDs, severity, dates, summary
 //! ```
 
@@ -48,6 +48,9 @@ pub(crate) const SEVERITIES_BY_CODE: [Severity; 6] =
 /// Follows the advisory ID in an entry whose name is that of a binary package, and not of its source.
 pub(crate) const BINARY_ONLY_TAG: &str = "bin";
 
+/// Precedes the architecture in an entry that holds for only one.
+pub(crate) const ARCHITECTURE_TAG: &str = "arch=";
+
 pub(crate) fn to_stored_code<T: PartialEq>(table: &[T], value: &T) -> u8 {
     (0..).zip(table).find(|(_, candidate)| *candidate == value).map_or(0, |(code, _)| code)
 }
@@ -59,6 +62,17 @@ pub(crate) fn from_stored_code<T: Copy>(table: &[T], code: u8) -> Result<T, Deco
 /// Returns the lookup key of a package: the code of its type, its release (`debian-12`) and its name.
 pub(crate) fn package_key(kind: PackageType, distro: &str, name: &str) -> String {
     format!("{} {distro} {name}", to_stored_code(&PACKAGE_TYPES_BY_CODE, &kind))
+}
+
+/// Returns the key of the list of a Debian binary package's sources. The empty name is present if a release has such
+/// lists.
+pub(crate) fn sources_key(distro: &str, binary: &str) -> String {
+    package_key(PackageType::Deb, distro, &format!("binary {binary}"))
+}
+
+/// Returns the qualifier `arch` of a package URL.
+pub(crate) fn purl_architecture(purl: &str) -> Option<&str> {
+    purl.split(['?', '&']).skip(1).find_map(|qualifier| qualifier.strip_prefix("arch="))
 }
 
 /// Hashes a key with FNV-1a, which is stable across platforms and releases.
@@ -172,8 +186,8 @@ pub(crate) struct PackageEntry<'a> {
     /// The offset and length of the [`Vulnerability`] record.
     pub(crate) vulnerability_extent: (u64, u64),
     pub(crate) feed_index: u64,
-    /// The advisory ID, followed by the module streams that it fixes (such as `nodejs:20`) and by
-    /// [`BINARY_ONLY_TAG`], separated by spaces.
+    /// The advisory ID, followed by the module streams that it fixes (such as `nodejs:20`), by
+    /// [`BINARY_ONLY_TAG`] and by [`ARCHITECTURE_TAG`], separated by spaces.
     pub(crate) id: Cow<'a, str>,
     pub(crate) severity: Severity,
     pub(crate) fixed_since: u64,
@@ -261,6 +275,10 @@ impl<'a> PackageEntry<'a> {
     /// Whether the entry is about a binary package, and not about a source package of the same name.
     pub(crate) fn is_binary_only(&self) -> bool {
         self.id.split(' ').skip(1).any(|tag| tag == BINARY_ONLY_TAG)
+    }
+
+    pub(crate) fn architecture(&self) -> Option<&str> {
+        self.id.split(' ').skip(1).find_map(|tag| tag.strip_prefix(ARCHITECTURE_TAG))
     }
 
     /// Returns all fields but the feed.

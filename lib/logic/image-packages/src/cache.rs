@@ -14,7 +14,7 @@ use oci::{Digest, LayerOutline, Result};
 use crate::layer::{FileInfo, LayerScan};
 
 /// The cache format version. Increment it whenever scanning a layer would give a different result.
-const VERSION: u32 = 6;
+const VERSION: u32 = 7;
 /// The size limit of a cache entry, far above that of any real layer's scan.
 const MAX_ENTRY_BYTES: u64 = 1 << 30;
 

@@ -12,8 +12,8 @@ use image_records::{PackageType, UnreadableFile};
 use crate::file_scan::FileScan;
 use crate::owners::FileOwners;
 use crate::{
-    apk, bitnami, bun, composer, conda, cran, dpkg, gem, gomod, gradle, java, julia, node, nuget, python,
-    release, rpm, runtime, toml_lock, unsupported,
+    apk, bitnami, bun, chisel, composer, conda, cran, dpkg, gem, gomod, gradle, java, julia, node, nuget,
+    python, release, rpm, runtime, toml_lock, unsupported,
 };
 
 /// The format of a file that describes packages or the distribution.
@@ -25,6 +25,8 @@ pub(crate) enum Format {
     Dpkg,
     /// The file list of a dpkg package.
     DpkgFiles,
+    /// The manifest of a chiselled Ubuntu.
+    Chisel,
     /// The apk database.
     Apk,
     /// The RPM database.
@@ -113,6 +115,7 @@ impl Format {
             ("var/lib/dpkg/status.d", _) if name.ends_with(".md5sums") => Self::DpkgFiles,
             ("var/lib/dpkg", "status") | ("var/lib/dpkg/status.d", _) => Self::Dpkg,
             ("var/lib/dpkg/info", _) if name.ends_with(".list") => Self::DpkgFiles,
+            ("var/lib/chisel", "manifest.wall") => Self::Chisel,
             ("lib/apk/db" | "usr/lib/apk/db", "installed") => Self::Apk,
             (
                 "var/lib/rpm" | "usr/lib/sysimage/rpm" | "usr/share/rpm",
@@ -187,7 +190,7 @@ impl Format {
 
     /// Whether the file lists the installed packages of a distribution.
     pub(crate) fn is_database(self) -> bool {
-        matches!(self, Self::Dpkg | Self::Apk | Self::Rpm | Self::RpmList)
+        matches!(self, Self::Dpkg | Self::Chisel | Self::Apk | Self::Rpm | Self::RpmList)
     }
 
     /// Whether the file lists a project's dependencies, as opposed to installed packages.
@@ -264,6 +267,7 @@ impl Format {
             Self::RpmList => return rpm::parse_manifest(path, &content_text()),
             Self::Dpkg => return dpkg::parse_status(path, &content_text()),
             Self::Apk => return apk::parse_installed(path, &content_text(), owners),
+            Self::Chisel => chisel::parse_manifest(path, content, owners),
             Self::Bitnami => bitnami::parse_spdx(path, content),
             Self::BitnamiList => bitnami::parse_component_list(path, content),
             Self::Python => python::parse_metadata(path, &content_text()),

@@ -227,6 +227,12 @@ impl ArchiveScanner {
         if [group, artifact, version].iter().any(|property| property.is_empty() || property.contains("${")) {
             return;
         }
+        // Microsoft's JDBC driver is published as 12.4.2.jre11, which only its file name says.
+        let named_version = file_name(path)
+            .strip_suffix(".jar")
+            .and_then(|stem| stem.strip_prefix(artifact)?.strip_prefix('-'));
+        let version =
+            named_version.filter(|named| named.starts_with(&format!("{version}.jre"))).unwrap_or(version);
         self.file_scan.packages.push(new_package(
             PackageType::Maven,
             &format!("{group}:{artifact}"),

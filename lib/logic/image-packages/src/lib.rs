@@ -20,6 +20,7 @@ mod bun;
 mod bytes;
 mod cache;
 mod cargo;
+mod chisel;
 mod composer;
 mod conda;
 mod cran;

@@ -10,7 +10,7 @@ use crate::file_scan::FileScan;
 use crate::format::Format;
 use crate::layer::{FileInfo, LayerScan, lossy_path, scan_files};
 use crate::lock_files::{filter_not_installed, has_packages_in, install_dir, report_unpinned};
-use crate::release;
+use crate::{chisel, release};
 
 /// The visible files by path, each with the index of its layer.
 type VisibleFiles = BTreeMap<Vec<u8>, (usize, FileInfo)>;
@@ -60,8 +60,9 @@ pub(crate) fn merge_layers(image: &Image, target: &str, scans: &[LayerScan]) -> 
         filter_not_installed(locked_packages, &installed_packages)
             .into_iter()
             .partition(|package| package.version.is_empty());
-    package_list.unread.extend(report_unpinned(&unpinned_packages));
+    package_list.harmless.extend(report_unpinned(&unpinned_packages));
     installed_packages.extend(locked_packages);
+    chisel::remove_duplicates(&mut installed_packages);
     Runtime::remove_packaged(&mut installed_packages);
     let missing_database = stack.check_missing_database(&files, &installed_packages, &package_list.unread);
     package_list.unread.extend(missing_database);

@@ -29,6 +29,9 @@ impl<'a> Probe<'a> {
             "node" | "nodejs" => (Runtime::Node, ""),
             _ if name.starts_with("libnode.so") => (Runtime::Node, ""),
             "redis-server" => (Runtime::Redis, ""),
+            "postgres" => (Runtime::Postgresql, ""),
+            _ if is_named(name, &["php", "php-cgi", "php-fpm", "libphp"]) => (Runtime::Php, ""),
+            _ if is_named(name, &["ruby", "libruby"]) => (Runtime::Ruby, ""),
             _ => {
                 let suffix = name.strip_prefix("lib").unwrap_or(name).strip_prefix("python")?;
                 let end = suffix.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(suffix.len());
@@ -39,9 +42,14 @@ impl<'a> Probe<'a> {
         Some(Self { runtime, series, is_library: name.starts_with("lib") })
     }
 
-    /// Whether a part of the file shows that it only starts Node.js's shared library, which has the version.
+    /// Whether a part of the file shows that it only starts the runtime's shared library, which has the version.
     pub(crate) fn is_launcher(self, bytes: &[u8]) -> bool {
-        self.runtime == Runtime::Node && !self.is_library && memmem::find(bytes, b"\0libnode.so").is_some()
+        let library = match self.runtime {
+            Runtime::Node => "\0libnode.so",
+            Runtime::Ruby => "\0libruby",
+            _ => return false,
+        };
+        !self.is_library && memmem::find(bytes, library.as_bytes()).is_some()
     }
 
     /// Searches a part of the file. A string that the part cuts off is not accepted.
@@ -56,11 +64,30 @@ impl<'a> Probe<'a> {
                 ["node.js/v", "/download/release/v", "\0node v", "\0-v\0v"].into_iter().find_map(after)
             }
             Runtime::Redis => after("Redis version ").or_else(|| redis_build_version(bytes)),
+            Runtime::Php => after("X-Powered-By: PHP/"),
+            Runtime::Postgresql => postgres_version(bytes),
+            Runtime::Ruby => after("\0ruby "),
             Runtime::Python => python_version(bytes, self.series),
             Runtime::Java => None,
         };
         version.map(str::to_owned)
     }
+}
+
+/// Whether a file has one of these names, with any version and `.so`, as in `libruby-3.1.so.3.1.2`.
+fn is_named(file: &str, names: &[&str]) -> bool {
+    let stem = file.split(".so").next().unwrap_or(file);
+    names.contains(&stem.trim_end_matches(|c: char| c.is_ascii_digit() || c == '.' || c == '-'))
+}
+
+/// Finds the output of `postgres --version`. Versions have two parts since 10.
+fn postgres_version(bytes: &[u8]) -> Option<&str> {
+    const MARKER: &str = "postgres (PostgreSQL) ";
+    memmem::find_iter(bytes, MARKER).find_map(|index| {
+        let rest = &bytes[index + MARKER.len()..];
+        let end = rest.iter().take(16).position(|byte| !byte.is_ascii_digit() && *byte != b'.')?;
+        str::from_utf8(&rest[..end]).ok().filter(|version| version.contains('.'))
+    })
 }
 
 /// Returns the `MAJOR.MINOR.PATCH` at the start of `bytes`, if something follows it.
@@ -147,6 +174,9 @@ mod tests {
             ("opt/nginx/sbin/nginx", "\0nginx version: nginx/1.27.3\n\0", Some("1.27.3")),
             ("opt/nginx/sbin/nginx", "\0nginx version: openresty/1.25.3.2\n\0", Some("1.25.3")),
             ("lib/libpython3.12.so.1.0", "\x003.11.2\0\x003.12.\0\x003.12.8\0", Some("3.12.8")),
+            ("usr/sbin/php-fpm8.2", "\0X-Powered-By: PHP/8.2.37\0", Some("8.2.37")),
+            ("lib/libruby-3.1.so.3.1.2", "\0ruby %s\0ruby 3.1.2p20 (2022-04-12", Some("3.1.2")),
+            ("bin/postgres", "\0postgres (PostgreSQL) 15.20 (Debian", Some("15.20")),
             ("bin/python3.14", "\x003.14.0rc2\0", Some("3.14.0rc2")),
             ("bin/python3.1", "\x003.1.4 is old\0", None),
             ("bin/redis-server", "\x007.4.1buildkitsandbox-1728000000000000000\0", Some("7.4.1")),
@@ -158,7 +188,7 @@ mod tests {
             assert_eq!(version.as_deref(), expected, "{content:?}");
         }
         assert!(
-            ["bin/python3", "lib/libpython3.so", "bin/nodemon"]
+            ["bin/python3", "lib/libpython3.so", "bin/nodemon", "bin/phpize"]
                 .iter()
                 .all(|path| Probe::for_path(path).is_none())
         );

@@ -281,8 +281,9 @@ fn installed_python_packages_supersede_requirements_anywhere() {
         .file("usr/lib/python3/site-packages/Foo_Bar-3.6.dist-info/METADATA", metadata("Foo_Bar", "3.6"))
         .file("srv/requirements.txt", "foo-bar==3.4\nrich\nfoo.bar\n")]);
     assert_eq!(bom.packages.iter().map(|package| &*package.version).collect::<Vec<_>>(), ["3.6"]);
-    let unread: Vec<_> = bom.list.unread.iter().map(|file| (&*file.location, &*file.why)).collect();
-    assert_eq!(unread, [("srv/requirements.txt", "requires rich in any version, but none is installed")]);
+    let notes: Vec<_> = bom.list.harmless.iter().map(|file| (&*file.location, &*file.why)).collect();
+    assert_eq!(bom.list.unread, []);
+    assert_eq!(notes, [("srv/requirements.txt", "requires rich in any version, but none is installed")]);
 }
 
 #[test]

@@ -20,16 +20,16 @@
 //! ```
 //!
 //! # What is found
-//! - distribution packages: dpkg, apk, rpm (all three databases), also in distroless images
+//! - distribution packages: dpkg, apk, rpm (all three databases), also in distroless and chiselled images
 //! - Bitnami components
 //! - installed packages of Python (also zipped eggs), Node, Ruby, PHP, .NET, R and conda
 //! - Java archives of every kind, also nested and inside ZIP files
-//! - Node.js, Python, Java, nginx and Redis that no package installed, with the type `generic`
+//! - Node.js, Python, Java, PHP, Ruby, nginx, PostgreSQL and Redis that no package installed, with the type `generic`
 //! - modules in Go programs, and in Rust programs built with `cargo auditable`. A Go program without a
 //!   version of its own gets the one that was set at link time
 //! - packages that only a lock file names, with `"confidence":"low"`: npm, yarn, pnpm, Bun, Poetry, uv,
 //!   PDM, Pipenv, pip, Cargo, Go, Gradle, Bundler, Composer, .NET, Julia. A lock file does not count if its
-//!   project is installed in the image
+//!   project is installed in the image. A requirement without a version that is not installed gives a warning
 //! - Java archives without Maven metadata, guessed by name, manifest and classes, also with
 //!   `"confidence":"low"`
 //!

@@ -38,15 +38,17 @@
 //! similar names. `matched` names the database entry. With `--base`, `in_base` marks packages of the
 //! base image.
 //!
-//! If a distribution fixed a language package without a new version, as Debian does in
-//! `python3-urllib3`, the finding is `not_applicable`, and `waived` names the source.
+//! A distribution's verdict holds for the language packages that it owns, such as urllib3 in `python3-urllib3`.
+//! If it has fixed the vulnerability, or reports it for its own package, the finding is `not_applicable`, and
+//! `waived` says why. If it tracks its package but not this vulnerability, the finding has no fixed version.
 //!
 //! An RPM is compared only with fixes of its own line: the regular package, its module stream, or Oracle's
 //! Ksplice or FIPS builds. Fixes for other products, such as Red Hat's Fast Datapath or SUSE's Real Time, do not
 //! count; those of Ubuntu Pro and SUSE's LTSS do. SLES and Leap are matched by binary package.
 //! `CentOS` Linux 6 to 8 is matched with Red Hat's data, and is past its end of life.
 //!
-//! Node.js, Python, Java, nginx and Redis outside any package are matched with Bitnami's feed. conda has no
+//! Node.js, Python, Java, PHP, Ruby, nginx, PostgreSQL and Redis outside any package are matched with Bitnami's
+//! feed. conda has no
 //! feed: its Python packages are matched with that of `PyPI`, and its runtimes with Bitnami's. Its other
 //! packages are named in a warning and in `unread`, and leave the status 0. So are runtimes, R and Julia
 //! packages if the database lacks the feed `bitnami`, `cran` or `julia`.
@@ -73,9 +75,13 @@
 //! - `none`, `stale`: no data for a release, data older than `--max-db-age`, or a release past its end
 //!   of life (status 3, also for an image without packages)
 //! - `unread`: package files that cannot be read, or listed packages without a package URL or, for
-//!   Debian and Alpine, without a source package (status 2)
+//!   Debian and Alpine, without a source package (status 2). Ubuntu's feed supplies the sources of a chiselled image
 //!
-//! `--allow-gaps` accepts all of these.
+//! `--allow-gaps` accepts all of these. Two more fields leave the status 0:
+//!
+//! - `guessed`: Java archives without Maven metadata, whose guessed coordinates no feed knows. They may be free of
+//!   vulnerabilities or misnamed, so they are not counted as checked
+//! - `exploited_data`: the state of the feed `kev`, which scan-gate's policy may need
 //!
 //! # Exceptions
 //! `--vex` reads what vendors say about an image, a package or a part of them (OpenVEX, CSAF,
@@ -97,6 +103,7 @@
 
 // The image or `--sbom` gives a `Bom`. `Scanner` matches its packages against the database and computes the
 // coverage, `Exceptions` applies VEX documents and waivers, and `report` formats the result.
+mod distro_verdict;
 mod exceptions;
 mod report;
 mod scan;
@@ -188,7 +195,19 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     for vuln in &mut findings {
         exceptions.apply(&scanned_image, vuln);
     }
-    let coverage = scanner.coverage(&bom, findings.len() as u64, args.allow_gaps);
+    let coverage =
+        scanner.coverage(&bom, findings.len() as u64, args.allow_gaps).context("reading the database")?;
+    if let [first, others @ ..] = &coverage.guessed[..] {
+        let others = if others.is_empty() {
+            String::new()
+        } else {
+            format!(" and {} more (see `guessed`)", others.len())
+        };
+        cli::warn_with_hint(
+            format!("{first}{others}: not checked, because no feed knows the guessed Maven coordinates"),
+            "scan the build's own package list with --sbom, such as that of CycloneDX's Maven plugin",
+        );
+    }
     let scan_result = ScanResult { bom: &bom, findings: &findings, coverage: &coverage, now };
     match args.format.report(&scan_result) {
         Some(report) => out.write(report.as_bytes())?,

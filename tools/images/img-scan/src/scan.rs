@@ -3,11 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::{Duration, SystemTime};
 
-use advisories::{Database, NotAffectedReason, VulnerabilityMatch};
-use image_records::{Coverage, CoveredSet, DataState, Package, PackageType, UnreadableFile, Vulnerability};
+use advisories::{Database, VulnerabilityMatch};
+use image_records::{
+    Confidence, Coverage, CoveredSet, DataState, Package, PackageType, UnreadableFile, Vulnerability,
+};
 use records::{Finding, Severity, Status};
 use sbom::Bom;
 
+use crate::distro_verdict::DistroVerdict;
 use crate::upstream::{InstalledProjects, database_identity, optional_feed};
 
 /// The database and settings of a scan.
@@ -42,19 +45,10 @@ impl Scanner<'_> {
             let vuln_matches = self.database.find_vulnerabilities(&identity)?;
             let owner =
                 if vuln_matches.is_empty() { None } else { owning_package(&distro_packages, packages) };
-            let not_affected_reasons =
-                owner.map(|owner| self.database.find_not_affected(owner)).transpose()?.unwrap_or_default();
+            let verdict = owner.map(|owner| DistroVerdict::read(self.database, owner)).transpose()?;
             for hit in vuln_matches {
                 let mut vuln = self.finding(&bom.list.target, packages, hit);
-                if let Some((owner, reason)) = owner.zip(not_affected_reasons.get(&vuln.finding.check)) {
-                    let reason = match reason {
-                        NotAffectedReason::Fixed => "fixed in",
-                        NotAffectedReason::NeverAffected => "never affected",
-                    };
-                    vuln.finding.status = Status::NotApplicable;
-                    vuln.waived =
-                        Some(format!("{reason} {} {}, which it is part of", owner.name, owner.version));
-                }
+                verdict.iter().for_each(|verdict| verdict.apply(&mut vuln));
                 findings.push(vuln);
             }
         }
@@ -127,6 +121,7 @@ impl Scanner<'_> {
             if is_keyed_by_source
                 && data_state != DataState::None
                 && !self.database.has_entries_for(package)?
+                && self.database.find_sources(package)?.is_none()
             {
                 let location = format!("{} {}", package.name, package.version);
                 unmatchable_packages.push(UnreadableFile {
@@ -166,13 +161,23 @@ impl Scanner<'_> {
     }
 
     /// Summarizes which packages could be checked against current data.
-    pub(crate) fn coverage(&self, bom: &Bom, findings: u64, allow_gaps: bool) -> Coverage {
+    pub(crate) fn coverage(
+        &self,
+        bom: &Bom,
+        findings: u64,
+        allow_gaps: bool,
+    ) -> Result<Coverage, advisories::Error> {
+        let mut guessed = Vec::new();
         let mut groups: BTreeMap<_, (u64, BTreeSet<PackageType>)> = BTreeMap::new();
         for package in &bom.packages {
             let Some(advisory_type) = self.advisory_type(package) else { continue };
             let distro = package.distro.as_deref().filter(|_| package.kind.is_distro());
             let (count, advisory_types) = groups.entry((package.kind, distro)).or_default();
-            *count += 1;
+            if self.is_unconfirmed_guess(package)? {
+                guessed.push(package.location.clone());
+            } else {
+                *count += 1;
+            }
             advisory_types.insert(advisory_type);
         }
         let sets: Vec<_> = groups
@@ -198,14 +203,27 @@ impl Scanner<'_> {
         } else {
             None
         };
-        Coverage {
+        Ok(Coverage {
+            guessed,
+            exploited_data: Some(self.database.exploited_list_state(self.now, self.max_age)),
             target: bom.list.target.clone(),
             digest: bom.list.digest.clone(),
             sets,
             unread: bom.list.unread.iter().chain(&bom.list.harmless).cloned().collect(),
             findings,
             error: error.map(str::to_owned),
-        }
+        })
+    }
+
+    /// Whether a Java archive may have no findings only because its coordinates are wrong.
+    fn is_unconfirmed_guess(&self, package: &Package) -> Result<bool, advisories::Error> {
+        let is_guess = package.kind == PackageType::Maven
+            && package.confidence == Confidence::Low
+            && package.owner.is_none()
+            && !package.location.ends_with(".lockfile");
+        let has_data =
+            || self.database.data_state(package.kind, None, self.now, self.max_age).0 != DataState::None;
+        Ok(is_guess && has_data() && !self.database.has_entries_for(package)?)
     }
 }
 
@@ -291,29 +309,37 @@ mod tests {
             max_age: Duration::MAX,
         };
         let findings = scanner.findings(&bom).unwrap().into_iter();
-        findings.map(|vuln| (vuln.finding.check, vuln.finding.status, vuln.waived)).collect()
+        findings
+            .map(|vuln| (vuln.finding.check, vuln.finding.status, vuln.waived.or(vuln.finding.want)))
+            .collect()
     }
 
     #[test]
-    fn vulnerability_fixed_by_the_owning_distro_package_is_not_applicable() {
-        let patched_findings = scan_urllib3("1.26.12-1+deb12u1", Some("python3-urllib3"));
-        let reason = "fixed in python3-urllib3 1.26.12-1+deb12u1, which it is part of";
-        let fails = |check: &str| (check.to_owned(), Status::Fail, None);
+    fn the_verdict_of_the_owning_distribution_holds() {
+        let waived =
+            |check: &str, reason: &str| (check.to_owned(), Status::NotApplicable, Some(reason.to_owned()));
+        let fails =
+            |check: &str, fixed: Option<&str>| (check.to_owned(), Status::Fail, fixed.map(str::to_owned));
+        // Debian has no entry for the second CVE, and so no fix.
         assert_eq!(
-            patched_findings,
+            scan_urllib3("1.26.12-1+deb12u1", Some("python3-urllib3")),
             [
-                ("CVE-2023-43804".to_owned(), Status::NotApplicable, Some(reason.to_owned())),
-                // Debian has no entry for this CVE.
-                fails("CVE-2023-45803"),
+                waived("CVE-2023-43804", "fixed in python3-urllib3 1.26.12-1+deb12u1, which it is part of"),
+                fails("CVE-2023-45803", None),
             ]
         );
-        let both_fail = [fails("CVE-2023-43804"), fails("CVE-2023-45803")];
-        assert_eq!(scan_urllib3("1.26.12-1+deb12u1", None), both_fail, "Debian does not own the second copy");
-        let unpatched_findings = scan_urllib3("1.26.12-1", Some("python3-urllib3"));
-        assert!(
-            unpatched_findings.len() == 3
-                && unpatched_findings.iter().all(|(_, status, _)| *status == Status::Fail),
-            "{unpatched_findings:?}"
+        assert_eq!(
+            scan_urllib3("1.26.12-1", Some("python3-urllib3")),
+            [
+                fails("CVE-2023-43804", Some("1.26.12-1+deb12u1")),
+                waived("CVE-2023-43804", "reported for python3-urllib3 1.26.12-1, which it is part of"),
+                fails("CVE-2023-45803", None),
+            ]
+        );
+        assert_eq!(
+            scan_urllib3("1.26.12-1+deb12u1", None),
+            [fails("CVE-2023-43804", Some("1.26.17")), fails("CVE-2023-45803", Some("1.26.18"))],
+            "Debian does not own the second copy"
         );
     }
 }

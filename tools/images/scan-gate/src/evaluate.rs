@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
-use image_records::{Coverage, EvaluatedFinding, Verdict, Vulnerability};
+use image_records::{Coverage, DataState, EvaluatedFinding, Verdict, Vulnerability};
 use records::{Severity, Status};
 
 use crate::policy::{Policy, Rules};
@@ -22,7 +22,11 @@ pub(crate) fn verdict(
             .or_else(|| findings.first().map(|vuln| vuln.finding.target.clone())),
         digest: coverage.and_then(|coverage| coverage.digest.clone()),
         pass: None,
-        error: incomplete_reason(coverage, findings.len()),
+        error: incomplete_reason(coverage, findings.len()).or_else(|| {
+            let gap =
+                exploited_list_gap(coverage?, findings).filter(|_| policy.has_exploited_rule(Some(false)));
+            gap.map(|gap| if gap == DataState::None { "no_data" } else { "stale_data" }.to_owned())
+        }),
         violations: Vec::new(),
         in_grace: Vec::new(),
         waived: Vec::new(),
@@ -84,6 +88,13 @@ pub(crate) fn count_unrated(policy: &Policy, findings: &[Vulnerability], now: Sy
     findings.iter().filter(is_unrated).count()
 }
 
+/// Returns the state of the list of exploited vulnerabilities, if it is missing or stale.
+pub(crate) fn exploited_list_gap(coverage: &Coverage, findings: &[Vulnerability]) -> Option<DataState> {
+    // Scans by earlier releases show a missing list only in their findings.
+    let from_findings = || findings.iter().any(|vuln| vuln.exploited.is_none()).then_some(DataState::None);
+    coverage.exploited_data.or_else(from_findings).filter(|state| *state != DataState::Ok)
+}
+
 /// Returns the error code of an incomplete scan, or `None` if the scan is complete.
 fn incomplete_reason(coverage: Option<&Coverage>, finding_count: usize) -> Option<String> {
     match coverage {
@@ -136,7 +147,7 @@ fn classify(policy: &Policy, rules: &Rules, vuln: &Vulnerability, now: SystemTim
         entry.why = "malware".into();
         return Disposition::Denied(entry);
     }
-    if vuln.exploited == Some(true) && !rules.allow_exploited {
+    if vuln.exploited == Some(true) && rules.allow_exploited != Some(true) {
         entry.why = "known to be exploited".into();
         return Disposition::Denied(entry);
     }
@@ -178,14 +189,8 @@ mod tests {
     }
 
     fn verdict_for(rules: &str, findings: &[Vulnerability]) -> Verdict {
-        let coverage = Coverage {
-            target: "app".into(),
-            digest: None,
-            sets: Vec::new(),
-            unread: Vec::new(),
-            findings: findings.len() as u64,
-            error: None,
-        };
+        let coverage =
+            Coverage { target: "app".into(), findings: findings.len() as u64, ..Coverage::default() };
         let policy = policy::parse(&format!("version: 1\n{rules}")).unwrap();
         verdict(&policy, findings, Some(&coverage), NOW.parse::<cli::Timestamp>().unwrap().into())
     }
@@ -271,6 +276,21 @@ mod tests {
     }
 
     #[test]
+    fn a_rule_on_exploits_needs_a_current_list() {
+        for (rules, state, pass) in [
+            ("exploited: deny", DataState::Ok, Some(true)),
+            ("exploited: deny", DataState::Stale, None),
+            ("base: {exploited: deny}", DataState::None, None),
+            ("exploited: deny\nincomplete_scan: deny", DataState::None, Some(false)),
+            ("", DataState::None, Some(true)),
+        ] {
+            let policy = policy::parse(&format!("version: 1\n{rules}")).unwrap();
+            let coverage = Coverage { exploited_data: Some(state), ..Coverage::default() };
+            assert_eq!(verdict(&policy, &[], Some(&coverage), SystemTime::now()).pass, pass, "{rules}");
+        }
+    }
+
+    #[test]
     fn only_a_waiver_excuses_malware() {
         let mut malware_finding = finding("GHSA-1", Severity::Critical);
         (malware_finding.malware, malware_finding.finding.want, malware_finding.published) =
@@ -304,14 +324,7 @@ mod tests {
         assert_eq!((truncated_verdict.pass, truncated_verdict.error.as_deref()), (None, Some("truncated")));
         let with_violation = verdict(&policy, &[finding("CVE-1", Severity::Critical)], None, now);
         assert_eq!(with_violation.pass, Some(false));
-        let mut coverage = Coverage {
-            target: "app".into(),
-            digest: None,
-            sets: Vec::new(),
-            unread: Vec::new(),
-            findings: 1,
-            error: None,
-        };
+        let mut coverage = Coverage { target: "app".into(), findings: 1, ..Coverage::default() };
         assert_eq!(verdict(&policy, &[], Some(&coverage), now).pass, None, "a finding got lost");
         coverage = Coverage { findings: 0, error: Some("no_data".into()), ..coverage };
         assert_eq!(verdict(&policy, &[], Some(&coverage), now).error.as_deref(), Some("no_data"));

@@ -58,8 +58,9 @@
 //! An incomplete scan does not pass:
 //!
 //! - `truncated`: the last record of img-scan is missing, or names another number of findings
-//! - `no_data`, `stale_data`, `unreadable`: some packages could not be checked; `incomplete_scan` (or
-//!   `unjudged`) in the policy can decide these cases
+//! - `no_data`, `stale_data`, `unreadable`: some packages could not be checked, or the policy says `exploited: deny`
+//!   and the database has no current list (without that key, a warning). `incomplete_scan` (or `unjudged`) in the
+//!   policy can decide these cases
 //!
 //! It can still fail for the findings it has.
 //!
@@ -81,7 +82,7 @@ use clap::Parser;
 use cli::{Answer, Error, Input, Out};
 use fault::FaultKind;
 use gate_options::{JunitArgs, TestCase};
-use image_records::{Coverage, Verdict, Vulnerability};
+use image_records::{Coverage, DataState, Verdict, Vulnerability};
 use serde::Deserialize;
 
 #[derive(Parser)]
@@ -132,6 +133,7 @@ fn gate(args: &Args, cases: &mut Vec<TestCase>, out: &mut Out) -> cli::Result {
             Ok(Record::Coverage(coverage)) => {
                 verdicts.push(evaluate::verdict(&policy, &findings, Some(&coverage), now));
                 warn_about_unrated(&coverage.target, evaluate::count_unrated(&policy, &findings, now));
+                warn_about_exploited_list(&policy, &coverage, &findings);
                 findings.clear();
             }
             // The findings read so far may be enough to fail the image.
@@ -172,6 +174,19 @@ fn warn_about_unrated(target: &str, count: usize) {
     }
 }
 
+fn warn_about_exploited_list(policy: &policy::Policy, coverage: &Coverage, findings: &[Vulnerability]) {
+    // By default only a finding can be affected.
+    let needs_list =
+        policy.has_exploited_rule(Some(false)) || policy.has_exploited_rule(None) && !findings.is_empty();
+    if let Some(gap) = evaluate::exploited_list_gap(coverage, findings).filter(|_| needs_list) {
+        let state = if gap == DataState::None { "missing" } else { "too old, or has no date" };
+        cli::warn_with_hint(
+            format!("{}: the database's list of exploited vulnerabilities is {state}", coverage.target),
+            "add the feed kev with vulndb-build, or set `exploited: as_others` in the policy",
+        );
+    }
+}
+
 /// Maps the verdicts to the exit status. A failed image takes precedence over an undecided one.
 fn exit_status(verdicts: &[Verdict]) -> cli::Result {
     for verdict in verdicts.iter().filter(|verdict| verdict.pass.is_some()) {
@@ -189,7 +204,7 @@ fn exit_status(verdicts: &[Verdict]) -> cli::Result {
     let reason = undecided_verdict.error.as_deref().unwrap_or("unknown");
     let hint = match reason {
         "truncated" => "the scan stopped early: its own status is ${PIPESTATUS[0]} in bash",
-        "no_data" => "give img-scan a database with data for these packages, or --allow-gaps",
+        "no_data" => "give img-scan a database with the data that these packages and the policy need",
         "unreadable" => "the scan lists files that it could not read: repair them, or scan with --allow-gaps",
         "stale_data" => {
             "rebuild the database, or raise --max-db-age; releases past their end of life get no new data"

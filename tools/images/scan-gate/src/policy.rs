@@ -28,7 +28,8 @@ pub(crate) struct Rules {
     /// Whether only findings with a fixed version count.
     pub(crate) only_fixed: bool,
     /// Whether known exploited vulnerabilities are treated like any other finding.
-    pub(crate) allow_exploited: bool,
+    /// `None` if the policy does not say, which denies them as far as they are known.
+    pub(crate) allow_exploited: Option<bool>,
 }
 
 const SEVERITIES: [(&str, Severity); 6] = [
@@ -39,6 +40,13 @@ const SEVERITIES: [(&str, Severity); 6] = [
     ("high", Severity::High),
     ("critical", Severity::Critical),
 ];
+
+impl Policy {
+    /// Whether the rules for the application or for the base have this `exploited`.
+    pub(crate) fn has_exploited_rule(&self, allow_exploited: Option<bool>) -> bool {
+        [&self.app_rules, &self.base_rules].iter().any(|rules| rules.allow_exploited == allow_exploited)
+    }
+}
 
 /// Parses a policy, reporting all problems at once.
 pub(crate) fn parse(text: &str) -> Result<Policy, Vec<Problem>> {
@@ -58,7 +66,7 @@ fn decode_policy(root: &Field) -> Option<Policy> {
         max_findings: denied_severities.map(|severity| (severity, 0)).to_vec(),
         grace_periods: Vec::new(),
         only_fixed: false,
-        allow_exploited: false,
+        allow_exploited: None,
     };
     let mut keys = root.mapping()?;
     keys.required("version", |field| field.integer(1..=1_u8));
@@ -92,9 +100,9 @@ fn decode_rules(keys: &mut yaml::MappingReader, default: &Rules) -> Rules {
             parse_severity_map(field, decode_duration)
         }),
         only_fixed: keys.optional_or("only_fixed", default.only_fixed, Field::boolean),
-        allow_exploited: keys.optional_or("exploited", default.allow_exploited, |f| {
-            f.one_of(&[("deny", false), ("as_others", true)])
-        }),
+        allow_exploited: keys
+            .optional("exploited", |f| f.one_of(&[("deny", false), ("as_others", true)]))
+            .or(default.allow_exploited),
     }
 }
 
@@ -130,7 +138,7 @@ mod tests {
             [(Severity::Unknown, 0), (Severity::High, 0), (Severity::Critical, 0)]
         );
         assert_eq!(policy.app_rules, policy.base_rules);
-        assert!(!policy.app_rules.allow_exploited && !policy.app_rules.only_fixed);
+        assert!(policy.app_rules.allow_exploited.is_none() && !policy.app_rules.only_fixed);
     }
 
     #[test]

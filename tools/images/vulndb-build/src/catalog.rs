@@ -21,6 +21,8 @@ enum Address {
     Osv(&'static str),
     /// Files at fixed addresses.
     Files(&'static [&'static str]),
+    /// One file, with a second address.
+    Mirrored(&'static str, &'static str),
     /// An index page that links to a directory for each release.
     Alpine(&'static str),
     /// For each release, a list of repositories whose metadata names the file.
@@ -81,9 +83,11 @@ const PUBLIC_FEEDS: [PublicFeed; 33] = [
     feed(
         "kev",
         FeedFormat::Kev,
-        Address::Files(&[
+        // CISA's own server refuses the addresses of some hosting providers.
+        Address::Mirrored(
             "https://www.cisa.gov/sites/default/files/feeds/known_exploited_vulnerabilities.json",
-        ]),
+            "https://raw.githubusercontent.com/cisagov/kev-data/main/known_exploited_vulnerabilities.json",
+        ),
     ),
     osv("mageia", "Mageia"),
     osv("maven", "Maven"),
@@ -130,6 +134,9 @@ impl PublicFeed {
             Address::Osv(ecosystem) => cache
                 .require(&format!("https://osv-vulnerabilities.storage.googleapis.com/{ecosystem}/all.zip")),
             Address::Files(urls) => urls.iter().try_for_each(|url| cache.require(url)),
+            Address::Mirrored(url, other) => {
+                cache.require(url).or_else(|error| cache.require(other).map_err(|_| error))
+            }
             Address::Alpine(base) => {
                 for release in alpine_releases(&cache.text(base)?) {
                     cache.require(&format!("{base}{release}/main.json"))?;

@@ -122,8 +122,7 @@ impl Downloader {
 
     /// Reads the state of a feed. One that is missing or unreadable only costs a download.
     fn state(&self, feed: &PublicFeed) -> State {
-        let json =
-            files::read_versioned(&self.dir.join(feed.name).join(STATE_FILE), MAX_INDEX_BYTES, STATE_VERSION);
+        let json = files::read_versioned(&self.dir.join(feed.name).join(STATE_FILE), STATE_VERSION);
         json.ok().and_then(|json| serde_json::from_slice(&json).ok()).unwrap_or_default()
     }
 

@@ -80,6 +80,8 @@ impl Issue {
                 fixed_since: String::new(),
                 stream: String::new(),
                 is_binary_only: false,
+                architecture: String::new(),
+                binaries: Vec::new(),
                 severity,
             }
         });
@@ -194,6 +196,8 @@ fn parse_fix_line(line: &str, day: &str) -> Option<AffectedPackage> {
         fixed_since: day.to_owned(),
         stream: String::new(),
         is_binary_only: false,
+        architecture: String::new(),
+        binaries: Vec::new(),
         severity: notes.split([';', ')']).map(parse_rating).max().unwrap_or_default(),
     })
 }

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use image_records::PackageType;
 use records::Severity;
 use serde::{Deserialize, Deserializer};
 use version::Scheme;
@@ -15,6 +16,7 @@ use super::osv_ratings::{
 use super::{EntryContent, FeedEntry, FeedError, SkipReason, parse_yaml_as_json, truncate_summary};
 use crate::aliases::{is_cve, is_package_specific};
 use crate::ecosystem::{azure_dist_tag, parse_osv_ecosystem};
+use crate::record::purl_architecture;
 use crate::severity::{cvss_severity, first_known_severity, rating_from_title};
 use crate::{Advisory, AffectedPackage, RangeEnd, VersionRange};
 
@@ -89,6 +91,8 @@ struct OsvAffected {
 struct OsvPackage {
     ecosystem: String,
     name: String,
+    #[serde(default, deserialize_with = "null_as_default")]
+    purl: String,
 }
 
 #[derive(Deserialize)]
@@ -297,6 +301,27 @@ impl OsvAffected {
         }
     }
 
+    /// Returns the names of the binary packages in an entry on Ubuntu, whose chiselled images name no sources.
+    /// Kernels are most of that feed, and in no such image.
+    fn ubuntu_binaries(&self) -> Vec<String> {
+        let is_wanted = |package: &OsvPackage| {
+            package.ecosystem.starts_with("Ubuntu:") && !package.name.starts_with("linux")
+        };
+        let json = self
+            .ecosystem_specific
+            .binaries
+            .as_ref()
+            .filter(|_| self.package.as_ref().is_some_and(is_wanted));
+        let lists: Option<Vec<BTreeMap<String, String>>> =
+            json.and_then(|json| serde_json::from_str(json.get()).ok());
+        // Older entries map the names to their versions.
+        let names = |mut list: BTreeMap<String, String>| match list.remove("binary_name") {
+            Some(name) => vec![name],
+            None => list.into_keys().collect(),
+        };
+        lists.into_iter().flatten().flat_map(names).filter(|name| !name.ends_with("-dbgsym")).collect()
+    }
+
     /// Returns `None` if images cannot contain packages of this ecosystem, or if the entry lists no versions.
     /// Adds the reason for each range that is left out to `invalid_ranges`.
     fn into_affected_package(
@@ -304,6 +329,7 @@ impl OsvAffected {
         vendor_rating: Severity,
         invalid_ranges: &mut Vec<String>,
     ) -> Option<AffectedPackage> {
+        let binaries = self.ubuntu_binaries();
         let package = self.package?;
         let (kind, distro) = parse_osv_ecosystem(&package.ecosystem)?;
         let package_severity = first_known_severity([
@@ -338,7 +364,11 @@ impl OsvAffected {
                 }
             }
         }
+        // Chainguard fixes each architecture on its own.
+        let is_cpu = |name: &&str| kind == PackageType::Apk && ["x86_64", "aarch64"].contains(name);
         Some(AffectedPackage {
+            architecture: purl_architecture(&package.purl).filter(is_cpu).unwrap_or_default().to_owned(),
+            binaries,
             versions: self.versions,
             severity: package_severity,
             ..AffectedPackage::new(kind, &distro, &package.name, ranges)

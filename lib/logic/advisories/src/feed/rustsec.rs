@@ -51,6 +51,8 @@ pub fn parse_rustsec(text: &str) -> Result<FeedEntry, FeedError> {
         fixed_since: String::new(),
         stream: String::new(),
         is_binary_only: false,
+        architecture: String::new(),
+        binaries: Vec::new(),
         severity: if is_notice { Severity::Info } else { Severity::Unknown },
     };
     let title = markdown.lines().find_map(|line| line.strip_prefix("# ")).unwrap_or_default();

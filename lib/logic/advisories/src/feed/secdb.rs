@@ -119,6 +119,8 @@ fn parse_fix_line(line: &str, package: &str, distro: &str, ranges: &[VersionRang
         fixed_since: String::new(),
         stream: String::new(),
         is_binary_only: false,
+        architecture: String::new(),
+        binaries: Vec::new(),
         severity: Severity::Unknown,
     };
     let advisory = Advisory {

@@ -27,6 +27,14 @@ const GROUPS_BY_NAME: [(&str, u32, &str); 18] = [
     ("tomcat-", 0, "org.apache.tomcat"),
 ];
 
+/// Groups of common libraries that their archives do not reveal. A row has a group, and the artifacts that it has,
+/// each also standing for those that add `-NAME`. `@N` is the first major version. The longest match wins.
+const GROUPS_BY_FAMILY: &str = include_str!("groups.txt");
+
+/// The classifiers that may follow the version in a file name.
+const CLASSIFIERS: [&str; 8] =
+    ["-all", "-jakarta", "-linux-", "-native", "-osx-", "-shaded", "-tests", "-windows-"];
+
 /// Rows of main class directory, group ID and artifact ID, for groups that are not named like their
 /// directory. The artifact ID is empty if the group has several.
 const GROUPS_BY_CLASS_DIR: [(&str, &str, &str); 10] = [
@@ -189,6 +197,7 @@ impl IdentityHints {
         let pom_group =
             poms.iter().find(|(_, pom_artifact)| pom_artifact == artifact).map(|(group, _)| group.clone());
         let group = pom_group
+            .or_else(|| family_group(artifact, major).map(str::to_owned))
             .or_else(|| vendor.filter(is_more_specific).map(str::to_owned))
             .or_else(|| known_group.clone())
             .or_else(|| self.manifest_group(artifact))
@@ -259,12 +268,29 @@ fn normalize_version(version: &str) -> String {
     let is_commit = |suffix: &str| suffix.len() == 40 && suffix.bytes().all(|byte| byte.is_ascii_hexdigit());
     let version =
         version.rsplit_once('-').filter(|(_, suffix)| is_commit(suffix)).map_or(version, |(base, _)| base);
+    let version =
+        &version[..CLASSIFIERS.iter().filter_map(|name| version.find(name)).min().unwrap_or(version.len())];
     if let [major, minor, packed, _] = version.split('.').collect::<Vec<_>>()[..]
         && let Ok(packed @ 1_000_000..) = packed.parse::<u32>()
     {
         return format!("{major}.{minor}.{}.{}", packed / 1_000_000, packed % 1_000_000);
     }
     version.to_owned()
+}
+
+fn family_group(artifact: &str, major: u32) -> Option<&'static str> {
+    let rows = GROUPS_BY_FAMILY.lines().filter_map(|row| row.split_once(' '));
+    let families = rows.flat_map(|(group, families)| families.split(' ').map(move |family| (family, group)));
+    let matches = families.filter_map(|(family, group)| {
+        let (name, min_major) = family.split_once('@').unwrap_or((family, "0"));
+        let (suffix, min_major) = (artifact.strip_prefix(name)?, min_major.parse::<u32>().ok()?);
+        ((suffix.is_empty() || suffix.starts_with('-')) && major >= min_major).then_some((
+            name.len(),
+            min_major,
+            group,
+        ))
+    });
+    matches.max().map(|(.., group)| group)
 }
 
 fn spring_group(artifact: &str) -> Option<String> {
@@ -314,6 +340,8 @@ spring-rabbit-2.4.16 | Implementation-Vendor-Id: org.springframework.amqp | org/
 mysql-connector-j-8.0.33 | Implementation-Vendor-Id: com.mysql | com/mysql/cj | com.mysql:mysql-connector-j@8.0.33
 mysql-connector-java-8.0.20 | Implementation-Vendor-Id: com.mysql | com/mysql/cj | mysql:mysql-connector-java@8.0.20
 commons-io-1.4 | Implementation-Vendor-Id: org.apache | org/apache/commons/io | commons-io:commons-io@1.4
+asm-tree-9.2 | Bundle-SymbolicName: org.objectweb.asm.tree | org/objectweb/asm | org.ow2.asm:asm-tree@9.2
+jffi-1.3.9-native | | | com.github.jnr:jffi@1.3.9
 reactor-netty-http-1.0.10 | | reactor/netty/http | io.projectreactor.netty:reactor-netty-http@1.0.10";
 
     #[test]

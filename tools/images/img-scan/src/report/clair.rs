@@ -87,14 +87,7 @@ mod tests {
 
     #[test]
     fn package_has_no_distribution_id_if_the_image_has_no_distro() {
-        let coverage = Coverage {
-            target: "app".to_owned(),
-            digest: None,
-            sets: Vec::new(),
-            unread: Vec::new(),
-            findings: 0,
-            error: None,
-        };
+        let coverage = Coverage { target: "app".to_owned(), ..Coverage::default() };
         let now = std::time::SystemTime::UNIX_EPOCH;
         let package = Package::new(PackageType::Deb, "bash", "5.2-1", "var/lib/dpkg/status");
         let mut bom = sbom::Bom { packages: vec![package], ..sbom::Bom::default() };

@@ -71,11 +71,9 @@ mod tests {
         };
         let coverage = Coverage {
             target: "app".to_owned(),
-            digest: None,
             sets: vec![package_set(None, 1), package_set(Some("debian-12"), 2)],
-            unread: Vec::new(),
             findings: 1,
-            error: None,
+            ..Coverage::default()
         };
         let bom = sbom::Bom::default();
         let now = std::time::SystemTime::UNIX_EPOCH;

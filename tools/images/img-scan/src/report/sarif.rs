@@ -149,11 +149,9 @@ mod tests {
     fn incomplete_report_lists_the_unreadable_files() {
         let coverage = Coverage {
             target: "app".to_owned(),
-            digest: None,
-            sets: Vec::new(),
             unread: vec![UnreadableFile { location: "app.jar".to_owned(), why: "no ZIP archive".to_owned() }],
-            findings: 0,
             error: Some("unreadable".to_owned()),
+            ..Coverage::default()
         };
         let bom = sbom::Bom::default();
         let now = std::time::SystemTime::UNIX_EPOCH;
