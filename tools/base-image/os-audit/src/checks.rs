@@ -6,6 +6,7 @@ mod files;
 mod kernel;
 mod mounts;
 mod packages;
+mod readers;
 mod release;
 mod repositories;
 mod services;

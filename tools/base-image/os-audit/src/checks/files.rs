@@ -8,6 +8,7 @@ use hardening::{Files, init, is_within};
 use records::Status;
 
 use super::Outcome;
+use super::readers::{self, AccessChange};
 use super::setuid::AllowedPrograms;
 use crate::facts::Facts;
 use crate::rules::{AccessRule, ContentRule, FileSearch, FileState, SkippedPaths};
@@ -70,17 +71,20 @@ pub(super) fn check_access(rule: &AccessRule, facts: &Facts) -> Result<Vec<Outco
         let preferred_group = groups.first().map(|group_name| (*group_name).clone());
         let expected_owner =
             format_owner(owner.as_deref().unwrap_or("*"), preferred_group.as_deref().unwrap_or("*"));
+        // A setgid program, such as crontab, reads the file through its group once others cannot.
+        let needs_group = gid == 0 && node.mode & !mode & 0o005 != 0 && allowed_mode & 0o050 != 0;
+        let keeps_group = !needs_group && groups.iter().any(|name| group_name(gid) == Some(name));
+        let group =
+            preferred_group.filter(|name| has_real_owners && !keeps_group && group_name(gid) != Some(name));
+        let change = AccessChange { mode, owner: owner.filter(|_| has_real_owners), group };
+        let blocker = change.blocker(rule, &path, &resolved_path, node, facts);
         let remedy = Remedy::Access {
             path: resolved_path.clone(),
             mode: format!("{mode:04o}"),
-            owner: owner.filter(|_| has_real_owners),
-            // Keep the current group if the rule allows it.
-            group: preferred_group
-                .filter(|_| has_real_owners && !groups.iter().any(|name| group_name(gid) == Some(name))),
+            owner: change.owner,
+            group: change.group,
             forbidden: Some(format!("{:04o}", 0o6777 & !allowed_mode)),
         };
-        let blocker =
-            rule.owner.is_none().then(|| remedy_blocker(&path, &resolved_path, node, facts)).flatten();
         let outcome = Outcome::pass_if(is_passing)
             .at(resolved_path, None)
             .with_current(format!("{:04o}{current_owner}", node.mode));
@@ -124,22 +128,6 @@ fn allowed_bits(rule: &AccessRule, node: &Node, group: Option<&str>) -> u32 {
         mode_bits &= !0o070;
     }
     mode_bits
-}
-
-/// Explains why a file in a user's home must not be restricted: it belongs to another account.
-fn remedy_blocker(path: &str, resolved: &str, node: &Node, facts: &Facts) -> Option<String> {
-    let users = &facts.accounts().ok().filter(|_| facts.has_real_owners())?.users;
-    let mut home_users = users.iter().filter(|user| user.home != "/" && is_within(path, &user.home));
-    let user = home_users.clone().find(|user| user.uid != 0)?;
-    if home_users.any(|user| user.uid == node.owner.0) {
-        None
-    } else if !is_within(resolved, &facts.system.resolve(&user.home)?) {
-        Some(format!("{path} is a link to a file that {} does not own", user.name))
-    } else {
-        // sshd reads authorized_keys with the rights of the user.
-        path.ends_with("/.ssh")
-            .then(|| format!("{} does not own it and would lose access: chown it first", user.name))
-    }
 }
 
 /// Keeps the outcomes that did not pass or, if all passed, only the first.
@@ -198,7 +186,7 @@ fn check_file_state(
     Ok(match state {
         FileState::Present => {
             let outcome = outcome_at(!paths.is_empty(), pattern).with_expected("a file");
-            vec![outcome.with_remedy(remedy(pattern, Some("")))]
+            vec![outcome.with_remedy(remedy(pattern, Some(&readers::initial_content(pattern, facts)?)))]
         }
         FileState::Absent if paths.is_empty() => vec![outcome_at(true, pattern)],
         FileState::Absent => {
