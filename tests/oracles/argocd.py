@@ -2,7 +2,7 @@
 
 Its responses were recorded from a real server (tests/slow-oracles/argocd). FOLDER/now holds the current application and
 may be replaced at any time; FOLDER/busy is the number of requests still to reject with 503; FOLDER/cut ends watch streams.
-FOLDER/syncs gets the body of each sync request. The list and sync endpoints follow Argo CD's source, not a recording.
+FOLDER/syncs gets the body of each sync request. The session, list and sync endpoints follow Argo CD's source, not a recording.
 """
 
 import json
@@ -37,6 +37,10 @@ class Handler(http_stub.Handler):
 
     def do_POST(self) -> None:
         body = self.read_body()
+        if self.path == "/api/v1/session":
+            if json.loads(body) == {"username": "admin", "password": "of-the-admin"}:
+                return self.respond(200, {"token": "of-the-tests"})
+            return self.respond(401, {"error": "Invalid username or password", "code": 16, "message": "Invalid username or password"})
         if self.path != "/api/v1/applications/shop/sync":
             return self.respond(403, (RECORDED / "unknown.json").read_bytes())
         with (FOLDER / "syncs").open("ab") as syncs:

@@ -3,7 +3,8 @@
 #
 #   need_argocd_crds    fetches its CRDs into $ARGOCD_CRDS; takes seconds
 #   need_argocd         also installs its single binary from conda-forge
-#   argocd_up DIR PORT  starts its components for the cluster of $KUBECONFIG; the API is on PORT, without authentication
+#   argocd_up DIR PORT  starts its components for the cluster of $KUBECONFIG; the API is on PORT, without TLS.
+#                       Exports the password of `admin` as ARGOCD_PASSWORD
 #   argocd_down DIR
 
 ARGOCD_VERSION=3.6.6
@@ -50,9 +51,11 @@ argocd_up() {
   argocd_run "$dir" redis redis-server --port $((port + 1)) --bind 127.0.0.1 --save '' --dir "$dir"
   argocd_run "$dir" repo-server argocd-repo-server --redis "127.0.0.1:$((port + 1))" --address 127.0.0.1 --port $((port + 2)) --metrics-port $((port + 3)) --disable-tls
   argocd_run "$dir" server argocd-server --redis "127.0.0.1:$((port + 1))" --repo-server "127.0.0.1:$((port + 2))" --repo-server-plaintext \
-    --disable-auth --insecure --address 127.0.0.1 --port "$port" --metrics-port $((port + 4))
+    --insecure --address 127.0.0.1 --port "$port" --metrics-port $((port + 4))
   argocd_run "$dir" controller argocd-application-controller --redis "127.0.0.1:$((port + 1))" --repo-server "127.0.0.1:$((port + 2))" --repo-server-plaintext --metrics-port $((port + 5))
-  wait_for 120 curl -fsS --max-time 3 "http://127.0.0.1:$port/api/version"
+  wait_for 120 curl -fsS --max-time 3 "http://127.0.0.1:$port/api/version" || return 1
+  ARGOCD_PASSWORD=$(kubectl -n argocd get secret argocd-initial-admin-secret --output 'jsonpath={.data.password}' | base64 -d)
+  export ARGOCD_PASSWORD
 }
 
 # argocd_run DIR NAME COMMAND…

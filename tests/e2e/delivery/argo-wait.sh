@@ -29,6 +29,10 @@ assert_records 'length == 1 and (.[0] | .sync == "synced" and .health == "health
 expect 0 wait_for_shop --revision "${old:0:8}" --sync
 proved "an already synced revision is reported at once, although the server was busy at first"
 
+PASSWORD=of-the-admin expect 0 argo-wait shop --url "http://127.0.0.1:$port" --user admin --password env:PASSWORD
+PASSWORD=wrong expect 2 argo-wait shop --url "http://127.0.0.1:$port" --user admin --password env:PASSWORD
+proved "a user logs in with a password"
+
 # The completed sync belongs to the previous commit (argo-cd#542).
 wait_for_shop --revision $new >later 2>"$ERR" &
 wait_pid=$!

@@ -28,6 +28,7 @@ pub(crate) struct Application {
 pub(crate) struct Spec {
     #[serde(flatten)]
     pub(crate) sources: Sources,
+    pub(crate) destination: Value,
     pub(crate) source_hydrator: Option<Hydrator>,
     pub(crate) sync_policy: Value,
 }
@@ -43,7 +44,7 @@ pub(crate) struct Status {
     pub(crate) operation_state: Option<OperationState>,
     /// The time of the last comparison of the cluster with the repository.
     reconciled_at: Option<String>,
-    resources: Option<Vec<Resource>>,
+    pub(crate) resources: Option<Vec<Resource>>,
     pub(crate) conditions: Option<Vec<kubernetes::Condition>>,
 }
 
@@ -104,10 +105,12 @@ struct SyncResult {
 /// A resource of the application, with its health or its result in a sync.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-struct Resource {
-    kind: String,
-    namespace: String,
-    name: String,
+pub(crate) struct Resource {
+    pub(crate) group: String,
+    pub(crate) version: String,
+    pub(crate) kind: String,
+    pub(crate) namespace: String,
+    pub(crate) name: String,
     status: String,
     message: String,
     hook_phase: String,
@@ -236,7 +239,7 @@ impl Application {
 }
 
 impl Resource {
-    fn to_bad_resource(&self, reason: &str) -> BadResource {
+    pub(crate) fn to_bad_resource(&self, reason: &str) -> BadResource {
         BadResource {
             kind: self.kind.clone(),
             namespace: Some(self.namespace.clone()).filter(|name| !name.is_empty()),

@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use cli::{Context, Error, Result, RunContext};
 use fault::FaultKind;
-use http_client::{BodyReader, Request, percent_encode};
-use http_options::ApiClient;
+use http_client::{BodyReader, Options, Request, Token, percent_encode};
+use http_options::{ApiClient, ConnectionArgs};
 use kubernetes::{Client, WatchEvent, WatchStream};
 use ndjson::LineReader;
 use serde::Deserialize;
@@ -76,7 +76,30 @@ fn collection_path(namespace: Option<&str>) -> String {
     format!("/apis/argoproj.io/v1alpha1/namespaces/{namespace}/applications")
 }
 
+#[derive(Deserialize)]
+struct Session {
+    token: String,
+}
+
 impl Backend {
+    /// Connects to Argo CD's server, which takes a password only in exchange for a token.
+    pub(crate) fn log_in(
+        servers: Vec<String>,
+        access: &ConnectionArgs,
+        run_context: &RunContext,
+    ) -> Result<Self> {
+        let mut options = Options { servers, ..access.client_options()? };
+        if let Some((user, password)) = access.login()? {
+            options.token = None;
+            let client = access.client_with(&options, run_context)?;
+            let request = Request::new("POST", &client.url_of("/api/v1/session"))
+                .header("content-type", "application/json")
+                .body(json!({"username": user, "password": password}).to_string());
+            options.token = Some(Token::Text(client.query::<Session>(&request)?.token));
+        }
+        Ok(Self::Server(Box::new(access.client_with(&options, run_context)?)))
+    }
+
     /// Fetches the application; returns `None` if it does not exist.
     pub(crate) fn get(&self, name: &AppName) -> Result<Option<Application>> {
         match self {
@@ -213,7 +236,7 @@ impl Backend {
     }
 }
 
-fn request_deadline(deadline: Instant) -> Instant {
+pub(crate) fn request_deadline(deadline: Instant) -> Instant {
     deadline.min(Instant::now() + REQUEST_TIMEOUT)
 }
 

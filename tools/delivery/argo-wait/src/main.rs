@@ -67,24 +67,26 @@
 //! Once the revision is deployed, the application may be degraded for the time of `--fail-on-degraded`.
 //!
 //! # API requests
-//! Argo CD's server (`--url` and `--token`), or the cluster that holds the applications (found as by
+//! Argo CD's server (`--url`, with `--token` or the `--user` and `--password` of a local account), or the cluster that holds the applications (found as by
 //! kubectl; see bareplane(7)). There the account needs the rights to `get` and `watch` applications, to
 //! `list` them for `--selector`, and to `patch` them for `--refresh` and `--start-sync`.
-//! Since Argo CD 3, only the server tells which objects are degraded.
+//! Since Argo CD 3, only the server tells which resources are degraded. Through the cluster, their own conditions are
+//! read instead, which needs the right to `get` them.
 //!
 //! For an application outside Argo CD's namespace, write `NAMESPACE/NAME`.
 //!
 //! # Exit status
 //! 0 the application is in the wanted state; 1 the hydration or sync failed, it stays degraded, a newer
 //! commit has replaced yours, or there is no such application or you may not see it (Argo CD does not tell
-//! these apart); 2 invalid argument or token; 3 time limit reached, or unavailable: try again.
+//! these apart); 2 invalid argument, token or login; 3 time limit reached, or unavailable: try again.
 
 // `Waiter` reads and watches each `Application` through a `Backend` (the Argo CD API server or the Kubernetes
 // API), and passes its states to a `Tracker`. That starts the sync, and has `progress::evaluate` compare each
 // state with the `Conditions` to wait for. `GitClone` determines which other commits are equivalent to the
-// requested one.
+// requested one, and `degraded` asks the cluster for the resources that Argo CD does not name.
 mod application;
 mod backend;
+mod degraded;
 mod git_clone;
 mod progress;
 mod source;
@@ -170,8 +172,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         let client = args.cluster.client(&args.access.tls, &args.access.proxy)?;
         Backend::Cluster(Box::new(client.stopped_by(&run_context.stop)), run_context.clone())
     } else {
-        let servers = args.url.iter().map(Url::to_string).collect();
-        Backend::Server(Box::new(args.access.client_for_servers(servers, &run_context)?))
+        Backend::log_in(args.url.iter().map(Url::to_string).collect(), &args.access, &run_context)?
     };
     if args.conditions.revisions.iter().any(String::is_empty) {
         return Err(Error::invalid("reading arguments", "--revision is empty"));

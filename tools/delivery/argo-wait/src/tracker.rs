@@ -97,6 +97,12 @@ impl<'a> Tracker<'a> {
             }
         };
         if let Some(error) = error {
+            if let Backend::Cluster(client, run_context) = self.backend
+                && error == "degraded"
+                && record.bad_resources.is_empty()
+            {
+                record.bad_resources = crate::degraded::find(client, app, run_context.deadline);
+            }
             cli::warn(format!(
                 "{}: {}{}",
                 self.target,
