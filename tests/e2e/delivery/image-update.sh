@@ -12,7 +12,6 @@ cd "$WORK"
 export GIT_{AUTHOR,COMMITTER}_NAME=test GIT_{AUTHOR,COMMITTER}_EMAIL=test@example.org
 registry_up "$WORK"
 mkdir context && echo 'FROM scratch' >context/Containerfile && echo 'LABEL a=b' >>context/Containerfile
-store_up "$WORK"
 expect 0 img-build --output oci:image:1 context
 for reference in api:1.4.1 api:1.10.0 api:2.0.0 web:1.0.0 web:1.0.1; do
   expect 0 img-push --auth-file config.json --ca-file ca.crt oci:image:1 "$REGISTRY/shop/$reference"
@@ -44,3 +43,10 @@ jq 'del(.image_updates.images[0])' settings.json >edited && mv edited settings.j
 expect 0 update
 [ "$(commits)" = 2 ] || fail "not one commit for all"
 proved "the second run pushes nothing"
+
+printf 'a: {repository: %s/shop/api, tag: 1.4.1@sha256:%064d}\nb: {repository: %s/shop/web, tag: 1.0.0}\n' "$REGISTRY" 1 "$REGISTRY" >charts/pins.yaml
+git -C charts add . && git -C charts commit -qm pins && git -C charts push -q origin HEAD:main
+jq '.image_updates.images |= [(.[0] | .file = "pins.yaml"), {name: .[1].name, file: "pins.yaml", strategy: "digest"}]' settings.json >edited && mv edited settings.json
+expect 0 update
+[ "$(git -C charts.git show main:pins.yaml | grep -o "[0-9.]*@$digest" | xargs)" = "1.10.0@$digest 1.0.0@$digest" ] || fail "$(git -C charts.git show main:pins.yaml)"
+proved "a digest behind a tag is replaced, and the strategy digest adds one"

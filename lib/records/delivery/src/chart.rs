@@ -21,3 +21,20 @@ pub struct ChartValue {
     #[serde(default)]
     pub verified: bool,
 }
+
+/// A version of an image that a file puts into effect.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(tag = "record", rename = "chart-image")]
+pub struct ChartImage {
+    /// The values file or manifest.
+    pub file: String,
+    /// The image's registry and repository.
+    pub image: String,
+    /// The tag; null if there is none.
+    pub tag: Option<String>,
+    /// The digest that pins the image; null if there is none.
+    pub digest: Option<String>,
+    /// Whether `helm template` showed this version.
+    pub verified: bool,
+}

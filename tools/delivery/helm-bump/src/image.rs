@@ -1,8 +1,9 @@
-//! Sets the version of an image in one file: by the known layouts, or through a `Verifier` if its chart renders.
+//! Finds and sets the version of an image in one file: by the known layouts, or through a `Verifier` if its chart renders.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 
 use cli::Error;
+use delivery_records::ChartImage;
 use oci::Reference;
 use yaml_edit::Stream;
 
@@ -42,6 +43,60 @@ pub(crate) fn update(
     chart: Option<&Chart>,
     request: ImageRequest,
 ) -> cli::Result<Outcome> {
+    with_values(file, chart, |rendering, documents, trees| {
+        let updater = Updater { file, documents, request };
+        let mut places: Vec<_> =
+            trees.iter().flat_map(|values| layout::find_places(values, request.image)).collect();
+        if !request.overrides_defaults {
+            places.retain(Place::is_in_file);
+        }
+        match (chart, rendering) {
+            (Some(chart), Ok(before)) => Verifier { updater, chart, before }.update(places, &trees[0]),
+            (_, rendering) => updater.update_unverified(places, rendering.err()),
+        }
+    })
+}
+
+/// Returns the versions of an image that are in effect: as the chart renders them, or else by the known layouts.
+pub(crate) fn find_versions(
+    file: &EditedFile,
+    chart: Option<&Chart>,
+    image: &Reference,
+) -> cli::Result<Vec<ChartImage>> {
+    with_values(file, chart, |rendering, _, trees| {
+        let name = image_name(image);
+        let uses = rendering.map(|rendering| rendering.main_uses(&name)).unwrap_or_default();
+        let places = trees.iter().flat_map(|values| layout::find_places(values, image));
+        let written: BTreeSet<_> =
+            places.map(|place| place.version()).filter(|version| *version != (None, None)).collect();
+        // A chart may leave the tag out beside a digest.
+        let verified = written.is_empty() || !uses.is_empty() && uses.iter().all(|image| image.tag.is_some());
+        if let Err(error @ RenderError::Failed(_)) = rendering {
+            cli::warn_with_hint(format!("{}: {name} is not verified: {error}", file.name), RENDER_HINT);
+        }
+        let rendered = uses.iter().map(|image| (image.tag.clone(), image.digest.clone()));
+        let versions = if verified { rendered.collect() } else { written };
+        let to_record = |(tag, digest)| ChartImage {
+            file: file.name.clone(),
+            image: name.clone(),
+            tag,
+            digest,
+            verified,
+        };
+        Ok(versions.into_iter().map(to_record).collect())
+    })
+}
+
+/// Passes the chart's rendering, the parsed file, and its values over the chart's defaults to `work`.
+fn with_values<T>(
+    file: &EditedFile,
+    chart: Option<&Chart>,
+    work: impl for<'v> FnOnce(
+        Result<&'v Rendering, &'v RenderError>,
+        &'v Documents<'v>,
+        &'v [Values<'v>],
+    ) -> cli::Result<T>,
+) -> cli::Result<T> {
     let no_chart = Err(RenderError::NotAttempted("it is not a values file of a chart"));
     let rendering = match chart.map_or(no_chart, |chart| chart.render(file, None)) {
         Err(RenderError::Unavailable(error)) => return Err(error),
@@ -56,16 +111,7 @@ pub(crate) fn update(
     let roots = documents.roots().chain(no_values.roots().filter(|_| documents.stream.documents.is_empty()));
     let trees: Vec<_> =
         roots.enumerate().flat_map(|(index, root)| Values::from_document(index, root, defaults)).collect();
-    let updater = Updater { file, documents: &documents, request };
-    let mut places: Vec<_> =
-        trees.iter().flat_map(|values| layout::find_places(values, request.image)).collect();
-    if !request.overrides_defaults {
-        places.retain(Place::is_in_file);
-    }
-    match (chart, &rendering) {
-        (Some(chart), Ok(before)) => Verifier { updater, chart, before }.update(places, &trees[0]),
-        (_, rendering) => updater.update_unverified(places, rendering.as_ref().err()),
-    }
+    work(rendering.as_deref(), &documents, &trees)
 }
 
 /// Edits a file by the known layouts.
@@ -141,6 +187,13 @@ impl Updater<'_> {
         if edited.edited_text != self.file.edited_text {
             for place in places {
                 place.warn_about_unused_digests(&self.file.name);
+                if self.request.image.digest.is_none() && place.version().1.is_some() {
+                    let message = format!("{}: {} loses its digest", self.file.name, place.path());
+                    cli::warn_with_hint(
+                        message,
+                        format!("give the new one with --image {}@sha256:…", self.request.image),
+                    );
+                }
             }
         }
         Outcome::Updated(edited)

@@ -48,7 +48,14 @@
 //!
 //! A `digest` or `sha` beside the tag overrides the tag, so give the new one as well: `NAME:TAG@sha256:…`.
 //! A missing `tag` is added if the chart's defaults, a comment (`# tag:`) or the rendering show that the chart
-//! reads it. Otherwise it needs `--create`.
+//! reads it. Otherwise it needs `--create`. A tag alone replaces `TAG@DIGEST`, with a warning.
+//!
+//! `get` prints each version that is in effect, as the chart renders it, or else by these layouts:
+//!
+//! ```console
+//! $ helm-bump get --image registry.lan/shop/api values.yaml | jq -r .tag
+//! 1.4.1
+//! ```
 //!
 //! # Verification
 //! If a values file is inside a chart and `helm` is installed, `--image` runs `helm template` before and after
@@ -130,7 +137,7 @@ use oci::Reference;
 use crate::assign::Assignment;
 use crate::chart::{Bump, ChartEdits};
 use crate::file::EditedFile;
-use crate::helm::{Helm, RenderMode};
+use crate::helm::{Helm, Overrides, RenderMode};
 use crate::path::Path;
 use crate::plan::ValueEdits;
 use crate::policy::Policy;
@@ -167,6 +174,17 @@ enum Command {
         #[arg(required = true)]
         files: Vec<PathBuf>,
     },
+    /// Print the versions of an image that are in effect
+    Get {
+        /// Name of the image
+        #[arg(long, value_name = "NAME")]
+        image: Reference,
+        #[command(flatten)]
+        chart: ChartArgs,
+        /// File to read; standard input if `-`
+        #[arg(default_value = "-")]
+        file: Input,
+    },
 }
 
 /// Command-line options that name the values, images and chart versions to change.
@@ -199,12 +217,25 @@ struct EditArgs {
     /// When to verify --image with `helm template`
     #[arg(long, value_name = "WHEN", value_enum, default_value = "auto")]
     render: RenderMode,
+    #[command(flatten)]
+    chart: ChartArgs,
+}
+
+/// Command-line options that say how to render a values file.
+#[derive(clap::Args)]
+struct ChartArgs {
     /// Directory of the chart that the values are for [default: the chart that contains the file]
     #[arg(long, value_name = "DIR")]
     chart: Option<PathBuf>,
     /// Further values to render the chart with; may be repeated
     #[arg(long, value_name = "FILE")]
     values: Vec<PathBuf>,
+}
+
+impl ChartArgs {
+    fn helm(&self, mode: RenderMode) -> cli::Result<Helm> {
+        Helm::new(mode, self.chart.as_deref(), &self.values)
+    }
 }
 
 impl EditArgs {
@@ -231,38 +262,50 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let (Command::Edit { edits, .. } | Command::Plan { edits, .. } | Command::Apply { edits, .. }) =
-        &args.command;
+    match &args.command {
+        Command::Edit { edits, file } => {
+            edit(edits, [file.clone()])?
+                .iter()
+                .try_for_each(|file| out.write(file.edited_text.as_bytes()))?;
+            Ok(Answer::Yes)
+        }
+        Command::Plan { edits, files } => {
+            let mut edited_files = edit(edits, files.iter().cloned().map(Input::File))?;
+            edited_files.retain(EditedFile::is_changed);
+            edited_files.iter().try_for_each(|file| file.report(out))?;
+            Ok(Answer::from(edited_files.is_empty()))
+        }
+        Command::Apply { edits, files } => {
+            let edited_files = edit(edits, files.iter().cloned().map(Input::File))?;
+            file::write_all(&edited_files, edits.bump.is_some())?;
+            edited_files.iter().filter(|file| file.is_changed()).try_for_each(|file| file.report(out))?;
+            Ok(Answer::Yes)
+        }
+        Command::Get { image, chart, file } => {
+            let (file, helm) = (EditedFile::read(file)?, chart.helm(RenderMode::Auto)?);
+            let versions =
+                image::find_versions(&file, helm.find_chart(&file, &Overrides::new()).as_ref(), image)?;
+            if versions.is_empty() {
+                let reason = format!("no version of {}", rendering::image_name(image));
+                return Err(cli::Error::invalid(format!("looking in {}", file.name), reason));
+            }
+            versions.iter().try_for_each(|version| out.emit(version))?;
+            Ok(Answer::Yes)
+        }
+    }
+}
+
+/// Reads the files, and applies the edits in memory.
+fn edit(edits: &EditArgs, inputs: impl IntoIterator<Item = Input>) -> cli::Result<Vec<EditedFile>> {
     let value_edit_count =
         edits.sets.len() + edits.literals.len() + edits.images.len() + edits.policies.len();
     if value_edit_count == 0 && edits.app_version.is_none() && edits.bump.is_none() {
         return Err(cli::Error::invalid("reading arguments", "no edit given")
             .hint("use --set, --image, --policy, --app-version or --bump"));
     }
-    let mut edited_files = match &args.command {
-        Command::Edit { file, .. } => vec![EditedFile::read(file)?],
-        Command::Plan { files, .. } | Command::Apply { files, .. } => files
-            .iter()
-            .map(|path| EditedFile::read(&Input::File(path.clone())))
-            .collect::<cli::Result<_>>()?,
-    };
+    let mut edited_files: Vec<_> =
+        inputs.into_iter().map(|input| EditedFile::read(&input)).collect::<cli::Result<_>>()?;
     let chart_edits = ChartEdits { app_version: edits.app_version.as_deref(), bump: edits.bump };
-    let helm = Helm::new(edits.render, edits.chart.as_deref(), &edits.values)?;
-    plan::edit_files(&mut edited_files, &edits.value_edits(), chart_edits, &helm)?;
-    match &args.command {
-        Command::Edit { .. } => {
-            edited_files.iter().try_for_each(|file| out.write(file.edited_text.as_bytes()))?;
-            Ok(Answer::Yes)
-        }
-        Command::Plan { .. } => {
-            edited_files.retain(EditedFile::is_changed);
-            edited_files.iter().try_for_each(|file| file.report(out))?;
-            Ok(Answer::from(edited_files.is_empty()))
-        }
-        Command::Apply { .. } => {
-            file::write_all(&edited_files, edits.bump.is_some())?;
-            edited_files.iter().filter(|file| file.is_changed()).try_for_each(|file| file.report(out))?;
-            Ok(Answer::Yes)
-        }
-    }
+    plan::edit_files(&mut edited_files, &edits.value_edits(), chart_edits, &edits.chart.helm(edits.render)?)?;
+    Ok(edited_files)
 }

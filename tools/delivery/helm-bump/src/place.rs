@@ -142,6 +142,17 @@ impl<'v> Place<'v> {
         self.digest_keys.iter().copied().filter(|key| !self.section.text(key).is_empty())
     }
 
+    /// Returns the tag and the digest that the keys have.
+    pub(crate) fn version(&self) -> (Option<String>, Option<String>) {
+        let text = self.section.text(&self.key);
+        let reference = if self.is_combined { text.to_owned() } else { format!("name:{text}") };
+        let (_, tag, digest) = Reference::split(&reference);
+        let digest = self.pins().next().map(|key| self.section.text(key)).or(digest);
+        let with_algorithm =
+            |digest: &str| if digest.contains(':') { digest.to_owned() } else { format!("sha256:{digest}") };
+        (tag.filter(|tag| !tag.is_empty()).map(str::to_owned), digest.map(with_algorithm))
+    }
+
     /// Returns the path of the first digest that overrides the tag.
     pub(crate) fn pin_path(&self) -> Option<Path> {
         self.pins().next().map(|key| self.path_of(key))

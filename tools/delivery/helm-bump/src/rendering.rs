@@ -98,6 +98,16 @@ impl Rendering {
         uses
     }
 
+    /// Returns the uses of an image without the variants that follow another, as `1.4-migrations` follows `1.4`.
+    pub(crate) fn main_uses(&self, name: &str) -> Vec<&RenderedImage> {
+        let uses = self.uses(name);
+        let follows = |image: &RenderedImage, main: &RenderedImage| {
+            let tags = image.tag.as_ref().zip(main.tag.as_ref());
+            tags.is_some_and(|(tag, main)| tag.strip_prefix(main).is_some_and(|rest| rest.starts_with('-')))
+        };
+        uses.iter().copied().filter(|image| !uses.iter().any(|main| follows(image, main))).collect()
+    }
+
     /// Returns a use of the image `name` that lacks the requested version.
     ///
     /// A chart may run several variants of a repository, such as `1.4` and `1.4-migrations`. The other variants may
