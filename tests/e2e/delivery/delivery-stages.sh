@@ -7,11 +7,12 @@
 requires git
 export GIT_CONFIG_GLOBAL=/dev/null GIT_{AUTHOR,COMMITTER}_NAME=person GIT_{AUTHOR,COMMITTER}_EMAIL=person@lan
 cd "$WORK"
-mkdir bin && cp "$ROOT/scripts/delivery-stages" bin
-PATH=$WORK/bin:$BAREPLANE_BIN:$PATH
+mkdir bin copy && cp "$ROOT/scripts/delivery-stages" copy
+PATH=$WORK/copy:$WORK/bin:$BAREPLANE_BIN:$PATH
 for command in junit-gate lint-gate rollout-check; do ln -s "$(type -P true)" bin/$command; done
 cat >bin/image-pipeline <<'END'
 #!/bin/sh
+grep -qx "the operator's" "$4" || { echo "$4 is $(cat "$4")" >&2 && exit 2; }
 echo '{"record": "push", "digest": "sha256:0123"}'
 END
 cat >bin/tag-watch <<'END'
@@ -21,6 +22,8 @@ END
 chmod +x bin/{image-pipeline,tag-watch}
 
 git init -q -b trunk sources/web/mail.git
+echo "the operator's" >policy
+echo "the application's" >sources/web/mail.git/policy && git -C sources/web/mail.git add policy
 commit() { git -C sources/web/mail.git commit -q --allow-empty -m "$1" && git -C sources/web/mail.git rev-parse HEAD; }
 first=$(commit first) second=$(commit second)
 git -C sources/web/mail.git switch -qc draft
@@ -30,7 +33,7 @@ git init -q -b main seed && mkdir -p seed/web/mail
 echo 'image: images.lan/web/mail:0.9.0' >seed/web/mail/values.yaml
 echo '{apiVersion: v2, name: mail, version: 1.0.0, appVersion: 0.9.0}' >seed/web/mail/Chart.yaml
 git -C seed add . && git -C seed commit -qm start && git clone -q --bare seed charts.git
-echo "SOURCES=$WORK/sources IMAGES=images.lan CHARTS=$WORK/charts.git DB=db POLICY=policy KEY=key MAVEN=(true) REPORTS=$WORK/reports" >settings
+echo "SOURCES=$WORK/sources IMAGES=images.lan CHARTS=$WORK/charts.git DB=db POLICY=policy KEY=key MAVEN=(true) REPORTS=reports" >settings
 
 # send_event REF COMMIT: runs delivery-stages for a webhook event.
 send_event() { jq -n --arg ref "$1" --arg sha "$2" '{project: "web/mail", $ref, $sha} | map_values(select(. != ""))' | delivery-stages settings; }
@@ -57,6 +60,14 @@ echo BRANCH=draft >>settings
 expect 0 send_event refs/heads/draft "$unreviewed"
 assert_chart_version 1.0.3
 proved "a push of the branch is delivered, and a stray newer image does not stop it silently"
+
+echo changed >policy
+expect 2 send_event refs/heads/draft "$unreviewed"
+assert_stderr 'image answered 2: policy is changed'
+echo "MAVEN=(sh -c 'echo \"[ERROR] no compiler\"; echo \"[ERROR] more\"; exit 1')" >>settings
+expect 1 send_event refs/heads/draft "$unreviewed"
+assert_stderr 'build answered 1: .ERROR. no compiler'
+proved "the gate reads the operator's policy, and a failed stage says why"
 
 echo 'IMAGES=' >>settings
 expect 2 send_event refs/heads/draft "$unreviewed"
