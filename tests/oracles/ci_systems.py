@@ -2,9 +2,12 @@
 
     ci_systems.py gitlab|jenkins REPOSITORY branch:NAME|tag:NAME SECRETS STATE
 
-Approves everything, prints the log, and exits with 0 if the pipeline succeeds. All jobs run on this host, without their
-images. SECRETS is a JSON file with the keys `jenkins` (ID: text) and `gitlab` (a variables file of gitlab-ci-local).
-The directory STATE keeps workspaces and caches between builds. `need_ci_systems` sets the variables that this reads.
+Approves everything, prints the log, and exits with 0 if the pipeline succeeds. SECRETS is a JSON file with the keys
+`jenkins` (ID: text) and `gitlab` (a variables file of gitlab-ci-local). The directory STATE keeps workspaces and caches
+between builds. `need_ci_systems` sets the variables that this reads.
+
+Jobs run in their images, in Docker, if HELPER_IMAGE names one with bash and rsync for gitlab-ci-local. Otherwise they
+run on this host.
 """
 
 import json
@@ -22,6 +25,9 @@ from typing import Any
 import yaml
 
 BUILD_URL = "https://ci.lan/builds/1"
+HELPER_IMAGE = os.environ.get("HELPER_IMAGE")
+# A user whom no image knows.
+AGENT_UID = "4242"
 
 
 @dataclass
@@ -72,12 +78,15 @@ def run_gitlab(build: Build) -> Outcome:
         (clone / "without-services.yml").write_text(json.dumps(document))
 
     variables = {f"CI_COMMIT_{kind.upper()}": name, "CI_COMMIT_REF_NAME": name, "CI_PIPELINE_URL": BUILD_URL}
-    argv = [os.environ["GITLAB_CI_NODE"], os.environ["GITLAB_CI_LOCAL"], "--force-shell-executor", "--shell-isolation", "--no-color",
+    executor = [f"--helper-image={HELPER_IMAGE}", "--network=host"] if HELPER_IMAGE else ["--force-shell-executor", "--shell-isolation"]
+    # The runner pulls with this variable.
+    (build.state / "config.json").write_text(build.secrets["gitlab"].get("DOCKER_AUTH_CONFIG", "{}"))
+    argv = [os.environ["GITLAB_CI_NODE"], os.environ["GITLAB_CI_LOCAL"], *executor, "--no-color",
             "--no-artifacts-to-source", f"--home={build.state}", "--variables-file=../variables.yml",
             f"--ignore-predefined-vars={','.join(variables)}", *(f"--variable={key}={value}" for key, value in variables.items()),
             *(f"--manual={key}" for key in jobs if build.is_approved),
             *(["--unset-variable=CI_COMMIT_BRANCH"] if kind == "tag" else []), *(["--file=without-services.yml"] if has_services else [])]
-    result = subprocess.run(argv, cwd=clone, env=os.environ | build.variables, check=False, text=True,
+    result = subprocess.run(argv, cwd=clone, env=os.environ | build.variables | {"DOCKER_CONFIG": str(build.state)}, check=False, text=True,
                             stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
     if "pipeline finished" not in result.stdout:
         raise RuntimeError(f"gitlab-ci-local rejects the pipeline:\n{result.stdout}")
@@ -118,10 +127,13 @@ def prepare_jenkins_build(build: Build) -> Path:
     (directory / "credentials").mkdir()
     for key, value in build.secrets["jenkins"].items():
         (directory / "credentials" / key).write_text(value)
-    variables = {"BRANCH_NAME": name, "BUILD_URL": BUILD_URL, **build.variables}
+    number = os.environ.get("BUILD_NUMBER", "1")
+    variables = {"BRANCH_NAME": name, "JOB_NAME": f"team/shop/{name.replace('/', '%2F')}", "BUILD_NUMBER": number,
+                 "BUILD_URL": BUILD_URL, **build.variables}
     variables |= {"branch": {}, "tag": {"TAG_NAME": name}, "request": {"CHANGE_ID": "4", "CHANGE_BRANCH": "main"}}[kind]
     properties = {"repository": build.repository, "agent": build.state / "jenkins-agent", "credentials": directory / "credentials",
-                  "reject": "" if build.is_approved else "yes", **{f"env.{key}": value for key, value in variables.items()}}
+                  "reject": "" if build.is_approved else "yes", "user": AGENT_UID if HELPER_IMAGE else "",
+                  **{f"env.{key}": value for key, value in variables.items()}}
     (directory / "build.properties").write_text("".join(f"{key}={value}\n" for key, value in properties.items()))
     (directory / "log").touch()
     return directory
@@ -133,7 +145,7 @@ def read_jenkins_outcome(directory: Path) -> Outcome:
     is_success = False
     for line in (directory / "events").read_text().splitlines():
         name, event, value = line.split("\t")
-        stage = settings.setdefault(name.removeprefix("approve "), default_settings())
+        stage = settings.setdefault(name.rpartition(" ")[2], default_settings())
         if event == "result":
             is_success = value == "SUCCESS"
         elif event == "input":
@@ -145,7 +157,7 @@ def read_jenkins_outcome(directory: Path) -> Outcome:
             stage["image"], *options = value.split()
             links = [link.rsplit(":", 1) for option, link in pairwise(options) if option == "--link"]
             stage["services"] = {host: containers[container] for container, host in links}
-        else:
+        elif event != "lock":
             stage[event] = int(value)
     return Outcome(is_success, (directory / "log").read_text(), read_tree(directory / "archive"), settings)
 

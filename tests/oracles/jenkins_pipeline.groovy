@@ -1,7 +1,7 @@
 // Runs declarative pipelines as builds of a Jenkins multibranch job: jenkins_pipeline.groovy BUILD…
 //
-// A model of the plugins Pipeline: Declarative, Durable Task, Docker Pipeline, Credentials Binding and JUnit, with
-// real Groovy, Git, shells and Ant patterns. It rejects directives and steps that it does not know. Containers,
+// A model of the plugins Pipeline: Declarative, Durable Task, Docker Pipeline, Credentials Binding, Milestone and JUnit,
+// with real Groovy, Git, shells and Ant patterns. It rejects directives and steps that it does not know. Services, locks,
 // timeouts and approvals are only recorded; parallel stages run one after the other, each in its own workspace.
 //
 // BUILD is a directory with the file build.properties:
@@ -10,6 +10,7 @@
 //   agent          the directory of the workspaces, which outlive the build
 //   credentials    a directory with a file for each ID; a login is two lines
 //   reject         if set, no input is approved
+//   user           if set, the agent's UID, and images run in Docker on the host's network; else they are only recorded
 //   env.NAME       a variable of the job, such as BRANCH_NAME
 //
 // The build writes `log`, `archive/` and `events`, whose lines are STAGE, EVENT and VALUE, separated by tabs.
@@ -17,6 +18,7 @@
 import java.nio.file.Files
 import java.nio.file.StandardCopyOption
 import org.apache.tools.ant.DirectoryScanner
+import org.apache.tools.ant.types.Commandline
 import org.codehaus.groovy.control.CompilerConfiguration
 
 class StepFailure extends RuntimeException {
@@ -33,10 +35,10 @@ class Directive {
         stage: ['agent', 'when', 'input', 'options', 'environment', 'steps', 'post', 'stages', 'parallel'],
         agent: ['label', 'docker'],
         docker: ['image', 'args', 'reuseNode'],
-        options: ['timeout', 'retry', 'timestamps', 'disableConcurrentBuilds', 'preserveStashes', 'skipDefaultCheckout'],
+        options: ['timeout', 'retry', 'timestamps', 'disableConcurrentBuilds', 'preserveStashes', 'skipDefaultCheckout', 'lock'],
         input: ['message'],
         post: ['always', 'success'],
-        when: ['beforeAgent', 'beforeInput', 'anyOf'],
+        when: ['beforeAgent', 'beforeInput', 'beforeOptions', 'anyOf'],
     ] + ['anyOf', 'allOf', 'not'].collectEntries { [it, ['anyOf', 'allOf', 'not', 'branch', 'tag', 'buildingTag', 'changeRequest']] }
     String kind
     def value
@@ -55,6 +57,7 @@ class Directive {
 class DirectiveReader {
     Directive parent
     Set stageNames
+    Map env
 
     def propertyMissing(String name) {
         assert name in ['any', 'none']
@@ -67,7 +70,7 @@ class DirectiveReader {
         def child = new Directive(kind: name, value: arguments.find { !(it instanceof Closure) }, body: arguments.find { it instanceof Closure })
         parent.children << child
         if (name in Directive.CHILDREN && child.body) {
-            Directive.evaluate(child.body, new DirectiveReader(parent: child, stageNames: stageNames))
+            Directive.evaluate(child.body, new DirectiveReader(parent: child, stageNames: stageNames, env: env))
             assert child.children
         }
         if (name == 'stage') {
@@ -92,7 +95,10 @@ class Build {
     // Jenkins ignores the case of variable names.
     Map env = new TreeMap(String.CASE_INSENSITIVE_ORDER)
     File workspace
+    String container
     int executor = 1
+    boolean isParallel
+    int lastMilestone
     String stageName = ''
     String result = 'SUCCESS'
 
@@ -105,7 +111,7 @@ class Build {
         def configuration = new CompilerConfiguration(scriptBaseClass: DelegatingScript.name, sourceEncoding: 'UTF-8')
         def jenkinsfile = new GroovyShell(getClass().classLoader, new Binding(), configuration).parse(new File(settings.repository, 'Jenkinsfile'))
         def file = new Directive(kind: 'file')
-        jenkinsfile.setDelegate(new DirectiveReader(parent: file, stageNames: [] as Set))
+        jenkinsfile.setDelegate(new DirectiveReader(parent: file, stageNames: [] as Set, env: env))
         jenkinsfile.run()
         def pipeline = file.child('pipeline')
         assert pipeline.child('agent')
@@ -125,6 +131,7 @@ class Build {
         def isSelected = { !when || holds(when.child('anyOf')) }
         stageName = stage.value
         try {
+            if (when?.child('beforeOptions') && !isSelected()) return
             inOptions(stage.child('options')?.children) {
                 if (when?.child('beforeInput') && !isSelected()) return
                 if (stage.child('input')) {
@@ -143,16 +150,17 @@ class Build {
 
     void runParallel(Directive stage) {
         def failures = []
+        isParallel = true
         stage.child('parallel').children.eachWithIndex { branch, index ->
             executor = index + 1
             try { runStage(branch) } catch (StepFailure failure) { failures << failure }
         }
         executor = 1
+        isParallel = false
         if (failures) throw failures[0]
     }
 
     void runSteps(Directive stage) {
-        assert workspace
         def post = { String condition -> stage.child('post')?.child(condition)?.with { Directive.evaluate(it.body, this) } }
         try {
             Directive.evaluate(stage.child('steps').body, this)
@@ -185,6 +193,7 @@ class Build {
         }
         def option = options[0]
         if (option.kind == 'timeout') record('timeout', option.value.time * [MINUTES: 60, SECONDS: 1][option.value.unit])
+        if (option.kind == 'lock') record('lock', option.value.resource)
         if (option.kind == 'retry') record('tries', option.value)
         for (int left = option.kind == 'retry' ? option.value : 1; ; left--) {
             try {
@@ -207,6 +216,7 @@ class Build {
             def outerWorkspace = workspace
             workspace = new File(settings.agent, "workspace@$executor")
             workspace.mkdirs()
+            giveToAgent(workspace)
             // Only the default checkout sets variables.
             try { withVariables(parent.child('options')?.child('skipDefaultCheckout') ? [:] : checkOut(), body) } finally { workspace = outerWorkspace }
         }
@@ -214,8 +224,8 @@ class Build {
 
     /** Like the Git plugin, leaves untracked files in place. */
     Map checkOut() {
-        execute(['sh', '-ec', 'git init -q && git fetch -q --tags "$0" HEAD && git checkout -qf FETCH_HEAD', settings.repository])
-        [GIT_COMMIT: ['git', '-C', workspace.path, 'rev-parse', 'HEAD'].execute().text.trim(), GIT_BRANCH: env.BRANCH_NAME]
+        executeAsAgent(['sh', '-ec', 'git init -q && git fetch -q --tags "$0" HEAD && git checkout -qf FETCH_HEAD', settings.repository])
+        [GIT_COMMIT: ['git', '-C', settings.repository, 'rev-parse', 'HEAD'].execute().text.trim(), GIT_BRANCH: env.BRANCH_NAME]
     }
 
     void inEnvironment(Directive parent, Closure body) {
@@ -241,6 +251,35 @@ class Build {
         if (status) throw new StepFailure("script returned exit code $status")
     }
 
+    void executeAsAgent(List command) {
+        execute((settings.user ? ['setpriv', "--reuid=$settings.user", "--regid=$settings.user", '--clear-groups'] : []) + command)
+    }
+
+    void giveToAgent(File file) { if (settings.user) ['uid', 'gid'].each { Files.setAttribute(file.toPath(), "unix:$it", settings.user as int) } }
+
+    /** Writes a file for the agent alone, into the directory that its containers mount beside the workspace. */
+    File temporaryFile(String name, String text) {
+        def file = new File("$workspace@tmp", name)
+        file.parentFile.mkdirs()
+        file.write(text, 'UTF-8')
+        Files.setAttribute(file.toPath(), 'unix:mode', 0600)
+        [file.parentFile, file].each { giveToAgent(it) }
+        file
+    }
+
+    /** As DockerClient.run and WithContainerStep, which pass only the variables that the agent itself does not have. */
+    void inContainer(String image, String options, Closure body) {
+        def idFile = new File(dir, 'container'), mounts = [workspace, temporaryFile('script.sh', '').parentFile].collectMany { ['-v', "$it:$it:rw,z"] }
+        idFile.delete()
+        execute(['docker', 'run', '-t', '-d', '-u', "$settings.user:$settings.user", *Commandline.translateCommandline(options), '-w', workspace, *mounts,
+                 '--network=host', '--cidfile', idFile, image, 'cat'])
+        container = idFile.text
+        try { body() } finally {
+            execute(['docker', 'rm', '-f', container])
+            container = null
+        }
+    }
+
     List findFiles(String includes, useDefaultExcludes, allowEmpty) {
         def scanner = new DirectoryScanner(basedir: workspace, includes: includes.split(','))
         if (useDefaultExcludes != false) scanner.addDefaultExcludes()
@@ -249,11 +288,12 @@ class Build {
         scanner.includedFiles as List
     }
 
-    static void copy(File from, List paths, File to) {
+    void copy(File from, List paths, File to) {
         to.mkdirs()
         paths.each { path ->
             new File(to, path).parentFile.mkdirs()
             Files.copy(new File(from, path).toPath(), new File(to, path).toPath(), StandardCopyOption.REPLACE_EXISTING, StandardCopyOption.COPY_ATTRIBUTES)
+            for (def file = new File(to, path); file != to; file = file.parentFile) giveToAgent(file)
         }
     }
 
@@ -262,9 +302,20 @@ class Build {
     void script(Closure body) { body() }
 
     void sh(String text) {
-        def file = new File(dir, 'script.sh')
-        file.write(text, 'UTF-8')
-        execute(['sh', '-xe', file])
+        assert workspace
+        def command = ['sh', '-xe', temporaryFile('script.sh', text)]
+        def variables = env.findAll { name, value -> System.getenv(name) != value }.collectMany { name, value -> ['--env', "$name=$value"] }
+        container ? execute(['docker', 'exec', *variables, container, *command]) : executeAsAgent(command)
+    }
+
+    /** Ends the build if a newer one of the job has passed this milestone. */
+    void milestone(Map options) {
+        assert !isParallel && options.ordinal > lastMilestone
+        lastMilestone = options.ordinal
+        def passedBy = new File(settings.agent, "milestone-$lastMilestone-${URLEncoder.encode(env.JOB_NAME, 'UTF-8')}")
+        if (passedBy.exists() && (passedBy.text as int) > (env.BUILD_NUMBER as int)) throw new StepFailure("superseded by #$passedBy.text")
+        passedBy.parentFile.mkdirs()
+        passedBy.text = env.BUILD_NUMBER
     }
 
     void stash(Map options) { copy(workspace, findFiles(options.includes, options.useDefaultExcludes, options.allowEmpty), new File(dir, "stashes/$options.name")) }
@@ -291,19 +342,28 @@ class Build {
 
     Map string(Map binding) { [(binding.variable): credential(binding).getText('UTF-8')] }
 
-    Map file(Map binding) { [(binding.variable): credential(binding).path] }
+    Map file(Map binding) { [(binding.variable): temporaryFile(binding.variable, credential(binding).getText('UTF-8')).path] }
 
     Map usernamePassword(Map binding) { [[binding.usernameVariable, binding.passwordVariable], credential(binding).readLines('UTF-8')].transpose().collectEntries() }
 
     void withCredentials(List bindings, Closure body) { withVariables(bindings.sum(), body) }
+
+    void withDockerRegistry(Map options, Closure body) {
+        def login = credential(options).readLines('UTF-8')
+        withVariables([DOCKER_CONFIG: new File(dir, 'docker').path]) {
+            if (settings.user) execute(['docker', 'login', '-u', login[0], '-p', login[1], options.url])
+            body()
+        }
+    }
 
     def getDocker() {
         [image: { String image ->
             [
                 inside: { String options, Closure body ->
                     record('image', "$image $options")
-                    body()
+                    settings.user ? inContainer(image, options, body) : body()
                 },
+                pull: { if (settings.user) execute(['docker', 'pull', image]) },
                 withRun: { String options, Closure body ->
                     record('service', "$image $options")
                     body([id: "container-of-$image"])

@@ -61,7 +61,7 @@ registry_login() {
     '.auths[$host].auth = $auth' "$1/config.json" >"$1/config.new" && cat "$1/config.new" >"$1/config.json"
 }
 
-# Creates a CA, and a server certificate for loopback.
+# registry_pki DIR [DNS:NAME,…]: creates a CA, and a server certificate for loopback and these names.
 registry_pki() {
   local name
   for name in ca server; do
@@ -71,7 +71,7 @@ registry_pki() {
     -addext basicConstraints=critical,CA:TRUE -addext keyUsage=critical,keyCertSign
   openssl req -new -key "$1/server.key" -subj /CN=registry |
     openssl x509 -req -CA "$1/ca.crt" -CAkey "$1/ca.key" -days 2 -out "$1/server.crt" \
-      -extfile <(echo subjectAltName=IP:127.0.0.1,DNS:localhost) 2>/dev/null
+      -extfile <(echo subjectAltName=IP:127.0.0.1,DNS:localhost"${2:+,$2}") 2>/dev/null
 }
 
 registry_plain() {
@@ -133,7 +133,7 @@ need_docker() { need dockerd=docker.io docker=docker.io; }
 
 docker_up() {
   export DOCKER_HOST=unix://$1/docker.sock
-  dockerd --host "$DOCKER_HOST" --data-root "$1/docker" --exec-root "$1/docker-run" --pidfile "$1/docker.pid" --storage-driver vfs \
+  dockerd --host "$DOCKER_HOST" --data-root "$1/docker" --exec-root "$1/docker-run" --pidfile "$1/docker.pid" \
     --bridge none --iptables=false --ip6tables=false --ip-forward=false --ip-masq=false >"$1/docker.log" 2>&1 &
   wait_for 20 docker info
 }
@@ -142,6 +142,7 @@ docker_down() {
   [ -e "$1/docker.pid" ] || return 0
   kill "$(cat "$1/docker.pid")" 2>/dev/null || true
   wait_for 10 test ! -e "$1/docker.pid"
+  umount "$1/docker-run/netns/default" 2>/dev/null || true
 }
 
 need_buildkit() { need runc=runc && need_go_oracle buildkit github.com/moby/buildkit/cmd/{buildctl,buildkitd}; }

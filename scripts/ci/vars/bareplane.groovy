@@ -15,12 +15,14 @@ boolean call(Map options) {
     // A shell without a command succeeds, and Groovy prints an unset variable as `null`.
     if ("${options.run}".trim() in ['', 'null']) { error('bareplane: the command is empty: is a variable unset?') }
     String image = options.image ?: env.BAREPLANE_IMAGE
+    // Jenkins' trace would show the contents of secret files. It does not trace a script that names its shell.
+    String untraced = "${options.run}".startsWith('#!') ? options.run : "set +x\n${options.run}"
     int tries = options.tries ?: 4
     int status = 3
     for (int attempt = 0; status == 3 && attempt < tries; attempt++) {
         // Status 3 is a transient failure.
         if (attempt > 0) { sleep(time: 15 * attempt, unit: 'SECONDS') }
-        Closure command = { status = sh(script: options.run, returnStatus: true) }
+        Closure command = { status = sh(script: untraced, returnStatus: true) }
         if (image) { docker.image(image).inside(command) } else { command() }
     }
     if (status == 0) { return true }

@@ -35,6 +35,7 @@ END
 cat >hard.yaml <<'END'
 agent: linux
 cache: .m2
+pull_credentials: {docker.io: hub}
 environment: {TEXT: 'it''s "so" \ n', "ON": "on"}
 stages:
   - {name: "on", run: "echo 'a' \"$HOME\" \\n # no: comment", approval: true, junit: reports/}
@@ -46,7 +47,7 @@ stages:
         branches: ["feature/**", "a.b"]
         approval: true
         deployment: production/eu
-      - {name: b, run: make, image: alpine, services: {"no": redis, db: {image: postgres, environment: {A: b}}}, tries: 3, artifacts: .}
+      - {name: b, run: make, image: alpine, user: root, container_options: --init, services: {"no": redis, db: {image: postgres, environment: {A: b}}}, tries: 3, artifacts: .}
 END
 expect 0 ci-render --target gitlab --out example.yml "$ROOT/tests/fixtures/examples/ci.yaml"
 expect 0 ci-render --target gitlab --out gitlab.yml hard.yaml
@@ -90,6 +91,17 @@ END
 for system in jenkins gitlab; do assert_build $system branch:main 1 checked; done
 proved "a failure to the left of && or after ! stops the stage and the pipeline"
 
+commit_pipeline <<'END'
+stages:
+  - {name: use, run: ['text=$(cat "$KEY")', 'echo "$text-secret" >>"$TRACE"'], secrets: {KEY: {file: kube-live}}}
+  - {name: deploy, run: echo deploy >>"$TRACE", deployment: live, approval: true, tries: 2}
+END
+BUILD_NUMBER=3 assert_build jenkins branch:main 0 deploy,live-secret
+{ grep -qF '$ text=$(cat "$KEY")' "$OUT" && ! grep -q live-secret "$OUT"; } || fail "the log does not show the commands as they are written"
+BUILD_NUMBER=2 assert_build jenkins branch:main 1 live-secret
+grep -qP '^lock deploy\tlock\tteam/shop/live$' state/jenkins-build-*/events || fail "Jenkins does not lock the environment"
+proved "Jenkins' log has no values, and an older build does not deploy after a newer one"
+
 mkdir dash-as-sh && ln -s "$(command -v dash)" dash-as-sh/sh
 echo TARGET=live >project/settings
 commit_pipeline <<'END'
@@ -100,11 +112,11 @@ commit=$(git -C project rev-parse HEAD)
 PATH=$WORK/dash-as-sh:$PATH assert_build jenkins branch:main 0 "live 0 $commit $commit"
 proved "Jenkins runs the commands in bash, with the variables of the checkout"
 
-# An image without bash. The model leaves the script of the last step in the build's directory.
+# An image without bash. The model leaves the script of the last step beside the workspace.
 commit_pipeline <<<"stages: [{name: a, run: ['\$FIRST | true', '\$SECOND && true', 'true']}]"
 rm -r state
 FIRST=true SECOND=true assert_build jenkins branch:main 0 ''
-without_bash() { env PATH=/nonexistent "FIRST=$1" "SECOND=$2" "$(command -v busybox)" sh -xe state/jenkins-build-*/script.sh; }
+without_bash() { env PATH=/nonexistent "FIRST=$1" "SECOND=$2" "$(command -v busybox)" sh -xe state/jenkins-agent/*@tmp/script.sh; }
 expect 0 without_bash true true
 expect 1 without_bash false true
 expect 1 without_bash true false

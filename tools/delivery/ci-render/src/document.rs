@@ -1,7 +1,7 @@
 //! Parses and validates the pipeline document.
 
 use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use yaml::{Field, MappingReader, Problem, Problems, Value};
@@ -28,6 +28,7 @@ fn parse_pipeline(root: &Field) -> Option<Pipeline> {
         field.one_of(&[("shared", Workspace::Shared), ("fresh", Workspace::Fresh)])
     });
     let environment = keys.optional_or("environment", Vec::new(), parse_environment);
+    let pull_credentials = keys.optional_or("pull_credentials", BTreeMap::new(), parse_pull_credentials);
     let parser = StageParser {
         default_timeout: keys.optional_or("timeout", Duration::from_hours(1), parse_duration),
         default_cache: keys.optional_or("cache", Vec::new(), parse_paths),
@@ -35,7 +36,7 @@ fn parse_pipeline(root: &Field) -> Option<Pipeline> {
     };
     let groups = keys.required("stages", |list| parse_stages(list, |field| parser.parse_group(field)));
     keys.finish();
-    Some(Pipeline { agent, workspace, environment, groups: groups? })
+    Some(Pipeline { agent, workspace, environment, pull_credentials, groups: groups? })
 }
 
 fn parse_stages<T>(list: &Field, parse_item: impl Fn(&Field) -> Option<T>) -> Option<Vec<T>> {
@@ -88,11 +89,22 @@ impl StageParser {
                 field.report(format!("two secrets set {name}"));
             }
         }
-        let services = keys.optional_or("services", Vec::new(), |services| {
+        let require_image = |field: &Field, reason: &str| {
             if image.is_none() {
-                services.report_with_hint("only a container can reach services", "give the stage an `image`");
+                field.report_with_hint(format!("only a container {reason}"), "give the stage an `image`");
             }
-            parse_services(services)
+        };
+        let services = keys.optional_or("services", Vec::new(), |field| {
+            require_image(field, "can reach services");
+            parse_services(field)
+        });
+        let user = keys.optional("user", |field| {
+            require_image(field, "can have another user");
+            parse_user(field)
+        });
+        let container_options = keys.optional("container_options", |field| {
+            require_image(field, "has options");
+            Some(parse_strings(field)?.join(" "))
         });
         let artifacts = keys.optional_or("artifacts", Vec::new(), parse_paths);
         let junit = keys.optional_or("junit", Vec::new(), parse_report_paths);
@@ -108,6 +120,8 @@ impl StageParser {
             name: name?,
             script: Script::new(&commands?),
             image,
+            user,
+            container_options,
             environment,
             secrets,
             services,
@@ -127,6 +141,27 @@ impl StageParser {
 fn parse_image(field: &Field) -> Option<String> {
     field.parse::<oci::Reference>()?;
     field.text()
+}
+
+fn parse_user(field: &Field) -> Option<String> {
+    let user = field.text()?;
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+    if !user.splitn(2, ':').all(|part| part.starts_with(|c| c != '-') && part.chars().all(is_allowed)) {
+        field.report("expected USER or USER:GROUP, as names or numbers");
+    }
+    Some(user)
+}
+
+fn parse_pull_credentials(field: &Field) -> Option<BTreeMap<String, String>> {
+    let logins = field.entries()?.into_iter().filter_map(|(host, field)| {
+        let image = format!("{host}/name").parse::<oci::Reference>().ok();
+        let image = image.filter(|image| image.registry == host || image.repository == "library/name");
+        if image.is_none() {
+            field.report("expected the host of a registry, such as registry.lan:5000 or docker.io");
+        }
+        Some((image?.registry, parse_name(&field)?))
+    });
+    Some(logins.collect())
 }
 
 fn parse_services(field: &Field) -> Option<Vec<Service>> {
@@ -360,6 +395,8 @@ mod tests {
             ("{name: a, run: x, parallel: [{name: b, run: x}]}", "run: unknown key"),
             ("{name: a, parallel: [{name: b, run: x, parallel: []}]}", "parallel: unknown key"),
             ("{name: a, run: x, services: {db: redis}}", "only a container"),
+            ("{name: a, run: x, user: root}", "only a container"),
+            ("{name: a, run: x, image: alpine, user: 0 --privileged}", "expected USER"),
             ("{name: a, run: x, image: alpine, services: {my_db: redis}}", "host name"),
             ("{name: a, run: x, deployment: $X}", "name of an environment"),
             ("{name: a, run: x, secrets: {A: {login: a}, A_USER: b}}", "two secrets set A_USER"),

@@ -48,7 +48,7 @@ pub(crate) fn render(pipeline: &Pipeline) -> Result<String, String> {
     if let Some(label) = &pipeline.agent {
         gitlab_yaml += &format!("default:\n  tags: [{}]\n", yaml_string(label));
     }
-    // Jenkins clones all commits and tags, which `git describe` and SonarQube need; GitLab only the last 20.
+    // Jenkins clones all commits, which SonarQube needs; GitLab only the last 20.
     let full_clone = [("GIT_DEPTH".to_owned(), "0".to_owned())];
     let variables = crate::pipeline::merge(&[&full_clone, &pipeline.environment]);
     gitlab_yaml +=
@@ -59,6 +59,13 @@ pub(crate) fn render(pipeline: &Pipeline) -> Result<String, String> {
         }
     }
     Ok(gitlab_yaml)
+}
+
+/// Lists the settings that GitLab takes only from the runner.
+pub(crate) fn warnings(pipeline: &Pipeline) -> Vec<String> {
+    let stages = pipeline.stages().filter(|stage| stage.container_options.is_some());
+    let reason = "GitLab takes no container_options from a job: set them in the runner's config.toml";
+    stages.map(|stage| format!("stage {}: {reason}", stage.name)).collect()
 }
 
 fn render_job(
@@ -76,6 +83,9 @@ fn render_job(
     if let Some(image) = &stage.image {
         job_yaml += &format!("  image:\n    name: {}\n    entrypoint: [\"\"]\n", yaml_string(image));
     }
+    if let Some(user) = &stage.user {
+        job_yaml += &format!("    docker:\n      user: {}\n", yaml_string(user));
+    }
     job_yaml += &render_services(stage);
     // GitLab ignores `timeout` below `default`.
     job_yaml += &format!("  timeout: {}\n", format_duration(stage.timeout));
@@ -83,7 +93,7 @@ fn render_job(
         job_yaml += &format!("  retry: {}\n", stage.tries - 1);
     }
     if let Some(name) = &stage.deployment {
-        job_yaml += &format!("  environment: {}\n", yaml_string(name));
+        job_yaml += &format!("  environment: {0}\n  resource_group: {0}\n", yaml_string(name));
     }
     job_yaml += &render_conditions(stage);
     job_yaml += &render_cache(&stage.cache);

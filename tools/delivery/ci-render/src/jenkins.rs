@@ -5,17 +5,23 @@ use std::time::Duration;
 use quoting::shell_word;
 
 use crate::groovy::{self, BlockWriter};
+use crate::jenkins_order::Order;
 use crate::pipeline::{self, Pipeline, Secret, SecretKind, Stage, Variable, Workspace};
 use crate::{pattern, script};
 
-/// Jenkins runs a script with `sh -xe`. GitLab's runner prefers bash, so the script restarts itself in bash;
-/// the argument marks the restart.
+/// Jenkins runs a script with `sh -xe`, whose trace would show the contents of secret files. GitLab's runner prefers
+/// bash, so the script restarts itself in bash; the argument marks the restart.
 const SWITCH_TO_BASH: &str =
-    r#"[ $# = 1 ] || ! command -v bash >/dev/null || exec bash -xe "$0" bash; set --"#;
+    r#"set +x; [ $# = 1 ] || ! command -v bash >/dev/null || exec bash -e "$0" bash; set --"#;
 const OPTIONAL_PIPEFAIL: &str = "! (set -o pipefail) 2>/dev/null || set -o pipefail";
 
 /// The image has no account for Jenkins' user, and without a home directory npm and others write to `/`.
 const CONTAINER_OPTIONS: &str = "--entrypoint= -e HOME=/tmp";
+/// Git refuses a workspace that belongs to another user.
+const TRUST_WORKSPACE: &str =
+    "-e GIT_CONFIG_COUNT=1 -e GIT_CONFIG_KEY_0=safe.directory -e GIT_CONFIG_VALUE_0=*";
+/// The agent could not remove root's files before the next build.
+const RETURN_WORKSPACE: &str = r#"chown -hR "$(stat -c %u:%g .)" ."#;
 
 /// GitLab's predefined variables, as Groovy expressions. `BRANCH_NAME` is also set for tags and merge requests.
 const BUILD_VARIABLES: [(&str, &str); 4] = [
@@ -33,6 +39,7 @@ pub(crate) fn render(pipeline: &Pipeline) -> String {
         pipeline,
         is_fresh: pipeline.workspace == Workspace::Fresh,
         clean_step: clean_step(pipeline),
+        order: Order::new(pipeline),
     };
     let mut writer = BlockWriter::default();
     writer.line("// Rendered by ci-render: change its document, not this file.");
@@ -40,19 +47,33 @@ pub(crate) fn render(pipeline: &Pipeline) -> String {
     writer.output
 }
 
+/// Lists what the Jenkinsfile needs beyond a default Jenkins.
+pub(crate) fn warnings(pipeline: &Pipeline) -> Vec<String> {
+    let order = Order::new(pipeline);
+    let warnings = pipeline.stages().flat_map(|stage| {
+        let lock = order
+            .lock(stage)
+            .map(|_| "its deployments wait for each other with the plugin Lockable Resources");
+        let user = stage.user.as_ref().filter(|_| !stage.runs_as_root());
+        let user = user.map(|_| "its user must be able to write the agent's workspace");
+        lock.into_iter().chain(user).map(|warning| format!("stage {}: {warning}", stage.name))
+    });
+    warnings.collect()
+}
+
 struct Renderer<'a> {
     pipeline: &'a Pipeline,
     /// Whether each stage has its own agent and checkout.
     is_fresh: bool,
     clean_step: String,
+    order: Order<'a>,
 }
 
 impl Renderer<'_> {
     fn write_pipeline(&self, writer: &mut BlockWriter) {
         writer.line(&if self.is_fresh { "agent none".to_owned() } else { self.agent_directive() });
         writer.block("options", |writer| {
-            // A build that waits for approval must not hold up the builds of later commits.
-            if !self.pipeline.stages().any(|stage| stage.needs_approval) {
+            if !self.order.builds_overlap {
                 writer.line("disableConcurrentBuilds()");
             }
             if self.is_fresh {
@@ -94,28 +115,59 @@ impl Renderer<'_> {
     /// Writes a stage; `producers` are the earlier stages that have artifacts.
     fn write_stage(&self, writer: &mut BlockWriter, stage: &Stage, producers: &[&Stage]) {
         if !stage.needs_approval {
-            return writer.nested(&[stage_opener(&stage.name)], |writer| {
-                write_when(writer, stage, "beforeAgent");
-                self.write_stage_body(writer, stage, producers);
-            });
+            return self.write_locked_stage(writer, stage, producers, true);
         }
         // In a single stage, the timeout would include the wait, and a retry would repeat the question.
         writer.nested(&[stage_opener(&format!("approve {}", stage.name))], |writer| {
             write_when(writer, stage, "beforeInput");
             writer.line(&format!("input {{ message {} }}", groovy::quote(&format!("Run {}?", stage.name))));
-            writer.nested(&["stages {".to_owned(), stage_opener(&stage.name)], |writer| {
+            writer.block("stages", |writer| self.write_locked_stage(writer, stage, producers, false));
+        });
+    }
+
+    /// Writes a stage, inside the lock of its environment if it needs one.
+    fn write_locked_stage(
+        &self,
+        writer: &mut BlockWriter,
+        stage: &Stage,
+        producers: &[&Stage],
+        has_when: bool,
+    ) {
+        let write_stage = |writer: &mut BlockWriter, has_when: bool| {
+            writer.nested(&[stage_opener(&stage.name)], |writer| {
+                if has_when {
+                    write_when(writer, stage, "beforeAgent");
+                }
                 self.write_stage_body(writer, stage, producers);
+            });
+        };
+        let Some(lock) = self.order.lock(stage) else { return write_stage(writer, has_when) };
+        writer.nested(&[stage_opener(&format!("lock {}", stage.name))], |writer| {
+            if has_when {
+                write_when(writer, stage, "beforeOptions");
+            }
+            writer.line(&format!("options {{ {lock} }}"));
+            writer.block("stages", |writer| {
+                // In a stage of its own, because a retry must not pass it again.
+                if let Some(milestone) = self.order.milestone(stage) {
+                    let opener = stage_opener(&format!("supersede {}", stage.name));
+                    writer.nested(&[opener], |writer| writer.line(&format!("steps {{ {milestone} }}")));
+                }
+                write_stage(writer, false);
             });
         });
     }
 
     fn write_stage_body(&self, writer: &mut BlockWriter, stage: &Stage, producers: &[&Stage]) {
         // A `docker` agent starts its container before any step, such as cleaning or starting services.
-        let agent_image = stage.image.as_ref().filter(|_| !self.is_fresh && stage.services.is_empty());
+        let pulls = self.pull_steps(stage);
+        let has_steps_around =
+            self.is_fresh || !stage.services.is_empty() || !pulls.is_empty() || stage.runs_as_root();
+        let agent_image = stage.image.as_ref().filter(|_| !has_steps_around);
         if let Some(image) = agent_image {
             writer.nested(&["agent {".to_owned(), "docker {".to_owned()], |writer| {
                 writer.line(&format!("image {}", groovy::quote(image)));
-                writer.line(&format!("args '{CONTAINER_OPTIONS}'"));
+                writer.line(&format!("args {}", groovy::quote(&container_options(stage))));
                 writer.line("reuseNode true");
             });
         } else if self.is_fresh {
@@ -138,13 +190,22 @@ impl Renderer<'_> {
                 writer.line(&self.clean_step);
                 producers.iter().for_each(|producer| writer.line(&unstash_step(producer, stage)));
             }
+            pulls.iter().for_each(|step| writer.line(step));
             let mut openers = if agent_image.is_none() { self.container_openers(stage) } else { Vec::new() };
             if !stage.secrets.is_empty() {
                 let bindings: Vec<_> = stage.secrets.iter().map(credential_binding).collect();
                 openers.push(format!("withCredentials([{}]) {{", bindings.join(", ")));
             }
             writer.nested(&openers, |writer| {
-                writer.line(&format!("sh {}", groovy::quote_script(&self.shell_script(stage))));
+                let step = format!("sh {}", groovy::quote_script(&self.shell_script(stage)));
+                if stage.runs_as_root() {
+                    writer.block("try", |writer| writer.line(&step));
+                    writer.block("finally", |writer| {
+                        writer.line(&format!("sh {}", groovy::quote(RETURN_WORKSPACE)));
+                    });
+                } else {
+                    writer.line(&step);
+                }
             });
             if self.is_fresh && !stage.artifacts.is_empty() {
                 writer.line(&format!(
@@ -155,6 +216,19 @@ impl Renderer<'_> {
             }
         });
         write_post(writer, stage);
+    }
+
+    /// Returns the steps that pull the images which need a login. It ends before the stage's commands start.
+    fn pull_steps(&self, stage: &Stage) -> Vec<String> {
+        let images = stage.image.iter().chain(stage.services.iter().map(|service| &service.image));
+        let steps = images.filter_map(|image| {
+            let host = image.parse::<oci::Reference>().ok()?.registry;
+            let id = groovy::quote(self.pipeline.pull_credentials.get(&host)?);
+            let url = if host == "docker.io" { "index.docker.io/v1/" } else { &host };
+            let (url, image) = (groovy::quote(&format!("https://{url}")), groovy::quote(image));
+            Some(format!("withDockerRegistry(url: {url}, credentialsId: {id}) {{ script {{ docker.image({image}).pull() }} }}"))
+        });
+        steps.collect()
     }
 
     /// Returns the lines that start the stage's services and enter its image.
@@ -173,10 +247,9 @@ impl Renderer<'_> {
             openers.push(format!("docker.image({image}).withRun({options}) {{ service{index} ->"));
             links += &format!(" --link ${{service{index}.id}}:{}", service.host);
         }
-        openers.push(format!(
-            "docker.image({}).inside(\"{CONTAINER_OPTIONS}{links}\") {{",
-            groovy::quote(image)
-        ));
+        let links = if links.is_empty() { links } else { format!(" + \"{links}\"") };
+        let (image, options) = (groovy::quote(image), groovy::quote(&container_options(stage)));
+        openers.push(format!("docker.image({image}).inside({options}{links}) {{"));
         openers
     }
 
@@ -186,7 +259,13 @@ impl Renderer<'_> {
         lines.extend(script::export(
             self.pipeline.variables_of(stage).iter().filter(|variable| needs_export(variable)),
         ));
-        lines.extend_from_slice(&stage.script.commands);
+        for command in &stage.script.commands {
+            if stage.script.commands.len() > 1 {
+                let first_line = command.lines().next().unwrap_or_default();
+                lines.push(format!("printf '$ %s\\n' {}", shell_word(first_line)));
+            }
+            lines.push(command.clone());
+        }
         lines.join("\n")
     }
 
@@ -208,6 +287,14 @@ impl Renderer<'_> {
             writer.block("environment", |writer| lines.iter().for_each(|line| writer.line(line)));
         }
     }
+}
+
+/// Returns the options of `docker run`. They follow the plugin's own `-u`, and the last one counts.
+fn container_options(stage: &Stage) -> String {
+    let user = stage.user.iter().map(|user| format!("-u {user} {TRUST_WORKSPACE}"));
+    let options =
+        [CONTAINER_OPTIONS.to_owned()].into_iter().chain(user).chain(stage.container_options.clone());
+    options.collect::<Vec<_>>().join(" ")
 }
 
 fn stage_opener(name: &str) -> String {
@@ -250,7 +337,7 @@ fn unstash_step(producer: &Stage, consumer: &Stage) -> String {
     format!("script {{ if ({}) {{ {step} }} }}", conditions.collect::<Vec<_>>().join(" || "))
 }
 
-/// Writes the `when` block; `order` is the option that has Jenkins evaluate it before the agent or the input.
+/// Writes the `when` block; `order` is the option that has Jenkins evaluate it before the agent, lock or input.
 fn write_when(writer: &mut BlockWriter, stage: &Stage, order: &str) {
     if stage.is_unconditional() {
         return;

@@ -26,12 +26,16 @@
 //! - `agent`: label of the machines to run on: a Jenkins label, or a GitLab tag.
 //! - `timeout` [default: 1h], `cache`: for the stages that do not set their own.
 //! - `environment`: variables for all stages, `NAME: text`.
+//! - `pull_credentials`: `REGISTRY: ID`, Jenkins' logins for the images of stages and services. GitLab reads its own
+//!   from the project variable `DOCKER_AUTH_CONFIG`.
 //!
 //! Each stage has:
 //!
 //! - `name`: lower-case letters, digits and hyphens. The checkout is automatic.
 //! - `run`: a command or a list of commands, for one shell that stops at the first failure.
 //! - `image`: container image to run in [default: none, run on the machine]. Its entry point is ignored.
+//! - `user`: the container's user, such as `root` [default: in Jenkins the agent's, in GitLab the image's].
+//! - `container_options`: options of `docker run`, for Jenkins. GitLab has them in the runner's `config.toml`.
 //! - `environment`: more variables.
 //! - `secrets`: `NAME: ID` is a text, `NAME: {file: ID}` the path of a file, `NAME: {login: ID}` sets
 //!   `NAME_USER` and `NAME_PASSWORD`.
@@ -46,7 +50,7 @@
 //! - `branches`, `tags`: where the stage runs [default: everywhere]. `*` matches anything but a slash, `**`
 //!   anything; case matters. `branches` never matches a tag or a merge request, whatever its name or target.
 //! - `approval`: if `true`, the stage and all later ones wait until a person starts it.
-//! - `deployment`: the GitLab environment that the stage deploys to, such as `production`.
+//! - `deployment`: the environment that the stage deploys to, such as `production`.
 //!
 //! ```yaml
 //! workspace: fresh
@@ -76,10 +80,17 @@
 //!
 //! Both systems set `CI_COMMIT_SHA`, `CI_COMMIT_SHORT_SHA`, `CI_COMMIT_BRANCH` (not for a tag),
 //! `CI_COMMIT_TAG` (only for a tag), `CI_COMMIT_REF_NAME` (either) and `CI_PIPELINE_URL`. Both clone the full
-//! history; on GitLab, `GIT_DEPTH` in `environment` limits it.
+//! history; on GitLab, `GIT_DEPTH` in `environment` limits it. Jenkins fetches no tags for a branch: for `git
+//! describe`, add the behaviour "Advanced clone behaviours" with "Fetch tags" to the job.
+//!
+//! # Deployments
+//! Stages with the same `deployment` run one at a time, and an older build does not deploy after a newer one. GitLab
+//! needs its default setting "Prevent outdated deployment jobs" for that. Jenkins orders the builds of one branch, and
+//! needs the plugin Lockable Resources if the pipeline has an approval, or if several branches or tags deploy to one
+//! environment; a warning says so. Starting an old build again is a rollback, which neither system prevents.
 //!
 //! # Secrets
-//! The rendered files contain no secrets. A stage fails with a message if one is missing. In Jenkins, ID is
+//! The rendered files contain no secrets, and the log shows commands as written, never with their values. A stage fails with a message if one is missing. In Jenkins, ID is
 //! the ID of a credential. In GitLab, a secret is the project variable NAME (Settings, CI/CD). If stages take
 //! one NAME from different IDs, each variable is named after its ID instead: `KUBE_LIVE` for `kube-live`.
 //!
@@ -88,8 +99,8 @@
 //!
 //! # Jenkins
 //! Needs a multibranch job, Git on the agents, and the plugins Pipeline, Docker Pipeline, Credentials Binding,
-//! JUnit and Timestamper. In an image, commands run as Jenkins' own user, whose home is `/tmp`; in GitLab,
-//! they mostly run as root. A cache stays in the agent's workspace. With `workspace: shared`, a build keeps
+//! JUnit and Timestamper. In an image, commands run as Jenkins' own user, whose home is `/tmp`. After a stage with
+//! `user: root`, the workspace is given back to that user. A cache stays in the agent's workspace. With `workspace: shared`, a build keeps
 //! its executor while it waits for approval; with `fresh`, a stage's timeout includes the wait for one.
 //! A build starts by removing the untracked files of the last one, except caches.
 //!
@@ -104,6 +115,7 @@ mod gitlab;
 mod gitlab_secrets;
 mod groovy;
 mod jenkins;
+mod jenkins_order;
 mod pattern;
 mod pipeline;
 mod script;
@@ -148,12 +160,21 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     let pipeline = args.document.parse_document(document::parse)?;
-    let rendered_text = match args.target {
-        Target::Jenkins => jenkins::render(&pipeline),
-        Target::Gitlab => gitlab::render(&pipeline)
-            .map_err(|reason| Error::invalid("rendering for GitLab", reason).hint("rename one of them"))?,
+    let (rendered_text, warnings) = match args.target {
+        Target::Jenkins => (Ok(jenkins::render(&pipeline)), jenkins::warnings(&pipeline)),
+        Target::Gitlab => (gitlab::render(&pipeline), gitlab::warnings(&pipeline)),
     };
+    let rendered_text = rendered_text
+        .map_err(|reason| Error::invalid("rendering for GitLab", reason).hint("rename one of them"))?;
+    warnings.iter().for_each(cli::warn);
     for stage in pipeline.stages() {
+        let is_debugged = pipeline
+            .variables_of(stage)
+            .iter()
+            .any(|(name, value)| name == "CI_DEBUG_TRACE" && value == "true");
+        if is_debugged || stage.script.has_trace && !stage.secrets.is_empty() {
+            cli::warn(format!("stage {}: the shell's trace writes secrets to the log", stage.name));
+        }
         stage
             .script
             .warnings

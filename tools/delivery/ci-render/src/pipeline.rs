@@ -1,6 +1,6 @@
 //! The model of a CI pipeline, independent of the system that runs it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::script::Script;
@@ -14,6 +14,8 @@ pub(crate) struct Pipeline {
     pub(crate) agent: Option<String>,
     pub(crate) workspace: Workspace,
     pub(crate) environment: Variables,
+    /// The ID of the login for each registry that the runner pulls from.
+    pub(crate) pull_credentials: BTreeMap<String, String>,
     pub(crate) groups: Vec<Group>,
 }
 
@@ -41,6 +43,10 @@ pub(crate) struct Stage {
     pub(crate) name: String,
     pub(crate) script: Script,
     pub(crate) image: Option<String>,
+    /// The container's `USER[:GROUP]`.
+    pub(crate) user: Option<String>,
+    /// Options of `docker run`.
+    pub(crate) container_options: Option<String>,
     pub(crate) environment: Variables,
     pub(crate) secrets: Vec<Secret>,
     pub(crate) services: Vec<Service>,
@@ -53,7 +59,7 @@ pub(crate) struct Stage {
     pub(crate) branches: Vec<String>,
     pub(crate) tags: Vec<String>,
     pub(crate) needs_approval: bool,
-    /// The name of a GitLab environment.
+    /// The environment that the stage deploys to.
     pub(crate) deployment: Option<String>,
 }
 
@@ -112,6 +118,10 @@ impl Group {
 impl Stage {
     pub(crate) fn is_unconditional(&self) -> bool {
         self.branches.is_empty() && self.tags.is_empty()
+    }
+
+    pub(crate) fn runs_as_root(&self) -> bool {
+        matches!(self.user.as_ref().and_then(|user| user.split(':').next()), Some("root" | "0"))
     }
 }
 

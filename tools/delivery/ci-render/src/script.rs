@@ -13,9 +13,11 @@ const STATUS_CHECK: &str = "(exit $?)";
 /// The commands of a stage.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Script {
-    /// Complete shell commands, with status checks. GitLab runs an `echo` before each.
+    /// Complete shell commands, with status checks. Both systems print each before it runs.
     pub(crate) commands: Vec<String>,
     pub(crate) has_pipe: bool,
+    /// Whether a command has a shell print commands with their values.
+    pub(crate) has_trace: bool,
     pub(crate) warnings: Vec<String>,
 }
 
@@ -24,8 +26,8 @@ impl Script {
     pub(crate) fn new(items: &[String]) -> Self {
         let source = items.join("\n") + "\n";
         let parsed = shell_script::parse(&source);
-        let mut script =
-            Self { commands: Vec::new(), has_pipe: has_pipe(&parsed.pipelines), warnings: Vec::new() };
+        let (has_pipe, has_trace) = (has_pipe(&parsed.pipelines), has_trace(&parsed.pipelines));
+        let mut script = Self { commands: Vec::new(), has_pipe, has_trace, warnings: Vec::new() };
         let mut separators = parsed.separators.iter().peekable();
         let (mut command, mut offset) = (String::new(), 0);
         for (index, item) in items.iter().enumerate() {
@@ -50,7 +52,7 @@ impl Script {
                     }
                 }
             }
-            // GitLab's `echo` between two commands would overwrite the status.
+            // The `echo` between two commands would overwrite the status.
             let reads_status =
                 |next: &String| ["$?", "${?", "PIPESTATUS"].iter().any(|name| next.contains(name));
             if items.get(index + 1).is_none_or(|next| is_complete && !reads_status(next)) {
@@ -128,6 +130,17 @@ fn has_pipe(pipelines: &[Pipeline]) -> bool {
     })
 }
 
+fn has_trace(pipelines: &[Pipeline]) -> bool {
+    pipelines.iter().flat_map(|pipeline| &pipeline.stages).any(|command| match &command.words[..] {
+        [name, arguments @ ..] if ["set", "sh", "bash"].contains(&name.as_str()) => {
+            let is_flags = |word: &&String| word.starts_with('-') && !word.starts_with("--");
+            arguments.iter().take_while(is_flags).any(|flags| flags.contains('x'))
+                || arguments.windows(2).any(|pair| pair[0].starts_with('-') && pair[1] == "xtrace")
+        }
+        _ => has_trace(&command.nested),
+    })
+}
+
 /// Returns the command that exports the variables, if there are any.
 pub(crate) fn export<'a>(variables: impl Iterator<Item = &'a Variable>) -> Option<String> {
     let assignments: String =
@@ -197,6 +210,13 @@ mod tests {
             );
         }
         assert!(script(&["[ -f x ] && a", "b"]).warnings[0].contains("does not fail"));
+    }
+
+    #[test]
+    fn detects_tracing() {
+        let has_trace = |command| script(&[command]).has_trace;
+        assert!(["set -eux", "if a; then set -o xtrace; fi", "bash -x deploy"].into_iter().all(has_trace));
+        assert!(!["set +x", "set +o xtrace", "sh deploy -x", "tar -x"].into_iter().any(has_trace));
     }
 
     #[test]
