@@ -1,6 +1,7 @@
 //! The state file, in which a command saves its progress for the next run.
 
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -13,10 +14,9 @@ pub struct StateArgs {
     /// Save progress in FILE and resume from it
     #[arg(id = "state", long, value_name = "FILE")]
     file: Option<PathBuf>,
+    #[arg(skip)]
+    lock: OnceLock<Arc<files::Lock>>,
 }
-
-/// The maximum size of a state file, far above any real one.
-const MAX_STATE_BYTES: u64 = 64 << 20;
 
 #[derive(Serialize)]
 struct VersionedState<'a, T> {
@@ -42,15 +42,29 @@ impl StateArgs {
         self.file.as_deref()
     }
 
-    /// Loads the state of the last run; `None` without `--state` or if the file does not exist. `version` is
-    /// the newest format version that the command supports.
+    /// Locks the state until the process ends, and loads that of the last run; `None` without `--state` or if the
+    /// file does not exist. `version` is the newest format version that the command supports.
+    ///
+    /// # Errors
+    /// Fails with status 3 if another run has the lock, and otherwise as [`Self::load_unlocked`].
+    pub fn load<T: DeserializeOwned>(&self, version: u32) -> Result<Option<T>> {
+        match self.file.as_deref().filter(|_| self.lock.get().is_none()).map(files::Lock::acquire_sidecar) {
+            // On a disk without room for the lock, no other run can save a state either.
+            Some(Err(error)) if error.is_disk_full() => {}
+            Some(lock) => _ = self.lock.set(Arc::new(lock.context("locked: locking the state")?)),
+            None => {}
+        }
+        self.load_unlocked(version)
+    }
+
+    /// Loads a state that the caller has locked, or a cache that several processes share.
     ///
     /// # Errors
     /// Fails if the file cannot be read or parsed, or has a newer version.
-    pub fn load<T: DeserializeOwned>(&self, version: u32) -> Result<Option<T>> {
+    pub fn load_unlocked<T: DeserializeOwned>(&self, version: u32) -> Result<Option<T>> {
         let Some(path) = self.file.as_deref().filter(|path| path.exists()) else { return Ok(None) };
         let context = format!("reading {}", path.display());
-        let state_json = files::read(path, MAX_STATE_BYTES).context(&context)?;
+        let state_json = files::read(path, files::MAX_STATE_BYTES).context(&context)?;
         let header: VersionHeader = serde_json::from_slice(&state_json).invalid(&context)?;
         if header.version > version {
             let reason = format!(
@@ -69,14 +83,19 @@ impl StateArgs {
     /// # Errors
     /// Fails if standard output or the file cannot be written.
     pub fn commit<T: Serialize>(&self, out: &mut Out, version: u32, state: &T) -> Result<bool> {
-        if self.file.is_none() {
-            return out.flush().map(|()| !out.is_closed());
-        }
-        let is_delivered = out.wait_until_consumed()?;
+        let is_delivered = self.wait_for_delivery(out)?;
         if is_delivered {
             self.save(version, state)?;
         }
         Ok(is_delivered)
+    }
+
+    /// Returns whether the reader has consumed all that was printed. Without `--state`, it only flushes.
+    ///
+    /// # Errors
+    /// Fails if standard output cannot be written.
+    pub fn wait_for_delivery(&self, out: &mut Out) -> Result<bool> {
+        if self.file.is_some() { out.wait_until_consumed() } else { out.flush().map(|()| !out.is_closed()) }
     }
 
     /// Saves the state atomically, so that it survives a power loss. Does nothing without `--state`.
@@ -85,10 +104,8 @@ impl StateArgs {
     /// Fails if the file cannot be written.
     pub fn save<T: Serialize>(&self, version: u32, state: &T) -> Result<()> {
         let Some(path) = &self.file else { return Ok(()) };
-        let context = format!("writing {}", path.display());
-        let mut state_json = serde_json::to_vec(&VersionedState { version, state }).invalid(&context)?;
-        state_json.push(b'\n');
-        files::replace(path, &state_json, &files::Attributes::mode(0o600)).context(context)
+        files::write_state(path, &VersionedState { version, state })
+            .context(format!("writing {}", path.display()))
     }
 }
 
@@ -104,8 +121,10 @@ mod tests {
     #[test]
     fn state_round_trips_and_a_newer_version_is_rejected() {
         let directory = tempfile::tempdir().unwrap();
-        let state = StateArgs { file: Some(directory.path().join("s")) };
+        let state = StateArgs { file: Some(directory.path().join("s")), ..StateArgs::default() };
         assert_eq!(state.load::<Position>(1).unwrap(), None);
+        let overlapping_run = StateArgs { file: state.file.clone(), ..StateArgs::default() };
+        assert_eq!(overlapping_run.load::<Position>(1).unwrap_err().status(), 3);
         state.save(2, &Position { offset: 7 }).unwrap();
         assert_eq!(state.load(2).unwrap(), Some(Position { offset: 7 }));
         let error = state.load::<Position>(1).unwrap_err();

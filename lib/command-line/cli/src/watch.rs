@@ -53,6 +53,11 @@ struct CheckCounts {
 }
 
 impl WatchArgs {
+    /// Whether `--every` is given.
+    pub fn is_repeated(&self) -> bool {
+        self.every.is_some()
+    }
+
     /// Runs `check` once and returns its answer.
     ///
     /// With `--every`, repeats it until a signal arrives or standard output is closed, and then returns yes;

@@ -11,7 +11,6 @@ use crate::host::HostIdentity;
 use crate::plan::{FileTree, Plan};
 use crate::{Error, Result, compare};
 
-const MAX_JOURNAL_BYTES: u64 = 16 << 20;
 /// The newest supported version of the journal format.
 const JOURNAL_VERSION: u64 = 1;
 
@@ -112,7 +111,7 @@ impl Journal {
         if !path.exists() {
             return Ok(None);
         }
-        let journal_json = files::read_versioned(&path, MAX_JOURNAL_BYTES, JOURNAL_VERSION)?;
+        let journal_json = files::read_versioned(&path, JOURNAL_VERSION)?;
         serde_json::from_slice(&journal_json)
             .map(Some)
             .map_err(|error| Error::CorruptJournal { path, reason: error.to_string() })
@@ -139,7 +138,7 @@ impl FileEntry {
     pub(crate) fn read_backup(&self, index: usize, directory: &Path) -> Result<Option<Snapshot>> {
         let Some(before) = &self.before else { return Ok(None) };
         let path = directory.join(backup_name(index));
-        let content = files::read(&path, MAX_JOURNAL_BYTES)?;
+        let content = files::read(&path, files::MAX_STATE_BYTES)?;
         if files::sha256_hex(&content) != before.sha256 {
             return Err(Error::CorruptJournal { path, reason: "not the saved content".into() });
         }

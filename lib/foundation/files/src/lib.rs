@@ -25,7 +25,7 @@ pub use atomic::{Attributes, Durability, remove, replace, replace_link, replace_
 pub use atomic_file::AtomicFile;
 pub use lock::Lock;
 pub use root::{resolve_in_root, resolve_in_root_no_follow};
-pub use versioned::{read_versioned, unsupported_version};
+pub use versioned::{MAX_STATE_BYTES, read_versioned, unsupported_version, write_state};
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -79,6 +79,14 @@ pub enum Error {
     },
 }
 
+impl Error {
+    /// Whether the disk or the quota is full.
+    pub fn is_disk_full(&self) -> bool {
+        use io::ErrorKind::{FileTooLarge, QuotaExceeded, StorageFull};
+        matches!(self, Self::Io { source, .. } if matches!(source.kind(), StorageFull | QuotaExceeded | FileTooLarge))
+    }
+}
+
 impl Fault for Error {
     fn kind(&self) -> FaultKind {
         match self {
@@ -119,9 +127,12 @@ impl<T> PathContext<T> for nix::Result<T> {
 /// # Errors
 /// Fails if the file cannot be read or is larger.
 pub fn read(path: &Path, limit_bytes: u64) -> Result<Vec<u8>> {
-    let mut content = Vec::new();
-    File::open(path).with_path(path)?.take(limit_bytes + 1).read_to_end(&mut content).with_path(path)?;
-    if content.len() as u64 > limit_bytes {
+    let (file, mut content) = (File::open(path).with_path(path)?, Vec::new());
+    let is_too_large =
+        file.metadata().is_ok_and(|metadata| metadata.is_file() && metadata.len() > limit_bytes);
+    if is_too_large
+        || file.take(limit_bytes + 1).read_to_end(&mut content).with_path(path)? as u64 > limit_bytes
+    {
         return Err(Error::TooLarge { path: path.to_owned(), limit_bytes });
     }
     Ok(content)

@@ -40,3 +40,10 @@ pub use run::{Error, ProcessExit, RunOptions, RunOutput, run};
 pub use socket::InterruptibleSocket;
 pub use stop::{StopSignal, requested_reason};
 pub use writer::InterruptibleWriter;
+
+/// Raises the limit of open files from its usual 1,024 to the hard limit, if possible.
+pub fn raise_open_file_limit() {
+    use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    _ = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum });
+}

@@ -10,7 +10,6 @@ use serde::{Deserialize, Serialize};
 use crate::error::invalid;
 use crate::{CertificateKey, Error, Result, Token};
 
-const MAX_FILE_BYTES: u64 = 64 << 10;
 /// The newest supported version of the file format.
 const FORMAT_VERSION: u64 = 1;
 /// SHA-256 of empty input, which a shell pipeline prints if its first command fails.
@@ -50,7 +49,7 @@ impl Credentials {
     /// Fails if the file cannot be read or is not a credentials file.
     pub fn load(path: &Path) -> Result<Self> {
         let invalid_file = |reason: String| Error::Invalid(format!("{}: {reason}", path.display()));
-        let file_json = files::read_versioned(path, MAX_FILE_BYTES, FORMAT_VERSION)?;
+        let file_json = files::read_versioned(path, FORMAT_VERSION)?;
         // serde's error message could quote a secret, so report only the position.
         let credentials_file: CredentialsFile = serde_json::from_slice(&file_json).map_err(|error| {
             invalid_file(format!("no credentials (line {} column {})", error.line(), error.column()))

@@ -6,7 +6,6 @@ use serde::de::DeserializeOwned;
 use crate::{Error, NodeRoot, Result};
 
 const FORMAT_VERSION: u64 = 1;
-const MAX_FILE_BYTES: u64 = 16 << 20;
 
 #[derive(Serialize)]
 struct Versioned<'a, T> {
@@ -23,7 +22,7 @@ impl NodeRoot {
     pub fn load_state<T: DeserializeOwned>(&self, path: &str) -> Result<Option<T>> {
         let Some(json) = self.read_text(path)? else { return Ok(None) };
         if files::unsupported_version(json.as_bytes(), FORMAT_VERSION).is_some() {
-            files::read_versioned(&self.path(path), MAX_FILE_BYTES, FORMAT_VERSION)?;
+            files::read_versioned(&self.path(path), FORMAT_VERSION)?;
         }
         // serde's message could quote a key.
         serde_json::from_str(&json)

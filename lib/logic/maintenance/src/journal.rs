@@ -9,9 +9,6 @@ use files::{Attributes, Lock};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// Size limit for the journal file; far above any real one.
-const MAX_JOURNAL_BYTES: u64 = 16 << 20;
-
 /// A journal that cannot be read or written.
 #[derive(Debug, thiserror::Error)]
 pub enum JournalError {
@@ -71,7 +68,7 @@ impl JournalStore {
         if !path.exists() {
             return Ok(None);
         }
-        let json = files::read_versioned(&path, MAX_JOURNAL_BYTES, max_version)?;
+        let json = files::read_versioned(&path, max_version)?;
         serde_json::from_slice(&json).map(Some).map_err(|source| JournalError::Malformed { path, source })
     }
 

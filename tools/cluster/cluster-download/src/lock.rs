@@ -8,7 +8,6 @@ use cli::{Context, Result};
 use serde::{Deserialize, Serialize};
 
 const VERSION: u64 = 1;
-const MAX_BYTES: u64 = 1 << 20;
 
 #[derive(Serialize, Deserialize)]
 struct Content {
@@ -25,7 +24,7 @@ pub(crate) struct Lock {
 impl Lock {
     pub(crate) fn read(path: PathBuf) -> Result<Self> {
         let content = if path.exists() {
-            let bytes = files::read_versioned(&path, MAX_BYTES, VERSION).context("reading the lock file")?;
+            let bytes = files::read_versioned(&path, VERSION).context("reading the lock file")?;
             serde_json::from_slice(&bytes).invalid(format!("reading {}", path.display()))?
         } else {
             Content { version: VERSION, downloads: BTreeMap::new() }

@@ -260,7 +260,7 @@ const STATE_FILE_VERSION: u64 = 1;
 /// Loads the state file. A missing or corrupt file yields an empty state, so that events are still reported.
 fn load_states(path: &Path) -> Result<VrrpStates> {
     let context = format!("reading {}", path.display());
-    match files::read_versioned(path, 16 << 20, STATE_FILE_VERSION) {
+    match files::read_versioned(path, STATE_FILE_VERSION) {
         Ok(content) => Ok(serde_json::from_slice(&content).unwrap_or_else(|error| {
             cli::warn(format!("{context}: {error}: starting without it"));
             VrrpStates::default()

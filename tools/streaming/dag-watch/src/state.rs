@@ -3,11 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use cli::{Context, Error};
-use files::Attributes;
 use serde::{Deserialize, Serialize};
 
-/// The size limit of the state file.
-const MAX_STATE_BYTES: u64 = 1 << 20;
 /// The newest state format that this release can read.
 const FORMAT_VERSION: u64 = 1;
 
@@ -43,8 +40,7 @@ impl StateFile {
         if !self.path.exists() {
             return Ok(None);
         }
-        let state_json = files::read_versioned(&self.path, MAX_STATE_BYTES, FORMAT_VERSION)
-            .context("reading the state")?;
+        let state_json = files::read_versioned(&self.path, FORMAT_VERSION).context("reading the state")?;
         let context = format!("reading {}", self.path.display());
         let state: RunState = serde_json::from_slice(&state_json).invalid(&context)?;
         if state.dag != dag {
@@ -60,9 +56,7 @@ impl StateFile {
     }
 
     pub(crate) fn write(&self, state: &RunState) -> cli::Result<()> {
-        let context = format!("writing {}", self.path.display());
-        let state_json = serde_json::to_string(state).invalid(&context)?;
-        files::replace(&self.path, state_json.as_bytes(), &Attributes::mode(0o600)).context(context)
+        files::write_state(&self.path, state).context(format!("writing {}", self.path.display()))
     }
 }
 

@@ -6,8 +6,6 @@ use std::path::{Path, PathBuf};
 use cli::{Context, Error};
 use streaming_records::Checkpoint;
 
-/// The maximum size of a state file, enough to list more than a million rows of the `--overlap` period.
-const MAX_STATE_BYTES: u64 = 1 << 28;
 /// The newest state format version that this release reads.
 const STATE_FORMAT_VERSION: u64 = 1;
 
@@ -29,8 +27,7 @@ impl State {
         if !path.try_exists().context(&context)? {
             return Ok((state, None));
         }
-        let state_json = files::read_versioned(path, MAX_STATE_BYTES, STATE_FORMAT_VERSION)
-            .context("reading the state")?;
+        let state_json = files::read_versioned(path, STATE_FORMAT_VERSION).context("reading the state")?;
         let checkpoint = serde_json::from_slice(&state_json).map_err(|error| {
             Error::invalid(&context, format!("not a state file of db-extract: {error}"))
                 .hint("use another file to start over")
@@ -40,10 +37,7 @@ impl State {
 
     /// Atomically replaces the state file with this checkpoint.
     pub(crate) fn save(&self, checkpoint: &Checkpoint) -> cli::Result<()> {
-        let context = "writing the state";
-        let mut line = serde_json::to_vec(checkpoint).invalid(context)?;
-        line.push(b'\n');
-        files::replace(&self.path, &line, &files::Attributes::mode(0o600)).context(context)
+        files::write_state(&self.path, checkpoint).context("writing the state")
     }
 
     /// Queues a checkpoint, to be saved once its rows are acknowledged.

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use cli::Context;
-use files::Attributes;
 use kafka::TopicIdentity;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -12,7 +11,6 @@ use serde::{Deserialize, Serialize};
 /// The offset of the next message, by `TOPIC/PARTITION`.
 type NextOffsets = BTreeMap<String, i64>;
 
-const MAX_STATE_BYTES: u64 = 4 << 20;
 /// The newest state format version that this release reads.
 const STATE_FORMAT_VERSION: u64 = 1;
 
@@ -83,14 +81,11 @@ impl State {
 }
 
 fn write_json(path: &Path, content: &impl Serialize) -> cli::Result<()> {
-    let context = format!("writing {}", path.display());
-    let json = serde_json::to_vec(content).invalid(&context)?;
-    files::replace(path, &json, &Attributes::mode(0o600)).context(context)
+    files::write_state(path, content).context(format!("writing {}", path.display()))
 }
 
 fn read_json<T: DeserializeOwned>(path: &Path) -> cli::Result<T> {
-    let json =
-        files::read_versioned(path, MAX_STATE_BYTES, STATE_FORMAT_VERSION).context("reading the state")?;
+    let json = files::read_versioned(path, STATE_FORMAT_VERSION).context("reading the state")?;
     serde_json::from_slice(&json).invalid(format!("reading {}", path.display()))
 }
 
@@ -119,7 +114,7 @@ mod tests {
         let path = dir.path().join("state");
         std::fs::write(&path, r#"{"version":1,"next":{"V/0":7}}"#).unwrap();
         State::open(&path).unwrap().write().unwrap();
-        assert_eq!(std::fs::read_to_string(&path).unwrap(), r#"{"V/0":7}"#);
+        assert_eq!(std::fs::read_to_string(&path).unwrap().trim_end(), r#"{"V/0":7}"#);
     }
 
     #[test]

@@ -11,8 +11,6 @@ use serde_json::Value;
 
 use crate::parameters::{self, Update, Updates};
 
-/// The size limit of a journal file.
-const MAX_JOURNAL_BYTES: u64 = 512 << 20;
 /// The newest journal format that this release can read.
 const FORMAT_VERSION: u64 = 1;
 
@@ -212,8 +210,7 @@ fn read_entry(path: &Path) -> cli::Result<Option<JournalEntry>> {
     if !path.exists() {
         return Ok(None);
     }
-    let entry_json =
-        files::read_versioned(path, MAX_JOURNAL_BYTES, FORMAT_VERSION).context("reading the last change")?;
+    let entry_json = files::read_versioned(path, FORMAT_VERSION).context("reading the last change")?;
     serde_json::from_slice(&entry_json).invalid(format!("reading {}", path.display()))
 }
 

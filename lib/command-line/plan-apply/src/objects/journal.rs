@@ -10,7 +10,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 const JOURNAL_VERSION: u32 = 1;
-const MAX_JOURNAL_BYTES: u64 = 256 << 20;
 
 /// The `--journal` option.
 #[derive(Clone, Debug, clap::Args)]
@@ -108,7 +107,7 @@ impl Transaction {
             return Ok(None);
         }
         let context = format!("reading {}", path.display());
-        let journal_json = files::read(path, MAX_JOURNAL_BYTES).context(&context)?;
+        let journal_json = files::read(path, files::MAX_STATE_BYTES).context(&context)?;
         let transaction: Self = serde_json::from_slice(&journal_json).invalid(&context)?;
         if transaction.version > JOURNAL_VERSION {
             return Err(Error::invalid(context, "written by a newer release").hint("use the newer release"));
