@@ -3,18 +3,20 @@
 //! [`IntoArgs::open`] resumes the spool of an earlier run, and [`finish`] drains it. A batch that a command
 //! has not acknowledged stays on disk for the next run. A source that follows a log uses both through [`Sink`].
 
+mod loss;
 mod sink;
 
 use std::path::Path;
 use std::sync::Arc;
 
-use batch_spool::{CommandFailure, DeliverySummary, Pipeline, Spool, SpoolSettings};
+use batch_spool::{Buffering, CommandFailure, DeliverySummary, Pipeline, Spool, SpoolSettings};
 use cli::{Context, Error, Result};
 use fault::{Fault, FaultKind};
 use process::StopSignal;
 use serde::Serialize;
 use units::{Size, Span};
 
+pub use loss::LastLoss;
 pub use sink::Sink;
 
 /// The commands that receive the rows, and the batch limits. The source must have a `--state` option.
@@ -29,6 +31,50 @@ pub struct IntoArgs {
     /// Send a batch when its first row is this old
     #[arg(long, value_name = "TIME", default_value = "10s", requires = "into")]
     roll_age: Span,
+}
+
+/// The `--into` options of a source of logs, which reads on while its commands fail.
+#[derive(Clone, Debug, clap::Args)]
+pub struct ShipperArgs {
+    #[command(flatten)]
+    into: IntoArgs,
+    /// Stop reading when this much waits for --into [default: 1GiB, or 16 times --roll-bytes if that is more]
+    #[arg(long, value_name = "SIZE", requires = "into")]
+    max_spool_bytes: Option<Size>,
+}
+
+/// The default size limit of a shipper's spool.
+pub const DEFAULT_SPOOL_BYTES: u64 = 1 << 30;
+
+impl ShipperArgs {
+    /// Returns whether `--into` was given.
+    pub fn is_enabled(&self) -> bool {
+        self.into.is_enabled()
+    }
+
+    /// As [`IntoArgs::open`]. A source that `is_endless` retries failed deliveries.
+    ///
+    /// # Errors
+    /// As [`IntoArgs::open`].
+    pub fn open(
+        &self,
+        (state, lock): (&Path, &files::Lock),
+        source: &impl Serialize,
+        stop: &Arc<StopSignal>,
+        is_endless: bool,
+    ) -> Result<Option<Spool>> {
+        let default_bytes = DEFAULT_SPOOL_BYTES.max(self.into.roll_bytes.bytes.saturating_mul(16));
+        let buffering = Buffering {
+            max_bytes: self.max_spool_bytes.map_or(default_bytes, |size| size.bytes),
+            report_retry: is_endless.then_some(report_retry),
+        };
+        self.into.open_with(state, lock, source, stop, Some(buffering))
+    }
+}
+
+/// Logs a failed delivery that is retried.
+pub fn report_retry(CommandFailure { command, error }: &CommandFailure) {
+    cli::warn(format!("handing over to {command}: {error}; trying again"));
 }
 
 impl IntoArgs {
@@ -58,6 +104,17 @@ impl IntoArgs {
         source: &impl Serialize,
         stop: &Arc<StopSignal>,
     ) -> Result<Option<Spool>> {
+        self.open_with(state, lock, source, stop, None)
+    }
+
+    fn open_with(
+        &self,
+        state: &Path,
+        lock: &files::Lock,
+        source: &impl Serialize,
+        stop: &Arc<StopSignal>,
+        buffering: Option<Buffering>,
+    ) -> Result<Option<Spool>> {
         let context = "continuing from the state";
         if !self.is_enabled() {
             let (batches, rows) = batch_spool::pending_counts(state).context(context)?;
@@ -72,6 +129,7 @@ impl IntoArgs {
             max_batch_bytes: self.roll_bytes.bytes,
             max_batch_age: self.roll_age.into(),
             batch_id_variable: cli::BATCH_ID_VARIABLE,
+            buffering,
         };
         let source_state = serde_json::to_value(source).invalid(context)?;
         Spool::open(state, lock, source_state, settings, Arc::clone(stop)).map(Some).context(context)

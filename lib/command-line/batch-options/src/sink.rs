@@ -9,7 +9,7 @@ use cli::{Context, Out, Result};
 use process::StopSignal;
 use serde::Serialize;
 
-use crate::IntoArgs;
+use crate::ShipperArgs;
 
 /// Interval between saves of the state when rows go to standard output.
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
@@ -25,34 +25,63 @@ pub struct Sink<'a> {
     state_file: Option<(&'a Path, files::Lock)>,
     /// Time of the first change that the saved state does not cover; `None` if the state is up to date.
     dirty_since: Option<Instant>,
+    is_endless: bool,
+    was_full: bool,
 }
 
 impl<'a> Sink<'a> {
-    /// Opens the sink, which keeps the state file's lock. Without `--into`, `print` writes the rows.
+    /// Opens the sink, which keeps the state file's lock. Without `--into`, `print` writes the rows. A source
+    /// that `is_endless` runs until it is stopped.
     ///
     /// # Errors
-    /// As [`IntoArgs::open`].
+    /// As [`ShipperArgs::open`].
     pub fn open(
-        into: &IntoArgs,
+        into: &ShipperArgs,
         out: &'a mut Out,
         print: fn(&mut Out, &[u8]) -> Result<()>,
         state_file: Option<(&'a Path, files::Lock)>,
         state: &impl Serialize,
         stop: &Arc<StopSignal>,
+        is_endless: bool,
     ) -> Result<Self> {
-        let spool =
-            state_file.as_ref().map_or(Ok(None), |(path, lock)| into.open(path, lock, state, stop))?;
-        Ok(Self { out, print, spool, state_file, dirty_since: None })
+        let spool = state_file
+            .as_ref()
+            .map_or(Ok(None), |(path, lock)| into.open((path, lock), state, stop, is_endless))?;
+        Ok(Self { out, print, spool, state_file, dirty_since: None, is_endless, was_full: false })
     }
 
-    /// Whether rows can be written without blocking.
+    /// Whether the source may write more rows.
     pub fn has_capacity(&self) -> bool {
         self.spool.as_ref().is_none_or(Spool::has_capacity)
     }
 
-    /// Whether the reader or the `--into` pipeline still accepts rows.
+    /// Whether the source should go on reading what it has. After a command has failed, that fills the spool.
     pub fn is_open(&self) -> bool {
-        !self.out.is_closed() && self.spool.as_ref().is_none_or(Spool::is_open)
+        !self.out.is_closed() && (!self.has_failed() || self.has_capacity())
+    }
+
+    /// Whether the commands get no more rows in this run, so that the source should not wait for further input.
+    pub fn has_failed(&self) -> bool {
+        self.spool.as_ref().is_some_and(|spool| !spool.is_open())
+    }
+
+    /// Returns the size of the rows in the spool.
+    pub fn pending_bytes(&self) -> u64 {
+        self.spool.as_ref().map_or(0, Spool::pending_bytes)
+    }
+
+    /// Logs that an endless source pauses, if the spool has become full since the last call.
+    pub fn report_pause(&mut self) {
+        let is_full = !self.has_capacity();
+        if !std::mem::replace(&mut self.was_full, is_full) && is_full && self.is_endless {
+            cli::warn_with_hint(
+                format!(
+                    "the spool or its disk is full, with {} bytes waiting: reading pauses",
+                    self.pending_bytes()
+                ),
+                "what is deleted meanwhile may be lost; raise --max-spool-bytes, or free the disk",
+            );
+        }
     }
 
     /// Writes complete lines, which count as `row_count` rows.
@@ -74,10 +103,7 @@ impl<'a> Sink<'a> {
         match (&mut self.spool, &self.state_file) {
             (Some(spool), _) => spool.seal(state).context(SPOOL_CONTEXT),
             (None, Some((path, _))) => {
-                let context = format!("writing {}", path.display());
-                let mut line = serde_json::to_vec(state).invalid(&context)?;
-                line.push(b'\n');
-                files::replace(path, &line, &files::Attributes::mode(0o600)).context(context)
+                files::write_state(path, state).context(format!("writing {}", path.display()))
             }
             (None, None) => Ok(()),
         }
@@ -85,7 +111,7 @@ impl<'a> Sink<'a> {
 
     /// Records the state in the spool as a point at which a batch can end, and ends one that is due.
     pub fn checkpoint(&mut self, state: &impl Serialize) -> Result<()> {
-        let Some(spool) = &mut self.spool else { return Ok(()) };
+        let Some(spool) = self.spool.as_mut().filter(|spool| !spool.is_disk_full()) else { return Ok(()) };
         let result =
             if self.dirty_since.take().is_some() { spool.mark(state) } else { spool.seal_if_due(state) };
         result.map(drop).context(SPOOL_CONTEXT)
@@ -96,20 +122,19 @@ impl<'a> Sink<'a> {
         self.flush_and_save(state, SAVE_INTERVAL)
     }
 
-    /// Ends the output after the source has ended with `result`. See [`crate::finish`] for `is_endless`.
+    /// Ends the output after the source has ended with `result`.
     ///
     /// # Errors
     /// Returns the first error, and logs that of the spool if there are two.
-    pub fn finish(
-        &mut self,
-        result: Result<()>,
-        state: &impl Serialize,
-        stop: &StopSignal,
-        is_endless: bool,
-    ) -> Result<()> {
+    pub fn finish(&mut self, result: Result<()>, state: &impl Serialize, stop: &StopSignal) -> Result<()> {
         let result = result.and_then(|()| self.flush_and_save(state, Duration::ZERO));
-        let spool_result =
-            self.spool.take().map_or(Ok(()), |spool| crate::finish(spool, state, stop, is_endless));
+        let spool_result = self.spool.take().map_or(Ok(()), |mut spool| {
+            // Rows may have been written since the last checkpoint, if the disk was full then.
+            if result.is_ok() && self.dirty_since.is_some() {
+                spool.mark(state).context(SPOOL_CONTEXT)?;
+            }
+            crate::finish(spool, state, stop, self.is_endless)
+        });
         if let (Err(_), Err(spool_error)) = (&result, &spool_result) {
             cli::warn(spool_error.to_string());
         }

@@ -16,9 +16,6 @@ const LEDGER_KEY: &str = "into";
 /// The newest supported version of the ledger format.
 const LEDGER_VERSION: u32 = 1;
 
-/// The maximum size of the state file: enough for a source that remembers an overlap of a million rows.
-const MAX_STATE_BYTES: u64 = 1 << 28;
-
 /// The pending batches, and how far each command has acknowledged them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Ledger {
@@ -99,9 +96,7 @@ impl Ledger {
         let invalid_state = |error: serde_json::Error| Error::InvalidState(error.to_string());
         let mut state_json = source_state.clone();
         state_json[LEDGER_KEY] = serde_json::to_value(self).map_err(invalid_state)?;
-        let mut json_line = serde_json::to_vec(&state_json).map_err(invalid_state)?;
-        json_line.push(b'\n');
-        Ok(files::replace(path, &json_line, &files::Attributes::mode(0o600))?)
+        Ok(files::write_state(path, &state_json)?)
     }
 }
 
@@ -109,7 +104,7 @@ fn read_ledger(state_path: &Path) -> Result<Option<Ledger>> {
     if !state_path.exists() {
         return Ok(None);
     }
-    let state_bytes = files::read(state_path, MAX_STATE_BYTES)?;
+    let state_bytes = files::read(state_path, files::MAX_STATE_BYTES)?;
     let invalid_state =
         |error: &dyn std::fmt::Display| Error::InvalidState(format!("{}: {error}", state_path.display()));
     let mut state: Value = serde_json::from_slice(&state_bytes).map_err(|error| invalid_state(&error))?;

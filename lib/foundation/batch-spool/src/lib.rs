@@ -17,6 +17,7 @@ mod batch;
 mod error;
 mod ledger;
 mod pipeline;
+mod queue;
 mod shell;
 mod spool;
 
@@ -24,4 +25,5 @@ pub use batch::Batch;
 pub use error::{Error, Result};
 pub use ledger::{pending_batches, pending_counts};
 pub use pipeline::Pipeline;
-pub use spool::{CommandFailure, DeliverySummary, Spool, SpoolSettings};
+pub use queue::CommandFailure;
+pub use spool::{Buffering, DeliverySummary, Spool, SpoolSettings};

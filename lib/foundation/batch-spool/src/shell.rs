@@ -33,7 +33,7 @@ pub(crate) type Variables = BTreeMap<String, String>;
 pub(crate) struct Shell {
     program: &'static str,
     /// The directory for intermediate output, which is that of the state file.
-    temp_dir: PathBuf,
+    pub(crate) temp_dir: PathBuf,
     pub(crate) stop: Arc<StopSignal>,
 }
 

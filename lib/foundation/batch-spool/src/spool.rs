@@ -1,8 +1,7 @@
 //! The spool, which collects rows into batches and delivers each batch to every command.
 
-use std::fs::File;
-use std::path::{Path, PathBuf};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::path::Path;
+use std::sync::{Arc, Condvar, Mutex};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
@@ -10,21 +9,31 @@ use process::StopSignal;
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::batch::{self, Batch, OpenBatch};
+use crate::batch::{self, OpenBatch};
 use crate::error::IoContext;
 use crate::ledger::Ledger;
+use crate::queue::{BatchQueue, CommandFailure, MAX_PENDING_BATCHES, SharedState};
 use crate::shell::{Shell, Variables};
 use crate::{Error, Pipeline, Result};
 
-/// The environment variable with the number of the last batch that the command got, or 0 if none is known. The
-/// commands before it may have filtered out all rows of later ones.
-const PREVIOUS_BATCH_VARIABLE: &str = "BAREPLANE_PREVIOUS_BATCH";
+/// With [`Buffering`], the number of pending batches that bounds the size of the state file.
+const MAX_BUFFERED_BATCHES: usize = 4096;
+/// The free space below which the disk counts as full.
+const MIN_FREE_BYTES: u64 = 1 << 20;
+/// The free space that a delivery may need for intermediate output, in multiples of its batch.
+const DELIVERY_SPACE_FACTOR: u64 = 4;
 
-/// The maximum number of pending batches. It limits how far a source runs ahead of its commands.
-const MAX_PENDING_BATCHES: usize = 16;
-
-/// The interval at which a waiting thread checks for a stop request.
-const STOP_POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The settings for a source whose input does not wait, such as log files that are deleted.
+///
+/// No call blocks; the source checks [`Spool::has_capacity`]. While the commands are behind, a batch grows to its
+/// full size whatever its age, so a long outage makes few batches.
+#[derive(Clone, Copy, Debug)]
+pub struct Buffering {
+    /// The size of the pending rows at which the spool is full.
+    pub max_bytes: u64,
+    /// If set, a delivery that may succeed later is reported to this function and retried until the spool is closed.
+    pub report_retry: Option<fn(&CommandFailure)>,
+}
 
 /// The commands that a spool delivers to, and the limits of a batch.
 #[derive(Clone, Debug)]
@@ -37,6 +46,8 @@ pub struct SpoolSettings {
     pub max_batch_age: Duration,
     /// The name of the environment variable that passes the batch ID to a command.
     pub batch_id_variable: &'static str,
+    /// `None` for a source that can wait: it blocks once 16 batches are pending.
+    pub buffering: Option<Buffering>,
 }
 
 /// Collects rows into durable batches and delivers them, with one worker thread for each command.
@@ -48,19 +59,12 @@ pub struct Spool {
     max_batch_age: Duration,
     open_batch: Option<OpenBatch>,
     variables: Variables,
-    /// The time of the first [`Spool::mark`] call since the last batch was sealed.
+    /// The time of the first [`Spool::mark`] call since the state was last saved for a batch that was due.
     first_mark_at: Option<Instant>,
+    /// Whether the open batch is old enough, and stays open only because the commands are behind.
+    is_overdue: bool,
     /// Whether no rows were written since the last [`Spool::mark`], so that the source could resume here.
     is_at_mark: bool,
-}
-
-/// A command that failed and gets no more batches in this run.
-#[derive(Debug)]
-pub struct CommandFailure {
-    /// The program name of the pipeline's last command, without arguments.
-    pub command: String,
-    /// The error that stopped delivery to this command.
-    pub error: Error,
 }
 
 /// The failures and undelivered batches at the end of a run.
@@ -72,27 +76,6 @@ pub struct DeliverySummary {
     pub pending_batches: usize,
     /// The number of rows in the pending batches.
     pub pending_rows: u64,
-}
-
-/// State shared between the source and the worker threads.
-#[derive(Debug)]
-struct SharedState {
-    state_path: PathBuf,
-    shell: Shell,
-    batch_id_variable: &'static str,
-    first_batch_number: u64,
-    queue: Mutex<BatchQueue>,
-    queue_changed: Condvar,
-}
-
-#[derive(Debug)]
-struct BatchQueue {
-    /// The source's part of the state file, as last written.
-    source_state: Value,
-    ledger: Ledger,
-    /// Set once the source has finished and adds no more batches.
-    is_closed: bool,
-    failures: Vec<(usize, CommandFailure)>,
 }
 
 impl Spool {
@@ -120,6 +103,7 @@ impl Spool {
             state_path: state_path.to_owned(),
             shell: Shell::find(directory.to_owned(), stop)?,
             batch_id_variable: settings.batch_id_variable,
+            buffering: settings.buffering,
             first_batch_number: ledger.next_number,
             queue: Mutex::new(BatchQueue { source_state, ledger, is_closed: false, failures: Vec::new() }),
             queue_changed: Condvar::new(),
@@ -138,6 +122,7 @@ impl Spool {
             open_batch: None,
             variables: Variables::new(),
             first_mark_at: None,
+            is_overdue: false,
             is_at_mark: true,
         })
     }
@@ -170,8 +155,8 @@ impl Spool {
         open_batch.write(lines, rows)
     }
 
-    /// Marks `state` as a point from which the source can resume. Returns true if the batch was due and was
-    /// sealed, which makes `state` and all earlier rows durable.
+    /// Marks `state` as a point from which the source can resume. Returns true if the batch was due, which
+    /// makes `state` and all earlier rows durable.
     ///
     /// # Errors
     /// Fails if the batch or the state file cannot be written.
@@ -181,20 +166,26 @@ impl Spool {
         self.seal_if_due(state)
     }
 
-    /// Seals the open batch if it is full or old enough and ends at a mark, and returns whether it did. An
-    /// idle source calls this so that marked rows do not wait for further rows.
+    /// Seals the open batch if it is full or old enough and ends at a mark, and returns whether the rows are now
+    /// durable. An idle source calls this so that marked rows do not wait for further rows.
     ///
     /// # Errors
     /// Fails if the batch or the state file cannot be written.
     pub fn seal_if_due(&mut self, state: &impl Serialize) -> Result<bool> {
-        let is_full =
-            self.open_batch.as_ref().is_some_and(|open_batch| open_batch.batch.bytes >= self.max_batch_bytes);
-        let is_due =
-            self.first_mark_at.is_some_and(|marked_at| is_full || marked_at.elapsed() >= self.max_batch_age);
-        if self.is_at_mark && is_due {
-            self.seal(state)?;
+        let is_full = self.open_batch.as_ref().is_some_and(|open| open.batch.bytes >= self.max_batch_bytes);
+        let is_old = self.first_mark_at.is_some_and(|marked_at| marked_at.elapsed() >= self.max_batch_age);
+        if !self.is_at_mark || !(is_full || is_old || self.is_overdue) {
+            return Ok(false);
         }
-        Ok(self.is_at_mark && is_due)
+        let is_behind = self.shared.buffering.is_some() && self.shared.lock_queue().ledger.batches.len() > 1;
+        if is_full || !is_behind {
+            return self.seal(state).map(|()| true);
+        }
+        if is_old {
+            self.sync(state)?;
+            (self.first_mark_at, self.is_overdue) = (None, self.open_batch.is_some());
+        }
+        Ok(is_old)
     }
 
     /// Seals the open batch if it ends at a mark, so that the next rows start another one.
@@ -202,7 +193,8 @@ impl Spool {
     /// # Errors
     /// Fails if the batch or the state file cannot be written.
     pub fn seal_if_marked(&mut self, state: &impl Serialize) -> Result<()> {
-        if self.is_at_mark && self.first_mark_at.is_some() { self.seal(state) } else { Ok(()) }
+        let has_mark = self.first_mark_at.is_some() || self.is_overdue;
+        if self.is_at_mark && has_mark { self.seal(state) } else { Ok(()) }
     }
 
     /// Like [`Spool::mark`], but always makes the rows and `state` durable, although the batch may stay open.
@@ -211,9 +203,11 @@ impl Spool {
     /// # Errors
     /// Fails if the batch or the state file cannot be written.
     pub fn mark_durable(&mut self, state: &impl Serialize) -> Result<()> {
-        if self.mark(state)? {
-            return Ok(());
-        }
+        if self.mark(state)? { Ok(()) } else { self.sync(state) }
+    }
+
+    /// Saves the rows of the open batch together with `state`, and leaves it open.
+    fn sync(&mut self, state: &impl Serialize) -> Result<()> {
         let open_batch = self.open_batch.as_mut().map(OpenBatch::sync).transpose()?;
         let source_state = to_json(state)?;
         let mut queue = self.shared.lock_queue();
@@ -225,23 +219,52 @@ impl Spool {
 
     /// Whether commands still accept batches: not all have failed, and no failed command blocks a full queue.
     pub fn is_open(&self) -> bool {
+        let is_full = self.is_full();
         let queue = self.shared.lock_queue();
-        let is_full = queue.ledger.batches.len() >= MAX_PENDING_BATCHES;
         queue.failures.len() < queue.ledger.first_unacked.len() && !(is_full && queue.is_stuck())
     }
 
-    /// Whether another batch can be sealed without blocking. A source that must keep watching its input, for
-    /// example for rotated files, writes and marks nothing until this is true.
+    /// Whether the source may write more rows. One that retries also leaves the disk space that a delivery needs.
     pub fn has_capacity(&self) -> bool {
-        self.shared.lock_queue().ledger.batches.len() + 1 < MAX_PENDING_BATCHES
+        let reserve =
+            || MIN_FREE_BYTES + DELIVERY_SPACE_FACTOR * self.pending_bytes().min(self.max_batch_bytes);
+        !self.is_full() && self.free_bytes().is_none_or(|free_bytes| free_bytes >= reserve())
     }
 
-    /// Seals the open batch and saves it together with `state`. Blocks while the queue is full.
+    /// Whether a spool that retries cannot even count on saving the state.
+    pub fn is_disk_full(&self) -> bool {
+        self.free_bytes().is_some_and(|free_bytes| free_bytes < MIN_FREE_BYTES)
+    }
+
+    /// Returns the size of the rows that a command has not acknowledged.
+    pub fn pending_bytes(&self) -> u64 {
+        let open_batch = self.open_batch.as_ref().map(|open_batch| &open_batch.batch);
+        self.shared.lock_queue().ledger.batches.iter().chain(open_batch).map(|batch| batch.bytes).sum()
+    }
+
+    fn is_full(&self) -> bool {
+        let batch_count = self.shared.lock_queue().ledger.batches.len();
+        self.shared.buffering.map_or(batch_count >= MAX_PENDING_BATCHES, |buffering| {
+            batch_count >= MAX_BUFFERED_BATCHES || self.pending_bytes() >= buffering.max_bytes.max(1)
+        })
+    }
+
+    /// Returns the free space on the disk of a spool that retries; `None` if the file system has no size.
+    fn free_bytes(&self) -> Option<u64> {
+        self.shared.buffering?.report_retry?;
+        let disk =
+            nix::sys::statvfs::statvfs(&self.shared.shell.temp_dir).ok().filter(|disk| disk.blocks() > 0)?;
+        let blocks =
+            if nix::unistd::geteuid().is_root() { disk.blocks_free() } else { disk.blocks_available() };
+        Some(blocks.saturating_mul(disk.fragment_size()))
+    }
+
+    /// Seals the open batch and saves it together with `state`. Without [`Buffering`], blocks while the queue is full.
     ///
     /// # Errors
     /// Fails if the batch or the state file cannot be written.
     pub fn seal(&mut self, state: &impl Serialize) -> Result<()> {
-        self.first_mark_at = None;
+        (self.first_mark_at, self.is_overdue) = (None, false);
         let batch = self.open_batch.take().map(|mut open_batch| open_batch.sync()).transpose()?;
         self.shared.enqueue(to_json(state)?, batch)
     }
@@ -253,7 +276,10 @@ impl Spool {
     /// Fails if the batch or the state file cannot be written.
     pub fn finish(mut self, state: &impl Serialize) -> Result<DeliverySummary> {
         let seal_result = self.seal_if_marked(state);
-        if let Some(open_batch) = self.open_batch.take() {
+        // The next run cuts a batch with a durable part back to that part.
+        if let Some(open_batch) = self.open_batch.take()
+            && self.shared.lock_queue().ledger.open_batch.is_none()
+        {
             open_batch.discard();
         }
         self.shared.lock_queue().is_closed = true;
@@ -273,126 +299,16 @@ fn to_json(state: &impl Serialize) -> Result<Value> {
     serde_json::to_value(state).map_err(|error| Error::InvalidState(error.to_string()))
 }
 
-impl SharedState {
-    fn lock_queue(&self) -> MutexGuard<'_, BatchQueue> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn wait_for_change<'a>(&self, queue: MutexGuard<'a, BatchQueue>) -> MutexGuard<'a, BatchQueue> {
-        self.queue_changed.wait_timeout(queue, STOP_POLL_INTERVAL).unwrap_or_else(PoisonError::into_inner).0
-    }
-
-    /// Saves the source's state and a new batch, then waits until the queue has capacity.
-    fn enqueue(&self, source_state: Value, batch: Option<Batch>) -> Result<()> {
-        let mut queue = self.lock_queue();
-        let mut ledger = queue.ledger.clone();
-        if let Some(batch) = batch {
-            ledger.next_number = batch.number + 1;
-            ledger.batches.push(batch);
-            ledger.open_batch = None;
-        }
-        ledger.write(&self.state_path, &source_state)?;
-        (queue.source_state, queue.ledger) = (source_state, ledger);
-        self.queue_changed.notify_all();
-        while queue.ledger.batches.len() >= MAX_PENDING_BATCHES
-            && !queue.is_stuck()
-            && !self.shell.stop.is_requested()
-        {
-            queue = self.wait_for_change(queue);
-        }
-        Ok(())
-    }
-
-    /// Delivers batches to one command in order, until none are left or the command fails.
-    fn run_worker(&self, command_index: usize, command: &Pipeline) {
-        let mut spare_file = None;
-        while let Some(batch) = self.next_batch(command_index) {
-            let delivery_result = self
-                .deliver(command_index, command, &batch, &mut spare_file)
-                .and_then(|has_reached| self.acknowledge(command_index, batch.number, has_reached));
-            if let Err(error) = delivery_result {
-                // A command that was terminated because of a stop request has not failed.
-                if !self.shell.stop.is_requested() {
-                    let failure = CommandFailure { command: command.name().to_owned(), error };
-                    self.lock_queue().failures.push((command_index, failure));
-                }
-                self.queue_changed.notify_all();
-                return;
-            }
-            // An idle worker holds no disk space.
-            spare_file.take_if(|_| self.lock_queue().ledger.next_number == batch.number + 1);
-        }
-    }
-
-    /// Waits for the first batch that a command has not acknowledged. Returns `None` if the spool is closed
-    /// and drained, or on a stop request.
-    fn next_batch(&self, command_index: usize) -> Option<Batch> {
-        let mut queue = self.lock_queue();
-        while !self.shell.stop.is_requested() {
-            let first_unacked = queue.ledger.first_unacked[command_index];
-            if let Some(batch) = queue.ledger.batches.iter().find(|batch| batch.number >= first_unacked) {
-                return Some(batch.clone());
-            }
-            if queue.is_closed {
-                return None;
-            }
-            queue = self.wait_for_change(queue);
-        }
-        None
-    }
-
-    fn deliver(
-        &self,
-        command_index: usize,
-        command: &Pipeline,
-        batch: &Batch,
-        spare_file: &mut Option<File>,
-    ) -> Result<bool> {
-        if batch.number < self.first_batch_number {
-            batch.verify(&self.state_path)?;
-        }
-        let batch_id = format!("{}.{}-{}", self.lock_queue().ledger.stream, command_index + 1, batch.number);
-        let mut variables = batch.variables.clone();
-        variables.extend(command.variables.clone());
-        let previous_number = self.lock_queue().ledger.last_reached[command_index];
-        variables.insert(PREVIOUS_BATCH_VARIABLE.to_owned(), previous_number.to_string());
-        variables.insert(self.batch_id_variable.to_owned(), batch_id);
-        self.shell.deliver(command, &variables, batch.open(&self.state_path)?, spare_file)
-    }
-
-    fn acknowledge(&self, command_index: usize, number: u64, has_reached: bool) -> Result<()> {
-        let mut queue = self.lock_queue();
-        if has_reached {
-            queue.ledger.last_reached[command_index] = number;
-        }
-        queue.ledger.first_unacked[command_index] = number + 1;
-        let delivered_batches = queue.ledger.drain_acknowledged();
-        queue.ledger.write(&self.state_path, &queue.source_state)?;
-        drop(queue);
-        delivered_batches.iter().for_each(|batch| batch.remove(&self.state_path));
-        self.queue_changed.notify_all();
-        Ok(())
-    }
-}
-
-impl BatchQueue {
-    /// Whether the oldest batch is pending for a command that has failed.
-    fn is_stuck(&self) -> bool {
-        let oldest_batch_number = self.ledger.batches.first().map_or(0, |batch| batch.number);
-        self.failures
-            .iter()
-            .any(|(command_index, _)| self.ledger.first_unacked[*command_index] <= oldest_batch_number)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::fs;
+    use std::path::PathBuf;
 
     use serde_json::json;
 
     use super::*;
     use crate::pending_counts;
+    use crate::queue::STOP_POLL_INTERVAL;
 
     /// A temporary directory for the state file and the output of commands.
     struct Fixture(tempfile::TempDir);
@@ -412,6 +328,10 @@ mod tests {
 
         /// Opens a spool with these commands, in which `@` stands for the directory.
         fn open_spool(&self, commands: &[&str]) -> Result<Spool> {
+            self.open_with(commands, None)
+        }
+
+        fn open_with(&self, commands: &[&str], buffering: Option<Buffering>) -> Result<Spool> {
             let directory = self.0.path().display().to_string();
             let settings = SpoolSettings {
                 commands: commands
@@ -421,6 +341,7 @@ mod tests {
                 max_batch_bytes: 10,
                 max_batch_age: Duration::from_mins(1),
                 batch_id_variable: "BATCH",
+                buffering,
             };
             let lock = files::Lock::acquire(&self.path("state.lock"))?;
             let stop = Arc::new(StopSignal::on_signals().unwrap());
@@ -584,6 +505,29 @@ mod tests {
             thread::sleep(STOP_POLL_INTERVAL);
         }
         assert_eq!(spool.finish(&json!({"at": 1})).unwrap().failures.len(), 1);
+    }
+
+    #[test]
+    fn an_outage_fills_few_batches_up_to_the_size_limit_and_is_retried() {
+        let fixture = Fixture::new();
+        let buffering = Buffering { max_bytes: 400, report_retry: Some(|_| ()) };
+        let mut spool =
+            fixture.open_with(&["( test -e @/up || exit 3; cat >>@/out )"], Some(buffering)).unwrap();
+        (spool.max_batch_bytes, spool.max_batch_age) = (1000, Duration::ZERO);
+        let mut written = String::new();
+        while spool.has_capacity() {
+            let row = format!("{:03}\n", written.len());
+            spool.write(row.as_bytes(), 1).unwrap();
+            assert!(spool.mark(&json!({})).unwrap() && spool.is_open());
+            written += &row;
+        }
+        assert_eq!(pending_counts(&fixture.path("state")).unwrap(), (3, 100));
+        fs::write(fixture.path("up"), "").unwrap();
+        while spool.pending_bytes() > 0 {
+            spool.seal_if_due(&json!({})).unwrap();
+            thread::sleep(STOP_POLL_INTERVAL);
+        }
+        assert_eq!(fixture.read_file("out"), written);
     }
 
     #[test]

@@ -50,9 +50,9 @@
 //! kubectl get events --all-namespaces --watch --output json | jq -c --unbuffered '{"@timestamp": .lastTimestamp, message, app: .}' | efk-ship --spool /var/lib/logs/events --url https://es.lan:9200 --index logs-events-default
 //! ```
 //!
-//! Events are on disk within a second. When 16 batches of 32 MiB wait, nothing more is read. The next
-//! run with the same FILE sends them first; batch-list(1) shows them. If sending fails, events are still
-//! saved until the input ends or pauses for a second, or the spool is full.
+//! Events are on disk within a second. While the input is open, it waits for a server that is away, however long
+//! that takes; at `--max-spool-bytes` nothing more is read. The next run with the same FILE sends what is left
+//! first; batch-list(1) shows it. If the disk is full, events are sent without being saved.
 //!
 //! # Exit status
 //! 0 all events are stored, or in the file of `--reject`; 1 more were rejected than `--max-reject`
@@ -88,6 +88,9 @@ struct Args {
     /// Save events in files beside FILE until the server has them
     #[arg(long, value_name = "FILE", conflicts_with = "events")]
     spool: Option<PathBuf>,
+    /// Stop reading when this much waits in --spool [default: 1GiB]
+    #[arg(long, value_name = "SIZE", requires = "spool")]
+    max_spool_bytes: Option<Size>,
     /// Size of each request
     #[arg(long, value_name = "SIZE", default_value = "5MiB")]
     bulk: Size,

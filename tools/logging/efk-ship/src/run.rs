@@ -1,6 +1,7 @@
 //! Reads events, batches them into bulk requests, and counts the outcomes.
 
 use std::collections::hash_map::RandomState;
+use std::fs::File;
 use std::hash::BuildHasher;
 use std::sync::Arc;
 
@@ -8,14 +9,17 @@ use cli::{BatchId, Context, Error, RejectWriter};
 use elastic::{Bulk, Index, Rejection};
 use http_client::Client;
 use ndjson::{Line, LineReader};
-use process::{Linger, StopSignal};
+use process::{InterruptibleReader, Linger, StopSignal};
 use records::{Reject, RowError};
+use text_input::InputReader;
 
 use crate::Args;
 use crate::routing::IndexTemplate;
 use crate::worker_pool::WorkerPool;
 
 pub(crate) const MAX_LINE_BYTES: usize = 16 << 20;
+
+pub(crate) type Lines = LineReader<InputReader<InterruptibleReader<File>>>;
 
 const SEND_CONTEXT: &str = "sending events";
 
@@ -34,6 +38,12 @@ struct Counts {
 /// Sends all input events to the index.
 pub(crate) fn run(args: &Args) -> cli::Result {
     let stop = Arc::new(StopSignal::on_signals().context("catching signals")?);
+    let lines = LineReader::new(args.events.rows(&stop)?, MAX_LINE_BYTES);
+    ship(args, lines, &stop)
+}
+
+/// Sends the rest of the input to the index.
+pub(crate) fn ship(args: &Args, lines: Lines, stop: &Arc<StopSignal>) -> cli::Result {
     let options = http_client::Options { servers: args.url.all(), ..args.transport.client_options()? };
     let template =
         IndexTemplate::parse(&args.index).map_err(|reason| Error::invalid("reading --index", reason))?;
@@ -54,7 +64,7 @@ pub(crate) fn run(args: &Args) -> cli::Result {
         server: args.url.to_string(),
         first_rejection: None,
         max_bulk_bytes: usize::try_from(args.bulk.bytes).unwrap_or(usize::MAX),
-        workers: WorkerPool::new(indexes, &args.url.to_string(), &stop),
+        workers: WorkerPool::new(indexes, &args.url.to_string(), stop),
         rejects: args.reject_options.open()?,
         bulk: Bulk::default(),
         linger: Linger::default(),
@@ -62,7 +72,7 @@ pub(crate) fn run(args: &Args) -> cli::Result {
         counts: Counts::default(),
         fatal_error: None,
     };
-    let ship_result = shipper.ship_all(args, &stop);
+    let ship_result = shipper.ship_all(args, lines);
     let report_result = shipper.report_counts(args, ship_result.is_err());
     ship_result
         .and(report_result)
@@ -89,9 +99,8 @@ struct Shipper {
 }
 
 impl Shipper {
-    fn ship_all(&mut self, args: &Args, stop: &Arc<StopSignal>) -> cli::Result<()> {
+    fn ship_all(&mut self, args: &Args, mut lines: Lines) -> cli::Result<()> {
         let context = format!("reading {}", args.events);
-        let mut lines = LineReader::new(args.events.rows(stop)?, MAX_LINE_BYTES);
         let mut has_more = Ok(true);
         while self.fatal_error.is_none() {
             while let Some(line) = lines.next_line() {

@@ -13,7 +13,7 @@
 //!
 //! # Delivery
 //! With `--state` and `--into`, events are acknowledged when they are on disk. They stay there until
-//! the pipeline has taken them; see db-extract(1). When 16 batches wait, nothing more is read, and the
+//! the pipeline has taken them; see log-tail(1). When the spool is full, nothing more is read, and the
 //! senders keep their events.
 //!
 //! A sender without an acknowledgement repeats its chunk. fluent-in remembers the last 8192 chunks,
@@ -72,7 +72,7 @@ struct Args {
     #[arg(long, value_name = "FILE", requires = "into")]
     state: Option<PathBuf>,
     #[command(flatten)]
-    into: batch_options::IntoArgs,
+    into: batch_options::ShipperArgs,
     /// Maximum size of a chunk; larger ones are refused
     #[arg(long, value_name = "SIZE", default_value = "64MiB")]
     max_chunk: Size,

@@ -8,7 +8,6 @@ use std::time::{Duration, Instant};
 
 use cli::{Answer, Context, Out};
 use process::StopSignal;
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::Args;
 use crate::auth::Authenticator;
@@ -30,8 +29,7 @@ pub(crate) fn run(args: &Args, out: &mut Out) -> cli::Result {
     let stop = Arc::new(StopSignal::on_signals().context("catching signals")?);
     // Each connection needs a file descriptor, and the usual soft limit is close to the default of
     // `--connections`.
-    let hard_limit = getrlimit(Resource::Nofile).maximum;
-    let _ = setrlimit(Resource::Nofile, Rlimit { current: hard_limit, maximum: hard_limit });
+    process::raise_open_file_limit();
     let max_chunk_bytes = usize::try_from(args.max_chunk.bytes).unwrap_or(usize::MAX);
     let shared = SharedState::new(Authenticator::new(&args.auth)?, max_chunk_bytes);
     let server = Server::bind(args.listen, shared, args.connections, &stop)?;
@@ -70,11 +68,12 @@ fn receive_batches(
             break;
         }
         if metrics_written_at.elapsed() >= METRICS_INTERVAL {
-            update_metrics(sink)?;
+            update_metrics(sink).unwrap_or_else(|error| cli::warn(error.to_string()));
             metrics_written_at = Instant::now();
         }
         // Backpressure: while the spool is full, the senders wait too.
         if !sink.has_capacity() {
+            sink.tick()?;
             if stop.sleep(POLL_INTERVAL) {
                 break;
             }

@@ -14,8 +14,6 @@ use crate::dedup::RecentChunks;
 
 /// Current format version of the state file.
 const STATE_VERSION: u64 = 1;
-/// Maximum size of the state file: far more than the fingerprints and the list of waiting batches need.
-const MAX_STATE_BYTES: u64 = 16 << 20;
 
 const SPOOL_CONTEXT: &str = "keeping events for --into";
 
@@ -57,7 +55,7 @@ impl<'a> Sink<'a> {
         if let Some(path) = &args.state {
             let lock = files::Lock::acquire_sidecar(path).context("locked: locking the state")?;
             recent_chunks = load_state(path)?;
-            spool = args.into.open(path, &lock, &State::new(&recent_chunks), stop)?;
+            spool = args.into.open((path, &lock), &State::new(&recent_chunks), stop, true)?;
             state_lock = Some(lock);
         }
         Ok(Self { out, spool, _lock: state_lock, recent_chunks, counts: Counts::default() })
@@ -120,7 +118,7 @@ impl<'a> Sink<'a> {
 
     /// Lets the spool deliver a partial batch while the input is idle.
     pub(crate) fn tick(&mut self) -> cli::Result<()> {
-        let Some(spool) = &mut self.spool else { return Ok(()) };
+        let Some(spool) = self.spool.as_mut().filter(|spool| !spool.is_disk_full()) else { return Ok(()) };
         spool.seal_if_due(&State::new(&self.recent_chunks)).map(drop).context(SPOOL_CONTEXT)
     }
 
@@ -140,8 +138,7 @@ fn load_state(path: &Path) -> cli::Result<RecentChunks> {
     if !path.try_exists().context(&context)? {
         return Ok(RecentChunks::default());
     }
-    let state_json =
-        files::read_versioned(path, MAX_STATE_BYTES, STATE_VERSION).context("reading the state")?;
+    let state_json = files::read_versioned(path, STATE_VERSION).context("reading the state")?;
     let stored_state = serde_json::from_slice::<StoredState>(&state_json).ok();
     stored_state.and_then(|stored_state| RecentChunks::from_hex(&stored_state.chunks)).ok_or_else(|| {
         Error::invalid(context, "not a state file of fluent-in").hint("use another file to start over")
