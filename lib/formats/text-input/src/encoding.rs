@@ -2,15 +2,17 @@
 
 use crate::{Error, Result};
 
+/// The encoding of a text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Encoding {
+#[expect(missing_docs, reason = "the names are those of the encodings")]
+pub enum Encoding {
     Utf8,
     Utf16 { big_endian: bool },
 }
 
 impl Encoding {
     /// Detects the encoding from the first bytes. Also returns the length of the byte order mark.
-    pub(crate) fn detect(head: &[u8]) -> (Self, usize) {
+    pub fn detect(head: &[u8]) -> (Self, usize) {
         match head {
             [0xef, 0xbb, 0xbf, ..] => (Self::Utf8, 3),
             [0xff, 0xfe, ..] => (Self::Utf16 { big_endian: false }, 2),

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::io::{self, BufRead, BufReader, ErrorKind};
 use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, Stdio};
 use std::thread::{self, JoinHandle};
 
@@ -43,15 +44,29 @@ pub(crate) struct Journal {
     read_error: Option<io::Error>,
 }
 
+/// Returns `--directory`, or for `/var/log/journal` its volatile counterpart if only that one is written.
+pub(crate) fn directory(args: &Args) -> Option<PathBuf> {
+    let given = args.directory.as_ref()?;
+    let last_write = |directory: &Path| {
+        let machines = directory.read_dir().into_iter().flatten().flatten();
+        machines
+            .filter_map(|machine| machine.path().join("system.journal").metadata().ok()?.modified().ok())
+            .max()
+    };
+    let root = given.ancestors().nth(3).filter(|_| given.ends_with("var/log/journal"));
+    let volatile = root.map(|root| root.join("run/log/journal"));
+    volatile.filter(|volatile| last_write(volatile) > last_write(given)).or_else(|| Some(given.clone()))
+}
+
 impl Journal {
     pub(crate) fn open(args: &Args, start: &Start) -> cli::Result<Self> {
         let mut arguments: Vec<OsString> = vec!["--output=export".into(), "--no-pager".into()];
-        let option = |name: &str, value: &std::path::Path| {
+        let option = |name: &str, value: &Path| {
             let mut argument = OsString::from(name);
             argument.push(value);
             argument
         };
-        arguments.extend(args.directory.iter().map(|directory| option("--directory=", directory)));
+        arguments.extend(directory(args).map(|directory| option("--directory=", &directory)));
         arguments.extend(args.files.iter().map(|file| option("--file=", file)));
         match start {
             Start::At(cursor) => arguments.push(format!("--cursor={}", cursor.0).into()),

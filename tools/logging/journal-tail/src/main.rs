@@ -10,8 +10,9 @@
 //! $ journal-tail --until end --unit kubelet,containerd,kernel --priority warning
 //! ```
 //!
-//! In a container, mount the journal of the node and use `--directory /var/log/journal`. `journalctl`
-//! must not be older than the systemd of the node.
+//! In a container, mount the journal of the node and use `--directory /var/log/journal`. If the node
+//! writes a volatile journal instead, `/run/log/journal` is read. `journalctl` must not be older than the systemd
+//! of the node.
 //!
 //! # Events
 //! `_id` is unique, and the same when an entry is read again. `@timestamp` is the time of the journal,
@@ -31,7 +32,7 @@
 //! are always included.
 //!
 //! # Delivery
-//! `--into` saves events on disk until the pipeline has taken them; see db-extract(1). Without it an
+//! `--into` saves events on disk until the pipeline has taken them; see log-tail(1). Without it an
 //! event is done when the reader has taken it from the pipe.
 //!
 //! To skip what is old, give the present time: `--since "$(date --iso-8601=seconds)"`. The first run saves it
@@ -87,7 +88,7 @@ struct Args {
     #[command(flatten)]
     state: StateArgs,
     #[command(flatten)]
-    into: batch_options::IntoArgs,
+    into: batch_options::ShipperArgs,
     #[command(flatten)]
     metrics: cli::MetricsArgs,
 }

@@ -2,6 +2,7 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use batch_options::LastLoss;
 use serde::{Deserialize, Serialize};
 
 /// Current format version of the state file.
@@ -71,6 +72,9 @@ pub(crate) struct Position {
     /// The `--since` of the first run, in microseconds since 1970, until there is a cursor.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) since_us: Option<u64>,
+    /// The latest loss, in entries.
+    #[serde(default, skip_serializing_if = "LastLoss::is_none")]
+    pub(crate) last_loss: LastLoss,
 }
 
 impl Position {

@@ -10,7 +10,7 @@ use process::StopSignal;
 
 use crate::entry::Entry;
 use crate::event::Event;
-use crate::journal::{Diagnostics, Journal, READ_CONTEXT, Start};
+use crate::journal::{self, Diagnostics, Journal, READ_CONTEXT, Start};
 use crate::position::{Cursor, EntryStatus, Position, ResumeTracker, STATE_VERSION, StateContent};
 use crate::{Args, Until};
 
@@ -48,9 +48,17 @@ impl<'a> Tailer<'a> {
         let stop = Arc::new(StopSignal::on_signals().context("catching signals")?);
         let lock = args.state.path().map(files::Lock::acquire_sidecar);
         let lock = lock.transpose().context("locked: locking the state")?;
-        let position: Position = args.state.load(STATE_VERSION)?.unwrap_or_default();
+        let position: Position = args.state.load_unlocked(STATE_VERSION)?.unwrap_or_default();
         let (state_file, state) = (args.state.path().zip(lock), StateContent::new(&position));
-        let sink = Sink::open(&args.into, out, cli::Out::write_rows, state_file, &state, &stop)?;
+        let sink = Sink::open(
+            &args.into,
+            out,
+            cli::Out::write_rows,
+            state_file,
+            &state,
+            &stop,
+            args.until.is_none(),
+        )?;
         Ok(Self {
             args,
             position,
@@ -65,9 +73,7 @@ impl<'a> Tailer<'a> {
 
     pub(crate) fn run(mut self) -> cli::Result {
         let follow_result = self.follow();
-        let is_following = self.args.until.is_none();
-        let result =
-            self.sink.finish(follow_result, &StateContent::new(&self.position), &self.stop, is_following);
+        let result = self.sink.finish(follow_result, &StateContent::new(&self.position), &self.stop);
         for unit in &self.unmatched_units {
             cli::warn(format!("--unit: no entry of {unit}"));
         }
@@ -86,12 +92,25 @@ impl<'a> Tailer<'a> {
         }
         let mut metrics_written_at = None::<Instant>;
         loop {
-            self.poll()?;
+            let missing_directory = journal::directory(self.args).filter(|directory| !directory.exists());
+            let has_read_all = match missing_directory.filter(|_| self.args.until.is_none()) {
+                Some(directory) => {
+                    self.warn_once(
+                        format!("{READ_CONTEXT}: {} does not exist yet", directory.display()),
+                        None,
+                    );
+                    false
+                }
+                None if self.sink.has_capacity() => self.poll()?,
+                None => false,
+            };
+            self.sink.report_pause();
             if metrics_written_at.is_none_or(|written_at| written_at.elapsed() >= METRICS_INTERVAL) {
-                self.write_metrics()?;
+                self.write_metrics().unwrap_or_else(|error| cli::warn(error.to_string()));
                 metrics_written_at = Some(Instant::now());
             }
-            if self.args.until == Some(Until::End) || self.stop.is_requested() || !self.sink.is_open() {
+            let is_done = self.args.until == Some(Until::End) && has_read_all;
+            if is_done || self.stop.is_requested() || !self.sink.is_open() || self.sink.has_failed() {
                 return Ok(());
             }
             self.deliver()?;
@@ -112,15 +131,15 @@ impl<'a> Tailer<'a> {
         self.sink.flush(&state)
     }
 
-    /// Delivers all entries that were added since the last poll.
-    fn poll(&mut self) -> cli::Result<()> {
+    /// Delivers the entries that were added since the last poll. Returns false if it stopped before their end.
+    fn poll(&mut self) -> cli::Result<bool> {
         let saved_position = self.position.clone();
         let mut tracker = ResumeTracker::new(&saved_position);
         let mut start =
             saved_position.cursor.as_ref().map_or(Start::Oldest(saved_position.since_us), Start::At);
         let mut damaged_cursor;
         let mut is_empty = true;
-        loop {
+        let has_read_all = loop {
             let mut journal = match Journal::open(self.args, &start) {
                 Ok(journal) => journal,
                 Err(error) => return self.handle_failure(error),
@@ -132,7 +151,7 @@ impl<'a> Tailer<'a> {
                 Err(error) => return self.handle_failure(error),
             };
             self.report_diagnostics(&diagnostics);
-            let Some(reason) = diagnostics.failure else { break };
+            let Some(reason) = diagnostics.failure else { break is_fully_read };
             // If journalctl failed in the middle of an entry, that entry is damaged and can be skipped.
             let Some(cursor) = entry.text_field("__CURSOR") else {
                 return self
@@ -144,15 +163,15 @@ impl<'a> Tailer<'a> {
             self.write(&[], 0)?;
             is_empty = false;
             start = Start::After(&damaged_cursor);
-        }
+        };
         self.has_succeeded = true;
         if is_empty {
             self.diagnose_empty_poll();
         }
-        Ok(())
+        Ok(has_read_all)
     }
 
-    /// Delivers the entries of one journalctl run. Returns false if a signal or a closed sink stopped it
+    /// Delivers the entries of one journalctl run. Returns false if a signal or a closed or full sink stopped it
     /// early. Afterwards `entry` holds the incomplete last entry, if any.
     fn read_entries(
         &mut self,
@@ -179,8 +198,9 @@ impl<'a> Tailer<'a> {
                 self.write(&rows, event_count)?;
                 rows.clear();
                 event_count = 0;
+                should_continue = self.sink.is_open() && self.sink.has_capacity();
             }
-            should_continue = !self.stop.is_requested() && self.sink.is_open();
+            should_continue &= !self.stop.is_requested();
         }
         if self.counts.read > read_before {
             self.write(&rows, event_count)?;
@@ -196,6 +216,7 @@ impl<'a> Tailer<'a> {
             EntryStatus::AfterGap(missing) => self.report_gap(missing, cursor),
         }
         self.counts.missing += 1;
+        self.position.last_loss.add(1);
         self.position.advance(cursor.clone());
         cli::warn(format!(
             "{READ_CONTEXT}: the entry of {} is damaged and skipped: {reason}",
@@ -205,12 +226,12 @@ impl<'a> Tailer<'a> {
 
     /// Handles a failure of journalctl. While following, it is only a warning if an earlier run succeeded,
     /// because the next poll may succeed again.
-    fn handle_failure(&mut self, error: cli::Error) -> cli::Result<()> {
+    fn handle_failure(&mut self, error: cli::Error) -> cli::Result<bool> {
         if !self.has_succeeded || self.args.until.is_some() {
             return Err(error);
         }
         self.warn_once(error.to_string(), None);
-        Ok(())
+        Ok(false)
     }
 
     /// Appends an entry to `rows` if it passes `--unit` and `--priority`, and returns whether it did.
@@ -238,6 +259,7 @@ impl<'a> Tailer<'a> {
     fn report_gap(&mut self, missing: Option<u64>, next: &Cursor) {
         let gap_start = self.position.cursor.as_ref().map(format_time).unwrap_or_default();
         let gap_end = format_time(next);
+        self.position.last_loss.add(missing.unwrap_or(0));
         let message = if let Some(missing) = missing {
             self.counts.missing += missing;
             format!("{missing} entries between {gap_start} and {gap_end} were deleted before they were read")
@@ -311,6 +333,7 @@ impl<'a> Tailer<'a> {
 
     #[expect(clippy::cast_precision_loss, reason = "Prometheus counts in doubles")]
     fn write_metrics(&self) -> cli::Result<()> {
+        let last_loss = self.position.last_loss;
         let last_entry_us = self.position.cursor.as_ref().map_or(0, Cursor::time_us);
         self.args.metrics.write(&[
             ("journal_tail_entries_total", "Entries read.", self.counts.read as f64),
@@ -321,6 +344,18 @@ impl<'a> Tailer<'a> {
                 self.counts.missing as f64,
             ),
             ("journal_tail_last_timestamp_seconds", "Time of the last entry.", last_entry_us as f64 / 1e6),
+            ("journal_tail_spool_bytes", "Bytes that wait for --into.", self.sink.pending_bytes() as f64),
+            (
+                "journal_tail_spool_full",
+                "1 while reading pauses.",
+                u8::from(!self.sink.has_capacity()).into(),
+            ),
+            (
+                "journal_tail_last_loss_entries",
+                "Entries lost in the latest episode.",
+                last_loss.amount as f64,
+            ),
+            ("journal_tail_last_loss_timestamp_seconds", "Time of the last loss, or 0.", last_loss.at as f64),
         ])
     }
 }

@@ -1,6 +1,7 @@
 //! Lists the files of logs. Each directory is read once per scan, however many logs it has.
 
 use std::collections::{BTreeSet, HashMap};
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::{fs, io};
@@ -146,7 +147,9 @@ impl Directories {
                 errors.push((path.to_owned(), io::Error::other(error.to_string())));
             };
             let mut listing = Listing::default();
-            for name in patterns::entry_names(directory, &mut on_error) {
+            for name in
+                patterns::entry_names(directory, &mut on_error).into_iter().flat_map(OsString::into_string)
+            {
                 for (log, age) in names::possible_logs(&name) {
                     listing.rotated.entry(log).or_default().push((age, name.clone()));
                 }

@@ -14,12 +14,13 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use cli::Context;
 use logging_records::LogLines;
 use serde::{Deserialize, Serialize};
+use text_input::Encoding;
 
 use self::adopt::{FileScan, FoundFile};
 use crate::directories::ListedFile;
+use crate::encoding;
 use crate::names::{self, Age, Scheme};
 use crate::scanner::OpenedFile;
 use crate::segment::{Inode, ReadOutcome, Segment};
@@ -53,6 +54,9 @@ pub(crate) struct Log {
     /// Losses since the last scan.
     #[serde(skip)]
     losses: Losses,
+    /// The error of the last read, which does not stop the other logs.
+    #[serde(skip)]
+    pub(crate) read_error: Option<io::Error>,
 }
 
 /// Settings for one scan of a log's files.
@@ -93,6 +97,7 @@ impl Log {
             current_id: String::new(),
             schemes: Vec::new(),
             losses: Losses::default(),
+            read_error: None,
         }
     }
 
@@ -200,9 +205,11 @@ impl Log {
     /// Closes idle or excess files, counts their unread bytes as lost, and drops the oldest finished
     /// segments.
     fn release_files(&mut self, options: &ScanOptions) {
-        let deleted_segments =
-            self.segments.iter().filter(|segment| segment.name.is_none() && segment.file.is_some());
-        let mut deleted_bytes: u64 = deleted_segments.map(Segment::unread_bytes).sum();
+        // While the spool is full, no read shows what a file has gained.
+        for segment in self.segments.iter_mut().filter(|segment| segment.name.is_none()) {
+            _ = segment.measure();
+        }
+        let mut deleted_bytes = self.deleted_bytes();
         for segment in self.segments.iter_mut().filter(|segment| segment.name.as_ref() != Some(&self.path)) {
             let is_deleted = segment.name.is_none();
             if is_deleted && deleted_bytes > options.max_deleted_bytes && segment.file.take().is_some() {
@@ -239,6 +246,18 @@ impl Log {
         });
     }
 
+    /// Returns the number of unread bytes in deleted files that are still open.
+    pub(crate) fn deleted_bytes(&self) -> u64 {
+        let open_segments = self.segments.iter().filter(|segment| segment.file.is_some());
+        open_segments.filter(|segment| segment.name.is_none()).map(Segment::unread_bytes).sum()
+    }
+
+    /// Updates the sizes of the open files, the newest first. Writes to a newer file follow all writes to the older
+    /// ones, so the older sizes then include everything that precedes them.
+    pub(crate) fn measure(&mut self) {
+        self.read_error = self.segments.iter_mut().rev().try_for_each(Segment::measure).err();
+    }
+
     /// Whether all of the log's files are deleted, and all of its lines were delivered.
     pub(crate) fn is_finished(&self) -> bool {
         !self.is_active && self.segments.iter().all(Segment::is_finished)
@@ -270,12 +289,7 @@ impl Log {
         flush_partial: bool,
         emit: &mut impl FnMut(LogLines, &[u8]) -> cli::Result<()>,
     ) -> cli::Result<bool> {
-        let context = format!("reading {}", self.path.display());
-        // Measure the newest file first. Writes to a newer file follow all writes to the older ones, so the
-        // older sizes then include everything that precedes them.
-        for segment in self.segments.iter_mut().rev() {
-            segment.measure().context(&context)?;
-        }
+        self.measure();
         let (mut index, mut emitted_bytes) = (0, 0);
         let newest_with_data = self.segments.iter().rposition(|segment| segment.bytes > 0);
         while index < self.segments.len() && emitted_bytes < MAX_BYTES_PER_TURN {
@@ -283,8 +297,20 @@ impl Log {
             let segment = &mut self.segments[index];
             let is_complete = flush_partial
                 || (has_newer_data || segment.name.is_none()) && segment.is_idle_for(DELETED_IDLE_TIMEOUT);
-            match segment.read_lines(buffer, is_complete).context(&context)? {
-                ReadOutcome::Lines { start, end, offset } if start < end => {
+            let outcome =
+                segment.read_lines(buffer, is_complete).map_err(|error| self.read_error = Some(error));
+            match outcome.unwrap_or(ReadOutcome::Pending) {
+                // Each line gets a record, since the IDs of events are made from offsets in the file.
+                ReadOutcome::Lines { start, end, offset, encoding: Encoding::Utf16 { big_endian } } => {
+                    let id = segment.id.clone();
+                    for (line_offset, line) in encoding::decode_lines(&buffer[start..end], big_endian) {
+                        let (id, offset, bytes) = (id.clone(), offset + line_offset, line.len() as u64);
+                        self.is_active = true;
+                        emitted_bytes += bytes;
+                        emit(LogLines { id, offset, bytes, ..self.header() }, line.as_bytes())?;
+                    }
+                }
+                ReadOutcome::Lines { start, end, offset, .. } if start < end => {
                     let has_newline = buffer[end - 1] == b'\n';
                     if !has_newline {
                         buffer.truncate(end);

@@ -47,12 +47,15 @@
 //! Lines are printed unchanged. Before them a `log-lines` record gives their source and the number of
 //! bytes that follow; log-parse needs it. For other commands remove these records:
 //! `| grep -v '^{"record":"log-lines"'`. Lines of more than 1 MiB are split. Zero bytes that a crash
-//! left between lines are skipped.
+//! left between lines are skipped, and so is a byte order mark. UTF-16 is converted to UTF-8.
 //!
 //! # Delivery
-//! `--into` saves lines on disk until the pipeline has taken them; see db-extract(1). When 16 batches
-//! wait, reading stops. Files that are deleted meanwhile are kept open, up to `--max-deleted-bytes` unread
-//! bytes. Lines that are lost are counted, and the status is 1.
+//! `--into` saves lines on disk until the pipeline has taken them; see db-extract(1). Without `--until`, a pipeline
+//! that fails is started again for as long as it takes, unless its status is 1 or 2. Reading goes on meanwhile.
+//!
+//! At `--max-spool-bytes`, or when the disk is nearly full, reading pauses. Files that are deleted then are kept
+//! open, up to `--max-deleted-bytes` unread bytes in all, and go into the spool before log-tail ends. Lines that
+//! are lost are counted, and the status is 1. `--metrics` has the last loss also after a restart.
 //!
 //! Without `--into` a line is done when the reader has taken it from the pipe.
 //!
@@ -60,8 +63,8 @@
 //! is counted and reported. No line is printed twice.
 //!
 //! # Exit status
-//! 0 ended by a signal, or with `--until end` at the end; 1 lines were or may be lost, or no file matches; 2
-//! invalid arguments or state; 3 the disk is full, or a command of `--into` failed: run it again.
+//! 0 ended by a signal, or with `--until end` at the end; 1 lines were or may be lost, a match cannot be read, or
+//! no file matches; 2 invalid arguments or state; 3 the disk is full, or a command of `--into` failed: run it again.
 
 // `run::Tailer` finds logs (`patterns`, `discovery`) and keeps a `log::Log` for each: the list of its current and
 // rotated files (`directories`, `names`), each a `segment::Segment` with a read `position::Position`. `scanner` opens
@@ -70,6 +73,7 @@
 mod archive;
 mod directories;
 mod discovery;
+mod encoding;
 mod log;
 mod names;
 mod patterns;
@@ -100,7 +104,7 @@ struct Args {
     #[arg(long, value_name = "FILE")]
     state: Option<PathBuf>,
     #[command(flatten)]
-    into: batch_options::IntoArgs,
+    into: batch_options::ShipperArgs,
     /// Keep deleted files open, up to this size of unread data
     #[arg(long, visible_alias = "hold", value_name = "SIZE", default_value = "1GiB")]
     max_deleted_bytes: units::Size,

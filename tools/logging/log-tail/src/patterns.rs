@@ -1,6 +1,7 @@
 //! Expands the log patterns.
 
 use std::collections::BTreeSet;
+use std::ffi::OsString;
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -25,7 +26,7 @@ pub(crate) struct Selection {
 
 impl Selection {
     /// Returns the logs that a pattern finds, without the rotated files of other matches. Wildcards match
-    /// within a name, and `**` matches directories. Unreadable directories are passed to `on_error`.
+    /// within a name, and `**` matches directories. Unreadable directories and matches are passed to `on_error`.
     pub(crate) fn find_logs(
         &self,
         pattern: &str,
@@ -34,7 +35,7 @@ impl Selection {
         let has_wildcard = wildcard::is_pattern(pattern);
         let paths: BTreeSet<_> = expand(pattern, on_error)
             .into_iter()
-            .filter(|path| (!has_wildcard || path.is_file()) && !self.excludes(path))
+            .filter(|path| !self.excludes(path) && (is_readable_match(path, on_error) || !has_wildcard))
             .map(resolve)
             .filter(|path| !self.excludes(path))
             .collect();
@@ -54,6 +55,23 @@ impl Selection {
             matches_path(&pattern, &components(&path.to_string_lossy()).collect::<Vec<_>>())
         })
     }
+}
+
+/// Whether a match is a regular file. Directories, and names that do not exist, are left out silently.
+fn is_readable_match(path: &Path, on_error: &mut impl FnMut(&Path, &io::Error)) -> bool {
+    let error = match fs::metadata(path) {
+        Ok(metadata) if metadata.is_dir() => return false,
+        Ok(metadata) if !metadata.is_file() => io::Error::new(ErrorKind::Unsupported, "not a regular file"),
+        Ok(_) if path.to_str().is_none() => io::Error::other("its name is not UTF-8"),
+        Ok(_) => return true,
+        Err(error) if error.kind() == ErrorKind::NotFound && path.is_symlink() => {
+            io::Error::other("it links to a file that does not exist")
+        }
+        Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => return false,
+        Err(error) => error,
+    };
+    on_error(path, &error);
+    false
 }
 
 /// Resolves symlinks: those in /var/log/containers point to /var/log/pods, where the rotation happens.
@@ -80,7 +98,7 @@ fn expand(pattern: &str, on_error: &mut impl FnMut(&Path, &io::Error)) -> Vec<Pa
             } else if wildcard::is_pattern(component) {
                 let names = entry_names(&base, on_error)
                     .into_iter()
-                    .filter(|name| wildcard::matches(component, name));
+                    .filter(|name| wildcard::matches(component, &name.to_string_lossy()));
                 next_paths.extend(names.map(|name| base.join(name)));
             } else {
                 next_paths.push(base.join(component));
@@ -118,7 +136,7 @@ fn collect_directories(
 }
 
 /// Lists a directory. One that does not exist is empty.
-pub(crate) fn entry_names(directory: &Path, on_error: &mut impl FnMut(&Path, &io::Error)) -> Vec<String> {
+pub(crate) fn entry_names(directory: &Path, on_error: &mut impl FnMut(&Path, &io::Error)) -> Vec<OsString> {
     let entries = match fs::read_dir(directory) {
         Ok(entries) => entries,
         Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
@@ -129,7 +147,7 @@ pub(crate) fn entry_names(directory: &Path, on_error: &mut impl FnMut(&Path, &io
             return Vec::new();
         }
     };
-    entries.flatten().filter_map(|entry| entry.file_name().into_string().ok()).collect()
+    entries.flatten().map(|entry| entry.file_name()).collect()
 }
 
 #[cfg(test)]

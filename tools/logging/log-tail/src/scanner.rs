@@ -45,7 +45,7 @@ impl Scanner {
         stop: &Arc<StopSignal>,
     ) -> io::Result<()> {
         let stop = Arc::clone(stop);
-        let (mut watcher, thread_scanner) = (Watcher::for_directory_changes()?, Arc::clone(self));
+        let (mut watcher, thread_scanner) = (Watcher::for_directory_changes(), Arc::clone(self));
         thread::Builder::new().name("scanner".to_owned()).spawn(move || {
             while !stop.is_requested() {
                 thread_scanner.scan(&selection, &mut known_inodes, &mut watcher);

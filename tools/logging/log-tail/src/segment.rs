@@ -9,7 +9,9 @@ use std::time::{Duration, Instant, UNIX_EPOCH};
 use data_encoding::BASE64URL_NOPAD;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
+use text_input::Encoding;
 
+use crate::encoding;
 use crate::position::{self, Position};
 
 /// Size of a read: small enough for the CPU cache. It grows only for longer lines.
@@ -55,6 +57,9 @@ pub(crate) struct Segment {
     /// Whether that content has changed.
     #[serde(skip)]
     is_rewritten: bool,
+    /// The encoding and the length of the byte order mark, once the file is long enough to show them.
+    #[serde(skip)]
+    encoding: Option<(Encoding, usize)>,
     /// The time of the last read that returned data.
     #[serde(skip, default = "Instant::now")]
     pub(crate) last_read_at: Instant,
@@ -99,7 +104,7 @@ impl Inode {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum ReadOutcome {
     /// Complete lines, at `start..end` in the buffer and at `offset` in the file.
-    Lines { start: usize, end: usize, offset: u64 },
+    Lines { start: usize, end: usize, offset: u64, encoding: Encoding },
     /// No complete line is available.
     Pending,
     /// The file was truncated: its content does not continue from the read position.
@@ -123,6 +128,7 @@ impl Segment {
             was_searched: false,
             verified_at_ns: 0,
             is_rewritten: false,
+            encoding: None,
             last_read_at: Instant::now(),
         }
     }
@@ -280,6 +286,11 @@ impl Segment {
         }
         let (overlap, offset) = (self.position.overlap(), self.position.offset);
         let unread_length = usize::try_from(self.unread_bytes()).unwrap_or(usize::MAX);
+        let (encoding, mark_length) = self.encoding.map_or_else(|| detect_encoding(file), Ok)?;
+        self.encoding = (self.bytes >= encoding::HEAD_BYTES as u64).then_some((encoding, mark_length));
+        let unit = encoding::unit_bytes(encoding);
+        // Earlier releases stopped in the middle of a UTF-16 newline.
+        let prefix_length = if offset == 0 { mark_length } else { usize::from(offset % unit as u64 != 0) };
         let mut read_size = READ_BYTES;
         loop {
             let length = overlap + read_size.min(unread_length);
@@ -287,13 +298,15 @@ impl Segment {
             let bytes_read = read_full_at(file, &mut buffer[..length], offset - overlap as u64)?;
             let new_bytes = buffer.get(overlap..bytes_read).unwrap_or_default();
             // A crash, or a writer that did not notice a truncation, leaves a hole of zero bytes.
-            let leading_zeros = new_bytes.iter().take_while(|byte| **byte == 0).count();
+            let leading_zeros = new_bytes.iter().take_while(|byte| **byte == 0).count() / unit * unit;
             // Zeros at the very end may be space that is about to be written.
             let is_hole = leading_zeros > 0 && (flush_partial || leading_zeros < unread_length);
-            let lines_length = memchr::memrchr(b'\n', new_bytes).map_or(0, |end| end + 1);
-            let (skipped_bytes, bytes) = match lines_length {
+            let (skipped_bytes, bytes) = match encoding::lines_length(encoding, new_bytes) {
+                _ if (1..=new_bytes.len()).contains(&prefix_length) => (prefix_length, prefix_length),
                 _ if is_hole => (leading_zeros, leading_zeros),
-                0 if new_bytes.len() >= MAX_LINE_BYTES => (0, character_end(&new_bytes[..MAX_LINE_BYTES])),
+                0 if new_bytes.len() >= MAX_LINE_BYTES => {
+                    (0, encoding::character_end(encoding, &new_bytes[..MAX_LINE_BYTES]))
+                }
                 0 if flush_partial && new_bytes.len() == unread_length => (0, new_bytes.len()),
                 0 if new_bytes.len() == read_size => {
                     read_size *= 2;
@@ -306,27 +319,31 @@ impl Segment {
                 return Ok(ReadOutcome::Truncated);
             }
             self.last_read_at = Instant::now();
-            return Ok(ReadOutcome::Lines { start: overlap + skipped_bytes, end: overlap + bytes, offset });
+            return Ok(ReadOutcome::Lines {
+                start: overlap + skipped_bytes,
+                end: overlap + bytes,
+                offset,
+                encoding,
+            });
         }
     }
 }
 
-/// Returns the length of the bytes without the start of a UTF-8 character that they end in.
-fn character_end(bytes: &[u8]) -> usize {
-    let is_cut = |length: &usize| bytes[bytes.len() - length].leading_ones() as usize > (*length).max(1);
-    bytes.len() - (1..4).find(is_cut).unwrap_or(0)
+fn detect_encoding(file: &File) -> io::Result<(Encoding, usize)> {
+    let mut head = [0; encoding::HEAD_BYTES];
+    read_full_at(file, &mut head, 0).map(|length| Encoding::detect(&head[..length]))
 }
 
 /// The offset of the unfinished line at the end of a file of `length` bytes; `length` if there is none,
 /// or if it is too long to be read in one piece.
 pub(crate) fn last_line_start(file: &File, length: u64) -> io::Result<u64> {
-    let start = length.saturating_sub(MAX_LINE_BYTES as u64);
+    let start = length.saturating_sub(MAX_LINE_BYTES as u64).next_multiple_of(2);
     let mut tail = vec![0; usize::try_from(length - start).unwrap_or(MAX_LINE_BYTES)];
     let bytes_read = read_full_at(file, &mut tail, start)?;
-    Ok(match memchr::memrchr(b'\n', &tail[..bytes_read]) {
-        Some(end) => start + end as u64 + 1,
-        None if start == 0 && text_input::detect_compression(&tail[..bytes_read]).is_none() => 0,
-        None => length,
+    Ok(match encoding::lines_length(detect_encoding(file)?.0, &tail[..bytes_read]) {
+        0 if start == 0 && text_input::detect_compression(&tail[..bytes_read]).is_none() => 0,
+        0 => length,
+        lines_length => start + lines_length as u64,
     })
 }
 

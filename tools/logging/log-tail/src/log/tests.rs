@@ -119,6 +119,35 @@ fn reads_a_line_written_just_as_a_renamed_file_is_closed() {
     assert_eq!(read_all_lines(&mut log), "two\n");
 }
 
+#[test]
+fn reads_utf_16_that_arrives_byte_by_byte() {
+    // U+0A0A has the bytes of a newline.
+    let text = "Jürgen \u{a0a}\r\n\u{1f600}\n";
+    for mark in ["", "\u{feff}"] {
+        for encode in [u16::to_le_bytes, u16::to_be_bytes] {
+            let (_dir, mut file, mut log) = log_with("a.log", b"");
+            let bytes: Vec<_> = [mark, text].concat().encode_utf16().flat_map(encode).collect();
+            file.write_all(&bytes[..4]).unwrap();
+            let read = |byte: &u8| {
+                file.write_all(&[*byte]).unwrap();
+                log = restart(&log);
+                read_all_lines(&mut log)
+            };
+            assert_eq!(bytes[4..].iter().map(read).collect::<String>(), text);
+        }
+    }
+}
+
+#[test]
+fn keeps_a_deleted_file_that_grew_while_nothing_was_read() {
+    let (_dir, mut file, mut log) = log_with("a.log", b"");
+    file.write_all(b"one\n").unwrap();
+    fs::remove_file(&log.path).unwrap();
+    expire(&mut log.segments[0]);
+    scan(&mut log);
+    assert_eq!(read_all_lines(&mut log), "one\n");
+}
+
 /// An action of the logging program, of the rotation or of log-tail.
 #[derive(Clone, Copy, Debug)]
 enum Step {
