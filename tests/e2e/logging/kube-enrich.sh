@@ -69,13 +69,20 @@ assert_records "length == 2 and all(.\"kubernetes.pod.name\" != \"$name\")"
 kube-enrich --kubeconfig "$API_DIR/super-admin.conf" --state watched --watch-only 2>watcher.err &
 watcher=$!
 within 20 test -s watched
-"$KUBERNETES/bin/kubectl" --kubeconfig "$API_DIR/super-admin.conf" annotate pod "$name" fluentbit.io/exclude=true >/dev/null
+"$KUBERNETES/bin/kubectl" --kubeconfig "$API_DIR/super-admin.conf" annotate pod "$name" fluentbit.io/exclude=true \
+  'bareplane/log-parser=^\w+: %{WORD:step}$' >/dev/null
 within 20 grep -q excluded_containers watched
 kill "$watcher"
 { wait "$watcher" && [ ! -s watcher.err ]; } || fail "the watcher: $(head -1 watcher.err)"
 expect 0 kube-enrich --kubeconfig "$API_DIR/super-admin.conf" --state watched --exclude-annotated some
 assert_records "length == 2 and all(.\"kubernetes.pod.name\" != \"$name\")"
 proved "namespaces and pods are excluded by name, and by an annotation that the watch has delivered"
+
+mkdir own-format && cp -r pods own-format
+for log in own-format/pods/*/c/0.log; do printf '2026-01-31T12:00:01Z stdout F \e[31mworse\e[0m: pay\n' >"$log"; done
+expect 0 log-parse --pods watched <(log-tail --until end "$WORK/own-format/pods/*/*/*.log")
+assert_records "all(.message == \"worse: pay\") and map(select(tostring | contains(\"step\")).\"kubernetes.pod.name\") == [\"$name\"]"
+proved "a pod's parser applies to that pod alone, after its colours are removed"
 
 KUBECONFIG_FILE=$API_DIR/super-admin.conf POD_UID=$(jq -rs '.[0]."kubernetes.pod.uid"' some) conformance kube-enrich
 

@@ -138,7 +138,17 @@ pub(crate) fn in_header(header: &str, has_time: bool) -> Option<Level> {
         if let Some(value) = word.strip_prefix("level=").or_else(|| word.strip_prefix("lvl=")) {
             return Level::from_word(value.trim_matches('"'));
         }
-        if word.len() == 1 && has_time && (after.starts_with(b" |") || numbers == 2 && depth == 0) {
+        // `I NETWORK [thread]`, as `MongoDB` wrote until 4.2.
+        let is_before_name = || {
+            let mut words = header[end..].split_whitespace();
+            start <= 1
+                && words.next().is_some_and(is_capitals)
+                && words.next().is_some_and(|word| word.starts_with('['))
+        };
+        if word.len() == 1
+            && has_time
+            && (after.starts_with(b" |") || numbers == 2 && depth == 0 || is_before_name())
+        {
             return Level::from_letter(first);
         }
         let is_set_off = before.last() == Some(&b'[') && after.trim_ascii_start().starts_with(b"]")

@@ -17,12 +17,14 @@
 //! assert_eq!(String::from_utf8(rows).unwrap(), format!("{row}\n"));
 //! ```
 
+mod colour;
 mod container;
 mod event_id;
 mod formats;
 mod grok;
 mod level;
 mod mask;
+mod overrides;
 mod parser;
 mod pending;
 mod row;
@@ -34,6 +36,7 @@ mod trace;
 pub use formats::Format;
 pub use grok::{Patterns, RuleError};
 pub use level::Level;
+pub use overrides::Annotations;
 pub use parser::{Counts, LogParser, Options};
 pub use pending::PendingEvents;
 pub use rules::Rule;

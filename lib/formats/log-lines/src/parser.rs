@@ -1,6 +1,8 @@
 //! The log parser: joins partial and multiline messages, detects their format and writes rows.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use logging_records::LogLines;
 use ndjson::ShapeCache;
@@ -9,12 +11,13 @@ use regex::Regex;
 use crate::container::{self, Envelope, Stream};
 use crate::formats::json::JsonParser;
 use crate::formats::{self, Entry, Format};
+use crate::overrides::{Annotations, LogFormat, LogFormats};
 use crate::pending::{PendingEvents, PendingStream, Standing, end_row};
 use crate::row::{self, EventLevel};
 use crate::rules::{Rule, RuleMatch};
 use crate::time::{Clock, LineTime, LocalZone, TimeFormat};
 use crate::trace::{self, Continuation, Trace};
-use crate::{Level, event_id, mask, source};
+use crate::{Level, colour, event_id, mask, source};
 
 /// The size at which joining stops and further lines start a new event.
 const MAX_EVENT_BYTES: usize = 1 << 20;
@@ -39,6 +42,8 @@ pub struct Options {
     pub min_level: Option<Level>,
     /// Text that matches one of these is hidden.
     pub mask_patterns: Vec<Regex>,
+    /// The formats of single pods, which take precedence.
+    pub annotations: Annotations,
 }
 
 /// Counts of lines and events: `lines` is the sum of `events`, `dropped_events` and `joined_lines`.
@@ -68,13 +73,7 @@ struct LogState {
     /// The source fields and closing brace that end each row, per stream.
     row_suffixes: [Vec<u8>; 3],
     shape_caches: [ShapeCache; 3],
-}
-
-impl LogState {
-    fn new(pending: PendingEvents) -> Self {
-        let row_suffixes = STREAMS.map(|stream| source::row_suffix(&pending.header, stream));
-        Self { pending, row_suffixes, shape_caches: Default::default() }
-    }
+    format: Arc<LogFormat>,
 }
 
 /// The origin of an event's ID and timestamp.
@@ -93,8 +92,9 @@ enum EventStart<'a> {
 #[derive(Debug)]
 pub struct LogParser {
     logs: BTreeMap<String, LogState>,
-    json_parser: JsonParser,
+    json_parser: &'static JsonParser,
     options: Options,
+    formats: LogFormats,
     clock: Clock,
     /// The timestamp of lines without one: the read time of the latest batch, or else the initial value.
     default_time: String,
@@ -108,9 +108,10 @@ impl LogParser {
     pub fn new(options: Options, now: &str) -> Self {
         Self {
             logs: BTreeMap::new(),
-            json_parser: JsonParser::default(),
+            json_parser: JsonParser::shared(),
             clock: Clock::new(options.time_formats.clone(), options.time_zone.clone(), now),
             options,
+            formats: LogFormats::default(),
             default_time: now.to_owned(),
             field_buffer: Vec::new(),
             counts: Counts::default(),
@@ -130,7 +131,7 @@ impl LogParser {
                 other_hosts_log.into_iter().for_each(|mut log| self.flush_log(&mut log, rows));
                 let header =
                     LogLines { path: header.path.clone(), host: header.host.clone(), ..LogLines::default() };
-                LogState::new(PendingEvents { header, ..PendingEvents::default() })
+                self.open_log(PendingEvents { header, ..PendingEvents::default() })
             }
         };
         log.pending.header.id.clone_from(&header.id);
@@ -173,8 +174,17 @@ impl LogParser {
 
     /// Restores unfinished events from an earlier call of [`Self::pending`].
     pub fn restore(&mut self, pending: Vec<PendingEvents>) {
-        self.logs
-            .extend(pending.into_iter().map(|events| (events.header.path.clone(), LogState::new(events))));
+        for events in pending {
+            let log = self.open_log(events);
+            self.logs.insert(log.pending.header.path.clone(), log);
+        }
+    }
+
+    fn open_log(&mut self, pending: PendingEvents) -> LogState {
+        let format = self.formats.get(&pending.header.path, &self.options);
+        let row_suffixes =
+            STREAMS.map(|stream| source::row_suffix(&pending.header, stream, format.error.as_deref()));
+        LogState { pending, row_suffixes, shape_caches: Default::default(), format }
     }
 
     /// Parses a line of the file. `text` is its `bytes`, with those that are not UTF-8 replaced.
@@ -221,6 +231,11 @@ impl LogParser {
         line: &str,
         rows: &mut Vec<u8>,
     ) {
+        let plain_line = colour::remove(line);
+        // A user's rule may spell out the colour codes.
+        let has_rule = |line| RuleMatch::find(&log.format.rules, line).is_some();
+        let needs_colours = matches!(plain_line, Cow::Owned(_)) && has_rule(line) && !has_rule(&plain_line);
+        let line = if needs_colours { line } else { &plain_line };
         self.parse_masked(log, stream, event_start, &mask::apply(&self.options.mask_patterns, line), rows);
     }
 
@@ -235,10 +250,10 @@ impl LogParser {
     ) {
         loop {
             let pending = &mut log.pending.streams[stream as usize];
-            let was_in_message = pending.trace == Trace::Message && self.options.multiline_start.is_none();
+            let was_in_message = pending.trace == Trace::Message && log.format.multiline_start.is_none();
             let has_room =
                 pending.row.len() < MAX_EVENT_BYTES && pending.undecided_lines.len() < MAX_UNDECIDED_LINES;
-            if !pending.row.is_empty() && has_room && self.continues(pending, line) {
+            if !pending.row.is_empty() && has_room && self.continues(&log.format, pending, line) {
                 let is_in_doubt = !pending.undecided_lines.is_empty() || !trace::is_inner_line(line);
                 if was_in_message && pending.trace == Trace::Message && is_in_doubt {
                     let mut prefix = Vec::new();
@@ -289,7 +304,7 @@ impl LogParser {
         let entry = if let EventStart::Line { envelope: None, .. } = event_start {
             // The timestamp comes first in the row but from the message, so buffer the fields.
             let mut fields = std::mem::take(&mut self.field_buffer);
-            let entry = self.write_fields(shape_cache, line, true, &mut fields);
+            let entry = self.write_fields(&log.format.rules, shape_cache, line, true, &mut fields);
             if !self.write_row_prefix(id, event_start, entry.time, rows) {
                 self.counts.unread_times += 1;
                 self.counts.first_unread_time.get_or_insert_with(|| line.to_owned());
@@ -299,7 +314,7 @@ impl LogParser {
             entry
         } else {
             self.write_row_prefix(id, event_start, LineTime::Absent, rows);
-            self.write_fields(shape_cache, line, false, rows)
+            self.write_fields(&log.format.rules, shape_cache, line, false, rows)
         };
         let standing = self.count_event(&entry, line);
         match entry.message {
@@ -317,7 +332,7 @@ impl LogParser {
                 rows.truncate(start);
                 let is_single_line =
                     matches!(entry.format, Format::Access | Format::Haproxy | Format::Syslog);
-                if is_single_line && self.options.multiline_start.is_none() {
+                if is_single_line && log.format.multiline_start.is_none() {
                     pending.finish_event(suffix, rows);
                 }
             }
@@ -328,12 +343,12 @@ impl LogParser {
 
     /// Whether the line belongs to the pending event. If so, follows it in the event's stack trace.
     #[inline]
-    fn continues(&self, pending: &mut PendingStream, line: &str) -> bool {
+    fn continues(&self, format: &LogFormat, pending: &mut PendingStream, line: &str) -> bool {
         let (is_routine, is_severe) =
             (pending.standing == Standing::Routine, pending.standing == Standing::Severe);
         let (continuation, trace) = pending.trace.next(line, is_routine, is_severe);
-        let rule_match = || RuleMatch::find(&self.options.rules, line);
-        let is_continuation = match (&self.options.multiline_start, continuation) {
+        let rule_match = || RuleMatch::find(&format.rules, line);
+        let is_continuation = match (&format.multiline_start, continuation) {
             (Some(pattern), _) => !pattern.is_match(line),
             (None, Continuation::No) => false,
             (None, Continuation::Layout) => rule_match().is_none(),
@@ -352,13 +367,14 @@ impl LogParser {
     #[inline]
     fn write_fields<'a>(
         &self,
+        rules: &[Rule],
         shape_cache: &mut ShapeCache,
         line: &'a str,
         needs_time: bool,
         out: &mut Vec<u8>,
     ) -> Entry<'a> {
         let clock = needs_time.then_some(&self.clock);
-        if let Some(fields) = RuleMatch::find(&self.options.rules, line) {
+        if let Some(fields) = RuleMatch::find(rules, line) {
             return fields.write(line, clock, out);
         }
         let json = line.starts_with('{').then(|| self.json_parser.parse(line, shape_cache, clock, out));

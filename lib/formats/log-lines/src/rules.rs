@@ -1,10 +1,10 @@
 //! User-defined log formats: regular expressions with named groups or grok patterns.
 
-use crate::Level;
 use crate::formats::{Entry, Format};
-use crate::grok::{Patterns, RuleError};
+use crate::grok::{Expansion, Patterns, RuleError};
 use crate::row::{self, EventLevel};
 use crate::time::{Clock, LineTime};
+use crate::{Level, overrides};
 
 /// The size limit of a compiled expression.
 const MAX_COMPILED_BYTES: usize = 64 << 20;
@@ -44,6 +44,18 @@ impl Rule {
             let backtracking = fancy_regex::RegexBuilder::new(source).oniguruma_mode(true).build();
             backtracking.map(|regex| Expression::Backtracking(regex.into())).map_err(|_| summarize(&error))
         })?;
+        Self::with_fields(expression, &expansion)
+    }
+
+    /// Compiles a rule from a source that is not trusted: it is small, and matches in linear time.
+    pub(crate) fn linear(text: &str, patterns: &Patterns) -> Result<Self, RuleError> {
+        let expansion = patterns.expand(text)?;
+        let regex =
+            regex::RegexBuilder::new(&expansion.expression).size_limit(overrides::MAX_COMPILED_BYTES).build();
+        Self::with_fields(Expression::Linear(regex.map_err(|error| summarize(&error))?), &expansion)
+    }
+
+    fn with_fields(expression: Expression, expansion: &Expansion) -> Result<Self, RuleError> {
         let names: Vec<_> = match &expression {
             Expression::Linear(regex) => regex.capture_names().collect(),
             Expression::Backtracking(regex) => regex.capture_names().collect(),
@@ -83,7 +95,7 @@ impl Rule {
 }
 
 /// Takes the description from the last line of the regex crate's error.
-fn summarize(error: &regex::Error) -> RuleError {
+pub(crate) fn summarize(error: &regex::Error) -> RuleError {
     let text = error.to_string();
     RuleError::Regex(text.lines().last().unwrap_or_default().trim_start_matches("error: ").to_owned())
 }

@@ -6,8 +6,9 @@ use crate::container::Stream;
 use crate::row;
 
 /// Renders the source fields and closing brace that end every row of a stream.
-pub(crate) fn row_suffix(header: &LogLines, stream: Stream) -> Vec<u8> {
+pub(crate) fn row_suffix(header: &LogLines, stream: Stream, error: Option<&str>) -> Vec<u8> {
     let mut suffix = Vec::new();
+    row::write_present("log.parse_error", error.unwrap_or_default(), &mut suffix);
     match stream {
         Stream::Unspecified => {}
         Stream::Stdout => row::write_raw("stream", "\"stdout\"", &mut suffix),
@@ -32,7 +33,7 @@ pub(crate) fn row_suffix(header: &LogLines, stream: Stream) -> Vec<u8> {
 }
 
 /// Extracts namespace, pod, UID and container from `/var/log/pods/NAMESPACE_POD_UID/CONTAINER/0.log`.
-fn parse_pod_path(path: &str) -> Option<[&str; 4]> {
+pub(crate) fn parse_pod_path(path: &str) -> Option<[&str; 4]> {
     let (_, path) = path.split_once("/pods/")?;
     let (pod, file) = path.split_once('/')?;
     let (container, _) = file.split_once('/')?;
@@ -60,6 +61,6 @@ mod tests {
         let link = format!("/var/log/containers/web-7d9f_shop_side-car-{}.log", "a".repeat(64));
         assert_eq!(parse_link_path(&link), Some(["shop", "web-7d9f", "", "side-car"]));
         assert_eq!(parse_pod_path("/var/log/nginx/access.log"), None);
-        assert_eq!(row_suffix(&LogLines::default(), Stream::Unspecified), b"}\n");
+        assert_eq!(row_suffix(&LogLines::default(), Stream::Unspecified, None), b"}\n");
     }
 }

@@ -4,5 +4,7 @@
 //! and their doc comments are the descriptions in the JSON Schemas.
 
 mod lines;
+mod pods;
 
 pub use lines::{LogLines, LogMatch, WaitingBatch};
+pub use pods::{ContainerFormat, PodFormats};

@@ -28,11 +28,12 @@
 //! # API requests
 //! The API server is that of the kubeconfig, or of the cluster it runs in; the account must be allowed to list and
 //! watch pods. A run lists the pods of `--node` when an unknown pod logs, and after two seconds it watches them.
-//! Deleted pods are remembered for ten minutes.
+//! Deleted pods are remembered for ten minutes, and the last 2,000 of them for a week.
 //!
 //! `--state FILE` keeps the pods for the next run with the same `--node` and `--labels`. Under `--into`, each run is
 //! too short to watch, and lists the pods if the state is a minute old. `--watch-only` beside it keeps the state
-//! current instead.
+//! current instead. That also keeps the pods that start and end during an outage, and gives `log-parse --pods`
+//! their annotations.
 //!
 //! If there is no answer within `--wait`, events pass unchanged. None is lost.
 //!

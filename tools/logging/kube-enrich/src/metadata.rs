@@ -1,6 +1,7 @@
 //! Derives from a pod what its events get.
 
 use kubernetes::Pod;
+use logging_records::PodFormats;
 use serde_json::Map;
 
 /// Renders the metadata fields of a pod as a JSON object without its braces.
@@ -44,6 +45,26 @@ pub(crate) fn excluded_containers(pod: &Pod) -> Vec<String> {
         value.eq_ignore_ascii_case(excluding_value).then(|| container.to_owned())
     };
     pod.metadata.annotations.iter().filter_map(container_of).collect()
+}
+
+/// Returns the formats that the pod's annotations give its containers. Our own names take precedence.
+pub(crate) fn formats(pod: &Pod) -> PodFormats {
+    let mut formats = PodFormats::new();
+    // `bareplane/` sorts first.
+    for (name, value) in &pod.metadata.annotations {
+        let container_after = |prefix: &str, separator: char| match name.strip_prefix(prefix)? {
+            "" => Some("*".to_owned()),
+            suffix => suffix.strip_prefix(separator).map(str::to_owned),
+        };
+        if let Some(container) = container_after("bareplane/log-parser", '.')
+            .or_else(|| container_after("fluentbit.io/parser", '-'))
+        {
+            formats.entry(container).or_default().parser.get_or_insert_with(|| value.clone());
+        } else if let Some(container) = container_after("bareplane/log-multiline-start", '.') {
+            formats.entry(container).or_default().multiline_start = Some(value.clone());
+        }
+    }
+    formats
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use cli::{Result, StateArgs};
 use kubernetes::{Client, Pod};
+use logging_records::PodFormats;
 use serde::{Deserialize, Serialize};
 
 use crate::line::PodRef;
@@ -17,8 +18,11 @@ const STATE_VERSION: u32 = 1;
 const RETRY_INTERVAL_SECS: u64 = 5;
 /// Age at which the cache is refreshed if no watch keeps it current.
 const CACHE_TTL_SECS: u64 = 60;
-/// Time for which a deleted pod stays in the cache.
+/// Time for which every deleted pod stays in the cache.
 const DELETED_POD_RETENTION_SECS: u64 = 600;
+/// The latest of the others stay for a week, since their lines may wait in a spool during an outage.
+const MAX_OLD_PODS: usize = 2000;
+const OLD_POD_RETENTION_SECS: u64 = 7 * 86_400;
 
 /// Pod metadata, by UID and by name.
 pub(crate) struct PodCache {
@@ -66,11 +70,13 @@ pub(crate) struct CachedPod {
     name: String,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) excluded_containers: Vec<String>,
+    #[serde(default, skip_serializing_if = "PodFormats::is_empty")]
+    formats: PodFormats,
 }
 
 impl PodCache {
     pub(crate) fn new(args: &Args) -> Result<Self> {
-        let mut cached: CachedPods = args.state.load(STATE_VERSION)?.unwrap_or_default();
+        let mut cached: CachedPods = args.state.load_unlocked(STATE_VERSION)?.unwrap_or_default();
         let selection = (args.node.clone(), args.labels.clone());
         let is_other_selection = cached.selection.as_ref().is_some_and(|saved| *saved != selection);
         // After the clock was set back, the age of the cache is unknown.
@@ -152,6 +158,7 @@ impl PodCache {
             last_seen_at: unix_time(),
             name: pod.namespaced_name(),
             excluded_containers: metadata::excluded_containers(pod),
+            formats: metadata::formats(pod),
         };
         self.uids_by_name.insert(entry.name.clone(), pod.metadata.uid.clone());
         // The kubelet uses the hash of the manifest as the UID of a static pod.
@@ -164,7 +171,14 @@ impl PodCache {
 
     /// Drops the pods that were last seen long before `now`, and indexes the others by name.
     pub(crate) fn forget_deleted_pods(&mut self, now: u64) {
-        self.cached.pods.retain(|_, entry| entry.last_seen_at + DELETED_POD_RETENTION_SECS >= now);
+        let times = self.cached.pods.values().map(|entry| entry.last_seen_at);
+        let mut old_times: Vec<_> = times.filter(|time| time + DELETED_POD_RETENTION_SECS < now).collect();
+        old_times.sort_unstable();
+        let newest_dropped_time = old_times.iter().nth_back(MAX_OLD_PODS).copied();
+        self.cached.pods.retain(|_, entry| {
+            entry.last_seen_at + OLD_POD_RETENTION_SECS >= now
+                && Some(entry.last_seen_at) > newest_dropped_time
+        });
         let mut pods: Vec<_> = self.cached.pods.iter().collect();
         // Of the pods that had one name, the latest counts.
         pods.sort_by_key(|(_, entry)| entry.last_seen_at);
@@ -177,7 +191,20 @@ impl PodCache {
             (self.cached.refreshed_at, self.cached.has_failed, self.is_dirty) = (unix_time(), false, true);
             self.cached.missing.clear();
         }
-        if std::mem::take(&mut self.is_dirty) { self.state.save(STATE_VERSION, &self.cached) } else { Ok(()) }
+        if !std::mem::take(&mut self.is_dirty) {
+            return Ok(());
+        }
+        // Other runs share the file, and may have seen pods that are gone by now.
+        let saved: Option<CachedPods> = self.state.load_unlocked(STATE_VERSION).unwrap_or_default();
+        for (uid, pod) in saved
+            .filter(|saved| saved.selection == self.cached.selection)
+            .into_iter()
+            .flat_map(|saved| saved.pods)
+        {
+            self.cached.pods.entry(uid).or_insert(pod);
+        }
+        self.forget_deleted_pods(self.cached.refreshed_at);
+        self.state.save(STATE_VERSION, &self.cached)
     }
 
     pub(crate) fn warn_once(&mut self, kind: &str, message: String) {

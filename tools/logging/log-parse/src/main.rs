@@ -10,7 +10,7 @@
 //! - stack traces of Java, Python, Go, .NET, Ruby and Node: all lines are one event
 //!
 //! Any other line becomes an event with the line as its message, and with the time and level of its header, as in
-//! the logs of etcd, `CoreDNS`, keepalived and Log4j. No line is refused.
+//! the logs of etcd, `CoreDNS`, keepalived and Log4j. No line is refused. Colour codes are removed.
 //!
 //! To parse a container log, a stack trace, and an access log:
 //!
@@ -37,6 +37,15 @@
 //!
 //! `--multiline-start` describes the first line of an event, for multi-line formats that are not detected.
 //! All other lines belong to the event before them.
+//!
+//! # Formats of single pods
+//! With `--pods`, a pod's annotations apply to its own lines, before the options:
+//!
+//! - `bareplane/log-parser`: a rule, or the name of a pattern. `fluentbit.io/parser` works too.
+//! - `bareplane/log-multiline-start`: as `--multiline-start`
+//!
+//! A name that ends in `.CONTAINER` (Fluent Bit's in `-CONTAINER`) is for one container. These patterns cannot use
+//! look-around. If one is invalid, the pod's events say why in `log.parse_error`.
 //!
 //! # Times
 //! The time of a container runtime wins over the program's. A time without a zone is in `--time-zone`; without a

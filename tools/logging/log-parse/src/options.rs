@@ -1,12 +1,17 @@
 //! The options that describe the user's formats and filters.
 
-use std::path::PathBuf;
+use std::collections::HashMap;
+use std::path::{Path, PathBuf};
 
 use cli::{Context, Input, Result};
-use log_lines::{Level, LocalZone, Options, Patterns, Rule, TimeFormat};
+use log_lines::{Annotations, Level, LocalZone, Options, Patterns, Rule, TimeFormat};
+use logging_records::PodFormats;
 use regex::Regex;
+use serde::Deserialize;
 
 const MAX_PATTERN_FILE_BYTES: u64 = 1 << 20;
+/// The newest version of kube-enrich's state that is understood.
+const POD_STATE_VERSION: u64 = 1;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct FormatArgs {
@@ -19,6 +24,9 @@ pub(crate) struct FormatArgs {
     /// Pattern of the first line of an event [default: any line that is not part of a stack trace]
     #[arg(long, visible_alias = "begins", value_name = "REGEX")]
     multiline_start: Option<Regex>,
+    /// State of `kube-enrich --watch-only`, for the formats that pods name in annotations
+    #[arg(long, value_name = "FILE")]
+    pods: Option<PathBuf>,
     /// Notation of time, as in strptime(3), such as '%d.%m.%Y %H:%M:%S%.f'; can be repeated
     #[arg(long = "time-format", value_name = "FORMAT")]
     time_formats: Vec<TimeFormat>,
@@ -59,6 +67,32 @@ impl FormatArgs {
             drop_patterns: self.drop_patterns.clone(),
             min_level: self.min_level,
             mask_patterns: self.mask_patterns.clone(),
+            annotations: Annotations {
+                pods: self.pods.as_deref().map(read_pods).unwrap_or_default(),
+                patterns,
+            },
         })
     }
+}
+
+/// Reads the formats of the pods, by UID. Lines are parsed all the same if there is no usable state.
+fn read_pods(path: &Path) -> HashMap<String, PodFormats> {
+    #[derive(Deserialize)]
+    struct State {
+        pods: HashMap<String, Pod>,
+    }
+    #[derive(Deserialize)]
+    struct Pod {
+        #[serde(default)]
+        formats: PodFormats,
+    }
+    if !path.exists() {
+        return HashMap::new();
+    }
+    let context = format!("reading {}", path.display());
+    let json = files::read_versioned(path, POD_STATE_VERSION).context(&context);
+    let state = json.and_then(|json| serde_json::from_slice::<State>(&json).invalid(&context));
+    let pods =
+        state.map(|state| state.pods).inspect_err(|error| cli::warn(error.to_string())).unwrap_or_default();
+    pods.into_iter().map(|(uid, pod)| (uid, pod.formats)).collect()
 }

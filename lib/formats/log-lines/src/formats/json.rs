@@ -2,13 +2,14 @@
 
 use std::borrow::Cow;
 use std::collections::HashSet;
+use std::sync::LazyLock;
 
 use ndjson::{FieldSelector, ShapeCache, Value};
 
 use super::{Entry, Format};
-use crate::Level;
 use crate::row::{self, EventLevel};
 use crate::time::{Clock, LineTime};
+use crate::{Level, colour};
 
 // The names that logging libraries and the systemd journal use. The first usable one wins.
 const MESSAGE_NAMES: &[&str] = &[
@@ -82,6 +83,11 @@ impl Default for JsonParser {
 }
 
 impl JsonParser {
+    pub(crate) fn shared() -> &'static Self {
+        static PARSER: LazyLock<JsonParser> = LazyLock::new(JsonParser::default);
+        &PARSER
+    }
+
     /// Writes the fields of a line, unless it is not a JSON object. Its time is only read if there is a `clock`.
     #[inline]
     pub(crate) fn parse(
@@ -103,7 +109,7 @@ impl JsonParser {
             Value::Text(text) => Some(text),
             _ => None,
         });
-        message.inspect(|message| row::write_raw("message", message.quoted(), out));
+        message.inspect(|message| row::write_raw("message", &colour::remove_escaped(message.quoted()), out));
         let level = match levels.iter().find_map(|slot| scalar(values[*slot])) {
             Some(value) => row::level_or_write(&value, out),
             None => implied_level(std::array::from_fn(|index| values[hints[index]])).into(),

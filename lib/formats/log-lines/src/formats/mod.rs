@@ -80,20 +80,6 @@ impl<'a> Entry<'a> {
 /// Parses a line that is not JSON.
 #[inline]
 pub(crate) fn parse<'a>(line: &'a str, clock: &Clock, out: &mut Vec<u8>) -> Entry<'a> {
-    if memchr::memchr(0x1b, &line.as_bytes()[..line.len().min(48)]).is_some() {
-        let plain_line = text::without_colours(line);
-        let entry = parse_plain(&plain_line, clock, out);
-        let message = match entry.format {
-            Format::Text => Some(line.into()),
-            _ => entry.message.map(|message| message.into_owned().into()),
-        };
-        return Entry { message, ..entry };
-    }
-    parse_plain(line, clock, out)
-}
-
-#[inline]
-fn parse_plain<'a>(line: &'a str, clock: &Clock, out: &mut Vec<u8>) -> Entry<'a> {
     if line.starts_with('<')
         && let Some(entry) = syslog::parse_with_priority(line, out)
     {

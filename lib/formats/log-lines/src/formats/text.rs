@@ -1,8 +1,16 @@
 //! Finds the time and the level in a line of no particular format. The whole line is its message.
 
+use ndjson::ShapeCache;
+
+use super::json::JsonParser;
 use super::{Entry, Format, balancers, split_at_byte};
 use crate::level::{self, Level};
+use crate::row::EventLevel;
 use crate::time::{Clock, LineTime, Stamp, scan};
+
+/// The number of words or bracketed groups that may precede the time in a header.
+const MAX_FIELDS_BEFORE_TIME: usize = 3;
+const MAX_BYTES_BEFORE_TIME: usize = 120;
 
 /// Parses a line that starts with a time. `rest` follows the time.
 #[inline]
@@ -14,9 +22,9 @@ pub(super) fn after_time<'a>(line: &'a str, stamp: Stamp, rest: &str) -> Entry<'
 
 pub(super) fn without_leading_time<'a>(line: &'a str, clock: &Clock) -> Entry<'a> {
     let own_level = level::in_header(line, false);
-    let timed = split_at_byte(line, b' ').and_then(|(first_word, rest)| {
-        time_after_word(first_word, rest.trim_start(), own_level, clock).or_else(|| unix_time_and_date(rest))
-    });
+    let timed = time_in_header(line, own_level, clock)
+        .or_else(|| unix_time_and_date(split_at_byte(line, b' ')?.1))
+        .or_else(|| time_in_json_start(line, clock));
     let (time, level) = match timed {
         Some((stamp, level)) => (LineTime::Given(stamp), level),
         None if scan::resembles_time(line.strip_prefix('[').unwrap_or(line)) => {
@@ -27,27 +35,71 @@ pub(super) fn without_leading_time<'a>(line: &'a str, clock: &Clock) -> Entry<'a
     Entry::new(Format::Text, time, level, line)
 }
 
-/// Reads a time that is the second word, as Cassandra, Ruby and Redis write it. The header must also have a
-/// level, since a sentence may mention a time too.
-fn time_after_word(
-    first_word: &str,
-    rest: &str,
-    own_level: Option<Level>,
-    clock: &Clock,
-) -> Option<(Stamp, Option<Level>)> {
-    let (stamp, rest) = clock.leading(rest.strip_prefix('[').unwrap_or(rest))?;
-    let is_redis =
-        first_word.split_once(':').is_some_and(|(pid, role)| super::is_digits(pid) && role.len() == 1);
-    let redis_level = || match rest.get(..3)? {
-        " . " | " - " => Some(Level::Debug),
-        " * " => Some(Level::Notice),
-        " # " => Some(Level::Warning),
-        _ => None,
-    };
-    let later_level = || level::in_header(rest.strip_prefix(']').unwrap_or(rest), true);
-    let after_pid = || level::in_header(rest.strip_prefix(" #")?, true);
-    let level = if is_redis { redis_level() } else { own_level.or_else(after_pid).or_else(later_level) };
-    level.map(|level| (stamp, Some(level)))
+/// Reads a time that follows other fields of a header, such as a level and a thread. A sentence may mention a time
+/// too, so only the first field may be a plain word, and the header must have a level or start with a bracket.
+fn time_in_header(line: &str, own_level: Option<Level>, clock: &Clock) -> Option<(Stamp, Option<Level>)> {
+    let (mut depth, mut field_count, mut field_start) = (0_u32, 0, 0);
+    for (index, byte) in line.bytes().enumerate().take(MAX_BYTES_BEFORE_TIME) {
+        match byte {
+            b'[' | b'{' | b'(' => depth += 1,
+            b']' | b'}' | b')' => depth = depth.saturating_sub(1),
+            b' ' | b'\t' if depth == 0 && index > field_start => {
+                let field = &line[field_start..index];
+                let is_word =
+                    field.bytes().all(|byte| byte.is_ascii_alphabetic()) && Level::from_word(field).is_none();
+                field_count += 1;
+                if field_count > MAX_FIELDS_BEFORE_TIME || field_count > 1 && is_word {
+                    return None;
+                }
+            }
+            b' ' | b'\t' | b',' | b'|' => {}
+            _ => continue,
+        }
+        if depth == 0 && matches!(byte, b' ' | b'\t') {
+            field_start = index + 1;
+        }
+        if let Some((stamp, rest)) = clock.leading(&line[index + 1..]) {
+            let before = &line[..index];
+            let level = own_level.or_else(|| level_around_time(before, rest));
+            let is_header =
+                level.is_some() || depth == 0 && before.starts_with('[') && before.trim_end().ends_with(']');
+            return is_header.then_some((stamp, level));
+        }
+    }
+    None
+}
+
+fn level_around_time(before: &str, after: &str) -> Option<Level> {
+    let is_redis = before
+        .trim_matches(['[', ']'])
+        .split_once(':')
+        .is_some_and(|(pid, role)| super::is_digits(pid) && role.len() == 1);
+    let is_bracketed = before.starts_with('[');
+    match after.as_bytes() {
+        [b' ', b'.' | b'-', b' ', ..] if is_redis => Some(Level::Debug),
+        [b' ', b'*', b' ', ..] if is_redis => Some(Level::Notice),
+        [b' ', b'#', b' ', ..] if is_redis => Some(Level::Warning),
+        // `[logger:level,TIME,…]`
+        [b',', ..] if is_bracketed => Level::from_word(before.rsplit([':', '[', ',']).next()?),
+        // `[thread] TIME e component`, where `a` would be an article.
+        [b' ', letter, b' ', ..] if is_bracketed && b"diwef".contains(&letter.to_ascii_lowercase()) => {
+            Level::from_letter(letter.to_ascii_uppercase())
+        }
+        _ => level::in_header(after.strip_prefix(" #").or(after.strip_prefix(']')).unwrap_or(after), true),
+    }
+}
+
+/// Reads the first line of a JSON object that goes on in the next, as Elasticsearch writes those with a stack trace.
+fn time_in_json_start(line: &str, clock: &Clock) -> Option<(Stamp, Option<Level>)> {
+    let start = line.trim_end().strip_suffix(',').filter(|start| start.starts_with("{\""))?;
+    let entry = JsonParser::shared().parse(
+        &format!("{start}}}"),
+        &mut ShapeCache::default(),
+        Some(clock),
+        &mut Vec::new(),
+    )?;
+    let level = if let EventLevel::Known(level) = entry.level { Some(level) } else { None };
+    if let LineTime::Given(stamp) = entry.time { Some((stamp, level)) } else { None }
 }
 
 /// Reads a Unix time that the date after it confirms, as the logs of supercomputers have them. Those of Blue Gene
@@ -62,14 +114,4 @@ fn unix_time_and_date(text: &str) -> Option<(Stamp, Option<Level>)> {
         stamp,
         level.and_then(|word| Level::from_word(word).or((word == "FAILURE").then_some(Level::Error))),
     ))
-}
-
-/// Removes the escape sequences that colour text on a terminal.
-pub(super) fn without_colours(line: &str) -> String {
-    let mut pieces = line.split("\x1b[");
-    let first = pieces.next().unwrap_or_default();
-    let plain = pieces.map(|piece| {
-        piece.trim_start_matches(|c: char| c.is_ascii_digit() || c == ';').strip_prefix('m').unwrap_or(piece)
-    });
-    std::iter::once(first).chain(plain).collect()
 }
