@@ -356,11 +356,12 @@ fn decode_bmc(field: &Field) -> Option<Bmc> {
     let password = keys.optional("password", rules::secret_reference);
     let fingerprint = keys.optional("fingerprint", rules::fingerprint);
     let ca_file = keys.optional("ca_file", rules::path);
+    let legacy_ciphers = keys.optional_or("legacy_ciphers", false, Field::boolean);
     keys.finish();
     if fingerprint.is_some() && ca_file.is_some() {
         field.report("use only one of ca_file and fingerprint");
     }
-    Some(Bmc { address: address?, kind, user, password, fingerprint, ca_file })
+    Some(Bmc { address: address?, kind, user, password, fingerprint, ca_file, legacy_ciphers })
 }
 
 fn decode_labels(field: &Field) -> Option<BTreeMap<String, String>> {

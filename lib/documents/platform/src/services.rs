@@ -82,6 +82,12 @@ pub struct Logging {
     /// The login that the hosts get, which only needs to create documents; absent for none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shipper: Option<Login>,
+    /// The size at which each shipper's spool is full, such as `8GiB`; absent for 1 GiB.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_spool_bytes: Option<String>,
+    /// Whether the logs of a pod are left out if its annotations say so.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub exclude_annotated: bool,
     /// The dashboards, as a file for kibana-objects; absent for the starter dashboard.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dashboards: Option<String>,
@@ -182,5 +188,19 @@ impl crate::Platform {
     /// Returns the name of the data stream for the logs of `source`, which is `pods` or `journal`.
     pub fn log_stream(&self, source: &str) -> String {
         format!("logs-{source}-{}", self.cluster.name)
+    }
+
+    /// Returns the login of the log shippers, if it has a secret.
+    pub fn shipper_login(&self) -> Option<&Login> {
+        self.logging.as_ref()?.shipper.as_ref().filter(|login| login.secret().is_some())
+    }
+
+    /// Returns the CA file that the log shippers trust.
+    pub fn shipper_ca_file(&self) -> Option<&str> {
+        let own_login = self.logging.as_ref().and_then(|logging| logging.shipper.as_ref());
+        own_login
+            .into_iter()
+            .chain(self.logins.get("elasticsearch"))
+            .find_map(|login| login.ca_file.as_deref())
     }
 }

@@ -73,6 +73,7 @@ impl Platform {
                 password: bmc.password.clone(),
                 fingerprint: bmc.fingerprint.clone(),
                 ca_file: bmc.ca_file.clone(),
+                legacy_ciphers: bmc.legacy_ciphers,
             }),
             labels: host.labels.clone(),
             os: host.os.clone(),

@@ -60,6 +60,9 @@ pub struct BmcEntry {
     /// The path of the controller's certificate, or of its CA's; absent for the CAs of the command line.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_file: Option<String>,
+    /// Whether RSA key exchange and CBC are offered to this controller.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub legacy_ciphers: bool,
 }
 
 /// SSH login settings of a host.

@@ -1,6 +1,6 @@
 //! Renders the log shippers and the heartbeat.
 
-use platform::{Logging, Role};
+use platform::Role;
 
 use crate::section::{Section, Setting};
 use crate::sources::{SHIPPER_CA, SHIPPER_SECRET};
@@ -8,20 +8,26 @@ use crate::unit_file::{environment, exec_start, minutely_timer, service, wanted_
 
 pub(crate) const JOURNAL_SERVICE: &str = "/etc/systemd/system/bareplane-logs-journal.service";
 pub(crate) const PODS_SERVICE: &str = "/etc/systemd/system/bareplane-logs-pods.service";
+pub(crate) const METADATA_SERVICE: &str = "/etc/systemd/system/bareplane-logs-metadata.service";
 const HEARTBEAT_SERVICE: &str = "/etc/systemd/system/bareplane-heartbeat.service";
 pub(crate) const HEARTBEAT_TIMER: &str = "/etc/systemd/system/bareplane-heartbeat.timer";
 const BOOT_DROP_IN: &str = "/etc/systemd/system/multi-user.target.d/50-bareplane-logging.conf";
-const PATHS: [&str; 7] = [
+const PATHS: [&str; 8] = [
     SHIPPER_SECRET,
     SHIPPER_CA,
     JOURNAL_SERVICE,
     PODS_SERVICE,
+    METADATA_SERVICE,
     HEARTBEAT_SERVICE,
     HEARTBEAT_TIMER,
     BOOT_DROP_IN,
 ];
 
 const STATE_DIR: &str = "/var/lib/bareplane/shipper";
+const RESTART: &str =
+    "StateDirectory=bareplane/shipper\nStateDirectoryMode=0700\nRestart=always\nRestartSec=10\n";
+/// The kubelet may list the pods of its own node, and no others.
+const KUBECONFIG: &str = "/etc/kubernetes/kubelet.conf";
 
 pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
     let mut section = Section::new(&PATHS);
@@ -30,27 +36,45 @@ pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
     section.add_source(SHIPPER_SECRET, sources)?;
     let has_ca = section.add_source(SHIPPER_CA, sources)?;
     let shipper = |source: &str, command: &str, filters: &str, operands: &[&str]| {
-        let (variables, ship) = ship_command(setting, logging, has_ca, source);
+        let (variables, ship) = ship_command(setting, has_ca, source);
         let state = format!("--state={STATE_DIR}/{source}");
         let (program, into) = (setting.tool(command), format!("{filters}{ship}"));
-        let words = [&[program.as_str(), "-q", &state, "--roll-age=2s", "--into", &into], operands].concat();
-        let restart =
-            "StateDirectory=bareplane/shipper\nStateDirectoryMode=0700\nRestart=always\nRestartSec=10\n";
-        format!("{variables}{}{restart}", exec_start(&words, false))
+        let metrics = format!("--metrics={STATE_DIR}/{source}.prom");
+        let limit = logging.max_spool_bytes.as_ref().map(|size| format!("--max-spool-bytes={size}"));
+        let mut words = vec![program.as_str(), "-q", &state, &metrics, "--roll-age=2s"];
+        words.extend(limit.as_deref().into_iter().chain(["--into", &into]).chain(operands.iter().copied()));
+        format!("{variables}{}{RESTART}", exec_start(&words, false))
     };
     section.add(JOURNAL_SERVICE, service("Ship the journal", &shipper("journal", "journal-tail", "", &[])));
     let mut units = vec!["bareplane-logs-journal.service", "bareplane-heartbeat.timer"];
     if host.has_role(Role::ControlPlane) || host.has_role(Role::Worker) {
-        // The kubelet may list the pods of its own node, and no others.
+        let pods = format!("{STATE_DIR}/known-pods");
+        let exclusion = if logging.exclude_annotated { " --exclude-annotated" } else { "" };
         let filters = format!(
-            "log-parse -q --checkpoint {STATE_DIR}/parsed | kube-enrich -q --kubeconfig /etc/kubernetes/kubelet.conf \
-             --node \"$NODE\" --state {STATE_DIR}/known-pods | "
+            "log-parse -q --checkpoint {STATE_DIR}/parsed --pods {pods} | kube-enrich -q --kubeconfig {KUBECONFIG} \
+             --node \"$NODE\" --state {pods}{exclusion} | "
         );
         let settings =
             shipper("pods", "log-tail", &filters, &["--host", &host.name, "/var/log/pods/*/*/*.log"]);
         let node = environment(&format!("NODE={}", host.name));
         section.add(PODS_SERVICE, service("Ship the logs of pods", &(node + &settings)));
-        units.push("bareplane-logs-pods.service");
+        let program = setting.tool("kube-enrich");
+        let watch = [
+            &*program,
+            "-q",
+            "--watch-only",
+            "--kubeconfig",
+            KUBECONFIG,
+            "--node",
+            &host.name,
+            "--state",
+            &pods,
+        ];
+        section.add(
+            METADATA_SERVICE,
+            service("Watch the pods of this node", &(exec_start(&watch, false) + RESTART)),
+        );
+        units.extend(["bareplane-logs-pods.service", "bareplane-logs-metadata.service"]);
     }
     // The limit hides systemd's own two lines about each run.
     let heartbeat = exec_start(
@@ -68,14 +92,13 @@ pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
 
 /// Returns the unit's variables, and the shell command that uses them. The document's values reach the shell
 /// only as variables.
-fn ship_command(setting: &Setting, logging: &Logging, has_ca: bool, source: &str) -> (String, String) {
+fn ship_command(setting: &Setting, has_ca: bool, source: &str) -> (String, String) {
     let mut variables = vec![
         setting.search_path(),
         format!("URL={}", setting.platform.endpoints.elasticsearch.join(",")),
         format!("INDEX={}", setting.platform.log_stream(source)),
     ];
-    let login = logging.shipper.as_ref().filter(|login| login.secret().is_some());
-    let login_options = match login.map(|login| &login.user) {
+    let login_options = match setting.platform.shipper_login().map(|login| &login.user) {
         None => String::new(),
         Some(None) => format!(" --token file:{SHIPPER_SECRET}"),
         Some(Some(user)) => {

@@ -11,6 +11,7 @@
 //! $ node-agents plan --root . --host w1 all.yaml | jq -r .path
 //! /etc/systemd/system/bareplane-logs-journal.service
 //! /etc/systemd/system/bareplane-logs-pods.service
+//! /etc/systemd/system/bareplane-logs-metadata.service
 //! /etc/systemd/system/bareplane-heartbeat.service
 //! /etc/systemd/system/bareplane-heartbeat.timer
 //! /etc/systemd/system/multi-user.target.d/50-bareplane-logging.conf
@@ -27,7 +28,8 @@
 //!
 //! # Logging
 //! - `bareplane-logs-journal.service` ships the host's journal.
-//! - `bareplane-logs-pods.service` ships the logs of a node's pods. It reads their labels as the kubelet.
+//! - `bareplane-logs-pods.service` ships the logs of a node's pods.
+//! - `bareplane-logs-metadata.service` watches their labels and annotations, as the kubelet.
 //! - `bareplane-heartbeat.timer` logs one line a minute, by which `bareplane status` knows that logs arrive.
 //!
 //! The shippers run outside the cluster, so they also report why it is down. Rejected events are kept in

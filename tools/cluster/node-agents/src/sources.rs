@@ -44,11 +44,10 @@ impl<'a> Sources<'a> {
                 origins.extend(files.map(|(path, origin)| (Kind::Monitoring, path, origin)));
             }
         }
-        if let Some(logging) = &platform.logging {
-            let login = logging.shipper.as_ref();
-            let server_ca = ca(login).or_else(|| ca(platform.logins.get("elasticsearch")));
+        if platform.logging.is_some() {
+            let server_ca = platform.shipper_ca_file().map(|path| Origin::File(path.into()));
             origins.extend([
-                (Kind::Logging, SHIPPER_SECRET, secret(login)),
+                (Kind::Logging, SHIPPER_SECRET, secret(platform.shipper_login())),
                 (Kind::Logging, SHIPPER_CA, server_ca),
             ]);
         }

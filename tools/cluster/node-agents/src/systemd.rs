@@ -37,7 +37,7 @@ const fn unit(kind: Kind, name: &'static str, files: &'static [&'static str]) ->
     Unit { kind, name, files, is_packaged: false }
 }
 
-static UNITS: [Unit; 6] = [
+static UNITS: [Unit; 7] = [
     Unit {
         is_packaged: true,
         ..unit(
@@ -54,6 +54,7 @@ static UNITS: [Unit; 6] = [
         &[logging::JOURNAL_SERVICE, SHIPPER_SECRET, SHIPPER_CA],
     ),
     unit(Kind::Logging, "bareplane-logs-pods.service", &[logging::PODS_SERVICE, SHIPPER_SECRET, SHIPPER_CA]),
+    unit(Kind::Logging, "bareplane-logs-metadata.service", &[logging::METADATA_SERVICE]),
     unit(Kind::Logging, "bareplane-heartbeat.timer", &[logging::HEARTBEAT_TIMER]),
 ];
 

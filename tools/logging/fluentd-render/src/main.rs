@@ -16,14 +16,15 @@
 //! kind: DaemonSet
 //! ```
 //!
-//! To create the Secret with the password, and install the shipper:
+//! To install the shipper, whose pods wait for the Secret with the password:
 //!
 //! ```sh
-//! $ kubectl create secret generic elasticsearch --namespace logging --from-literal=username=ship --from-file=password
 //! $ fluentd-render --engine bareplane --journal logs-node-default --secret-name elasticsearch platform.yaml | kubectl apply -f -
+//! $ kubectl create secret generic elasticsearch --namespace logging --from-literal=username=ship --from-file=password
 //! ```
 //!
-//! The servers are `endpoints.elasticsearch` of the document, or `--url`. Prepare the data stream with
+//! The servers, the CA, the login and the section `logging` are taken from the document, as for the units of
+//! node-agents(1); options win. Without that section, prepare the data stream with
 //! es-setup(1): without its mapping, the labels `app` and `app.kubernetes.io/name` conflict.
 //!
 //! # Images
@@ -37,7 +38,8 @@
 //! # Defaults
 //! - Logs are read from the first line and only once, also after a rotation, and for pods that live for
 //!   seconds.
-//! - Waiting events are in files of limited size. If these are full, reading stops: nothing is dropped.
+//! - Waiting events are in files of limited size. If these are full, reading pauses, and the logs of pods that end
+//!   may be lost. The `bareplane` engine counts them, for `bareplane status`.
 //! - Requests are far below the size limit of Elasticsearch, and repeated events make no duplicates.
 //! - Events that the server refuses stay on the node, with the reason in the log.
 //! - A shipper is not killed because its server is away.

@@ -4,10 +4,12 @@ use std::path::PathBuf;
 
 use clap::ValueEnum;
 use cli::Error;
-use platform::Platform;
+use platform::{Login, Platform};
 use serde::Serialize;
 
 const RENDER_CONTEXT: &str = "rendering";
+const DEFAULT_INDEX: &str = "logs-pods-default";
+const DEFAULT_SECRET: &str = "node-logs";
 /// Maximum size of `--ca-file`: enough for a certificate chain.
 const MAX_CA_BYTES: u64 = 64 << 10;
 
@@ -21,8 +23,9 @@ pub(crate) struct Options {
     #[arg(long, value_name = "URL")]
     url: Option<String>,
     /// Data stream or index for the logs of pods; with --engine bareplane, {FIELD} routes as in efk-ship
-    #[arg(long, value_name = "NAME", default_value = "logs-pods-default", value_parser = parse_index)]
-    index: String,
+    /// [default: logs-pods-default], or with `logging` in the document logs-pods-CLUSTER
+    #[arg(long, value_name = "NAME", value_parser = parse_index)]
+    index: Option<String>,
     /// Do not ship the logs of these namespaces
     #[arg(long, value_name = "NAME", value_delimiter = ',', value_parser = parse_name)]
     exclude_namespace: Vec<String>,
@@ -32,10 +35,10 @@ pub(crate) struct Options {
     /// Data stream or index for the journal of the nodes; only with --engine bareplane [default: not shipped]
     #[arg(long, value_name = "NAME", value_parser = parse_name)]
     journal: Option<String>,
-    /// Secret with `username` and `password` for Elasticsearch
+    /// Secret with `username` and `password` for Elasticsearch [default: node-logs, if the document has logging.shipper]
     #[arg(long = "secret-name", value_name = "NAME", value_parser = parse_name)]
     secret: Option<String>,
-    /// Trust the certificates in FILE, and those they signed
+    /// Trust the certificates in FILE, and those they signed [default: the document's for Elasticsearch]
     #[arg(long, value_name = "FILE")]
     ca_file: Option<PathBuf>,
     /// Namespace to run in
@@ -71,6 +74,9 @@ pub(crate) struct Setup {
     exclude_annotated: bool,
     journal: Option<String>,
     secret: Option<String>,
+    /// Whether the Secret has a token as its `password`, and no `username`.
+    is_token: bool,
+    max_spool_bytes: Option<String>,
     pub(crate) ca: Option<String>,
     /// Directory at which the configuration is mounted in the container.
     etc: &'static str,
@@ -105,12 +111,15 @@ impl Engine {
 
 impl Setup {
     pub(crate) fn new(platform: &Platform, options: &Options) -> cli::Result<Self> {
-        let engine = options.engine;
+        let (engine, logging) = (options.engine, platform.logging.as_ref());
+        let default_index =
+            || logging.map_or_else(|| DEFAULT_INDEX.to_owned(), |_| platform.log_stream("pods"));
+        let index = options.index.clone().unwrap_or_else(default_index);
         if options.journal.is_some() && engine != Engine::Bareplane {
             return Err(Error::invalid("reading arguments", "--journal needs --engine bareplane")
                 .hint("with other engines, ship the journal with journal-tail"));
         }
-        if options.index.contains('{') && engine != Engine::Bareplane {
+        if index.contains('{') && engine != Engine::Bareplane {
             return Err(Error::invalid("reading arguments", "{FIELD} in --index needs --engine bareplane"));
         }
         let urls = server_urls(platform, options)?;
@@ -128,21 +137,18 @@ impl Setup {
                 format!("{host}:{port}")
             }
         };
-        let ca = options.ca_file.as_ref().map(|path| {
-            let context = format!("reading {}", path.display());
-            let ca_pem = cli::Input::File(path.clone()).read_text(MAX_CA_BYTES)?;
-            if ca_pem.contains("PRIVATE KEY") || !ca_pem.contains("-----BEGIN CERTIFICATE-----") {
-                return Err(Error::invalid(context, "this file does not only contain certificates"));
-            }
-            Ok(ca_pem)
-        });
+        let ca_file = options.ca_file.clone().or_else(|| platform.shipper_ca_file().map(PathBuf::from));
+        let ca = ca_file.map(read_ca).transpose()?;
+        let (secret, is_token) = resolve_secret(platform, options);
         // The Fluentd image expects its configuration in `/fluentd/etc`.
         let config_directory = if engine == Engine::Fluentd { "/fluentd/etc" } else { "/configuration" };
         let mut ship_command = format!("efk-ship --url {}", urls.join(" --url "));
-        if options.ca_file.is_some() {
+        if ca.is_some() {
             ship_command += &format!(" --ca-file {config_directory}/ca.crt");
         }
-        if options.secret.is_some() {
+        if is_token {
+            ship_command += " --token env:LOGS_PASSWORD";
+        } else if secret.is_some() {
             ship_command += " --user \"$LOGS_USER\" --password env:LOGS_PASSWORD";
         }
         Ok(Self {
@@ -150,12 +156,15 @@ impl Setup {
             image: resolve_image(engine, options, platform)?,
             own_namespace: !options.namespace.starts_with("kube-") && options.namespace != "default",
             namespace: options.namespace.clone(),
-            index: options.index.clone(),
+            index,
             excluded_namespaces: options.exclude_namespace.clone(),
-            exclude_annotated: options.exclude_annotated,
+            exclude_annotated: options.exclude_annotated
+                || logging.is_some_and(|logging| logging.exclude_annotated),
+            max_spool_bytes: logging.and_then(|logging| logging.max_spool_bytes.clone()),
             journal: options.journal.clone(),
-            secret: options.secret.clone(),
-            ca: ca.transpose()?,
+            secret,
+            is_token,
+            ca,
             etc: config_directory,
             ship: ship_command,
             hosts: servers.iter().map(fluentd_host).collect::<Vec<_>>().join(","),
@@ -165,6 +174,47 @@ impl Setup {
             path,
         })
     }
+}
+
+fn read_ca(path: PathBuf) -> cli::Result<String> {
+    let context = format!("reading {}", path.display());
+    let ca_pem = cli::Input::File(path).read_text(MAX_CA_BYTES)?;
+    if ca_pem.contains("PRIVATE KEY") || !ca_pem.contains("-----BEGIN CERTIFICATE-----") {
+        return Err(Error::invalid(context, "this file does not only contain certificates"));
+    }
+    Ok(ca_pem)
+}
+
+/// Returns the name of the Secret with the login, and whether that is a token. Says what the user must create.
+fn resolve_secret(platform: &Platform, options: &Options) -> (Option<String>, bool) {
+    if options.secret.is_some() {
+        return (options.secret.clone(), false);
+    }
+    let is_usable = |login: &&Login| login.user.is_some() || options.engine == Engine::Bareplane;
+    let Some(login) = platform.shipper_login().filter(is_usable) else {
+        if platform.shipper_login().or(platform.logins.get("elasticsearch")).and_then(Login::secret).is_some()
+        {
+            cli::warn_with_hint(
+                "the pods get no login, although the document has one for Elasticsearch",
+                "name a Secret with --secret-name, or give logging.shipper a user and a password",
+            );
+        }
+        return (None, false);
+    };
+    let user =
+        login.user.as_ref().map(|user| format!(" --from-literal=username={}", quoting::shell_word(user)));
+    cli::warn_with_hint(
+        format!(
+            "the pods need the Secret {DEFAULT_SECRET}, with {} as its password",
+            login.secret().unwrap_or_default()
+        ),
+        format!(
+            "kubectl create secret generic {DEFAULT_SECRET} --namespace {}{} --from-file=password=FILE",
+            options.namespace,
+            user.unwrap_or_default()
+        ),
+    );
+    (Some(DEFAULT_SECRET.to_owned()), login.user.is_none())
 }
 
 /// Returns at least one URL.

@@ -5,11 +5,14 @@
             - --metrics=/state/pods.prom
             - --host=$(NODE_NAME)
             - --roll-age=1s
+{% if max_spool_bytes %}
+            - --max-spool-bytes={{ max_spool_bytes }}
+{% endif %}
 {% for name in excluded_namespaces %}
             - --exclude=/var/log/pods/{{ name }}_*/**
 {% endfor %}
             - --into
-            - log-parse --checkpoint /state/parsed | kube-enrich --node "$NODE_NAME" --state /state/known{{ " --exclude-annotated" if exclude_annotated else "" }} | {{ ship }} --index {{ index }} --reject /state/rejected
+            - log-parse --checkpoint /state/parsed --pods /state/known | kube-enrich --node "$NODE_NAME" --state /state/known{{ " --exclude-annotated" if exclude_annotated else "" }} | {{ ship }} --index {{ index }} --reject /state/rejected
             - /var/log/pods/*/*/*.log
 {% include "container.yaml" %}
 {% include "own.yaml" %}
@@ -26,12 +29,15 @@
             - --metrics=/state/journal.prom
             - --directory=/var/log/journal
             - --roll-age=1s
+{% if max_spool_bytes %}
+            - --max-spool-bytes={{ max_spool_bytes }}
+{% endif %}
             - --into
             - kube-enrich --node "$NODE_NAME" --state /state/known | {{ ship }} --index {{ journal }} --reject /state/rejected-journal
 {% include "container.yaml" %}
 {% include "own.yaml" %}
 {% endif %}
-        # Watches the node's pods, so that the runs for each batch need not list them.
+        # Watches the node's pods, for the runs of each batch, and for pods that end during an outage.
         - name: metadata
           command: [kube-enrich, --watch-only, "--node=$(NODE_NAME)", --state=/state/known]
 {% include "container.yaml" %}

@@ -7,14 +7,19 @@
             - name: K8S_NODE_NAME
               valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
 {% endif %}
-{% if secret %}
+{% if secret and not is_token %}
             - name: LOGS_USER
               valueFrom: {secretKeyRef: {name: {{ secret }}, key: username}}
+{% endif %}
+{% if secret %}
             - name: LOGS_PASSWORD
               valueFrom: {secretKeyRef: {name: {{ secret }}, key: password}}
 {% endif %}
           volumeMounts:
             - {name: logs, mountPath: /var/log, readOnly: true}
+{% if journal %}
+            - {name: volatile-logs, mountPath: /run/log, readOnly: true}
+{% endif %}
             - {name: state, mountPath: /state}
 {% if files %}
             - {name: configuration, mountPath: {{ etc }}, readOnly: true}

@@ -80,6 +80,10 @@ spec:
       volumes:
         - name: logs
           hostPath: {path: /var/log, type: Directory}
+{% if journal %}
+        - name: volatile-logs
+          hostPath: {path: /run/log, type: DirectoryOrCreate}
+{% endif %}
         # The read positions and unsent events outlive the pod.
         - name: state
           hostPath: {path: /var/lib/node-logs, type: DirectoryOrCreate}

@@ -1,5 +1,7 @@
 //! Decodes endpoints, logins, monitoring, logging, add-ons and image updates.
 
+use std::num::NonZeroU32;
+
 use yaml::{Field, Value};
 
 use crate::model::{Endpoints, Zabbix};
@@ -90,6 +92,8 @@ pub(super) fn decode_logging(field: &Field) -> Option<Logging> {
         keep: keys.optional("keep", retention),
         replicas: keys.optional_or("replicas", defaults::log_replicas(), |f| f.integer(0..=10)),
         shipper: keys.optional("shipper", decode_login),
+        max_spool_bytes: keys.optional("max_spool_bytes", size),
+        exclude_annotated: keys.optional_or("exclude_annotated", false, Field::boolean),
         dashboards: keys.optional("dashboards", line),
     };
     keys.finish();
@@ -185,6 +189,14 @@ fn word(field: &Field, choices: &[&str]) -> Option<String> {
 
 fn retention(field: &Field) -> Option<String> {
     checked_text(field, |text| values::parse_duration(text).is_some(), "a duration such as 30d")
+}
+
+fn size(field: &Field) -> Option<String> {
+    let is_size = |text: &str| {
+        let number = text.strip_suffix("MiB").or(text.strip_suffix("GiB"));
+        number.is_some_and(|number| !number.starts_with('+') && number.parse::<NonZeroU32>().is_ok())
+    };
+    checked_text(field, is_size, "a size in MiB or GiB, such as 8GiB")
 }
 
 fn sha256(field: &Field) -> Option<String> {
