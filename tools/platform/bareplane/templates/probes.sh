@@ -30,6 +30,12 @@ ages() {
   echo "batch $(find /var/lib/bareplane/shipper -name '*.batch' -mmin +5 -exec stat -c %Y {} + 2>/dev/null | sort -n | { ! read -r time || echo "$((EPOCHSECONDS - time))"; })"
 }
 
+# The metrics of the log shippers, as units or as a DaemonSet. Those of a shipper that has gone are left out.
+shippers() {
+  find /var/lib/bareplane/shipper /var/lib/node-logs -maxdepth 1 -name '*.prom' -mmin -60 -exec grep -h '^[a-z]' {} + 2>/dev/null
+  echo "now $EPOCHSECONDS"
+}
+
 hardware() {
   local readings=/var/lib/bareplane/monitor/readings
   [ -e $readings ] || return 0
@@ -57,6 +63,7 @@ main() {
   [ "$EUID" = 0 ] || return 0
   probe units units
   probe ages ages
+  probe shippers shippers
   if [[ ,$2, == *,lb,* ]]; then
     probe haproxy lb-stats show --socket "$SOCKET" --timeout "$CHECK_TIMEOUT"
     probe vip vip-status "${VIPS[@]/#/--vip=}" --timeout "$CHECK_TIMEOUT"

@@ -1,6 +1,7 @@
 //! Judges hardware, monitoring, the arrival of logs, and Kafka's lag.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use platform::Role;
 use records::Status;
@@ -11,6 +12,9 @@ use super::probes::{MAX_AGE, Probe, reads_bmcs};
 use super::report::{Report, coarse};
 use crate::remote::shell_line;
 use crate::{abridged, plural};
+
+/// The time for which lost logs are reported.
+const LOSS_REPORT_TIME: Duration = Duration::from_hours(24);
 
 #[derive(Deserialize)]
 struct Scrape {
@@ -135,8 +139,16 @@ pub(super) fn monitoring(survey: &Survey) -> Report {
 }
 
 pub(super) fn logs(survey: &Survey) -> Report {
-    let Some(search) = survey.probes.local("logs").next() else { return Report::absent("logs", "logging") };
     let mut report = Report::new("logs");
+    survey.platform.hosts.iter().for_each(|host| judge_shippers(survey, &host.name, &mut report));
+    let Some(search) = survey.probes.local("logs").next() else {
+        let has_findings = !report.findings.is_empty();
+        return if has_findings {
+            report.with_summary("arrival not checked")
+        } else {
+            Report::absent("logs", "logging")
+        };
+    };
     let mut troubled = BTreeSet::new();
     for (host, units) in survey.results(survey.platform.hosts.iter(), "units", &mut report) {
         let is_node = survey
@@ -186,6 +198,45 @@ pub(super) fn logs(survey: &Survey) -> Report {
         arriving.len(),
         plural(survey.platform.hosts.len(), "host")
     ))
+}
+
+/// Reports what the shippers of a host have lost, or are not reading.
+fn judge_shippers(survey: &Survey, host: &str, report: &mut Report) {
+    let samples = survey.probes.get(host, "shippers").lines.iter().filter_map(|line| line.split_once(' '));
+    let value = |name: &str| {
+        samples
+            .clone()
+            .filter(|(own_name, _)| *own_name == name)
+            .filter_map(|(_, value)| value.parse::<u64>().ok())
+            .max()
+    };
+    let mut add = |status, check, problem: String| {
+        _ = report.add(status, check, host, problem, &shipper_log(survey, host));
+    };
+    for (shipper, unit, logs) in [("log_tail", "bytes", "pods' logs"), ("journal_tail", "entries", "journal")]
+    {
+        let metric = |name: &str| value(&format!("{shipper}_{name}")).filter(|value| *value > 0);
+        let loss_age =
+            metric("last_loss_timestamp_seconds").zip(value("now")).map(|(at, now)| now.saturating_sub(at));
+        if let Some(age) = loss_age.map(Duration::from_secs).filter(|age| *age < LOSS_REPORT_TIME) {
+            let amount = metric(&format!("last_loss_{unit}"));
+            let loss = amount.map_or(format!("{unit} of the {logs} may have been"), |n| {
+                format!("{n} {unit} of the {logs} were")
+            });
+            let status = if age <= MAX_AGE { Status::Fail } else { Status::Warn };
+            add(status, "loss", format!("{loss} lost, last {} ago", coarse(age)));
+        }
+        if metric("spool_full").is_some() {
+            add(
+                Status::Fail,
+                "spool",
+                format!("the spool of the {logs} or its disk is full, and reading pauses"),
+            );
+        }
+        if let Some(count) = metric("unreadable_files") {
+            add(Status::Warn, "unreadable", format!("{count} of the {logs} cannot be read"));
+        }
+    }
 }
 
 fn shipper_log(survey: &Survey, host: &str) -> String {

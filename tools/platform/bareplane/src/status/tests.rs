@@ -102,3 +102,19 @@ fn workload_fails_without_pods_and_warns_during_a_rollout() {
     assert_eq!(status("CronJob", "||||||2026-01-02T00:00:00Z|2026-01-01T00:00:09Z|job-1"), None);
     assert_eq!(status("Application", "Degraded|Synced"), Some(Status::Fail));
 }
+
+#[test]
+fn lost_logs_are_reported_for_a_day_and_a_full_spool_while_it_lasts() {
+    let judge = |now: u64, is_full: u8| {
+        let output = format!(
+            "shippers\tlog_tail_last_loss_bytes 700\nshippers\tlog_tail_last_loss_timestamp_seconds 1000\n\
+             shippers\tjournal_tail_spool_full {is_full}\nshippers\tnow {now}\nshippers\texit 0\n"
+        );
+        judge("logs", &[("w1", &output)], Vec::new())
+    };
+    let report = judge(1060, 1);
+    assert_eq!(problems(&report), ["loss w1", "spool w1"]);
+    assert!(report.findings[0].why.contains("700 bytes"));
+    assert_eq!(judge(80_000, 0).status(), Status::Warn);
+    assert!(judge(90_000, 0).findings.is_empty());
+}
