@@ -87,7 +87,10 @@ fn common_component(kind: ServerKind) -> Value {
         "properties": {
             "@timestamp": {"type": "date_nanos"},
             "message": {"type": "text"},
-            "kubernetes": {"properties": {"labels": flattened_mapping(kind)}},
+            "kubernetes": {"properties": {
+                "labels": flattened_mapping(kind), "annotations": flattened_mapping(kind),
+                "namespace_labels": flattened_mapping(kind), "namespace_annotations": flattened_mapping(kind),
+            }},
             "http": {"properties": {"response": {"properties": {
                 "status_code": {"type": "long"}, "body": {"properties": {"bytes": {"type": "long"}}},
             }}}},

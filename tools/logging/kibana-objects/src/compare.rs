@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::export::without_usage_data;
 use crate::object::{
-    DASHBOARD_TYPE, EXPORT_TOKEN, Mark, SIGNIFICANT_KEYS, VIEW_TYPE, array_items, name, normalize,
+    DASHBOARD_TYPE, EXPORT_TOKEN, Mark, SIGNIFICANT_KEYS, VIEW_TYPE, array_items, comparable, name,
     significant_content, str_field,
 };
 use crate::render::ID_PREFIX;
@@ -17,7 +17,7 @@ const CUSTOM_FIELD_ATTRIBUTES: [&str; 4] = ["fields", "fieldAttrs", "fieldFormat
 
 /// Whether `live` has everything in `desired`, and nothing left over from an earlier version of `desired`.
 pub(crate) fn is_same(live: &Value, desired: &Value) -> bool {
-    let (live_content, desired_content) = (normalize(live), normalize(desired));
+    let (live_content, desired_content) = (comparable(live), comparable(desired));
     if !is_superset(&live_content, &desired_content) {
         return false;
     }

@@ -89,6 +89,7 @@ pub(crate) fn to_wire(object: &Value) -> Value {
 
 /// Calls `change` on each of the `JSON_STRING_ATTRIBUTES`, at any depth.
 fn for_each_json_attribute(value: &mut Value, change: &impl Fn(&mut Value)) {
+    value.as_array_mut().into_iter().flatten().for_each(|item| for_each_json_attribute(item, change));
     for (name, value) in value.as_object_mut().into_iter().flatten() {
         if JSON_STRING_ATTRIBUTES.contains(&name.as_str()) {
             change(value);
@@ -114,6 +115,13 @@ pub(crate) fn array_items(value: &Value) -> impl Iterator<Item = &Value> {
 /// The names of the objects that an object refers to.
 pub(crate) fn references(object: &Value) -> impl Iterator<Item = String> {
     array_items(&object["references"]).map(name)
+}
+
+/// Returns the normalized content without the attributes that servers keep for themselves, and newer ones drop.
+pub(crate) fn comparable(object: &Value) -> Value {
+    let mut content = normalize(object);
+    ["hits", "version"].iter().for_each(|key| remove_key(&mut content["attributes"], key));
+    content
 }
 
 /// Returns the content of an object in a form that does not depend on the server's version.
