@@ -13,6 +13,7 @@ Serves a saved Redfish tree (tree=DIR) or a generated one, and reproduces the fa
   single=yes        serves one connection at a time; the others wait
   delay=SECONDS     delays each response
   tls=PREFIX        serves HTTPS with PREFIX.pem and PREFIX.key; clients=FILE requires a certificate of that CA
+  ciphers=LIST      with tls: only TLS 1.2 with these ciphers of OpenSSL
   root=closed       the service root needs a login too
   listen=ADDRESS    the address to listen on [127.0.0.1]
 
@@ -211,6 +212,9 @@ context = None
 if "tls" in OPTIONS:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(OPTIONS["tls"] + ".pem", OPTIONS["tls"] + ".key")
+    if "ciphers" in OPTIONS:
+        context.maximum_version = ssl.TLSVersion.TLSv1_2
+        context.set_ciphers(OPTIONS["ciphers"])
     if "clients" in OPTIONS:
         context.verify_mode = ssl.CERT_REQUIRED
         context.load_verify_locations(OPTIONS["clients"])

@@ -92,6 +92,31 @@ assert_stderr 'requires a login'
 for port in 8005 8006; do curl -sSf "http://127.0.0.1:$port/counts" | jq -e '.sessions == 0' >/dev/null || fail "a session is left open"; done
 proved "a service whose root needs a login is read with every method"
 
+bmc 8007 tls=old ciphers=AES256-GCM-SHA384
+bmc 8008 tls=site ciphers=ECDHE-RSA-AES256-SHA
+cat >legacy.yaml <<END
+version: 1
+targets:
+  rsa: {legacy_ciphers: true, fingerprint: "$(fingerprint old.pem)"}
+  cbc: {legacy_ciphers: true}
+  untrusted: {legacy_ciphers: true}
+END
+expect 1 "${redfish[@]}" "${shared[@]}" --logins legacy.yaml --parallel 4 --target={rsa,untrusted}=127.0.0.1:8007 --target={cbc,unlisted}=127.0.0.1:8008
+assert_errors '{rsa: null, cbc: null, untrusted: "certificate", unlisted: "tls"}'
+assert_stderr '^hint: .*legacy_ciphers'
+proved "only the targets that allow it are read with RSA key exchange or CBC, and their certificates are verified"
+
+bmc 8009 expire=12
+has_counts() { curl -sSf http://127.0.0.1:8009/counts | jq -e "$1" >/dev/null || fail "not $1"; }
+poll=("${redfish[@]}" --user root --password env:SHARED --target http://127.0.0.1:8009)
+for _ in 1 2; do expect 0 "${poll[@]}" --state sessions; done
+has_counts '.logins == 1 and .sessions == 1'
+for _ in 1 2 3; do expect 0 "${poll[@]}" --state sessions; done
+has_counts '.logins == 2 and .sessions == 1'
+"${poll[@]}" --every 1s | grep -m 2 '"scrape"' >scrapes
+has_counts '.logins <= 4 and .sessions == 1'
+proved "a session is reused until it expires, and ends with a command that has no state"
+
 ipmi_up "$WORK"
 export IPMI_ADMIN=adminpw MONITOR=monpw
 ipmi=(ipmi-metrics --groups system --logins logins.yaml "--target="{admin,other}"=$IPMI")

@@ -2,6 +2,7 @@
 
 use std::io::Read;
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -41,6 +42,8 @@ pub struct Options {
     /// Whether to offer HTTP/2 in the TLS handshake. A request that a closing server has not processed is then
     /// sent again on a new connection.
     pub offers_http2: bool,
+    /// A Unix socket that takes all connections, instead of the URL's host.
+    pub unix_socket: Option<PathBuf>,
 }
 
 /// The interval at which a request checks for shutdown.

@@ -272,7 +272,8 @@ pub(crate) fn root_message(error: &(dyn StdError + 'static)) -> String {
     causes(error).last().map(ToString::to_string).unwrap_or_default()
 }
 
-fn io_error_code(error: &io::Error) -> &'static str {
+/// Returns the error code of a socket error, for records.
+pub fn io_error_code(error: &io::Error) -> &'static str {
     // EMFILE and ENFILE have no kind of their own.
     const OUT_OF_DESCRIPTORS: [i32; 2] = [23, 24];
     match error.kind() {

@@ -41,7 +41,7 @@ pub use client::{Client, Options};
 pub use connection::Proxy;
 pub use connection::tls::{Identity, Trust};
 pub use credentials::{Header, Token, basic_auth};
-pub use error::{Error, Result};
+pub use error::{Error, Result, io_error_code};
 pub use failover::ServerFailures;
 pub use json::{decode, decode_field};
 pub use quoting::percent_encode;

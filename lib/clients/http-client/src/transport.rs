@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::fmt;
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -19,6 +20,7 @@ pub(crate) struct Transport {
     tls: rustls::ClientConfig,
     proxy: Proxy,
     resolve: Vec<(String, SocketAddr)>,
+    unix_socket: Option<PathBuf>,
     connect_timeout: Option<Duration>,
     pools: Mutex<HashMap<Option<ProxyUrl>, reqwest::Client>>,
 }
@@ -47,6 +49,7 @@ impl Transport {
             tls,
             proxy: options.proxy.clone(),
             resolve: options.resolve.clone(),
+            unix_socket: options.unix_socket.clone(),
             connect_timeout: options
                 .connect_timeout
                 .or((options.servers.len() > 1).then_some(failover::CONNECT_TIMEOUT)),
@@ -88,6 +91,9 @@ impl Transport {
             .tls_backend_preconfigured(self.tls.clone());
         for (host, address) in &self.resolve {
             builder = builder.resolve(host, *address);
+        }
+        if let Some(path) = &self.unix_socket {
+            builder = builder.unix_socket(path.as_path());
         }
         if let Some(timeout) = self.connect_timeout {
             builder = builder.connect_timeout(timeout);

@@ -365,9 +365,6 @@ fn explains_outdated_or_missing_tls_with_a_hint() {
     ] {
         let error = default_client().get(&serve_raw_handshake(bytes), default_deadline()).unwrap_err();
         assert_eq!((error.code(), error.kind()), ("tls", FaultKind::Invalid), "{error:?}");
-        assert!(
-            error.to_string().contains(expected) && error.hint().unwrap().contains("http://"),
-            "{error:?}"
-        );
+        assert!(error.to_string().contains(expected) && error.hint().is_some(), "{error:?}");
     }
 }

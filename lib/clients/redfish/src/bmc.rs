@@ -1,7 +1,7 @@
 //! Fetches Redfish resources from a BMC over HTTP, with sessions and retries.
 //!
 //! A BMC allows only a few sessions, and leaked ones eventually lock out all users. A [`Bmc`] therefore
-//! deletes its session when it is dropped, also after errors.
+//! deletes its session when it is dropped, also after errors, unless the caller keeps it for the next scrape.
 
 use std::fmt;
 use std::net::Ipv6Addr;
@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use fault::{Fault, FaultKind};
 use http_client::{Client, Request, Response};
 use process::{Retry, StopSignal};
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::error::{Error, Result};
@@ -29,7 +30,7 @@ const LOGIN_HINT: &str = "--user NAME --password file:PATH";
 /// How long after the deadline a login may still finish.
 const LOGIN_GRACE_PERIOD: Duration = Duration::from_secs(3);
 /// The timeout for deleting the session, which applies even after the deadline.
-const LOGOUT_TIMEOUT: Duration = Duration::from_secs(3);
+pub const LOGOUT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The way in which the client authenticates to a BMC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -88,6 +89,25 @@ struct Session {
     is_basic: bool,
     /// Whether the session was renewed and no request has succeeded since. Prevents a login loop.
     was_just_renewed: bool,
+    /// Whether the session is from an earlier scrape, and the BMC has not accepted its token since.
+    is_unconfirmed: bool,
+}
+
+/// A session that outlives its [`Bmc`].
+#[derive(Clone, Serialize, Deserialize)]
+pub struct OpenSession {
+    url: String,
+    user: String,
+    token: String,
+    path: Option<String>,
+    collection_path: Option<String>,
+}
+
+/// Omits the token.
+impl fmt::Debug for OpenSession {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("OpenSession").field("url", &self.url).finish_non_exhaustive()
+    }
 }
 
 impl fmt::Debug for Bmc<'_> {
@@ -97,19 +117,39 @@ impl fmt::Debug for Bmc<'_> {
 }
 
 impl<'a> Bmc<'a> {
-    /// Connects and logs in. `address` is a host with an optional port, or a URL. The default scheme is
-    /// HTTPS.
+    /// Creates a client without sending a request. It takes over `session` if that is for this address and user.
+    pub fn new(address: &str, options: &'a ConnectOptions, session: Option<OpenSession>) -> Self {
+        let url = base_url(address);
+        let user = options.credentials.as_ref().map(|(user, _)| user).filter(|_| options.auth != Auth::Basic);
+        let session = session.filter(|session| session.url == url && Some(&session.user) == user).map(
+            |OpenSession { token, path, collection_path, .. }| Session {
+                token: Some(token),
+                path,
+                collection_path,
+                is_unconfirmed: true,
+                ..Session::default()
+            },
+        );
+        Self {
+            options,
+            stoppable_client: options.client.with_stop(&options.stop),
+            url,
+            session: Mutex::new(session.unwrap_or_default()),
+            request_count: AtomicU64::new(0),
+        }
+    }
+
+    /// Connects, and logs in unless `session` serves. `address` is a host with an optional port, or a URL. The
+    /// default scheme is HTTPS.
     ///
     /// # Errors
     /// Fails if the BMC does not respond, does not serve Redfish, or rejects the login.
-    pub fn open(address: &str, options: &'a ConnectOptions) -> Result<Self> {
-        let bmc = Self {
-            options,
-            stoppable_client: options.client.with_stop(&options.stop),
-            url: base_url(address),
-            session: Mutex::default(),
-            request_count: AtomicU64::new(0),
-        };
+    pub fn open(address: &str, options: &'a ConnectOptions, session: Option<OpenSession>) -> Result<Self> {
+        let bmc = Self::new(address, options, session);
+        if bmc.lock_session().token.is_some() {
+            bmc.get(ROOT_PATH).map_err(explain_root_error)?;
+            return Ok(bmc);
+        }
         // The service root should need no login, and links to the session collection.
         let root = match bmc.get(ROOT_PATH) {
             Err(error) if options.credentials.is_some() && matches!(error.code, "auth" | "forbidden") => {
@@ -130,18 +170,38 @@ impl<'a> Bmc<'a> {
                 resource_path(&root["SessionService"]).map(|service| format!("{service}/Sessions"));
             bmc.lock_session().collection_path =
                 linked_sessions_path.map(str::to_owned).or(default_sessions_path);
-            let login_result = bmc.log_in();
-            match login_result {
-                // The BMC has no session service or no free session, so use basic authentication.
-                Err(error)
-                    if options.auth == Auth::Auto && matches!(error.code, "busy" | "absent" | "status") =>
-                {
-                    bmc.lock_session().is_basic = true;
-                }
-                other => other?,
-            }
+            bmc.log_in_or_fall_back()?;
         }
         Ok(bmc)
+    }
+
+    /// Ends the client without a logout. Returns `None` if it has no session.
+    pub fn into_session(self) -> Option<OpenSession> {
+        let Session { token, path, collection_path, .. } = std::mem::take(&mut *self.lock_session());
+        let (user, _) = self.options.credentials.clone()?;
+        Some(OpenSession { url: self.url.clone(), user, token: token?, path, collection_path })
+    }
+
+    fn log_in_or_fall_back(&self) -> Result<()> {
+        match self.log_in() {
+            // The BMC has no session service or no free session, so use basic authentication.
+            Err(error)
+                if self.options.auth == Auth::Auto && matches!(error.code, "busy" | "absent" | "status") =>
+            {
+                self.lock_session().is_basic = true;
+                Ok(())
+            }
+            result => result,
+        }
+    }
+
+    fn log_out(&self) {
+        let mut session = self.lock_session();
+        let (Some(token), Some(path)) = (session.token.take(), session.path.take()) else { return };
+        drop(session);
+        let request = Request::new("DELETE", &format!("{}{path}", self.url)).header("x-auth-token", &token);
+        // Use the client that ignores stop signals, so that the logout still happens after one.
+        let _ = self.options.client.send(&request, Instant::now() + LOGOUT_TIMEOUT);
     }
 
     /// Logs in to a service that refuses even its root to anonymous clients, as some rack managers and reverse
@@ -294,28 +354,29 @@ impl Source for Bmc<'_> {
     fn get(&self, path: &str) -> Result<Value> {
         let fetch_result = self.with_retries(|| self.fetch(path));
         let mut session = self.lock_session();
-        let has_expired =
-            fetch_result.as_ref().is_err_and(|error| error.code == "auth") && session.token.is_some();
+        let error_code = fetch_result.as_ref().err().map(|error| error.code);
+        // Some BMCs respond to an unknown token with 403.
+        let is_forbidden = error_code == Some("forbidden") && session.is_unconfirmed;
+        let has_expired = (error_code == Some("auth") || is_forbidden) && session.token.is_some();
         if !has_expired || session.was_just_renewed {
             session.was_just_renewed &= fetch_result.is_err();
+            // Anyone may read the service root.
+            session.is_unconfirmed &= fetch_result.is_err() || ROOT_PATH.starts_with(path);
             return fetch_result;
         }
         // The session has expired: log in again and repeat the request.
-        session.token = None;
-        session.was_just_renewed = true;
+        (session.was_just_renewed, session.is_unconfirmed) = (true, false);
+        session.token.take_if(|_| !is_forbidden);
         drop(session);
-        self.log_in()?;
+        self.log_out();
+        self.log_in_or_fall_back()?;
         self.with_retries(|| self.fetch(path))
     }
 }
 
 impl Drop for Bmc<'_> {
     fn drop(&mut self) {
-        let session = std::mem::take(&mut *self.lock_session());
-        let (Some(token), Some(path)) = (session.token, session.path) else { return };
-        let request = Request::new("DELETE", &format!("{}{path}", self.url)).header("x-auth-token", &token);
-        // Use the client that ignores stop signals, so that the logout still happens after one.
-        let _ = self.options.client.send(&request, Instant::now() + LOGOUT_TIMEOUT);
+        self.log_out();
     }
 }
 
@@ -354,7 +415,8 @@ fn location_path(location: &str) -> &str {
     rest.find('/').map_or("/", |start| &rest[start..])
 }
 
-fn base_url(address: &str) -> String {
+/// Returns the URL of a BMC, without a final slash.
+pub fn base_url(address: &str) -> String {
     let address = address.trim_end_matches('/');
     if address.contains("://") {
         return address.to_owned();

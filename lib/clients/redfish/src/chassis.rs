@@ -200,12 +200,9 @@ fn collect_power(walk: &mut Walk, chassis: &Value, chassis_metrics: &mut Chassis
     let Some(power) = walk.follow(chassis, "Power") else { return };
     if !has_power {
         for (id, control) in items_with_ids(&power, "PowerControl") {
-            chassis_metrics.push(legacy_sensor_metric(
-                control,
-                "power_watts",
-                &control["PowerConsumedWatts"],
-                &id,
-            ));
+            let metric = legacy_sensor_metric(control, "power_watts", &control["PowerConsumedWatts"], &id);
+            chassis_metrics
+                .push(Metric { health: metric.health.filter(|_| !is_unused_control(&metric)), ..metric });
         }
         for (id, voltage) in items_with_ids(&power, "Voltages") {
             chassis_metrics.push(legacy_sensor_metric(
@@ -232,6 +229,11 @@ fn collect_power(walk: &mut Walk, chassis: &Value, chassis_metrics: &mut Chassis
         }
     }
     chassis_metrics.metrics.extend(redundancy_metrics(&power));
+}
+
+/// Whether a metric is of a disabled power control. It is a setting, not a part, and Gigabyte rates it as critical.
+pub(crate) fn is_unused_control(metric: &Metric) -> bool {
+    metric.state.as_deref() == Some("disabled") && metric.labels["id"].contains("/PowerControl/")
 }
 
 fn redundancy_metrics(resource: &Value) -> Vec<Metric> {

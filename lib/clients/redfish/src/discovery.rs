@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use monitoring_records::{Metric, PART_INFO};
 use serde_json::{Map, Value};
 
-use crate::chassis::health_metric;
+use crate::chassis::{health_metric, is_unused_control};
 use crate::field::{is_link, last_segment, resource_path, snake_case, text_field};
 use crate::walk::Group;
-use crate::{drive, excerpt};
+use crate::{drive, excerpt, vendor};
 
 /// Path segments, in lower case, of subtrees that hold settings, schemas, history or counters.
 const SKIPPED_SEGMENTS: [&str; 41] = [
@@ -198,10 +198,15 @@ impl Discovery {
 
     fn add_candidates(&mut self, fields: &Map<String, Value>, id: &str, field: &str) {
         let is_root = !id.contains('#');
-        if !is_root && !fields.contains_key("Status") && !fields.contains_key("SerialNumber") {
+        let vendor_status = vendor::standard_status(fields, id, field);
+        if !is_root
+            && vendor_status.is_none()
+            && !["Status", "SerialNumber"].iter().any(|name| fields.contains_key(*name))
+        {
             return;
         }
         let mut part = fields.clone();
+        part.extend(vendor_status.map(|status| ("Status".to_owned(), status)));
         part.shift_remove("Members");
         part.insert("@odata.id".into(), id.into());
         if !is_root && !part.contains_key("Name") {
@@ -211,7 +216,8 @@ impl Discovery {
         }
         let part = Value::Object(part);
         let kind = part_kind(&part, id, field);
-        let health = health_metric(&part, &kind).filter(|metric| metric.health.is_some());
+        let health = health_metric(&part, &kind)
+            .filter(|metric| metric.health.is_some() && !is_unused_control(metric));
         let metrics = health.into_iter().chain(info_metric(&part, id, &kind));
         for metric in metrics.chain(drive::wear_metrics(&part)).chain(excerpt::metrics(&part, id)) {
             let key = (metric.labels["id"].clone(), metric.name.clone(), metric.labels["name"].clone());

@@ -19,8 +19,7 @@ pub(crate) fn wear_metrics(drive: &Value) -> Vec<Metric> {
     let life_left = &drive["PredictedMediaLifeLeftPercent"];
     if !life_left.is_null() {
         // Only flash memory wears out. For other media, BMCs report 0 or 255.
-        let is_meaningful =
-            drive["MediaType"] != "HDD" && parse_number(life_left).is_some_and(|left| left <= 100.0);
+        let is_meaningful = drive["MediaType"] != "HDD" && parse_number(life_left).is_some();
         let life_left = if is_meaningful { life_left } else { &Value::from(-1) };
         metrics.push(metric_with_unit(drive, "drive_life_left_percent", life_left, "percent", id));
     }

@@ -29,9 +29,10 @@ mod sweep;
 mod systems;
 mod telemetry;
 mod tree;
+mod vendor;
 mod walk;
 
-pub use bmc::{Auth, Bmc, ConnectOptions};
+pub use bmc::{Auth, Bmc, ConnectOptions, LOGOUT_TIMEOUT, OpenSession, base_url};
 pub use collect::collect;
 pub use error::{Error, Result};
 pub use fuzz::fuzz;

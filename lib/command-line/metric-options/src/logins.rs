@@ -22,6 +22,8 @@ pub struct TargetLogin {
     pub trust: Option<TargetTrust>,
     /// The files of the client certificate for Redfish, and of its key.
     pub client_files: Option<(PathBuf, PathBuf)>,
+    /// Whether a Redfish service may use ciphers without forward secrecy or AEAD.
+    pub legacy_ciphers: bool,
     /// The SNMP credentials.
     pub snmp: Option<SnmpLogin>,
 }
@@ -71,7 +73,13 @@ impl TargetLogin {
             (None, path) => path.as_ref().map(|path| TargetTrust::CaFile(path.into())),
         };
         let password = password.map_err(|error| format!("bmc.password: {error}"))?;
-        Ok(Self { user: bmc.user.clone(), password, trust, ..Self::default() })
+        Ok(Self {
+            user: bmc.user.clone(),
+            password,
+            trust,
+            legacy_ciphers: bmc.legacy_ciphers,
+            ..Self::default()
+        })
     }
 
     /// Fills the settings that are absent from `fallback`.
@@ -82,6 +90,7 @@ impl TargetLogin {
             kg: self.kg.or(fallback.kg),
             trust: self.trust.or(fallback.trust),
             client_files: self.client_files.or(fallback.client_files),
+            legacy_ciphers: self.legacy_ciphers || fallback.legacy_ciphers,
             snmp: self.snmp.or(fallback.snmp),
         }
     }
@@ -115,6 +124,7 @@ fn parse_login(field: &Field) -> Option<TargetLogin> {
         client_files: has_client
             .then(|| keys.required("cert_file", Field::parse).zip(keys.required("key_file", Field::parse)))
             .flatten(),
+        legacy_ciphers: keys.optional_or("legacy_ciphers", false, Field::boolean),
         snmp: keys.optional("snmp", parse_snmp),
     };
     keys.finish();

@@ -8,15 +8,25 @@ use cli::{Answer, Error, Out, Result, RunContext};
 use fault::{FailureReason, FaultKind};
 use monitoring_records::{Metric, Scrape};
 
+use crate::page::PageCache;
 use crate::{MetricOutputArgs, Reading, ScrapeTarget};
 
-/// The metadata that is common to all scrapes of a command.
+/// The settings that are common to all scrapes of a command.
 #[derive(Clone, Copy, Debug)]
 pub struct ScrapeJob<'a> {
     /// The protocol: `redfish`, `ipmi` or `snmp`.
     pub source: &'a str,
     /// The help text for each metric name.
     pub help: &'a [(&'a str, &'a str)],
+    /// The targets, in the order in which they are started.
+    pub targets: &'a [ScrapeTarget],
+    /// The number of targets that are scraped at the same time.
+    pub jobs: u16,
+    /// The format and destination of the results.
+    pub output: &'a MetricOutputArgs,
+    /// Whether a next run can continue with the targets that this one has not started by its deadline. Otherwise
+    /// the run lasts until all were asked.
+    pub is_resumable: bool,
 }
 
 /// The data and the `scrape` record of one target.
@@ -25,86 +35,139 @@ struct ScrapeResult {
     scrape: Scrape,
 }
 
-/// Scrapes all targets, `jobs` at a time. As soon as a target is done, prints its metrics sorted by ID and
-/// name, its events, and finally a `scrape` record.
-///
-/// The answer is yes if everything was read, and no if anything is missing. Missing items are also logged.
-///
-/// # Errors
-/// Fails if no target could be read. The error is retryable if that of any target is.
-pub fn scrape_all(
-    job: &ScrapeJob,
-    targets: &[ScrapeTarget],
-    jobs: u16,
-    output: &MetricOutputArgs,
-    ctx: &RunContext,
-    out: &mut Out,
-    read: impl Fn(&ScrapeTarget) -> Reading + Sync,
-) -> Result {
-    let page_cache = output.page_cache()?;
-    let (mut failures, mut has_data, mut all_complete) = (Vec::new(), false, true);
-    let next_index = AtomicUsize::new(0);
-    // The bound keeps the memory low if the output is slow.
-    let (sender, receiver) = mpsc::sync_channel(jobs.into());
-    std::thread::scope(|scope| {
-        for _ in 0..targets.len().min(jobs.into()) {
-            let (sender, next_index, read) = (sender.clone(), &next_index, &read);
-            scope.spawn(move || {
-                while let Some(target) = targets.get(next_index.fetch_add(1, Ordering::Relaxed)) {
-                    if sender.send(scrape_one(job, target, ctx, read)).is_err() {
-                        break;
-                    }
-                }
-            });
-        }
-        drop(sender);
-        for ScrapeResult { reading, scrape } in receiver {
-            has_data |=
-                !reading.events.is_empty() || reading.metrics.iter().any(|metric| metric.value.is_some());
-            failures.extend(reading.failure.map(|failure| (scrape.target.clone(), failure)));
-            for missed in &scrape.missed {
-                cli::warn(format!("reading {}: {}: {}", scrape.target, missed.id, missed.why));
-            }
-            scrape.notes.iter().for_each(|note| cli::warn(format!("reading {}: {note}", scrape.target)));
-            if let Some(cache) = page_cache {
-                cache.update(job.help, &reading.metrics, &scrape);
-            } else {
-                reading.metrics.iter().try_for_each(|metric| out.emit(metric))?;
-                reading.events.iter().try_for_each(|event| out.emit(event))?;
-                out.emit(&scrape)?;
-                out.flush()?;
-            }
-            all_complete &= scrape.complete;
-        }
-        Ok::<_, Error>(())
-    })?;
-    if let Some(cache) = page_cache {
-        output.write_page(cache, out)?;
-    }
-    if has_data || failures.len() < targets.len() {
-        failures.iter().for_each(|(target, failure)| warn_failure(target, failure));
-        return Ok(Answer::from(all_complete));
-    }
-    // No target returned data. Prefer a retryable failure as the result, since a retry may then help.
-    failures.sort_by_key(|(_, failure)| failure.kind == FaultKind::Invalid);
-    let Some((primary_failure, other_failures)) = failures.split_first() else { return Ok(Answer::Yes) };
-    other_failures.iter().for_each(|(target, failure)| warn_failure(target, failure));
-    Err(failure_to_error(&primary_failure.0, &primary_failure.1))
+/// The totals of one run.
+#[derive(Default)]
+struct Totals {
+    failures: Vec<(String, FailureReason)>,
+    postponed: usize,
+    has_data: bool,
+    is_incomplete: bool,
 }
 
-fn scrape_one(
-    job: &ScrapeJob,
-    target: &ScrapeTarget,
-    ctx: &RunContext,
-    read: impl Fn(&ScrapeTarget) -> Reading,
-) -> ScrapeResult {
+impl ScrapeJob<'_> {
+    /// Scrapes the targets. Each gets as much time as `ctx` has now. As soon as a target is done, prints its metrics
+    /// sorted by ID and name, its events, and finally a `scrape` record.
+    ///
+    /// The run begins with the target named `next_target`, and leaves there the first one that it did not ask.
+    ///
+    /// The answer is yes if everything was read, and no if anything is missing. Missing items are also logged.
+    ///
+    /// # Errors
+    /// Fails if no target could be read. The error is retryable if that of any target is.
+    pub fn scrape_all(
+        &self,
+        next_target: &mut Option<String>,
+        ctx: &RunContext,
+        out: &mut Out,
+        read: impl Fn(&ScrapeTarget, &RunContext) -> Reading + Sync,
+    ) -> Result {
+        process::raise_open_file_limit();
+        let page_cache = self.output.page_cache()?;
+        let timeout = ctx.deadline.saturating_duration_since(Instant::now());
+        let mut targets: Vec<_> = self.targets.iter().collect();
+        let first_index = targets.iter().position(|target| Some(&target.name) == next_target.as_ref());
+        targets.rotate_left(first_index.unwrap_or_default());
+        let (next_index, first_postponed) = (AtomicUsize::new(0), AtomicUsize::new(usize::MAX));
+        let read_in_time = |index: usize, target: &ScrapeTarget| {
+            if ctx.stop.is_requested() {
+                return Reading::failed(FailureReason::unavailable("interrupted", ctx.stop.reason()));
+            }
+            let now = Instant::now();
+            if self.is_resumable && index >= self.jobs.into() && now >= ctx.deadline {
+                first_postponed.fetch_min(index, Ordering::Relaxed);
+                let reason = "not asked: other machines used up --timeout";
+                return Reading::failed(FailureReason::unavailable(Scrape::NOT_ASKED, reason));
+            }
+            read(target, &RunContext { deadline: now + timeout, ..ctx.clone() })
+        };
+        let mut totals = Totals::default();
+        // The bound keeps the memory low if the output is slow.
+        let (sender, receiver) = mpsc::sync_channel(self.jobs.into());
+        std::thread::scope(|scope| {
+            for _ in 0..targets.len().min(self.jobs.into()) {
+                let (sender, next_index, targets, read_in_time) =
+                    (sender.clone(), &next_index, &targets, &read_in_time);
+                scope.spawn(move || {
+                    loop {
+                        let index = next_index.fetch_add(1, Ordering::Relaxed);
+                        let Some(target) = targets.get(index) else { break };
+                        if sender
+                            .send(scrape_one(self.source, target, || read_in_time(index, target)))
+                            .is_err()
+                        {
+                            break;
+                        }
+                    }
+                });
+            }
+            drop(sender);
+            receiver.into_iter().try_for_each(|result| {
+                totals.add(&result);
+                self.print(&result, page_cache, out)
+            })
+        })?;
+        *next_target = targets.get(first_postponed.into_inner()).map(|target| target.name.clone());
+        if let Some(cache) = page_cache {
+            self.output.write_page(cache, out)?;
+        }
+        totals.into_answer(targets.len())
+    }
+
+    fn print(&self, result: &ScrapeResult, page_cache: Option<&PageCache>, out: &mut Out) -> Result<()> {
+        let ScrapeResult { reading, scrape } = result;
+        for missed in &scrape.missed {
+            cli::warn(format!("reading {}: {}: {}", scrape.target, missed.id, missed.why));
+        }
+        scrape.notes.iter().for_each(|note| cli::warn(format!("reading {}: {note}", scrape.target)));
+        let Some(cache) = page_cache else {
+            reading.metrics.iter().try_for_each(|metric| out.emit(metric))?;
+            reading.events.iter().try_for_each(|event| out.emit(event))?;
+            out.emit(scrape)?;
+            return out.flush();
+        };
+        // A postponed target keeps its samples, whose timestamp shows their age.
+        if scrape.was_asked() {
+            cache.update(self.help, &reading.metrics, scrape);
+        }
+        Ok(())
+    }
+}
+
+impl Totals {
+    fn add(&mut self, ScrapeResult { reading, scrape }: &ScrapeResult) {
+        self.has_data |=
+            !reading.events.is_empty() || reading.metrics.iter().any(|metric| metric.value.is_some());
+        self.is_incomplete |= !scrape.complete;
+        if scrape.was_asked() {
+            self.failures.extend(reading.failure.clone().map(|failure| (scrape.target.clone(), failure)));
+        } else {
+            self.postponed += 1;
+        }
+    }
+
+    fn into_answer(mut self, target_count: usize) -> Result {
+        if self.postponed > 0 {
+            let message =
+                format!("{} machines were not asked in time, and go first in the next run", self.postponed);
+            cli::warn_with_hint(message, "raise --jobs");
+        }
+        if self.has_data || self.failures.len() + self.postponed < target_count {
+            self.failures.iter().for_each(|(target, failure)| warn_failure(target, failure));
+            return Ok(Answer::from(!self.is_incomplete));
+        }
+        // No target returned data. Prefer a retryable failure as the result, since a retry may then help.
+        self.failures.sort_by_key(|(_, failure)| failure.kind == FaultKind::Invalid);
+        let Some((primary_failure, other_failures)) = self.failures.split_first() else {
+            return Ok(Answer::Yes);
+        };
+        other_failures.iter().for_each(|(target, failure)| warn_failure(target, failure));
+        Err(failure_to_error(&primary_failure.0, &primary_failure.1))
+    }
+}
+
+fn scrape_one(source: &str, target: &ScrapeTarget, read: impl FnOnce() -> Reading) -> ScrapeResult {
     let started_at = Instant::now();
-    let mut reading = if ctx.stop.is_requested() {
-        let failure = FailureReason::unavailable("interrupted", ctx.stop.reason());
-        Reading { failure: Some(failure), ..Reading::default() }
-    } else {
-        read(target)
-    };
+    let mut reading = read();
     let now = cli::rfc3339(SystemTime::now()).to_string();
     for metric in &mut reading.metrics {
         metric.target.clone_from(&target.name);
@@ -123,7 +186,7 @@ fn scrape_one(
     let failure = reading.failure.as_ref();
     let scrape = Scrape {
         target: target.name.clone(),
-        source: job.source.to_owned(),
+        source: source.to_owned(),
         complete: failure.is_none() && reading.missed_items.is_empty(),
         error: failure.map(|failure| failure.code.to_owned()),
         why: failure.map(|failure| failure.message.clone()),

@@ -24,7 +24,7 @@ pub struct ScrapeTargetArgs {
     /// Logins of single machines, by name or address; they take precedence over the options
     #[arg(long, value_name = "FILE")]
     logins: Option<Input>,
-    /// Number of machines to read at the same time
+    /// Number of machines to read at the same time; each gets the whole --timeout
     #[arg(long, value_name = "N", default_value = "64", value_parser = clap::value_parser!(u16).range(1..=1000))]
     pub jobs: u16,
 }

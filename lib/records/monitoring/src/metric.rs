@@ -185,7 +185,8 @@ impl Thresholds {
     }
 }
 
-/// Whether devices use `number` to say that a reading or limit of the metric `name` does not exist.
+/// Whether devices use `number` to say that a reading or limit of the metric `name` does not exist. A
+/// number outside the range of its schema means the same.
 pub fn is_placeholder(name: &str, number: f64) -> bool {
     const ANY_UNIT: [f64; 5] = [-1.0, -32_768.0, -2_147_483_648.0, 2_147_483_647.0, 4_294_967_295.0];
     let by_unit: &[f64] = match name.rsplit('_').next() {
@@ -194,7 +195,8 @@ pub fn is_placeholder(name: &str, number: f64) -> bool {
         Some("rpm" | "volts" | "amperes" | "watts" | "reading") => &[65_535.0],
         _ => &[],
     };
-    ANY_UNIT.contains(&number) || by_unit.contains(&number)
+    let is_share = ["humidity_percent", "drive_life_left_percent", "battery_charge_percent"].contains(&name);
+    ANY_UNIT.contains(&number) || by_unit.contains(&number) || is_share && !(0.0..=100.0).contains(&number)
 }
 
 /// The result of scraping one target. It is each target's last record, even if nothing could be read.
@@ -209,7 +211,7 @@ pub struct Scrape {
     /// Whether all requested data was read.
     pub complete: bool,
     /// Error code if the scrape ended early: `auth`, `tls`, `refused`, `timeout`, `busy`, `protocol` and
-    /// others; otherwise null.
+    /// others; `not-asked` if the run had no time left for the target; otherwise null.
     pub error: Option<String>,
     /// The error message; null when `error` is.
     pub why: Option<String>,
@@ -227,6 +229,16 @@ pub struct Scrape {
     pub elapsed_ms: u64,
     /// Time at which the scrape ended.
     pub time: String,
+}
+
+impl Scrape {
+    /// The error code of a target that was postponed to the next run.
+    pub const NOT_ASKED: &str = "not-asked";
+
+    /// Whether the target was contacted. If not, the record says nothing about its health.
+    pub fn was_asked(&self) -> bool {
+        self.error.as_deref() != Some(Self::NOT_ASKED)
+    }
 }
 
 /// An item of a target that could not be read.

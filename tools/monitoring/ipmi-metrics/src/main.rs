@@ -49,7 +49,7 @@
 //! A part that is absent, disabled or unreadable has no value; `state` gives the cause. Names can
 //! repeat: the label `id`, the sensor number, does not.
 //!
-//! redfish-metrics(1) describes the output for Prometheus, and `--listen`.
+//! redfish-metrics(1) describes the output for Prometheus, `--listen`, and the time limits for many machines.
 //!
 //! # Groups
 //! - `sensors`
@@ -81,7 +81,6 @@ use cli::{Out, StateArgs, WatchArgs};
 use ipmi::{Bmc, Group, ReadOptions, SdrCache, SelCursor, SessionOptions};
 use metric_options::{
     MetricOutputArgs, Reading, ScrapeJob, ScrapeTarget, ScrapeTargetArgs, choice_parser, login_failure,
-    scrape_all,
 };
 use serde::{Deserialize, Serialize};
 
@@ -106,6 +105,9 @@ struct Args {
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 struct SavedState {
     machines: BTreeMap<String, MachineState>,
+    /// The first machine that the last run did not ask.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    next_target: Option<String>,
 }
 
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -134,11 +136,19 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     }
     let mut saved_state: SavedState = args.state.load(STATE_VERSION)?.unwrap_or_default();
     let groups = selected_groups(args);
+    let job = ScrapeJob {
+        source: "ipmi",
+        help: METRIC_HELP,
+        targets: &machines,
+        jobs: args.targets.jobs,
+        output: &args.output,
+        is_resumable: args.watch.is_repeated() || args.state.path().is_some(),
+    };
     args.watch.run(out, |cycle, out| {
         let secrets = args.access.read_secrets()?;
         let new_state = Mutex::new(saved_state.clone());
-        let job = ScrapeJob { source: "ipmi", help: METRIC_HELP };
-        let answer = scrape_all(&job, &machines, args.targets.jobs, &args.output, cycle, out, |target| {
+        let mut next_target = saved_state.next_target.clone();
+        let answer = job.scrape_all(&mut next_target, cycle, out, |target, cycle| {
             let session_options = match args.access.to_session_options(target, &secrets, cycle) {
                 Ok(session_options) => session_options,
                 Err(error) => return Reading::failed(login_failure(&error)),
@@ -149,7 +159,8 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             new_state.machines.insert(target.name.clone(), machine);
             reading
         });
-        let new_state = new_state.into_inner().unwrap_or_else(PoisonError::into_inner);
+        let new_state =
+            SavedState { next_target, ..new_state.into_inner().unwrap_or_else(PoisonError::into_inner) };
         if new_state != saved_state && args.state.commit(out, STATE_VERSION, &new_state)? {
             saved_state = new_state;
         }

@@ -3,10 +3,14 @@
 use std::sync::Arc;
 
 use cli::{Context, Error, Result, RunContext, read_secret};
-use http_client::{Client, Identity, Options, Token, Trust};
+use connection::Address;
+use fault::FailureReason;
+use http_client::{Client, Identity, Options, Proxy, Token, Trust};
 use http_options::ConnectionArgs;
-use metric_options::{TargetLogin, TargetTrust};
+use metric_options::{ScrapeTarget, TargetLogin, TargetTrust, login_failure};
 use redfish::{Auth, ConnectOptions};
+
+use crate::legacy_tls::Relay;
 
 #[derive(Clone, Copy, clap::ValueEnum)]
 pub(crate) enum AuthMethod {
@@ -22,11 +26,24 @@ pub(crate) enum AuthMethod {
 pub(crate) struct Access {
     http: Options,
     shared: ConnectOptions,
+    legacy_ciphers: bool,
+}
+
+/// The way to one BMC.
+pub(crate) struct Route {
+    pub(crate) url: String,
+    pub(crate) options: ConnectOptions,
+    _relay: Option<Relay>,
 }
 
 impl Access {
     /// Reads the secrets and certificates that the options name.
-    pub(crate) fn new(server: &ConnectionArgs, auth: AuthMethod, cycle: &RunContext) -> Result<Self> {
+    pub(crate) fn new(
+        server: &ConnectionArgs,
+        auth: AuthMethod,
+        legacy_ciphers: bool,
+        cycle: &RunContext,
+    ) -> Result<Self> {
         let mut http = server.client_options()?;
         // The Redfish client sends the password itself, mostly to create a session.
         let credentials = match http.token.take() {
@@ -49,19 +66,36 @@ impl Access {
             deadline: cycle.deadline,
             stop: Arc::clone(&cycle.stop),
         };
-        Ok(Self { http, shared })
+        Ok(Self { http, shared, legacy_ciphers })
     }
 
-    pub(crate) fn connect_options(&self, login: &TargetLogin) -> Result<ConnectOptions> {
-        let credentials = self.credentials(login)?;
+    pub(crate) fn route(
+        &self,
+        machine: &ScrapeTarget,
+        cycle: &RunContext,
+    ) -> std::result::Result<Route, FailureReason> {
+        let login = &machine.login;
+        let credentials = self.credentials(login).map_err(|error| login_failure(&error))?;
         let replaces_token = credentials.is_some() && self.http.token.is_some();
-        if login.trust.is_none() && login.client_files.is_none() && !replaces_token {
-            return Ok(ConnectOptions { credentials, ..self.shared.clone() });
+        let options = ConnectOptions { credentials, deadline: cycle.deadline, ..self.shared.clone() };
+        let mut url = redfish::base_url(&machine.address);
+        let needs_relay = (self.legacy_ciphers || login.legacy_ciphers) && url.starts_with("https://");
+        if login.trust.is_none() && login.client_files.is_none() && !replaces_token && !needs_relay {
+            return Ok(Route { url, options, _relay: None });
         }
+        let mut http = self.http_options(login).map_err(|error| login_failure(&error))?;
+        http.token.take_if(|_| replaces_token);
+        let relay = needs_relay.then(|| start_relay(&url, &http, cycle)).transpose()?;
+        if let Some(relay) = &relay {
+            url = url.replacen("https", "http", 1);
+            (http.unix_socket, http.proxy) = (Some(relay.socket()), Proxy::Direct);
+        }
+        let client = Client::new(&http).context("preparing to ask").map_err(|error| login_failure(&error))?;
+        Ok(Route { url, options: ConnectOptions { client, ..options }, _relay: relay })
+    }
+
+    fn http_options(&self, login: &TargetLogin) -> Result<Options> {
         let mut http = self.http.clone();
-        if replaces_token {
-            http.token = None;
-        }
         match &login.trust {
             Some(TargetTrust::CaFile(path)) => {
                 http.trust = Trust::ca_file(path).context("reading its ca_file")?;
@@ -75,8 +109,7 @@ impl Access {
         if let Some((certificate, key)) = &login.client_files {
             http.identity = Some(Identity::from_files(certificate, key).context("reading its cert_file")?);
         }
-        let client = Client::new(&http).context("preparing to ask")?;
-        Ok(ConnectOptions { client, credentials, ..self.shared.clone() })
+        Ok(http)
     }
 
     fn credentials(&self, login: &TargetLogin) -> Result<Option<(String, String)>> {
@@ -88,4 +121,16 @@ impl Access {
             _ => Err(Error::invalid("reading its login", "a user and a password are both needed")),
         }
     }
+}
+
+fn start_relay(url: &str, http: &Options, cycle: &RunContext) -> std::result::Result<Relay, FailureReason> {
+    if http.identity.is_some() || matches!(http.proxy, Proxy::Forced(_)) {
+        return Err(FailureReason::invalid(
+            "invalid",
+            "legacy ciphers work without --proxy and --cert-file only",
+        ));
+    }
+    let url = url::Url::parse(url).map_err(|error| FailureReason::invalid("invalid", error.to_string()))?;
+    let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']).to_owned();
+    Relay::start(Address { host, port: url.port().unwrap_or(443) }, &http.trust, cycle.deadline)
 }

@@ -35,7 +35,8 @@
 //! targets:
 //!   cp1: {user: ADMIN, password: "file:/etc/bareplane/bmc/cp1", fingerprint: "5E:0B:…"}
 //!   10.0.9.12: {password: "env:BMC2", ca_file: /etc/bareplane/bmc/cp2.pem}
-//!   old: {insecure: true}
+//!   old: {fingerprint: "A1:77:…", legacy_ciphers: true}
+//!   lab: {insecure: true}
 //!   rack1: {cert_file: /etc/bareplane/me.pem, key_file: /etc/bareplane/me.key}
 //! ```
 //!
@@ -43,15 +44,19 @@
 //! that is pinned, or is itself in the CA file, needs neither the machine's name nor a valid date. The same
 //! file serves ipmi-metrics(1) and snmp-metrics(1).
 //!
+//! `legacy_ciphers` is for BMCs that offer TLS 1.2 only with RSA key exchange or CBC. Their certificate is verified
+//! like any other. They are reached without a proxy or client certificate.
+//!
 //! A proxy from the environment is not used for private addresses; `--proxy URL` is.
 //!
 //! # Values
 //! A part that is absent or off has no value, even if the machine reports a number; `state` gives the
-//! cause. Placeholders such as -1 and 65535 are no values (`not_measured`) or limits either. A sensor's
+//! cause. Placeholders such as -1 and 65535, and percentages outside their range, are no values (`not_measured`)
+//! or limits either. A sensor's
 //! stated unit takes precedence over its type.
 //!
 //! `health` and `limits` are the machine's own. The metric `part_health` rates a whole part: 0 ok, 1 warning,
-//! 2 critical. The whole tree is searched for parts with a health, except for settings, schemas, accounts
+//! 2 critical. The whole tree is searched for parts with a health or a vendor's verdict, except for settings, schemas, accounts
 //! and log entries. A drive, module, fan or power supply without a health has no value; its state is
 //! `unrated` if none of its kind has one. A resource that is listed but not found makes the scrape incomplete.
 //! An additional one that needs a licence or a privilege is named in a warning and in the scrape's `notes`.
@@ -65,6 +70,10 @@
 //! `devices` (all other parts), `inventory`; only on request `logs` and `telemetry`. Logs can take minutes.
 //! `devices` needs the most requests: leave it out if a machine is too slow for `--timeout`.
 //!
+//! # Many machines
+//! Each machine has `--timeout` from the start of its own reading. With `--every` or `--state`, no further machine is
+//! started after the first `--timeout`. Those left get the error `not-asked`, and go first in the next run.
+//!
 //! # Prometheus
 //! A page has each sensor's health as `bareplane_part_health{part="sensor"}`, its limits as
 //! `bareplane_sensor_limit`, and the reason for a missing value as `bareplane_sensor_state`. With
@@ -72,7 +81,9 @@
 //! `/metrics?target=NAME` those of one. A request never waits for a machine.
 //!
 //! # State
-//! `--state` saves which log entries were printed, so that each is printed once.
+//! `--state` saves which log entries were printed, so that each is printed once. It also holds the token of each
+//! machine's session, which the next run reuses; only its owner can read the file. Without it, sessions end with
+//! the command.
 //!
 //! Entries count as delivered once the reader of the output has consumed them. A Prometheus page cannot
 //! hold them: with one, logs are not read, and their entries stay new.
@@ -81,8 +92,11 @@
 //! 0 everything was read; 1 something is missing: see the `scrape` records; 2 or 3 no machine could be
 //! read. To check the values, use thresh(1).
 
-// `Access` combines the options with a machine's own login and certificates.
+// `Access` combines the options with a machine's own login and certificates. `Sessions` keeps the logins between
+// scrapes, and `legacy_tls` reaches BMCs with outdated ciphers.
 mod access;
+mod legacy_tls;
+mod sessions;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -90,15 +104,15 @@ use std::process::ExitCode;
 use std::sync::{Mutex, PoisonError};
 
 use clap::Parser;
-use cli::{Out, StateArgs, WatchArgs};
+use cli::{Out, RunContext, StateArgs, WatchArgs};
 use metric_options::{
     MetricOutputArgs, Reading, ScrapeJob, ScrapeTarget, ScrapeTargetArgs, TargetTrust, choice_parser,
-    login_failure, scrape_all,
 };
 use redfish::{Bmc, CollectOptions, Group, RecordingSource, SavedTree, SeenEntries, Source};
 use serde::{Deserialize, Serialize};
 
 use crate::access::Access;
+use crate::sessions::Sessions;
 
 #[derive(Parser)]
 struct Args {
@@ -118,6 +132,9 @@ struct Args {
     /// Authentication method
     #[arg(long, value_name = "METHOD", default_value = "auto")]
     auth: access::AuthMethod,
+    /// Also accept TLS 1.2 with RSA key exchange or CBC, from every machine
+    #[arg(long)]
+    legacy_ciphers: bool,
     /// Number of requests to one machine at the same time; some machines handle only one
     #[arg(long, value_name = "N", default_value = "1", value_parser = clap::value_parser!(u8).range(1..=16))]
     parallel: u8,
@@ -132,10 +149,16 @@ struct Args {
     save: Option<PathBuf>,
 }
 
-/// Content of the `--state` file: the log entries that earlier runs printed, by machine and log.
-#[derive(Clone, Default, Serialize, Deserialize)]
+/// Content of the `--state` file.
+#[derive(Default, Serialize, Deserialize)]
 struct SavedState {
+    /// The log entries that earlier runs printed, by machine and log.
     logs: BTreeMap<String, BTreeMap<String, SeenEntries>>,
+    #[serde(default, skip_serializing_if = "Sessions::is_empty")]
+    sessions: Sessions,
+    /// The first machine that the last run did not ask.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    next_target: Option<String>,
 }
 
 /// Newest format version of [`SavedState`].
@@ -168,32 +191,64 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     for machine in machines.iter().filter(|machine| machine.login.trust == Some(TargetTrust::Insecure)) {
         cli::warn(format!("{}: insecure: its certificate is not verified", machine.name));
     }
-    let mut saved_state: SavedState = args.state.load(STATE_VERSION)?.unwrap_or_default();
+    let mut state: SavedState = args.state.load(STATE_VERSION)?.unwrap_or_default();
     let collect_options = build_collect_options(args);
-    args.watch.run(out, |cycle, out| {
-        let access = Access::new(&args.server, args.auth, cycle)?;
-        let new_state = Mutex::new(saved_state.clone());
-        let job = ScrapeJob { source: "redfish", help: METRIC_HELP };
-        let answer = scrape_all(&job, &machines, args.targets.jobs, &args.output, cycle, out, |machine| {
-            let logs = saved_state.logs.get(&machine.name).cloned().unwrap_or_default();
-            let (reading, log_entries) = read_machine(
-                args,
-                machine,
-                &access,
-                CollectOptions { seen_entries: logs, ..collect_options.clone() },
-            );
+    let job = ScrapeJob {
+        source: "redfish",
+        help: METRIC_HELP,
+        targets: &machines,
+        jobs: args.targets.jobs,
+        output: &args.output,
+        is_resumable: args.watch.is_repeated() || args.state.path().is_some(),
+    };
+    let (mut last_access, mut are_sessions_saved) = (None, false);
+    let answer = args.watch.run(out, |cycle, out| {
+        let access = &*last_access.insert(Access::new(&args.server, args.auth, args.legacy_ciphers, cycle)?);
+        let (sessions, new_logs) = (job.is_resumable.then_some(&state.sessions), Mutex::new(BTreeMap::new()));
+        let answer = job.scrape_all(&mut state.next_target, cycle, out, |machine, cycle| {
+            let seen_entries = state.logs.get(&machine.name).cloned().unwrap_or_default();
+            let request = CollectOptions { seen_entries, ..collect_options.clone() };
+            let (reading, log_entries) = read_machine(args, machine, access, sessions, cycle, &request)
+                .unwrap_or_else(|failure| (Reading::failed(failure), BTreeMap::new()));
             if !log_entries.is_empty() {
-                let mut new_state = new_state.lock().unwrap_or_else(PoisonError::into_inner);
-                new_state.logs.insert(machine.name.clone(), log_entries);
+                new_logs
+                    .lock()
+                    .unwrap_or_else(PoisonError::into_inner)
+                    .insert(machine.name.clone(), log_entries);
             }
             reading
         });
-        let new_state = new_state.into_inner().unwrap_or_else(PoisonError::into_inner);
-        if args.state.commit(out, STATE_VERSION, &new_state)? {
-            saved_state = new_state;
+        are_sessions_saved = false;
+        // Log entries count only once they are delivered; sessions are open in any case.
+        if args.state.wait_for_delivery(out)? {
+            state.logs.extend(new_logs.into_inner().unwrap_or_else(PoisonError::into_inner));
+        } else if state.sessions.is_empty() {
+            return answer;
         }
+        args.state.save(STATE_VERSION, &state)?;
+        are_sessions_saved = args.state.path().is_some();
         answer
-    })
+    });
+    if let Some(access) = last_access.filter(|_| !are_sessions_saved) {
+        log_out(&machines, &access, &state.sessions)?;
+    }
+    answer
+}
+
+/// Ends the sessions that no later run knows of.
+fn log_out(machines: &[ScrapeTarget], access: &Access, sessions: &Sessions) -> cli::Result<()> {
+    let cycle = &RunContext::with_timeout(redfish::LOGOUT_TIMEOUT)?;
+    std::thread::scope(|scope| {
+        for machine in machines {
+            let Some(session) = sessions.take(&machine.name) else { continue };
+            scope.spawn(move || {
+                if let Ok(route) = access.route(machine, cycle) {
+                    drop(Bmc::new(&route.url, &route.options, Some(session)));
+                }
+            });
+        }
+    });
+    Ok(())
 }
 
 fn build_collect_options(args: &Args) -> CollectOptions {
@@ -215,26 +270,29 @@ fn read_machine(
     args: &Args,
     machine: &ScrapeTarget,
     access: &Access,
-    request: CollectOptions,
-) -> (Reading, BTreeMap<String, SeenEntries>) {
+    sessions: Option<&Sessions>,
+    cycle: &RunContext,
+    request: &CollectOptions,
+) -> redfish::Result<(Reading, BTreeMap<String, SeenEntries>)> {
     if let Some(dir) = &args.replay {
-        return match SavedTree::open(dir) {
-            Ok(tree) => read_source(&tree, args.save.as_deref(), &request),
-            Err(error) => (Reading::failed(error), request.seen_entries),
-        };
+        return Ok(read_source(&SavedTree::open(dir)?, args.save.as_deref(), request));
     }
-    let connect_options = match access.connect_options(&machine.login) {
-        Ok(connect_options) => connect_options,
-        Err(error) => return (Reading::failed(login_failure(&error)), request.seen_entries),
-    };
-    match Bmc::open(&machine.address, &connect_options) {
-        Ok(bmc) => {
-            let (mut reading, log_entries) = read_source(&bmc, args.save.as_deref(), &request);
-            reading.requests = bmc.request_count();
-            (reading, log_entries)
-        }
-        Err(error) => (Reading::failed(error), request.seen_entries),
+    let route = access.route(machine, cycle)?;
+    let session = sessions.and_then(|sessions| sessions.take(&machine.name));
+    let bmc = Bmc::open(&route.url, &route.options, session).map_err(|error| match error.code {
+        "tls" if error.message.contains("no common TLS cipher") => error.hint(
+            "for an old BMC, set `legacy_ciphers: true` in its login; or give --cert-file and --key-file",
+        ),
+        _ => error,
+    })?;
+    let (mut reading, log_entries) = read_source(&bmc, args.save.as_deref(), request);
+    reading.requests = bmc.request_count();
+    if let Some(sessions) = sessions
+        && let Some(session) = bmc.into_session()
+    {
+        sessions.keep(&machine.name, session);
     }
+    Ok((reading, log_entries))
 }
 
 fn read_source(

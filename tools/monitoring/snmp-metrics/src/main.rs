@@ -42,7 +42,7 @@
 //! - UPSes: `ups`, `apc-ups`, `eaton-ups`
 //! - power strips: `apc-pdu`, `apc-pdu-old`, `eaton-pdu`, `raritan`, `sentry3`, `sentry4`
 //!
-//! If none of them reads a machine's hardware, a warning and `notes` of its `scrape` record say so. A counter of
+//! A profile that finds none of its measurements is for other devices, and is left out. If none of them reads a machine's hardware, a warning and `notes` of its `scrape` record say so. A counter of
 //! 32 bits wraps every 34 seconds at 1 Gbit/s, so prefer v2c or v3 to v1.
 //!
 //! Your own profile is a YAML file in the same format:
@@ -76,7 +76,7 @@
 //! - `optional: true`: not missing if the machine does not have it
 //!
 //! On a page for Prometheus, a label `rack-row` becomes `rack_row`, and `target` becomes `exported_target`.
-//! redfish-metrics(1) describes the page, and `--listen`.
+//! redfish-metrics(1) describes the page, `--listen`, and the time limits for many machines.
 //!
 //! # Failures
 //! With SNMP v2c a wrong community looks like a machine that is off: both are `timeout`. With v3 a
@@ -99,10 +99,8 @@ use std::net::IpAddr;
 use std::process::ExitCode;
 
 use clap::Parser;
-use cli::{Error, Out, WatchArgs};
-use metric_options::{
-    MetricOutputArgs, Reading, ScrapeJob, ScrapeTarget, ScrapeTargetArgs, login_failure, scrape_all,
-};
+use cli::{Error, Out, RunContext, WatchArgs};
+use metric_options::{MetricOutputArgs, Reading, ScrapeJob, ScrapeTarget, ScrapeTargetArgs, login_failure};
 use profile::Profile;
 use snmp::Oid;
 use snmp_agent::Agent;
@@ -154,8 +152,17 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     }
     let bundled_profiles = if profiles.is_empty() { bundled::parse_all_profiles()? } else { Vec::new() };
     let credentials = access::read_credentials(&args.access.login())?;
+    let job = ScrapeJob {
+        source: "snmp",
+        help: METRIC_HELP,
+        targets: &machines,
+        jobs: args.targets.jobs,
+        output: &args.output,
+        is_resumable: args.watch.is_repeated(),
+    };
+    let mut next_target = None;
     args.watch.run(out, |cycle, out| {
-        let open_agent = |machine: &ScrapeTarget| {
+        let open_agent = |machine: &ScrapeTarget, cycle: &RunContext| {
             let credentials = match &machine.login.snmp {
                 Some(login) => access::read_credentials(login).map_err(|error| login_failure(&error))?,
                 None => credentials.clone(),
@@ -163,12 +170,11 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             Agent::open(&machine.address, &args.access.to_agent_config(credentials, cycle))
         };
         if let Some(root) = &args.walk {
-            return walk::walk_all(&machines, root, open_agent, out);
+            return walk::walk_all(&machines, root, |machine| open_agent(machine, cycle), out);
         }
-        let job = ScrapeJob { source: "snmp", help: METRIC_HELP };
-        scrape_all(&job, &machines, args.targets.jobs, &args.output, cycle, out, |machine| {
+        job.scrape_all(&mut next_target, cycle, out, |machine, cycle| {
             let mut reading = Reading::default();
-            let read_result = open_agent(machine).and_then(|mut agent| {
+            let read_result = open_agent(machine, cycle).and_then(|mut agent| {
                 let read_result = read::read_profiles(&mut agent, &profiles, &bundled_profiles, &mut reading);
                 reading.requests = agent.requests();
                 read_result

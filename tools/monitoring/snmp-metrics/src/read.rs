@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
 use metric_options::Reading;
-use monitoring_records::{Metric, PART_HEALTH};
+use monitoring_records::{Metric, PART_HEALTH, PART_INFO};
 use snmp::Oid;
 use snmp_agent::{Agent, Result};
 
@@ -25,13 +25,13 @@ pub(crate) fn read_profiles(
         read_profile(agent, profile, reading)?;
     }
     if requested.is_empty() {
-        let applicable_profiles = matching_profiles(agent, bundled)?;
-        if applicable_profiles.is_empty() {
+        let mut has_profile = false;
+        for profile in matching_profiles(agent, bundled)? {
+            has_profile |= try_profile(agent, profile, reading)?;
+        }
+        if !has_profile {
             let reason = "no bundled profile fits this machine; --walk 1.3.6.1 shows its values";
             reading.record_missed("profiles", "absent", reason);
-        }
-        for profile in applicable_profiles {
-            read_profile(agent, profile, reading)?;
         }
         let is_hardware = |metric: &Metric| {
             metric.name == PART_HEALTH
@@ -48,6 +48,23 @@ pub(crate) fn read_profiles(
         reading.notes.push("its interfaces have no traffic counters".to_owned());
     }
     Ok(())
+}
+
+/// Reads a profile, unless the agent has only its subtree: vendors put other devices below the same OID, and
+/// agents have stubs of MIBs. Returns whether the profile applies.
+fn try_profile(agent: &mut Agent, profile: &Profile, reading: &mut Reading) -> Result<bool> {
+    let (metric_count, missed_count) = (reading.metrics.len(), reading.missed_items.len());
+    read_profile(agent, profile, reading)?;
+    let is_measured = |metric: &Metric| metric.value.is_some() && metric.name != PART_INFO;
+    let missed_items = &reading.missed_items[missed_count..];
+    let applies = reading.metrics[metric_count..].iter().any(is_measured)
+        || missed_items.is_empty()
+        || missed_items.iter().any(|missed| missed.error != "absent");
+    if !applies {
+        reading.metrics.truncate(metric_count);
+        reading.missed_items.truncate(missed_count);
+    }
+    Ok(applies)
 }
 
 /// Returns the profiles whose subtree the agent has, using one `GetNext` request.

@@ -314,7 +314,7 @@ impl From<&rustls::Error> for Explanation {
             E::AlertReceived(Alert::HandshakeFailure | Alert::InsufficientSecurity) => (
                 Problem::Incompatible,
                 "no common TLS cipher, or it requires a client certificate",
-                "give one with --cert-file and --key-file; or enable ECDHE with AES-GCM on it, or use http:// in a trusted network",
+                "give one with --cert-file and --key-file; or enable ECDHE with AES-GCM on it",
             ),
             E::AlertReceived(Alert::UnrecognisedName) => (
                 Problem::Other,
