@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use monitoring_records::{Health, Metric, Scrape, UNRATED};
+use part_presence::{KnownParts, Presence};
 use records::{Finding, Severity, Status};
 use serde::{Deserialize, Serialize};
 
@@ -13,6 +14,8 @@ use crate::limits::{AlarmThresholds, Limit};
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct AlarmState {
     series: BTreeMap<String, Series>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) parts: KnownParts,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -55,7 +58,52 @@ pub(crate) fn scrape_metric(scrape: &Scrape) -> Metric {
     }
 }
 
+/// Returns the finding for a target that the collector has postponed. Its alarms stay as they are.
+pub(crate) fn postponed_finding(scrape: &Scrape) -> Finding {
+    let why = scrape.why.clone().unwrap_or_default();
+    Finding {
+        status: Status::Warn,
+        severity: Severity::Medium,
+        why,
+        ..metric_finding(&scrape_metric(scrape))
+    }
+}
+
+/// Returns the finding for a part that has disappeared, or has just returned.
+pub(crate) fn presence_finding(presence: &Presence) -> Option<Finding> {
+    let finding = metric_finding(&presence.metric);
+    if presence.has_returned {
+        let why = "it is back".to_owned();
+        return Some(Finding { status: Status::Pass, severity: Severity::Info, why, ..finding });
+    }
+    (presence.metric.value == Some(0.0)).then(|| Finding {
+        status: Status::Fail,
+        severity: Severity::High,
+        why: "it has disappeared".to_owned(),
+        fix: Some(
+            "replace it; if it was removed on purpose, pass the finding's target to --acknowledge".to_owned(),
+        ),
+        ..finding
+    })
+}
+
+fn metric_finding(metric: &Metric) -> Finding {
+    Series { target: finding_target(metric), check: metric.name.replace('_', "-"), ..Series::default() }
+        .finding()
+}
+
+fn is_default(parts: &KnownParts) -> bool {
+    *parts == KnownParts::default()
+}
+
 impl AlarmState {
+    /// Forgets the missing parts that `selector` names, with their series. Returns whether there are any.
+    pub(crate) fn acknowledge(&mut self, selector: &str) -> bool {
+        let parts = self.parts.acknowledge(selector);
+        self.series.retain(|_, series| !parts.contains(&series.target));
+        !parts.is_empty()
+    }
+
     /// Rewrites the keys of earlier releases, which had all labels also if there was an `id`.
     pub(crate) fn migrate_keys(&mut self) {
         let mut entries: Vec<_> = std::mem::take(&mut self.series).into_iter().collect();

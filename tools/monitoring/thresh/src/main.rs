@@ -39,13 +39,21 @@
 //! # The machine's verdict
 //! A `health` other than ok is a finding, also for a part that is offline and has no value, but not for an
 //! absent part. A drive that expects to fail is a warning. A `scrape` record with an error is critical; entries
-//! match it as the metric `scrape_up`.
+//! match it as the metric `scrape_up`. A machine that was `not-asked` is a warning.
 //!
 //! A value that the machine could not read is `unknown`, and so is a part that has lost its health.
 //!
 //! # State
 //! `missing: 10m`, beside `limits`, gives a finding `unknown` when no value came for this long, unless the part
 //! was reported as absent. A series is identified by its target, name and label `id`, or else all labels.
+//!
+//! A power supply, fan or drive that was in use and disappears is a finding `part-present`, until it returns or is
+//! acknowledged. It is not judged while its machine is off. An entry with `ignore: true` can match it as the
+//! metric `part_present`.
+//!
+//! ```sh
+//! $ thresh limits.yaml --state /var/lib/bareplane/thresh --acknowledge 'web1/PSU 2'
+//! ```
 //!
 //! `hysteresis`, `after` and `missing` need `--state`. With it, the end of an alarm is a finding `pass`.
 //! The state is saved only after the reader has consumed the findings; otherwise the next run repeats them.
@@ -82,6 +90,9 @@ struct Args {
     /// Print only the findings
     #[arg(long)]
     findings_only: bool,
+    /// Forget a part that has disappeared, or all those of a machine, and exit
+    #[arg(long, value_name = "MACHINE[/PART]", requires = "state")]
+    acknowledge: Option<String>,
     #[command(flatten)]
     state: StateArgs,
     #[command(flatten)]
@@ -114,6 +125,12 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     }
     let mut alarms: AlarmState = args.state.load(STATE_VERSION)?.unwrap_or_default();
     alarms.migrate_keys();
+    if let Some(selector) = &args.acknowledge {
+        if !alarms.acknowledge(selector) {
+            return Err(cli::Error::invalid(format!("acknowledging {selector}"), "no such part is missing"));
+        }
+        return args.state.save(STATE_VERSION, &alarms).map(|()| Answer::Yes);
+    }
     let stop = Arc::new(StopSignal::on_signals().context("catching signals")?);
     let context = format!("reading {}", args.metrics);
     let mut lines = LineReader::new(args.metrics.rows(&stop)?, MAX_LINE_BYTES);
@@ -182,7 +199,11 @@ impl LimitChecker<'_> {
         entry.iter().for_each(|(index, _)| self.entry_has_matched[*index] = true);
         // Limits for the values of a target do not apply to this one.
         let limit = entry.map(|(_, limit)| limit).filter(|limit| limit.from_machine || limit.ignore);
-        let finding = self.alarms.evaluate(&metric, limit.unwrap_or(&default_limit)).map(|finding| {
+        let limit = limit.unwrap_or(&default_limit);
+        if !scrape.was_asked() {
+            return self.emit_findings((!limit.ignore).then(|| alarm::postponed_finding(scrape)), out);
+        }
+        let finding = self.alarms.evaluate(&metric, limit).map(|finding| {
             let reason = scrape.why.as_deref().or(scrape.error.as_deref()).unwrap_or_default();
             match finding.status {
                 Status::Fail => {
@@ -191,10 +212,18 @@ impl LimitChecker<'_> {
                 _ => finding,
             }
         });
-        self.emit_findings(finding, out)
+        let mut presences = self.alarms.parts.finish_scrape(scrape);
+        presences.retain(|presence| {
+            self.limits.find_match(&presence.metric).is_none_or(|(_, limit)| !limit.ignore)
+        });
+        self.emit_findings(
+            finding.into_iter().chain(presences.iter().filter_map(alarm::presence_finding)),
+            out,
+        )
     }
 
     fn check_metric(&mut self, metric: &Metric, out: &mut Out) -> cli::Result<()> {
+        self.alarms.parts.observe(metric);
         let Some((index, limit)) = self.limits.find_match(metric).filter(|_| metric.name != PART_INFO) else {
             self.unchecked_metrics += u64::from(metric.name != PART_INFO);
             return Ok(());

@@ -1,8 +1,8 @@
-//! Builds the low-level discovery data of each target whose metrics are complete.
+//! Builds the low-level discovery data of each target.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use monitoring_records::{Metric, PART_INFO, Scrape, Thresholds};
+use monitoring_records::{Metric, PART_HEALTH, PART_INFO, Scrape, Thresholds};
 use zabbix::MetricItem;
 
 use crate::display_name;
@@ -10,18 +10,21 @@ use crate::display_name;
 /// One discovered entity, as a map from Zabbix LLD macros to their values.
 pub(crate) type Row = BTreeMap<String, String>;
 
-/// The collected metrics and scrapes, by target name.
-#[derive(Debug, Default)]
-pub(crate) struct Targets(BTreeMap<String, Target>);
+/// The metric name and ID of a row, which together form the item key.
+type ItemKey = (String, String);
 
+/// The metrics and scrapes of one target.
 #[derive(Debug, Default)]
-struct Target {
-    /// Rows by metric name and ID, which together form the item key.
-    rows: BTreeMap<(String, String), Row>,
-    /// Rows for the health of sensors. A `part_health` metric with the same ID takes precedence.
-    sensor_health_rows: BTreeMap<(String, String), Row>,
+pub(crate) struct Target {
+    rows: BTreeMap<ItemKey, Row>,
+    /// Rows for the health of sensors and the presence of parts. A metric with the same key takes precedence.
+    derived_rows: BTreeMap<ItemKey, Row>,
+    /// The parts that were reported as absent or off.
+    inactive_items: BTreeSet<ItemKey>,
     scrape_count: usize,
-    /// Set if the target's metrics are incomplete or ambiguous.
+    /// The cause, if a scrape is incomplete.
+    pub(crate) partial_reason: Option<String>,
+    /// Set if the target's metrics are ambiguous.
     skip_reason: Option<SkipReason>,
 }
 
@@ -32,78 +35,71 @@ pub(crate) struct SkipReason {
     pub(crate) hint: &'static str,
 }
 
-impl Targets {
-    pub(crate) fn len(&self) -> usize {
-        self.0.len()
-    }
-
+impl Target {
     pub(crate) fn add_metric(&mut self, metric: &Metric) {
-        let target = self.0.entry(metric.target.clone()).or_default();
         let metric_item = MetricItem(metric);
         if metric_item.is_inactive() {
+            self.inactive_items
+                .extend([&metric.name, PART_HEALTH].map(|name| (name.to_owned(), metric_item.id())));
             return;
         }
         if let Some(health) = metric_item.sensor_health() {
-            // One ID may have several readings: the choice among them must not depend on their order.
-            let row = metric_row(&health);
-            let known_row = target
-                .sensor_health_rows
-                .entry((health.name, metric_item.id()))
-                .or_insert_with(|| row.clone());
-            *known_row = row.min(known_row.clone());
+            self.add_derived(&health);
         }
-        if target.rows.insert((metric.name.clone(), metric_item.id()), metric_row(metric)).is_some() {
-            target.skip_reason = Some(SkipReason {
+        if self.rows.insert((metric.name.clone(), metric_item.id()), metric_row(metric)).is_some() {
+            self.skip_reason = Some(SkipReason {
                 message: format!("two values of {} have the id `{}`", metric.name, metric_item.id()),
                 hint: "use one reading of each target at a time; tell similar parts apart by a label `id`",
             });
         }
     }
 
+    pub(crate) fn add_derived(&mut self, metric: &Metric) {
+        // One ID may have several readings: the choice among them must not depend on their order.
+        let row = metric_row(metric);
+        let key = (metric.name.clone(), MetricItem(metric).id());
+        let known_row = self.derived_rows.entry(key).or_insert_with(|| row.clone());
+        *known_row = row.min(known_row.clone());
+    }
+
     pub(crate) fn add_scrape(&mut self, scrape: &Scrape) {
         self.add_metric(&MetricItem::scrape_metric(scrape));
-        let target = self.0.entry(scrape.target.clone()).or_default();
-        target.scrape_count += 1;
+        self.scrape_count += 1;
         if !scrape.complete {
-            let reason = scrape
-                .why
-                .clone()
-                .or_else(|| scrape.missed.first().map(|missed| format!("{}: {}", missed.id, missed.why)));
-            target.skip_reason = Some(SkipReason {
-                message: format!("{} gave a partial reading: {}", scrape.source, reason.unwrap_or_default()),
-                hint: "nothing is removed in Zabbix; the next complete reading updates it",
-            });
+            let missed = || scrape.missed.first().map(|missed| format!("{}: {}", missed.id, missed.why));
+            let reason = scrape.why.clone().or_else(missed).unwrap_or_default();
+            self.partial_reason = Some(format!("{} gave a partial reading: {reason}", scrape.source));
         }
     }
 
-    /// Returns each target's discovery JSON, or the reason why it has none. A target without a `scrape`
-    /// record counts as incomplete unless `assume_complete` is set.
-    pub(crate) fn into_discoveries(
+    /// Returns the rows to discover, or the reason why there are none. After a partial reading they include the
+    /// `earlier_rows` that it did not cover. A target without a `scrape` record has none unless `assume_complete`.
+    pub(crate) fn into_rows(
         self,
+        earlier_rows: &[Row],
         assume_complete: bool,
-    ) -> impl Iterator<Item = (String, Result<String, SkipReason>)> {
-        self.0.into_iter().map(move |(name, target)| {
-            let unconfirmed_reason = (target.scrape_count == 0 && !assume_complete).then(|| SkipReason {
-                message: "no `scrape` record confirms that its metrics are complete".to_owned(),
-                hint: "use --no-scrape for metrics that never have one",
-            });
-            let empty_reason = (target.rows.len() == target.scrape_count).then(|| SkipReason {
-                message: "it has no values".to_owned(),
-                hint: "an empty discovery would remove all its items",
-            });
-            match target.skip_reason.or(unconfirmed_reason).or(empty_reason) {
-                Some(reason) => (name, Err(reason)),
-                None => (
-                    name,
-                    Ok(rows_to_json(target.sensor_health_rows.into_iter().chain(target.rows).collect())),
-                ),
-            }
-        })
+    ) -> Result<Vec<Row>, SkipReason> {
+        let unconfirmed_reason = (self.scrape_count == 0 && !assume_complete).then(|| SkipReason {
+            message: "no `scrape` record confirms that its metrics are complete".to_owned(),
+            hint: "use --no-scrape for metrics that never have one",
+        });
+        let empty_reason = (self.rows.len() == self.scrape_count).then(|| SkipReason {
+            message: self.partial_reason.clone().unwrap_or_else(|| "it has no values".to_owned()),
+            hint: "an empty discovery would remove all its items",
+        });
+        if let Some(reason) = self.skip_reason.or(unconfirmed_reason).or(empty_reason) {
+            return Err(reason);
+        }
+        let kept_rows = earlier_rows.iter().filter(|_| self.partial_reason.is_some()).filter_map(|row| {
+            let key = (row.get("{#METRIC}")?.clone(), row.get("{#ID}")?.clone());
+            (row.contains_key("{#NAME}") && !self.inactive_items.contains(&key)).then(|| (key, row.clone()))
+        });
+        let rows: BTreeMap<_, _> = kept_rows.chain(self.derived_rows).chain(self.rows).collect();
+        Ok(rows.into_values().collect())
     }
 }
 
-fn rows_to_json(rows: BTreeMap<(String, String), Row>) -> String {
-    let mut rows: Vec<_> = rows.into_values().collect();
+pub(crate) fn to_json(mut rows: Vec<Row>) -> String {
     display_name::disambiguate(&mut rows);
     serde_json::to_string(&rows).unwrap_or_default()
 }
@@ -206,11 +202,27 @@ mod tests {
         Scrape { target: "cp1".to_owned(), source: "redfish".to_owned(), complete, ..Scrape::default() }
     }
 
+    fn rows(metrics: &[Metric], scrapes: &[Scrape], earlier_rows: &[Row]) -> Result<Vec<Row>, SkipReason> {
+        let mut target = Target::default();
+        metrics.iter().for_each(|metric| target.add_metric(metric));
+        scrapes.iter().for_each(|scrape| target.add_scrape(scrape));
+        target.into_rows(earlier_rows, false)
+    }
+
     fn discovery(metrics: &[Metric], scrapes: &[Scrape]) -> Result<String, SkipReason> {
-        let mut targets = Targets::default();
-        metrics.iter().for_each(|metric| targets.add_metric(metric));
-        scrapes.iter().for_each(|scrape| targets.add_scrape(scrape));
-        targets.into_discoveries(false).next().unwrap().1
+        rows(metrics, scrapes, &[]).map(to_json)
+    }
+
+    #[test]
+    fn a_partial_reading_adds_what_it_read_and_keeps_what_it_missed() {
+        let enabled = |id| metric(id, Some(1.0), "enabled");
+        let earlier_rows = rows(&["a", "b"].map(enabled), &[scrape(true)], &[]).unwrap();
+        let ids = |complete| {
+            let rows = rows(&[metric("a", None, "absent"), enabled("c")], &[scrape(complete)], &earlier_rows);
+            rows.unwrap().iter().map(|row| row["{#ID}"].clone()).collect::<Vec<_>>()
+        };
+        assert_eq!(ids(false), ["redfish", "b", "c"]);
+        assert_eq!(ids(true), ["redfish", "c"]);
     }
 
     #[test]
@@ -223,9 +235,9 @@ mod tests {
     }
 
     #[test]
-    fn incomplete_target_has_no_discovery() {
+    fn empty_or_ambiguous_target_has_no_discovery() {
         let reading = metric("a", Some(1.0), "enabled");
-        assert!(discovery(std::slice::from_ref(&reading), &[scrape(false)]).is_err());
+        assert!(discovery(&[], &[scrape(false)]).is_err());
         assert!(discovery(std::slice::from_ref(&reading), &[]).is_err(), "no scrape confirms completeness");
         assert!(discovery(&[reading.clone(), reading], &[scrape(true)]).is_err(), "duplicate item key");
         assert!(discovery(&[], &[scrape(true)]).is_err());

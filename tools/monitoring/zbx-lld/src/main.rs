@@ -12,7 +12,7 @@
 //!
 //! ```sh
 //! $ zbx-lld --template > bareplane.yaml                # import it once, and link hosts to it
-//! $ redfish-metrics … | zbx-lld --passthrough | zbx-send --server zabbix.lan
+//! $ redfish-metrics … | zbx-lld --passthrough --state /var/lib/bareplane/discovery | zbx-send --server zabbix.lan
 //! ```
 //!
 //! # Items and template
@@ -23,34 +23,40 @@
 //! A fatal limit stands in for a missing critical one.
 //!
 //! The template needs Zabbix 6.0 or later. It has items, and triggers for the machine's own limits and
-//! health, for incomplete readings, and for silent machines; a value equal to a limit is within it. Interface counters are shown as rates,
-//! from the second reading on. The second template in the file, `Bareplane checks`, is for
-//! `scripts/monitor-check`.
+//! health; a value equal to a limit is within it. The trigger for a machine that is silent, or never read
+//! completely, needs no discovery. Interface counters are shown as rates, from the second reading on. The second
+//! template in the file, `Bareplane checks`, is for `scripts/monitor-check`.
 //!
 //! # Missing values
-//! Zabbix deletes items that a discovery no longer has, in time with their history. So a target that
-//! was not read completely, or has no values, gets no discovery (status 1). Parts that are absent or
-//! off are left out.
+//! A partial reading discovers all that was read. With `--state`, the discovery also keeps what was missed. Without
+//! it, Zabbix counts those items as lost: the template deletes them after 30 days. A target without values gets no
+//! discovery. Parts that are absent or off are left out.
+//!
+//! With `--state` and `--passthrough`, each power supply, fan and drive also gets the metric `part_present`. If one
+//! disappears, its problem stays until it returns, or until someone closes the problem in Zabbix.
 //!
 //! A discovery must have all metrics of its target: send several sources through one run.
 //!
 //! # Exit status
-//! 0 every target has its discovery; 1 some have none: a message names each; 2 invalid arguments or
-//! records, or no metrics.
+//! 0 every target has its discovery; 1 some have none, or a partial one without `--state`: a message names each;
+//! 2 invalid arguments or records, or no metrics; 3 the state is locked, or cannot be saved.
 
-// `read_input` groups the records by target into `Targets`, and `discovery` converts each complete target to
-// rows of Zabbix macros. `display_name` makes the names in those rows readable and unique.
+// `read_input` groups the records into a `Target` each, and `discovery` converts that to rows of Zabbix macros.
+// `display_name` makes the names in those rows readable and unique.
 mod discovery;
 mod display_name;
 
+use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 use clap::Parser;
-use cli::{Answer, Context, Error, Input, Out};
+use cli::{Answer, Context, Error, Input, Out, StateArgs};
 use monitoring_records::{Metric, Scrape, ZabbixValue};
+use part_presence::KnownParts;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::discovery::Targets;
+use crate::discovery::{Row, Target};
 
 #[derive(Parser)]
 #[expect(clippy::struct_excessive_bools, reason = "each is an independent command-line flag")]
@@ -73,8 +79,20 @@ struct Args {
     /// Print the Zabbix template and exit
     #[arg(long, exclusive = true)]
     template: bool,
+    #[command(flatten)]
+    state: StateArgs,
 }
 
+/// Content of the `--state` file.
+#[derive(Default, Serialize, Deserialize)]
+struct SavedState {
+    /// The rows of each target's latest discovery.
+    rows: BTreeMap<String, Vec<Row>>,
+    parts: KnownParts,
+}
+
+/// Newest format version of [`SavedState`].
+const STATE_VERSION: u32 = 1;
 /// Input limit; far above the number of records of any real fleet.
 const MAX_RECORDS: usize = 2_000_000;
 
@@ -87,41 +105,57 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         out.write(include_bytes!("../template.yaml"))?;
         return Ok(Answer::Yes);
     }
-    let (targets, passthrough) = read_input(args)?;
-    let mut all_discovered = true;
-    let (target_count, mut printed_count) = (targets.len(), 0);
-    for (target, discovery) in targets.into_discoveries(args.no_scrape) {
-        match discovery {
-            Ok(value) if args.raw && target_count == 1 => out.write(format!("{value}\n").as_bytes())?,
-            Ok(_) if args.raw => {
-                return Err(Error::invalid(
-                    "reading arguments",
-                    format!("--raw needs a single target; there are {target_count}"),
-                ));
-            }
-            Ok(value) => out.emit(&ZabbixValue { host: target, key: args.key.clone(), value })?,
+    let mut state: SavedState = args.state.load(STATE_VERSION)?.unwrap_or_default();
+    let has_state = args.state.path().is_some();
+    let (targets, passthrough) =
+        read_input(args, (has_state && args.passthrough).then_some(&mut state.parts))?;
+    let (target_count, mut printed_count, mut may_lose_items) = (targets.len(), 0, false);
+    if target_count == 0 {
+        return Err(Error::invalid(format!("reading {}", args.input), "no metrics"));
+    }
+    for (name, target) in targets {
+        let partial_reason = target.partial_reason.clone().filter(|_| !has_state);
+        let rows = match target.into_rows(state.rows.get(&name).map_or(&[], Vec::as_slice), args.no_scrape) {
+            Ok(rows) => rows,
             Err(reason) => {
-                all_discovered = false;
-                cli::warn_with_hint(format!("no discovery of {target}: {}", reason.message), reason.hint);
+                cli::warn_with_hint(format!("no discovery of {name}: {}", reason.message), reason.hint);
                 continue;
+            }
+        };
+        if let Some(reason) = partial_reason {
+            may_lose_items = true;
+            let hint = "with --state FILE, the discovery keeps the items that a reading missed";
+            cli::warn_with_hint(format!("partial discovery of {name}: {reason}"), hint);
+        }
+        if has_state {
+            state.rows.insert(name.clone(), rows.clone());
+        }
+        let value = discovery::to_json(rows);
+        match (args.raw, target_count) {
+            (false, _) => out.emit(&ZabbixValue { host: name, key: args.key.clone(), value })?,
+            (true, 1) => out.write(format!("{value}\n").as_bytes())?,
+            (true, _) => {
+                let reason = format!("--raw needs a single target; there are {target_count}");
+                return Err(Error::invalid("reading arguments", reason));
             }
         }
         printed_count += 1;
-    }
-    if target_count == 0 {
-        return Err(Error::invalid(format!("reading {}", args.input), "no metrics"));
     }
     cli::verbose(format!(
         "{target_count} targets = {printed_count} discoveries + {} refused",
         target_count - printed_count
     ));
     passthrough.iter().try_for_each(|record| out.emit(record))?;
-    Ok(Answer::from(all_discovered))
+    args.state.commit(out, STATE_VERSION, &state)?;
+    Ok(Answer::from(printed_count == target_count && !may_lose_items))
 }
 
-/// Reads the input. Returns the metrics by target, and the records to print again with `--passthrough`.
-fn read_input(args: &Args) -> cli::Result<(Targets, Vec<Value>)> {
-    let (mut targets, mut passthrough) = (Targets::default(), Vec::new());
+/// Reads the input. Returns the metrics by target, and the records to print with `--passthrough`.
+fn read_input(
+    args: &Args,
+    mut parts: Option<&mut KnownParts>,
+) -> cli::Result<(BTreeMap<String, Target>, Vec<Value>)> {
+    let (mut targets, mut passthrough) = (BTreeMap::<_, Target>::new(), Vec::new());
     let context = format!("reading {}", args.input);
     for (number, record) in args.input.records::<Value>()?.enumerate() {
         let record = record?;
@@ -132,11 +166,22 @@ fn read_input(args: &Args) -> cli::Result<(Targets, Vec<Value>)> {
         match record["record"].as_str() {
             Some("metric") => {
                 let metric: Metric = serde_json::from_value(record.clone()).invalid(record_context())?;
-                targets.add_metric(&metric);
+                parts.iter_mut().for_each(|parts| parts.observe(&metric));
+                targets.entry(metric.target.clone()).or_default().add_metric(&metric);
             }
             Some("scrape") => {
                 let scrape: Scrape = serde_json::from_value(record.clone()).invalid(record_context())?;
-                targets.add_scrape(&scrape);
+                if scrape.was_asked() {
+                    let target = targets.entry(scrape.target.clone()).or_default();
+                    target.add_scrape(&scrape);
+                    for presence in parts.iter_mut().flat_map(|parts| parts.finish_scrape(&scrape)) {
+                        target.add_derived(&presence.metric);
+                        if presence.metric.value.is_some() {
+                            passthrough
+                                .push(serde_json::to_value(presence.metric).invalid(record_context())?);
+                        }
+                    }
+                }
             }
             // Findings and events do not affect a discovery.
             Some(_) => {}
