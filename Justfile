@@ -120,6 +120,7 @@ bench-partners *args:
 # Benchmark the log pipeline against rsyslog
 bench-logs *args:
     tests/bench/logs {{args}}
+    tests/bench/logs-outage
 
 # Benchmark the image commands against plain unpacking, Trivy, skopeo and buildah (root)
 bench-images:
@@ -144,6 +145,7 @@ bench-images-full-size feeds:
 # Benchmark monitoring against ipmitool, net-snmp and zabbix_sender
 bench-monitor:
     tests/bench/monitor-redfish
+    tests/bench/monitor-fleet
     tests/bench/monitor-ipmi
     tests/bench/monitor-snmp
     tests/bench/monitor-zabbix

@@ -84,3 +84,8 @@ end_job() {
   wait_for "${2:-10}" is_group_empty "$1" || kill -KILL -- "-$1" 2>/dev/null || true
   wait_child 5 "$1" 2>/dev/null || true
 }
+
+# avoid_full_tmpdir: moves temporary files to memory if their disk has less than 256 MiB left.
+avoid_full_tmpdir() {
+  [ "$(df -k --output=avail "${TMPDIR:-/tmp}" | tail -1)" -gt 262144 ] || [ ! -w /dev/shm ] || export TMPDIR=/dev/shm
+}

@@ -23,7 +23,7 @@
 //! # Records
 //! The target of a `metric` is the Zabbix host. In `--key`, `{metric}` is its name and `{id}` its label
 //! `id`, or else all labels; unit, target and any label work too. A `scrape` record becomes the metric
-//! `scrape_complete`. Other records are skipped and counted; skipped log entries get a warning.
+//! `scrape_complete`, unless the machine was `not-asked`. Other records are skipped and counted; skipped log entries get a warning.
 //!
 //! A sensor's own health is also sent as the metric `part_health`, whose item zbx-lld(1) discovers. If that item
 //! is missing, only a fault is reported.
@@ -60,7 +60,8 @@
 //! With `--spool`, values stay on disk until Zabbix has them; the next run sends them first. After a
 //! crash some are sent twice with the same time, and Zabbix keeps one. zbx-send can read the files in
 //! this folder. Values without an item leave it once `--discovery-timeout` is over and their `zabbix-item`
-//! record is delivered. A file that cannot be read stays, and makes the status 1.
+//! record is delivered. A file that cannot be read stays, and makes the status 1. If the disk is full, values
+//! are sent without being saved.
 //!
 //! # Exit status
 //! 0 Zabbix accepted all values; 1 it did not accept or could not use some: see the records; 2 invalid

@@ -133,6 +133,9 @@ impl ValueParser {
             Some("scrape") => {
                 self.finish_scrape();
                 let scrape = serde_json::from_slice::<Scrape>(line).map_err(invalid_line)?;
+                if !scrape.was_asked() {
+                    return Ok(ParsedLine::Other);
+                }
                 self.metric_value(&MetricItem::scrape_metric(&scrape)).map(ParsedLine::Value)
             }
             None | Some("zabbix-value") => self.convert_value(row).map(ParsedLine::Value),

@@ -216,11 +216,18 @@ impl<'a> Shipper<'a> {
             return Ok(());
         }
         let values = std::mem::take(&mut self.batch);
-        let spool_file = self.spool.as_mut().map(|spool| spool.save(&values)).transpose();
-        if spool_file.is_err() {
-            self.counts.unsent += values.len() as u64;
-        }
-        self.send(Batch { values, file: spool_file? })
+        let file = match self.spool.as_mut().map(|spool| spool.save(&values)).transpose() {
+            Ok(file) => file,
+            Err(error) if self.send_error.is_some() => {
+                self.counts.unsent += values.len() as u64;
+                return Err(error);
+            }
+            Err(error) => {
+                cli::warn(format!("{error}; sending {} values without a copy", values.len()));
+                None
+            }
+        };
+        self.send(Batch { values, file })
     }
 
     fn send(&mut self, batch: Batch) -> Result<()> {
@@ -247,7 +254,7 @@ impl<'a> Shipper<'a> {
             }
             Err(error) => {
                 self.counts.unsent += value_count;
-                Err(if error.hint_text().is_some() || self.stop.is_requested() {
+                Err(if error.hint_text().is_some() || self.spool.is_some() || self.stop.is_requested() {
                     error
                 } else {
                     error.hint("--spool DIR keeps values for the next run")
@@ -266,8 +273,9 @@ impl<'a> Shipper<'a> {
         if dropped.is_empty() {
             return batch.file.as_deref().map_or(Ok(()), spool::remove);
         }
-        if let Some(file) = &batch.file {
-            spool::replace(file, &dropped)?;
+        // The whole batch stays if this fails. Sending a value twice is harmless.
+        if let Some(Err(error)) = batch.file.as_ref().map(|file| spool::replace(file, &dropped)) {
+            cli::warn(error.to_string());
         }
         self.dropped_batches.push(Batch { values: dropped, file: batch.file });
         Ok(())

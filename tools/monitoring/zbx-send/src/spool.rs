@@ -1,6 +1,7 @@
 //! Keeps batches on disk until Zabbix has accepted them (`--spool`).
 
 use std::fs;
+use std::io::ErrorKind::{QuotaExceeded, StorageFull};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -22,7 +23,9 @@ pub(crate) struct Spool {
 impl Spool {
     pub(crate) fn open(dir: &Path) -> Result<Self> {
         let create_result = fs::DirBuilder::new().recursive(true).mode(0o700).create(dir);
-        create_result.context(format!("making {}", dir.display()))?;
+        if !create_result.as_ref().is_err_and(|error| matches!(error.kind(), StorageFull | QuotaExceeded)) {
+            create_result.context(format!("making {}", dir.display()))?;
+        }
         Ok(Self { dir: dir.to_owned(), sequence: 0 })
     }
 
@@ -32,6 +35,8 @@ impl Spool {
         let context = format!("reading {}", self.dir.display());
         let lock = match Lock::acquire(&self.dir.join(".lock")) {
             Err(files::Error::Locked { .. }) => return Ok(None),
+            // Neither the lock nor the directory exists without an earlier run.
+            Err(error) if error.is_disk_full() || !self.dir.exists() => return Ok(None),
             lock => lock.context(&context)?,
         };
         let mut files = Vec::new();
