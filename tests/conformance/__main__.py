@@ -21,7 +21,7 @@ def holds(plugin: Plugin, law: str) -> bool:
         print(f"exempt: {name}: {plugin.exempt[law]}")
         return True
     seed = os.environ.get("SEED", "1")
-    examples = plugin.examples * (10 if os.environ.get("SOAK") else 1)
+    examples = (1 if law in plugin.single_example_laws else plugin.examples) * (10 if os.environ.get("SOAK") else 1)
     started_at = time.monotonic()
     for example in range(examples):
         try:

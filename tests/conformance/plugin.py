@@ -27,6 +27,8 @@ class Plugin(ABC):
     exempt: ClassVar[Mapping[str, str]] = MappingProxyType({})
     # Generated examples for each law; SOAK=1 runs ten times as many.
     examples: ClassVar[int] = 3
+    # Slow laws with little variation, which get one example.
+    single_example_laws: ClassVar[tuple[str, ...]] = ()
 
     def __init__(self, command: str, work: Path) -> None:
         self.command = command

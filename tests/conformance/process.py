@@ -1,4 +1,4 @@
-"""Runs a command, with a failing output or a SIGKILL at a chosen system call."""
+"""Runs a command: with a failing output, a full disk, an overlapping run, or a SIGKILL at a chosen system call."""
 
 import contextlib
 import json
@@ -8,9 +8,11 @@ import shlex
 import signal
 import subprocess
 import tempfile
+import time
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -65,17 +67,64 @@ def open_output(failure: str | None) -> Iterator[int]:
         os.close(descriptor)
 
 
+# Runs a command line with a standard input.
+Execute = Callable[[list[str], str], Result]
+# Does the same under adverse conditions.
+Condition = Callable[[Execute, list[str], str], Result]
+_conditions: dict[str, Condition] = {}
+
+
+@contextlib.contextmanager
+def under(condition: Condition, command: str) -> Iterator[None]:
+    """Applies a condition to the first command line in the block that names `command`."""
+    _conditions[command] = condition
+    try:
+        yield
+    finally:
+        was_unused = _conditions.pop(command, None) is not None
+    if was_unused:
+        raise ValueError(f"the plug-in does not start {command} with `run`")
+
+
+def with_file_limit(size: int, argv: Sequence[str]) -> list[str]:
+    """Runs a command whose files cannot grow beyond this size, as on a full disk."""
+    return ["sh", "-c", 'trap "" XFSZ; exec "$@"', "sh", "prlimit", f"--fsize={size}", *argv]
+
+
+def on_full_disk(execute: Execute, args: list[str], stdin: str) -> Result:
+    return execute(with_file_limit(0, args), stdin)
+
+
+def beside_slow_run(execute: Execute, args: list[str], stdin: str) -> Result:
+    """Starts a run without input that pauses before it saves, and then the real one, which is repeated after status 3."""
+    saves = "?rename,renameat,renameat2,fsync,fdatasync"
+    slowly = [*STRACE, "--output=/dev/null", f"--trace={saves}", f"--inject={saves}:delay_enter=500ms:when=1"]
+    with ThreadPoolExecutor() as pool:
+        slow = pool.submit(execute, [*slowly, *args], "")
+        time.sleep(0.3)
+        results = [execute(args, stdin)]
+        results.insert(0, slow.result())
+    if results[-1].status == 3:
+        results.append(execute(args, stdin))
+    return replace(results[-1], stdout="".join(result.stdout for result in results), stderr="".join(result.stderr for result in results))
+
+
 def run(
     argv: Sequence[str | Path], cwd: Path | None = None, env: Mapping[str, str] | None = None, stdin: str = "", failure: str | None = None
 ) -> Result:
     """Runs a command. `failure` breaks its standard output: `full-disk` or `closed-pipe`."""
-    args = [str(arg) for arg in argv]
-    with open_output(failure) as output:
-        done = subprocess.run(
-            args, cwd=cwd, env={**os.environ, **(env or {})}, input=stdin, stdout=output, stderr=subprocess.PIPE,
-            encoding="utf-8", errors="replace", timeout=TIMEOUT_SECONDS, check=False,
-        )
-    return Result(args, done.returncode, done.stdout or "", done.stderr)
+
+    def execute(args: list[str], text: str) -> Result:
+        with open_output(failure) as output:
+            done = subprocess.run(
+                args, cwd=cwd, env={**os.environ, **(env or {})}, input=text, stdout=output, stderr=subprocess.PIPE,
+                encoding="utf-8", errors="replace", timeout=TIMEOUT_SECONDS, check=False,
+            )
+        return Result(args, done.returncode, done.stdout or "", done.stderr)
+
+    words = [str(arg) for arg in argv]
+    command = next((name for name in _conditions if any(name in word for word in words)), None)
+    return _conditions.pop(command)(execute, words, stdin) if command else execute(words, stdin)
 
 
 @dataclass(frozen=True)

@@ -1,26 +1,30 @@
-"""The law of commands that keep `--state`, or run from cron or a CI schedule."""
+"""The laws of commands that keep `--state`, or run from cron or a CI schedule."""
 
 from abc import abstractmethod
 from collections import Counter
 from collections.abc import Sequence
+from contextlib import nullcontext
 from pathlib import Path
 from random import Random
 from typing import ClassVar
 
 from .plugin import Plugin, require
-from .process import Result, run
+from .process import Result, beside_slow_run, on_full_disk, run, under
 
 
 class ScheduledCommand(Plugin):
     """A source of items, and the destination at which they are counted."""
 
-    laws = ("exactly_once",)
+    laws: ClassVar[tuple[str, ...]] = ("exactly_once", "overlap", "full_disk", "long_outage")
+    single_example_laws = ("overlap", "full_disk", "long_outage")
     # The ways in which `run_once` can fail to deliver. It knows these two; a plug-in adds its own.
     failures: ClassVar[tuple[str, ...]] = ("full-disk", "closed-pipe")
     # The statuses of a run whose output works.
     statuses: ClassVar[tuple[int, ...]] = (0,)
     # True if a run delivers only the newest item, as with the newest tag of an image.
     delivers_only_latest: ClassVar[bool] = False
+    # True if the destination is a server, which must get its items even while the local disk is full.
+    is_sender: ClassVar[bool] = False
 
     @abstractmethod
     def reset(self) -> None:
@@ -49,6 +53,37 @@ class ScheduledCommand(Plugin):
             # The run after a failure may find more input, or fail too.
             schedule += [fault, *rng.choice([["idle"], ["input"], [rng.choice(self.failures), "idle"]])]
         schedule += ["idle", "input", "input"]
+        self.follow(schedule, rng)
+
+    def overlap(self, rng: Random) -> None:
+        """A run that starts before the last one has ended waits or ends with status 3. Each item is delivered once."""
+        self.reset()
+        self.follow(["idle", "input", "overlap", "idle", "input"], rng)
+
+    def long_outage(self, rng: Random) -> None:
+        """Nothing is lost or repeated after more failed runs than any queue of fixed length has held."""
+        self.reset()
+        self.follow(["idle", *[self.failures[0]] * 17, "idle", "input"], rng)
+
+    def full_disk(self, rng: Random) -> None:
+        """A run that can write no file loses nothing, and reports it if its items will be repeated. A sender still sends."""
+        self.reset()
+        self.follow(["idle", "input"], rng)
+        added = self.add_input(rng)
+        expected = Counter(added[-1:] if self.delivers_only_latest else added)
+        with under(on_full_disk, self.command):
+            result = self.run_once(None)
+        delivered = Counter(self.delivered(result))
+        require(delivered == expected or not self.is_sender, f"nothing was sent from a full disk{result}")
+        following = self.run_once(None)
+        delivered_later = Counter(self.delivered(following))
+        require(following.status in self.statuses, f"the run after a full disk fails{result}{following}")
+        require(delivered | delivered_later == expected, f"{list(expected)} were not delivered as such{result}{following}")
+        require(result.status != 0 or not delivered_later, f"a run that was not recorded has status 0{result}{following}")
+        self.follow(["idle", "input"], rng)
+
+    def follow(self, schedule: list[str], rng: Random) -> None:
+        """Makes a run for each entry: `idle`, or after new input `input`, `overlap` or one of `failures`."""
         pending: Counter[str] = Counter()
         for number, kind in enumerate(schedule, 1):
             if kind != "idle":
@@ -56,7 +91,8 @@ class ScheduledCommand(Plugin):
                 require(added, "the plug-in added no input")
                 pending = Counter(added[-1:]) if self.delivers_only_latest else pending + Counter(added)
             failure = kind if kind in self.failures else None
-            result = self.run_once(failure)
+            with under(beside_slow_run, self.command) if kind == "overlap" else nullcontext():
+                result = self.run_once(failure)
             where = f"after the runs {schedule[:number]}"
             delivered = Counter(self.delivered(result))
             require(not delivered - pending, f"{where}: delivered again, or never added: {list(delivered - pending)}{result}")

@@ -7,7 +7,7 @@ PAGES = {"page-on-stdout": ["--format", "openmetrics"], "page-in-file": ["--out"
 
 
 class _HardwareLog(ScheduledCommand):
-    laws = ("exactly_once", "pages_consume_nothing")
+    laws = (*ScheduledCommand.laws, "pages_consume_nothing")
 
     def delivered(self, result):
         return [event[self.field] for event in result.records("hardware-event")]

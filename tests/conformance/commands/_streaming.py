@@ -39,11 +39,6 @@ def produce(topic, names):
     output("kcat", "-b", os.environ["KAFKA"], "-P", "-t", topic, "-K", "|", stdin=messages)
 
 
-def with_file_limit(size, argv):
-    """Runs a command whose files cannot grow beyond this size, as on a full disk."""
-    return ["sh", "-c", 'trap "" XFSZ; exec "$@"', "sh", "prlimit", f"--fsize={size}", *argv]
-
-
 class _Streaming(ScheduledCommand):
     """Names its items, and finds the delivered ones by reading the whole destination after each run."""
 

@@ -24,7 +24,7 @@ class _Handler(http_stub.Handler):
 class DagWatch(ScheduledCommand):
     """An item is a day, which is delivered when Airflow has started its run."""
 
-    laws = ("exactly_once", "result_is_reported", "other_source")
+    laws = (*ScheduledCommand.laws, "result_is_reported", "other_source")
     failures = ("airflow-down",)
     delivers_only_latest = True
 

@@ -4,7 +4,7 @@ DROP_SLOTS = "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slo
 
 
 class Incremental(_Streaming):
-    laws = ("exactly_once", "other_source")
+    laws = (*_Streaming.laws, "other_source")
     mode = ("--mode", "incremental", "--cursor", "at,id", "--overlap", "1h")
 
     def reset(self):

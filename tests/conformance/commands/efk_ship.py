@@ -44,6 +44,8 @@ class _Shipped(_Numbered):
 class Spool(_Shipped):
     """The source gives each event once, also to a run that fails."""
 
+    is_sender = True
+
     def add_input(self, rng):
         items = self.new_items(rng)
         self.events = "".join(json.dumps({"message": item}) + "\n" for item in items)

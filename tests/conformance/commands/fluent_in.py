@@ -6,6 +6,7 @@ import time
 from conformance import Result, require
 
 from ._logs import TAKE, _Into
+from ._server import SERVER_EXEMPTIONS
 
 
 def short_string(text):
@@ -17,6 +18,7 @@ class Into(_Into):
     """A run is a start, a sender's visit, and SIGTERM. The sender repeats the last chunk, as after a lost acknowledgement."""
 
     examples = 2
+    exempt = SERVER_EXEMPTIONS
 
     def reset(self):
         super().reset()

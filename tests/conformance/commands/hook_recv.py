@@ -7,6 +7,8 @@ from pathlib import Path
 
 from conformance import Result, ScheduledCommand, require, run
 
+from ._server import SERVER_EXEMPTIONS
+
 TOKEN = "token-of-the-tests"
 # Status 3 asks for another try.
 BUILD = 'event=$(cat); test ! -e unavailable || exit 3; printf "%s\\n" "$event" >>built'
@@ -23,6 +25,7 @@ class HookRecv(ScheduledCommand):
     """A run is one life of the server on the same spool. GitLab sends it every event so far, as it does after timeouts."""
 
     failures = ("command-unavailable", "killed")
+    exempt = SERVER_EXEMPTIONS
     examples = 1
 
     def reset(self):

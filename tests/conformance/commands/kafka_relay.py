@@ -4,7 +4,7 @@ from ._streaming import READER, _Into, _Streaming, new_topic, produce
 
 
 class State(_Streaming):
-    laws = ("exactly_once", "other_source")
+    laws = (*_Streaming.laws, "other_source")
     examples = 1
 
     def reset(self):
@@ -32,7 +32,7 @@ class State(_Streaming):
 
 class Group(State):
     # Kafka keeps a group's offsets for each topic.
-    laws = ("exactly_once",)
+    laws = _Streaming.laws
 
     def progress(self):
         return ["--group", self.topic]

@@ -2,8 +2,9 @@ import json
 import os
 
 from conformance import run
+from conformance.process import with_file_limit
 
-from ._streaming import _Streaming, new_topic, output, produce, with_file_limit
+from ._streaming import _Streaming, new_topic, output, produce
 
 READ = "import duckdb, json, sys; print(json.dumps([name for name, in duckdb.read_parquet(sys.argv[1:]).select('name').fetchall()]))"
 
@@ -21,7 +22,7 @@ class _Lake(_Streaming):
 
 
 class GrowingFile(_Lake):
-    laws = ("exactly_once", "other_source")
+    laws = (*_Streaming.laws, "other_source")
 
     def reset(self):
         super().reset()

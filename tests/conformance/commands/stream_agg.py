@@ -4,8 +4,9 @@ import sqlite3
 from contextlib import closing
 
 from conformance import run
+from conformance.process import with_file_limit
 
-from ._streaming import READER, _Into, _Streaming, with_file_limit
+from ._streaming import READER, _Into, _Streaming
 
 WINDOWS = ("--window", "tumbling:1m", "--time", "at", "--time-unit", "s", "--key", "name", "--agg", "n=count", "--watermark", "0s")
 
@@ -26,7 +27,7 @@ class _Windows(_Streaming):
 
 
 class GrowingFile(_Windows):
-    laws = ("exactly_once", "other_source")
+    laws = (*_Streaming.laws, "other_source")
     failures = ("half-a-line",)
 
     def reset(self):

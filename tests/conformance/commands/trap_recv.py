@@ -11,6 +11,8 @@ import subprocess
 from conformance import ScheduledCommand, require
 from conformance.process import Result, open_output
 
+from ._server import SERVER_EXEMPTIONS
+
 
 def tlv(tag, content):
     assert len(content) < 128
@@ -37,6 +39,8 @@ DISCOVERY = tlv(0x30, b"".join([
 
 
 class _TrapRecv(ScheduledCommand):
+    exempt = SERVER_EXEMPTIONS
+
     def __init__(self, command, work):
         super().__init__(command, work)
         self.numbers = itertools.count()

@@ -20,7 +20,7 @@ def create_table(columns):
 
 
 class FromLake(_Streaming):
-    laws = ("exactly_once", "other_source")
+    laws = (*_Streaming.laws, "other_source")
     failures = ("constraint", "dropping-trigger")
 
     def reset(self):

@@ -54,6 +54,7 @@ class _ZbxSend(ScheduledCommand):
 
 class Values(_ZbxSend):
     failures = ("connection-lost", "refused")
+    is_sender = True
 
     def add_input(self, rng):
         names = [f"value {next(self.numbers)}" for _ in range(rng.randint(1, 4))]
