@@ -1,4 +1,5 @@
 import json
+from types import MappingProxyType
 
 from conformance import require, run
 from conformance.process import trace_steps
@@ -14,6 +15,7 @@ class ImgSign(_RegistryCommand):
     laws = (*_RegistryCommand.laws, "interruption")
     failures = ("missing-key",)
     examples = 1
+    exempt = MappingProxyType({"overlap": "it keeps no state, and a registry has no lock: two runs may both sign"})
 
     def reset(self):
         for key in ("ours", "theirs"):

@@ -24,7 +24,8 @@ class Resume(ScheduledCommand):
         return [self.hosts[-1]["name"]]
 
     def argv(self):
-        return [self.command, "run", "--ssh-config", os.environ["SSH_CONFIG"], "--connect-timeout=1m", "--resume", "results", "--"]
+        # All hosts are one sshd, which drops connections beyond ten that have not logged in.
+        return [self.command, "run", "--parallel=4", "--ssh-config", os.environ["SSH_CONFIG"], "--connect-timeout=1m", "--resume", "results", "--"]
 
     def run_once(self, failure):
         hosts = "".join(json.dumps(host) + "\n" for host in self.hosts)
