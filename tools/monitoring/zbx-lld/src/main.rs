@@ -86,8 +86,8 @@ struct Args {
 /// Content of the `--state` file.
 #[derive(Default, Serialize, Deserialize)]
 struct SavedState {
-    /// The rows of each target's latest discovery.
-    rows: BTreeMap<String, Vec<Row>>,
+    /// The rows of each target's latest discovery, as JSON: parsed rows take several times the memory.
+    rows: BTreeMap<String, String>,
     parts: KnownParts,
 }
 
@@ -115,7 +115,10 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     }
     for (name, target) in targets {
         let partial_reason = target.partial_reason.clone().filter(|_| !has_state);
-        let rows = match target.into_rows(state.rows.get(&name).map_or(&[], Vec::as_slice), args.no_scrape) {
+        let earlier_rows = state.rows.get(&name).filter(|_| target.partial_reason.is_some());
+        let earlier_rows = earlier_rows.map(|json| serde_json::from_str::<Vec<Row>>(json)).transpose();
+        let earlier_rows = earlier_rows.invalid("reading the state")?.unwrap_or_default();
+        let rows = match target.into_rows(&earlier_rows, args.no_scrape) {
             Ok(rows) => rows,
             Err(reason) => {
                 cli::warn_with_hint(format!("no discovery of {name}: {}", reason.message), reason.hint);
@@ -128,7 +131,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
             cli::warn_with_hint(format!("partial discovery of {name}: {reason}"), hint);
         }
         if has_state {
-            state.rows.insert(name.clone(), rows.clone());
+            state.rows.insert(name.clone(), serde_json::to_string(&rows).unwrap_or_default());
         }
         let value = discovery::to_json(rows);
         match (args.raw, target_count) {
@@ -145,7 +148,9 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         "{target_count} targets = {printed_count} discoveries + {} refused",
         target_count - printed_count
     ));
-    passthrough.iter().try_for_each(|record| out.emit(record))?;
+    for record in passthrough {
+        out.emit(&serde_json::from_str::<Value>(&record).invalid("printing the records")?)?;
+    }
     args.state.commit(out, STATE_VERSION, &state)?;
     Ok(Answer::from(printed_count == target_count && !may_lose_items))
 }
@@ -154,7 +159,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
 fn read_input(
     args: &Args,
     mut parts: Option<&mut KnownParts>,
-) -> cli::Result<(BTreeMap<String, Target>, Vec<Value>)> {
+) -> cli::Result<(BTreeMap<String, Target>, Vec<String>)> {
     let (mut targets, mut passthrough) = (BTreeMap::<_, Target>::new(), Vec::new());
     let context = format!("reading {}", args.input);
     for (number, record) in args.input.records::<Value>()?.enumerate() {
@@ -178,7 +183,7 @@ fn read_input(
                         target.add_derived(&presence.metric);
                         if presence.metric.value.is_some() {
                             passthrough
-                                .push(serde_json::to_value(presence.metric).invalid(record_context())?);
+                                .push(serde_json::to_string(&presence.metric).invalid(record_context())?);
                         }
                     }
                 }
@@ -193,7 +198,7 @@ fn read_input(
             }
         }
         if args.passthrough {
-            passthrough.push(record);
+            passthrough.push(record.to_string());
         }
     }
     Ok((targets, passthrough))
