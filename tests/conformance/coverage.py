@@ -24,6 +24,7 @@ NOT_APPLICABLE: dict[tuple[str, type[Plugin]], str] = {
     ("node-step", ChangeCommand): "it runs single steps of the flows, without a journal; the flows' tests repeat them",
     ("spark-render", ScheduledCommand): "--checkpoint is written into the job, for Spark",
     ("vip-status", ScheduledCommand): "--state is the file of ha-notify, which it only reads",
+    ("zbx-lld", ScheduledCommand): "every run prints the whole discovery; --state only adds what a reading missed",
 }
 # Commands for cron or a CI schedule that keep their progress elsewhere than in a file of their own.
 SCHEDULED_WITHOUT_STATE = {"chart-push", "etcd-check", "img-push", "img-sign", "jenkins-run", "nosql-put", "trap-recv", "vulndb-build", "warehouse-load"}

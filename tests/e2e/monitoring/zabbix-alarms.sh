@@ -55,6 +55,7 @@ check_server() {
   proved "$1: a supply that disappears is an alarm until it is closed; silent and partial hosts are alarms too"
 
   curl -sSf -o /dev/null -X PUT -d '{"Drives": []}' "http://127.0.0.1:$port/redfish/v1/Systems/1/Storage/0"
+  # shellcheck disable=SC2317 # called by within
   is_complete() { ! has_problem partial 'No complete reading'; }
   within 120 is_complete
   curl -sSf "http://127.0.0.1:$port/counts" | jq -e '.logins == 1' >/dev/null || fail "the session was not reused"
