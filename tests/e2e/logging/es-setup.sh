@@ -53,7 +53,7 @@ for n in range(3000):
     odd = [n, str(n), n % 2 == 0, {"n": n}, [n], "x" * 40000, None][n % 7]
     labels = {f"app.kubernetes.io/{n}": "a", "app": "b"}
     print(json.dumps({"_id": str(n), "@timestamp": "2026-01-31T12:00:00.123456789Z", "message": f"order {n}", "took": n if n % 2 else f"{n} ms",
-                      "app": {"odd": odd, f"name{n}": n, "ms": n}, "kubernetes": {"labels": labels}}))
+                      "app": {"odd": odd, f"name{n}": n, "ms": n}, "kubernetes": {"labels": labels, "namespace_labels": labels}}))
 END
 ship() { efk-ship --user ship --password env:PASSWORD --ca-file elastic/tls/ca.crt --url "$ELASTIC" "$@"; }
 wait_for_hits() {

@@ -23,7 +23,7 @@ const DAY: Span = Span::from_millis(86_400_000);
 const DEFAULT_ROLLOVER_SIZE: Size = Size { bytes: 50 << 30 };
 /// Higher than the priority of Elasticsearch's built-in template for logs, which is 100.
 const DEFAULT_PRIORITY: u32 = 200;
-const FIELD_TYPES: [&str; 7] = ["keyword", "text", "long", "double", "boolean", "date", "ip"];
+const FIELD_TYPES: [&str; 8] = ["keyword", "text", "long", "double", "boolean", "date", "ip", "flattened"];
 
 impl Stream {
     /// Whether `names` match the data stream `name`. If `name` is a pattern, they must match all that it

@@ -37,7 +37,7 @@
 //! - `shards`, `replicas` [default: 1]
 //! - `priority`: the matching template with the highest one is used [default: 200; Elasticsearch's own
 //!   have 100]
-//! - `fields`: field types by name: keyword, text, long, double, boolean, date, ip
+//! - `fields`: field types by name: keyword, text, long, double, boolean, date, ip, or flattened for a whole object
 //!
 //! A setting that you take out of the document returns to its default.
 //!
@@ -49,6 +49,9 @@
 //! `app` (what programs log) and the labels of pods are one field each, so that no event is refused for
 //! a type: `app.order:7` finds a value, but numbers are treated as text. If `fields` gives types to
 //! parts of `app`, its other parts are stored but not searchable. All other fields are keywords.
+//!
+//! The annotations and namespace labels that Fluentd and Fluent Bit add are one field each too. If an earlier release
+//! set the server up, add `fields: {kubernetes.namespace_labels: flattened}` for these shippers, and roll over.
 //!
 //! `OpenSearch` refuses an event with a text of more than 32,766 bytes in `app` (see
 //! `efk-ship --reject`), unless a part of `app` has a type.

@@ -36,6 +36,8 @@ pub(crate) const ISM_POLICY_PATH: &str = "_plugins/_ism/policies/";
 /// The states of an ISM policy.
 pub(crate) const STATE_WRITTEN: &str = "written";
 pub(crate) const STATE_DELETED: &str = "deleted";
+/// The objects below `kubernetes` that only Fluentd and Fluent Bit send. Components of earlier releases lack them.
+const FORWARDED_FIELDS: [&str; 3] = ["annotations", "namespace_labels", "namespace_annotations"];
 /// The `ignore_above` limit: longer keywords are stored, but not searchable.
 const MAX_KEYWORD_CHARS: u32 = 1024;
 
@@ -43,7 +45,7 @@ const MAX_KEYWORD_CHARS: u32 = 1024;
 pub(crate) fn desired_objects(document: &Document, kind: ServerKind) -> Vec<DesiredObject> {
     let mut objects = vec![DesiredObject {
         name: format!("_component_template/{COMMON_COMPONENT}"),
-        object: Some(common_component(kind)),
+        object: Some(common_component(kind, &FORWARDED_FIELDS)),
     }];
     let owner = document.name.as_deref();
     for (name, stream) in &document.streams {
@@ -77,7 +79,15 @@ fn flattened_mapping(kind: ServerKind) -> Value {
     }
 }
 
-fn common_component(kind: ServerKind) -> Value {
+/// Whether `live` is the shared component as earlier releases wrote it, which stays valid.
+pub(crate) fn is_earlier_component(live: &Value, desired: &Value, kind: ServerKind) -> bool {
+    *desired == common_component(kind, &FORWARDED_FIELDS)
+        && crate::merge::is_same(live, &common_component(kind, &[]))
+}
+
+fn common_component(kind: ServerKind, forwarded_fields: &[&str]) -> Value {
+    let objects =
+        ["labels"].iter().chain(forwarded_fields).map(|name| ((*name).to_owned(), flattened_mapping(kind)));
     let keyword = json!({"type": "keyword", "ignore_above": MAX_KEYWORD_CHARS});
     let dynamic_templates = ["string", "long", "double", "boolean"]
         .map(|json_type| json!({format!("{json_type}_as_keyword"): {"match_mapping_type": json_type, "mapping": keyword}}));
@@ -87,10 +97,7 @@ fn common_component(kind: ServerKind) -> Value {
         "properties": {
             "@timestamp": {"type": "date_nanos"},
             "message": {"type": "text"},
-            "kubernetes": {"properties": {
-                "labels": flattened_mapping(kind), "annotations": flattened_mapping(kind),
-                "namespace_labels": flattened_mapping(kind), "namespace_annotations": flattened_mapping(kind),
-            }},
+            "kubernetes": {"properties": objects.collect::<serde_json::Map<_, _>>()},
             "http": {"properties": {"response": {"properties": {
                 "status_code": {"type": "long"}, "body": {"properties": {"bytes": {"type": "long"}}},
             }}}},
@@ -116,8 +123,11 @@ fn index_template(id: &str, stream: &Stream, kind: ServerKind) -> Value {
 }
 
 fn template_fields(stream: &Stream, kind: ServerKind) -> Fields {
+    let mapping = |field_type: &str| {
+        if field_type == "flattened" { flattened_mapping(kind) } else { json!({"type": field_type}) }
+    };
     let mut fields: Fields =
-        stream.fields.iter().map(|(name, field_type)| (name.clone(), json!({"type": field_type}))).collect();
+        stream.fields.iter().map(|(name, field_type)| (name.clone(), mapping(field_type))).collect();
     // With `dynamic: false`, the parts of `app` that have no type create no fields.
     let has_typed_part = fields.keys().any(|name| name.starts_with("app."));
     let app_mapping = if has_typed_part { json!({"dynamic": "false"}) } else { flattened_mapping(kind) };
@@ -125,9 +135,9 @@ fn template_fields(stream: &Stream, kind: ServerKind) -> Fields {
     fields
 }
 
-/// The fields that a new index of the stream starts with.
+/// The fields that every index of the stream must have.
 pub(crate) fn index_fields(stream: &Stream, kind: ServerKind) -> Fields {
-    let mut all_fields = flatten_fields(&common_component(kind)["template"]["mappings"]);
+    let mut all_fields = flatten_fields(&common_component(kind, &[])["template"]["mappings"]);
     all_fields.extend(template_fields(stream, kind));
     all_fields
 }

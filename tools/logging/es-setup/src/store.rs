@@ -183,7 +183,7 @@ impl ObjectServer for Store<'_> {
     }
 
     fn is_up_to_date(&self, live: &Value, desired: &Value) -> bool {
-        merge::is_same(live, desired)
+        merge::is_same(live, desired) || crate::objects::is_earlier_component(live, desired, self.kind)
     }
 
     fn merge(
