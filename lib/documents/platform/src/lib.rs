@@ -4,6 +4,7 @@
 //! default is filled in. An invalid document yields all of its [`Problem`]s at once, each with its position.
 //! A [`Selector`] filters hosts. The format is described in bareplane-platform(5).
 
+mod catalog;
 mod check;
 mod decode;
 mod defaults;
@@ -18,6 +19,7 @@ mod services;
 mod settings;
 mod view;
 
+pub use catalog::{METALLB_POOL, host_and_port};
 pub use check::networks::list_networks as networks;
 pub use model::{
     Bmc, BmcKind, Check, CheckMode, Cluster, Cni, Defaults, Encap, Endpoints, Host, Listener, LoadBalancing,
@@ -72,8 +74,9 @@ pub fn setup_problems(text: &str) -> Vec<SetupProblem> {
 fn parse_document(text: &str, check_overlaps: bool) -> Result<Platform, Vec<Problem>> {
     let tree = yaml::parse(text)?;
     let problems = yaml::Problems::default();
-    let platform = decode::decode_platform(&yaml::Field::root(&tree, &problems));
-    if let Some(platform) = &platform {
+    let mut platform = decode::decode_platform(&yaml::Field::root(&tree, &problems));
+    if let Some(platform) = &mut platform {
+        platform.add_addon_listeners();
         check::validate(platform, &tree, &problems, check_overlaps);
     }
     match platform {

@@ -82,6 +82,9 @@ pub struct Logging {
     /// The login that the hosts get, which only needs to create documents; absent for none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shipper: Option<Login>,
+    /// The image of a daemon set that ships the logs of pods; absent for a systemd unit on each node.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub image: Option<String>,
     /// The size at which each shipper's spool is full, such as `8GiB`; absent for 1 GiB.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_spool_bytes: Option<String>,
@@ -93,7 +96,7 @@ pub struct Logging {
     pub dashboards: Option<String>,
 }
 
-/// A manifest or Helm chart to install in the cluster.
+/// A manifest, a Helm chart, or an add-on that Bareplane knows by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
@@ -127,6 +130,9 @@ pub struct Addon {
     /// Whether to uninstall the add-on.
     #[serde(default)]
     pub remove: bool,
+    /// Whether [`Platform::resolved_addons`](crate::Platform::resolved_addons) took it from the catalog.
+    #[serde(skip)]
+    pub is_built_in: bool,
 }
 
 /// A job in the cluster that commits new image tags to the charts repository.
@@ -188,6 +194,11 @@ impl crate::Platform {
     /// Returns the name of the data stream for the logs of `source`, which is `pods` or `journal`.
     pub fn log_stream(&self, source: &str) -> String {
         format!("logs-{source}-{}", self.cluster.name)
+    }
+
+    /// Returns the image of the log shippers' daemon set; `None` if there is none.
+    pub fn shipper_image(&self) -> Option<&str> {
+        self.logging.as_ref()?.image.as_deref()
     }
 
     /// Returns the login of the log shippers, if it has a secret.

@@ -106,7 +106,7 @@ pub(crate) fn list(platform: &Platform, args: &Args) -> Result<Vec<Artifact>> {
         artifacts.extend(platform.cluster.cni.as_ref().map(calico).transpose()?);
     }
     if is_wanted(Kind::Addons, true) {
-        artifacts.extend(platform.addons.iter().filter(|addon| !addon.remove).filter_map(addon));
+        artifacts.extend(platform.resolved_addons().iter().filter(|addon| !addon.remove).filter_map(addon));
     }
     Ok(artifacts)
 }

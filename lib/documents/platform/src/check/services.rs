@@ -3,7 +3,10 @@
 use std::collections::BTreeSet;
 
 use super::Validator;
+use crate::catalog::CATALOG;
 use crate::{Addon, Login};
+
+const NO_SINGLE_SOURCE: &str = "an add-on has either a manifest or a chart";
 
 impl Validator<'_> {
     pub(super) fn check_services(&self) {
@@ -14,7 +17,13 @@ impl Validator<'_> {
             if !names.insert(&addon.name) {
                 self.report(format!("addons[{index}].name"), format!("{} occurs twice", addon.name));
             }
-            if let Some(problem) = source_problem(addon) {
+            if let Some(entry) = addon.catalog_entry() {
+                self.check_built_in_addon(index, entry);
+            } else if addon.chart.is_none() && addon.manifest.is_none() && !addon.remove {
+                let hint =
+                    format!("these need only their name: {}", CATALOG.map(|entry| entry.name).join(", "));
+                self.report_with_hint(format!("addons[{index}]"), NO_SINGLE_SOURCE, hint);
+            } else if let Some(problem) = source_problem(addon) {
                 self.report(format!("addons[{index}]"), problem);
             }
         }
@@ -64,8 +73,8 @@ impl Validator<'_> {
 /// Returns why the add-on has no single, pinned source.
 fn source_problem(addon: &Addon) -> Option<&'static str> {
     match (&addon.manifest, &addon.chart) {
-        (None, None) if addon.remove => None,
-        (None, None) | (Some(_), Some(_)) => Some("an add-on has either a manifest or a chart"),
+        (None, None) => None,
+        (Some(_), Some(_)) => Some(NO_SINGLE_SOURCE),
         (Some(_), None) if addon.repo.is_some() || addon.version.is_some() || !addon.values.is_empty() => {
             Some("repo, version and values are for a chart")
         }
@@ -75,6 +84,9 @@ fn source_problem(addon: &Addon) -> Option<&'static str> {
         (Some(manifest), None) => (manifest.contains("://") && addon.sha256.is_none())
             .then_some("a manifest from a URL needs its sha256, so that it cannot change unnoticed"),
         (None, Some(_)) if addon.namespace.is_none() => Some("a chart needs a namespace"),
+        (None, Some(_)) if addon.repo.as_ref().is_some_and(|repo| repo.starts_with("oci://")) => {
+            Some("write the whole oci:// reference as the chart, without repo")
+        }
         (None, Some(chart)) => ((addon.repo.is_some() || chart.contains("://")) && addon.version.is_none())
             .then_some("a chart from a repository needs its exact version"),
     }
@@ -130,6 +142,22 @@ mod tests {
         }
         let valid = "addons: [{name: a, manifest: m.yaml}, {name: b, chart: ./c, namespace: n}, {name: c, remove: true}]\n";
         assert!(messages(valid).is_empty());
+    }
+
+    #[test]
+    fn addons_by_name_say_what_they_lack() {
+        for (addons, expected) in [
+            ("{name: nginx}", "either"),
+            ("{name: metallb}", "list of free addresses"),
+            ("{name: metallb, values: {addresses: [10.77.0.90-10.77.0.110]}}", "10.77.0.100 belongs"),
+            ("{name: metallb, values: {addresses: [10.77.0.16/28]}}", "10.77.0.21 belongs"),
+            ("{name: kafka}, {name: local-path}", "must come before"),
+            ("{name: kafka, values: {storage: 100}}", "such as 100Gi"),
+            ("{name: elastic}", "ca_key"),
+        ] {
+            let found = messages(&format!("addons: [{addons}]\n"));
+            assert!(found.iter().any(|message| message.contains(expected)), "{addons}: {found:?}");
+        }
     }
 
     #[test]

@@ -13,8 +13,8 @@ use crate::operation::{
 use crate::{defaults, rules};
 
 /// The groups of checks that cluster-verify has.
-const CHECK_GROUPS: [&str; 9] =
-    ["nodes", "versions", "addresses", "vip", "api", "etcd", "coredns", "calico", "time"];
+const CHECK_GROUPS: [&str; 10] =
+    ["nodes", "versions", "addresses", "vip", "api", "etcd", "coredns", "calico", "time", "traffic"];
 
 pub(super) fn check_group(field: &Field) -> Option<String> {
     field.one_of(&CHECK_GROUPS.map(|name| (name, name.to_owned())))

@@ -92,6 +92,7 @@ pub(super) fn decode_logging(field: &Field) -> Option<Logging> {
         keep: keys.optional("keep", retention),
         replicas: keys.optional_or("replicas", defaults::log_replicas(), |f| f.integer(0..=10)),
         shipper: keys.optional("shipper", decode_login),
+        image: keys.optional("image", rules::config_token),
         max_spool_bytes: keys.optional("max_spool_bytes", size),
         exclude_annotated: keys.optional_or("exclude_annotated", false, Field::boolean),
         dashboards: keys.optional("dashboards", line),
@@ -103,18 +104,23 @@ pub(super) fn decode_logging(field: &Field) -> Option<Logging> {
 /// Decodes an add-on. Returns an empty one if the field is not a mapping, so that later ones keep their
 /// indices.
 pub(super) fn decode_addon(field: &Field) -> Addon {
+    if field.value().to_json().is_string() {
+        field.report_with_hint("expected a mapping", "write an add-on's name as {name: NAME}");
+        return Addon::default();
+    }
     let Some(mut keys) = field.mapping() else { return Addon::default() };
     let addon = Addon {
         name: keys.required("name", addon_name).unwrap_or_default(),
         namespace: keys.optional("namespace", rules::dns_label),
         manifest: keys.optional("manifest", line),
         chart: keys.optional("chart", line),
-        repo: keys.optional("repo", rules::url),
+        repo: keys.optional("repo", chart_repository),
         version: keys.optional("version", exact_version),
         sha256: keys.optional("sha256", sha256),
         values: keys.optional_or("values", serde_json::Map::new(), chart_values),
         timeout_s: keys.optional_or("timeout_s", defaults::addon_timeout_s(), |f| f.integer(1..=86400)),
         remove: keys.optional_or("remove", false, Field::boolean),
+        is_built_in: false,
     };
     keys.finish();
     addon
@@ -128,6 +134,10 @@ fn addon_name(field: &Field) -> Option<String> {
         field.report("this name is reserved for the section image_updates");
     }
     Some(name)
+}
+
+fn chart_repository(field: &Field) -> Option<String> {
+    if field.text()?.starts_with("oci://") { line(field) } else { rules::url(field) }
 }
 
 fn chart_values(field: &Field) -> Option<serde_json::Map<String, serde_json::Value>> {

@@ -1,0 +1,114 @@
+//! Checks that the add-ons of the catalog have what they need.
+
+use std::net::IpAddr;
+
+use cidr::Cidr;
+use serde_json::Value;
+
+use super::Validator;
+use crate::Addon;
+use crate::catalog::{Entry, Source};
+
+/// Leaves the brokers' node ports below that of HTTP.
+const MAX_REPLICAS: u64 = 50;
+
+impl Validator<'_> {
+    pub(super) fn check_built_in_addon(&self, index: usize, entry: &Entry) {
+        let (addon, path) = (&self.platform.addons[index], format!("addons[{index}]"));
+        if let Source::Operator(operator) = entry.source {
+            if addon.repo.is_some() || addon.sha256.is_some() {
+                let hint = format!("list {{name: {operator}}} before it, with these keys");
+                self.report_with_hint(&path, "repo and sha256 are for a chart", hint);
+            }
+            let mut later = self.platform.addons[index..].iter().filter(|other| !other.remove);
+            if let Some(needed) = later.find(|other| [operator, "local-path"].contains(&&*other.name)) {
+                self.report(&path, format!("it needs {}, which must come before it", needed.name));
+            }
+            self.check_server_values(&path, addon);
+        }
+        match entry.name {
+            "metallb" => self.check_address_pool(&format!("{path}.values.addresses"), addon),
+            "elastic" => self.check_elastic(&path, addon),
+            _ => {}
+        }
+    }
+
+    fn check_server_values(&self, path: &str, addon: &Addon) {
+        for (key, value) in &addon.values {
+            let (is_valid, expected) = match key.as_str() {
+                "replicas" => {
+                    (value.as_u64().is_some_and(|n| (1..=MAX_REPLICAS).contains(&n)), "a number from 1 to 50")
+                }
+                "storage" | "memory" => (value.as_str().is_some_and(is_quantity), "a size such as 100Gi"),
+                "storage_class" => (value.is_string(), "the name of a storage class"),
+                "ca_key" if addon.name == "elastic" => (
+                    value.as_str().is_some_and(|text| text.parse::<fault::SecretRef>().is_ok()),
+                    "env:NAME or file:PATH",
+                ),
+                _ => (false, "one of the keys replicas, memory, storage and storage_class"),
+            };
+            if !is_valid {
+                self.report(format!("{path}.values.{key}"), format!("expected {expected}"));
+            }
+        }
+    }
+
+    fn check_elastic(&self, path: &str, addon: &Addon) {
+        let endpoints = &self.platform.endpoints;
+        let mut urls = endpoints.elasticsearch.iter().chain(&endpoints.kibana);
+        if endpoints.elasticsearch.is_empty() || urls.any(|url| !url.starts_with("https://")) {
+            let hint = "name the virtual address and a free port: https://ADDRESS:9200";
+            self.report_with_hint(
+                path,
+                "it needs endpoints.elasticsearch; that and endpoints.kibana use https",
+                hint,
+            );
+        }
+        let login = self.platform.logins.get("elasticsearch");
+        if login.is_none_or(|login| login.password.is_none() || login.ca_file.is_none()) {
+            self.report(path, "it needs logins.elasticsearch, with user, password and ca_file");
+        }
+        if !addon.values.contains_key("ca_key") {
+            self.report(
+                path,
+                "it needs values.ca_key, the location of the key of logins.elasticsearch.ca_file",
+            );
+        }
+    }
+
+    fn check_address_pool(&self, path: &str, addon: &Addon) {
+        let ranges =
+            addon.values.get("addresses").and_then(Value::as_array).filter(|ranges| !ranges.is_empty());
+        let hosts = self.platform.hosts.iter().flat_map(crate::Host::addresses);
+        let taken: Vec<_> = hosts.chain(self.platform.network.vips.iter().copied()).collect();
+        for range in ranges.map_or(&[Value::Null][..], Vec::as_slice) {
+            match range.as_str().and_then(|range| addresses_within(range, &taken)).as_deref() {
+                None => {
+                    self.report(path, "expected a list of free addresses, such as [10.77.0.200-10.77.0.220]");
+                }
+                Some([address, ..]) => {
+                    self.report(path, format!("{address} belongs to a host or to the balancers"));
+                }
+                Some([]) => {}
+            }
+        }
+    }
+}
+
+fn is_quantity(text: &str) -> bool {
+    ["Mi", "Gi", "Ti"]
+        .iter()
+        .any(|unit| text.strip_suffix(unit).is_some_and(|number| number.parse::<u32>().is_ok()))
+}
+
+/// Returns those of the addresses that are in a network or in FIRST-LAST; `None` if the range is neither.
+fn addresses_within(range: &str, addresses: &[IpAddr]) -> Option<Vec<IpAddr>> {
+    let addresses = addresses.iter().copied();
+    let Some((first, last)) = range.split_once('-') else {
+        let network: Cidr = range.parse().ok()?;
+        return Some(addresses.filter(|address| network.contains(*address)).collect());
+    };
+    let (first, last): (IpAddr, IpAddr) = (first.trim().parse().ok()?, last.trim().parse().ok()?);
+    (first <= last && first.is_ipv4() == last.is_ipv4())
+        .then(|| addresses.filter(|address| (first..=last).contains(address)).collect())
+}
