@@ -21,7 +21,7 @@ use crate::external::ExternalRecords;
 use crate::snapshot::Snapshot;
 
 /// The target of findings that concern the whole cluster.
-const CLUSTER_TARGET: &str = "cluster";
+pub(crate) const CLUSTER_TARGET: &str = "cluster";
 
 /// Runs the checks of `groups`, in that order.
 pub(crate) fn findings(
@@ -53,13 +53,14 @@ pub(crate) fn findings(
             CheckGroup::Coredns => coredns::check(platform, snapshot),
             CheckGroup::Calico => calico::check(platform, snapshot),
             CheckGroup::Time => time::check(nodes, snapshot, max_skew),
+            CheckGroup::Traffic => Vec::new(),
         });
     }
     findings
 }
 
 /// Defines a check of this command.
-const fn rule(check: &'static str, severity: Severity, reason: &'static str) -> Rule {
+pub(crate) const fn rule(check: &'static str, severity: Severity, reason: &'static str) -> Rule {
     Rule::new(env!("CARGO_PKG_NAME"), check, severity, reason)
 }
 
@@ -72,7 +73,7 @@ fn node_hosts(platform: &Platform) -> impl Iterator<Item = &Host> {
     platform.hosts.iter().filter(|host| is_node_host(host))
 }
 
-fn comma_list<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
+pub(crate) fn comma_list<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
     items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(", ")
 }
 

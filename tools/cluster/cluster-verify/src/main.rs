@@ -2,8 +2,8 @@
 //!
 //! It asks the API server of the kubeconfig, each control plane, and the virtual
 //! address. Each check prints a finding: pass, warn, fail, unknown (could not be
-//! checked; never counts as a pass) or `not_applicable`. Nothing is changed. To
-//! measure how long an outage lasts, use ha-drill(1).
+//! checked; never counts as a pass) or `not_applicable`. Only the check traffic
+//! creates anything. To measure how long an outage lasts, use ha-drill(1).
 //!
 //! The last three commands add the results of vip-status(1) and etcd-check(1):
 //!
@@ -52,6 +52,23 @@
 //!   reported if they differ from the platform's. Pools for load balancers and
 //!   tunnels are not compared
 //! - time: the clocks of API servers and nodes agree with this machine's
+//! - traffic: only with `--checks`; cluster-up(1) and the flows that roll end with it
+//!
+//! # Traffic
+//!
+//! A pod on each ready node requests 256 KiB, which takes full-size packets, from the
+//! pods of the other nodes (eight of them in a larger cluster) and from a Service. It
+//! resolves a name, and reaches the API through the balancers. A finding names the
+//! node, and the peers from which it got nothing, or only small packets. This machine
+//! connects to each listener of the balancers whose node port is served. `--skip coredns`
+//! and `--skip vip` leave out the findings about DNS and the balancers.
+//!
+//! The pods run in kube-system without privileges, and are removed afterwards; after a
+//! kill, the cluster removes them within five minutes. `--timeout` limits each request.
+//! Their image is `busybox:1.37.0`, from Docker Hub, its entry in `cluster.registry_mirrors`,
+//! or below `cluster.image_repository`. A node that cannot pull or schedule it gets the
+//! warning `traffic-not-checked`. Network policies in kube-system must allow the pods
+//! with the label `bareplane-verify`.
 //!
 //! # Exit status
 //!
@@ -78,11 +95,12 @@
 
 // `snapshot` queries a live cluster, and `objects` reads saved kubectl output; both yield a `Snapshot`.
 // `external` reads the records of vip-status and etcd-check. `checks` compares these with the platform
-// document and returns the findings.
+// document and returns the findings. `traffic` runs pods.
 mod checks;
 mod external;
 mod objects;
 mod snapshot;
+mod traffic;
 
 use std::process::ExitCode;
 use std::thread;
@@ -93,6 +111,7 @@ use cli::{Error, Input, Out, Progress};
 use fault::FaultKind;
 use kube_options::KubeconfigArgs;
 use platform::Platform;
+use records::Finding;
 
 use crate::external::ExternalRecords;
 use crate::snapshot::Snapshot;
@@ -119,7 +138,7 @@ struct RunArgs {
     /// Check the saved output of `kubectl get … -o json` instead of a live cluster
     #[arg(long, value_name = "FILE", conflicts_with_all = ["kubeconfig", "context", "vip", "etcd"])]
     objects: Option<Input>,
-    /// Run only these checks
+    /// Run only these checks [default: all but traffic]
     #[arg(long, value_name = "CHECK", value_delimiter = ',')]
     checks: Vec<CheckGroup>,
     /// Skip these checks [default without --checks: the document's `cluster.skip_checks`]
@@ -157,6 +176,7 @@ enum CheckGroup {
     Coredns,
     Calico,
     Time,
+    Traffic,
 }
 
 fn main() -> ExitCode {
@@ -171,10 +191,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let groups = options.selected_groups(&platform)?;
     let progress = Progress::default();
     let findings = loop {
-        let round_result = options.take_snapshot(&platform, &groups, Instant::now() + *options.timeout);
-        let round_result = round_result.map(|snapshot| {
-            checks::findings(&platform, &snapshot, &external_records, &groups, *options.max_skew)
-        });
+        let round_result = options.run_round(&platform, &groups, &external_records);
         let retry_reason = match &round_result {
             Ok(findings) => findings
                 .iter()
@@ -200,12 +217,18 @@ impl RunArgs {
         let is_available =
             |group: &CheckGroup| self.objects.is_none() || objects::OFFLINE_GROUPS.contains(group);
         if self.checks.iter().any(|group| !is_available(group)) {
-            let reason = "vip, api, etcd and time need a live cluster";
+            let reason = if self.checks.contains(&CheckGroup::Traffic) {
+                "traffic needs a live cluster"
+            } else {
+                "vip, api, etcd and time need a live cluster"
+            };
             return Err(
                 Error::invalid("reading arguments", reason).hint("give --kubeconfig in place of --objects")
             );
         }
-        let is_selected = |group: &CheckGroup| self.checks.is_empty() || self.checks.contains(group);
+        let is_selected = |group: &CheckGroup| {
+            self.checks.is_empty() && *group != CheckGroup::Traffic || self.checks.contains(group)
+        };
         let groups = CheckGroup::value_variants().iter().copied().filter(is_available).filter(is_selected);
         let documented =
             platform.cluster.skip_checks.iter().filter_map(|name| CheckGroup::from_str(name, false).ok());
@@ -214,15 +237,31 @@ impl RunArgs {
         Ok(groups.filter(|group| !skipped.contains(group)).collect())
     }
 
-    fn take_snapshot(
+    fn run_round(
         &self,
         platform: &Platform,
         groups: &[CheckGroup],
-        deadline: Instant,
-    ) -> cli::Result<Snapshot> {
+        external: &ExternalRecords,
+    ) -> cli::Result<Vec<Finding>> {
+        let check = |snapshot| checks::findings(platform, &snapshot, external, groups, *self.max_skew);
         if let Some(input) = &self.objects {
-            return objects::read_snapshot(input);
+            return objects::read_snapshot(input).map(check);
         }
-        Snapshot::fetch(&self.cluster.config()?, platform, groups, deadline)
+        let (snapshot, client) =
+            Snapshot::fetch(&self.cluster.config()?, platform, groups, Instant::now() + *self.timeout)?;
+        let mut findings = check(snapshot);
+        if groups.contains(&CheckGroup::Traffic) {
+            let is_skipped = |finding: &Finding| match finding.check.as_str() {
+                "dns-traffic" => self.skip.contains(&CheckGroup::Coredns),
+                "balancer-traffic" | "listener-traffic" => self.skip.contains(&CheckGroup::Vip),
+                _ => false,
+            };
+            findings.extend(
+                traffic::check(&client, platform, *self.timeout)?
+                    .into_iter()
+                    .filter(|finding| !is_skipped(finding)),
+            );
+        }
+        Ok(findings)
     }
 }

@@ -62,12 +62,13 @@ pub(crate) struct ApiServer {
 }
 
 impl Snapshot {
+    /// Also returns the client of the API server that has answered.
     pub(crate) fn fetch(
         config: &Config,
         platform: &Platform,
         groups: &[CheckGroup],
         deadline: Instant,
-    ) -> cli::Result<Self> {
+    ) -> cli::Result<(Self, Client)> {
         let default_client = Client::new(config).context("reading the kubeconfig")?;
         let port = platform.network.api_port;
         let servers: Vec<_> = platform
@@ -112,7 +113,7 @@ impl Snapshot {
         let mut api_servers = probes.into_iter().skip(1).map(|probe| probe.server);
         snapshot.servers = api_servers.by_ref().take(servers.len()).collect();
         snapshot.vips = api_servers.collect();
-        Ok(snapshot)
+        Ok((snapshot, client))
     }
 
     /// Fetches the objects for the selected checks concurrently, so that a hanging request does not delay the
