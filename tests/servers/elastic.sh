@@ -2,6 +2,7 @@
 # A real Elasticsearch on loopback, from Maven Central (requires databases.sh):
 #
 #   need_elasticsearch              installs it into the cache
+#   need_elastic_users              also lets it store users
 #   elastic_up DIR [SETTING…]       starts one; sets ELASTIC to its URL
 #   elastic_shared DIR              uses the runner's empty shared server (`Shares: elastic`), or else starts one
 #   elastic_start DIR               restarts it on the same port
@@ -23,6 +24,15 @@ need_elasticsearch() {
     rm -rf "$ELASTIC_HOME"
     return 1
   }
+}
+
+need_elastic_users() {
+  local home=$ELASTIC_HOME/elasticsearch-$ELASTIC_VERSION build=$ELASTIC_HOME/email-analysis
+  need_elasticsearch || return 1
+  [ ! -d "$home/modules/email-analysis" ] || return 0
+  need javac=default-jdk-headless && javac -proc:none -cp "$home/lib/*" -d "$build/classes" "$ROOT/tests/oracles/EmailAnalysis.java" &&
+    jar -cf "$build/plugin.jar" -C "$build/classes" . && printf '%s\n' {name,description}=email-analysis classname=EmailAnalysis \
+    {,elasticsearch.}version=$ELASTIC_VERSION java.version=17 >"$build/plugin-descriptor.properties" && mv "$build" "$home/modules"
 }
 
 elastic_install() {

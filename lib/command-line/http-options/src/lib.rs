@@ -124,6 +124,18 @@ impl ServerArgs {
     pub fn client(&self, ctx: &RunContext) -> Result<ApiClient> {
         self.connection.client_for_servers(self.url.all(), ctx)
     }
+
+    /// Like [`ServerArgs::client`], but logs in as another user.
+    ///
+    /// # Errors
+    /// Fails if a secret or a certificate cannot be read.
+    pub fn client_as(&self, user: &str, password: &str, ctx: &RunContext) -> Result<ApiClient> {
+        let token = Some(Token::Login { user: user.to_owned(), password: password.to_owned() });
+        self.connection.client_with(
+            &Options { servers: self.url.all(), token, ..self.connection.client_options()? },
+            ctx,
+        )
+    }
 }
 
 impl ConnectionArgs {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use fault::SecretRef;
 use units::{Size, Span};
 use yaml::{Field, Problem, Problems, Value};
 
@@ -39,6 +40,8 @@ pub(crate) struct Document {
     pub(crate) name: Option<String>,
     /// Streams by name. `None` means that the stream's template must be removed.
     pub(crate) streams: BTreeMap<String, Option<Stream>>,
+    /// The name of the shippers' user, and the location of its password.
+    pub(crate) shipper: Option<(String, SecretRef)>,
 }
 
 impl Document {
@@ -83,8 +86,20 @@ fn decode(root: &Field) -> Option<Document> {
         });
         Some(streams.flatten().collect())
     });
+    let shipper = keys.optional("shipper", |field| {
+        let mut keys = field.mapping()?;
+        let login =
+            keys.required("user", Field::text).zip(keys.required("password", decode_secret_reference));
+        keys.finish();
+        login
+    });
     keys.finish();
-    Some(Document { name, streams: streams? })
+    Some(Document { name, streams: streams?, shipper })
+}
+
+/// The message does not repeat the value, which may be the password itself.
+fn decode_secret_reference(field: &Field) -> Option<SecretRef> {
+    field.text()?.parse().inspect_err(|_| field.report("expected env:NAME or file:PATH")).ok()
 }
 
 fn check_name(name: &str, field: &Field) {

@@ -44,6 +44,12 @@
 //! `NAME: null` removes a template, if no data stream uses it. Its lifecycle policy stays, and gets no new
 //! indexes. A stream that is only taken out of the document stays in effect, and is reported.
 //!
+//! # The shippers' user
+//! `shipper: {user: NAME, password: env:NAME}` beside `streams` creates that user in Elasticsearch, with a role that
+//! may only add documents to these streams. That needs the privilege `manage_security`. A new password replaces
+//! the old one. A user that others created stays as it is, and its password must work. Neither `undo` nor the
+//! removal of this key deletes the user.
+//!
 //! # Fields
 //! Templates fit the events of log-parse. `message` is searched by words, and times have nanoseconds.
 //! `app` (what programs log) and the labels of pods are one field each, so that no event is refused for
@@ -101,20 +107,26 @@ mod document;
 mod effective;
 mod merge;
 mod objects;
+mod shipper;
 mod store;
 
 use std::cell::RefCell;
 use std::process::ExitCode;
 
 use clap::{Args as Group, Parser};
-use cli::{Error, Input, Out, RunContext};
+use cli::{Answer, Error, Input, Out, RunContext};
 use http_options::ServerArgs;
 use plan_apply::ObjectCommand;
+use records::{Rule, Severity};
 
 use crate::cluster::Cluster;
 use crate::document::Document;
 use crate::objects::ServerKind;
 use crate::store::Store;
+
+const SHIPPER_RULE: Rule =
+    Rule::new(env!("CARGO_PKG_NAME"), "shipper", Severity::High, "the shippers' user must be able to write")
+        .fix("es-setup apply");
 
 #[derive(Parser)]
 struct Args {
@@ -149,13 +161,36 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         if parsed_document.streams.is_empty() {
             return Err(Error::invalid(format!("reading {input}"), "no streams"));
         }
+        if parsed_document.shipper.is_some() && kind == ServerKind::Opensearch {
+            return Err(Error::invalid(format!("reading {input}"), "`shipper` is only for Elasticsearch"));
+        }
         let desired_objects = objects::desired_objects(&parsed_document, kind);
         document.replace(parsed_document);
         Ok(desired_objects)
     };
+    let user_updates = RefCell::new(None);
     let open_store = |options: &ServerOptions, limits: &RunContext| {
-        Ok(Store::new(Cluster(options.server.client(limits)?), kind, document.take(), &rejection))
+        let (admin, document) = (options.server.client(limits)?, document.take());
+        if let Some((user, location)) = &document.shipper {
+            let password = cli::read_secret(location)?;
+            let client = options.server.client_as(user, &password, limits)?;
+            user_updates
+                .replace(Some((shipper::plan(&admin, &client, &document, user, &password)?, admin.clone())));
+        }
+        Ok(Store::new(Cluster(admin), kind, document, &rejection))
     };
-    let answer = args.command.run(env!("CARGO_PKG_NAME"), out, open_store, read_document)?;
+    let mut answer = args.command.run(env!("CARGO_PKG_NAME"), out, open_store, read_document)?;
+    if let Some((updates, admin)) = user_updates.take() {
+        for shipper::Update { change, body } in updates {
+            match args.command {
+                ObjectCommand::Apply { .. } => admin.put(&format!("/{}", change.target), &body)?,
+                _ => answer = Answer::No,
+            }
+            match args.command {
+                ObjectCommand::Check(_) => out.emit(&SHIPPER_RULE.pass_if(&change.target, false))?,
+                _ => out.emit(&change)?,
+            }
+        }
+    }
     rejection.take().map_or(Ok(answer), Err)
 }
