@@ -16,7 +16,7 @@ DIR=/run/bareplane
 HOST_ARGS=(--host '{name}' "$DIR/platform.yaml")
 # The meaning of a host's status 1 (see `cluster-flow results`), more options of ssh-fan, and a decision's subject.
 MODE=step FAN_OPTIONS=() SUBJECT=""
-STEP_COUNT=0 step_number=0 is_complete=false renderer="" EXIT_FUNCTIONS=()
+STEP_COUNT=0 step_number=0 is_complete=false renderer="" EXIT_FUNCTIONS=() is_traffic_due=""
 
 # need_local NAME…: ends the run unless all of these commands are in the local PATH.
 need_local() {
@@ -174,6 +174,7 @@ node_roll() {
 # roll HOSTS [OPTION…] [-- STEP ARG…]: plans or applies a roll. Any failure but a plan's status 1 ends the run.
 roll() {
   local status=0
+  is_traffic_due=yes
   node_roll "$1" "$VERB" "${@:2}" || status=$?
   if [ "$status $VERB" = "1 plan" ]; then decide pending; elif [ $status != 0 ]; then exit $status; fi
 }
@@ -182,9 +183,28 @@ roll() {
 # again; node-roll keeps it out if it is not ready.
 roll_or_abort() {
   local status=0
+  is_traffic_due=yes
   node_roll "$1" apply --name "$2" "${@:3}" || status=$?
   [ $status != 1 ] || { judge roll-status node_roll all status --name "$2" && is step-refused && node_roll all abort --name "$2"; } || true
   [ $status = 0 ] || exit $status
+}
+
+# verify_cluster ARG…: runs cluster-verify on the first control plane, and prints what it finds wrong.
+verify_cluster() {
+  local args && load args verify-args
+  judge verdict strictly slowly run_command seed cluster-verify run --kubeconfig /etc/kubernetes/admin.conf "${args[@]}" "$@" "$DIR/platform.yaml"
+}
+
+# Sends traffic through the pod network, after a roll or the part verify. A quick failure is tried again.
+verify_traffic() {
+  local status=0
+  [ -n "$is_traffic_due" ] && is traffic-allowed || return 0
+  install_commands seed cluster-verify
+  # A reboot empties $DIR.
+  strictly fan seed copy "$WORK/files/platform.yaml" $DIR/
+  (verify_cluster --checks traffic --wait 20s) || status=$?
+  [ $status -le 1 ] || exit $status
+  [ $status = 0 ] || decide pending
 }
 
 # command_line WORD…: prints them for a check of node-roll, which fills in {name}.

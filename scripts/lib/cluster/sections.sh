@@ -23,6 +23,7 @@ stage_sections() {
   for section in $(flow get staged-sections); do
     judge local-result node-agents stage --only "$section" --out "$WORK/$section" "$PLATFORM"
   done
+  if is locally-complete && is shipped-by-pods; then judge shippers fluentd-render --engine bareplane "$PLATFORM"; fi
 }
 
 remove_addon_files() { ssh_fan seed run -- rm -rf "$DIR/addons" >/dev/null 2>&1; }
@@ -111,8 +112,12 @@ await_logs() {
   decide silent-hosts
 }
 
+has_shipper_pods() { is running && output_of seed test -e /var/lib/bareplane/addons/bareplane-logs 2>/dev/null; }
+
+# Units and pods would ship the same files, so the kind that leaves stops first.
 part_logging() {
   local dashboards
+  if ! is shipped-by-pods && has_shipper_pods; then install_addons; fi
   is configured || { run_agents chosen logging && return; }
   on_server server elasticsearch es-setup --kind "$(flow get log-server-kind)" "$WORK/streams.json"
   load dashboards dashboards
@@ -121,5 +126,6 @@ part_logging() {
   [ "$VERB" = plan ] || with pod-shipper-commands install_commands chosen,nodes
   copy_secrets chosen "$WORK"/logging/*
   run_agents chosen logging
+  ! is shipped-by-pods || install_addons
   [ "$VERB" = plan ] || await_logs
 }

@@ -85,13 +85,13 @@ preflight_backup() { ! is schedule-custom || judge differences run_step selected
 part_backup() { run_step chosen backup-timer "$VERB" "${BACKUP_TIMER_ARGS[@]}"; }
 
 verify_once() {
-  local args && load args verify-args
+  local args=()
   if has balancers; then
     judge answers quietly ssh_fan balancers run --records -- "$BIN/vip-status" >"$WORK/vip.ndjson"
     strictly fan seed copy "$WORK/vip.ndjson" "$DIR/vip.ndjson"
     args+=(--vip "$DIR/vip.ndjson")
   fi
-  judge verdict strictly run_command seed cluster-verify run --kubeconfig /etc/kubernetes/admin.conf "${args[@]}" "$DIR/platform.yaml"
+  verify_cluster "${args[@]}"
 }
 
 part_verify() {
@@ -108,6 +108,11 @@ part_verify() {
   cat "$WORK/unverified"
   [ $status -le 1 ] || exit $status
   [ $status = 0 ] || decide pending
+  if [ "$status $VERB" = "0 apply" ] && has selected,new; then run_step seed spread-dns apply; fi
+  # shellcheck disable=SC2034 # for verify_traffic
+  is_traffic_due=yes
+  # On a broken pod network the add-ons would time out, and end the run before its last check.
+  if [[ " ${parts[*]} " == *" addons "* ]] && has new; then verify_traffic; fi
 }
 
 save_kubeconfig() {

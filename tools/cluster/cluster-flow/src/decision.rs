@@ -23,6 +23,7 @@ pub(crate) enum Decision {
     Sections,
     AddonDownloads,
     Addon,
+    Shippers,
     Networks,
     Downloads,
     Files,
@@ -119,6 +120,7 @@ impl Run {
             D::Sections => self.stage_sections()?,
             D::AddonDownloads => self.note_addon_downloads(reply)?,
             D::Addon => self.stage_addon(reply)?,
+            D::Shippers => self.stage_shippers(reply)?,
             D::Networks => {
                 let failures = reply.findings()?.into_iter().filter(|finding| finding.status == Status::Fail);
                 failures.for_each(|finding| self.forbid(finding));

@@ -35,6 +35,7 @@
 // `options` reads the command line, and `Run` is the state. `hosts` and `parts` choose hosts and steps, and `query` answers the scripts. `decision`
 // passes a command's `Reply` to the module of its subject. `results` judges ssh-fan's output; `text` is for people.
 mod calico;
+mod catalog;
 mod decision;
 mod hosts;
 mod operations;

@@ -153,10 +153,14 @@ impl Run {
             ("zbx-send", monitors && is_copied),
             (POLLER_COMMANDS, monitors && is_copied),
             ("node-agents es-setup es-query kibana-objects", logs),
+            ("fluentd-render", logs && platform.shipper_image().is_some()),
             (SHIPPER_COMMANDS, logs && is_copied),
             (POD_SHIPPER_COMMANDS, logs && is_copied),
             ("helm", addons().any(|addon| addon.chart.is_some())),
-            ("cluster-download", is_copied || addons().any(is_remote) || !self.download_args().is_empty()),
+            (
+                "cluster-download",
+                is_copied || addons().any(|addon| is_remote(&addon)) || !self.download_args().is_empty(),
+            ),
         ];
         let mut seen = BTreeSet::new();
         let needed = lists.into_iter().filter(|(_, is_needed)| *is_needed);

@@ -304,14 +304,21 @@ impl Run {
 
     /// Prints what cluster-verify finds wrong, except on hosts that were left out or not selected.
     pub(crate) fn judge_verdict(&mut self, reply: &Reply) -> Outcome {
-        if reply.status == 0 {
-            return Ok(());
-        }
         let is_ignored = |host: &Host| !self.is_available(host) || !self.is_in(host, Group::Selected);
         let ignored = self.names_where(&[Group::Documented], is_ignored);
         let (mut findings, others) = (reply.findings()?, reply.without("finding"));
         let has_verdict = reply.status == 1 && !findings.is_empty();
-        findings.retain(|finding| finding.is_failing() && !ignored.contains(&finding.target));
+        findings.retain(|finding| !ignored.contains(&finding.target));
+        let unchecked: Vec<_> =
+            findings.iter().filter(|finding| finding.check == "traffic-not-checked").collect();
+        if let Some(reason) = unchecked.first().and_then(|finding| finding.current.as_ref()) {
+            let names: Vec<_> = unchecked.iter().map(|finding| finding.target.as_str()).collect();
+            self.say(format!("traffic is not checked from {}: {reason}", crate::results::abridge(&names)));
+        }
+        if reply.status == 0 {
+            return Ok(());
+        }
+        findings.retain(|finding| finding.is_failing());
         self.print_all(&findings);
         others.iter().for_each(|line| self.print(line));
         if has_verdict && findings.is_empty() && others.is_empty() {

@@ -6,7 +6,7 @@ use platform::Platform;
 use crate::hosts::Group;
 use crate::parts::{self, Part};
 use crate::run::Run;
-use crate::sections::{UPDATES_ADDON, is_remote};
+use crate::sections::{SHIPPERS_ADDON, UPDATES_ADDON, is_remote};
 use crate::settings::KeyRound;
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -104,6 +104,10 @@ pub(crate) enum Condition {
     ContainerdHoldDue,
     /// The document has the section of the running part
     Configured,
+    /// A daemon set ships the logs of pods
+    ShippedByPods,
+    /// The run may start pods that send traffic
+    TrafficAllowed,
     /// The unfinished roll stopped because its step refused a node
     StepRefused,
     /// The roll runs node-prep
@@ -120,7 +124,8 @@ impl Run {
         let lacks = |check: &str| self.missing.iter().any(|finding| finding.check == check);
         Ok(match condition {
             C::AddonDownloadDue => {
-                !self.lacks_local_commands && self.staged_addons(&self.document()?).any(is_remote)
+                !self.lacks_local_commands
+                    && self.staged_addons(&self.document()?).any(|addon| is_remote(&addon))
             }
             C::ScheduleCustom => self
                 .document()?
@@ -170,6 +175,13 @@ impl Run {
                     && self.sources.docker_key.file().is_some()
             }
             C::Configured => self.part.is_some_and(|part| self.sections.contains(&part)),
+            C::ShippedByPods => {
+                self.uses_section(Part::Logging) && self.document()?.shipper_image().is_some()
+            }
+            C::TrafficAllowed => {
+                let mut skipped = self.options.get("skip-checks").unwrap_or_default().split(',');
+                !self.is_plan() && self.has_cluster() && skipped.all(|check| check != "traffic")
+            }
             C::StepRefused => self.has_refused_step,
             C::NodePrepDue => self.options.uses_node_prep(),
             C::Expired => self.operations.has_expired,
@@ -236,11 +248,13 @@ impl Run {
             Q::AddonSources => self.addon_sources(platform)?,
             Q::AddonSteps => self.addon_steps(platform).concat(),
             Q::AddonNames => {
-                let names = platform.addons.iter().map(|addon| addon.name.as_str());
-                vec![names.chain([UPDATES_ADDON]).collect::<Vec<_>>().join(",")]
+                let addons = platform.resolved_addons();
+                let names = addons.iter().map(|addon| addon.name.as_str());
+                vec![names.chain([UPDATES_ADDON, SHIPPERS_ADDON]).collect::<Vec<_>>().join(",")]
             }
             Q::Helm => {
-                let is_needed = platform.addons.iter().any(|addon| addon.chart.is_some() || addon.remove);
+                let is_needed =
+                    platform.resolved_addons().iter().any(|addon| addon.chart.is_some() || addon.remove);
                 (is_needed && crate::preflight::is_in_path("helm"))
                     .then(|| "helm".to_owned())
                     .into_iter()

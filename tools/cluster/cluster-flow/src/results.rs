@@ -286,7 +286,7 @@ fn ca_hash(base64: &str) -> Option<String> {
     (!pem.trim_ascii().is_empty()).then_some(hash)
 }
 
-fn abridge(names: &[&str]) -> String {
+pub(crate) fn abridge(names: &[&str]) -> String {
     match names.split_at_checked(MAX_NAMED_HOSTS) {
         Some((named, others)) if others.len() > 1 => {
             format!("{} and {} more", named.join(", "), others.len())

@@ -10,12 +10,14 @@ use records::Status;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
+use crate::catalog::{Renderer, secret};
 use crate::hosts::Group;
 use crate::parts::Part;
 use crate::reply::{Hosted, Reply};
 use crate::run::{Outcome, Run, Stop};
 
 pub(crate) const UPDATES_ADDON: &str = "image-updates";
+pub(crate) const SHIPPERS_ADDON: &str = "bareplane-logs";
 const UPDATES_NAMESPACE: &str = "bareplane-updates";
 /// Above es-setup's default, so that a template for `logs-*` does not collide with ours.
 const STREAM_PRIORITY: u32 = 210;
@@ -35,8 +37,11 @@ impl Run {
     }
 
     /// Returns the add-ons whose files this run needs.
-    pub(crate) fn staged_addons<'a>(&'a self, platform: &'a Platform) -> impl Iterator<Item = &'a Addon> {
-        platform.addons.iter().filter(|addon| !addon.remove && self.is_selected(self.part_of(addon)))
+    pub(crate) fn staged_addons(&self, platform: &Platform) -> impl Iterator<Item = Addon> {
+        platform
+            .resolved_addons()
+            .into_iter()
+            .filter(|addon| !addon.remove && self.is_selected(self.part_of(addon)))
     }
 
     /// Notes the add-ons that cluster-download has fetched. A wrong checksum is an error of the document.
@@ -55,7 +60,7 @@ impl Run {
                 self.sources.addons.iter().find(|file| file.name == format!("addons/{}", addon.name));
             let path = match download {
                 Some(file) => file.path.clone(),
-                None if is_remote(addon) => continue,
+                None if is_remote(&addon) || addon.is_built_in => continue,
                 None => self.document_path(
                     addon.chart.as_deref().or(addon.manifest.as_deref()).unwrap_or_default(),
                 )?,
@@ -69,7 +74,8 @@ impl Run {
     /// Checks the one file in `fetched`, and adds it to the add-ons' files. The reply has `helm show chart`.
     pub(crate) fn stage_addon(&mut self, reply: &Reply) -> Outcome {
         let platform = self.document()?;
-        let Some(addon) = platform.addons.iter().find(|addon| addon.name == reply.subject) else {
+        let Some(addon) = &platform.resolved_addons().into_iter().find(|addon| addon.name == reply.subject)
+        else {
             return Ok(());
         };
         let name = &addon.name;
@@ -85,15 +91,37 @@ impl Run {
             self.fail_locally(2);
         } else if addon.chart.is_some() {
             self.write(&format!("addons/{name}.tgz"), &content, 0o600)?;
-            self.write(
-                &format!("addons/{name}.values"),
-                format!("{:#}\n", sorted(json!(addon.values))).as_bytes(),
-                0o600,
-            )?;
+            let values = Renderer { platform: &platform, addon, read_login: read_login_files }.values();
+            self.stage_rendered(&format!("{name}.values"), values.map(sorted))?;
         } else {
             self.write(&format!("addons/{name}.yaml"), &content, 0o600)?;
         }
         Ok(())
+    }
+
+    /// Adds a file to those of the add-ons, or names the secret that is missing for it.
+    fn stage_rendered(&mut self, name: &str, content: cli::Result<Value>) -> Outcome {
+        match content {
+            Ok(content) => {
+                self.write(&format!("addons/{name}"), format!("{content:#}\n").as_bytes(), 0o600)?;
+            }
+            Err(error) => {
+                self.say(&error);
+                self.fail_locally(2);
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds the shippers' login to the manifests of fluentd-render.
+    pub(crate) fn stage_shippers(&mut self, reply: &Reply) -> Outcome {
+        let mut manifest = reply.text.clone();
+        if let Some(login) = self.document()?.shipper_login() {
+            let [password, _] = read_login_files(login)?;
+            let entries = [("username", login.user.as_deref().unwrap_or_default()), ("password", &password)];
+            manifest += &format!("\n---\n{}\n", secret("node-logs", &entries));
+        }
+        Ok(self.write(&format!("addons/{SHIPPERS_ADDON}.yaml"), manifest.as_bytes(), 0o600)?)
     }
 
     /// Returns the action, name, namespace and timeout of each add-on of the running part.
@@ -109,7 +137,11 @@ impl Run {
         if self.part == Some(Part::Updates) {
             return vec![step(platform.image_updates.is_none(), UPDATES_ADDON, UPDATES_NAMESPACE, 60)];
         }
-        let addons = platform.addons.iter().filter(|addon| Some(self.part_of(addon)) == self.part);
+        if self.part == Some(Part::Logging) {
+            return vec![step(platform.shipper_image().is_none(), SHIPPERS_ADDON, "logging", 600)];
+        }
+        let addons =
+            platform.resolved_addons().into_iter().filter(|addon| Some(self.part_of(addon)) == self.part);
         addons
             .map(|addon| {
                 step(
@@ -122,7 +154,7 @@ impl Run {
             .collect()
     }
 
-    /// Writes the job that updates images and the log streams' document, and names a secret that is missing.
+    /// Writes the manifests that follow from the document and the log streams' document, and names a secret that is missing.
     pub(crate) fn stage_sections(&mut self) -> Outcome {
         let platform = self.document()?;
         if let Some(logging) = &platform.logging {
@@ -132,21 +164,38 @@ impl Run {
             if let Some(keep) = &logging.keep {
                 stream["keep"] = json!(keep);
             }
-            let document = json!({"version": 1, "name": self.cluster, "streams": {&self.cluster: stream}});
+            let mut document =
+                json!({"version": 1, "name": self.cluster, "streams": {&self.cluster: stream}});
+            if let Some(login) = platform
+                .shipper_login()
+                .filter(|login| login.user.is_some() && logging.kind == "elasticsearch")
+            {
+                document["shipper"] = json!({"user": login.user, "password": login.secret()});
+            }
             self.write("streams.json", document.to_string().as_bytes(), 0o600)?;
         }
+        let logs = self.uses_section(Part::Logging);
+        let servers = [
+            ("zabbix", self.uses_section(Part::Monitoring)),
+            ("elasticsearch", logs),
+            ("kibana", logs && platform.endpoints.kibana.is_some()),
+        ];
+        let logins =
+            servers.iter().filter(|(_, is_used)| *is_used).filter_map(|(name, _)| platform.logins.get(*name));
+        for error in logins.filter_map(|login| read_login_files(login).err()) {
+            self.say(&error);
+            self.fail_locally(2);
+        }
         if self.uses_section(Part::Updates) {
-            match update_job(&platform, read_login_files) {
-                Ok(job) => self.write(
-                    &format!("addons/{UPDATES_ADDON}.yaml"),
-                    format!("{job:#}\n").as_bytes(),
-                    0o600,
-                )?,
-                Err(error) => {
-                    self.say(&error);
-                    self.fail_locally(2);
-                }
-            }
+            self.stage_rendered(&format!("{UPDATES_ADDON}.yaml"), update_job(&platform, read_login_files))?;
+        }
+        let derived: Vec<_> = self
+            .staged_addons(&platform)
+            .filter(|addon| addon.is_built_in && addon.chart.is_none())
+            .collect();
+        for addon in &derived {
+            let manifest = Renderer { platform: &platform, addon, read_login: read_login_files }.manifest();
+            self.stage_rendered(&format!("{}.yaml", addon.name), manifest)?;
         }
         Ok(())
     }

@@ -47,7 +47,7 @@ pub(crate) fn render(setting: &Setting) -> cli::Result<Section> {
     };
     section.add(JOURNAL_SERVICE, service("Ship the journal", &shipper("journal", "journal-tail", "", &[])));
     let mut units = vec!["bareplane-logs-journal.service", "bareplane-heartbeat.timer"];
-    if host.has_role(Role::ControlPlane) || host.has_role(Role::Worker) {
+    if logging.image.is_none() && (host.has_role(Role::ControlPlane) || host.has_role(Role::Worker)) {
         let pods = format!("{STATE_DIR}/known-pods");
         let exclusion = if logging.exclude_annotated { " --exclude-annotated" } else { "" };
         let filters = format!(

@@ -315,7 +315,7 @@ impl Addon<'_, '_> {
         let timeout =
             format!("--timeout={}s", deadline.saturating_duration_since(Instant::now()).as_secs().max(1));
         let output = self.step.run(
-            &[&["kubectl", "-n", namespace], wait, &[&timeout, &format!("{kind}/{name}")]].concat(),
+            &[&["kubectl", "-n", namespace], &wait[..], &[&timeout, &format!("{kind}/{name}")]].concat(),
             "",
         )?;
         if output.exit.success() {

@@ -77,3 +77,27 @@ pub(crate) fn apply_manifest(step: &mut Step, Manifest { file }: &Manifest) -> R
     }
     step.change(file, Action::Update, |step| Ok(with_retries(|| step.read(&kubectl("apply")).map(drop))?))
 }
+
+/// In a new cluster, the first node that becomes ready gets all DNS pods. Their anti-affinity puts a new one elsewhere.
+pub(crate) fn spread_dns(step: &mut Step) -> Result {
+    let kubectl = |step: &Step, words: &[&str]| {
+        with_retries(|| step.read(&[&["kubectl", "-n", "kube-system"], words].concat()))
+    };
+    let template = r#"jsonpath={range .items[*]}{.metadata.name} {.spec.nodeName}{"\n"}{end}"#;
+    let pods = kubectl(
+        step,
+        &["get", "pods", "-l", "k8s-app=kube-dns", "--field-selector=status.phase=Running", "-o", template],
+    )?;
+    let pods: Vec<_> = pods.lines().filter_map(|line| line.split_once(' ')).collect();
+    let [(pod, node), _, ..] = pods[..] else { return Ok(()) };
+    let template = r#"jsonpath={.items[*].status.conditions[?(@.type=="Ready")].status}"#;
+    if pods.iter().any(|(_, other)| *other != node)
+        || kubectl(step, &["get", "nodes", "-o", template])?.matches("True").count() < 2
+    {
+        return Ok(());
+    }
+    step.change("placement of CoreDNS", Action::Update, |step| {
+        kubectl(step, &["delete", "pod", "--ignore-not-found", "--timeout=1m", pod])?;
+        Ok(kubectl(step, &["rollout", "status", "--timeout=3m", "deployment/coredns"]).map(drop)?)
+    })
+}

@@ -70,6 +70,8 @@ enum Command {
     Join(WithMode<cluster::JoinArgs>),
     /// Apply a manifest to the cluster
     Manifest(WithMode<cluster::Manifest>),
+    /// Replace a DNS pod if all run on one node, although another is ready
+    SpreadDns(WithMode<()>),
     /// Install or remove an add-on whose files are in /run/bareplane/addons
     Addon(WithMode<addon::Args>),
     /// Set up the timer that backs up a control plane; `check` only validates the schedule
@@ -135,6 +137,7 @@ fn dispatch(command: &Command, step: &mut Step) -> Result {
         Command::Renew(call) => call.run(step, |step, args| args.run(step, "renew")),
         Command::Join(call) => call.run(step, |step, args| args.run(step, step.verb())),
         Command::Manifest(call) => call.run(step, cluster::apply_manifest),
+        Command::SpreadDns(call) => call.run(step, |step, ()| cluster::spread_dns(step)),
         Command::Addon(call) => call.run(step, addon::run),
         Command::BackupTimer(call) => call.run(step, backup_timer::run),
         Command::Identify => reset::identify(step),

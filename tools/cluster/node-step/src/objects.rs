@@ -1,6 +1,6 @@
 //! Kubernetes objects in manifests, and in the replies and diffs of kubectl.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cli::Context;
 use serde::Deserialize;
@@ -30,6 +30,8 @@ pub(crate) struct Object {
 pub(crate) struct Metadata {
     pub(crate) name: String,
     namespace: Option<String>,
+    #[serde(default)]
+    annotations: BTreeMap<String, String>,
 }
 
 impl Object {
@@ -48,15 +50,19 @@ impl Object {
     }
 
     /// Returns kubectl's words that wait until it is ready, if it can be waited for.
-    pub(crate) fn readiness(&self) -> Option<&'static [&'static str]> {
+    pub(crate) fn readiness(&self) -> Option<Vec<&str>> {
         match self.resource().as_str() {
             _ if self.spec["updateStrategy"]["type"] == "OnDelete" => None,
-            "Deployment.apps" | "StatefulSet.apps" | "DaemonSet.apps" => Some(&["rollout", "status"]),
-            "Job.batch" => Some(&["wait", "--for", "condition=Complete"]),
+            "Deployment.apps" | "StatefulSet.apps" | "DaemonSet.apps" => Some(vec!["rollout", "status"]),
+            "Job.batch" => Some(vec!["wait", "--for", "condition=Complete"]),
             "CustomResourceDefinition.apiextensions.k8s.io" => {
-                Some(&["wait", "--for", "condition=Established"])
+                Some(vec!["wait", "--for", "condition=Established"])
             }
-            _ => None,
+            _ => self
+                .metadata
+                .annotations
+                .get("bareplane/wait-for")
+                .map(|condition| vec!["wait", "--for", condition]),
         }
     }
 }

@@ -29,7 +29,8 @@
 //!
 //! # Images
 //! For `bareplane` you build the image yourself: `--engine bareplane --file recipe` prints the build
-//! file. Without `--image` its name is `node-logs` in the first registry of the document.
+//! file. Without `--image` its name is `logging.image`, or `node-logs` in the first registry of the
+//! document. With `logging.image`, cluster-up(1) installs these manifests and the Secret.
 //!
 //! # Security
 //! Passwords are only in the Secret, with the keys `username` and `password`. Logs are mounted

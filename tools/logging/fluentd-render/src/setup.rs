@@ -201,6 +201,10 @@ fn resolve_secret(platform: &Platform, options: &Options) -> (Option<String>, bo
         }
         return (None, false);
     };
+    // With logging.image, cluster-up creates the Secret.
+    if platform.shipper_image().is_some() && options.engine == Engine::Bareplane {
+        return (Some(DEFAULT_SECRET.to_owned()), login.user.is_none());
+    }
     let user =
         login.user.as_ref().map(|user| format!(" --from-literal=username={}", quoting::shell_word(user)));
     cli::warn_with_hint(
@@ -254,8 +258,11 @@ fn parse_index(text: &str) -> Result<String, String> {
 }
 
 fn resolve_image(engine: Engine, options: &Options, platform: &Platform) -> cli::Result<String> {
-    Ok(match (&options.image, engine, platform.endpoints.registries.first()) {
-        (Some(image), ..) => image.clone(),
+    let documented =
+        platform.shipper_image().filter(|_| engine == Engine::Bareplane).map(parse_image).transpose();
+    let documented = documented.map_err(|reason| Error::invalid("reading logging.image", reason))?;
+    Ok(match (options.image.clone().or(documented), engine, platform.endpoints.registries.first()) {
+        (Some(image), ..) => image,
         (None, Engine::Fluentd, _) => {
             "docker.io/fluent/fluentd-kubernetes-daemonset:v1.19-debian-elasticsearch8-1".to_owned()
         }
