@@ -14,6 +14,7 @@ use quoting::yaml_string;
 use crate::discover::{self, Facts, RootAccess};
 
 const PLATFORM: &str = include_str!("../templates/platform.yaml");
+const SECTIONS: &str = include_str!("../templates/sections.yaml");
 const PIPELINE: &str = include_str!("../templates/pipeline.yaml");
 const CI: &str = include_str!("../../../../tests/fixtures/examples/ci.yaml");
 /// The networks for pods and for services. The first pair that no host's network overlaps is used.
@@ -23,8 +24,7 @@ const CLUSTER_NETWORKS: [[&str; 2]; 3] = [
     ["100.64.0.0/16", "100.65.0.0/16"],
 ];
 const MAX_PARALLEL_LOGINS: usize = 50;
-const TESTED_VERSIONS: &str =
-    "Bareplane's tests run Kubernetes 1.33.4 and 1.34.3, but neither 1.36.3 nor Calico";
+const TESTED_VERSIONS: &str = "Bareplane's tests run Kubernetes 1.33.4 and 1.34.3, but not 1.36.3";
 const SUDO_VARIABLE: &str = "BAREPLANE_SUDO_PASSWORD";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -45,6 +45,9 @@ pub(crate) struct InitArgs {
     /// Name of the cluster or pipeline
     #[arg(long, value_name = "NAME", default_value = "main")]
     name: String,
+    /// Switch on add-ons, monitoring, logging and image updates, as in the guide to the whole platform
+    #[arg(long)]
+    full: bool,
     /// Hosts that become balancers, as ssh reaches them
     #[arg(long, value_name = "HOST", value_delimiter = ',', requires_all = ["vip", "control_plane"])]
     lb: Vec<String>,
@@ -115,18 +118,27 @@ pub(crate) fn run(args: &InitArgs, out: &mut Out) -> Result {
     if args.document != Document::Platform && !args.control_plane.is_empty() {
         return Err(Error::invalid("reading arguments", "only a platform document has hosts"));
     }
+    if args.full
+        && (args.document != Document::Platform || !args.control_plane.is_empty() && args.worker.is_empty())
+    {
+        return Err(Error::invalid(
+            "reading arguments",
+            "--full is for a platform with at least one --worker",
+        ));
+    }
     if path.as_os_str() != "-" && path.exists() {
         return Err(Error::invalid(context, "it exists").hint("name another file with --out"));
     }
     let text = match args.document {
         Document::Platform if args.control_plane.is_empty() => {
             render_platform(&args.name, &example_hosts(), "10.77.0.100".parse().ok(), &[])?
+                + &render_sections(args.full)
         }
         Document::Platform => {
             let hosts = discover_hosts(args)?;
             let text = render_platform(&args.name, &hosts, args.vip, &login_method(args, &path)?)?;
             warn_of_missing_settings(&hosts, &text);
-            text
+            text + &render_sections(args.full)
         }
         Document::Pipeline => PIPELINE.replace("@name@", &yaml_string(&args.name)),
         Document::Ci => CI.to_owned(),
@@ -185,7 +197,7 @@ fn warn_of_missing_settings(hosts: &[Host], document: &str) {
 }
 
 fn example_hosts() -> Vec<Host> {
-    let hosts = [("lb1", 11), ("lb2", 12), ("cp1", 21), ("cp2", 22), ("cp3", 23), ("w1", 31)];
+    let hosts = [("lb1", 11), ("lb2", 12), ("cp1", 21), ("cp2", 22), ("cp3", 23), ("w1", 31), ("w2", 32)];
     let host = |(name, number): (&str, u8)| {
         let roles = match number / 10 {
             1 => vec!["lb"],
@@ -318,6 +330,13 @@ fn render_platform(
     Err(Error::invalid_all("describing the hosts", reasons))
 }
 
+/// Returns the optional sections, in effect or as comments.
+fn render_sections(are_enabled: bool) -> String {
+    let prefix = |line: &str| if are_enabled || line.is_empty() || line.starts_with('#') { "" } else { "#" };
+    let sections = SECTIONS.replace("@release@", env!("CARGO_PKG_VERSION"));
+    sections.lines().map(|line| format!("{}{line}\n", prefix(line))).collect()
+}
+
 fn login_entries(facts: &Facts) -> Vec<String> {
     let mut entries = vec![format!("user: {}", yaml_string(&facts.user)), format!("port: {}", facts.port)];
     entries.extend((facts.root_access != RootAccess::Login).then(|| "sudo: true".to_owned()));
@@ -352,7 +371,8 @@ mod tests {
 
     #[test]
     fn every_optional_section_is_valid_once_it_is_uncommented() {
-        let text = render_platform("shop", &example_hosts(), "10.77.0.100".parse().ok(), &[]).unwrap();
+        let text = render_platform("shop", &example_hosts(), "10.77.0.100".parse().ok(), &[]).unwrap()
+            + &render_sections(false);
         let uncomment = |line: &str| {
             line.strip_prefix('#')
                 .filter(|rest| !rest.starts_with(' ') || rest.starts_with("  "))
@@ -399,7 +419,8 @@ mod tests {
                 "ops@cp1 true true",
                 "root@CP2.lan false false",
                 "root@fd00::3 false false",
-                "root@w1 false false"
+                "root@w1 false false",
+                "root@w2 false false"
             ]
         );
     }

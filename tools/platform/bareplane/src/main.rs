@@ -12,7 +12,7 @@
 //! $ bareplane init --out new.yaml && bareplane inventory get 'network.vips[0]' new.yaml
 //! bareplane: wrote new.yaml; edit it, then run: cluster-up --plan new.yaml
 //! bareplane: to apply that plan: cluster-up new.yaml
-//! bareplane: Bareplane's tests run Kubernetes 1.33.4 and 1.34.3, but neither 1.36.3 nor Calico
+//! bareplane: Bareplane's tests run Kubernetes 1.33.4 and 1.34.3, but not 1.36.3
 //! 10.77.0.100
 //! ```
 //!
@@ -32,19 +32,21 @@
 //! is needed. So cluster-up(1) needs no option.
 //!
 //! The document has Kubernetes 1.36.3, Calico 3.32.1 and containerd 2, which upstream supports together. Bareplane's
-//! own tests run Kubernetes 1.33.4 and 1.34.3, and no Calico.
+//! own tests run Kubernetes 1.33.4 and 1.34.3. With `--full` the optional sections are in effect, not comments.
 //!
 //! # Status
-//! `status` prints a line for each area, and then the findings, worst first, each with the next command to run.
+//! `status` prints a line for each area, and then the findings, worst first and causes before their effects, each
+//! with the next command to run.
 //! It changes nothing. It logs in to each host once, as root or with sudo, and runs the commands that
 //! cluster-up(1) has copied there. All checks run in parallel. One that has not ended by `--timeout` is shown as
 //! not checked; so is an area that the document does not have. The logins use `--fast-kex` of ssh-fan(1); to
 //! insist on sntrup761, make it the only entry of `KexAlgorithms`.
 //!
-//! - `hosts`: each one accepts the login.
+//! - `hosts`: each one accepts the login. A disk warns from 85 % of its space or inodes, and fails from 98 %.
 //! - `balancers`: haproxy and keepalived run and reach all their servers; one balancer holds each address.
 //! - `etcd`: the checks of etcd-check(1); the backup timer works, and a daily backup is at most two days old.
-//! - `nodes`: the checks of cluster-verify(1), versions included.
+//! - `nodes`: the checks of cluster-verify(1), versions included, but not traffic, which starts pods.
+//!   Instead each node connects to the DNS pods, unless `cluster.skip_checks` has traffic.
 //! - `certificates`: the checks of cert-expiry(1) on every node.
 //! - `hardware`: the poller's last readings are at most five minutes old, and within their limits. Without
 //!   `monitoring`, the BMCs are read directly if the document has their login.

@@ -42,36 +42,3 @@ hosts:
 #  drain: {timeout_s: 600}
 #  check: {command: "curl -fsS https://shop.lan/health"}
 
-# Commands take these addresses and logins with --platform FILE.
-#endpoints:
-#  zabbix: {server: "zabbix.lan:10051", api: "https://zabbix.lan"}
-#  elasticsearch: ["https://es.lan:9200"]
-#  kibana: https://kibana.lan:5601
-#  kafka: ["kafka1.lan:9092"]
-#  registries: ["registry.lan:5000"]
-#  charts: https://git.lan/platform/charts.git
-
-# A secret is env:NAME or file:PATH, never the secret itself.
-#logins:
-#  zabbix: {token: "env:ZABBIX_TOKEN"}
-#  elasticsearch: {user: elastic, password: "env:ELASTIC_PASSWORD"}
-#  charts: {token: "env:CHARTS_TOKEN"}
-
-# A Zabbix agent and checks on every host. `openssl rand -hex 32` makes the key.
-#monitoring:
-#  psk: file:/etc/bareplane/zabbix.psk
-
-# The logs of all pods and the journals of all hosts.
-#logging:
-#  keep: 30d
-#  shipper: {user: shipper, password: "env:SHIPPER_PASSWORD"}
-
-# Manifests and Helm charts, installed in this order. share/bareplane/examples/addons.yaml has more.
-#addons:
-#  - {name: argocd, namespace: argocd, repo: "https://argoproj.github.io/argo-helm", chart: argo-cd, version: "10.1.1"}
-
-# A job in the cluster that commits new image tags to endpoints.charts.
-#image_updates:
-#  image: registry.lan:5000/bareplane-ci:0.1.0
-#  images:
-#    - {name: "registry.lan:5000/shop/api", file: api/values.yaml, constraint: "^1"}

@@ -27,13 +27,33 @@ ages() {
   echo "sent $(age /var/lib/bareplane/monitor/sent)"
   echo "monitoring $(age /etc/bareplane/agents/zabbix.psk)"
   echo "readings $(age /var/lib/bareplane/monitor/readings)"
-  echo "batch $(find /var/lib/bareplane/shipper -name '*.batch' -mmin +5 -exec stat -c %Y {} + 2>/dev/null | sort -n | { ! read -r time || echo "$((EPOCHSECONDS - time))"; })"
+  echo "batch $(find /var/lib/bareplane/shipper /var/lib/node-logs -name '*.batch' -mmin +5 -exec stat -c %Y {} + 2>/dev/null | sort -n | { ! read -r time || echo "$((EPOCHSECONDS - time))"; })"
 }
 
 # The metrics of the log shippers, as units or as a DaemonSet. Those of a shipper that has gone are left out.
 shippers() {
   find /var/lib/bareplane/shipper /var/lib/node-logs -maxdepth 1 -name '*.prom' -mmin -60 -exec grep -h '^[a-z]' {} + 2>/dev/null
   echo "now $EPOCHSECONDS"
+}
+
+# The file systems that the platform writes to, and all other local disks.
+disks() {
+  {
+    df --output=pcent,ipcent,target / /var/{log,lib/{bareplane,containerd,etcd,kubelet,node-logs}} "$BACKUP_DIR"
+    df --output=pcent,ipcent,target --local --type={ext4,xfs,btrfs,zfs}
+  } 2>/dev/null | sort -uk3
+}
+
+# Connects to up to four DNS pods. The kubelet may read their addresses. A refusal has crossed the network too.
+pods() {
+  local list address node
+  list=$(kubectl --kubeconfig /etc/kubernetes/kubelet.conf --request-timeout "$CHECK_TIMEOUT" get endpoints kube-dns \
+    -n kube-system -o 'jsonpath={range .subsets[*].addresses[*]}{.ip} {.nodeName}{"\n"}{end}') || return
+  while read -r address node; do
+    # shellcheck disable=SC2016 # for the inner shell
+    [[ $(timeout "$CONNECT_SECONDS" bash -c ': </dev/tcp/$0/53 && echo open' "$address" 2>&1) =~ open|refused ]] || echo "unreachable $node" &
+  done < <(grep . <<<"$list" | shuf -n 4)
+  wait
 }
 
 hardware() {
@@ -63,6 +83,7 @@ main() {
   [ "$EUID" = 0 ] || return 0
   probe units units
   probe ages ages
+  probe disks disks
   probe shippers shippers
   if [[ ,$2, == *,lb,* ]]; then
     probe haproxy lb-stats show --socket "$SOCKET" --timeout "$CHECK_TIMEOUT"
@@ -75,7 +96,10 @@ main() {
     probe workloads workloads
     probe applications applications
   fi
-  [[ ,$2, != *,control-plane,* && ,$2, != *,worker,* ]] || probe certificates cert-expiry scan --timeout "$CHECK_TIMEOUT"
+  if [[ ,$2, == *,control-plane,* || ,$2, == *,worker,* ]]; then
+    probe certificates cert-expiry scan --timeout "$CHECK_TIMEOUT"
+    probe pods pods
+  fi
   [ "$1" != "$POLLER" ] || probe hardware hardware
   wait
 }

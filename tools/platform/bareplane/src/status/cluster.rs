@@ -3,13 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use platform::Role;
 use records::{Finding, Severity, Status};
 use serde::Deserialize;
 
-use super::Survey;
 use super::probes::Probe;
 use super::report::{Report, coarse};
+use super::{Survey, causes};
 use crate::{abridged, plural};
 
 const MAX_DAILY_BACKUP_AGE: Duration = Duration::from_hours(48);
@@ -58,6 +57,7 @@ pub(super) fn hosts(survey: &Survey) -> Report {
     }
     let total = survey.platform.hosts.len();
     let reached = total - report.findings.len();
+    causes::judge_disks(survey, &mut report);
     report.with_summary(format!("{reached} of {total} reached"))
 }
 
@@ -86,7 +86,12 @@ pub(super) fn balancers(survey: &Survey) -> Report {
     for ((server, backend, status), hosts) in servers_out {
         let why = format!("it is {status} in the backend {backend} of {}", abridged(&hosts));
         let result = if status == "down" { Status::Fail } else { Status::Warn };
-        report.add(result, "backend", &server, why, &survey.ssh(hosts[0], "journalctl -u haproxy -n 20"));
+        let finding =
+            report.add(result, "backend", &server, why, &survey.ssh(hosts[0], "journalctl -u haproxy -n 20"));
+        // A listener's servers follow the workload behind it, whose own finding is the cause.
+        if backend != "apiservers" {
+            finding.severity = Severity::Medium;
+        }
     }
     let holders = addresses(survey, &running, &mut report);
     report.with_summary(format!("{} of {total} running; {holders}", running.len()))
@@ -196,6 +201,7 @@ fn backups(survey: &Survey, report: &mut Report) -> String {
 
 pub(super) fn nodes(survey: &Survey) -> Report {
     let mut report = Report::new("nodes");
+    causes::judge_pod_network(survey, &mut report);
     let Some((_, probe)) = survey.cluster_result("nodes", Probe::has_result, &mut report) else {
         return report;
     };
@@ -204,12 +210,7 @@ pub(super) fn nodes(survey: &Survey) -> Report {
         .iter()
         .filter(|finding| finding.check == "node-ready" && finding.status == Status::Pass)
         .count();
-    let total = survey
-        .platform
-        .hosts
-        .iter()
-        .filter(|host| host.has_role(Role::ControlPlane) || host.has_role(Role::Worker))
-        .count();
+    let total = survey.nodes().count();
     let mut versions: Vec<_> = findings
         .iter()
         .filter(|finding| finding.check == "kubelet-version")
@@ -231,13 +232,8 @@ pub(super) fn nodes(survey: &Survey) -> Report {
 
 pub(super) fn certificates(survey: &Survey) -> Report {
     let mut report = Report::new("certificates");
-    let nodes = survey
-        .platform
-        .hosts
-        .iter()
-        .filter(|host| host.has_role(Role::ControlPlane) || host.has_role(Role::Worker));
     let mut remaining = Vec::new();
-    for (host, probe) in survey.results(nodes, "certificates", &mut report) {
+    for (host, probe) in survey.results(survey.nodes(), "certificates", &mut report) {
         remaining.extend(
             probe.records::<Certificate>("certificate").iter().map(|certificate| certificate.remaining_s),
         );

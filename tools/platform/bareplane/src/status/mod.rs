@@ -3,6 +3,7 @@
 //! `probes` runs the other commands, on the hosts and locally. `cluster` and `services` turn their output into
 //! a `Report` for each area, and `render` prints the reports.
 
+mod causes;
 mod cluster;
 mod probes;
 mod render;

@@ -169,6 +169,7 @@ fn script(args: &StatusArgs, platform: &Platform, check_timeout: Duration) -> Re
         ("COMMANDS", args.remote.commands_dir()),
         ("DOCUMENT", &document.to_string()),
         ("CHECK_TIMEOUT", &format!("{}ms", check_timeout.as_millis())),
+        ("CONNECT_SECONDS", &format!("{:.1}", (check_timeout.as_secs_f32() * 0.6).clamp(0.1, 5.0))),
         ("NODE_CHECKS", &format!("nodes,versions,addresses,vip,api,coredns,time{calico}")),
         ("SOCKET", platform.load_balancing.as_ref().map_or("", |balancing| &balancing.stats_socket)),
         (

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use platform::Host;
+use platform::{Host, Role};
 use records::{Finding, Severity, Status};
 
 use super::Survey;
@@ -83,6 +83,13 @@ impl Report {
 }
 
 impl Survey<'_> {
+    pub(super) fn nodes(&self) -> impl Iterator<Item = &Host> {
+        self.platform
+            .hosts
+            .iter()
+            .filter(|host| host.has_role(Role::ControlPlane) || host.has_role(Role::Worker))
+    }
+
     /// Returns the shell command that runs `command` on a host; without that host, on the first one that answers.
     pub(super) fn ssh(&self, host: &str, command: &str) -> String {
         let fallback = || self.platform.control_planes().find(|host| self.probes.is_reached(&host.name));

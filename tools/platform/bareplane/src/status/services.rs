@@ -157,7 +157,12 @@ pub(super) fn logs(survey: &Survey) -> Report {
             .is_some_and(|host| host.has_role(Role::ControlPlane) || host.has_role(Role::Worker));
         let all_units =
             ["bareplane-logs-journal.service", "bareplane-heartbeat.timer", "bareplane-logs-pods.service"];
-        if !survey.require_units(host, units, &all_units[..if is_node { 3 } else { 2 }], &mut report) {
+        if !survey.require_units(
+            host,
+            units,
+            &all_units[..if is_node && survey.platform.shipper_image().is_none() { 3 } else { 2 }],
+            &mut report,
+        ) {
             troubled.insert(host);
         } else if let Some(age) = survey.age(host, "batch") {
             report.add(
@@ -172,11 +177,14 @@ pub(super) fn logs(survey: &Survey) -> Report {
     }
     let index = survey.platform.log_stream("journal");
     if !search.has_result() {
-        report.not_checked(
-            &index,
-            &search.problem(),
-            &with_platform(survey, &format!("es-query --index {index} --since 5m")),
-        );
+        let next = with_platform(survey, &format!("es-query --index {index} --since 5m"));
+        if search.status == Some(3) {
+            // It comes before the backlogs that it causes.
+            report.add(Status::Fail, "log-server", "elasticsearch", search.problem(), &next);
+            report.findings.rotate_right(1);
+        } else {
+            report.not_checked(&index, &search.problem(), &next);
+        }
         return report.with_summary("arrival not checked");
     }
     let heartbeats = search.lines.iter().filter_map(|line| serde_json::from_str::<Heartbeat>(line).ok());
@@ -240,7 +248,10 @@ fn judge_shippers(survey: &Survey, host: &str, report: &mut Report) {
 }
 
 fn shipper_log(survey: &Survey, host: &str) -> String {
-    survey.ssh(host, "journalctl -u bareplane-logs-journal -u bareplane-logs-pods -n 20")
+    survey.ssh(host, match survey.platform.shipper_image() {
+        Some(_) => "sh -c 'journalctl -u bareplane-logs-journal -n 20; tail /var/log/pods/logging_node-logs-*/pods/*.log'",
+        None => "journalctl -u bareplane-logs-journal -u bareplane-logs-pods -n 20",
+    })
 }
 
 pub(super) fn kafka(survey: &Survey) -> Report {

@@ -1,4 +1,4 @@
-//! Judges made-up output of the probes. `tests/e2e/platform/whole.sh` runs the real ones.
+//! Judges made-up output of the probes. `tests/e2e/platform` runs the real ones.
 
 use clap::Parser;
 
@@ -117,4 +117,22 @@ fn lost_logs_are_reported_for_a_day_and_a_full_spool_while_it_lasts() {
     assert!(report.findings[0].why.contains("700 bytes"));
     assert_eq!(judge(80_000, 0).status(), Status::Warn);
     assert!(judge(90_000, 0).findings.is_empty());
+}
+
+#[test]
+fn a_disk_is_judged_by_space_and_by_inodes() {
+    let output = "disks\tUse% IUse% Mounted on\ndisks\t 84% - /\ndisks\t 3% 100% /srv/a b\ndisks\t 90% 1% /var\ndisks\texit 0\n";
+    let report = judge("hosts", &[("w1", output)], Vec::new());
+    let disks = report.findings.iter().filter(|finding| finding.check == "disk");
+    assert_eq!(
+        disks.map(|finding| (finding.status, finding.why.as_str())).collect::<Vec<_>>(),
+        [(Status::Fail, "/srv/a b uses 100 % of its inodes"), (Status::Warn, "/var uses 90 % of its space")]
+    );
+}
+
+#[test]
+fn pods_of_a_dead_host_are_no_fault_of_the_pod_network() {
+    let outputs =
+        [("w1", "pods\tunreachable cp1\npods\texit 0\n"), ("w2", "pods\tunreachable w1\npods\texit 0\n")];
+    assert_eq!(problems(&judge("nodes", &outputs, Vec::new())), ["pod-network w2", "nodes-not-checked lab"]);
 }

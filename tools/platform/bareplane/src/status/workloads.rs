@@ -27,6 +27,9 @@ pub(super) fn rollouts(survey: &Survey) -> Report {
     for line in workloads.lines.iter().chain(applications.into_iter().flat_map(|probe| &probe.lines)) {
         let fields: Vec<_> = line.split('|').collect();
         let [kind, namespace, name, state @ ..] = &fields[..] else { continue };
+        if *namespace == "kube-system" && name.starts_with("bareplane-verify-") {
+            continue;
+        }
         total += 1;
         let Some((status, why)) = problem(kind, state) else {
             ready += 1;

@@ -1,0 +1,39 @@
+# Your servers. Commands take these addresses and logins with --platform FILE.
+endpoints:
+  zabbix: {server: "zabbix.lan:10051", api: "https://zabbix.lan"}
+  elasticsearch: ["https://es.lan:9200"]
+  kibana: https://kibana.lan:5601
+  registries: [registry.lan]
+  charts: https://git.lan/shop/charts.git
+
+# A secret is env:NAME or file:PATH, never the secret itself. Servers with public certificates need no ca_file.
+logins:
+  zabbix: {user: Admin, password: "env:ZABBIX_PASSWORD", ca_file: /etc/bareplane/ca.crt}
+  elasticsearch: {user: admin, password: "env:ELASTIC_PASSWORD", ca_file: /etc/bareplane/ca.crt}
+  kibana: {user: admin, password: "env:ELASTIC_PASSWORD", ca_file: /etc/bareplane/ca.crt}
+  charts: {token: "env:CHARTS_TOKEN", ca_file: /etc/bareplane/ca.crt}
+  registry: {ca_file: /etc/bareplane/ca.crt}
+  bmc: {user: root, password: "env:BMC_PASSWORD", ca_file: /etc/bareplane/ca.crt}
+
+# Installed in this order. metallb, elastic and kafka are known by name too; others need a chart or a manifest.
+addons:
+  - {name: traefik}
+  - {name: local-path}
+  - {name: argocd}
+
+# A Zabbix agent and checks on every host. `openssl rand -hex 32` makes the key.
+monitoring:
+  psk: file:/etc/bareplane/zabbix.psk
+
+# The logs of all pods and the journals of all hosts. Without `image`, systemd units ship both.
+logging:
+  keep: 30d
+  image: registry.lan/node-logs:@release@
+  shipper: {user: shipper, password: "file:/etc/bareplane/shipper.password"}
+
+# A job in the cluster that commits new image tags to endpoints.charts.
+image_updates:
+  image: registry.lan/bareplane-ci:@release@
+  schedule: "* * * * *"
+  images:
+    - {name: registry.lan/shop/basket, file: basket/values.yaml, constraint: "^1"}
