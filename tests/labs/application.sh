@@ -4,20 +4,11 @@
 
 WEB_IMAGE=images.test/web:1
 
-need_application() { need busybox=busybox-static; }
-
-# Gives each node an image with busybox's web server and client.
+# Gives busybox a second name on each node, which a test may remove.
 import_web_image() {
-  local dir=$WORK/web-image name
-  mkdir -p "$dir"/root/{bin,srv}
-  cp "$(command -v busybox)" "$dir/root/bin"
-  for name in sh sleep httpd wget nslookup; do ln -sf busybox "$dir/root/bin/$name"; done
-  tar -cf "$dir/layer.tar" -C "$dir/root" .
-  jq -n --arg digest "$(sha256sum <"$dir/layer.tar")" '{architecture: "amd64", os: "linux", config: {Env: ["PATH=/bin"]},
-    rootfs: {type: "layers", diff_ids: ["sha256:\($digest[:64])"]}}' >"$dir/config.json"
-  jq -n --arg image $WEB_IMAGE '[{Config: "config.json", RepoTags: [$image], Layers: ["layer.tar"]}]' >"$dir/manifest.json"
+  local name
   for name in $(lab_hosts control-plane) $(lab_hosts worker); do
-    tar -cC "$dir" layer.tar config.json manifest.json | hosts exec "$name" ctr -n k8s.io images import - >/dev/null
+    hosts exec "$name" ctr -n k8s.io images tag --force "$BUSYBOX_IMAGE" $WEB_IMAGE >/dev/null
   done
 }
 

@@ -10,7 +10,7 @@
 
 uses oracles kubernetes
 
-CLUSTER_LAB=${KEEP_LAB:-$LAB}
+CLUSTER_LAB=${KEEP_LAB:-${LAB:-bphosts}}
 CLUSTER_STATE=${TMPDIR:-/tmp}/bareplane-$CLUSTER_LAB
 LAB_SSH_CONFIG=$CLUSTER_STATE/ssh_config
 LAB_KUBECONFIG=$CLUSTER_STATE/admin.conf
@@ -85,6 +85,18 @@ start_etcd_member() {
   hosts exec "$1" mv /root/etcd.yaml /etc/kubernetes/manifests/etcd.yaml
   { wait_for 90 is_etcd_healthy "$1" && wait_for 120 cluster_settled; } || die 3 "etcd on $1 did not return"
 }
+
+# cut_pod_network HOST [MATCH]: drops the pods' packets that reach the host, plain or in VXLAN, or those that match.
+cut_pod_network() {
+  hosts exec "$1" nft -f - <<END
+table ip cut { chain arrival { type filter hook prerouting priority -400
+  iifname eth0 ip saddr 10.244.0.0/16 ${2:-} drop
+  iifname eth0 ip daddr 10.244.0.0/16 ${2:-} drop
+  udp dport 4789 ${2:-} drop
+}; }
+END
+}
+mend_pod_network() { hosts exec "$1" nft delete table ip cut; }
 
 # observed COMMAND…: returns the command's status. The records of `ha-drill observe` are then in $WORK/observed.ndjson,
 # and the result of quorum.py in $WORK/quorum.json. The command may be a function, so ha-drill runs a reader instead,

@@ -11,13 +11,15 @@ PLATFORM=$STATE/platform.yaml
 ROOTS=${XDG_CACHE_HOME:-$HOME/.cache}/bareplane/hosts-lab
 # Preinstalled, because no host can reach a package repository.
 HOST_PACKAGES=systemd,systemd-sysv,dbus,kmod,procps,iproute2,iputils-ping,netbase,ca-certificates,openssh-server,python3,curl,jq,nftables,iptables,conntrack,socat,ethtool,containerd,runc,haproxy,keepalived,etcd-server,etcd-client
+HOST_RELEASE=${HOST_RELEASE:-bookworm}
+[ "$HOST_RELEASE" = bookworm ] || HOST_PACKAGES+=,sudo
 
 need_hosts() {
   need systemd-nspawn=systemd-container debootstrap=debootstrap ip=iproute2 nsenter=util-linux ssh=openssh-client ssh-keygen=openssh-client jq=jq curl=curl
 }
 
 # Prints the path of the root tree that all hosts share.
-root_tree() { echo "$ROOTS/root-$(echo "$HOST_PACKAGES 1" | sha256sum | cut -c1-12)"; }
+root_tree() { echo "$ROOTS/root-$(echo "$HOST_PACKAGES ${HOST_RELEASE/bookworm/1}" | sha256sum | cut -c1-12)"; }
 
 build_root() {
   local tree building unit
@@ -26,7 +28,7 @@ build_root() {
   say "building the hosts' root tree, once, into $tree (minutes)"
   mkdir -p "$ROOTS"
   building=$(mktemp -d "$ROOTS/building.XXXXXX")
-  debootstrap --variant=minbase --include="$HOST_PACKAGES" bookworm "$building" "${DEBIAN_MIRROR:-http://deb.debian.org/debian}" >"$building.log" 2>&1 ||
+  debootstrap --variant=minbase --include="$HOST_PACKAGES" "$HOST_RELEASE" "$building" "${DEBIAN_MIRROR:-http://deb.debian.org/debian}" >"$building.log" 2>&1 ||
     die 3 "debootstrap failed: $(tail -n 1 "$building.log")"
   rm -rf "$building"/var/cache/apt/archives/*.deb "$building"/var/lib/apt/lists/* "$building"/etc/ssh/ssh_host_* "$building/etc/machine-id"
   # Each host enables the units of its roles. The apt timers could not reach their servers.
@@ -44,6 +46,7 @@ build_root() {
 host_field() { jq -r --arg name "$1" "select(.name == \$name) | $2" "$STATE/hosts.ndjson"; }
 host_names() { jq -r .name "$STATE/hosts.ndjson"; }
 host_index() { host_names | grep -nx "$1" | cut -d: -f1; }
+are_images_pulled() { [ -e "$STATE/pull" ]; }
 is_host() { [ -d "$STATE/$1/up" ] || die 2 "no host $1 in lab $LAB: $(host_names 2>/dev/null | xargs)"; }
 
 # hosts_up [SAVED]: boots new hosts, or copies of those that hosts_save has written to the directory SAVED.
@@ -81,15 +84,16 @@ mount_disk() {
   mount -t overlay -o "lowerdir=$(root_tree),upperdir=$disk/up,workdir=$disk/work" "$LAB-$1" "$disk/root"
 }
 
-# hosts_save DIR: cuts the power of all hosts, and copies their disks. Containers and logs are left out: a kubelet
-# creates its pods again.
+# hosts_save DIR: cuts the power of all hosts, and copies their disks. Logs and their shippers' positions are left
+# out, and a kubelet creates its pods again.
 hosts_save() {
   local name
   mkdir -p "$1"/{state,disks}
   for name in $(host_names); do host_kill "$name"; done
   for name in $(host_names); do
-    rm -rf "$STATE/disks/$name"/root/var/{log/{journal,pods,containers}/*,lib/{cni,kubelet/pods}}
+    rm -rf "$STATE/disks/$name"/root/var/{log/{journal,pods,containers}/*,lib/{cni,kubelet/pods,node-logs,bareplane/shipper}}
     cp -a --sparse=always "$STATE/disks/$name/up" "$1/disks/$name"
+    ! are_images_pulled || copy_image_store "$STATE/disks/$name/containerd" "$1/disks/$name.containerd"
   done
   find "$STATE" -maxdepth 1 -type f -exec cp -at "$1/state" {} +
 }
@@ -99,7 +103,9 @@ host_saved_disk() {
   mkdir "$STATE/disks/$1"
   cp -a --sparse=always "$2" "$STATE/disks/$1/up"
   mount_disk "$1"
-  [ ! -e "$2/usr/lib/isolate-kernel" ] || host_images "$1"
+  local store=$IMAGES/containerd
+  ! are_images_pulled || store=$2.containerd
+  [ ! -e "$2/usr/lib/isolate-kernel" ] || copy_image_store "$store" "$STATE/disks/$1/containerd"
 }
 
 # Creates the disk of a freshly installed machine, with a default host name and swap in fstab.
@@ -129,8 +135,8 @@ host_disk() {
 host_kubernetes() {
   local root=$STATE/disks/$1/root name pods
   for name in kubeadm kubectl kubelet; do ln -sf "/opt/kubernetes/bin/$name" "$root/usr/bin/$name"; done
-  mkdir -p "$root"/opt/cni "$root"/etc/{cni/net.d,kubernetes/manifests}
-  ln -s /opt/kubernetes/lib/cni "$root/opt/cni/bin"
+  mkdir -p "$root"/opt/cni/bin "$root"/etc/{cni/net.d,kubernetes/manifests}
+  ln -s /opt/kubernetes/lib/cni/{bandwidth,bridge,host-local,loopback,portmap} "$root/opt/cni/bin"
   cp "$ROOT/tests/labs/kubelet.service" "$root/usr/lib/systemd/system/kubelet.service"
   install -m 0755 "$ROOT/tests/labs/isolate-kernel" "$root/usr/lib/isolate-kernel"
   systemctl --quiet --root="$root" enable kubelet 2>/dev/null
@@ -142,6 +148,7 @@ host_kubernetes() {
   printf '[Manager]\nDefaultTimeoutStopSec=15s\n' >"$root/etc/systemd/system.conf.d/lab.conf"
   # Root in a container may not lower a process's OOM score.
   sed -i '/^ *\[plugins."io.containerd.grpc.v1.cri"\]/a restrict_oom_score_adj = true' "$root/etc/containerd/config.toml"
+  ! are_images_pulled || return 0
   pods=$(python3 -c 'import ipaddress, sys; print(list(ipaddress.ip_network(sys.argv[1]).subnets(new_prefix=24))[int(sys.argv[2])])' \
     "$(inventory get network.pod_cidr "$PLATFORM")" "$(host_index "$1")")
   echo "$1 $pods $(host_field "$1" .ip)" >>"$STATE/pods"
@@ -149,14 +156,13 @@ host_kubernetes() {
     {type: "bridge", bridge: "cni0", isGateway: true, hairpinMode: true,
       ipam: {type: "host-local", ranges: [[{$subnet}]], routes: [{dst: "0.0.0.0/0"}]}},
     {type: "portmap", capabilities: {portMappings: true}}]}' >"$root/etc/cni/net.d/10-lab.conflist"
-  host_images "$1"
+  copy_image_store "$IMAGES/containerd" "$STATE/disks/$1/containerd"
 }
 
-# Image files are read-only, so hosts share them through hard links. Each needs its own copy of the store's databases.
-host_images() {
-  local disk=$STATE/disks/$1
-  cp -al "$IMAGES/containerd/." "$disk/containerd" 2>/dev/null || cp -a "$IMAGES/containerd/." "$disk/containerd"
-  (cd "$IMAGES/containerd" && find . -name '*.db' -exec cp --remove-destination --parents {} "$disk/containerd" \;)
+# copy_image_store FROM TO: image files are read-only, so stores share them through hard links, but not their databases.
+copy_image_store() {
+  cp -al "$1/." "$2" 2>/dev/null || cp -a "$1/." "$2"
+  (cd "$1" && find . -maxdepth 2 -name '*.db' -exec cp --remove-destination --parents {} "$2" \;)
 }
 
 host_has() { [ "$(host_field "$1" ".roles | index(\"$2\") != null")" = true ]; }
@@ -258,6 +264,8 @@ host_network() {
   ip -n "$ns" link set "$interface" up
   ip -n "$ns" addr add "$ip/$prefix" dev "$interface"
   [ -z "$ip6" ] || ip -n "$ns" addr add "$ip6/64" dev "$interface" nodad
+  # For the addresses of Services. The switch forwards nothing.
+  ! are_images_pulled || ip -n "$ns" route add default via "$(client_address | cut -d/ -f1)"
   [ ! -e "$STATE/pods" ] || pod_network "$name"
 }
 

@@ -32,7 +32,8 @@ packages_debian() (
   uses hosts
   is_root && need_hosts && build_root >&2 && root_tree
 )
-need_debian_tree() { packages_debian >/dev/null; }
+# need_debian_tree [RELEASE]
+need_debian_tree() { HOST_RELEASE=${1:-} packages_debian >/dev/null; }
 
 packages_python() {
   python3 -m venv "$PACKAGES/pip"

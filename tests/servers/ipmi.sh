@@ -1,7 +1,8 @@
 # shellcheck shell=bash
 # IPMI controllers on loopback: OpenIPMI's simulator, and a stand-in that injects faults.
 #
-#   ipmi_up DIR [TEMPERATURES]    starts ipmi_sim with that many extra sensors; $IPMI is its address
+#   ipmi_up DIR [TEMPERATURES]    starts ipmi_sim with that many extra sensors; $IPMI is its address.
+#                                 With IPMI_VM_PORT, QEMU can use it as its BMC
 #   ipmi_faulty_up DIR [FAULT…]   starts tests/oracles/ipmi_controller.py, which lists the faults; $FAULTY_IPMI
 #                                 is its address, and DIR/sessions holds the number of open sessions
 #   ipmi_tool ADDRESS ARG…        runs ipmitool as the user `monitor`; CIPHER is the cipher suite [default: 3]
@@ -16,6 +17,7 @@ ipmi_up() {
   IPMI=127.0.0.1:$port
   mkdir -p "$1/sim/state"
   python3 "$ROOT/tests/oracles/ipmi_machine.py" "$1/sim" "$port" "${2:-0}"
+  [ -z "${IPMI_VM_PORT:-}" ] || echo "serial 15 127.0.0.1 $IPMI_VM_PORT codec VM" >>"$1/sim/lan.conf"
   ipmi_sim -c "$1/sim/lan.conf" -f "$1/sim/machine.emu" -s "$1/sim/state" -n >"$1/sim/log" 2>&1 </dev/null &
   echo $! >"$1/ipmi-$!.pid"
   wait_for 60 ipmi_tool "$IPMI" mc info || die 3 "ipmi_sim does not answer: $(tail -5 "$1/sim/log")"

@@ -11,7 +11,8 @@ KUBERNETES_VERSION=1.34.3
 PREVIOUS_KUBERNETES_VERSION=1.33.4
 NODE_VERSIONS=("$PREVIOUS_KUBERNETES_VERSION" "$KUBERNETES_VERSION")
 KUBERNETES=$ORACLES_CACHE/kubernetes-server=$KUBERNETES_VERSION
-IMAGES=$ORACLES_CACHE/images-$PREVIOUS_KUBERNETES_VERSION-$KUBERNETES_VERSION
+IMAGES=$ORACLES_CACHE/node-images-$PREVIOUS_KUBERNETES_VERSION-$KUBERNETES_VERSION
+BUSYBOX_IMAGE=docker.io/library/busybox:1.37.0
 PACKAGE_MIRROR=$ORACLES_CACHE/packages-$PREVIOUS_KUBERNETES_VERSION-$KUBERNETES_VERSION
 
 kubernetes_prefix() { echo "$ORACLES_CACHE/kubernetes-server=$1"; }
@@ -28,34 +29,38 @@ need_cluster_hosts() (
   is_root && need_hosts && build_root && need_node_images "$(root_tree)" && need_package_mirror
 )
 
-# The tests use no registry, so the images are assembled locally, and tagged with the names that kubeadm expects. etcd
+# The tests reach no public registry, so the images are assembled locally, and tagged with the names that kubeadm expects. etcd
 # is built from its Go modules, because conda-forge's newest is 3.4.
 need_node_images() {
   local work=$IMAGES/work
   [ ! -e "$IMAGES/complete" ] || return 0
-  need cc=build-essential jq=jq && need_kubernetes && need_kubernetes_version PREVIOUS_KUBERNETES $PREVIOUS_KUBERNETES_VERSION &&
+  need cc=build-essential jq=jq busybox=busybox-static && need_kubernetes && need_kubernetes_version PREVIOUS_KUBERNETES $PREVIOUS_KUBERNETES_VERSION &&
     need_go_oracle etcd go.etcd.io/etcd/server/v3 && need_go_oracle etcdutl go.etcd.io/etcd/{etcdctl,etcdutl}/v3 &&
     need_go_oracle etcd35 go.etcd.io/etcd/{etcdctl,server}/v3 && need_forge COREDNS coredns=1.8.4 || return 1
   say "making the images of Kubernetes, once, in $IMAGES"
   rm -rf "$IMAGES"
   mkdir -p "$IMAGES/containerd" "$work/archive"
-  { node_layers "$1" "$work" && node_archive "$work/archive" && node_store "$1" "$work/archive" && rm -rf "$work" &&
-    touch "$IMAGES/complete"; } >&2 || {
+  { node_layers "$1" "$work" && node_archive "$work/archive" && node_store "$1" "$work/archive" &&
+    mv "$work/archive" "$IMAGES" && rm -rf "$work" && touch "$IMAGES/complete"; } >&2 || {
     say "the images of Kubernetes could not be made"
     return 1
   }
 }
 
-# node_layers TREE DIR: writes the layers to DIR/archive: one that all images share, and one for each version of
-# Kubernetes and of etcd. Upstream's image of etcd 3.5 has no etcdutl.
+# node_layers TREE DIR: writes the layers to DIR/archive: one that all images share, and one for each program and
+# version. Upstream's image of etcd 3.5 has no etcdutl.
 node_layers() {
-  local version layer
+  local version layer name
   mkdir -p "$2"/layers/base/{tmp,usr/{lib,lib64,sbin,bin}} "$2"/layers/etcd-3.{5,6}/usr/bin && base_layer "$1" "$2/layers/base" &&
     cp "$ORACLES/etcd35/etcdctl" "$2/layers/etcd-3.5/usr/bin" && cp "$ORACLES/etcd35/server" "$2/layers/etcd-3.5/usr/bin/etcd" &&
     cp "$ORACLES"/{etcd,etcdutl/etcd{ctl,utl}} "$2/layers/etcd-3.6/usr/bin" || return 1
   for version in "${NODE_VERSIONS[@]}"; do
-    install -Dt "$2/layers/kubernetes-v$version/usr/bin" "$(kubernetes_prefix "$version")"/bin/kube-{apiserver,controller-manager,scheduler,proxy} || return 1
+    for name in kube-{apiserver,controller-manager,scheduler,proxy}; do
+      install -Dt "$2/layers/$name-v$version/usr/bin" "$(kubernetes_prefix "$version")/bin/$name" || return 1
+    done
   done
+  install -Dt "$2/layers/busybox/usr/bin" "$(command -v busybox)" && mkdir "$2/layers/busybox/srv" || return 1
+  for name in $(busybox --list | grep -vx busybox); do ln -s busybox "$2/layers/busybox/usr/bin/$name" || return 1; done
   for layer in "$2"/layers/*; do tar -cf "$2/archive/${layer##*/}.tar" -C "$layer" . || return 1; done
 }
 
@@ -76,12 +81,13 @@ node_archive() (
   local version image name tag layers digests
   cd "$1" && digests=$(sha256sum -- *.tar | jq -Rn '[inputs | {key: .[66:], value: "sha256:\(.[:64])"}] | from_entries') || exit 1
   for version in "${NODE_VERSIONS[@]}"; do
-    "$(kubernetes_prefix "$version")/bin/kubeadm" config images list --kubernetes-version "v$version"
+    "$(kubernetes_prefix "$version")/bin/kubeadm" config images list --kubernetes-version "v$version" && echo "$BUSYBOX_IMAGE"
   done | sort -u | while read -r image; do
     name=${image##*/} tag=${image##*:} layers=(base.tar)
     name=${name%:*}
     case $name in
-      kube-*) layers+=("kubernetes-$tag.tar") ;;
+      kube-*) layers+=("$name-$tag.tar") ;;
+      busybox) layers+=(busybox.tar) ;;
       etcd) layers+=("etcd-${tag%.*}.tar") ;;
     esac
     jq -n --arg name "$name" --arg image "$image" --argjson digests "$digests" '{architecture: "amd64", os: "linux",

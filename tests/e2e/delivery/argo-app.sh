@@ -39,7 +39,7 @@ assert_stderr 'unknown field "spec.source.helm.valuesFiles"'
 grep -v 'destination:\|server:\|namespace: shop' shop.yaml >wrong.yaml
 expect 2 in_cluster plan wrong.yaml
 assert_stderr 'spec.destination: Required value'
-proved "Argo CD's CRD accepts every rendered field, and unknown or missing fields are reported by name"
+proved "the CRD accepts every rendered field, and unknown or missing fields are reported by name"
 
 expect 1 in_cluster plan shop.yaml
 expect 0 in_cluster apply --journal journal shop.yaml

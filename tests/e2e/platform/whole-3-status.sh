@@ -1,0 +1,103 @@
+#!/bin/bash
+# Steps 8 and 9 of docs/whole-platform.md: logs reach Elasticsearch, hosts report to Zabbix, and `bareplane status` is
+# green. After each of several faults, it names the cause first.
+# Weight: all
+# Needs: root, need_platform
+# shellcheck disable=SC2016 # for jq and the hosts' shells
+. "$(dirname "$0")/../lib.sh"
+uses platform
+platform_lab 2
+
+eventually 300 guide 8
+sed -i 1d "$OUT"
+assert_records '.[0] | (.message | test("checkout failed\n.*card declined\n(.*\n)+Caused by: .*bank")) and ."kubernetes.labels".app == "basket"'
+hosts exec w1 sh -c '[ ! -e /etc/systemd/system/bareplane-logs-pods.service ] && [ -s /var/lib/node-logs/pods.prom ]' || fail "no pod ships the logs"
+expect 0 es-query --platform platform.yaml --index logs-journal-main 'host.name:lb2 AND systemd.unit:"keepalived.service"'
+proved "the DaemonSet ships a stack trace as one event, with the pod's labels; a balancer's journal arrives too"
+
+# all_report KEY VALUE [HOSTS]: whether these are the hosts whose item has a last value that matches.
+all_report() {
+  zabbix_do "$WORK/zabbix" item.get "$(jq -nc --arg key "$1" '{search: {key_: $key}, monitored: true, output: ["lastvalue", "lastclock"], selectHosts: ["host"]}')" |
+    jq -r --arg value "$2" 'map(select(.lastclock != "0" and (.lastvalue | test($value))).hosts[0].host) | unique | join(" ")' |
+    grep -x "${3:-cp1 cp2 cp3 lb1 lb2 w1 w2}"
+}
+eventually 300 all_report agent.ping '^1$'
+eventually 180 all_report 'bareplane.check[' '^ok$'
+eventually 180 all_report 'bareplane[temperature' . w1
+echo '{"host":"w1","key":"bareplane.checks","value":"[]"}' | expect 1 zbx-send --server zabbix.lan:10051
+proved "every host's agent and checks reach Zabbix, and so does the BMC; values without the key are refused"
+
+status() { bareplane status --timeout 30s platform.yaml "$@"; }
+# status_has FILTER. The hosts share this machine's disk, which may be nearly full.
+status_has() { { status || true; } | tee -a "$ERR" | jq -es "map(select(.record == \"finding\" and [.check, .status] != [\"disk\", \"warn\"])) as \$findings | length >= 10 and ($1)"; }
+await_green() { eventually 300 status_has '$findings == []'; }
+eventually 300 guide 9
+await_green
+status --format text
+expect 0 status --format html
+grep -q 'class="summary \(pass\|warn\)"' "$OUT" || fail "the page has no good summary"
+expect 0 status --format prometheus
+grep -qx 'bareplane_area_status{cluster="main",area="logs",status="pass"} 1' "$OUT" || fail "no metric for the logs"
+proved "the status is green"
+
+# assert_cause CHECK TEXT: the first finding is a failure of that check, and has the text and a command.
+assert_cause() {
+  eventually 90 status_has "\$findings[0] | .status == \"fail\" and .check == \"$1\" and (.target + .why | contains(\"$2\")) and (.fix | endswith(\"\`\"))"
+  proved "the status starts with $(grep -m 1 '"record":"finding"' "$ERR" | jq -r '"\(.check) of \(.target): \(.why)"')"
+}
+cut_pod_network w2
+assert_cause pod-network w2
+mend_pod_network w2
+await_green
+
+hosts exec w1 sh -ec 'cd /var/lib && systemctl stop bareplane-logs-journal && mv bareplane bareplane.old && mkdir bareplane
+  mount -t tmpfs -o size=32m disk bareplane && cp -a bareplane.old/. bareplane && systemctl start bareplane-logs-journal
+  ! cat /dev/zero >bareplane/filler 2>/dev/null'
+assert_cause disk w1/var/lib/bareplane
+hosts exec w1 rm /var/lib/bareplane/filler
+await_green
+
+signal_application() { for name in w1 w2; do hosts exec $name pkill "-$1" -x java || true; done; }
+signal_application STOP
+assert_cause deployment shop/basket
+signal_application CONT
+await_green
+
+elastic_kill "$WORK"
+assert_cause log-server elasticsearch
+elastic_start "$WORK"
+await_green
+
+hosts exec lb2 systemctl stop haproxy
+assert_cause unit lb2haproxy
+hosts exec lb2 systemctl start haproxy
+hosts exec w1 systemctl stop bareplane-logs-journal
+assert_cause unit w1bareplane-logs
+expect 0 cluster-up apply --part logging platform.yaml
+assert_records 'map(select(.record == "change") | [.host, .path]) == [["w1", "/run/systemd/units/bareplane-logs-journal.service"]]'
+
+edit_document 'del(.logging.image)'
+expect 0 cluster-up apply --part logging platform.yaml
+[ -z "$(kubectl -n logging get daemonsets,secrets -o name)" ] || fail "the DaemonSet is left"
+expect 0 kubectl -n logging wait --for delete --timeout 2m pods --all
+curl -fsS "http://$LAB_VIP/units" >/dev/null
+eventually 180 es-query --platform platform.yaml --index logs-pods-main 'message:units AND kubernetes.labels.app:basket'
+proved "without an image, systemd units take over from the DaemonSet"
+
+expect 0 bareplane history platform.yaml
+assert_records 'any(.host == "localhost" and .tool == "zbx-sync" and .undo) and any(.changes == ["create add-on argocd"] and .undo == null)'
+sh -c "$(jq -rs 'map(select(.host == "lb1" and .tool == "node-agents")) | last.undo' "$OUT")" >/dev/null
+expect 0 bareplane history platform.yaml
+assert_records 'map(select(.host == "lb1")) | last | .state == "undone" and .undo == null'
+proved "the history lists the changes, and its undo command works"
+
+edit_document 'del(.monitoring, .logging, .image_updates)'
+expect 0 cluster-up apply --part monitoring,logging,updates platform.yaml
+hosts exec cp1 sh -c '[ -z "$(ls /etc/bareplane/agents)" ] && ! systemctl -q is-active bareplane-logs-pods bareplane-checks.timer' || fail "agents are left"
+[ -z "$(kubectl -n bareplane-updates get cronjobs,secrets -o name)" ] || fail "the updater is left"
+hosts exec cp3 mv /etc/kubernetes/manifests/etcd.yaml /root
+eventually 120 status_has 'any(.area == "etcd" and .status == "fail") and $findings[0].target == "cp3"'
+hosts cut w1
+expect 1 status
+assert_records 'any(.check == "unreachable" and .target == "w1") and any(.area == "certificates" and .status == "unknown") and any(.area == "logs" and .status == "not_applicable")'
+proved "sections that leave the document are removed; a stopped etcd member and a dead host are named"

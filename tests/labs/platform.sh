@@ -1,0 +1,114 @@
+# shellcheck shell=bash
+# The platform of docs/whole-platform.md, for the stages tests/e2e/platform/whole-N-*.sh.
+#
+#   platform_lab [N]     boots bare hosts, or the disks that stage N has saved. Without these, it first runs that stage
+#   guide N              runs the commands of the guide's step N
+#   platform_save N      cuts the power, and saves the disks and the site
+#
+# Saved disks are used for a day, with the lab and the commands that made them, or while `cluster-lab pin` holds.
+# CALICO names a directory with Calico's calico.yaml, and the files of its images in node, cni and kube-controllers.
+
+uses cluster databases zabbix elastic registry packages maven argocd
+uses platform/images platform/site
+LAB_VIP=10.77.0.100
+[ -z "${CALICO:-}" ] || CALICO_VERSION=$(sed -n 's|.*image: .*/node:||p' "$CALICO/calico.yaml" | sort -u)
+PLATFORM_COMMANDS=("${CLUSTER_COMMANDS[@]}" bareplane page-render node-agents zbx-sync zbx-lld zbx-send redfish-metrics ipmi-metrics thresh
+  es-setup es-query kibana-objects fluentd-render journal-tail log-tail log-parse kube-enrich efk-ship vulndb-build img-build img-label
+  img-sbom img-scan scan-gate img-push img-sign tag-watch chart-push helm-bump argo-app argo-wait rollout-check)
+
+need_platform() {
+  need_cluster_hosts && need_zabbix && need_elastic_users && need_registry && need_maven && need_argocd && need_yaml &&
+    need git=git haproxy=haproxy redis-server=redis-server && need_debian_packages zabbix-agent && need_forge COREDNS coredns=1.8.4 &&
+    need_forge HELM kubernetes-helm && need_forge TRAEFIK traefik=3.7.1 &&
+    need_go_oracle addons github.com/rancher/local-path-provisioner go.universe.tf/metallb/{controller,speaker}
+}
+
+saved_stage() { echo "$CACHE/cluster-lab/platform${CALICO:+-calico}-$1"; }
+platform_inputs() {
+  (cd "$ROOT" && find tests/labs scripts tests/fixtures/examples/basket docs/whole-platform.md -type f ! -name '*.pyc' -exec cksum {} + &&
+    cd "$BAREPLANE_BIN" && cksum "${PLATFORM_COMMANDS[@]}") | sort
+}
+is_saved() {
+  [ -n "$(find "$(saved_stage "$1")/site/ca.crt" -mtime -1 2>/dev/null)" ] &&
+    { [ -e "$CACHE/cluster-lab/pinned" ] || platform_inputs | cmp -s - "$(saved_stage "$1")/inputs"; }
+}
+
+platform_lab() {
+  is_root || skip "hosts need root"
+  need_platform || skip "a component is missing"
+  if [ -z "${IS_ISOLATED:-}" ]; then
+    [ $# = 0 ] || is_saved "$1" || "$ROOT/tests/e2e/platform/whole-$1"-*.sh
+    rmdir "$WORK" && IS_ISOLATED=yes exec unshare --mount --net "$0"
+  fi
+  trap 'end_platform $?' EXIT
+  export PATH=$BAREPLANE_BIN:$HELM/bin:$PATH:$ROOT/scripts LAB_KUBECONFIG=$WORK/site/operator/admin.conf
+  cd "$WORK" && chmod a+x . || exit
+  [ $# = 0 ] || cp -a "$(saved_stage "$1")/site" .
+  enter_site
+  site_up
+  [ -n "${WITHOUT_OBSERVERS:-}" ] || observers_up
+  if [ $# = 0 ]; then prepare_bare_hosts; else hosts load "$(saved_stage "$1")"; fi
+  ip link set uplink netns "$CLUSTER_LAB-sw" && ip -n "$CLUSTER_LAB-sw" link set uplink master br0 up
+  # The hosts' CPU weight would starve the site's servers.
+  ps -eLo tid=,netns= | awk -v own="$(stat -Lc %i /proc/self/ns/net)" '$2 == own {print $1}' | xargs renice -n -8 &>/dev/null || true
+  cd "$HOME" || exit
+  [ $# = 0 ] || resume_platform
+}
+
+end_platform() {
+  [ "$1" = 0 ] || kubectl --request-timeout 10s get pods -A -o wide || true
+  cluster_down
+  site_down || true
+  end_test "$1"
+}
+
+prepare_bare_hosts() {
+  local name
+  publish_images
+  publish_charts
+  cluster document ha+ "$PREVIOUS_KUBERNETES_VERSION" | sed 's/10\.79\.3\./10.77.0./' >hosts.yaml
+  cluster bare --pull hosts.yaml
+  for name in $(hosts hosts | jq -r .name); do
+    tar -cC "$(debian_packages zabbix-agent)" . -C /etc resolv.conf -C "$WORK/site" ca.crt | hosts exec "$name" sh -ec '
+      mkdir /opt/debian && cd /opt/debian && tar -x && mv resolv.conf /etc && cat ca.crt >>/etc/ssl/certs/ca-certificates.crt
+      echo "deb [trusted=yes] file:/opt/debian ./" >/etc/apt/sources.list'
+  done
+}
+
+# The saved etcd says that all pods are ready, so only containers that started in this lab count.
+has_restarted() {
+  kubectl get pods -A -o json | jq -e --argjson since "$(stat -c %Y "$LAB_SSH_CONFIG")" '
+    [.items[] | select(.metadata.namespace | IN("logging", "bareplane-updates") | not).status | select(.phase != "Failed").containerStatuses[0]] |
+    length > 0 and all(.ready and (.state.running.startedAt | fromdate >= $since))'
+}
+
+resume_platform() {
+  eventually 600 has_restarted
+  [ -n "${WITHOUT_OBSERVERS:-}" ] || expect 0 cluster-up apply --part monitoring,logging platform.yaml
+}
+
+platform_save() {
+  local saved && saved=$(saved_stage "$1")
+  rm -rf "$saved" && install -d -m 0700 "$saved"
+  hosts save "$saved"
+  cp -a "$WORK/site" "$saved"
+  platform_inputs >"$saved/inputs"
+}
+
+guide() {
+  local commands
+  commands=$(awk -v step="$1." '/^## / {is_step = $2 == step} /^```/ {is_shell = /sh$/; next} is_step && is_shell' "$ROOT/docs/whole-platform.md")
+  bash -eo pipefail -c "${commands:?the guide has no step $1}"
+}
+
+# edit_document FILTER [JQ_ARG…]
+edit_document() {
+  python3 -c 'import json, sys, yaml; json.dump(yaml.safe_load(sys.stdin), sys.stdout)' <platform.yaml | jq "${@:2}" "$1" >platform.new
+  mv platform.new platform.yaml
+}
+
+# eventually SECONDS COMMAND…: like `within`, for a command that is too costly to run without a pause.
+eventually() { within "$1" run_or_pause "${@:2}"; }
+run_or_pause() { "$@" >"$OUT" 2>"$ERR" || ! sleep 5; }
+
+page() { curl -fsS --max-time 10 "http://$LAB_VIP/"; }

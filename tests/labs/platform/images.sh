@@ -1,0 +1,87 @@
+# shellcheck shell=bash
+# Assembles the platform's images from programs of this machine, and pushes them to the site's registry.
+
+REGISTRY_API=http://127.0.0.1:5000/v2
+
+# add_programs ROOT PROGRAM…: copies them to ROOT/usr/bin, with their libraries. Those of /usr/lib keep their path.
+add_programs() {
+  local program
+  mkdir -p "$1"/usr/{bin,lib,lib64} && install -d -m 1777 "$1/tmp"
+  for program in bin lib lib64; do ln -sfn usr/$program "$1/$program"; done
+  for program in "${@:2}"; do
+    program=$(type -P "$program")
+    case $program in
+      /usr/lib/*) install -D "$program" "$1$program" ;;
+      "$BAREPLANE_BIN"/*) strip -o "$1/usr/bin/${program##*/}" "$program" ;;
+      *) install "$program" "$1/usr/bin" ;;
+    esac
+    # ldd omits the loader of a position-independent Go program.
+    ldd "$program" 2>/dev/null | grep -o '/[^ ]*' || echo /lib64/ld-linux-x86-64.so.2
+  done | sort -u | tar -chT - 2>/dev/null | tar -x --keep-directory-symlink -C "$1"
+}
+
+# push_blob REPOSITORY FILE TYPE: prints its descriptor. Layers are not compressed, which saves the hosts minutes.
+push_blob() {
+  local digest location
+  digest=sha256:$(openssl sha256 -r "$2" | cut -c1-64)
+  location=$(curl -fsS -X POST -w '%header{location}' "$REGISTRY_API/$1/blobs/uploads/")
+  curl -fsS -T "$2" "$location&digest=$digest"
+  jq -n --arg digest "$digest" --arg type "$3" --argjson size "$(stat -c %s "$2")" '{mediaType: "application/vnd.oci.image.\($type)", $digest, $size}'
+}
+
+# push_image REPOSITORY:TAG ENTRYPOINT LAYER…: a layer is a tar file or a directory. IMAGE_USER sets the user.
+push_image() {
+  local layer layers config
+  layers=$(for layer in "${@:3}"; do
+    [ ! -d "$layer" ] || { tar -cf layer.tar -C "$layer" . && layer=layer.tar; }
+    push_blob "${1%:*}" "$layer" layer.v1.tar
+  done | jq -s .)
+  jq --arg entrypoint "$2" --arg User "${IMAGE_USER:-}" '{architecture: "amd64", os: "linux", rootfs: {type: "layers", diff_ids: map(.digest)},
+    config: {Entrypoint: [$entrypoint], $User, Env: ["PATH=/usr/sbin:/usr/bin:/sbin:/bin:/opt/java/bin"]}}' <<<"$layers" >config.json
+  config=$(push_blob "${1%:*}" config.json config.v1+json)
+  jq --argjson config "$config" '{schemaVersion: 2, mediaType: "application/vnd.oci.image.manifest.v1+json", $config, layers: .}' <<<"$layers" |
+    curl -fsS -X PUT -H 'content-type: application/vnd.oci.image.manifest.v1+json' --data-binary @- "$REGISTRY_API/${1%:*}/manifests/${1##*:}"
+}
+
+# push_programs REPOSITORY:TAG PROGRAM…: an image with these, and with what the directory `root` has. It runs the first.
+push_programs() { add_programs root "${@:2}" && push_image "$1" "${2##*/}" root && rm -r root; }
+
+publish_images() (
+  local words name git=(/usr/bin/git /usr/lib/git-core/git{,-remote-https})
+  mkdir images && cd images || exit
+  while read -ra words -u 3; do
+    name=${words[0]##*/}
+    push_image "${words[0]#*/}" "${name%:*}" "${words[@]:1}"
+  done 3< <(jq -r --arg dir "$IMAGES/archive/" '.[] | [.RepoTags[0], $dir + .Layers[]] | join(" ")' "$IMAGES/archive/manifest.json")
+  if [ -n "${CALICO:-}" ]; then
+    push_image "calico/node:$CALICO_VERSION" start_runit "$CALICO/node"
+    push_image "calico/cni:$CALICO_VERSION" /opt/cni/bin/install "$CALICO/cni"
+    IMAGE_USER=999 push_image "calico/kube-controllers:$CALICO_VERSION" kube-controllers "$CALICO/kube-controllers"
+  else
+    push_image pod-network:lab sh "$IMAGES"/archive/{base,busybox}.tar
+  fi
+  push_programs library/traefik:lab "$TRAEFIK/bin/traefik"
+  for name in rancher/local-path-provisioner metallb/{controller,speaker}; do push_programs "$name:lab" "$ORACLES/addons/${name#*/}"; done
+  mkdir -p root/{app/config/{ssh,gpg/{source,keys}},home/argocd/cmp-server/plugins}
+  push_programs argoproj/argocd:lab "$ARGOCD_PREFIX/bin/argocd" "$HELM/bin/helm" redis-server sh "${git[@]}"
+  push_programs "node-logs:$RELEASE" bash sh find log-tail log-parse kube-enrich efk-ship
+  install -D "$ROOT/scripts/lib/common.sh" root/usr/bin/lib/common.sh
+  push_programs "bareplane-ci:$RELEASE" bash sh env readlink mktemp rm cat sleep jq "${git[@]}" image-update tag-watch chart-push helm-bump
+  jlink --add-modules jdk.httpserver --no-header-files --no-man-pages --output root/opt/java
+  add_programs root sh
+  cp -L /usr/lib/x86_64-linux-gnu/lib{stdc++.so.6,m.so.6,gcc_s.so.1,z.so.1,dl.so.2,pthread.so.0,rt.so.1} root/usr/lib/x86_64-linux-gnu
+  push_image library/eclipse-temurin:21-jre java root
+  cd .. && rm -r images
+)
+
+# The stand-ins get upstream's names and versions, so that only the repository's address differs.
+publish_charts() {
+  local chart kind
+  cp -r "$ROOT/tests/labs/platform/charts" chart-sources
+  mkdir chart-sources/metallb/crds
+  for kind in BFDProfile BGPAdvertisement Community IPAddressPool L2Advertisement Service{BGP,L2}Status; do print_crd metallb.io $kind v1beta1; done |
+    cat - <(print_crd metallb.io BGPPeer v1beta2,v1beta1) | jq -r '.spec.versions[].subresources.status = {} | "---", tojson' >chart-sources/metallb/crds/all.yaml
+  mkdir chart-sources/argo-cd/crds && sed -s '1i ---' "$ARGOCD_CRDS"/*-crd.yaml >chart-sources/argo-cd/crds/all.yaml
+  for chart in chart-sources/*/; do cp chart-sources/rbac.yaml "$chart/templates" && helm package "$chart" --destination site/charts >/dev/null; done
+  helm repo index site/charts
+}
