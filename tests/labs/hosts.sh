@@ -50,6 +50,7 @@ are_images_pulled() { [ -e "$STATE/pull" ]; }
 is_host() { [ -d "$STATE/$1/up" ] || die 2 "no host $1 in lab $LAB: $(host_names 2>/dev/null | xargs)"; }
 
 # hosts_up [SAVED]: boots new hosts, or copies of those that hosts_save has written to the directory SAVED.
+# UPLINK names a device of the caller that is plugged into the switch.
 hosts_up() {
   local name saved=${1:-}
   ip netns add "$LAB-sw"
@@ -57,6 +58,7 @@ hosts_up() {
   ip -n "$LAB-sw" link set br0 up
   ip -n "$LAB-sw" link set lo up
   ip -n "$LAB-sw" addr add "$(client_address)" dev br0
+  [ -z "${UPLINK:-}" ] || { ip link set "$UPLINK" netns "$LAB-sw" && ip -n "$LAB-sw" link set "$UPLINK" master br0 up; }
   # overlayfs cannot be the upper layer of another overlay, and many containers run on it.
   mkdir -p "$STATE/disks" "$KUBERNETES" "$BAREPLANE_BIN"
   [ "$(stat -f -c %T "$STATE")" != overlayfs ] || mount -t tmpfs -o mode=0700 "$LAB" "$STATE/disks"
@@ -81,7 +83,8 @@ mount_disk() {
   local disk=$STATE/disks/$1
   mkdir -p "$STATE/$1" "$disk"/{up,work,root,containerd}
   ln -s "$disk/up" "$STATE/$1/up"
-  mount -t overlay -o "lowerdir=$(root_tree),upperdir=$disk/up,workdir=$disk/work" "$LAB-$1" "$disk/root"
+  # `volatile` ignores fsync, with which the hosts would wait for each other. Their power cuts lose no cached write.
+  mount -t overlay -o "lowerdir=$(root_tree),upperdir=$disk/up,workdir=$disk/work$(! are_images_pulled || echo ,volatile)" "$LAB-$1" "$disk/root"
 }
 
 # hosts_save DIR: cuts the power of all hosts, and copies their disks. Logs and their shippers' positions are left
@@ -231,9 +234,14 @@ host_cgroups() {
       done
     done
     # Scale the CPU weight by the number of hosts: otherwise six hosts together get as much as one busy process beside
-    # them. A starved control plane misses its deadlines, so each host counts four times.
+    # them. A starved control plane misses its deadlines, so each host counts four times, and a control plane
+    # three times as much as another host.
     [ ! -e "$root/$LAB/cpu.shares" ] || echo $((4096 * hosts)) >"$root/$LAB/cpu.shares"
     [ ! -e "$root/$LAB/cpu.weight" ] || echo $((hosts < 25 ? 400 * hosts : 10000)) >"$root/$LAB/cpu.weight"
+    if host_has "$1" control-plane; then
+      [ ! -e "$group/cpu.shares" ] || echo 3072 >"$group/cpu.shares"
+      [ ! -e "$group/cpu.weight" ] || echo 300 >"$group/cpu.weight"
+    fi
     echo $$ >"$root/$LAB/$1/cgroup.procs"
   done
 }

@@ -47,10 +47,9 @@ platform_lab() {
   enter_site
   site_up
   [ -n "${WITHOUT_OBSERVERS:-}" ] || observers_up
-  if [ $# = 0 ]; then prepare_bare_hosts; else hosts load "$(saved_stage "$1")"; fi
-  ip link set uplink netns "$CLUSTER_LAB-sw" && ip -n "$CLUSTER_LAB-sw" link set uplink master br0 up
-  # The hosts' CPU weight would starve the site's servers.
-  ps -eLo tid=,netns= | awk -v own="$(stat -Lc %i /proc/self/ns/net)" '$2 == own {print $1}' | xargs renice -n -8 &>/dev/null || true
+  export UPLINK=uplink
+  # Saved hosts start all their pods while they boot.
+  if [ $# = 0 ]; then prepare_bare_hosts; else TIMEOUT_FACTOR=5 hosts load "$(saved_stage "$1")"; fi
   cd "$HOME" || exit
   [ $# = 0 ] || resume_platform
 }
@@ -83,8 +82,14 @@ has_restarted() {
 }
 
 resume_platform() {
+  local name
   eventually 600 has_restarted
-  [ -n "${WITHOUT_OBSERVERS:-}" ] || expect 0 cluster-up apply --part monitoring,logging platform.yaml
+  [ -z "${WITHOUT_OBSERVERS:-}" ] || return 0
+  expect 0 cluster-up apply --part monitoring,logging platform.yaml
+  # The empty Elasticsearch has refused the shippers, which have missed what was deleted meanwhile.
+  for name in cp1 cp2 cp3 w1 w2; do hosts exec $name mv /var/lib/node-logs{,.refused}; done
+  expect 0 kubectl -n logging delete pods --all
+  expect 0 kubectl -n logging rollout status --timeout 5m daemonset/node-logs
 }
 
 platform_save() {

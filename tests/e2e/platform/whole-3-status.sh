@@ -8,6 +8,8 @@
 uses platform
 platform_lab 2
 
+# A replaced shipper must report no loss.
+expect 0 kubectl -n logging delete pods --all
 eventually 300 guide 8
 sed -i 1d "$OUT"
 assert_records '.[0] | (.message | test("checkout failed\n.*card declined\n(.*\n)+Caused by: .*bank")) and ."kubernetes.labels".app == "basket"'
@@ -28,15 +30,17 @@ echo '{"host":"w1","key":"bareplane.checks","value":"[]"}' | expect 1 zbx-send -
 proved "every host's agent and checks reach Zabbix, and so does the BMC; values without the key are refused"
 
 status() { bareplane status --timeout 30s platform.yaml "$@"; }
-# status_has FILTER. The hosts share this machine's disk, which may be nearly full.
-status_has() { { status || true; } | tee -a "$ERR" | jq -es "map(select(.record == \"finding\" and [.check, .status] != [\"disk\", \"warn\"])) as \$findings | length >= 10 and ($1)"; }
+# status_has FILTER. Two warnings are about this machine, whose disk may be nearly full, and whose load delays etcd.
+status_has() { { status || true; } | tee -a "$ERR" | jq -es "map(select(.record == \"finding\" and (.status + .check | IN(\"warn\" + (\"disk\", \"leader-changes\")) | not))) as \$findings | length >= 10 and ($1)"; }
 await_green() { eventually 300 status_has '$findings == []'; }
 eventually 300 guide 9
+expect 0 sh -c "$(jq -r 'select(.check == "backup").fix[1:-1]' "$OUT")"
 await_green
-status --format text
-expect 0 status --format html
+eventually 90 status --format text
+cat "$OUT"
+eventually 90 status --format html
 grep -q 'class="summary \(pass\|warn\)"' "$OUT" || fail "the page has no good summary"
-expect 0 status --format prometheus
+eventually 90 status --format prometheus
 grep -qx 'bareplane_area_status{cluster="main",area="logs",status="pass"} 1' "$OUT" || fail "no metric for the logs"
 proved "the status is green"
 

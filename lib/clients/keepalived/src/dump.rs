@@ -79,7 +79,9 @@ fn send_signal(daemon: &Daemon, signal: i32, deadline: Instant) -> Result<()> {
     if output.exit.success() {
         return Ok(());
     }
-    Err(std::io::Error::other(String::from_utf8_lossy(&output.stderr).trim().to_owned()).into())
+    let message = String::from_utf8_lossy(&output.stderr);
+    let reason = if message.trim().is_empty() { "the signal was not sent in time" } else { message.trim() };
+    Err(std::io::Error::other(reason).into())
 }
 
 /// Sends the signal and polls the dump until `parse` accepts it. `parse` gets the file's content and whether

@@ -8,6 +8,8 @@
 {% if max_spool_bytes %}
             - --max-spool-bytes={{ max_spool_bytes }}
 {% endif %}
+            # Its own logs are deleted while it is down, which would count as a loss at every update.
+            - --exclude=/var/log/pods/{{ namespace }}_node-logs-*/**
 {% for name in excluded_namespaces %}
             - --exclude=/var/log/pods/{{ name }}_*/**
 {% endfor %}

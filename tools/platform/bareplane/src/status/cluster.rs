@@ -175,7 +175,7 @@ fn backups(survey: &Survey, report: &mut Report) -> String {
             );
         }
     }
-    let (cluster, next) = (&survey.platform.cluster.name, survey.args.remote.flow_line("cluster-backup"));
+    let (cluster, next) = (&survey.platform.cluster.name, survey.ssh("", "systemctl start bareplane-backup"));
     match planes.iter().filter_map(|(host, _)| survey.age(host, "backup")).min() {
         None if planes.is_empty() => "backup not checked".to_owned(),
         None => {

@@ -8,6 +8,7 @@ use records::Status;
 use serde::Deserialize;
 
 use super::Survey;
+use super::cluster::kubectl;
 use super::probes::{MAX_AGE, Probe, reads_bmcs};
 use super::report::{Report, coarse};
 use crate::remote::shell_line;
@@ -248,10 +249,10 @@ fn judge_shippers(survey: &Survey, host: &str, report: &mut Report) {
 }
 
 fn shipper_log(survey: &Survey, host: &str) -> String {
-    survey.ssh(host, match survey.platform.shipper_image() {
-        Some(_) => "sh -c 'journalctl -u bareplane-logs-journal -n 20; tail /var/log/pods/logging_node-logs-*/pods/*.log'",
-        None => "journalctl -u bareplane-logs-journal -u bareplane-logs-pods -n 20",
-    })
+    let units = survey.ssh(host, "journalctl -u bareplane-logs-journal -u bareplane-logs-pods -n 20");
+    let pods =
+        kubectl(survey, "-n logging logs -l app.kubernetes.io/name=node-logs -c pods --prefix --tail 5");
+    if survey.platform.shipper_image().is_some() { format!("{units}; {pods}") } else { units }
 }
 
 pub(super) fn kafka(survey: &Survey) -> Report {
