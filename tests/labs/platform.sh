@@ -37,7 +37,7 @@ platform_lab() {
   is_root || skip "hosts need root"
   need_platform || skip "a component is missing"
   if [ -z "${IS_ISOLATED:-}" ]; then
-    [ $# = 0 ] || is_saved "$1" || "$ROOT/tests/e2e/platform/whole-$1"-*.sh
+    [ $# = 0 ] || is_saved "$1" || bash "$ROOT/tests/e2e/platform/whole-$1"-*.sh
     rmdir "$WORK" && IS_ISOLATED=yes exec unshare --mount --net "$0"
   fi
   trap 'end_platform $?' EXIT

@@ -2,7 +2,7 @@
 # No request to an application or to the API fails during a changed kubelet setting, a minor upgrade, an upgrade of
 # containerd and a reboot of every host. OPERATIONS="kubelet reboot" runs only these.
 # Weight: all
-# Needs: root, need_cluster_hosts, need busybox=busybox-static
+# Needs: root, need_cluster_hosts
 . "$(dirname "$0")/../lib.sh"
 uses cluster application operations
 cluster_lab ha+ "$PREVIOUS_KUBERNETES_VERSION"

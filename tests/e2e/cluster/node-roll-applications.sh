@@ -1,7 +1,7 @@
 #!/bin/bash
 # node-roll on two workers with an application: what the plan names, replicas that share a node, and a roll that stalls.
 # Weight: 1.5
-# Needs: root, need_cluster_hosts, need busybox=busybox-static
+# Needs: root, need_cluster_hosts
 . "$(dirname "$0")/../lib.sh"
 uses cluster application
 cluster_lab small+

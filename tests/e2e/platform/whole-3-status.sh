@@ -31,7 +31,7 @@ proved "every host's agent and checks reach Zabbix, and so does the BMC; values 
 
 status() { bareplane status --timeout 30s platform.yaml "$@"; }
 # status_has FILTER. Two warnings are about this machine, whose disk may be nearly full, and whose load delays etcd.
-status_has() { { status || true; } | tee -a "$ERR" | jq -es "map(select(.record == \"finding\" and (.status + .check | IN(\"warn\" + (\"disk\", \"leader-changes\")) | not))) as \$findings | length >= 10 and ($1)"; }
+status_has() { { status --format json || true; } | tee -a "$ERR" | jq -es "map(select(.record == \"finding\" and (.status + .check | IN(\"warn\" + (\"disk\", \"leader-changes\")) | not))) as \$findings | length >= 10 and ($1)"; }
 await_green() { eventually 300 status_has '$findings == []'; }
 eventually 300 guide 9
 expect 0 sh -c "$(jq -r 'select(.check == "backup").fix[1:-1]' "$OUT")"

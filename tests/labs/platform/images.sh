@@ -79,7 +79,7 @@ publish_charts() {
   local chart kind
   cp -r "$ROOT/tests/labs/platform/charts" chart-sources
   mkdir chart-sources/metallb/crds
-  for kind in BFDProfile BGPAdvertisement Community IPAddressPool L2Advertisement Service{BGP,L2}Status; do print_crd metallb.io $kind v1beta1; done |
+  for kind in BFDProfile BGPAdvertisement Community IPAddressPool L2Advertisement Service{BGP,L2}Status; do print_crd metallb.io "$kind" v1beta1; done |
     cat - <(print_crd metallb.io BGPPeer v1beta2,v1beta1) | jq -r '.spec.versions[].subresources.status = {} | "---", tojson' >chart-sources/metallb/crds/all.yaml
   mkdir chart-sources/argo-cd/crds && sed -s '1i ---' "$ARGOCD_CRDS"/*-crd.yaml >chart-sources/argo-cd/crds/all.yaml
   for chart in chart-sources/*/; do cp chart-sources/rbac.yaml "$chart/templates" && helm package "$chart" --destination site/charts >/dev/null; done

@@ -10,7 +10,7 @@ use cli::{Context, Error};
 use fault::{Fault, FaultKind};
 use kubernetes::{Client, Node};
 use platform::Platform;
-use process::StopSignal;
+use process::{Retry, StopSignal};
 use records::{Finding, Rule, Severity, Status};
 
 use crate::POLL_INTERVAL;
@@ -72,9 +72,14 @@ impl Check<'_> {
     }
 
     fn nodes(&self) -> cli::Result<Vec<Node>> {
-        self.client
-            .list("/api/v1/nodes", "", Instant::now() + self.request_timeout)
+        self.retry()
+            .run(|| self.client.list("/api/v1/nodes", "", Instant::now() + self.request_timeout))
             .context("listing the nodes")
+    }
+
+    /// The balancers close their connections to an API server that misses its health checks, as after a roll.
+    fn retry(&self) -> Retry {
+        Retry::new(POLL_INTERVAL, POLL_INTERVAL * 4).timeout(self.request_timeout * 3)
     }
 
     fn pause(&self) -> cli::Result<()> {
@@ -91,7 +96,8 @@ impl Check<'_> {
         let started_at = Instant::now();
         loop {
             self.pause()?;
-            let listed = workload.pods().context("listing the pods that send traffic")?;
+            let listed =
+                self.retry().run(|| workload.pods()).context("listing the pods that send traffic")?;
             let mut by_node: std::collections::BTreeMap<_, _> =
                 listed.into_iter().map(|pod| (pod.spec.node_name.clone(), pod)).collect();
             let (mut running, mut findings, mut timeout) = (Vec::new(), Vec::new(), Duration::ZERO);
@@ -132,7 +138,8 @@ impl Check<'_> {
                 .iter()
                 .enumerate()
                 .map(|(index, target)| format!("{index} {} {}\n", target.kind, target.address));
-            workload.send_targets(pod, &lines.collect::<String>()).context("giving a pod its targets")?;
+            let lines: String = lines.collect();
+            self.retry().run(|| workload.send_targets(pod, &lines)).context("giving a pod its targets")?;
             senders.push((pod, targets, Err("no result in time".to_owned())));
         }
         let deadline = Instant::now() + RESULT_TIMEOUT;
