@@ -18,6 +18,7 @@ lint_shell() {
 lint_python() {
   local mypy=("${MYPY%/*}/mypy" --cache-dir "$CACHE/mypy")
   "${RUFF%/*}/ruff" check --no-cache . && "${mypy[@]}" --check-untyped-defs tests/demo tests/oracles/forge.py &&
+    "${mypy[@]}" --disallow-untyped-defs --ignore-missing-imports --disable-error-code name-defined tools/*/dag-render/templates/{daily,pods}.py &&
     "${mypy[@]}" --strict --exclude 'test_' tests/runner tests/servers tests/oracles/http_stub.py tests/conformance/*.py
 }
 

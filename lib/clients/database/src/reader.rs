@@ -112,6 +112,22 @@ pub(crate) trait RowSource: std::fmt::Debug {
     fn next_batch(&mut self, batch: &mut Batch) -> Result<bool>;
 }
 
+/// Returns the names of a database's tables, without views and partitions.
+///
+/// # Errors
+/// Fails if the database does not exist, or if access is denied.
+pub fn table_names(url: &Url, password: Option<&str>, wait_policy: &WaitPolicy) -> Result<Vec<String>> {
+    match url {
+        Url::Sqlite(path) => sqlite::table_names(path),
+        #[cfg(not(minimal_build))]
+        Url::Postgres(server) => postgres::table_names(server, password, wait_policy),
+        #[cfg(not(minimal_build))]
+        Url::Mysql(server) => mysql::table_names(server, password, wait_policy),
+        #[cfg(minimal_build)]
+        Url::Postgres(_) | Url::Mysql(_) => Err(Error::not_in_minimal_build()),
+    }
+}
+
 /// Reads one table in batches.
 #[derive(Debug)]
 pub struct Reader(Box<dyn RowSource>);

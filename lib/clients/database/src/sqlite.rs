@@ -118,6 +118,14 @@ struct Column {
     key_index: i64,
 }
 
+pub(crate) fn table_names(path: &Path) -> Result<Vec<String>> {
+    let connection = Connection::open_with_flags(path, OpenFlags::SQLITE_OPEN_READ_ONLY)?;
+    let mut statement = connection.prepare(
+        "SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT GLOB 'sqlite_*' ORDER BY name",
+    )?;
+    Ok(statement.query_map([], |row| row.get(0))?.collect::<rusqlite::Result<_>>()?)
+}
+
 impl Reader {
     pub(crate) fn open(path: &Path, mut options: ReadOptions) -> Result<Self> {
         if !path.exists() {

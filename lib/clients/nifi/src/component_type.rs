@@ -46,6 +46,7 @@ pub const QUERY_DATABASE_TABLE_RECORD: ComponentType = standard_processor(
     "org.apache.nifi.processors.standard.QueryDatabaseTableRecord",
     &[
         ("Database Type", "db-fetch-db-type"),
+        ("Additional WHERE Clause", "db-fetch-where-clause"),
         ("Record Writer", "qdbtr-record-writer"),
         ("Max Rows Per Flow File", "qdbt-max-rows"),
         ("Use Avro Logical Types", "dbf-user-logical-types"),

@@ -110,6 +110,9 @@ pub struct ProcessGroup {
     services: Vec<Value>,
 }
 
+/// The name prefix that makes a dynamic property sensitive, so that it can refer to a sensitive parameter.
+pub const SECRET_PROPERTY_PREFIX: &str = "SECRET_";
+
 /// The back pressure thresholds of a connection: object count and data size.
 const BACK_PRESSURE_THRESHOLDS: (u32, &str) = (10_000, "1 GB");
 
@@ -245,7 +248,7 @@ impl ProcessGroup {
             "backPressureObjectThreshold": BACK_PRESSURE_THRESHOLDS.0,
             "backPressureDataSizeThreshold": BACK_PRESSURE_THRESHOLDS.1,
             "flowFileExpiration": "0 sec",
-            "prioritizers": [],
+            "prioritizers": ["org.apache.nifi.prioritizer.FirstInFirstOutPrioritizer"],
             "bends": [],
             "loadBalanceStrategy": "DO_NOT_LOAD_BALANCE",
             "partitioningAttribute": "",
@@ -269,6 +272,15 @@ impl ProcessGroup {
         dynamic_properties: Vec<(String, String)>,
     ) -> (Value, String) {
         let id = uuid(&format!("{}/{name}", self.path));
+        let secret_names = dynamic_properties
+            .iter()
+            .map(|(name, _)| name)
+            .filter(|name| name.starts_with(SECRET_PROPERTY_PREFIX));
+        let descriptors: Map<_, _> = secret_names
+            .map(|name| {
+                (name.clone(), json!({"name": name, "displayName": name, "sensitive": true, "dynamic": true}))
+            })
+            .collect();
         let property_pairs = properties
             .into_iter()
             .map(|(name, value)| (kind.property_name(name, self.version.release).to_owned(), value))
@@ -280,7 +292,7 @@ impl ProcessGroup {
             "type": kind.class,
             "bundle": self.bundle(kind.artifact),
             "properties": properties,
-            "propertyDescriptors": {},
+            "propertyDescriptors": descriptors,
             "componentType": type_,
             "groupIdentifier": self.id,
         });

@@ -48,6 +48,6 @@ pub use compare::{GROUP_KEY, PropertyDefaults, flatten_settings};
 pub use entity::{Component, ConnectionStatusSnapshot, ControllerServiceEntity, ProcessorEntity};
 pub use error::{Error, Result};
 pub use escape::{escape_regex, is_literal};
-pub use flow::{Connectable, Parameter, ProcessGroup, Processor, Schedule, Version};
+pub use flow::{Connectable, Parameter, ProcessGroup, Processor, SECRET_PROPERTY_PREFIX, Schedule, Version};
 pub use identifier::uuid;
 pub use merge::{KeepsProperty, added_components, merge, rendered_part};

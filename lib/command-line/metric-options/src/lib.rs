@@ -10,7 +10,6 @@ mod output;
 mod page;
 mod reading;
 mod scrape;
-mod server;
 mod targets;
 
 pub use group::choice_parser;

@@ -9,7 +9,6 @@ use clap::ValueEnum;
 use cli::{Context, Out, Result};
 
 use crate::page::PageCache;
-use crate::server;
 
 /// The options that choose the output format and file.
 #[derive(Clone, Debug, clap::Args)]
@@ -73,7 +72,10 @@ impl MetricOutputArgs {
         let is_first_call = self.cache.get().is_none();
         let cache = self.cache.get_or_init(|| Arc::new(PageCache::new(format)));
         if let Some(address) = self.listen.filter(|_| is_first_call) {
-            server::spawn(address, Arc::clone(cache))?;
+            let cache = Arc::clone(cache);
+            metrics_server::spawn(address, cache.format, move |target| {
+                target.is_none_or(|name| cache.has_target(name)).then(|| cache.render(target))
+            })?;
         }
         Ok(Some(cache))
     }

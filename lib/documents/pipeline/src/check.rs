@@ -5,7 +5,7 @@ use std::fmt::Display;
 
 use yaml::{Node, Problem, Problems};
 
-use crate::model::{LoadMode, Mode, Pipeline, Sink, TableFormat, ValueFormat, Warehouse};
+use crate::model::{LoadMode, Mode, Pipeline, Sink, SourceEngine, TableFormat, ValueFormat, Warehouse};
 use crate::validators::canonical_scheme;
 
 /// Validates a decoded pipeline. The YAML tree provides the line and column of each problem.
@@ -29,6 +29,8 @@ pub(crate) fn check(pipeline: &Pipeline, tree: &Node, problems: &Problems) {
         validator.check_cycles();
         validator.check_warehouses();
         validator.check_formats();
+        validator.check_engines();
+        validator.check_workloads();
     }
 }
 
@@ -158,6 +160,31 @@ impl Validator<'_> {
                 if is_set && !is_cdc {
                     self.report(key_path(key), "only applies to change capture (mode: cdc)");
                 }
+            }
+        }
+    }
+
+    fn check_engines(&self) {
+        let sources = self
+            .pipeline
+            .sources
+            .iter()
+            .enumerate()
+            .filter(|(_, source)| source.engine == SourceEngine::Nifi);
+        let limits: BTreeSet<_> =
+            sources.flat_map(|(n, source)| self.pipeline.nifi_limits(n, source)).collect();
+        for (path, reason) in limits {
+            self.report(path, reason);
+        }
+    }
+
+    fn check_workloads(&self) {
+        let steps = self.steps().map(|(_, name)| name).collect();
+        for (name, workload) in &self.pipeline.workloads {
+            self.check_defined(format!("workloads.{name}"), "step", name, &steps);
+            let (max, reason) = self.pipeline.max_replicas(name);
+            if workload.replicas > Some(max) && steps.contains(&**name) {
+                self.report(format!("workloads.{name}.replicas"), format!("at most {max}: {reason}"));
             }
         }
     }

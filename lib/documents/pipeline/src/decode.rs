@@ -11,11 +11,11 @@ use yaml::{Field, MappingReader};
 use crate::expressions::{Aggregate, Partition};
 use crate::model::{
     Database, Dedupe, Emit, Engine, EventTime, Join, Kafka, Lake, LoadMode, Mode, Nosql, NosqlKind,
-    Partitioner, Pipeline, Registry, Role, Roll, Schedule, Shape, Sink, Source, TableFormat, Topic,
-    ValueFormat, Warehouse, Watch, Windows,
+    Partitioner, Pipeline, Registry, Role, Roll, Schedule, Shape, Sink, Source, SourceEngine, TableFormat,
+    Topic, ValueFormat, Warehouse, Watch, Windows,
 };
 use crate::zone::{Weekday, Zone};
-use crate::{clean, defaults, validators};
+use crate::{clean, cron, defaults, validators, workload};
 
 const WEEKDAYS: [(&str, Weekday); 7] = [
     ("monday", Weekday::Monday),
@@ -57,6 +57,10 @@ pub(crate) fn decode_pipeline(root: &Field) -> Option<Pipeline> {
         sinks: keys.optional_or("sinks", Vec::new(), |f| f.list(|f| Some(decode_sink(f)))),
         schedule: keys.optional("schedule", decode_schedule),
         watch: keys.optional_or("watch", Watch::default(), decode_watch),
+        nifi: keys.optional("nifi", workload::decode_nifi).unwrap_or_default(),
+        workloads: keys.optional_or("workloads", BTreeMap::new(), |f| {
+            decode_named_entries(f, |name, f| Some((name.to_owned(), workload::decode_workload(f)?)))
+        }),
     };
     keys.finish();
     Some(pipeline)
@@ -173,6 +177,7 @@ fn decode_topic(field: &Field) -> Option<Topic> {
 fn decode_source(field: &Field) -> Source {
     let mut source = Source {
         name: String::new(),
+        engine: SourceEngine::default(),
         from: String::new(),
         role: Role::default(),
         table: String::new(),
@@ -192,6 +197,8 @@ fn decode_source(field: &Field) -> Source {
     let mode_choices = [("snapshot", Mode::Snapshot), ("incremental", Mode::Incremental), ("cdc", Mode::Cdc)];
     let role_choices = [("transactional", Role::Transactional), ("analytical", Role::Analytical)];
     source.name = keys.required("name", validators::label).unwrap_or_default();
+    let engine_choices = [("native", SourceEngine::Native), ("nifi", SourceEngine::Nifi)];
+    source.engine = keys.optional_or("engine", SourceEngine::default(), |f| f.one_of(&engine_choices));
     source.from = keys.required("from", validators::name).unwrap_or_default();
     source.role = keys.optional_or("role", Role::default(), |f| f.one_of(&role_choices));
     source.table = keys.required("table", validators::name).unwrap_or_default();
@@ -477,7 +484,8 @@ fn decode_nosql(mut keys: MappingReader) -> Nosql {
 fn decode_schedule(field: &Field) -> Option<Schedule> {
     let mut keys = field.mapping()?;
     let schedule = Schedule {
-        cron: keys.required("cron", validators::cron).unwrap_or_default(),
+        cron: keys.optional("cron", cron::decode),
+        every: keys.optional("every", validators::positive_span),
         timezone: keys.optional_or("timezone", defaults::timezone(), |f| {
             validators::timezone(f).map(|zone| zone.to_string())
         }),
@@ -489,6 +497,12 @@ fn decode_schedule(field: &Field) -> Option<Schedule> {
         timeout: keys.optional_or("timeout", defaults::timeout(), validators::positive_span),
     };
     keys.finish();
+    if schedule.cron.is_some() && schedule.every.is_some() {
+        field.report("give either cron or every");
+    }
+    if schedule.cron.as_deref() == Some("@continuous") && schedule.max_active > 1 {
+        field.report("@continuous needs max_active: 1");
+    }
     Some(schedule)
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::model::{Engine, Pipeline, Topic, Windows};
+use crate::model::{Engine, Pipeline, Sink, Topic, Windows};
 
 impl Pipeline {
     /// Returns the name of the dead-letter topic for rows that a step could not write to or read from
@@ -14,6 +14,11 @@ impl Pipeline {
     /// Returns the consumer group of a window step.
     pub fn consumer_group(&self, step: &Windows) -> String {
         format!("{}.{}", self.name, step.name)
+    }
+
+    /// Returns the consumer group of a sink that reads topics.
+    pub fn sink_group(&self, sink: &Sink) -> String {
+        format!("{}.{}", self.name, sink.name())
     }
 
     /// Returns the name of the topic that stores the state of a step's windows.

@@ -10,8 +10,10 @@
 mod change_conflicts;
 mod check;
 pub mod clean;
+mod cron;
 mod decode;
 mod defaults;
+mod engines;
 mod expressions;
 mod field_path;
 mod implicit_topics;
@@ -20,18 +22,21 @@ mod model;
 mod schema;
 mod validators;
 mod warnings;
+mod workload;
 mod zone;
 
+pub use engines::{Unsupported, is_nifi_identifier};
 pub use expressions::{Aggregate, Function, Partition, PartitionSource, SecretRef};
 pub use model::{
     Database, Dedupe, Emit, Engine, EventTime, Join, Kafka, Lake, LoadMode, Mode, Nosql, NosqlKind,
-    Partitioner, Pipeline, Registry, Role, Roll, Schedule, Shape, Sink, Source, TableFormat, Topic,
-    UnknownSink, ValueFormat, Warehouse, Watch, Windows,
+    Partitioner, Pipeline, Registry, Role, Roll, Schedule, Shape, Sink, Source, SourceEngine, TableFormat,
+    Topic, UnknownSink, ValueFormat, Warehouse, Watch, Windows,
 };
 #[cfg(feature = "schema")]
 pub use schema::schema;
 pub use units::{Size, Span};
 pub use warnings::Warning;
+pub use workload::{Nifi, Workload};
 pub use yaml::{MAX_BYTES, Problem};
 pub use zone::{UnknownZone, Weekday, Zone};
 
@@ -238,16 +243,40 @@ mod tests {
     }
 
     #[test]
+    fn nifi_takes_every_source_of_the_example_but_refuses_what_would_lose_rows() {
+        assert!(parse(&EXAMPLE.replace("mode: incremental", "engine: nifi, mode: incremental")).is_ok());
+        assert!(
+            single_problem("overlap: 5s", "engine: nifi").starts_with("sources[0].cursor: NiFi compares")
+        );
+        assert!(
+            single_problem("every: 30s", "engine: nifi, columns: [ts]").starts_with("sources[1].columns")
+        );
+    }
+
+    #[test]
+    fn replicas_are_limited_by_partitions() {
+        let problems = |step: &str| {
+            problems_with("watch:", &format!("workloads: {{{step}: {{replicas: 4}}}}\nwatch:")).concat()
+        };
+        assert_eq!(problems("v-minutes"), "");
+        assert!(problems("x-hours").contains("at most 2"));
+        assert!(problems("a-orders").contains("reads no topic"));
+        assert!(problems("other").contains("no step `other`"));
+    }
+
+    #[test]
     fn cron_names_and_presets_become_numbers() {
         for (text, numbers) in [
             ("@hourly", "0 * * * *"),
             ("@weekly", "0 0 * * 0"),
             ("30 6 * jan,OCT-DEC/2 MON-FRI", "30 6 * 1,10-12/2 1-5"),
+            ("5/15 22-2 l * ?", "5/15 22-2 L * *"),
+            ("0 0 * * sat-mon#1,L5 30", "0 0 * * 6#1,0#1,1#1,L5 30"),
             ("0 0 * * Fri-Sun", "0 0 * * 5-7"),
             ("0 0 * * SUN-TUE,sun", "0 0 * * 0-2,0"),
         ] {
             let pipeline = parse(&EXAMPLE.replacen("*/5 * * * *", text, 1)).unwrap();
-            assert_eq!(pipeline.schedule.unwrap().cron, numbers);
+            assert_eq!(pipeline.schedule.unwrap().cron.unwrap(), numbers);
         }
     }
 
@@ -260,7 +289,9 @@ mod tests {
             "* * * *",
             "60 * * * *",
             "*/0 * * * *",
-            "5-1 * * * *",
+            "0 0 * * 1,5#2",
+            "0 0 1,15W * *",
+            "? * * * *",
             "a * * * *",
             "* * 0 * *",
         ] {

@@ -8,6 +8,7 @@ use units::{Size, Span};
 use crate::clean::Rule;
 use crate::defaults;
 use crate::expressions::{Aggregate, Partition, SecretRef};
+use crate::workload::{Nifi, Workload};
 use crate::zone::{Weekday, Zone};
 
 /// A data pipeline from databases through topics and windowed aggregations to sinks.
@@ -41,6 +42,12 @@ pub struct Pipeline {
     /// The alert thresholds for consumer lag and freshness.
     #[serde(default)]
     pub watch: Watch,
+    /// The server for the sources with `engine: nifi`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub nifi: Nifi,
+    /// The sizes of steps on Kubernetes, by step name.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub workloads: BTreeMap<String, Workload>,
 }
 
 /// A source database.
@@ -156,6 +163,9 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 pub struct Source {
     /// The step's name: an RFC 1123 label.
     pub name: String,
+    /// The engine that runs the step.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub engine: SourceEngine,
     /// The name of the database to read.
     pub from: String,
     /// The kind of workload that the database serves.
@@ -186,7 +196,7 @@ pub struct Source {
     /// Whether change capture continues even if changes are missing from the database's log.
     #[serde(default)]
     pub accept_gaps: bool,
-    /// The interval at which NiFi reads the table; null to follow `schedule`, as other runners do.
+    /// The interval at which a service reads the table; null for the default. Airflow follows `schedule`.
     #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
     pub every: Option<Span>,
     /// The cleaning rules, applied to each row in order.
@@ -194,6 +204,25 @@ pub struct Source {
     pub clean: Vec<Rule>,
     /// The output topic.
     pub to: String,
+}
+
+impl Source {
+    /// Returns the interval at which a service reads the table.
+    pub fn poll_interval(&self) -> Span {
+        self.every.unwrap_or(Span::from_millis(if self.mode == Mode::Snapshot { 86_400_000 } else { 10_000 }))
+    }
+}
+
+/// The engine that runs a source.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum SourceEngine {
+    /// The commands db-extract, record-clean and kafka-relay.
+    #[default]
+    Native,
+    /// A flow that nifi-flow generates.
+    Nifi,
 }
 
 /// The kind of workload that a database serves.
@@ -555,8 +584,12 @@ pub enum NosqlKind {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Schedule {
-    /// A cron expression: minute, hour, day of the month, month, day of the week.
-    pub cron: String,
+    /// A cron expression or a preset of Airflow; null for none.
+    pub cron: Option<String>,
+    /// The interval between runs, instead of `cron`. Without both, runs must be triggered.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
+    pub every: Option<Span>,
     /// The time zone of `cron`.
     #[serde(default = "crate::defaults::timezone")]
     pub timezone: String,
@@ -583,6 +616,22 @@ pub struct Schedule {
     #[serde(default = "crate::defaults::timeout")]
     #[cfg_attr(feature = "schema", schemars(with = "String"))]
     pub timeout: Span,
+}
+
+impl Default for Schedule {
+    fn default() -> Self {
+        Self {
+            cron: None,
+            every: None,
+            timezone: defaults::timezone(),
+            catchup: false,
+            max_active: defaults::max_active(),
+            retries: defaults::retries(),
+            delay: defaults::delay(),
+            backoff: defaults::backoff(),
+            timeout: defaults::timeout(),
+        }
+    }
 }
 
 /// The alert thresholds for consumer lag and freshness.

@@ -1,4 +1,4 @@
-//! Decoders that validate single values of the document, such as names, URLs and cron expressions.
+//! Decoders that validate single values of the document, such as names and URLs.
 
 use fault::SecretRef;
 use units::Span;
@@ -149,98 +149,6 @@ pub(crate) fn authority(field: &Field) -> Option<String> {
         field.report("expected HOST:PORT, such as 127.0.0.1:9092 or [fd00::1]:9092");
     }
     is_valid.then_some(host_port)
-}
-
-/// The name, minimum and maximum of each field of a cron expression.
-const CRON_FIELDS: [(&str, u32, u32); 5] = [
-    ("minute", 0, 59),
-    ("hour", 0, 23),
-    ("day of the month", 1, 31),
-    ("month", 1, 12),
-    ("day of the week", 0, 7),
-];
-
-/// The nicknames of crontab(5) and the presets of Airflow that stand for five fields.
-const CRON_PRESETS: [(&str, &str); 8] = [
-    ("@hourly", "0 * * * *"),
-    ("@daily", "0 0 * * *"),
-    ("@midnight", "0 0 * * *"),
-    ("@weekly", "0 0 * * 0"),
-    ("@monthly", "0 0 1 * *"),
-    ("@quarterly", "0 0 1 */3 *"),
-    ("@yearly", "0 0 1 1 *"),
-    ("@annually", "0 0 1 1 *"),
-];
-
-const MONTH_NAMES: [&str; 12] =
-    ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];
-const WEEKDAY_NAMES: [&str; 7] = ["sun", "mon", "tue", "wed", "thu", "fri", "sat"];
-
-/// Decodes a cron expression, and normalizes it to five fields of numbers.
-pub(crate) fn cron(field: &Field) -> Option<String> {
-    let text = field.text()?;
-    let preset = CRON_PRESETS.iter().find(|(name, _)| name.eq_ignore_ascii_case(text.trim()));
-    if preset.is_none() && text.trim_start().starts_with('@') {
-        field.report(format!(
-            "expected five fields, or one of {}",
-            CRON_PRESETS.map(|(name, _)| name).join(", ")
-        ));
-        return None;
-    }
-    let cron_fields: Vec<_> = preset.map_or(&*text, |(_, fields)| fields).split_whitespace().collect();
-    if cron_fields.len() != CRON_FIELDS.len() {
-        field.report("expected five fields: minute, hour, day of the month, month, day of the week");
-        return None;
-    }
-    let names: [&[&str]; 5] = [&[], &[], &[], &MONTH_NAMES, &WEEKDAY_NAMES];
-    let mut numeric_fields = Vec::new();
-    for ((part, (field_name, min, max)), names) in cron_fields.iter().zip(CRON_FIELDS).zip(names) {
-        let numeric = replace_cron_names(part, names, min);
-        if !numeric.split(',').all(|item| is_cron_item(item, min, max)) {
-            let field_excerpt = units::excerpt(part);
-            field.report(format!(
-                "`{field_excerpt}` is not a valid {field_name}: use *, {min}-{max}, steps such as */5, lists with commas"
-            ));
-            return None;
-        }
-        numeric_fields.push(numeric);
-    }
-    Some(numeric_fields.join(" "))
-}
-
-/// Replaces the names in a field by their numbers, which start at `first`.
-fn replace_cron_names(field: &str, names: &[&str], first: u32) -> String {
-    let replace_item = |item: &str| {
-        let (range, step) = item.split_at(item.find('/').unwrap_or(item.len()));
-        let number = |word: &str| {
-            let named = (first..).zip(names).find(|(_, name)| name.eq_ignore_ascii_case(word));
-            named.map_or_else(|| word.to_owned(), |(number, _)| number.to_string())
-        };
-        match range.split_once('-').map(|(from, to)| (number(from), number(to), to)) {
-            // Sunday is 7 at the end of a range such as FRI-SUN.
-            Some((from, to, name)) if to == "0" && name != "0" && from != "0" => format!("{from}-7{step}"),
-            Some((from, to, _)) => format!("{from}-{to}{step}"),
-            None => format!("{}{step}", number(range)),
-        }
-    };
-    field.split(',').map(replace_item).collect::<Vec<_>>().join(",")
-}
-
-fn is_cron_item(item: &str, min: u32, max: u32) -> bool {
-    let parse_in_range = |text: &str| {
-        let is_digits = text.bytes().all(|byte| byte.is_ascii_digit());
-        is_digits.then(|| text.parse::<u32>().ok()).flatten().filter(|n| (min..=max).contains(n))
-    };
-    let (range, step) = item.split_once('/').map_or((item, None), |(range, step)| (range, Some(step)));
-    let is_valid_range = match range.split_once('-') {
-        _ if range == "*" => true,
-        Some((from, to)) => {
-            matches!((parse_in_range(from), parse_in_range(to)), (Some(from), Some(to)) if from <= to)
-        }
-        // Reject a step after a single number, which only some cron implementations accept.
-        None => parse_in_range(range).is_some() && step.is_none(),
-    };
-    is_valid_range && step.is_none_or(|step| step.parse::<u32>().is_ok_and(|step| (1..=max).contains(&step)))
 }
 
 /// Decodes the name of a time zone in the tz database.

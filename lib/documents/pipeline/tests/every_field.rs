@@ -33,6 +33,9 @@ sinks:
   - {kind: warehouse, name: w, from: l, url: env:W, password: file:p, table: t, key: [a], mode: merge}
   - {kind: warehouse, name: r, from: l, url: "redshift://u@c/d", table: t, role: default, version_field: a}
   - {kind: nosql, name: k, from: [P], store: redis, url: "redis://127.0.0.1", table: t, pk: a, sk: b}
+nifi: {url: "https://nifi:8443", token_file: t, cert_file: c, ca_file: a, drivers: /d}
+workloads: {j: {replicas: 1, millicores: 500, memory: 1GiB, storage: 1GiB}}
+schedule: {every: 90m}
 "#;
 
 #[test]

@@ -62,7 +62,10 @@ impl SharedState {
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn wait_for_change<'a>(&self, queue: MutexGuard<'a, BatchQueue>) -> MutexGuard<'a, BatchQueue> {
+    pub(crate) fn wait_for_change<'a>(
+        &self,
+        queue: MutexGuard<'a, BatchQueue>,
+    ) -> MutexGuard<'a, BatchQueue> {
         self.queue_changed.wait_timeout(queue, STOP_POLL_INTERVAL).unwrap_or_else(PoisonError::into_inner).0
     }
 

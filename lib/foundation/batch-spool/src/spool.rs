@@ -269,6 +269,23 @@ impl Spool {
         self.shared.enqueue(to_json(state)?, batch)
     }
 
+    /// Seals the open batch, and waits until each command has acknowledged all batches. Returns false if one fails or a
+    /// stop is requested first.
+    ///
+    /// # Errors
+    /// As [`Spool::seal`].
+    pub fn drain(&mut self, state: &impl Serialize) -> Result<bool> {
+        self.seal(state)?;
+        let mut queue = self.shared.lock_queue();
+        while !queue.ledger.batches.is_empty()
+            && queue.failures.is_empty()
+            && !self.shared.shell.stop.is_requested()
+        {
+            queue = self.shared.wait_for_change(queue);
+        }
+        Ok(queue.ledger.batches.is_empty())
+    }
+
     /// Closes the spool and waits until each command has acknowledged all batches or failed, or a stop is
     /// requested. Rows after the last mark are discarded; the source produces them again.
     ///

@@ -12,10 +12,10 @@ use platform::SetupProblem;
 use quoting::yaml_string;
 
 use crate::discover::{self, Facts, RootAccess};
+use crate::init_pipeline::{self, PipelineArgs};
 
 const PLATFORM: &str = include_str!("../templates/platform.yaml");
 const SECTIONS: &str = include_str!("../templates/sections.yaml");
-const PIPELINE: &str = include_str!("../templates/pipeline.yaml");
 const CI: &str = include_str!("../../../../tests/fixtures/examples/ci.yaml");
 /// The networks for pods and for services. The first pair that no host's network overlaps is used.
 const CLUSTER_NETWORKS: [[&str; 2]; 3] = [
@@ -69,6 +69,8 @@ pub(crate) struct InitArgs {
     /// Accept keys of new hosts; changed keys are still refused
     #[arg(long, requires = "control_plane")]
     pub(crate) accept_new: bool,
+    #[command(flatten)]
+    pipeline: PipelineArgs,
 }
 
 /// A host of the new document.
@@ -118,6 +120,9 @@ pub(crate) fn run(args: &InitArgs, out: &mut Out) -> Result {
     if args.document != Document::Platform && !args.control_plane.is_empty() {
         return Err(Error::invalid("reading arguments", "only a platform document has hosts"));
     }
+    if args.document != Document::Pipeline && args.pipeline.url.is_some() {
+        return Err(Error::invalid("reading arguments", "--url is for `init pipeline`"));
+    }
     if args.full
         && (args.document != Document::Platform || !args.control_plane.is_empty() && args.worker.is_empty())
     {
@@ -140,7 +145,7 @@ pub(crate) fn run(args: &InitArgs, out: &mut Out) -> Result {
             warn_of_missing_settings(&hosts, &text);
             text + &render_sections(args.full)
         }
-        Document::Pipeline => PIPELINE.replace("@name@", &yaml_string(&args.name)),
+        Document::Pipeline => init_pipeline::render(&args.name, &args.pipeline)?,
         Document::Ci => CI.to_owned(),
     };
     if path.as_os_str() == "-" {
@@ -149,7 +154,8 @@ pub(crate) fn run(args: &InitArgs, out: &mut Out) -> Result {
         let file = OpenOptions::new().write(true).create_new(true).open(&path);
         file.and_then(|mut file| file.write_all(text.as_bytes())).context(context)?;
         let path = quoting::shell_word(&path.display().to_string());
-        let review = if args.control_plane.is_empty() { "edit" } else { "read" };
+        let review =
+            if args.control_plane.is_empty() && args.pipeline.url.is_none() { "edit" } else { "read" };
         cli::info(format!("wrote {path}; {review} it, then run: {next_command} {path}"));
         if args.document == Document::Platform {
             cli::info(format!("to apply that plan: cluster-up {path}"));
@@ -434,10 +440,5 @@ mod tests {
         assert_eq!(hint("--worker=a, b c --vip d").unwrap(), "use commas: --worker a,b,c");
         assert_eq!(hint("--master a").unwrap(), "use --control-plane");
         assert_eq!(hint("--control-plane a,b platform --name c"), None);
-    }
-
-    #[test]
-    fn pipeline_is_valid() {
-        assert_eq!(pipeline::parse(&PIPELINE.replace("@name@", "shop")).unwrap().name, "shop");
     }
 }

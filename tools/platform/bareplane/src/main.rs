@@ -31,7 +31,10 @@
 //! It also writes how it logged in: by which name, as which user, with which ssh configuration, and whether sudo
 //! is needed. So cluster-up(1) needs no option.
 //!
-//! The document has Kubernetes 1.36.3, Calico 3.32.1 and containerd 2, which upstream supports together. Bareplane's
+//! `init pipeline --url` reads the tables of a database. It writes the steps that copy each to an Iceberg table, and count
+//! its new and changed rows by the hour. It chooses each cursor by the names of the columns: check them.
+//!
+//! The platform has Kubernetes 1.36.3, Calico 3.32.1 and containerd 2, which upstream supports together. Bareplane's
 //! own tests run Kubernetes 1.33.4 and 1.34.3. With `--full` the optional sections are in effect, not comments.
 //!
 //! # Status
@@ -78,6 +81,7 @@ mod discover;
 mod help;
 mod history;
 mod init;
+mod init_pipeline;
 mod remote;
 mod status;
 

@@ -2,15 +2,16 @@
 #
 # `kafka-topics plan pipeline.yaml`: the topics that would be created
 # `dag-render pipeline.yaml`: the Airflow DAG that runs it
+# `dag-render --target systemd pipeline.yaml`: the services that run it all the time
 version: 1
 name: @name@
 
 databases:
   # A secret is env:NAME or file:PATH, never the secret itself.
-  shop: {url: "postgres://reader@db.lan/shop", password: "env:SHOP_PASSWORD"}
+  shop: @database@
 
 # With `kafka: {}` the brokers are endpoints.kafka of --platform or $BAREPLANE_PLATFORM.
-kafka: {brokers: ["kafka1.lan:9092"]}
+kafka: {brokers: @brokers@}
 
 # murmur2 puts a key into the same partition as Java's clients do.
 topics:
@@ -34,15 +35,15 @@ windows:
   - name: minutes
     from: [orders]
     to: orders-by-minute
-    time: {field: updated_at, watermark: 2m}
+    time: {field: updated_at, watermark: 2m, idle: 10m}
     window: {tumbling: 1m}
     by: [country]
     aggregates: {n: count, revenue: sum(amount)}
 
 sinks:
-  - {kind: lake, name: lake, from: [orders-by-minute], url: "file:lake", partition: [topic, dt=day(window_start)]}
+  - {kind: lake, name: lake, from: [orders-by-minute], url: @lake@, partition: [topic, dt=day(window_start)]}
 
 schedule: {cron: "*/5 * * * *"}
 
-# The limits for kafka-lag, and for `bareplane status --pipeline`.
+# The limits for kafka-lag, and for `bareplane status --pipeline`. `freshness: 1h` also reports a silent source.
 watch: {lag_max: 10000}

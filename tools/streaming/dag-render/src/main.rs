@@ -1,6 +1,6 @@
-//! Renders the Airflow DAG of a pipeline.
+//! Renders a pipeline for Airflow, Kubernetes or systemd.
 //!
-//! From the pipeline document, it creates one Python file for Airflow 3. The DAG has a task for each source,
+//! By default, it creates one Python file for Airflow 3. The DAG has a task for each source,
 //! window step and sink, and for the checks before and after. A task runs after those that write its topics.
 //! The same document always gives the same file.
 //!
@@ -12,13 +12,20 @@
 //! $ dag-render --check shop.py pipeline.yaml && echo the same
 //! the same
 //! $ grep -c '"id": ' shop.py
-//! 12
+//! 13
+//! ```
+//!
+//! To run the pipeline continuously instead:
+//!
+//! ```sh
+//! $ dag-render --target kubernetes --image registry.lan/bareplane:1 --out shop.k8s.yaml pipeline.yaml
+//! $ dag-render --target systemd --out /etc/systemd/system pipeline.yaml
 //! ```
 //!
 //! # Retries
 //! Tasks that end with status 3, or by a signal, are retried up to `retries` times. The first pause is
 //! `delay`; each further one is `backoff` times as long (Airflow adds a random part). Statuses 1, 2, 126 and
-//! 127 fail the task at once. Spark tasks are retried after any failure. A task that runs longer than
+//! 127 fail the task at once. NiFi and Spark tasks are retried after any failure. A task that runs longer than
 //! `timeout` is stopped.
 //!
 //! # One at a time
@@ -26,7 +33,7 @@
 //! dies. If it runs on two machines, the newer run of a source or window replaces the older one.
 //!
 //! # Schedule
-//! `cron` and `timezone` come from the document. When you unpause a DAG, Airflow runs the latest scheduled
+//! `cron` or `every`, and `timezone`, come from the document. When you unpause a DAG, Airflow runs the latest scheduled
 //! time since `--start`, even without `catchup`.
 //!
 //! # Nothing lost
@@ -37,24 +44,61 @@
 //! warehouses with `mode: merge`, and by Iceberg lakes with a `key`. You get a message if another step reads columns
 //! from them, since its task will fail, or if their topic has several partitions and no key.
 //!
-//! # Retention
-//! A lake with `retain` gets the task `expire.NAME`, which runs after the lake's check and its warehouses.
-//! Compaction is not part of the DAG: run `lake-sink --compact` daily.
+//! # NiFi
+//! The task `apply.nifi` applies the flow. Each source with `engine: nifi` then has a task that runs it once, and waits
+//! until its rows are in Kafka; see nifi-flow(1). The server is that of the document's `nifi`, or else that of
+//! `BAREPLANE_PLATFORM` on the workers.
+//!
+//! # Maintenance
+//! `compact.NAME` compacts a lake and expires its files once a day. It is skipped in later runs, by the Airflow variable
+//! `bareplane.PIPELINE.compact.NAME`. A lake with `retain` also gets `expire.NAME` in each run. Both follow the lake's
+//! check and its warehouses. With limits in `watch`, `check.lag` checks lag and freshness.
 //!
 //! # On the workers
 //! Each worker needs the commands on its PATH, the document at `--document`, and the environment variables
 //! that the document names. The file contains no secrets, and importing it needs neither a database nor the
 //! network. Steps with `engine: spark` run the files that spark-render(1) wrote to `--spark`.
 //!
+//! # Pods
+//! With `--image`, each task of the DAG is a pod. The workers then need only Airflow's provider cncf.kubernetes, and the
+//! right to create pods, config maps and volume claims in `--namespace`. Pods meet the restricted Pod Security Standard.
+//!
+//! A config map has the document and its schemas. All keys of the Secret `PIPELINE` become variables: put those of `env:`
+//! there, and the AWS credentials. The Secret `PIPELINE-files` is mounted at /run/secrets/bareplane, with the files of
+//! `file:` and the certificates; a message names its keys. Each step with a state has a volume, which is the same for the
+//! DAG and the manifest. `SQLite` files and `file:` lakes are on one more volume, so their pods share a node.
+//!
+//! A Spark step runs in one pod of `--spark-image`, which downloads the Kafka connector. For executors, use the manifest of
+//! spark-render(1).
+//!
+//! # Services
+//! Windows, lakes and key-value stores follow their topics. A source is read again after `every`, and a warehouse is
+//! loaded each minute. Lakes are compacted and checked daily. NiFi's flow is applied, started and watched; it runs until
+//! `nifi-flow stop`. Create the topics first, with kafka-topics(1), and never run a step in two ways at once.
+//!
+//! On Kubernetes, each step is a Deployment, sized by the document's `workloads`. A pod is ready once its command has made
+//! progress, and is restarted after `schedule.timeout` without any; Spark has no probes. The Service `PIPELINE-check-lag`
+//! has the metrics of kafka-lag(1). The manifest can be an add-on of the platform, or a file for Argo CD.
+//!
+//! With systemd, `bareplane-PIPELINE.target` starts one process for each step, as the user bareplane. Variables come from
+//! /etc/bareplane/PIPELINE.env. Relative paths start at `--state`, where each step keeps its metrics in `STEP.prom`. The
+//! unit `check.lag` fails while a limit is exceeded. Stop the target before you remove a step.
+//!
 //! # Exit status
 //! 0 rendered, or the file of `--check` is up to date; 1 the file differs; 2 invalid document, or a step that
 //! cannot be scheduled; 3 the file could not be written.
 
-// `steps` derives the tasks, their commands and their dependencies from the pipeline. `render` writes them as
-// Python variables above the fixed code in `templates/dag.py`.
+// `steps` derives the tasks from the pipeline. `airflow`, `kubernetes` and `systemd` render them. The first two use
+// `pod`, for which `relocate` moves the document's files; the last two use `service`.
+mod airflow;
+mod kubernetes;
+mod pod;
+mod relocate;
+mod service;
 mod steps;
+mod systemd;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Parser;
@@ -62,16 +106,30 @@ use cli::{Answer, Context, Error, Input, Out};
 use files::Attributes;
 use pipeline::{Mode, Pipeline};
 use records::FileRecord;
-use serde_json::{Value, json};
 
-use crate::steps::{Step, WorkerPaths};
+use crate::pod::Site;
+use crate::steps::{Planner, WorkerPaths};
 
 #[derive(Parser)]
 struct Args {
     /// Pipeline document; standard input if `-`
     #[arg(value_name = "FILE", default_value = "-")]
     pipeline: Input,
-    /// Write to FILE instead of standard output
+    /// What to render
+    #[arg(long, value_name = "TARGET", default_value = "airflow")]
+    target: Target,
+    /// Run the steps in pods of this image, which has Bareplane's commands
+    #[arg(long, value_name = "IMAGE", required_if_eq("target", "kubernetes"), conflicts_with_all = ["document", "state", "spark"])]
+    image: Option<String>,
+    /// Image of the pods that run Spark
+    #[arg(long, value_name = "IMAGE", default_value = "apache/spark:4.2.0-python3", requires = "image")]
+    spark_image: String,
+    /// Namespace of the pods [default: for a DAG, the pipeline's name; a manifest names none]
+    #[arg(long, value_name = "NAME", requires = "image")]
+    namespace: Option<String>,
+    #[command(flatten)]
+    platform: platform_options::PlatformArgs,
+    /// Write to FILE instead of standard output; for systemd, to this folder
     #[arg(long, value_name = "FILE", conflicts_with = "json")]
     out: Option<PathBuf>,
     /// Print the file as a JSON record
@@ -94,11 +152,29 @@ struct Args {
     start: String,
 }
 
-/// The Python code of the DAG, which follows the rendered variables.
-const DAG_TEMPLATE: &str = include_str!("../templates/dag.py");
+#[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+enum Target {
+    /// A DAG that runs the pipeline on its schedule.
+    Airflow,
+    /// A manifest that runs it continuously.
+    Kubernetes,
+    /// Units that run it continuously on one machine.
+    Systemd,
+}
+
+impl Target {
+    /// Returns the directory of the file records.
+    fn directory(self) -> &'static str {
+        match self {
+            Self::Airflow => "/etc/bareplane/dags",
+            Self::Kubernetes => "/etc/bareplane/manifests",
+            Self::Systemd => "/etc/systemd/system",
+        }
+    }
+}
 
 /// The size limit of the file that `--check` reads.
-const MAX_DAG_BYTES: u64 = 16 << 20;
+const MAX_FILE_BYTES: u64 = 16 << 20;
 
 fn parse_start_date(text: &str) -> Result<String, String> {
     let digit_pattern = text.bytes().map(|byte| if byte.is_ascii_digit() { b'0' } else { byte });
@@ -122,76 +198,76 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     if !errors.is_empty() {
         return Err(Error::invalid_all(format!("reading {}", args.pipeline), errors));
     }
-    for source in pipeline.sources.iter().filter(|source| source.mode == Mode::Cdc) {
+    for source in
+        pipeline.sources.iter().filter(|source| source.mode == Mode::Cdc && args.target == Target::Airflow)
+    {
         cli::warn(format!(
             "{} captures changes and never ends, so it cannot be a task; run it as a service",
             source.name
         ));
     }
-    for pipeline::Warning { path, message: reason, hint, .. } in
-        pipeline.warnings().into_iter().chain(pipeline.change_conflicts())
-    {
-        cli::warn_with_hint(format!("{path}: {reason}"), hint);
+    let warnings = pipeline.warnings().into_iter().chain(pipeline.change_conflicts());
+    for pipeline::Warning { path, message, hint, .. } in warnings {
+        cli::warn_with_hint(format!("{path}: {message}"), hint);
     }
-    let name = &pipeline.name;
+    let files = render(args, pipeline)?;
+    // Only systemd's units are several files.
+    let place = |path: &Path, name: &str| {
+        if args.target == Target::Systemd { path.join(name) } else { path.to_owned() }
+    };
+    let mut is_current = true;
+    for (name, content) in &files {
+        if let Some(path) = args.check.as_ref().map(|path| place(path, name)) {
+            let is_missing_unit = args.target == Target::Systemd && !path.exists();
+            is_current &= !is_missing_unit
+                && files::read(&path, MAX_FILE_BYTES).context(format!("reading {}", path.display()))?
+                    == content.as_bytes();
+        } else if let Some(out_path) = &args.out {
+            let path = place(out_path, name);
+            let context = format!("writing {}", path.display());
+            if args.target == Target::Systemd {
+                std::fs::create_dir_all(out_path).context(&context)?;
+            }
+            files::replace(&path, content.as_bytes(), &Attributes::mode(0o644)).context(context)?;
+        } else if args.json {
+            let (path, sha256) =
+                (format!("{}/{name}", args.target.directory()), files::sha256_hex(content.as_bytes()));
+            out.emit(&FileRecord {
+                node: None,
+                path,
+                mode: "0644".to_owned(),
+                sha256,
+                content: content.clone(),
+            })?;
+        } else {
+            out.write(content.as_bytes())?;
+        }
+    }
+    Ok(Answer::from(is_current))
+}
+
+/// Returns the name and the content of each file.
+fn render(args: &Args, mut pipeline: Pipeline) -> cli::Result<Vec<(String, String)>> {
+    let name = pipeline.name.clone();
+    if args.target == Target::Systemd && args.image.is_some() {
+        return Err(Error::invalid("reading arguments", "systemd's units use no --image"));
+    }
+    let site = args.image.as_ref().map(|image| Site::new(&mut pipeline, image, args)).transpose()?;
     let (default_document, default_state_dir) =
         (format!("/etc/bareplane/{name}.yaml"), format!("/var/lib/bareplane/{name}"));
-    let paths = WorkerPaths {
+    let host_paths = WorkerPaths {
         document: args.document.as_deref().unwrap_or(&default_document),
         state_dir: args.state.as_deref().unwrap_or(&default_state_dir),
         spark_dir: &args.spark,
     };
-    let content = render(&pipeline, &steps::build(&pipeline, &paths), paths.state_dir, &args.start);
-    if let Some(path) = &args.check {
-        let existing_dag = files::read(path, MAX_DAG_BYTES).context(format!("reading {}", path.display()))?;
-        return Ok(Answer::from(existing_dag == content.as_bytes()));
-    }
-    match &args.out {
-        Some(path) => {
-            let context = format!("writing {}", path.display());
-            files::replace(path, content.as_bytes(), &Attributes::mode(0o644)).context(context)?;
-        }
-        None if args.json => {
-            let (path, sha256) =
-                (format!("/etc/bareplane/dags/{name}.py"), files::sha256_hex(content.as_bytes()));
-            out.emit(&FileRecord { node: None, path, mode: "0644".to_owned(), sha256, content })?;
-        }
-        None => out.write(content.as_bytes())?,
-    }
-    Ok(Answer::Yes)
-}
-
-fn render(pipeline: &Pipeline, steps: &[Step], state_dir: &str, start: &str) -> String {
-    let name = &pipeline.name;
-    let to_python = |value: &Value| quoting::python_literal(value, 0);
-    let schedule = to_python(&schedule(pipeline, start));
-    let steps = to_python(&steps.iter().map(Step::to_json).collect());
-    let (name_literal, state_dir) = (quoting::python_string(name), quoting::python_string(state_dir));
-    format!(
-        "\"\"\"The pipeline {name}, for Airflow 3.\n\nRendered by dag-render: change the document, not this file. \
-         What the document says stands in\nthese variables alone; below them all DAGs are the same.\n\"\"\"\n\n\
-         NAME = {name_literal}\nSTATE = {state_dir}\nSCHEDULE = {schedule}\nSTEPS = {steps}\n\n{DAG_TEMPLATE}"
-    )
-}
-
-/// Returns the `SCHEDULE` variable. A pipeline without a schedule runs only when it is triggered.
-fn schedule(pipeline: &Pipeline, start: &str) -> Value {
-    let seconds = |span: pipeline::Span| json!(span.ms.div_ceil(1000).max(1));
-    match &pipeline.schedule {
-        Some(schedule) => json!({
-            "cron": schedule.cron,
-            "timezone": schedule.timezone,
-            "start": start,
-            "catchup": schedule.catchup,
-            "max_active": schedule.max_active,
-            "retries": schedule.retries,
-            "delay_s": seconds(schedule.delay),
-            "backoff": schedule.backoff,
-            "timeout_s": seconds(schedule.timeout),
-        }),
-        None => json!({
-            "cron": null, "timezone": "UTC", "start": start, "catchup": false, "max_active": 1,
-            "retries": 3, "delay_s": 30, "backoff": 2, "timeout_s": 1200,
-        }),
-    }
+    let paths = if site.is_some() { pod::PATHS } else { host_paths };
+    let steps = Planner { pipeline: &pipeline, paths, is_continuous: args.target != Target::Airflow }.build();
+    Ok(match (args.target, &site) {
+        (Target::Airflow, _) => vec![(
+            format!("{name}.py"),
+            airflow::render(&pipeline, &steps, site.as_ref(), paths.state_dir, &args.start),
+        )],
+        (_, Some(site)) => vec![(format!("{name}.yaml"), kubernetes::render(site, &steps))],
+        (_, None) => systemd::render(&name, &steps, paths.state_dir)?,
+    })
 }

@@ -1,11 +1,11 @@
-//! Derives the Airflow tasks of a pipeline: their commands and their dependencies.
+//! Derives the tasks of a pipeline: their commands and their dependencies.
 
 use std::collections::BTreeSet;
 
-use pipeline::{Engine, Mode, Pipeline, Sink, Source, Windows};
-use serde_json::{Value, json};
+use pipeline::{Engine, Mode, Pipeline, Sink, Source, SourceEngine, Span, ValueFormat, Windows};
 
-/// The paths that tasks use on the Airflow workers.
+/// The paths that tasks use where they run.
+#[derive(Clone, Copy)]
 pub(crate) struct WorkerPaths<'a> {
     /// The pipeline document.
     pub(crate) document: &'a str,
@@ -19,166 +19,323 @@ pub(crate) struct WorkerPaths<'a> {
 /// extension.
 const MAX_ID_BYTES: usize = 200;
 
-/// An Airflow task.
-#[derive(Debug, PartialEq, Eq)]
+const MINUTE: Span = Span::from_millis(60_000);
+
+pub(crate) type Argv = Vec<String>;
+
+/// When a task runs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Cadence {
+    /// In each run of the DAG; as a service, until it is stopped.
+    #[default]
+    Always,
+    /// In each run of the DAG; as a service, again after this pause.
+    Every(Span),
+    Daily,
+}
+
+/// A task of the DAG, or a service.
+#[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Step {
     pub(crate) id: String,
+    /// The name of the document's step that it belongs to; empty if there is none.
+    pub(crate) owner: String,
+    /// The commands that must succeed before a service starts.
+    pub(crate) preparations: Vec<Argv>,
     /// The commands of a pipe: each reads the output of the one before it.
-    pub(crate) commands: Vec<Vec<String>>,
-    /// Whether the commands use Bareplane's exit statuses, which show whether a retry can help.
-    pub(crate) has_standard_exit_codes: bool,
+    pub(crate) commands: Vec<Argv>,
+    /// Whether every failure is retried: NiFi and Spark do not tell which ones are permanent.
+    pub(crate) retries_any_failure: bool,
+    /// Whether its state directory must outlive it.
+    pub(crate) has_state: bool,
+    pub(crate) cadence: Cadence,
     /// The IDs of the upstream tasks.
     pub(crate) upstream: Vec<String>,
 }
 
 impl Step {
-    pub(crate) fn to_json(&self) -> Value {
-        json!({"id": self.id, "programs": self.commands, "ours": self.has_standard_exit_codes, "after": self.upstream})
+    /// Returns the pipe as one command.
+    pub(crate) fn command(&self) -> Argv {
+        match &self.commands[..] {
+            [only] => only.clone(),
+            several => argv("bash -o pipefail -c", [&shell_pipe(several)]),
+        }
     }
 }
 
-/// Returns the reasons why a pipeline cannot be scheduled.
+/// Returns the reasons why a pipeline cannot be run.
 pub(crate) fn validate(pipeline: &Pipeline) -> Vec<String> {
-    let mut errors = Vec::new();
+    let mut errors = pipeline.spark_errors();
     if pipeline.kafka.is_none() {
         errors.push("kafka: missing: tasks pass rows through topics".to_owned());
     }
     errors
 }
 
-/// Returns the tasks of a pipeline, with their upstream tasks.
-pub(crate) fn build(pipeline: &Pipeline, paths: &WorkerPaths) -> Vec<Step> {
-    let mut steps =
-        vec![new_step("check.topics", vec![argv("kafka-topics check --pipeline", [paths.document])], vec![])];
-    let topic_check = || vec!["check.topics".to_owned()];
-    // Pairs of a topic and the ID of a task that writes it.
-    let mut writers: Vec<(&str, String)> = Vec::new();
-    // Change data capture never ends, so it cannot be a task that others depend on.
-    for source in pipeline.sources.iter().filter(|source| source.mode != Mode::Cdc) {
-        steps.push(new_step(&source.name, source_commands(pipeline, source, paths), topic_check()));
-        writers.push((&source.to, source.name.clone()));
-    }
-    writers.extend(pipeline.windows.iter().map(|windows| (&*windows.to, windows.name.clone())));
-    let upstream_of = |topics: &[String]| {
-        let writer_ids: BTreeSet<_> = writers
-            .iter()
-            .filter(|(topic, _)| topics.iter().any(|name| name == topic))
-            .map(|(_, name)| name)
-            .collect();
-        if writer_ids.is_empty() { topic_check() } else { writer_ids.into_iter().cloned().collect() }
-    };
-    for windows in &pipeline.windows {
-        let joined_topics = windows.join.iter().map(|join| join.topic.clone());
-        let topics: Vec<_> = windows.from.iter().cloned().chain(joined_topics).collect();
-        let step = window_step(pipeline, windows, paths);
-        steps.push(Step { upstream: upstream_of(&topics), ..step });
-    }
-    for sink in &pipeline.sinks {
-        let with_upstream = |(step, topics): (Step, Vec<String>)| {
-            if step.upstream.is_empty() { Step { upstream: upstream_of(&topics), ..step } } else { step }
-        };
-        steps.extend(sink_steps(sink, paths).into_iter().map(with_upstream));
-    }
-    steps.extend(check_steps(pipeline, paths, &steps));
-    steps.extend(expiry_steps(pipeline, paths, &steps));
-    steps
-}
-
-fn new_step(id: &str, commands: Vec<Vec<String>>, upstream: Vec<String>) -> Step {
-    Step { id: id.to_owned(), commands, has_standard_exit_codes: true, upstream }
-}
-
 /// Builds an argument list: `text` split at spaces, followed by `verbatim` unchanged.
-fn argv<const N: usize>(text: &str, verbatim: [&str; N]) -> Vec<String> {
+pub(crate) fn argv<const N: usize>(text: &str, verbatim: [&str; N]) -> Argv {
     text.split(' ').chain(verbatim).map(str::to_owned).collect()
 }
 
-/// Builds a command in which `source` runs `consumers` through `--into` and saves its position in `state`, so
-/// that a retry repeats the rows that they have not acknowledged.
-fn checkpointed_pipe(source: Vec<String>, state: &str, consumers: &[Vec<String>]) -> Vec<Vec<String>> {
-    let command =
-        |args: &Vec<String>| args.iter().map(|arg| quoting::shell_word(arg)).collect::<Vec<_>>().join(" ");
-    let into_pipeline = consumers.iter().map(command).collect::<Vec<_>>().join(" | ");
-    vec![[source, argv("--state", [state]), argv("--into", [&*into_pipeline])].concat()]
+fn shell_pipe(commands: &[Argv]) -> String {
+    let line = |args: &Argv| args.iter().map(|arg| quoting::shell_word(arg)).collect::<Vec<_>>().join(" ");
+    commands.iter().map(line).collect::<Vec<_>>().join(" | ")
 }
 
-/// Returns the commands that extract a table, clean its rows and publish them to its topic.
-fn source_commands(pipeline: &Pipeline, source: &Source, paths: &WorkerPaths) -> Vec<Vec<String>> {
-    let step_args = ["--pipeline", paths.document, "--step", &source.name];
-    let extract = argv("db-extract", step_args);
-    let mut commands = Vec::new();
-    if !source.clean.is_empty() {
-        commands.push(
-            [
-                argv("record-clean", step_args),
-                argv("--reject", [&*format!("{}/{}.rejected", paths.state_dir, source.name)]),
-            ]
-            .concat(),
-        );
-    }
-    let txn_id = format!("{}.{}", pipeline.name, source.name);
-    commands.push([argv("kafka-relay --raw", step_args), argv("--eos --txn-id", [&*txn_id])].concat());
-    if source.mode == Mode::Incremental {
-        return checkpointed_pipe(extract, &format!("{}/{}.state", paths.state_dir, source.name), &commands);
-    }
-    commands.insert(0, extract);
-    commands
+fn new_step(id: &str, owner: &str, command: Argv, upstream: Vec<String>) -> Step {
+    Step { id: id.to_owned(), owner: owner.to_owned(), commands: vec![command], upstream, ..Step::default() }
 }
 
-/// Returns the task that runs a window step, with stream-agg or Spark.
-fn window_step(pipeline: &Pipeline, windows: &Windows, paths: &WorkerPaths) -> Step {
-    let qualified_name = format!("{}.{}", pipeline.name, windows.name);
-    match windows.engine {
-        Engine::Native => {
-            let base_args = argv("stream-agg --pipeline", [paths.document, "--step", &windows.name]);
-            let command = [base_args, argv("--kafka --until end --txn-id", [&*qualified_name])].concat();
-            new_step(&windows.name, vec![command], vec![])
+pub(crate) struct Planner<'a> {
+    pub(crate) pipeline: &'a Pipeline,
+    pub(crate) paths: WorkerPaths<'a>,
+    /// Whether the tasks are services, rather than parts of a DAG.
+    pub(crate) is_continuous: bool,
+}
+
+impl Planner<'_> {
+    pub(crate) fn build(&self) -> Vec<Step> {
+        let mut steps = Vec::new();
+        if !self.is_continuous {
+            steps.push(new_step("check.topics", "", self.command("kafka-topics check"), vec![]));
         }
-        Engine::Spark => {
-            let script_path = format!("{}/{qualified_name}.sh", paths.spark_dir);
+        steps.extend(self.nifi_steps());
+        steps.extend(
+            self.sources()
+                .filter(|source| source.engine == SourceEngine::Native)
+                .map(|source| self.source_step(source)),
+        );
+        steps.extend(self.pipeline.windows.iter().map(|windows| self.window_step(windows)));
+        steps.extend(self.pipeline.sinks.iter().flat_map(|sink| self.sink_steps(sink)));
+        steps.extend(self.lag_step(&steps));
+        for sink in &self.pipeline.sinks {
+            if let Sink::Lake(lake) = sink {
+                self.add_maintenance(lake, &mut steps);
+            }
+        }
+        steps
+    }
+
+    fn command(&self, words: &str) -> Argv {
+        argv(words, ["--pipeline", self.paths.document])
+    }
+
+    fn step_command(&self, words: &str, step: &str) -> Argv {
+        [self.command(words), argv("--step", [step])].concat()
+    }
+
+    fn state_file(&self, id: &str, extension: &str) -> String {
+        format!("{}/{id}.{extension}", self.paths.state_dir)
+    }
+
+    /// Returns the options with which a task of the DAG ends; a service has none.
+    fn in_dag(&self, options: Argv) -> Argv {
+        if self.is_continuous { Vec::new() } else { options }
+    }
+
+    /// Returns the check that a step has not changed its engine. The DAG has a task for that.
+    fn engine_check(&self, step: &str) -> Vec<Argv> {
+        self.is_continuous.then(|| self.step_command("kafka-topics check", step)).into_iter().collect()
+    }
+
+    /// Change data capture never ends, so it cannot be a task that others depend on.
+    fn sources(&self) -> impl Iterator<Item = &Source> {
+        self.pipeline.sources.iter().filter(|source| self.is_continuous || source.mode != Mode::Cdc)
+    }
+
+    /// Returns the tasks that write these topics, or else the first task.
+    fn writers(&self, topics: &[String]) -> Vec<String> {
+        let sources = self.sources().map(|source| (&source.to, &source.name));
+        let writers = sources.chain(self.pipeline.windows.iter().map(|windows| (&windows.to, &windows.name)));
+        let ids: BTreeSet<_> =
+            writers.filter(|(topic, _)| topics.contains(topic)).map(|(_, id)| id.clone()).collect();
+        if ids.is_empty() { vec!["check.topics".to_owned()] } else { ids.into_iter().collect() }
+    }
+
+    /// Builds a command in which `source` runs `consumers` through `--into` and saves its position, so that a retry
+    /// repeats the rows that they have not acknowledged.
+    fn checkpointed_pipe(&self, source: Argv, id: &str, consumers: &[Argv]) -> Argv {
+        [source, argv("--state", [&self.state_file(id, "state"), "--into", &shell_pipe(consumers)])].concat()
+    }
+
+    /// Returns the tasks that apply the flow and run each of its sources, or the service that starts and watches it.
+    fn nifi_steps(&self) -> Vec<Step> {
+        let Pipeline { name, nifi, schedule, .. } = self.pipeline;
+        let sources: Vec<_> = self.pipeline.nifi_sources().map(|source| &source.name).collect();
+        if sources.is_empty() {
+            return Vec::new();
+        }
+        // The command must have time to stop the flow before Airflow stops the task.
+        let timeout = Some(
+            Span::from_millis(schedule.clone().unwrap_or_default().timeout.ms.div_ceil(10) * 9).to_string(),
+        );
+        let options = [
+            ("--url", &nifi.url),
+            ("--token-file", &nifi.token_file),
+            ("--cert-file", &nifi.cert_file),
+            ("--ca-file", &nifi.ca_file),
+            ("--timeout", &timeout),
+        ];
+        let server: Argv = options
+            .iter()
+            .filter_map(|(option, value)| Some(argv(option, [value.as_ref()?])))
+            .flatten()
+            .collect();
+        let apply = [self.command("nifi-flow apply"), argv("--keep", [self.paths.state_dir]), server.clone()]
+            .concat();
+        let control = |verb: &str| [argv("nifi-flow", [verb, name]), server.clone()].concat();
+        if self.is_continuous {
+            let preparations = sources
+                .iter()
+                .flat_map(|source| self.engine_check(source))
+                .chain([apply, control("start")])
+                .collect();
+            return vec![Step {
+                preparations,
+                cadence: Cadence::Every(MINUTE),
+                ..new_step("check.nifi", "", control("status"), vec![])
+            }];
+        }
+        let run = |source: &&String| {
+            new_step(
+                source,
+                source,
+                [control("run"), argv("--step", [source])].concat(),
+                vec!["apply.nifi".to_owned()],
+            )
+        };
+        let steps =
+            [new_step("apply.nifi", "", apply, self.writers(&[]))].into_iter().chain(sources.iter().map(run));
+        steps.map(|step| Step { retries_any_failure: true, ..step }).collect()
+    }
+
+    /// Returns the task that extracts a table, cleans its rows and publishes them to its topic.
+    fn source_step(&self, source: &Source) -> Step {
+        let (name, topic) = (&source.name, &self.pipeline.topics[&source.to]);
+        let mut consumers = Vec::new();
+        if !source.clean.is_empty() || topic.schema.is_some() && topic.format == ValueFormat::Json {
+            consumers.push(
+                [
+                    self.step_command("record-clean", name),
+                    argv("--reject", [&self.state_file(name, "rejected")]),
+                ]
+                .concat(),
+            );
+        }
+        let txn_id = format!("{}.{name}", self.pipeline.name);
+        consumers
+            .push([self.step_command("kafka-relay --raw", name), argv("--eos --txn-id", [&txn_id])].concat());
+        let mut step = new_step(name, name, self.step_command("db-extract", name), self.writers(&[]));
+        if source.mode == Mode::Snapshot {
+            step.commands.extend(consumers);
+        } else {
+            step.commands = vec![self.checkpointed_pipe(step.command(), name, &consumers)];
+        }
+        let cadence =
+            if source.mode == Mode::Cdc { Cadence::Always } else { Cadence::Every(source.poll_interval()) };
+        Step { preparations: self.engine_check(name), has_state: true, cadence, ..step }
+    }
+
+    fn window_step(&self, windows: &Windows) -> Step {
+        let (name, group) = (&windows.name, self.pipeline.consumer_group(windows));
+        let is_spark = windows.engine == Engine::Spark;
+        let command = if is_spark {
+            [argv("sh", [&format!("{}/{group}.sh", self.paths.spark_dir)]), self.in_dag(argv("--once", []))]
+                .concat()
+        } else {
+            // Without `--txn-id`, each replica chooses its own.
+            [
+                self.step_command("stream-agg", name),
+                argv("--kafka", []),
+                self.in_dag(argv("--until end --txn-id", [&group])),
+            ]
+            .concat()
+        };
+        let topics: Vec<_> =
+            windows.from.iter().chain(windows.join.iter().map(|join| &join.topic)).cloned().collect();
+        let step = new_step(name, name, command, self.writers(&topics));
+        Step {
+            preparations: self.engine_check(name),
+            retries_any_failure: is_spark,
+            has_state: is_spark,
+            ..step
+        }
+    }
+
+    fn sink_steps(&self, sink: &Sink) -> Vec<Step> {
+        let (name, group) = (sink.name(), self.pipeline.sink_group(sink));
+        let key_value_step = |topic: &String| {
+            let id = if sink.topics().len() == 1 {
+                name.to_owned()
+            } else {
+                shorten_id(format!("{name}.{topic}"))
+            };
+            let progress =
+                if self.is_continuous { argv("--group", [&group]) } else { argv("--until end", []) };
+            let reader =
+                [self.command("kafka-relay"), progress, argv("--from", [&format!("topic:{topic}")])].concat();
+            let command =
+                self.checkpointed_pipe(reader, &id, &[self.step_command("nosql-put --messages", name)]);
             Step {
-                has_standard_exit_codes: false,
-                ..new_step(&windows.name, vec![argv("sh", [&*script_path, "--once"])], vec![])
+                has_state: !self.is_continuous,
+                ..new_step(&id, name, command, self.writers(std::slice::from_ref(topic)))
+            }
+        };
+        match sink {
+            Sink::Lake(lake) => {
+                let command = [
+                    self.step_command("lake-sink", name),
+                    argv("--in topics --group", [&group]),
+                    self.in_dag(argv("--until end", [])),
+                ];
+                vec![new_step(name, name, command.concat(), self.writers(&lake.from))]
+            }
+            Sink::Nosql(nosql) => nosql.from.iter().map(key_value_step).collect(),
+            Sink::Warehouse(warehouse) => {
+                let step = new_step(
+                    name,
+                    name,
+                    self.step_command("warehouse-load apply", name),
+                    vec![warehouse.from.clone()],
+                );
+                vec![Step { cadence: Cadence::Every(MINUTE), ..step }]
             }
         }
     }
-}
 
-/// Returns the tasks of a sink, each with the topics that it reads. A warehouse task reads no topics, and
-/// depends on its lake sink instead.
-fn sink_steps(sink: &Sink, paths: &WorkerPaths) -> Vec<(Step, Vec<String>)> {
-    let step_args = ["--pipeline", paths.document, "--step", sink.name()];
-    let read_topic = |topic: &str| {
-        [
-            argv("kafka-relay --pipeline", [paths.document]),
-            argv("--until end --from", [&*format!("topic:{topic}")]),
-        ]
-        .concat()
-    };
-    // With one topic, the task has the sink's name; with several, each topic's name is appended.
-    let id = |topic: &str, topics: &[String]| match topics {
-        [_] => sink.name().to_owned(),
-        _ => shorten_id(format!("{}.{topic}", sink.name())),
-    };
-    match sink {
-        Sink::Lake(lake) => {
-            let command = [argv("lake-sink", step_args), argv("--in topics --until end", [])].concat();
-            vec![(new_step(&lake.name, vec![command], vec![]), lake.from.clone())]
+    /// Returns the check of lag and freshness, which follows all other tasks.
+    fn lag_step(&self, steps: &[Step]) -> Option<Step> {
+        let Pipeline { watch, windows, sinks, .. } = self.pipeline;
+        let is_wanted = self.is_continuous || watch.lag_max.is_some() || watch.freshness.is_some();
+        let leaves = steps.iter().filter(|step| !steps.iter().any(|other| other.upstream.contains(&step.id)));
+        let step = new_step(
+            "check.lag",
+            "",
+            self.command("kafka-lag"),
+            leaves.map(|step| step.id.clone()).collect(),
+        );
+        (is_wanted && !(windows.is_empty() && sinks.is_empty()))
+            .then_some(Step { cadence: Cadence::Every(MINUTE), ..step })
+    }
+
+    /// Adds a lake's check, expiry and compaction. In a DAG, no row expires before the warehouses have it.
+    fn add_maintenance(&self, lake: &pipeline::Lake, steps: &mut Vec<Step>) {
+        let name = &lake.name;
+        let task = |verb: &str, words: &str, upstream| {
+            new_step(&format!("{verb}.{name}"), name, self.step_command(words, name), upstream)
+        };
+        let cadence = if self.is_continuous { Cadence::Daily } else { Cadence::Always };
+        steps.push(Step { cadence, ..task("check", "lake-sink --check", vec![name.clone()]) });
+        let readers = steps.iter().filter(|step| step.id != "check.lag" && step.upstream.contains(name));
+        let mut upstream = readers.map(|step| step.id.clone()).collect();
+        if lake.retain.is_some() && !self.is_continuous {
+            steps.push(task("expire", "lake-sink --expire", upstream));
+            upstream = vec![format!("expire.{name}")];
         }
-        Sink::Nosql(nosql) => {
-            let step_for_topic = |topic: &String| {
-                let id = id(topic, &nosql.from);
-                let state = format!("{}/{id}.state", paths.state_dir);
-                let commands =
-                    checkpointed_pipe(read_topic(topic), &state, &[argv("nosql-put --messages", step_args)]);
-                (new_step(&id, commands, vec![]), vec![topic.clone()])
-            };
-            nosql.from.iter().map(step_for_topic).collect()
-        }
-        Sink::Warehouse(warehouse) => {
-            let commands = vec![argv("warehouse-load apply", step_args)];
-            vec![(new_step(&warehouse.name, commands, vec![warehouse.from.clone()]), vec![])]
-        }
+        steps.push(Step {
+            cadence: Cadence::Daily,
+            ..task("compact", "lake-sink --compact --expire", upstream)
+        });
     }
 }
 
@@ -191,39 +348,6 @@ fn shorten_id(id: String) -> String {
     format!("{}.{hash}", &id[..MAX_ID_BYTES - 1 - hash.len()])
 }
 
-/// Returns the tasks that check the consumer lag and the lakes after the other tasks have run.
-fn check_steps(pipeline: &Pipeline, paths: &WorkerPaths, steps: &[Step]) -> Vec<Step> {
-    let mut checks = Vec::new();
-    let leaf_steps = steps.iter().filter(|step| !steps.iter().any(|other| other.upstream.contains(&step.id)));
-    if pipeline.watch.lag_max.is_some() || pipeline.watch.freshness.is_some() {
-        let program = argv("kafka-lag --pipeline", [paths.document]);
-        checks.push(new_step("check.lag", vec![program], leaf_steps.map(|step| step.id.clone()).collect()));
-    }
-    for sink in &pipeline.sinks {
-        if let Sink::Lake(lake) = sink {
-            let program = argv("lake-sink --check --pipeline", [paths.document, "--step", &lake.name]);
-            checks.push(new_step(&format!("check.{}", lake.name), vec![program], vec![lake.name.clone()]));
-        }
-    }
-    checks
-}
-
-/// Returns a task for each lake with `retain`. It runs last, so that no row expires before a warehouse has it.
-fn expiry_steps(pipeline: &Pipeline, paths: &WorkerPaths, steps: &[Step]) -> Vec<Step> {
-    let expiry_step = |sink: &Sink| {
-        let Sink::Lake(lake @ pipeline::Lake { retain: Some(_), .. }) = sink else { return None };
-        let readers =
-            steps.iter().filter(|step| step.id != "check.lag" && step.upstream.contains(&lake.name));
-        let command = argv("lake-sink --expire --pipeline", [paths.document, "--step", &lake.name]);
-        Some(new_step(
-            &format!("expire.{}", lake.name),
-            vec![command],
-            readers.map(|step| step.id.clone()).collect(),
-        ))
-    };
-    pipeline.sinks.iter().filter_map(expiry_step).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -233,7 +357,7 @@ mod tests {
     const PATHS: WorkerPaths = WorkerPaths { document: "/p.yaml", state_dir: "/s", spark_dir: "/j" };
 
     fn steps_of(text: &str) -> Vec<Step> {
-        build(&pipeline::parse(text).unwrap(), &PATHS)
+        Planner { pipeline: &pipeline::parse(text).unwrap(), paths: PATHS, is_continuous: false }.build()
     }
 
     fn find_step<'a>(steps: &'a [Step], id: &str) -> &'a Step {
@@ -272,7 +396,7 @@ mod tests {
         let snapshot = find_step(&snapshot, "b-visits").commands[0].join(" ");
         assert_eq!(snapshot, "db-extract --pipeline /p.yaml --step b-visits");
         assert_eq!(commands_of("w-minutes"), ["sh /j/shop.w-minutes.sh --once"]);
-        assert!(!find_step(&steps, "w-minutes").has_standard_exit_codes);
+        assert!(find_step(&steps, "w-minutes").retries_any_failure);
     }
 
     #[test]
@@ -282,6 +406,17 @@ mod tests {
             steps_of(&pipeline_yaml.replacen("mode: incremental, cursor: [id], every: 30s", "mode: cdc", 1));
         assert!(!steps.iter().any(|step| step.id == "b-orders"));
         assert_eq!(find_step(&steps, "w-minutes").upstream, ["check.topics"]);
+    }
+
+    #[test]
+    fn engines_mix_and_a_topic_schema_is_checked_without_rules() {
+        let steps = steps_of(
+            &EXAMPLE.replace("from: A,", "from: A, engine: nifi,").replace("W: {", "W: {schema: w.json, "),
+        );
+        let command = |id| find_step(&steps, id).command().join(" ");
+        assert_eq!(command("a-orders"), "nifi-flow run shop --timeout 18m --step a-orders");
+        assert_eq!(find_step(&steps, "a-orders").upstream, ["apply.nifi"]);
+        assert!(command("b-orders").contains("--into record-clean"));
     }
 
     #[test]

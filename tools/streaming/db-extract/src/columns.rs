@@ -46,12 +46,22 @@ fn to_variable(columns: &SourceColumns) -> serde_json::Result<(String, usize)> {
 /// Prints the columns that the table has now.
 pub(crate) fn describe(job: &Job, form: Description, wait_policy: WaitPolicy, out: &mut Out) -> cli::Result {
     let context = job.context();
+    let password = job.password.as_deref();
     let options = ReadOptions { wait_policy, ..job.query.clone() };
-    let reader = with_hint(&context, Reader::open(&job.url, job.password.as_deref(), options))?;
-    let columns = reader.source_columns();
+    let open = || with_hint(&context, Reader::open(&job.url, password, options.clone()));
     let text = match form {
-        Description::Columns => to_variable(columns).map(|(value, _)| value),
-        Description::RowSchema => serde_json::to_string(&row_schema(reader.column_names(), columns)),
+        Description::Tables => {
+            let names = database::table_names(&job.url, password, &options.wait_policy);
+            serde_json::to_string(&with_hint(&format!("reading {}", job.url), names)?)
+        }
+        _ if options.table.is_empty() => {
+            return Err(cli::Error::invalid("reading arguments", "--table is required"));
+        }
+        Description::Columns => to_variable(open()?.source_columns()).map(|(value, _)| value),
+        Description::RowSchema => {
+            let reader = open()?;
+            serde_json::to_string(&row_schema(reader.column_names(), reader.source_columns()))
+        }
     };
     out.write((text.invalid(context)? + "\n").as_bytes())?;
     Ok(Answer::Yes)

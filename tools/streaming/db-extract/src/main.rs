@@ -259,7 +259,7 @@ struct Args {
     #[arg(long, value_name = "env:NAME|file:PATH")]
     password: Option<SecretRef>,
     /// Table or view to read
-    #[arg(long, value_name = "TABLE", required_unless_present = "pipeline")]
+    #[arg(long, value_name = "TABLE", required_unless_present_any = ["pipeline", "describe"])]
     table: Option<String>,
     /// Columns to read [default: all]
     #[arg(long, value_name = "COLUMN", value_delimiter = ',')]
@@ -311,7 +311,7 @@ struct Args {
     /// Read all rows again, and keep the state. Change capture first gives a record `t`
     #[arg(long, requires = "state")]
     resnapshot: bool,
-    /// Print the types of the columns instead of rows
+    /// Print the types of the columns, or the names of the tables, instead of rows
     #[arg(long, value_name = "FORM", num_args = 0..=1, default_missing_value = "columns", conflicts_with_all = ["state", "out"])]
     describe: Option<Description>,
     /// When to end change capture [default: when a signal comes]
@@ -352,6 +352,8 @@ enum Description {
     Columns,
     /// The file for `lake-sink --row-schema`.
     RowSchema,
+    /// The names of all tables, as a JSON list.
+    Tables,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]

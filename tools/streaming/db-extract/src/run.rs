@@ -17,6 +17,8 @@ use crate::job::Job;
 use crate::state::State;
 use crate::{Args, Mode, columns};
 
+const METRICS_INTERVAL: Duration = Duration::from_secs(10);
+
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Counts {
     pub(crate) delivered_rows: u64,
@@ -105,6 +107,7 @@ pub(crate) fn run(job: &Job, args: &Args, out: &mut Out, counts: &mut Counts) ->
         unsaved_rows: 0,
         stop,
         started_at,
+        metrics_written_at: started_at,
     };
     let extract_result = if job.mode == Mode::Cdc {
         extractor.capture_changes(job)
@@ -216,6 +219,7 @@ struct Extractor<'a> {
     unsaved_rows: u64,
     stop: Arc<StopSignal>,
     started_at: Instant,
+    metrics_written_at: Instant,
 }
 
 impl Extractor<'_> {
@@ -455,6 +459,11 @@ impl Extractor<'_> {
 
     /// Writes a batch to the output. With a state file, waits until the rows are on disk or have been read.
     fn deliver(&mut self, batch: &Batch) -> cli::Result<()> {
+        if self.metrics_written_at.elapsed() >= METRICS_INTERVAL {
+            self.metrics_written_at = Instant::now();
+            // The closing write reports a failure.
+            _ = self.args.metrics.write(&self.counts.metrics());
+        }
         for warning in &batch.warnings {
             cli::warn_with_hint(format!("{}: {}", self.context, warning.message), &warning.hint);
         }

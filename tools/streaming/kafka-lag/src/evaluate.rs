@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use streaming_records::{Lag, LagState};
 
+use crate::query::Measurement;
+
 /// A group's committed offset in a partition, with the partition's start and end offsets.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct PartitionOffsets {
@@ -65,21 +67,18 @@ pub(crate) struct Limits {
 }
 
 /// Returns a message for each exceeded limit.
-pub(crate) fn limit_violations(records: &[Lag], limits: Limits) -> Vec<String> {
+pub(crate) fn limit_violations(
+    Measurement { records, newest_ages }: &Measurement,
+    limits: Limits,
+) -> Vec<String> {
     let mut violations = Vec::new();
     let mut lag_by_group: BTreeMap<&str, (u64, u64)> = BTreeMap::new();
-    let mut newest_age_by_topic: BTreeMap<&str, Option<u64>> = BTreeMap::new();
     for record in records {
         let (lag, age) = lag_by_group.entry(&record.group).or_default();
         // Without a committed offset, the whole partition is unread.
         let unread_count = record.lag.unwrap_or(record.end - record.begin);
         *lag += u64::try_from(unread_count).unwrap_or_default();
         *age = (*age).max(record.age_ms.unwrap_or_default());
-        let newest_age_ms = newest_age_by_topic.entry(&record.topic).or_default();
-        *newest_age_ms = match (*newest_age_ms, record.newest_age_ms) {
-            (Some(left), Some(right)) => Some(left.min(right)),
-            (left, right) => left.or(right),
-        };
     }
     for (group, (lag, age)) in lag_by_group {
         if let Some(max) = limits.max_lag.filter(|max| lag > *max) {
@@ -89,7 +88,7 @@ pub(crate) fn limit_violations(records: &[Lag], limits: Limits) -> Vec<String> {
             violations.push(format!("the oldest unread message of group {group} is {} s old", age / 1000));
         }
     }
-    for (topic, newest_age_ms) in newest_age_by_topic {
+    for (topic, &newest_age_ms) in newest_ages {
         match (limits.freshness, newest_age_ms) {
             (Some(max), Some(age)) if Duration::from_millis(age) > max => {
                 violations.push(format!("the newest message of {topic} is {} s old", age / 1000));
@@ -176,6 +175,7 @@ mod tests {
     #[test]
     fn lag_limits_apply_per_group_and_freshness_per_topic() {
         let records = [record("a", Some(6), Some(9000), Some(9000)), record("a", Some(5), None, Some(2000))];
+        let limit_violations = |records: &[Lag], limits| limit_violations(&records.to_vec().into(), limits);
         let limits = |max, max_age, freshness| Limits {
             max_lag: Some(max),
             max_age: Some(Duration::from_secs(max_age)),

@@ -39,7 +39,14 @@
 //! - `--watch`: repeat the check, until a limit has been exceeded (status 1) or a signal arrives (status 0)
 //!
 //! With `--pipeline`, the groups are those of the document's steps (`PIPELINE.STEP`), and the limits are
-//! `watch.lag_max`, `watch.lag_for` and `watch.freshness`. Options override them.
+//! `watch.lag_max`, `watch.lag_for` and `watch.freshness`. Options override them. The groups of sinks and of
+//! Spark (`PIPELINE.STEP.spark`) count once they have offsets. Freshness does not apply to results that only these read.
+//!
+//! # Metrics
+//!
+//! With `--listen`, only a signal ends the run. Alert on `kafka_lag_alarm`, which is 1 where the status would be, and on
+//! `kafka_lag_up`. The others are `kafka_lag_messages`, `kafka_lag_age_seconds`, `kafka_lag_freshness_seconds` and
+//! `kafka_lag_offsets_total`, whose rate is the throughput of a topic.
 //!
 //! # Exit status
 //!
@@ -56,6 +63,7 @@
 // `Monitor` runs the checks. For each one, `LagQuery` (in `query`) fetches offsets and message times from the
 // brokers and returns `Lag` records, and `evaluate` compares them with the `Limits`.
 mod evaluate;
+mod exporter;
 mod query;
 
 use std::process::ExitCode;
@@ -66,10 +74,11 @@ use clap::Parser;
 use cli::{Answer, Context, Error, Input, Out, StepReporter};
 use kafka::Connection;
 use kafka_options::BrokerArgs;
-use pipeline::{Engine, Pipeline};
+use pipeline::{Engine, Pipeline, Sink};
 use process::StopSignal;
 
 use crate::evaluate::Limits;
+use crate::exporter::Exporter;
 use crate::query::LagQuery;
 
 #[derive(Parser)]
@@ -105,6 +114,9 @@ struct Args {
     /// Repeat the check at this interval
     #[arg(long, value_name = "TIME")]
     watch: Option<cli::Duration>,
+    /// Serve metrics to Prometheus at /metrics, without TLS, instead of printing records; needs --watch
+    #[arg(long, value_name = "ADDRESS:PORT", requires = "watch")]
+    listen: Option<std::net::SocketAddr>,
     #[command(flatten)]
     brokers: BrokerArgs,
 }
@@ -127,43 +139,76 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let hold_duration = args.lasting.map(Duration::from);
     let hold_duration =
         hold_duration.or(is_max_from_document.then_some(watch_settings.lag_for.into())).unwrap_or_default();
-    let groups = selected_groups(args, document.as_ref())?;
-    let query =
-        LagQuery { groups, topics: args.topics.clone(), include_newest_age: limits.freshness.is_some() };
+    let mut query = match document.filter(|_| args.groups.is_empty() && !args.all) {
+        Some(document) => pipeline_query(&document, args.step.as_deref())?,
+        None => LagQuery { groups: args.groups.clone(), ..LagQuery::default() },
+    };
+    query.topics.clone_from(&args.topics);
+    query.include_newest_age |= limits.freshness.is_some() || args.listen.is_some();
+    let exporter = args.listen.map(Exporter::listen).transpose()?;
     let stop = StopSignal::on_signals().and_then(|stop| stop.with_deadline(args.brokers.deadline()));
     let stop = Arc::new(stop.unavailable("catching signals")?);
     let stop_signal = Arc::clone(&stop);
     let connection = connection.with_stop_check(move || stop_signal.is_requested());
-    let monitor =
-        Monitor { query, limits, hold_duration, watch_interval: args.watch.map(Duration::from), stop };
+    let monitor = Monitor {
+        query,
+        exporter,
+        limits,
+        hold_duration,
+        watch_interval: args.watch.map(Duration::from),
+        stop,
+    };
     monitor.run(&connection, out)
 }
 
-/// Returns the consumer groups to check. An empty list means all groups.
-fn selected_groups(args: &Args, document: Option<&Pipeline>) -> cli::Result<Vec<String>> {
-    let Some(document) = document.filter(|_| args.groups.is_empty() && !args.all) else {
-        return Ok(args.groups.clone());
-    };
-    let steps = || document.windows.iter().filter(|step| step.engine == Engine::Native);
-    let selected_steps = steps().filter(|step| args.step.as_ref().is_none_or(|name| *name == step.name));
-    let groups: Vec<_> = selected_steps.map(|step| document.consumer_group(step)).collect();
-    if groups.is_empty() {
-        let step_names: Vec<_> = steps().map(|step| step.name.as_str()).collect();
-        let error = Error::invalid(
+/// Returns the query for the groups of a document's steps, or of one of them.
+fn pipeline_query(document: &Pipeline, step: Option<&str>) -> cli::Result<LagQuery> {
+    let windows = document.windows.iter().map(|window| {
+        let (group, is_native) = (document.consumer_group(window), window.engine == Engine::Native);
+        (&*window.name, if is_native { group } else { format!("{group}.spark") }, is_native)
+    });
+    let sinks = document.sinks.iter().filter(|sink| !sink.topics().is_empty());
+    let readers: Vec<_> =
+        windows.chain(sinks.map(|sink| (sink.name(), document.sink_group(sink), false))).collect();
+    let mut query = LagQuery { include_newest_age: true, ..LagQuery::default() };
+    for (_, group, is_required) in readers.iter().filter(|reader| step.is_none_or(|name| name == reader.0)) {
+        if *is_required || step.is_some() { &mut query.groups } else { &mut query.optional_groups }
+            .push(group.clone());
+    }
+    if step.is_none() {
+        let inputs = document
+            .windows
+            .iter()
+            .flat_map(|window| &window.from)
+            .chain(document.sinks.iter().flat_map(Sink::topics));
+        let is_result = |topic: &String| {
+            document
+                .windows
+                .iter()
+                .any(|window| window.to == *topic || window.time.late.as_ref() == Some(topic))
+        };
+        query.fresh_topics = inputs.filter(|topic| !is_result(topic)).cloned().collect();
+    }
+    if query.is_for_all_groups() {
+        let names: Vec<_> = readers.iter().map(|reader| reader.0).collect();
+        let hint = if names.is_empty() {
+            "--group NAME".to_owned()
+        } else {
+            format!("there are: {}", names.join(", "))
+        };
+        return Err(Error::invalid(
             "reading the pipeline document",
             "no such step reads topics with a consumer group",
-        );
-        return Err(match step_names.as_slice() {
-            [] => error.hint("--group NAME"),
-            steps => error.hint(format!("there are: {}", steps.join(", "))),
-        });
+        )
+        .hint(hint));
     }
-    Ok(groups)
+    Ok(query)
 }
 
 /// Checks the lag once, or repeatedly with `--watch` or `--for`.
 struct Monitor {
     query: LagQuery,
+    exporter: Option<Exporter>,
     limits: Limits,
     /// The time for which a limit must stay exceeded before it is reported.
     hold_duration: Duration,
@@ -176,9 +221,15 @@ impl Monitor {
         let mut exceeded_since = None;
         loop {
             let mut steps = StepReporter::new(out);
-            let records = match self.query.fetch(connection) {
-                Ok(records) => records,
-                Err(error) if self.watch_interval.is_some() && error.code() == "network" => {
+            let measurement = match self.query.fetch(connection) {
+                Ok(measurement) => measurement,
+                Err(error)
+                    if self.exporter.is_some()
+                        || self.watch_interval.is_some() && error.code() == "network" =>
+                {
+                    if let Some(exporter) = &self.exporter {
+                        exporter.publish(None, false);
+                    }
                     cli::warn(format!("asking the brokers: {error}"));
                     if self.wait_for_next_check(out) {
                         return self.interrupted_result();
@@ -190,20 +241,32 @@ impl Monitor {
                     return Err(error).context("asking the brokers");
                 }
             };
-            records.iter().try_for_each(|record| out.emit(record))?;
+            let records = &measurement.records;
+            records.iter().filter(|_| self.exporter.is_none()).try_for_each(|record| out.emit(record))?;
             out.flush()?;
-            let loss_warnings = evaluate::data_loss_warnings(&records);
-            let violations = evaluate::limit_violations(&records, self.limits);
+            let loss_warnings = evaluate::data_loss_warnings(records);
+            let violations = evaluate::limit_violations(&measurement, self.limits);
             let started_at = *exceeded_since.get_or_insert_with(Instant::now);
             if violations.is_empty() {
                 exceeded_since = None;
             }
             let has_persisted = !violations.is_empty() && started_at.elapsed() >= self.hold_duration;
-            if has_persisted || !loss_warnings.is_empty() {
+            let is_alarm = has_persisted || !loss_warnings.is_empty();
+            if let Some(exporter) = &self.exporter {
+                exporter.publish(Some(&measurement), is_alarm);
+            } else if is_alarm {
                 loss_warnings.iter().chain(violations.iter().filter(|_| has_persisted)).for_each(cli::warn);
                 return Ok(Answer::No);
             }
             if violations.is_empty() && self.watch_interval.is_none() {
+                for group in self
+                    .query
+                    .optional_groups
+                    .iter()
+                    .filter(|group| !records.iter().any(|lag| lag.group == **group))
+                {
+                    cli::info(format!("group {group} has no offsets, so its lag is not checked"));
+                }
                 return Ok(Answer::Yes);
             }
             if self.wait_for_next_check(out) {

@@ -10,13 +10,36 @@ use streaming_records::Lag;
 use crate::evaluate::{PartitionOffsets, Probe, compute_lag};
 
 /// The consumer groups and topics whose lag is requested.
+#[derive(Default)]
 pub(crate) struct LagQuery {
-    /// The groups to check; empty means all groups.
+    /// The groups to check, which must exist.
     pub(crate) groups: Vec<String>,
+    /// The groups to check if they have offsets.
+    pub(crate) optional_groups: Vec<String>,
+    /// The topics whose freshness counts, besides those of `groups`.
+    pub(crate) fresh_topics: BTreeSet<String>,
     /// The topics to check; empty means those in which the group has committed offsets.
     pub(crate) topics: Vec<String>,
     /// Whether to fetch the age of each partition's newest message.
     pub(crate) include_newest_age: bool,
+}
+
+/// The result of one check.
+pub(crate) struct Measurement {
+    pub(crate) records: Vec<Lag>,
+    /// The age in milliseconds of the newest message of each topic whose freshness counts; `None` if it is empty.
+    pub(crate) newest_ages: BTreeMap<String, Option<u64>>,
+}
+
+impl From<Vec<Lag>> for Measurement {
+    fn from(records: Vec<Lag>) -> Self {
+        let mut newest_ages = BTreeMap::<_, Option<u64>>::new();
+        for record in &records {
+            let age = newest_ages.entry(record.topic.clone()).or_default();
+            *age = age.iter().copied().chain(record.newest_age_ms).min();
+        }
+        Self { records, newest_ages }
+    }
 }
 
 /// Distances from the end offset, tried in turn, at which the search for the newest message starts.
@@ -24,12 +47,16 @@ pub(crate) struct LagQuery {
 const LOOKBACK_OFFSETS: [i64; 3] = [16, 1024, 1 << 16];
 
 impl LagQuery {
+    pub(crate) fn is_for_all_groups(&self) -> bool {
+        self.groups.is_empty() && self.optional_groups.is_empty()
+    }
+
     /// Returns a record for each group and partition, retrying transient errors.
-    pub(crate) fn fetch(&self, connection: &Connection) -> Result<Vec<Lag>> {
+    pub(crate) fn fetch(&self, connection: &Connection) -> Result<Measurement> {
         with_retries(connection, || self.fetch_once(connection))
     }
 
-    fn fetch_once(&self, connection: &Connection) -> Result<Vec<Lag>> {
+    fn fetch_once(&self, connection: &Connection) -> Result<Measurement> {
         let cluster = connection.cluster()?;
         let mut partitions = Vec::new();
         if self.topics.is_empty() {
@@ -39,7 +66,7 @@ impl LagQuery {
             partitions.extend(cluster.wait_for_topic(name)?.topic_partitions());
         }
         let groups = match self.groups.as_slice() {
-            [] => {
+            [] if self.is_for_all_groups() => {
                 let names = cluster.groups()?.into_iter().map(|group| group.name);
                 names.filter(|name| !name.starts_with(kafka::BATCH_GROUP_PREFIX)).collect()
             }
@@ -49,7 +76,20 @@ impl LagQuery {
         for group in &groups {
             records.extend(self.fetch_group(connection, &cluster, group, &partitions)?);
         }
-        Ok(records)
+        let mut measurement = Measurement::from(records);
+        for group in &self.optional_groups {
+            match self.fetch_group(connection, &cluster, group, &partitions) {
+                // A user may be allowed to see only the required groups.
+                Err(Error::Auth(_)) => {}
+                records => measurement.records.extend(records?),
+            }
+        }
+        partitions.retain(|TopicPartition { topic, .. }| {
+            self.fresh_topics.contains(topic) && !measurement.newest_ages.contains_key(topic)
+        });
+        let unread = measure(connection, &cluster, "", &partitions, &BTreeMap::new(), true)?;
+        measurement.newest_ages.extend(Measurement::from(unread).newest_ages);
+        Ok(measurement)
     }
 
     fn fetch_group(
@@ -60,65 +100,77 @@ impl LagQuery {
         partitions: &[TopicPartition],
     ) -> Result<Vec<Lag>> {
         let committed_offsets = cluster.committed(group, partitions)?;
-        if committed_offsets.is_empty() && !self.groups.is_empty() {
+        let is_required = self.groups.iter().any(|name| name == group);
+        if committed_offsets.is_empty() && is_required {
             // A group without committed offsets still exists if it has members.
             cluster.group(group)?;
         }
         let consumed_topics: BTreeSet<&str> =
             committed_offsets.keys().map(|partition| partition.topic.as_str()).collect();
-        let is_explicit = !self.topics.is_empty() && !self.groups.is_empty();
+        let is_explicit = !self.topics.is_empty() && is_required;
         let partitions: Vec<_> = partitions
             .iter()
             .filter(|partition| is_explicit || consumed_topics.contains(partition.topic.as_str()))
             .cloned()
             .collect();
-        // Fetch the end offsets before reading messages, so that messages written in between do not count as
-        // lag.
-        let end_offsets = cluster.end_offsets(&partitions)?;
-        let start_offsets = cluster.start_offsets(&partitions)?;
-        let offsets: BTreeMap<TopicPartition, PartitionOffsets> = partitions
-            .iter()
-            .map(|partition| {
-                let offset = |by_partition: &BTreeMap<TopicPartition, i64>| {
-                    by_partition.get(partition).copied().unwrap_or_default()
-                };
-                let committed = committed_offsets.get(partition).map(|committed| committed.offset);
-                (
-                    partition.clone(),
-                    PartitionOffsets { committed, begin: offset(&start_offsets), end: offset(&end_offsets) },
-                )
-            })
-            .collect();
-        let unread_offsets = offsets
-            .iter()
-            .filter_map(|(partition, offsets)| Some((partition.clone(), offsets.first_unread_offset()?)));
-        let probes = probe_first_messages(connection, &unread_offsets.collect())?;
-        let newest_times =
-            if self.include_newest_age { newest_timestamps(connection, &offsets)? } else { BTreeMap::new() };
-        let now = SystemTime::now();
-        let now_ms = now.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
-        let now_ms = i64::try_from(now_ms).unwrap_or(i64::MAX);
-        let to_lag_record = |(partition, offsets): (TopicPartition, PartitionOffsets)| {
-            let probe = probes.get(&partition).copied().unwrap_or(Probe::Skipped);
-            let (lag, age_ms, state) = compute_lag(offsets, probe, now_ms);
-            let newest_age_ms =
-                newest_times.get(&partition).map(|time| u64::try_from(now_ms - time).unwrap_or_default());
-            Lag {
-                at: cli::rfc3339(now).to_string(),
-                group: group.to_owned(),
-                topic: partition.topic,
-                partition: partition.partition,
-                committed: offsets.committed,
-                begin: offsets.begin,
-                end: offsets.end,
-                lag,
-                age_ms,
-                newest_age_ms,
-                state,
-            }
-        };
-        Ok(offsets.into_iter().map(to_lag_record).collect())
+        measure(connection, cluster, group, &partitions, &committed_offsets, self.include_newest_age)
     }
+}
+
+fn measure(
+    connection: &Connection,
+    cluster: &Cluster,
+    group: &str,
+    partitions: &[TopicPartition],
+    committed_offsets: &BTreeMap<TopicPartition, kafka::CommittedOffset>,
+    include_newest_age: bool,
+) -> Result<Vec<Lag>> {
+    // Fetch the end offsets before reading messages, so that messages written in between do not count as
+    // lag.
+    let end_offsets = cluster.end_offsets(partitions)?;
+    let start_offsets = cluster.start_offsets(partitions)?;
+    let offsets: BTreeMap<TopicPartition, PartitionOffsets> = partitions
+        .iter()
+        .map(|partition| {
+            let offset = |by_partition: &BTreeMap<TopicPartition, i64>| {
+                by_partition.get(partition).copied().unwrap_or_default()
+            };
+            let committed = committed_offsets.get(partition).map(|committed| committed.offset);
+            (
+                partition.clone(),
+                PartitionOffsets { committed, begin: offset(&start_offsets), end: offset(&end_offsets) },
+            )
+        })
+        .collect();
+    let unread_offsets = offsets
+        .iter()
+        .filter_map(|(partition, offsets)| Some((partition.clone(), offsets.first_unread_offset()?)));
+    let probes = probe_first_messages(connection, &unread_offsets.collect())?;
+    let newest_times =
+        if include_newest_age { newest_timestamps(connection, &offsets)? } else { BTreeMap::new() };
+    let now = SystemTime::now();
+    let now_ms = now.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
+    let now_ms = i64::try_from(now_ms).unwrap_or(i64::MAX);
+    let to_lag_record = |(partition, offsets): (TopicPartition, PartitionOffsets)| {
+        let probe = probes.get(&partition).copied().unwrap_or(Probe::Skipped);
+        let (lag, age_ms, state) = compute_lag(offsets, probe, now_ms);
+        let newest_age_ms =
+            newest_times.get(&partition).map(|time| u64::try_from(now_ms - time).unwrap_or_default());
+        Lag {
+            at: cli::rfc3339(now).to_string(),
+            group: group.to_owned(),
+            topic: partition.topic,
+            partition: partition.partition,
+            committed: offsets.committed,
+            begin: offsets.begin,
+            end: offsets.end,
+            lag,
+            age_ms,
+            newest_age_ms,
+            state,
+        }
+    };
+    Ok(offsets.into_iter().map(to_lag_record).collect())
 }
 
 /// Retries `request` until the connection's timeout. Newly started brokers may not know a group's coordinator

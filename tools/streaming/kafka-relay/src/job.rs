@@ -69,6 +69,7 @@ pub(crate) struct Job {
     pub(crate) stall_timeout: Option<Duration>,
     pub(crate) max_message_bytes: usize,
     pub(crate) reject: Option<RejectTarget>,
+    pub(crate) metrics: cli::MetricsArgs,
     pub(crate) deadline: Option<Instant>,
 }
 
@@ -86,6 +87,13 @@ impl Job {
                     format!("no source named {step}; there are: {}", names.join(", ")),
                 )
             })?;
+            if source.engine == pipeline::SourceEngine::Nifi {
+                return Err(Error::invalid(
+                    format!("reading {file}"),
+                    format!("NiFi publishes {step}, so its rows would be repeated"),
+                )
+                .hint("use nifi-flow run"));
+            }
             (from, to, is_raw) = (Endpoint::Pipe, Endpoint::Topic(source.to.clone()), true);
             key_paths = document.topics.get(&source.to).map(|topic| topic.key.clone()).unwrap_or_default();
         }
@@ -93,42 +101,7 @@ impl Job {
             return Err(Error::invalid(context, "neither side is a topic")
                 .hint("use --from topic:NAME or --to topic:NAME"));
         }
-        let is_topic = (matches!(from, Endpoint::Topic(_)), matches!(to, Endpoint::Topic(_)));
-        let conflicts = [
-            (!is_topic.0 && args.group.is_some(), "--group is for reading a topic"),
-            (!is_topic.0 && args.state.is_some(), "--state is for reading a topic"),
-            (is_topic.1 && args.into.is_enabled(), "--into is for standard output"),
-            (!is_topic.0 && args.until.is_some(), "--until is for reading a topic"),
-            (!is_topic.0 && args.stall_timeout.is_some(), "--stall-timeout is for reading a topic"),
-            (!is_topic.1 && args.eos, "--eos is for writing a topic"),
-            (
-                is_topic.0 && args.eos && args.group.is_none(),
-                "--eos from a topic needs --group: offsets are part of the transaction",
-            ),
-            (is_topic.0 && args.kcat, "--kcat is for reading standard input"),
-            (is_topic.0 && is_topic.1 && args.raw, "--raw is for standard input and output"),
-            (!is_topic.1 && !key_paths.is_empty(), "--key is for writing a topic"),
-            (!is_topic.1 && args.key_text.is_some(), "--key-text is for writing a topic"),
-            (!is_topic.1 && !args.headers.is_empty(), "--header is for writing a topic"),
-            (
-                !is_topic.1 && matches!(args.reject, Some(RejectTarget::Topic(_))),
-                "--reject topic:… is for writing a topic; a file holds them",
-            ),
-            (
-                is_topic.0 && args.row_input.is_given(),
-                "the options for CSV and Parquet are for reading standard input",
-            ),
-            (
-                !is_topic.1 && args.encoding.is_given(),
-                "--value-schema and --key-schema are for writing a topic",
-            ),
-            (from == to, "source and target are the same topic"),
-            // librdkafka limits a message to 1000000000 bytes, including its framing.
-            (args.max_bytes.bytes > 953 << 20, "--max-bytes: no message can be larger than 953MiB"),
-        ];
-        if let Some((_, reason)) = conflicts.iter().find(|(applies, _)| *applies) {
-            return Err(Error::invalid(context, reason));
-        }
+        check_conflicts(args, &from, &to, &key_paths)?;
         let mut field_selector = ndjson::FieldSelector::new();
         for path in &key_paths {
             field_selector.select(path).invalid(context)?;
@@ -172,9 +145,51 @@ impl Job {
             stall_timeout: args.stall_timeout.map(Duration::from),
             max_message_bytes: usize::try_from(args.max_bytes.bytes).unwrap_or(usize::MAX),
             reject: args.reject.clone(),
+            metrics: args.metrics.clone(),
             deadline: args.brokers.deadline(),
         })
     }
+}
+
+fn check_conflicts(args: &Args, from: &Endpoint, to: &Endpoint, key_paths: &[String]) -> cli::Result<()> {
+    let is_topic = (matches!(from, Endpoint::Topic(_)), matches!(to, Endpoint::Topic(_)));
+    let conflicts = [
+        (!is_topic.0 && args.group.is_some(), "--group is for reading a topic"),
+        (!is_topic.0 && args.state.is_some(), "--state is for reading a topic"),
+        (
+            args.group.is_some() && args.state.is_some() && !args.into.is_enabled(),
+            "--state and --group both store the progress",
+        ),
+        (is_topic.1 && args.into.is_enabled(), "--into is for standard output"),
+        (!is_topic.0 && args.until.is_some(), "--until is for reading a topic"),
+        (!is_topic.0 && args.stall_timeout.is_some(), "--stall-timeout is for reading a topic"),
+        (!is_topic.1 && args.eos, "--eos is for writing a topic"),
+        (
+            is_topic.0 && args.eos && args.group.is_none(),
+            "--eos from a topic needs --group: offsets are part of the transaction",
+        ),
+        (is_topic.0 && args.kcat, "--kcat is for reading standard input"),
+        (is_topic.0 && is_topic.1 && args.raw, "--raw is for standard input and output"),
+        (!is_topic.1 && !key_paths.is_empty(), "--key is for writing a topic"),
+        (!is_topic.1 && args.key_text.is_some(), "--key-text is for writing a topic"),
+        (!is_topic.1 && !args.headers.is_empty(), "--header is for writing a topic"),
+        (
+            !is_topic.1 && matches!(args.reject, Some(RejectTarget::Topic(_))),
+            "--reject topic:… is for writing a topic; a file holds them",
+        ),
+        (
+            is_topic.0 && args.row_input.is_given(),
+            "the options for CSV and Parquet are for reading standard input",
+        ),
+        (!is_topic.1 && args.encoding.is_given(), "--value-schema and --key-schema are for writing a topic"),
+        (from == to, "source and target are the same topic"),
+        // librdkafka limits a message to 1000000000 bytes, including its framing.
+        (args.max_bytes.bytes > 953 << 20, "--max-bytes: no message can be larger than 953MiB"),
+    ];
+    if let Some((_, reason)) = conflicts.iter().find(|(applies, _)| *applies) {
+        return Err(Error::invalid("reading arguments", reason));
+    }
+    Ok(())
 }
 
 /// Returns the key of the source table. Fails if the messages would get one that it has given up.

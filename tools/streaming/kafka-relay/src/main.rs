@@ -48,6 +48,9 @@
 //! $ kafka-relay --from topic:P --until end --state p.state --into 'nosql-put --messages --store redis …' --brokers b1:9092
 //! ```
 //!
+//! With `--group` and `--into`, members share the partitions, and commit offsets once the command has taken a batch.
+//! `--state` then holds only that batch, and may be lost.
+//!
 //! A topic that was deleted and created again is recognized by its ID, and read from its first message, with a
 //! warning. With `--into` and without `--raw` the run ends with status 2 instead, because the reader would
 //! take the new offsets for known ones. Without `--into`, the ID is in `FILE.topic`; keep it with the state.
@@ -191,7 +194,7 @@ struct Args {
     #[arg(long, value_name = "NAME")]
     group: Option<String>,
     /// Store the progress in FILE, and continue from it
-    #[arg(long, value_name = "FILE", conflicts_with = "group")]
+    #[arg(long, value_name = "FILE")]
     state: Option<PathBuf>,
     #[command(flatten)]
     into: batch_options::IntoArgs,

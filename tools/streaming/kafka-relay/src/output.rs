@@ -53,9 +53,12 @@ impl Output<'_> {
     }
 
     /// Flushes, and returns whether the reader has consumed all lines. Lines left in the pipe by a reader
-    /// that exits are not delivered.
-    pub(crate) fn confirm_delivery(&mut self) -> Result<bool> {
+    /// that exits are not delivered. In a group, neither are batches on this disk, which other members cannot see.
+    pub(crate) fn confirm_delivery(&mut self, has_group: bool) -> Result<bool> {
         self.flush()?;
+        if let (true, Some(into), Some(state)) = (has_group, &mut self.into_spool, &self.state) {
+            return Ok(into.drain(&state.checkpoint).context(SPOOL_CONTEXT)?);
+        }
         Ok(self.into_spool.is_some() || self.out.wait_until_consumed()?)
     }
 

@@ -188,6 +188,8 @@ impl Relay<'_, '_> {
             }
             if self.discovery.tick() {
                 self.require_same_topic()?;
+                // The closing write reports a failure.
+                _ = self.job.metrics.write_families(&self.progress.metrics());
                 if self.job.group.is_none() {
                     self.assign_new_partitions()?;
                 }

@@ -1,7 +1,8 @@
 //! Stores the undo journal and the ownership claims in Kafka, so that the command can run on any host.
 //!
 //! Each cluster has one compacted topic. The key `PIPELINE` holds a pipeline's last apply, and
-//! `PIPELINE/TOPIC` holds its claim on a topic.
+//! `PIPELINE/TOPIC` holds its claim on a topic. `PIPELINE:engines` holds the engines of its steps; earlier
+//! releases take that for another pipeline's entry, and skip it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -14,11 +15,13 @@ use kafka::{
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use crate::engines::Engines;
 use crate::ownership::{self, Claim, Claims};
 use crate::plan::{TopicChange, TopicState};
 
 /// The compacted topic that holds the ledger.
 pub(crate) const LEDGER_TOPIC: &str = "__bareplane-topics";
+const ENGINES_SUFFIX: &str = ":engines";
 /// The newest format version of ledger entries that this release reads.
 const LEDGER_FORMAT_VERSION: u64 = 1;
 
@@ -60,6 +63,7 @@ pub(crate) struct Ledger {
     /// The claims as they are stored; [`Ledger::claims`] adds those of an unfinished apply.
     pub(crate) stored_claims: Claims,
     pub(crate) last_apply: Option<Journal>,
+    pub(crate) engines: Engines,
     other_pipelines: BTreeMap<String, Ledger>,
 }
 
@@ -125,6 +129,12 @@ impl Ledger {
         value: Option<&[u8]>,
     ) -> serde_json::Result<()> {
         let Some(key) = key.and_then(|key| std::str::from_utf8(key).ok()) else { return Ok(()) };
+        if let Some(owner) = key.strip_suffix(ENGINES_SUFFIX) {
+            if owner == pipeline {
+                self.engines = parse_entry(value)?.unwrap_or_default();
+            }
+            return Ok(());
+        }
         let (entry_pipeline, topic) =
             key.split_once('/').map_or((key, None), |(entry_pipeline, topic)| (entry_pipeline, Some(topic)));
         if entry_pipeline != pipeline {
@@ -197,6 +207,11 @@ impl<'a> Writer<'a> {
     /// Stores or deletes the journal; returns when the brokers have it.
     pub(crate) fn write_journal(&self, journal: Option<&Journal>) -> cli::Result<()> {
         self.put_entry(self.pipeline, journal)?;
+        self.flush()
+    }
+
+    pub(crate) fn write_engines(&self, engines: &Engines) -> cli::Result<()> {
+        self.put_entry(&format!("{}{ENGINES_SUFFIX}", self.pipeline), Some(engines))?;
         self.flush()
     }
 

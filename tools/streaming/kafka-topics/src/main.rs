@@ -18,7 +18,7 @@
 //! Errors in the document are reported before a broker is contacted:
 //!
 //! ```console
-//! $ sed 's/X: {partitions: 2}/X: {partitions: 0}/' pipeline.yaml | kafka-topics plan --pipeline - || echo "status $?"
+//! $ sed 's/X: {partitions: 2/X: {partitions: 0/' pipeline.yaml | kafka-topics plan --pipeline - || echo "status $?"
 //! kafka-topics: reading standard input: line 13 column 19: topics.X.partitions: 0 is not a whole number from 1 to 10000
 //! status 2
 //! $ kafka-topics plan --pipeline pipeline.yaml --brokers 127.0.0.1:1 --security file:/dev/null --timeout 500ms || echo "status $?"
@@ -54,6 +54,13 @@
 //! of another or deletes a topic that another names (`other_pipeline`, a finding). After renaming a
 //! pipeline, or to move a topic to another one, use `--adopt`; `undo` does not give the topics back.
 //!
+//! # Engines
+//!
+//! `apply` records which steps NiFi or Spark run. Once a step has written rows, another `engine` is refused
+//! (`engine-change`, a finding), since it would write them again. Give the step a new name and a new topic instead.
+//! `--adopt` accepts the change: use it if the rows are not from another engine, or if the sinks have keys and no window
+//! counts them. What dag-render(1) renders makes this check before a step runs.
+//!
 //! # Undo
 //!
 //! It restores settings, unless someone has changed them since (`changed_since`), deletes topics that the
@@ -80,6 +87,7 @@
 // `Reconciler` runs each subcommand. `observe` reads the topics from the brokers, `plan` compares them with
 // the document and returns `TopicChange`s and `Refusal`s, and `ledger` stores the undo journal and the claims
 // (see `ownership`) in a compacted topic.
+mod engines;
 mod ledger;
 mod observe;
 mod ownership;
@@ -104,7 +112,13 @@ struct Args {
 #[derive(Subcommand)]
 enum Command {
     /// Report differences from the document
-    Check(CommonArgs),
+    Check {
+        #[command(flatten)]
+        job: CommonArgs,
+        /// Check only that this step has not changed its engine
+        #[arg(long, value_name = "NAME")]
+        step: Option<String>,
+    },
     /// Show what would change
     Plan {
         #[command(flatten)]
@@ -138,7 +152,7 @@ fn main() -> ExitCode {
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
     match &args.verb {
-        Command::Check(job) => Reconciler::open(job)?.check(out),
+        Command::Check { job, step } => Reconciler::open(job)?.check(step.as_deref(), out),
         Command::Plan { job, may } => Reconciler::open(job)?.plan(*may, out),
         Command::Apply { job, may } => Reconciler::open(job)?.apply(*may, out),
         Command::Undo(job) => Reconciler::open(job)?.undo(out),

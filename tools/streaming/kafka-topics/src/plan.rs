@@ -124,7 +124,7 @@ pub(crate) struct Permissions {
     /// Delete such topics even if they contain messages
     #[arg(long)]
     pub(crate) prune_messages: bool,
-    /// Take over this pipeline's topics from other pipelines
+    /// Take over this pipeline's topics from other pipelines, or from another engine
     #[arg(long)]
     pub(crate) adopt: bool,
 }

@@ -12,7 +12,7 @@ use records::{Finding, Rule, Severity, Status};
 use crate::ledger::{self, Ledger, Writer};
 use crate::ownership::{self, Claims};
 use crate::plan::{self, ClusterState, Permissions, Plan, Refusal, TopicChange, TopicSpec};
-use crate::{CommonArgs, observe};
+use crate::{CommonArgs, engines, observe};
 
 const TOOL: &str = env!("CARGO_PKG_NAME");
 const IMPOSSIBLE_CHANGE_RULE: Rule =
@@ -41,6 +41,7 @@ pub(crate) struct Reconciler {
 impl Reconciler {
     pub(crate) fn open(args: &CommonArgs) -> cli::Result<Self> {
         let pipeline = args.pipeline.parse_document(pipeline::parse)?;
+        pipeline.spark_errors().iter().for_each(cli::warn);
         let connection = args.brokers.connection(pipeline.kafka.as_ref())?;
         let cluster = connection.cluster_uncommitted().context("connecting")?;
         let admin = connection.admin().context("connecting")?;
@@ -110,14 +111,22 @@ impl Reconciler {
         }
     }
 
-    pub(crate) fn check(&self, out: &mut Out) -> cli::Result {
+    pub(crate) fn check(&self, step: Option<&str>, out: &mut Out) -> cli::Result {
         let ledger = self.read_ledger()?;
+        let engines = engines::compare(&self.pipeline, &ledger.engines, &self.cluster)?;
+        let engine_findings = engines.refusals.into_iter().chain(engines.unrecorded);
+        if let Some(step) = step {
+            let Pipeline { sources, windows, .. } = &self.pipeline;
+            if !sources.iter().any(|source| source.name == step)
+                && !windows.iter().any(|window| window.name == step)
+            {
+                return Err(Error::invalid("reading --step", format!("no source or window named {step}")));
+            }
+            return out.emit_findings(engine_findings.filter(|finding| finding.target == step));
+        }
         let (desired_topics, state) = self.observe_with_partitioners(&ledger)?;
-        out.emit_findings(plan::findings(
-            &desired_topics,
-            &state,
-            &plan::plan(&desired_topics, &state, Permissions::default()),
-        ))
+        let plan = plan::plan(&desired_topics, &state, Permissions::default());
+        out.emit_findings(plan::findings(&desired_topics, &state, &plan).into_iter().chain(engine_findings))
     }
 
     pub(crate) fn plan(&self, permissions: Permissions, out: &mut Out) -> cli::Result {
@@ -130,7 +139,11 @@ impl Reconciler {
         plan.changes.iter().try_for_each(|change| out.emit(&change.to_record()))?;
         report_refusals("planning", &plan.refusals, out)?;
         out.emit_findings(left_over_findings(&plan, permissions))?;
-        Ok(Answer::from(plan.changes.is_empty() && plan.refusals.is_empty()))
+        let engines = engines::compare(&self.pipeline, &ledger.engines, &self.cluster)?;
+        let unrecorded = engines.unrecorded.iter().filter(|_| plan.changes.is_empty());
+        let are_engines_current =
+            out.emit_findings(engines.refusals.iter().chain(unrecorded))? == Answer::Yes;
+        Ok(Answer::from(plan.changes.is_empty() && plan.refusals.is_empty() && are_engines_current))
     }
 
     pub(crate) fn apply(&self, permissions: Permissions, out: &mut Out) -> cli::Result {
@@ -138,8 +151,13 @@ impl Reconciler {
         let (desired_topics, mut state) = self.observe_with_partitioners(&ledger)?;
         let adopted_claims = if permissions.adopt { state.adopt(&desired_topics) } else { Vec::new() };
         let plan = plan::plan(&desired_topics, &state, permissions);
-        if report_refusals("applying", &plan.refusals, out)? == Answer::No {
+        let engines = engines::compare(&self.pipeline, &ledger.engines, &self.cluster)?;
+        let engine_answer = out.emit_findings(engines.refusals.iter().filter(|_| !permissions.adopt))?;
+        if report_refusals("applying", &plan.refusals, out)? == Answer::No || engine_answer == Answer::No {
             return Ok(Answer::No);
+        }
+        if engines.desired != ledger.engines {
+            self.open_writer()?.write_engines(&engines.desired)?;
         }
         // Another pipeline must not prune a topic that this one uses.
         for (name, others) in &state.other_claims {

@@ -155,6 +155,9 @@ impl Job {
                 "the options for CSV, Parquet and Avro need a file of rows",
             ));
         }
+        if args.group.is_some() && !matches!(args.input, RowSource::Topics(_)) {
+            return Err(Error::invalid("reading arguments", "--group is for reading topics"));
+        }
         if args.input == RowSource::Topics(Vec::new()) && topics.is_empty() {
             return Err(Error::invalid("reading arguments", "--in topics needs a step of a pipeline"));
         }

@@ -25,6 +25,9 @@ pub(crate) trait Loader<'a> {
     /// Reads what the lake has of a topic. `partition_count` is 0 if it is unknown.
     fn open_topic(&mut self, topic: &str, partition_count: usize) -> cli::Result<()>;
 
+    /// Drops uncommitted rows and closes all topics, so that other writers can take over their partitions.
+    fn close_topics(&mut self) -> cli::Result<()>;
+
     /// Reports columns or a partitioning that do not match the lake, before any input is read.
     fn check_layout(&mut self, _topic: &str, _partition: &str) -> cli::Result<()> {
         Ok(())
@@ -220,8 +223,7 @@ impl<'a> RunState<'a> {
     pub(crate) fn finish(&mut self, result: cli::Result<()>, args: &Args) -> cli::Result {
         let counts = &mut self.counts;
         if result.is_err() {
-            // Do not count uncommitted rows: the next run reads them again.
-            counts.rows_read = counts.rows_written + counts.duplicate_rows + counts.rejected_rows;
+            counts.forget_uncommitted();
         }
         counts.log_summary();
         let metrics_written = args.metrics.write(&counts.metrics());
@@ -246,8 +248,13 @@ pub(crate) struct Counts {
 }
 
 impl Counts {
+    /// Stops counting the uncommitted rows, which will be read again.
+    pub(crate) fn forget_uncommitted(&mut self) {
+        self.rows_read = self.rows_written + self.duplicate_rows + self.rejected_rows;
+    }
+
     #[expect(clippy::cast_precision_loss, reason = "Prometheus counts in doubles")]
-    fn metrics(&self) -> [(&'static str, &'static str, f64); 4] {
+    pub(crate) fn metrics(&self) -> [(&'static str, &'static str, f64); 4] {
         [
             ("lake_sink_in_total", "rows read", self.rows_read as f64),
             ("lake_sink_written_total", "rows that became part of the lake", self.rows_written as f64),

@@ -38,6 +38,10 @@
 //! no consumer group. It runs until a signal arrives; with `--until end`, it ends when it has read all
 //! messages that were there at the start.
 //!
+//! Runs with the same `--group` share the partitions. The lake still decides where each starts; the group's offsets only
+//! tell kafka-lag(1) what has been read. With `--until end`, a run reads all partitions, and sets them at its end. Let
+//! only one run apply change records to a table.
+//!
 //! With `--schema-registry`, Avro and Protobuf messages are decoded, and their schemas give the types.
 //!
 //! A topic that was deleted and created again is refused. It is recognized by its ID, or by the last message
@@ -298,6 +302,9 @@ struct Args {
     /// Where to stop reading topics [default: never]
     #[arg(long, value_name = "POSITION")]
     until: Option<Until>,
+    /// Share the partitions with the members of this consumer group, and show the lag there
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["check", "maintenance"])]
+    group: Option<String>,
     /// Continue although messages were deleted before they were read
     #[arg(long)]
     accept_gap: bool,

@@ -68,12 +68,15 @@ fn selected_topics(job: &Job, lake: &Lake, args: &Args) -> cli::Result<Vec<Strin
     topics.dedup();
     let context = format!("maintaining the lake {}", job.location);
     match &args.topic {
-        _ if topics.is_empty() => Err(Error::invalid(context, "none found")),
+        _ if topics.is_empty() && job.topics.is_empty() => Err(Error::invalid(context, "none found")),
         Some(topic) if topics.contains(&topic.0) => Ok(vec![topic.0.clone()]),
         Some(topic) => Err(Error::invalid(context, format!("there is no topic {}", topic.0))
             .hint(format!("there are: {}", topics.join(", ")))),
         None => {
             topics.retain(|topic| job.topics.is_empty() || job.topics.contains(topic));
+            if topics.is_empty() {
+                cli::warn(format!("{context}: it has no rows of the step yet"));
+            }
             Ok(topics)
         }
     }

@@ -319,6 +319,12 @@ impl<'a> Loader<'a> for ParquetLoader<'a> {
         Ok(())
     }
 
+    fn close_topics(&mut self) -> cli::Result<()> {
+        self.topics.clear();
+        self.partition_count = 0;
+        self.lake.refresh().context(format!("opening the lake {}", self.run.job.location))
+    }
+
     fn check_layout(&mut self, topic: &str, partition: &str) -> cli::Result<()> {
         if self.lake.has_topic(topic) {
             self.partition_writer(topic, partition)?;
@@ -395,7 +401,7 @@ impl<'a> Loader<'a> for ParquetLoader<'a> {
             // An invalid row is reported when it is written.
             let _ = sampler.add_row(row.value);
         }
-        if self.run.append_offset.is_some() {
+        if self.run.append_offset.is_some() || self.partition_count > 0 {
             // Another run may have created the topic in the meantime.
             self.lake.refresh().context(format!("opening the lake {}", self.run.job.location))?;
         }

@@ -23,12 +23,18 @@ pub(crate) enum LineOperation {
 /// A regex that matches a scalar JSON value.
 const SCALAR_REGEX: &str = r#"(?:"[^"\\]*+(?:\\.[^"\\]*+)*+"|[^",{}\[\]]*+)"#;
 
+/// Returns the operations for each rule of a source.
+pub(crate) fn translate_rules(source: &pipeline::Source) -> Result<Vec<Vec<LineOperation>>, String> {
+    let mut columns = (!source.columns.is_empty()).then(|| source.columns.clone());
+    let translate = |rule: &Rule| {
+        translate_rule(rule, &mut columns).map_err(|reason| format!("{}: {reason}", rule.name()))
+    };
+    source.clean.iter().map(translate).collect()
+}
+
 /// Translates a rule into operations, or fails if NiFi has no exact equivalent. `columns` holds the row's
 /// current columns, if they are known, and is updated.
-pub(crate) fn translate_rule(
-    rule: &Rule,
-    columns: &mut Option<Vec<String>>,
-) -> Result<Vec<LineOperation>, String> {
+fn translate_rule(rule: &Rule, columns: &mut Option<Vec<String>>) -> Result<Vec<LineOperation>, String> {
     match rule {
         Rule::Require(fields) => {
             let missing_regex = |path| Ok(format!("(?!.*{}(?!(?:null|\"\")[,}}]))", key_regex(path)?));

@@ -40,11 +40,29 @@ impl DatabaseKind {
         }
     }
 
-    /// Quotes an SQL identifier. NiFi derives an Avro schema from a table and its columns, so names may only
-    /// contain letters, digits and `_` (Avro specification, Names).
+    /// Returns an SQL condition: the time in `column` is at least `age_ms` old. As in db-extract, it may be text, or a
+    /// number of seconds, milliseconds or microseconds since 1970.
+    pub(crate) fn older_than(self, column: &str, age_ms: u64) -> String {
+        let text = format!("CAST({column} AS {})", if self == Self::Mysql { "CHAR" } else { "TEXT" });
+        let (now, age) = match self {
+            Self::Postgres => (
+                "EXTRACT(EPOCH FROM now())",
+                format!("EXTRACT(EPOCH FROM now() - CAST({text} AS TIMESTAMPTZ))"),
+            ),
+            Self::Mysql => ("UNIX_TIMESTAMP()", format!("TIMESTAMPDIFF(SECOND, {column}, NOW(6))")),
+            Self::Sqlite => {
+                ("strftime('%s', 'now')", format!("(julianday('now') - julianday({column})) * 86400"))
+            }
+        };
+        let number = format!("CAST({text} AS DECIMAL(30,6))");
+        let unit = format!("CASE WHEN {number} > 1e14 THEN 1e6 WHEN {number} > 1e11 THEN 1e3 ELSE 1 END");
+        // One more second covers columns without fractions.
+        let seconds = age_ms.div_ceil(1000) + 1;
+        format!("CASE WHEN {text} LIKE '%-%' THEN {age} ELSE {now} - {number} / {unit} END >= {seconds}")
+    }
+
     pub(crate) fn quote_identifier(self, name: &str) -> Result<String, String> {
-        let is_letter = |c: char| c.is_alphabetic() || c == '_';
-        if !name.starts_with(is_letter) || !name.chars().all(|c| is_letter(c) || c.is_numeric()) {
+        if !pipeline::is_nifi_identifier(name) {
             return Err(format!(
                 "{name:?}: NiFi reads tables and columns whose names are letters, digits and `_`"
             ));

@@ -1,19 +1,15 @@
-//! Starts, stops, runs and inspects an installed flow.
+//! Starts, stops and inspects an installed flow.
 
-use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use cli::{Answer, Context, Error, Out, StepReporter};
+use cli::{Answer, Context, Out, StepReporter};
 use nifi::{Api, Component, ConnectionStatusSnapshot, ProcessorEntity, RunAction, Violation};
-use process::StopSignal;
 use records::{Finding, Severity, Status};
 use serde_json::Value;
 
 use crate::server::ServerArgs;
 
-/// The part of the time limit that `run` reserves for stopping the flow. After a termination signal, the
-/// process has ten seconds to exit.
-const STOP_TIMEOUT: Duration = Duration::from_secs(8);
+const STALL_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// The queue usage from which back pressure is imminent, in percent.
 const FULL_QUEUE_PERCENT: i64 = 80;
@@ -28,7 +24,7 @@ fn is_failure_queue(queue: &ConnectionStatusSnapshot) -> bool {
     queue.destination_name == "Funnel"
 }
 
-fn is_busy(processor: &ProcessorEntity) -> bool {
+pub(crate) fn is_busy(processor: &ProcessorEntity) -> bool {
     processor.active_threads() > Some(0)
 }
 
@@ -40,13 +36,30 @@ fn service_components(api: &Api, group_id: &str) -> nifi::Result<impl Iterator<I
     Ok(api.service_statuses(group_id)?.into_iter().filter_map(|service| service.component))
 }
 
-/// Waits until the queues, except those of failed `FlowFile`s, are empty and no processor is busy.
-fn wait_until_drained(api: &Api, group_id: &str) -> nifi::Result<()> {
-    let mut idle_polls = 0;
+/// Waits until the queues, except those of failed `FlowFile`s, are empty and no processor is busy. Gives up if they
+/// stand still, and there is an error among the bulletins after `last_bulletin_id`.
+pub(crate) fn wait_until_drained(
+    api: &Api,
+    group_id: &str,
+    last_bulletin_id: Option<i64>,
+) -> nifi::Result<()> {
+    let (mut idle_polls, mut last_queued, mut changed_at) = (0, Vec::new(), Instant::now());
     api.wait_until("rows are still on their way", || {
-        let queues = api.queues(group_id)?;
-        let has_queued = queues.iter().any(|queue| !is_failure_queue(queue) && queue.flow_files_queued > 0);
-        let is_active = has_queued || api.processor_statuses(group_id)?.iter().any(is_busy);
+        let mut queues = api.queues(group_id)?;
+        queues.retain(|queue| !is_failure_queue(queue) && queue.flow_files_queued > 0);
+        let describe = |queue: &ConnectionStatusSnapshot| {
+            format!("{} before {}", queue.flow_files_queued, queue.destination_name)
+        };
+        let queued: Vec<_> = queues.iter().map(describe).collect();
+        if queued != last_queued {
+            (last_queued, changed_at) = (queued, Instant::now());
+        } else if changed_at.elapsed() > STALL_TIMEOUT
+            && last_bulletin_id.is_some()
+            && api.bulletins(group_id, last_bulletin_id)?.iter().any(|bulletin| bulletin["level"] == "ERROR")
+        {
+            return Err(nifi::Error::Deadline(format!("the queues do not drain: {}", queued.join(", "))));
+        }
+        let is_active = !queues.is_empty() || api.processor_statuses(group_id)?.iter().any(is_busy);
         // Require two idle polls, because a `FlowFile` may be in transit between two queues.
         idle_polls = if is_active { 0 } else { idle_polls + 1 };
         Ok(idle_polls > 1)
@@ -65,7 +78,7 @@ fn invalid_components(api: &Api, group_id: &str) -> nifi::Result<Vec<(String, St
 pub(crate) fn start(server: &ServerArgs, name: &str, out: &mut Out) -> cli::Result {
     let (api, group_id) = server.connect_to_group(name)?;
     let context = format!("starting {name}");
-    if !enable_and_validate(&api, &group_id, &context)? {
+    if !enable_and_validate(&api, &group_id, &group_id, &context)? {
         return Ok(Answer::No);
     }
     api.schedule_processors(&group_id, RunAction::Start).context(&context)?;
@@ -73,12 +86,21 @@ pub(crate) fn start(server: &ServerArgs, name: &str, out: &mut Out) -> cli::Resu
     Ok(Answer::Yes)
 }
 
-/// Enables the controller services, and warns about each invalid component. Returns whether all are valid.
-fn enable_and_validate(api: &Api, group_id: &str, context: &str) -> cli::Result<bool> {
-    api.activate_services(group_id, RunAction::Start).context(context)?;
+/// Enables the flow's services, and warns about each invalid component of the group. Returns whether all are valid.
+pub(crate) fn enable_and_validate(
+    api: &Api,
+    flow_id: &str,
+    group_id: &str,
+    context: &str,
+) -> cli::Result<bool> {
+    // The run of another source may be enabling them at the same time.
+    let retry = process::Retry::new(Duration::from_secs(1), Duration::from_secs(2)).max_attempts(3);
+    retry
+        .run_if(|_| flow_id != group_id, || api.activate_services(flow_id, RunAction::Start))
+        .context(context)?;
     let mut validation_errors = Vec::new();
     let has_invalid_service =
-        service_components(api, group_id).context(context)?.any(|service| service.is_invalid());
+        service_components(api, flow_id).context(context)?.any(|service| service.is_invalid());
     // NiFi revalidates processors shortly after their services are enabled.
     let wait_result = api.wait_until("components are invalid", || {
         validation_errors = invalid_components(api, group_id)?;
@@ -112,7 +134,7 @@ pub(crate) fn stop(server: &ServerArgs, name: &str, immediately: bool, out: &mut
             api.set_run_status(processor, "STOPPED").context(&context)?;
         }
         if processors.iter().any(|processor| is_running(&processor)) {
-            wait_until_drained(&api, &group_id).context(&context)?;
+            wait_until_drained(&api, &group_id, None).context(&context)?;
             steps.done("drain")?;
         }
     }
@@ -120,65 +142,6 @@ pub(crate) fn stop(server: &ServerArgs, name: &str, immediately: bool, out: &mut
     api.activate_services(&group_id, RunAction::Stop).context(&context)?;
     steps.done(&format!("stop {name}"))?;
     Ok(Answer::Yes)
-}
-
-/// Runs the flow once, from the tables to the topics, and stops it.
-pub(crate) fn run(server: &ServerArgs, name: &str, out: &mut Out) -> cli::Result {
-    let (api, group_id) = server.connect_to_group(name)?;
-    let context = format!("running {name}");
-    let processors = api.processor_statuses(&group_id).context(&context)?;
-    if processors.iter().any(|processor| processor.has_state("RUNNING")) {
-        return Err(Error::invalid(context, "it is already running").hint("run nifi-flow stop first"));
-    }
-    if !enable_and_validate(&api, &group_id, &context)? {
-        return Ok(Answer::No);
-    }
-    // Bulletins that exist already do not belong to this run.
-    let old_bulletins = api.bulletins(&group_id, None).context(&context)?;
-    let last_bulletin_id =
-        old_bulletins.iter().filter_map(|bulletin| bulletin["id"].as_i64()).max().unwrap_or(-1);
-    let mut steps = StepReporter::new(out);
-    let stop = Arc::new(StopSignal::on_signals().unavailable(&context)?);
-    run_once_and_stop(&api, &group_id, &processors, &stop).context(&context)?;
-    steps.done(&format!("run {name}"))?;
-    let findings = collect_findings(&api, &group_id, name, Some(last_bulletin_id)).context(&context)?;
-    steps.out.emit_findings(
-        findings.iter().filter(|finding| finding.check == "bulletin" || finding.check == "stuck"),
-    )
-}
-
-/// Runs the flow once, and then stops it, even after an error or a signal.
-fn run_once_and_stop(
-    api: &Api,
-    group_id: &str,
-    processors: &[ProcessorEntity],
-    stop: &Arc<StopSignal>,
-) -> nifi::Result<()> {
-    let run_result = run_once(&api.with_time_reserved(STOP_TIMEOUT).stopped_by(stop), group_id, processors);
-    let shutdown_api = api.with_timeout(STOP_TIMEOUT);
-    let api = if stop.is_requested() { &shutdown_api } else { api };
-    let stop_result = api
-        .schedule_processors(group_id, RunAction::Stop)
-        .and_then(|()| api.activate_services(group_id, RunAction::Stop));
-    run_result.and(stop_result)
-}
-
-/// Runs the source processors once, and the others until the flow is drained.
-fn run_once(api: &Api, group_id: &str, processors: &[ProcessorEntity]) -> nifi::Result<()> {
-    // A processor that was stopped may still have active threads.
-    api.wait_until("processors are still at work", || {
-        Ok(!api.processor_statuses(group_id)?.iter().any(is_busy))
-    })?;
-    let (sources, downstream_processors): (Vec<_>, Vec<_>) =
-        processors.iter().partition(|processor| processor.is_source());
-    downstream_processors.into_iter().try_for_each(|processor| api.set_run_status(processor, "RUNNING"))?;
-    sources.into_iter().try_for_each(|processor| api.set_run_status(processor, "RUN_ONCE"))?;
-    api.wait_until("tables are still being read", || {
-        let statuses = api.processor_statuses(group_id)?;
-        let is_done = |processor: &ProcessorEntity| processor.has_state("STOPPED") && !is_busy(processor);
-        Ok(statuses.iter().filter(|processor| processor.is_source()).all(is_done))
-    })?;
-    wait_until_drained(api, group_id)
 }
 
 /// Prints a finding for each problem of a flow, or a passing finding if it has none.
@@ -240,7 +203,7 @@ pub(crate) fn problem_findings(problem_findings: &[Violation], component_count: 
 }
 
 /// Returns findings for invalid components, failed `FlowFile`s, full queues and bulletins.
-fn collect_findings(
+pub(crate) fn collect_findings(
     api: &Api,
     group_id: &str,
     name: &str,
@@ -286,65 +249,4 @@ fn collect_findings(
         findings.push(bulletin_finding);
     }
     Ok(findings)
-}
-
-#[cfg(test)]
-mod tests {
-    use std::io::{BufRead, BufReader, Read, Write};
-    use std::net::TcpListener;
-    use std::sync::mpsc::{Sender, channel};
-    use std::time::Instant;
-
-    use serde_json::json;
-
-    use super::*;
-
-    /// A mock NiFi whose processors are busy until it receives a request with a body. It sends each body to
-    /// `bodies`.
-    fn serve(listener: &TcpListener, bodies: &Sender<String>) {
-        let mut active_threads = 1;
-        for stream in listener.incoming() {
-            let mut stream = BufReader::new(stream.unwrap());
-            let (mut line, mut content_length) = (String::new(), 0);
-            while stream.read_line(&mut line).unwrap() > 2 {
-                if let Some(value) = line.to_lowercase().strip_prefix("content-length:") {
-                    content_length = value.trim().parse().unwrap();
-                }
-                line.clear();
-            }
-            if content_length > 0 {
-                let mut body = vec![0; content_length];
-                stream.read_exact(&mut body).unwrap();
-                bodies.send(String::from_utf8(body).unwrap()).unwrap();
-                active_threads = 0;
-            }
-            let status = json!({"aggregateSnapshot": {"activeThreadCount": active_threads}});
-            let response = json!({"processors": [{"id": "p", "status": status}]}).to_string();
-            let head = format!("HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: {}", response.len());
-            // The client may have disconnected.
-            let _ = write!(stream.get_mut(), "{head}\r\n\r\n{response}");
-        }
-    }
-
-    #[test]
-    fn a_stop_request_stops_the_processors_and_services() {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let url = format!("http://{}", listener.local_addr().unwrap());
-        let (sender, bodies) = channel();
-        std::thread::spawn(move || serve(&listener, &sender));
-        let started_at = Instant::now();
-        let client = http_client::Client::new(&http_client::Options::default()).unwrap();
-        let api = Api::new(client, &url, started_at + Duration::from_mins(1));
-        let stop = StopSignal::on_signals()
-            .unwrap()
-            .with_deadline(Some(started_at + Duration::from_millis(300)))
-            .unwrap();
-        let run_result = run_once_and_stop(&api, "g", &[], &Arc::new(stop));
-        assert!(
-            matches!(run_result, Err(nifi::Error::Http(http_client::Error::Stopped(_)))),
-            "{run_result:?}"
-        );
-        let bodies: Vec<_> = bodies.try_iter().collect();
-        assert_eq!(bodies, [r#"{"id":"g","state":"STOPPED"}"#, r#"{"id":"g","state":"DISABLED"}"#]);
-    }
 }

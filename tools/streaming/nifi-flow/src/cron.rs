@@ -9,6 +9,12 @@ pub(crate) fn to_nifi(cron: &str) -> Result<String, String> {
     let [minute, hour, day, month, weekday] = cron_fields[..] else {
         return Err("expected five fields".into());
     };
+    let wraps_around = |item: &str| {
+        item.split_once('-').is_some_and(|(from, to)| from.parse::<u32>().ok() > to.parse().ok())
+    };
+    if cron.split([' ', ',', '/']).any(wraps_around) {
+        return Err("NiFi accepts no range that wraps around".into());
+    }
     let weekday_names = parse_weekdays(weekday).ok_or("unknown day of the week")?;
     let (day, weekday) = match (day, weekday_names.len()) {
         (day, 7) => (day, "?".to_owned()),

@@ -6,9 +6,9 @@ use nifi::{ProcessGroup, Version, component_type};
 use pipeline::{Mode, Pipeline, Source};
 use serde_json::Value;
 
-use crate::RenderArgs;
 use crate::connection::{self, DatabaseKind};
 use crate::source::{self, Services};
+use crate::{RenderArgs, clean_command};
 
 /// The date and time formats of the record writer: RFC 3339, with the full precision of a database.
 const TIME_FORMATS: [(&str, &str); 3] = [
@@ -64,9 +64,7 @@ pub(crate) fn render(
         return Err(vec!["kafka: missing: NiFi writes to Kafka".into()]);
     };
     if !kafka.config.is_empty() {
-        return Err(vec![
-            "kafka.config: these are librdkafka settings; set those of the Java client in NiFi".into(),
-        ]);
+        cli::warn("kafka.config is for librdkafka, and not applied; set those of the Java client in NiFi");
     }
     let mut flow = ProcessGroup::new(version, &pipeline.name, RENDERED_COMMENT);
     let services = add_shared_services(&mut flow, kafka.security.is_some());
@@ -106,8 +104,16 @@ pub(crate) fn render(
         }
     }
     let database_names: Vec<_> = pools_by_database.keys().copied().collect();
-    match connection::parameters(pipeline, &database_names, &options.drivers) {
-        Ok(parameters) if errors.is_empty() => return Ok(flow.snapshot(&parameters)),
+    let drivers =
+        options.drivers.as_deref().or(pipeline.nifi.drivers.as_deref()).unwrap_or("/opt/nifi/drivers");
+    let key_parameters = sources
+        .iter()
+        .filter(|_| options.record_clean.is_none())
+        .flat_map(|source| clean_command::key_parameters(source));
+    match connection::parameters(pipeline, &database_names, drivers) {
+        Ok(parameters) if errors.is_empty() => {
+            return Ok(flow.snapshot(&[parameters, key_parameters.collect()].concat()));
+        }
         Ok(_) => {}
         Err(reason) => errors.push(reason),
     }
@@ -150,21 +156,25 @@ fn add_connection_pool(
 }
 
 impl RenderArgs {
-    /// Returns the sources that `--step` selects, or all of them.
+    /// Returns the sources that `--step` selects, or all of them. If any has `engine: nifi`, only those count.
     fn selected_sources<'a>(&self, pipeline: &'a Pipeline) -> Result<Vec<&'a Source>, Vec<String>> {
+        let mut sources: Vec<_> = pipeline.nifi_sources().collect();
+        if sources.is_empty() {
+            sources.extend(&pipeline.sources);
+        }
         let source_names =
-            || pipeline.sources.iter().map(|source| source.name.as_str()).collect::<Vec<_>>().join(", ");
+            || sources.iter().map(|source| source.name.as_str()).collect::<Vec<_>>().join(", ");
         let unknown_step_errors: Vec<_> = self
             .step
             .iter()
-            .filter(|step| !pipeline.sources.iter().any(|source| source.name == **step))
-            .map(|step| format!("there is no source `{step}`; there are: {}", source_names()))
+            .filter(|step| !sources.iter().any(|source| source.name == **step))
+            .map(|step| format!("there is no source `{step}` for NiFi; there are: {}", source_names()))
             .collect();
         if !unknown_step_errors.is_empty() {
             return Err(unknown_step_errors);
         }
         let is_selected = |source: &&Source| self.step.is_empty() || self.step.contains(&source.name);
-        Ok(pipeline.sources.iter().filter(is_selected).collect())
+        Ok(sources.into_iter().filter(is_selected).collect())
     }
 
     /// Returns the path of the pipeline document on the NiFi hosts.

@@ -1,10 +1,10 @@
 //! Runs a pipeline's sources in Apache NiFi.
 //!
 //! If your team already runs NiFi 2, use this instead of db-extract(1) and record-clean(1). It creates a flow
-//! from the sources, cleaning rules and topics of the pipeline document. The same document always gives the
-//! same flow.
+//! from the sources, cleaning rules and topics of the pipeline document. It takes the sources with
+//! `engine: nifi`, or all if none has it. The same document always gives the same flow.
 //!
-//! To see the processors of a source, and which rules NiFi cannot run:
+//! To see the processors of a source:
 //!
 //! ```console
 //! $ nifi-flow render --pipeline pipeline.yaml --step b-orders | jq -r '.flowContents.processGroups[].processors[].name'
@@ -12,8 +12,6 @@
 //! Split
 //! Key
 //! Publish
-//! $ nifi-flow render --pipeline pipeline.yaml --step a-orders 2>&1 | grep cast
-//! nifi-flow: rendering pipeline.yaml: a-orders: clean[3].cast: no NiFi processor does exactly this
 //! ```
 //!
 //! To install a flow in NiFi, start it and check it:
@@ -34,9 +32,12 @@
 //!
 //! # Reading
 //!
-//! `snapshot` reads the whole table each time, `incremental` the rows after the last one. NiFi cannot handle
-//! a cursor of several columns or an overlap, and would miss rows. Such sources are refused, unless you
-//! accept that with `--first-column`. For `cdc`, NiFi supports only `MySQL`, in a format of its own. For
+//! `snapshot` reads the whole table each time, `incremental` the rows after the last one. NiFi compares only the
+//! cursor's first column. With an `overlap`, it reads a row once that time is older than the overlap, so it misses
+//! none that commits late. A time without a zone must be in NiFi's zone for PostgreSQL, in the server's for `MySQL`,
+//! and in UTC for `SQLite`. Several columns without an overlap are refused, unless you use `--first-column`.
+//!
+//! For `cdc`, NiFi supports only `MySQL`, in a format of its own. For
 //! PostgreSQL, use db-extract(1), and select the other sources with `--step`.
 //!
 //! Times are RFC 3339 with six decimal places, in NiFi's time zone. JSON columns become text, and arrays
@@ -51,9 +52,15 @@
 //! # Cleaning
 //!
 //! NiFi supports `require`, `drop`, `default`, `one_of` and `discard`, and, if the source lists its
-//! `columns`, `keep` and `rename`. Other rules are refused by name. To use them, install record-clean(1) and
-//! the document on the NiFi machines, and add `--record-clean /usr/bin/record-clean`. It then does all
-//! cleaning, and rejected rows are its reject records.
+//! `columns`, `keep` and `rename`. For a source with any other rule, the flow runs record-clean(1), which must be on
+//! NiFi's PATH; rejected rows are then its reject records. The rules are in the flow, and the key of `hash`, which must be
+//! text, is a secret parameter. With `--record-clean`, all rules and keys are read on the NiFi machines instead.
+//!
+//! # Running once
+//!
+//! `run` reads each table once, waits until the rows are in Kafka, and stops the flow; the DAG of dag-render(1) uses
+//! it. An error bulletin gives status 1. Queues that stand still for a minute after an error give status 3.
+//! The next run sends their rows, also after a restart of NiFi. If NiFi is killed, its last transaction may be repeated.
 //!
 //! # Names
 //!
@@ -101,8 +108,9 @@
 
 // `flow` renders the pipeline document as a NiFi flow snapshot, with one process group from `source` for each
 // source. `Reconciler` compares it with the live flow and applies it, and `journal` records the previous
-// state for undo. `control` starts, stops and inspects an installed flow.
+// state for undo. `control` starts, stops and inspects an installed flow, and `run` runs it once.
 mod clean;
+mod clean_command;
 mod connection;
 mod control;
 mod cron;
@@ -111,6 +119,7 @@ mod jdbc;
 mod journal;
 mod parameters;
 mod reconcile;
+mod run;
 mod server;
 mod source;
 
@@ -205,7 +214,13 @@ enum Command {
         now: bool,
     },
     /// Run the flow once
-    Run(FlowArgs),
+    Run {
+        #[command(flatten)]
+        flow: FlowArgs,
+        /// Only this source; others may run at the same time
+        #[arg(long, value_name = "NAME")]
+        step: Option<String>,
+    },
     /// Report problems of the flow
     Status(FlowArgs),
 }
@@ -240,9 +255,9 @@ pub(crate) struct RenderArgs {
     /// Path of the document on the NiFi machines [default: /etc/bareplane/PIPELINE.yaml]
     #[arg(long, value_name = "FILE", requires = "record_clean")]
     document: Option<String>,
-    /// Folder of the JDBC drivers on the NiFi machines
-    #[arg(long, value_name = "DIR", default_value = "/opt/nifi/drivers")]
-    drivers: String,
+    /// Folder of the JDBC drivers on the NiFi machines [default: the document's, or /opt/nifi/drivers]
+    #[arg(long, value_name = "DIR")]
+    drivers: Option<String>,
     /// Use only the first cursor column, and miss rows committed late
     #[arg(long)]
     first_column: bool,
@@ -277,7 +292,9 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
         Command::Undo { render: options, server, keep } => Reconciler::open(server, options)?.undo(keep, out),
         Command::Start(FlowArgs { name, server }) => control::start(server, name, out),
         Command::Stop { flow: FlowArgs { name, server }, now } => control::stop(server, name, *now, out),
-        Command::Run(FlowArgs { name, server }) => control::run(server, name, out),
+        Command::Run { flow: FlowArgs { name, server }, step } => {
+            run::run(server, name, step.as_deref(), out)
+        }
         Command::Status(FlowArgs { name, server }) => control::status(server, name, out),
     }
 }

@@ -9,7 +9,7 @@ use pipeline::Pipeline;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::connection;
+use crate::{clean_command, connection};
 
 /// NiFi's stand-in for the value of a sensitive parameter.
 const SENSITIVE_VALUE_MASK: &str = "********";
@@ -77,6 +77,7 @@ pub(crate) fn is_rendered(parameter: &Value) -> bool {
     let database = name.rsplit_once('.').map(|(database, suffix)| format!("Database {database}: {suffix}"));
     let kafka = name.strip_prefix("kafka.").map(|suffix| format!("Kafka: {suffix}"));
     ["drivers", "kafka.brokers"].contains(&name)
+        || parameter["description"] == clean_command::KEY_DESCRIPTION
         || database.into_iter().chain(kafka).any(|description| parameter["description"] == description)
 }
 
@@ -135,7 +136,7 @@ pub(crate) fn required_updates(
 fn is_required_secret(name: &str) -> bool {
     name == "kafka.security.protocol"
         || name != "kafka.sasl.password"
-            && name.rsplit_once('.').is_some_and(|(_, suffix)| suffix == "password")
+            && name.rsplit_once('.').is_some_and(|(_, suffix)| suffix == "password" || suffix == "key")
 }
 
 /// Reads the addresses and secrets that the document only refers to.
@@ -164,6 +165,11 @@ fn local_values(
         }
         if let Some(secret) = database.password.as_ref().filter(|_| is_needed(&password_parameter)) {
             values_by_name.insert(password_parameter, cli::read_secret(secret)?);
+        }
+    }
+    for (name, secret) in pipeline.sources.iter().flat_map(clean_command::hash_keys) {
+        if is_used(&name) && is_needed(&name) {
+            values_by_name.insert(name, cli::read_secret(secret)?);
         }
     }
     let security = pipeline.kafka.as_ref().and_then(|kafka| kafka.security.as_ref());

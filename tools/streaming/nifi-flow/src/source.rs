@@ -2,12 +2,13 @@
 
 use database::{Server, TlsMode, Url};
 use nifi::component_type::{self, ComponentType};
-use nifi::{Connectable, ProcessGroup, Processor, Schedule, is_literal};
+use nifi::{Connectable, ProcessGroup, Processor, Schedule};
 use pipeline::clean::Rule;
-use pipeline::{Mode, Pipeline, Source};
+use pipeline::{Mode, Pipeline, Source, SourceEngine};
 
 use crate::RenderArgs;
-use crate::clean::{LineOperation, translate_rule};
+use crate::clean::{LineOperation, translate_rules};
+use crate::clean_command::CleanCommand;
 use crate::connection::{self, DatabaseKind};
 use crate::jdbc;
 
@@ -102,26 +103,14 @@ pub(crate) fn add_processors(
         Ok(processor) => drop(chain.push(processor, "success", &[])),
         Err(reader_errors) => errors.extend(reader_errors),
     }
-    match &options.record_clean {
-        Some(command) if !source.clean.is_empty() || pipeline.topics[&source.to].schema.is_some() => {
-            add_record_clean(&mut chain, pipeline, source, command, options);
-        }
-        _ => errors.extend(add_cleaning_processors(&mut chain, pipeline, source)),
+    match CleanCommand::for_source(pipeline, source, options) {
+        Some(command) => add_record_clean(&mut chain, source, &command),
+        None => add_cleaning_processors(&mut chain, source),
     }
-    let topic = &pipeline.topics[&source.to];
-    if topic.format != pipeline::ValueFormat::Json {
-        errors.push(format!("topics.{}.format: this flow writes only JSON", source.to));
-    }
-    if topic.partitioner == Some(pipeline::Partitioner::Crc32) {
-        errors.push(format!(
-            "topics.{}.partitioner: NiFi partitions by murmur2, as Java's clients do",
-            source.to
-        ));
-    }
-    let key = &topic.key;
-    if key.len() > 1 || key.iter().any(|key| !is_literal(key)) {
-        errors.push(format!("topics.{}.key: in NiFi a key is one field, without `${{` and `#{{`", source.to));
-    }
+    errors.extend(
+        pipeline.nifi_topic_limits(&source.to).into_iter().map(|(path, reason)| format!("{path}: {reason}")),
+    );
+    let key = &pipeline.topics[&source.to].key;
     if !errors.is_empty() {
         return Err(errors);
     }
@@ -138,8 +127,8 @@ pub(crate) fn add_processors(
 }
 
 /// Whether all rows of a query must be in one `FlowFile`, because deduplication has to see them together.
-fn needs_single_flow_file(source: &Source, options: &RenderArgs) -> bool {
-    options.record_clean.is_some() && source.clean.iter().any(|rule| matches!(rule, Rule::Dedupe(_)))
+fn needs_single_flow_file(source: &Source) -> bool {
+    source.clean.iter().any(|rule| matches!(rule, Rule::Dedupe(_)))
 }
 
 fn table_reader(
@@ -151,14 +140,11 @@ fn table_reader(
     pool_id: &str,
 ) -> Result<Processor<'static>, Vec<String>> {
     let mut errors = Vec::new();
-    if source.cursor.len() > 1 && !options.first_column {
+    if source.cursor.len() > 1 && source.overlap.ms == 0 && !options.first_column {
         errors.push(
-            "cursor: NiFi compares each column by itself and would miss rows; use one column, or accept that with --first-column"
+            "cursor: NiFi compares only the first column, and would miss rows; add an overlap, or accept that with --first-column"
                 .to_owned(),
         );
-    }
-    if source.overlap.ms > 0 && !options.first_column {
-        errors.push("overlap: NiFi continues strictly after the last row; leave it out, or accept that with --first-column".to_owned());
     }
     let mut quote_all = |names: Vec<&str>, separator: &str| {
         let quoted_names: Result<Vec<_>, _> =
@@ -183,7 +169,7 @@ fn table_reader(
         ("Fetch Size", ROWS_PER_FLOW_FILE.to_owned()),
         (
             "Max Rows Per Flow File",
-            if needs_single_flow_file(source, options) { "0" } else { ROWS_PER_FLOW_FILE }.to_owned(),
+            if needs_single_flow_file(source) { "0" } else { ROWS_PER_FLOW_FILE }.to_owned(),
         ),
         ("Use Avro Logical Types", "true".to_owned()),
     ];
@@ -192,15 +178,30 @@ fn table_reader(
             .push(("Columns to Return", quote_all(source.columns.iter().map(String::as_str).collect(), ",")));
     }
     if let Some(first_column) = source.cursor.first() {
-        properties.push(("Maximum-value Columns", quote_all(vec![first_column], ",")));
+        let column = quote_all(vec![first_column], ",");
+        // NiFi continues strictly after the last value, so it waits out the overlap instead of reading it again.
+        let should_wait = source.overlap.ms > 0 && !options.first_column;
+        if should_wait || source.engine == SourceEngine::Nifi {
+            let condition = if should_wait {
+                db_kind.older_than(&column, source.overlap.ms)
+            } else {
+                format!("{column} IS NOT NULL")
+            };
+            // The processor has no setting for the order. It ends its query with this clause, in parentheses.
+            let order = quote_all(source.cursor.iter().map(String::as_str).collect(), "), (");
+            properties.push(("Additional WHERE Clause", format!("{condition}) ORDER BY ({order}")));
+        }
+        properties.push(("Maximum-value Columns", column));
     }
     if db_kind == DatabaseKind::Postgres {
         // With auto-commit, the PostgreSQL driver holds the whole table in memory.
         properties.push(("Set Auto Commit", "false".to_owned()));
     }
-    let schedule = match (&source.every, &pipeline.schedule) {
+    let schedule = pipeline.schedule.clone().unwrap_or_default();
+    let schedule = match (source.every.or(schedule.every), schedule.cron) {
+        _ if source.engine == SourceEngine::Nifi => Ok(Schedule::Every(source.poll_interval().ms)),
         (Some(every), _) => Ok(Schedule::Every(every.ms)),
-        (None, Some(schedule)) => crate::cron::to_nifi(&schedule.cron).map(Schedule::Cron),
+        (None, Some(cron)) => crate::cron::to_nifi(&cron).map(Schedule::Cron),
         (None, None) => Ok(Schedule::Every(RUN_ONCE_INTERVAL_MS)),
     };
     match schedule {
@@ -279,25 +280,17 @@ fn binlog_tls_mode(server: &Server, source_name: &str) -> Option<&'static str> {
     }
 }
 
-/// Adds the processors for each cleaning rule. Returns an error for each rule that NiFi cannot run exactly.
-fn add_cleaning_processors(chain: &mut ProcessorChain, pipeline: &Pipeline, source: &Source) -> Vec<String> {
-    let mut columns = (!source.columns.is_empty()).then(|| source.columns.clone());
-    let mut errors = Vec::new();
-    for (index, rule) in source.clean.iter().enumerate() {
-        let operations = translate_rule(rule, &mut columns).unwrap_or_else(|reason| {
-            errors.push(format!("clean[{index}].{}: {reason}", rule.name()));
-            vec![]
-        });
+/// Adds the processors for each cleaning rule. NiFi must be able to run them all.
+fn add_cleaning_processors(chain: &mut ProcessorChain, source: &Source) {
+    for (index, (rule, operations)) in
+        source.clean.iter().zip(translate_rules(source).unwrap_or_default()).enumerate()
+    {
         for (position, operation) in operations.into_iter().enumerate() {
             let suffix = if position == 0 { String::new() } else { format!(" ({})", position + 1) };
             let name = format!("Clean {}: {}{suffix}", index + 1, rule.name());
             add_line_operation(chain, &name, format!("clean[{index}].{}", rule.name()), operation);
         }
     }
-    if pipeline.topics[&source.to].schema.is_some() {
-        errors.push(format!("topics.{}.schema: no processor does exactly this", source.to));
-    }
-    errors
 }
 
 /// Returns the properties of a `RouteText` processor. The first two are defaults, but must be explicit,
@@ -349,22 +342,7 @@ fn add_line_operation(chain: &mut ProcessorChain, name: &str, reason: String, op
 
 /// Adds processors that run record-clean twice, for the clean rows and for the rejected ones, because NiFi
 /// captures only one output of a command.
-fn add_record_clean(
-    chain: &mut ProcessorChain,
-    pipeline: &Pipeline,
-    source: &Source,
-    command: &str,
-    options: &RenderArgs,
-) {
-    let document = options.document_path(pipeline);
-    let shell_arguments = |script: &str| {
-        let arguments = ["-c", script, "sh", command, "--pipeline", &document, "--step", &source.name];
-        arguments
-            .iter()
-            .enumerate()
-            .map(|(index, argument)| (format!("command.argument.{index}"), (*argument).to_owned()))
-            .collect()
-    };
+fn add_record_clean(chain: &mut ProcessorChain, source: &Source, command: &CleanCommand) {
     let properties = || {
         vec![
             ("Command Path", "/bin/sh".to_owned()),
@@ -372,12 +350,12 @@ fn add_record_clean(
         ]
     };
     let clean_processor = Processor {
-        dynamic_properties: shell_arguments("exec \"$@\" --reject /dev/null"),
+        dynamic_properties: command.properties("exec \"$@\" --reject /dev/null"),
         ..new_processor(&component_type::EXECUTE_STREAM_COMMAND, "Clean", properties())
     };
     let clean_processor = chain.push(clean_processor, "output stream", &["nonzero status"]);
     let reject_processor = Processor {
-        dynamic_properties: shell_arguments("exec \"$@\" --reject /dev/fd/3 3>&1 >/dev/null"),
+        dynamic_properties: command.properties("exec \"$@\" --reject /dev/fd/3 3>&1 >/dev/null"),
         auto_terminated: &["original"],
         position: (COLUMN_SPACING, chain.next_y - ROW_SPACING),
         retried_relationships: &["nonzero status"],
@@ -394,7 +372,7 @@ fn add_record_clean(
         ..new_processor(&component_type::ROUTE_TEXT, name, route_text_properties("Starts With"))
     };
     chain.push(non_empty_filter("Clean rows", "rows", (0, 0)), "rows", &[]);
-    if needs_single_flow_file(source, options) {
+    if needs_single_flow_file(source) {
         let split_processor = new_processor(
             &component_type::SPLIT_TEXT,
             "Parts",

@@ -27,8 +27,11 @@
 //! rows go to V.reject of topic V, with the reason in the header `error`. Late rows go to the step's topic of
 //! late rows, unchanged.
 //!
-//! After a crash, Spark may write some messages again. They have the same header `dedupe`, and the same key:
-//! the start of the window and the keys of the row. So a compacted topic or an upsert removes the duplicates.
+//! A job that was killed repeats its last batch, without the messages that its topics have already. If an executor
+//! is lost, Spark may still write some again. They have the same header `dedupe`, and the same key: the start of the
+//! window and the keys of the row. So a compacted topic or an upsert removes the duplicates.
+//!
+//! For kafka-lag(1), the job copies its offsets to the consumer group `PIPELINE.STEP.spark`.
 //!
 //! # Late rows
 //! By default (`--late row`), a row is late by the same rule as in stream-agg: only earlier rows of its own

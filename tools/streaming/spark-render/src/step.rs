@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use cli::{Context, Error};
-use pipeline::{Aggregate, Emit, Function, Partitioner, Pipeline, Shape, ValueFormat, Windows};
+use pipeline::{Aggregate, Function, Pipeline, Shape, Windows};
 use serde_json::{Value, json};
 
 use crate::{LateRule, TimeUnit};
@@ -43,8 +43,11 @@ impl Step {
         }
         let keys = windows.by.iter().map(|path| Ok((last_segment(path, context)?, path.clone())));
         let keys = keys.collect::<cli::Result<Vec<_>>>()?;
-        let mut errors = validate(windows, &keys);
-        errors.extend(validate_topics(document, windows));
+        let mut errors = Vec::new();
+        errors.extend(
+            document.spark_limits(windows).into_iter().map(|(path, reason)| format!("{path}: {reason}")),
+        );
+        errors.extend(duplicate_fields(windows, &keys));
         if !errors.is_empty() {
             return Err(Error::invalid_all(context, errors));
         }
@@ -59,42 +62,15 @@ impl Step {
     }
 }
 
-/// Returns an error message for each feature of the step that the Spark job does not support.
-fn validate(windows: &Windows, keys: &[(String, String)]) -> Vec<String> {
+/// Returns an error message for each output field whose name is taken.
+fn duplicate_fields(windows: &Windows, keys: &[(String, String)]) -> Vec<String> {
     let name = &windows.name;
     let mut errors = Vec::new();
-    if windows.join.is_some() {
-        errors.push(format!("{name}.join: the Spark job cannot join topics; use engine: native"));
-    }
-    if windows.dedupe.is_some() {
-        errors.push(format!("{name}.dedupe: the Spark job cannot remove duplicates; use engine: native"));
-    }
-    if windows.emit != Emit::Final && windows.time.lateness.ms > 0 {
-        errors.push(format!("{name}.emit: the Spark job only sends final windows"));
-    }
     let output_names = keys.iter().map(|(name, _)| name).chain(windows.aggregates.keys());
     let mut used_names: BTreeSet<&str> = RESERVED_FIELDS.into();
     for field in output_names {
         if !used_names.insert(field) {
             errors.push(format!("{name}: two output fields are named {field}"));
-        }
-    }
-    errors
-}
-
-/// Returns an error message for each setting of the step's topics that the Spark job does not support.
-fn validate_topics(document: &Pipeline, windows: &Windows) -> Vec<String> {
-    let mut errors = Vec::new();
-    for name in windows.from.iter().chain([&windows.to]) {
-        let Some(topic) = document.topics.get(name) else { continue };
-        if topic.format != ValueFormat::Json {
-            errors.push(format!(
-                "topics.{name}.format: the Spark job reads and writes only JSON; use engine: native"
-            ));
-        }
-        if *name == windows.to && topic.partitioner == Some(Partitioner::Crc32) {
-            errors
-                .push(format!("topics.{name}.partitioner: Spark partitions by murmur2; use engine: native"));
         }
     }
     errors

@@ -8,7 +8,8 @@ import sys
 from datetime import datetime, timedelta, timezone
 from decimal import Decimal
 
-from pyspark.sql import SparkSession, Window
+from py4j.protocol import Py4JJavaError
+from pyspark.sql import DataFrame, SparkSession, Window
 from pyspark.sql import functions as f
 from pyspark.sql import types as t
 
@@ -17,6 +18,7 @@ DIGITS = 24
 ONE = 10**DIGITS
 END_US = 84_006 * 86_400_000_000  # 2200-01-01
 FAR_US = 1 << 62
+CLOCK_SKEW_MS = 600_000
 GROWTH = 1.02
 BETWEEN = "\x1e"
 NUMBERS = ("sum", "min", "max", "avg", "quantile")
@@ -591,6 +593,43 @@ def kafka_options(brokers):
     return options
 
 
+def publish_offsets(spark: SparkSession, options: dict, file: str) -> None:
+    """Copies the end offsets of a batch from Spark's log to a consumer group. The job never reads them back."""
+    java, kafka = spark._jvm.java.util, spark._jvm.org.apache.kafka
+    settings, offsets = java.Properties(), java.HashMap()
+    for name, value in options.items():
+        settings.put(name[len("kafka."):], value)
+    for topic, ends in json.loads(spark.read.text(file).collect()[-1][0]).items():
+        for partition, end in ends.items():
+            offsets.put(kafka.common.TopicPartition(topic, int(partition)), kafka.clients.consumer.OffsetAndMetadata(end))
+    admin = kafka.clients.admin.AdminClient.create(settings)
+    try:
+        admin.alterConsumerGroupOffsets(f"{NAME}.spark", offsets).all().get()
+    except Py4JJavaError as error:
+        print(f"{NAME}: the lag is not published: {error.java_exception}", file=sys.stderr)
+    finally:
+        admin.close()
+
+
+def without_sent(messages: DataFrame, options: dict, since_ms: int) -> DataFrame:
+    """Removes the messages that an interrupted attempt has written, by their last header, `dedupe`."""
+    topics = ",".join(row.topic for row in messages.select("topic").distinct().collect())
+    if not topics:
+        return messages
+    reader = messages.sparkSession.read.format("kafka").options(
+        **options, subscribe=topics, includeHeaders=True, failOnDataLoss=False,
+        startingTimestamp=since_ms - CLOCK_SKEW_MS, startingOffsetsByTimestampStrategy="latest")
+    identity = f.try_element_at("headers", f.lit(-1))["value"]
+    try:
+        sent = reader.load().select("topic", identity.alias("id")).localCheckpoint()
+    except Py4JJavaError as error:
+        if "AuthorizationException" not in str(error):
+            raise
+        print(f"{NAME}: messages may be repeated, since the job may not read {topics}", file=sys.stderr)
+        return messages
+    return messages.withColumn("id", identity).join(sent, ["topic", "id"], "left_anti")
+
+
 # The job.
 
 
@@ -598,6 +637,10 @@ def stream(args):
     spark = SparkSession.builder.appName(NAME).config("spark.sql.session.timeZone", "UTC").getOrCreate()
     options = kafka_options(args.brokers)
     state = State(spark, f'{args.checkpoint.rstrip("/")}/windows')
+    # Spark logs a batch's offsets before it runs, so a batch that is there already was interrupted.
+    offset_log = f'{args.checkpoint.rstrip("/")}/offsets'
+    logged = state.files.listStatus(state.path(offset_log)) if state.files.exists(state.path(offset_log)) else []
+    started_ms = {file.getPath().getName(): file.getModificationTime() for file in logged}
 
     def send(told):
         told.select("topic", "key", "value", "headers").write.format("kafka").options(**options).save()
@@ -605,8 +648,9 @@ def stream(args):
     def batch(rows, number):
         still_open, marks = state.before(number)
         told, still, after, kept = step(rows, still_open, marks)
-        send(told)
+        send(without_sent(told, options, started_ms[str(number)]) if str(number) in started_ms else told)
         state.keep(number, still, after)
+        publish_offsets(spark, options, f"{offset_log}/{number}")
         for frame in kept:
             frame.unpersist()
 

@@ -41,6 +41,7 @@ struct Processor<'a> {
     job: &'a Job,
     topics: &'a Topics,
     connection: &'a Connection,
+    metrics: &'a cli::MetricsArgs,
     cluster: Cluster,
     sender: Sender<'a>,
     fingerprint: String,
@@ -131,6 +132,7 @@ pub(crate) fn run(
         job,
         topics,
         connection,
+        metrics: &args.metrics,
         cluster,
         sender,
         fingerprint: fingerprint::group_fingerprint(job, &input_partitions),
@@ -254,6 +256,8 @@ impl Processor<'_> {
         }
         if self.last_identity_check_at.elapsed() >= IDENTITY_CHECK_INTERVAL {
             self.check_identities()?;
+            // The closing write reports a failure.
+            _ = self.metrics.write(&self.committed_counts.metrics());
             self.last_identity_check_at = Instant::now();
         }
         let is_commit_due = self.uncommitted_messages >= self.topics.commit_rows

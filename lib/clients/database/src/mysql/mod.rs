@@ -20,7 +20,7 @@ mod transaction;
 mod value;
 
 pub(crate) use changes::BinlogSource;
-pub(crate) use table::Reader;
+pub(crate) use table::{Reader, table_names};
 
 /// Applies a statement of the binlog to the table `shop.t` with these columns, and returns their names afterwards.
 /// For the fuzz target.

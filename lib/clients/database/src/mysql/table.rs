@@ -74,6 +74,23 @@ impl overlap::SortKey for CurrentRow<'_> {
     }
 }
 
+pub(crate) fn table_names(
+    server: &Server,
+    password: Option<&str>,
+    wait_policy: &crate::WaitPolicy,
+) -> Result<Vec<String>> {
+    let sql = format!(
+        "SELECT table_name FROM information_schema.tables WHERE table_schema = {} AND table_type NOT IN ('VIEW', 'SEQUENCE') ORDER BY 1",
+        quote_literal(&server.database)
+    );
+    Ok(Connection::open(server, password, wait_policy)?
+        .query_rows(&sql)?
+        .into_iter()
+        .flatten()
+        .flatten()
+        .collect())
+}
+
 impl Reader {
     pub(crate) fn open(server: &Server, password: Option<&str>, options: ReadOptions) -> Result<Self> {
         let mut connection = Connection::open(server, password, &options.wait_policy)?;

@@ -22,4 +22,4 @@ mod value;
 pub(crate) use changes::SlotSource;
 pub use connection::{quote_identifier, quote_literal};
 pub use load::{Column, CopyIn, Session, Target, ValueType};
-pub(crate) use table::Reader;
+pub(crate) use table::{Reader, table_names};

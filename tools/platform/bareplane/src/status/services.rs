@@ -36,6 +36,7 @@ struct Lag {
     topic: String,
     #[serde(rename = "lag")]
     messages: Option<i64>,
+    newest_age_ms: Option<u64>,
     state: String,
 }
 
@@ -262,6 +263,7 @@ pub(super) fn kafka(survey: &Survey) -> Report {
     }
     let mut report = Report::new("kafka");
     let mut lag_by_group: BTreeMap<String, i64> = BTreeMap::new();
+    let mut age_by_topic: BTreeMap<String, u64> = BTreeMap::new();
     for (index, probe) in probes.iter().enumerate() {
         let pipeline = survey.args.pipeline.get(index).map(|path| path.display().to_string());
         let selection =
@@ -289,6 +291,9 @@ pub(super) fn kafka(survey: &Survey) -> Report {
             _ => report.not_checked(target, &probe.problem(), &next),
         }
         for lag in lags {
+            if let Some(age) = lag.newest_age_ms.filter(|_| lag.topic != format!("{}.parts", lag.group)) {
+                age_by_topic.entry(lag.topic).and_modify(|newest| *newest = age.min(*newest)).or_insert(age);
+            }
             *lag_by_group.entry(lag.group).or_default() += lag.messages.unwrap_or_default();
         }
     }
@@ -300,5 +305,9 @@ pub(super) fn kafka(survey: &Survey) -> Report {
             format!("{}; {group} is furthest behind, by {lag}", plural(lag_by_group.len(), "group"))
         }
     };
-    report.with_summary(summary)
+    let stalest = age_by_topic.into_iter().max_by_key(|(_, age)| *age);
+    let freshness = stalest.map(|(topic, age)| {
+        format!("; {topic} is least fresh, {} old", coarse(std::time::Duration::from_millis(age)))
+    });
+    report.with_summary(summary + &freshness.unwrap_or_default())
 }

@@ -144,8 +144,7 @@ impl Relay<'_, '_> {
                     offsets.insert(id, committed.offset);
                 }
             }
-        }
-        if let Some(State { checkpoint, .. }) = &self.output.state {
+        } else if let Some(State { checkpoint, .. }) = &self.output.state {
             let end_offsets = self.cluster.end_offsets(ids).map_err(map_kafka_error(&self.context))?;
             let stored = |id: &kafka::TopicPartition| checkpoint.next.get(&id.to_string()).copied();
             // Without IDs, a partition that ends before its stored offset gives a recreated topic away.

@@ -64,7 +64,7 @@ impl Relay<'_, '_> {
             }
             Some(target) => target.commit(None).and_then(|()| self.commit_group_offsets(&offsets)),
             None => {
-                if !self.output.confirm_delivery()? {
+                if !self.output.confirm_delivery(self.job.group.is_some())? {
                     return Ok(());
                 }
                 self.commit_group_offsets(&offsets)
@@ -81,8 +81,10 @@ impl Relay<'_, '_> {
                 )(error));
             }
         }
-        self.output
-            .save_offsets(self.partitions.iter().map(Partition::position).collect(), &self.identity)?;
+        if self.job.group.is_none() {
+            self.output
+                .save_offsets(self.partitions.iter().map(Partition::position).collect(), &self.identity)?;
+        }
         self.record_commit();
         Ok(())
     }

@@ -431,6 +431,11 @@ impl<'a> Loader<'a> for IcebergLoader<'a> {
         Ok(())
     }
 
+    fn close_topics(&mut self) -> cli::Result<()> {
+        self.topics.clear();
+        Ok(())
+    }
+
     fn check_layout(&mut self, topic: &str, partition: &str) -> cli::Result<()> {
         let index = self.topic_index(topic)?;
         let TopicState { continuity, committed, .. } = &self.topics[index];

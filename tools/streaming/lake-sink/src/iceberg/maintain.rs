@@ -153,5 +153,9 @@ fn selected_tables(
             }
         }
     }
+    if tables.is_empty() && !args.check && args.topic.is_none() && !topics.is_empty() {
+        cli::warn(format!("{context}: it has no rows of the step yet"));
+        return Ok(tables);
+    }
     if tables.is_empty() { Err(Error::invalid(context, "no table found")) } else { Ok(tables) }
 }

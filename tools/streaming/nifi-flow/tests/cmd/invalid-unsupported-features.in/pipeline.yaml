@@ -6,4 +6,4 @@ topics: {V: {key: [a, b]}, W: {}}
 sources:
   - {name: changes, from: A, table: orders, mode: cdc, slot: s, publication: p, to: W}
   - {name: odd, from: A, table: "a${b}", to: W}
-  - {name: orders, from: A, table: orders, mode: incremental, cursor: [updated_at, id], overlap: 5s, to: V, clean: [{trim: [a]}]}
+  - {name: orders, from: A, table: orders, mode: incremental, cursor: [updated_at, id], to: V}

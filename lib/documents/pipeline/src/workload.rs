@@ -1,0 +1,97 @@
+//! The settings for running a pipeline: the size of each step's pods, and the NiFi server.
+
+use serde::Serialize;
+use units::Size;
+use yaml::Field;
+
+use crate::model::{Engine, Mode, Pipeline, Sink};
+use crate::validators;
+
+/// The size of a step on Kubernetes.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct Workload {
+    /// The number of pods; null to leave it to `kubectl scale`, starting with one.
+    pub replicas: Option<u32>,
+    /// The CPU request of a pod, in thousandths of a core; null for the default.
+    pub millicores: Option<u32>,
+    /// The memory request and limit of a pod; null for the defaults.
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
+    pub memory: Option<Size>,
+    /// The size of the volume for the step's state; null for the default.
+    #[cfg_attr(feature = "schema", schemars(with = "Option<String>"))]
+    pub storage: Option<Size>,
+}
+
+/// The server that runs the sources with `engine: nifi`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct Nifi {
+    /// The base URL; null for that of the platform document.
+    pub url: Option<String>,
+    /// The file with a bearer token; null if none is needed.
+    pub token_file: Option<String>,
+    /// The file with a client certificate and its key; null if none is needed.
+    pub cert_file: Option<String>,
+    /// The file with the trusted CAs; null for those of the system.
+    pub ca_file: Option<String>,
+    /// The directory of the JDBC drivers on the server; null for /opt/nifi/drivers.
+    pub drivers: Option<String>,
+}
+
+pub(crate) fn decode_workload(field: &Field) -> Option<Workload> {
+    let mut keys = field.mapping()?;
+    let workload = Workload {
+        replicas: keys.optional("replicas", |f| f.integer(0..=10_000)),
+        millicores: keys.optional("millicores", |f| f.integer(1..=1_000_000)),
+        memory: keys.optional("memory", Field::parse),
+        storage: keys.optional("storage", Field::parse),
+    };
+    keys.finish();
+    Some(workload)
+}
+
+pub(crate) fn decode_nifi(field: &Field) -> Option<Nifi> {
+    let mut keys = field.mapping()?;
+    let url = |field: &Field| {
+        if field.text()?.starts_with("http") {
+            return validators::url(field, &["https", "http"]);
+        }
+        field.report("expected https://HOST:PORT");
+        None
+    };
+    let nifi = Nifi {
+        url: keys.optional("url", url),
+        token_file: keys.optional("token_file", validators::file),
+        cert_file: keys.optional("cert_file", validators::file),
+        ca_file: keys.optional("ca_file", validators::file),
+        drivers: keys.optional("drivers", validators::file),
+    };
+    keys.finish();
+    Some(nifi)
+}
+
+impl Pipeline {
+    /// Returns the number of processes that can share a step's work, and the reason for that limit.
+    pub fn max_replicas(&self, step: &str) -> (u32, &'static str) {
+        let window = self.windows.iter().find(|window| window.name == step);
+        let has_changes = |sink: &Sink| {
+            self.sources.iter().any(|source| source.mode == Mode::Cdc && sink.topics().contains(&source.to))
+        };
+        let topics = match (window, self.sinks.iter().find(|sink| sink.name() == step)) {
+            (Some(window), _) if window.engine == Engine::Spark => return (1, "Spark scales by executors"),
+            (Some(window), _) => &window.from[..],
+            (_, Some(Sink::Lake(lake))) if lake.key.is_empty() => &lake.from,
+            (_, Some(sink)) if has_changes(sink) => {
+                return (1, "a key change or a truncate spans partitions");
+            }
+            (_, sink) => sink.map(Sink::topics).unwrap_or_default(),
+        };
+        let partitions = topics.iter().filter_map(|name| self.topics.get(name)).map(|topic| topic.partitions);
+        partitions
+            .max()
+            .map_or((1, "the step reads no topic"), |count| (count, "each replica needs a partition"))
+    }
+}

@@ -1,0 +1,257 @@
+//! Builds the pod of a task, and the objects that it mounts.
+
+use std::path::Path;
+
+use cli::{Context, Error, Input};
+use pipeline::{Engine, Pipeline, Size, Workload};
+use serde_json::{Value, json};
+
+use crate::Args;
+use crate::relocate::{CONFIG_DIR, DATA_DIR, References, SECRETS_DIR};
+use crate::steps::{Argv, Step, WorkerPaths, argv};
+
+pub(crate) const PATHS: WorkerPaths = WorkerPaths {
+    document: "/etc/bareplane/pipeline.yaml",
+    state_dir: "/var/lib/bareplane",
+    spark_dir: "/tmp/spark",
+};
+
+/// The length limit of a `CronJob`'s name, which is the shortest.
+const MAX_NAME_BYTES: usize = 52;
+const NOBODY: u32 = 65534;
+/// The user of Apache's image.
+const SPARK_USER: u32 = 185;
+const DATA_ID: &str = "shared.data";
+
+/// A pipeline with its images and namespace.
+pub(crate) struct Site {
+    pub(crate) pipeline: Pipeline,
+    pub(crate) namespace: Option<String>,
+    image: String,
+    spark_image: String,
+    references: References,
+    /// The document and its schemas, by file name.
+    config: Value,
+}
+
+impl Site {
+    /// Rewrites the document for pods, and names the Secrets that they need.
+    pub(crate) fn new(pipeline: &mut Pipeline, image: &str, args: &Args) -> cli::Result<Self> {
+        if let Some(kafka) = &mut pipeline.kafka {
+            kafka.brokers = args.platform.kafka_brokers(&kafka.brokers)?;
+        }
+        if pipeline.nifi_sources().next().is_some() && pipeline.nifi.url.is_none() {
+            return Err(Error::invalid(
+                format!("reading {}", args.pipeline),
+                "nifi.url: missing: pods have no platform document",
+            ));
+        }
+        let directory = if let Input::File(path) = &args.pipeline { path.parent() } else { None };
+        let references = References::relocate(pipeline, directory.unwrap_or(Path::new("")));
+        let mut config = json!(references.read_schemas()?);
+        // Scaling one step must not restart the others.
+        let document = Pipeline { workloads: [].into(), ..pipeline.clone() };
+        config["pipeline.yaml"] = serde_json::to_string(&document).invalid("writing the document")?.into();
+        let name = &pipeline.name;
+        for variable in &references.variables {
+            cli::info(format!("the Secret {name} needs the key {variable}"));
+        }
+        for (key, path) in &references.secret_files {
+            cli::info(format!("the Secret {name}-files needs the key {key}, from {path}"));
+        }
+        for (file, path) in &references.data_files {
+            cli::warn(format!(
+                "{path} becomes {DATA_DIR}/{file}, on a new volume that ties its steps to one node"
+            ));
+        }
+        let (namespace, spark_image) = (args.namespace.clone(), args.spark_image.clone());
+        Ok(Self {
+            pipeline: pipeline.clone(),
+            namespace,
+            image: image.to_owned(),
+            spark_image,
+            references,
+            config,
+        })
+    }
+
+    /// Returns the name of a task's objects. It gets a hash if it is too long, or if another task could have it.
+    pub(crate) fn object_name(&self, id: &str) -> String {
+        let Pipeline { name: pipeline, sources, windows, sinks, .. } = &self.pipeline;
+        let label = id.replacen('.', "-", 1);
+        let mut steps = (sources.iter().map(|step| &*step.name))
+            .chain(windows.iter().map(|step| &*step.name))
+            .chain(sinks.iter().map(pipeline::Sink::name));
+        let name = format!("{pipeline}-{label}");
+        let mut valid = name.to_lowercase().replace(['.', '_'], "-");
+        if valid == name
+            && name.len() <= MAX_NAME_BYTES
+            && !name.ends_with('-')
+            && (label == id || !steps.any(|step| step == label))
+        {
+            return name;
+        }
+        valid.truncate(MAX_NAME_BYTES - 9);
+        format!("{valid}-{}", &files::sha256_hex(format!("{pipeline}.{id}").as_bytes())[..8])
+    }
+
+    pub(crate) fn labels(&self, id: &str) -> Value {
+        json!({"app.kubernetes.io/name": self.object_name(id), "app.kubernetes.io/part-of": self.pipeline.name})
+    }
+
+    pub(crate) fn object(
+        &self,
+        api_version: &str,
+        kind: &str,
+        id: &str,
+        (field, body): (&str, Value),
+    ) -> Value {
+        let mut metadata = json!({"name": self.object_name(id), "labels": self.labels(id)});
+        if let Some(namespace) = &self.namespace {
+            metadata["namespace"] = json!(namespace);
+        }
+        json!({"apiVersion": api_version, "kind": kind, "metadata": metadata, field: body})
+    }
+
+    /// Its name has the hash of its content, so a change replaces the pods.
+    pub(crate) fn config_map(&self) -> Value {
+        let id = &files::sha256_hex(self.config.to_string().as_bytes())[..10];
+        self.object("v1", "ConfigMap", id, ("data", self.config.clone()))
+    }
+
+    pub(crate) fn workload(&self, step: &str) -> Workload {
+        self.pipeline.workloads.get(step).cloned().unwrap_or_default()
+    }
+
+    pub(crate) fn claims(&self, step: &Step) -> Vec<Value> {
+        let claim = |id: &str, size: Option<Size>| {
+            let spec = json!({"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": quantity(size, "10Gi")}}});
+            let mut claim = self.object("v1", "PersistentVolumeClaim", id, ("spec", spec));
+            claim["metadata"]["annotations"] =
+                json!({"argocd.argoproj.io/sync-options": "Prune=false,Delete=false"});
+            claim
+        };
+        let data_steps = &self.references.data_steps;
+        let data_size =
+            data_steps.iter().filter_map(|step| self.workload(step).storage).max_by_key(|size| size.bytes);
+        let state = step.has_state.then(|| claim(&step.id, self.workload(&step.owner).storage));
+        state.into_iter().chain(data_steps.contains(&step.owner).then(|| claim(DATA_ID, data_size))).collect()
+    }
+
+    /// Returns the name, the mount path and the source of each volume.
+    fn volumes(&self, step: &Step) -> Vec<(&str, &str, Value)> {
+        let claim = |id| json!({"persistentVolumeClaim": {"claimName": self.object_name(id)}});
+        let secret = json!({
+            "secretName": format!("{}-files", self.pipeline.name),
+            "defaultMode": 0o440,
+            "optional": self.references.secret_files.is_empty(),
+        });
+        let mut volumes = vec![
+            ("config", CONFIG_DIR, json!({"configMap": {"name": self.config_map()["metadata"]["name"]}})),
+            ("secrets", SECRETS_DIR, json!({"secret": secret})),
+            (
+                "state",
+                PATHS.state_dir,
+                if step.has_state { claim(&step.id) } else { json!({"emptyDir": {}}) },
+            ),
+            ("tmp", "/tmp", json!({"emptyDir": {}})),
+        ];
+        volumes.extend(
+            self.references.data_steps.contains(&step.owner).then(|| ("data", DATA_DIR, claim(DATA_ID))),
+        );
+        volumes
+    }
+
+    fn container(&self, step: &Step, name: &str, command: &Argv, [request, limit]: [&str; 2]) -> Value {
+        let Workload { millicores, memory, .. } = self.workload(&step.owner);
+        // Kubernetes expands `$(NAME)` and `$$`.
+        let command: Vec<_> = command
+            .iter()
+            .map(|word| {
+                if word.contains("$(") || word.contains("$$") {
+                    word.replace('$', "$$")
+                } else {
+                    word.clone()
+                }
+            })
+            .collect();
+        let mounts: Vec<_> = self
+            .volumes(step)
+            .iter()
+            .map(|(name, path, _)| json!({"name": name, "mountPath": path}))
+            .collect();
+        json!({
+            "name": name,
+            "image": self.image,
+            "command": command,
+            "workingDir": PATHS.state_dir,
+            "envFrom": [{"secretRef": {"name": self.pipeline.name, "optional": self.references.variables.is_empty()}}],
+            "resources": {
+                "requests": {"cpu": format!("{}m", millicores.unwrap_or(50)), "memory": quantity(memory, request)},
+                "limits": {"memory": quantity(memory, limit)},
+            },
+            "securityContext": {"allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true, "capabilities": {"drop": ["ALL"]}},
+            "terminationMessagePolicy": "FallbackToLogsOnError",
+            "volumeMounts": mounts,
+        })
+    }
+
+    /// Returns the metadata and the specification of the pod that runs `command` for a task.
+    pub(crate) fn pod(&self, step: &Step, command: &Argv, restart_policy: &str) -> Value {
+        let is_spark = self
+            .pipeline
+            .windows
+            .iter()
+            .any(|window| window.name == step.owner && window.engine == Engine::Spark);
+        let (user, memory) =
+            if is_spark { (SPARK_USER, ["1536Mi", "4Gi"]) } else { (NOBODY, ["128Mi", "2Gi"]) };
+        let (mut main, mut preparations) =
+            (self.container(step, "step", command, memory), step.preparations.clone());
+        if is_spark {
+            let WorkerPaths { document, state_dir, spark_dir } = PATHS;
+            preparations
+                .push(argv("spark-render --pipeline", [document, "--step", &step.owner, "--out", spark_dir]));
+            main["image"] = json!(self.spark_image);
+            // Ivy keeps the connector below the home directory.
+            main["env"] = json!([
+                {"name": "SPARK_SUBMIT", "value": "/opt/spark/bin/spark-submit"},
+                {"name": "SPARK_SUBMIT_OPTS", "value": format!("-Duser.home={state_dir} -Dspark.sql.shuffle.partitions=4")},
+            ]);
+        }
+        let volumes = self.volumes(step).into_iter().map(|(name, _, mut source)| {
+            source["name"] = name.into();
+            source
+        });
+        let mut pod = json!({
+            "metadata": {"labels": self.labels(&step.id)},
+            "spec": {
+                "restartPolicy": restart_policy,
+                "automountServiceAccountToken": false,
+                "enableServiceLinks": false,
+                "securityContext": {
+                    "runAsNonRoot": true, "runAsUser": user, "runAsGroup": user, "fsGroup": user,
+                    "fsGroupChangePolicy": "OnRootMismatch", "seccompProfile": {"type": "RuntimeDefault"},
+                },
+                "containers": [main],
+                "volumes": volumes.collect::<Value>(),
+            },
+        });
+        if !preparations.is_empty() {
+            let containers = (1..)
+                .zip(&preparations)
+                .map(|(number, command)| self.container(step, &format!("prepare-{number}"), command, memory));
+            pod["spec"]["initContainers"] = containers.collect();
+        }
+        if self.references.data_steps.contains(&step.owner) {
+            pod["metadata"]["labels"]["bareplane/data"] = json!(self.pipeline.name);
+            let term = json!({"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"bareplane/data": self.pipeline.name}}});
+            pod["spec"]["affinity"] =
+                json!({"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}});
+        }
+        pod
+    }
+}
+
+fn quantity(size: Option<Size>, default: &str) -> String {
+    size.map_or(default.to_owned(), |size| size.to_string().trim_end_matches('B').to_owned())
+}

@@ -1,0 +1,205 @@
+//! Points the paths of a document at the volumes of a pod.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use cli::Context;
+use pipeline::clean::Rule;
+use pipeline::{Pipeline, SecretRef, Sink, SourceEngine, ValueFormat};
+
+pub(crate) const CONFIG_DIR: &str = "/etc/bareplane";
+pub(crate) const SECRETS_DIR: &str = "/run/secrets/bareplane";
+pub(crate) const DATA_DIR: &str = "/srv/bareplane";
+
+/// The size limit of a `ConfigMap`.
+const MAX_SCHEMA_BYTES: u64 = 1 << 20;
+
+/// The URL parameters of databases and stores that name a file.
+const FILE_PARAMETERS: &str = "sslrootcert sslcert sslkey passfile ssl-ca ssl-cert ssl-key ssl_ca_certs ssl_certfile ssl_keyfile tlsCAFile tlsCertificateKeyFile";
+
+/// What a document needs from its surroundings. The maps lead from a file's name in its volume to its former path.
+#[derive(Default)]
+pub(crate) struct References {
+    pub(crate) variables: BTreeSet<String>,
+    pub(crate) secret_files: BTreeMap<String, String>,
+    pub(crate) data_files: BTreeMap<String, String>,
+    schemas: BTreeMap<String, String>,
+    /// The steps that use `data_files`.
+    pub(crate) data_steps: BTreeSet<String>,
+}
+
+/// Returns the path of a file in a volume. It keeps its name, unless another file has it.
+fn place(files: &mut BTreeMap<String, String>, directory: &str, path: &str) -> String {
+    let name = Path::new(path).file_name().unwrap_or("file".as_ref()).to_string_lossy();
+    let mut name = name.replace(|c: char| !c.is_ascii_alphanumeric() && !".-".contains(c), "_");
+    if files.get(&name).is_some_and(|other| other != path) {
+        name = format!("{}-{name}", &files::sha256_hex(path.as_bytes())[..8]);
+    }
+    files.insert(name.clone(), path.to_owned());
+    format!("{directory}/{name}")
+}
+
+impl References {
+    /// Rewrites the document, which was read from `directory`.
+    pub(crate) fn relocate(pipeline: &mut Pipeline, directory: &Path) -> Self {
+        let mut references = Self::default();
+        references.sources(pipeline, directory);
+        references.sinks(&mut pipeline.sinks);
+        if let Some(kafka) = &mut pipeline.kafka {
+            references.secret(&mut kafka.security);
+            for (_, path) in
+                kafka.config.iter_mut().filter(|(name, _)| name.rsplit('.').next() == Some("location"))
+            {
+                references.secret_file(path);
+            }
+            if let Some(registry) = &mut kafka.registry {
+                references.url(&mut registry.url);
+                references.secret(&mut registry.password);
+            }
+        }
+        let nifi = &mut pipeline.nifi;
+        for path in [&mut nifi.token_file, &mut nifi.cert_file, &mut nifi.ca_file].into_iter().flatten() {
+            references.secret_file(path);
+        }
+        references
+    }
+
+    /// Returns the content of each schema, by its name in the volume.
+    pub(crate) fn read_schemas(&self) -> cli::Result<BTreeMap<String, String>> {
+        let read = |(name, path): (&String, &String)| {
+            let context = format!("reading {path}");
+            let bytes = files::read(path.as_ref(), MAX_SCHEMA_BYTES).context(&context)?;
+            Ok((name.clone(), String::from_utf8(bytes).invalid(context)?))
+        };
+        self.schemas.iter().map(read).collect()
+    }
+
+    fn sources(&mut self, pipeline: &mut Pipeline, directory: &Path) {
+        // NiFi opens schemas and the files in its URLs on its own machines.
+        let (nifi_databases, nifi_topics): (Vec<_>, Vec<_>) =
+            pipeline.nifi_sources().map(|source| (source.from.clone(), source.to.clone())).unzip();
+        for (name, database) in &mut pipeline.databases {
+            self.secret(&mut database.password);
+            if nifi_databases.contains(name) && database.url.parse::<SecretRef>().is_err() {
+                continue;
+            }
+            if let Some(path) = database.url.trim_start_matches("jdbc:").strip_prefix("sqlite:") {
+                database.url = format!("sqlite:{}", place(&mut self.data_files, DATA_DIR, path));
+                self.data_steps.extend(
+                    pipeline
+                        .sources
+                        .iter()
+                        .filter(|source| source.from == *name)
+                        .map(|source| source.name.clone()),
+                );
+            }
+            self.url(&mut database.url);
+        }
+        for source in &mut pipeline.sources {
+            for rule in &mut source.clean {
+                match rule {
+                    Rule::Hash(hash) => self.secret(&mut hash.key),
+                    Rule::Schema(path) if source.engine == SourceEngine::Native => {
+                        *path = place(&mut self.schemas, CONFIG_DIR, path);
+                    }
+                    _ => {}
+                }
+            }
+        }
+        for (_, topic) in pipeline.topics.iter_mut().filter(|(name, _)| !nifi_topics.contains(name)) {
+            // record-clean looks in the working directory, and the encoders beside the document.
+            let base = if topic.format == ValueFormat::Json { Path::new("") } else { directory };
+            topic.schema = topic
+                .schema
+                .take()
+                .map(|path| place(&mut self.schemas, CONFIG_DIR, &base.join(path).to_string_lossy()));
+        }
+    }
+
+    fn sinks(&mut self, sinks: &mut [Sink]) {
+        for sink in &mut *sinks {
+            match sink {
+                Sink::Lake(lake) => {
+                    if let Some(path) = lake.url.strip_prefix("file:") {
+                        lake.url = format!("file:{}", place(&mut self.data_files, DATA_DIR, path));
+                        self.data_steps.insert(lake.name.clone());
+                    } else {
+                        self.url(&mut lake.url);
+                    }
+                    lake.catalog.iter_mut().for_each(|url| self.url(url));
+                    self.secret(&mut lake.catalog_token);
+                    self.secret(&mut lake.catalog_credential);
+                }
+                Sink::Warehouse(warehouse) => {
+                    self.url(&mut warehouse.url);
+                    self.secret(&mut warehouse.password);
+                }
+                Sink::Nosql(store) => {
+                    store.url.iter_mut().for_each(|url| self.url(url));
+                    self.secret(&mut store.password);
+                }
+            }
+        }
+        for sink in sinks {
+            if matches!(sink, Sink::Warehouse(warehouse) if self.data_steps.contains(&warehouse.from)) {
+                self.data_steps.insert(sink.name().to_owned());
+            }
+        }
+    }
+
+    fn secret_file(&mut self, path: &mut String) {
+        // These values of libpq and librdkafka select the system's CAs.
+        if !["system", "probe"].contains(&path.as_str()) {
+            *path = place(&mut self.secret_files, SECRETS_DIR, path);
+        }
+    }
+
+    fn secret(&mut self, secret: &mut Option<SecretRef>) {
+        match secret {
+            Some(SecretRef::Env(name)) => drop(self.variables.insert(name.clone())),
+            Some(SecretRef::File(path)) => self.secret_file(path),
+            None => {}
+        }
+    }
+
+    fn url(&mut self, url: &mut String) {
+        let mut secret = url.parse().ok();
+        self.secret(&mut secret);
+        if let Some(secret) = secret {
+            *url = secret.to_string();
+        } else if let Some((base, query)) = url.split_once('?') {
+            let relocate = |pair: &str| match pair.split_once('=') {
+                Some((name, path)) if FILE_PARAMETERS.split(' ').any(|known| known == name) => {
+                    let mut path = path.to_owned();
+                    self.secret_file(&mut path);
+                    format!("{name}={path}")
+                }
+                _ => pair.to_owned(),
+            };
+            *url = format!("{base}?{}", query.split('&').map(relocate).collect::<Vec<_>>().join("&"));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn files_of_one_name_stay_apart_and_a_warehouse_follows_its_lake() {
+        let text = "version: 1\nname: p\ntopics: {V: {}}\n\
+            databases: {a: {url: 'postgres://u@a/d?sslmode=verify-ca&sslrootcert=/a/ca.crt', password: 'file:/a/pw'}}\n\
+            sinks: [{kind: warehouse, name: w, from: l, table: t, url: 'env:W', password: 'file:/b/pw'},\n \
+            {kind: lake, name: l, from: [V], url: 'file:lake'}]";
+        let mut pipeline = pipeline::parse(text).unwrap();
+        let references = References::relocate(&mut pipeline, Path::new(""));
+        assert!(
+            pipeline.databases["a"]
+                .url
+                .ends_with("?sslmode=verify-ca&sslrootcert=/run/secrets/bareplane/ca.crt")
+        );
+        assert_eq!(references.secret_files.len(), 3);
+        assert_eq!(Vec::from_iter(references.variables), ["W"]);
+        assert_eq!(Vec::from_iter(references.data_steps), ["l", "w"]);
+    }
+}
