@@ -9,7 +9,7 @@
 # CALICO names a directory with Calico's calico.yaml, and the files of its images in node, cni and kube-controllers.
 
 uses cluster databases zabbix elastic registry packages maven argocd
-uses platform/images platform/site
+uses guide-steps platform/images platform/site
 LAB_VIP=10.77.0.100
 [ -z "${CALICO:-}" ] || CALICO_VERSION=$(sed -n 's|.*image: .*/node:||p' "$CALICO/calico.yaml" | sort -u)
 PLATFORM_COMMANDS=("${CLUSTER_COMMANDS[@]}" bareplane page-render node-agents zbx-sync zbx-lld zbx-send redfish-metrics ipmi-metrics thresh
@@ -100,20 +100,6 @@ platform_save() {
   platform_inputs >"$saved/inputs"
 }
 
-guide() {
-  local commands
-  commands=$(awk -v step="$1." '/^## / {is_step = $2 == step} /^```/ {is_shell = /sh$/; next} is_step && is_shell' "$ROOT/docs/whole-platform.md")
-  bash -eo pipefail -c "${commands:?the guide has no step $1}"
-}
-
-# edit_document FILTER [JQ_ARG…]
-edit_document() {
-  python3 -c 'import json, sys, yaml; json.dump(yaml.safe_load(sys.stdin), sys.stdout)' <platform.yaml | jq "${@:2}" "$1" >platform.new
-  mv platform.new platform.yaml
-}
-
-# eventually SECONDS COMMAND…: like `within`, for a command that is too costly to run without a pause.
-eventually() { within "$1" run_or_pause "${@:2}"; }
-run_or_pause() { "$@" >"$OUT" 2>"$ERR" || ! sleep 5; }
+guide() { bash -eo pipefail -c "$(guide_step whole-platform "$1")"; }
 
 page() { curl -fsS --max-time 10 "http://$LAB_VIP/"; }

@@ -1,58 +1,71 @@
-"""DuckDB says what the lake of scripts/stream-up should hold: every window of the rows that went through the topics.
+"""Computes the windows of the example pipeline from its source tables with DuckDB, and compares the stores with them.
 
-    shop.py LAKE ROWS MORNING     ROWS/V is what topic V held, ROWS/V.late what came too late for a window, and so on;
-                                  windows from MORNING on may still be open
+    shop.py SOURCES RESULTS MORNING
 
-Prints a line for each step of windows. A row that is lost or there twice makes some window another.
+SOURCES has a table for each of the topics V to Y. RESULTS has files named PIPELINE/TOPIC-STORE.EXTENSION. Windows from
+MORNING on may still be open. Prints a record for each file.
 """
 import json
 import sys
+from pathlib import Path
 
-ROWS = """
-create view {topic} as
-select 1 as sign, * from read_json('{rows}/{topic}', format = 'newline_delimited', columns = {columns})
-union all select -1, * from read_json('{rows}/{topic}.late', format = 'newline_delimited', columns = {columns})
+import duckdb
+
+# Kafka's murmur2, on unsigned 32-bit numbers.
+PARTITION = """
+create macro mix(k) as k::ubigint * 1540483477 % 4294967296;
+create macro word(s) as list_sum([greatest(ascii(s[i + 1]), 0)::ubigint << (8 * i) for i in range(4)])::ubigint;
+create macro fold(h, bits) as xor(h, h >> bits);
+create macro blocks(s) as list_reduce([mix(fold(mix(word(s[4 * n + 1:])), 24)) for n in range(length(s) // 4)],
+    lambda h, k: xor(mix(h), k), xor(2538058380, length(s))::ubigint);
+create macro rest(h, s) as if(s = '', h, mix(xor(h, word(s))));
+create macro partition_of(s) as fold(mix(fold(rest(blocks(s), s[length(s) // 4 * 4 + 1:]), 13)), 15) % 4;
 """
-ORDERS = "{ts: 'timestamptz', country: 'varchar', amount: 'decimal(12,2)'}"
-# A topic, its columns, the topic of its windows, and what they are: one row a window and key.
-STEPS = [
-    ("V", ORDERS, "P", "window_start, country, n, sum::decimal(38,2)",
-     "time_bucket(interval 1 minute, ts), country, sum(sign), sum(sign * amount) from V group by all having sum(sign) > 0"),
-    ("W", ORDERS, "Q", "window_start, country, n",
-     "time_bucket(interval 1 minute, ts), country, sum(sign) from W group by all having sum(sign) > 0"),
-    ("X", "{ts: 'timestamptz', page: 'varchar'}", "R", "window_start, page, n",
-     "time_bucket(interval 10 minutes, ts) - to_minutes(10 * back), page, sum(sign) from X, range(6) t(back) group by all"),
-    ("Y", "{ts: 'timestamptz', user: 'varchar'}", "S", 'window_start, window_end, "user", clicks',
-     """min(ts), max(ts) + interval 15 minutes, "user", count(*) from (
-        select *, sum(new::int) over (partition by "user" order by ts rows unbounded preceding) visit from (
-        select *, coalesce(ts - lag(ts) over (partition by "user" order by ts) >= interval 15 minutes, true) new from Y
-        where sign > 0)) group by "user", visit"""),
-]
+CLEAN = """
+create table V as from (
+    select id, updated_at, usr, country, try_cast(amount as decimal(12,2)) amount,
+        coalesce(try_strptime(ts, '%d.%m.%Y %H:%M:%S'), to_timestamp(try_cast(ts as bigint))) ts from source_V
+    where amount not like '% %')
+where amount between 0 and 100000 and country in ('DE', 'FR', 'IT', 'PL')
+qualify row_number() over (partition by id order by updated_at) = 1;
+create table W as select id, country, amount::double amount, ts::timestamptz ts from source_W;
+"""
+# An order is late if its partition has passed the end of its minute by the watermark. No visit or click is that late.
+ON_TIME = """(select *, time_bucket(interval 1 minute, ts) window_start from {}
+    qualify max(ts) over (partition by partition_of(id) order by id::int) < window_start + interval 3 minutes)"""
+# The key of each topic's windows, their query, and the comparison of expected and actual values.
+WINDOWS = {
+    "P": ("country", f"country, window_start, count(*) n, sum(amount) sum, count(distinct usr) customers from {ON_TIME.format('V')} group by all",
+          "e.n = a.n and e.sum = a.sum::decimal(38,2) and e.customers = a.customers and abs(e.sum / e.n - a.avg) < 1e-9"),
+    "Q": ("country", f"country, window_start, count(*) n, quantile_disc(amount, 0.99) high from {ON_TIME.format('W')} group by all",
+          "e.n = a.n and abs(a.high / e.high - 1) <= 0.01"),
+    "R": ("page", """page, time_bucket(interval 10 minutes, ts::timestamptz) - to_minutes(10 * back) window_start, count(*) n
+          from source_X, range(6) t(back) group by all""", "e.n = a.n"),
+    "S": ("user", """"user", min(t) window_start, max(t) + interval 15 minutes window_end, count(*) clicks,
+            first(page order by t, id::int) "first", last(page order by t, id::int) "last" from (
+          select *, sum(new::int) over (partition by "user" order by t) visit from (
+          select *, ts::timestamptz t, coalesce(t - lag(t) over (partition by "user" order by t) >= interval 15 minutes, true) "new" from source_Y))
+          group by "user", visit""", "(e.window_end, e.clicks, e.first, e.last) = (a.window_end, a.clicks, a.first, a.last)"),
+}
 
 
-def main(lake, rows, morning):
-    import duckdb
-
+def main(sources, results, morning):
     db = duckdb.connect()
     db.execute("set timezone = 'UTC'")
+    for topic in "VWXY":
+        db.execute(f"create table source_{topic} as from read_csv('{sources}/{topic}', header = true, all_varchar = true)")
+    db.execute(PARTITION + CLEAN)
     wrong = 0
-    for topic, columns, to, have, want in STEPS:
-        db.execute(ROWS.format(topic=topic, rows=rows, columns=columns))
-        db.execute(f"create table want_{to} as from (select {want}) t(window_start) where window_start < ?", [morning])
-        files = f"read_parquet('{lake}/topic={to}/**/*.parquet', hive_partitioning = false)"
-        db.execute(f"create table have_{to} as select {have} from {files} where window_start < ?", [morning])
-        missing = db.execute(f"from want_{to} except all from have_{to}").fetchall()
-        stray = db.execute(f"from have_{to} except all from want_{to}").fetchall()
-        messages, late = db.execute(f"select count(*) filter (sign > 0), count(*) filter (sign < 0) from {topic}").fetchone()
-        later = db.execute(f"select count(*) from {topic} where ts >= ?", [morning]).fetchone()[0]
-        windows = db.execute(f"select count(*) from have_{to}").fetchone()[0]
-        print(json.dumps({
-            "record": "judged", "topic": topic, "messages": messages, "late": late, "later": later, "to": to,
-            "windows": windows, "missing": len(missing), "stray": len(stray),
-        }))
-        for row in missing[:3] + stray[:3]:
-            print(f"{to}: {row}", file=sys.stderr)
-        wrong += len(missing) + len(stray) + (not windows)
+    for file in sorted(Path(results).glob("*/*")):
+        topic, store = file.stem.split("-")
+        key, query, is_equal = WINDOWS[topic]
+        db.execute(f"create or replace table e as from (select {query}) where window_start < ?", [morning])
+        db.execute(f"create or replace table a as from '{file}' where window_start::timestamptz < ?", [morning])
+        matches = f"e semi join a on e.window_start = a.window_start::timestamptz and e.{key} = a.{key} and {is_equal}"
+        expected, actual, matched = (db.execute(f"select count(*) from {rows}").fetchone()[0] for rows in ("e", "a", matches))
+        print(json.dumps({"pipeline": file.parent.name, "topic": topic, "store": store, "windows": actual,
+                          "missing": expected - matched, "stray": actual - matched}))
+        wrong += not expected == actual == matched > 0
     return 1 if wrong else 0
 
 

@@ -11,12 +11,12 @@
 AIRFLOW_WHEEL=apache-airflow==3.3.2
 
 need_airflow() {
-  local venv=$ORACLES_CACHE/$AIRFLOW_WHEEL
+  local venv=$ORACLES_CACHE/$AIRFLOW_WHEEL+kubernetes
   AIRFLOW=$venv/bin
   [ ! -e "$venv/airflow.db" ] || return 0
   say "installing $AIRFLOW_WHEEL from PyPI into $venv (some hundred megabytes)"
   # Each test copies this database, since migrating one takes as long as the rest of the startup.
-  { install_wheels "$venv" "$AIRFLOW_WHEEL" &&
+  { install_wheels "$venv" "${AIRFLOW_WHEEL/==/[cncf-kubernetes]==}" &&
     AIRFLOW_HOME=$venv/home "$AIRFLOW/airflow" db migrate >/dev/null && mv "$venv/home/airflow.db" "$venv"; } >&2 || {
     say "Airflow could not be installed"
     rm -rf "$venv"

@@ -3,7 +3,7 @@
 #
 #   need_nifi            installs its archives, a recent Java and JDBC drivers into the cache
 #   nifi_up DIR          starts one in an absolute DIR; sets NIFI to its URL
-#   nifi_down DIR
+#   nifi_down DIR [SIGNAL]   kills it, or with TERM stops it; nifi_up then starts it again, at the same URL
 #
 # NIFI_LIB holds its archives (NARs), each with its extension manifest. NIFI_DRIVERS holds the drivers.
 #
@@ -46,7 +46,7 @@ nifi_install() {
         standard-services-api standard-shared dbcp-service record-serialization-services) &&
       nifi_fetch jars all "org.apache.nifi:nifi-standard-processors:$NIFI_VERSION" \
         "org.apache.nifi:nifi-update-attribute-processor:$NIFI_VERSION" org.apache.kafka:kafka-clients:3.9.1 &&
-      nifi_fetch drivers one org.postgresql:postgresql:42.7.5 org.mariadb.jdbc:mariadb-java-client:3.5.3 &&
+      nifi_fetch drivers one org.postgresql:postgresql:42.7.5 org.mariadb.jdbc:mariadb-java-client:3.5.3 org.xerial:sqlite-jdbc:3.53.2.1 &&
       nifi_fetch made one org.eclipse.jdt:ecj:3.47.0 || return 1
     for name in standard-shared standard-services-api; do
       unzip -q -o -j -d "$dir/shared" "$dir/lib/nifi-$name-nar-$NIFI_VERSION.nar" 'META-INF/bundled-dependencies/*.jar' || return 1
@@ -113,6 +113,8 @@ nifi_up() {
 sockets = [socket.socket() for _ in range(2)]
 for sock in sockets: sock.bind(("127.0.0.1", 0))
 print(*[sock.getsockname()[1] for sock in sockets])')
+  [ ! -e "$dir/port" ] || port=$(cat "$dir/port")
+  echo "$port" >"$dir/port"
   # All instances share the NAR working directory, so archives are unpacked only once.
   cat >"$dir/conf/nifi.properties" <<END
 nifi.web.http.host=127.0.0.1
@@ -134,7 +136,8 @@ nifi.flow.configuration.file=$dir/flow.json.gz
 nifi.flow.configuration.archive.enabled=false
 nifi.flow.configuration.archive.dir=$dir/archive
 nifi.flowservice.writedelay.interval=100 ms
-nifi.flowcontroller.graceful.shutdown.period=2 sec
+nifi.flowcontroller.graceful.shutdown.period=10 sec
+nifi.flowcontroller.autoResumeState=true
 nifi.administrative.yield.duration=1 sec
 nifi.bored.yield.duration=10 millis
 nifi.state.management.configuration.file=$dir/conf/state.xml
@@ -185,5 +188,5 @@ END
 }
 
 nifi_down() {
-  [ ! -e "$1/pid" ] || { kill -KILL "$(cat "$1/pid")" && wait_child 120 "$(cat "$1/pid")"; } 2>/dev/null || true
+  [ ! -e "$1/pid" ] || { kill "-${2:-KILL}" "$(cat "$1/pid")" && wait_child 120 "$(cat "$1/pid")"; } 2>/dev/null || true
 }

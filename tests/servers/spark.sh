@@ -55,7 +55,7 @@ while [ "\$1" != --conf ]; do shift; done
 export PYSPARK_PYTHON="$SPARK"
 exec "$(dirname "$SPARK")/spark-submit" --master 'local[2]' --jars "$SPARK_JARS" --driver-java-options "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC" \\
   --conf spark.driver.host=127.0.0.1 --conf spark.driver.bindAddress=127.0.0.1 --conf spark.ui.enabled=false \\
-  --conf spark.sql.shuffle.partitions=2 "\$@"
+  --conf spark.sql.shuffle.partitions=2 --conf spark.log.level=WARN "\$@"
 END
   chmod +x "$1"
 }

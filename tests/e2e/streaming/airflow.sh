@@ -19,7 +19,7 @@ cat >bin/kafka-topics <<SH
 SH
 cat >bin/lake-sink <<SH
 #!/bin/sh
-[ "\$1" != --check ] || exit 0
+[ "\$1" = --pipeline ] || exit 0
 trap 'echo signalled >>$WORK/stream' TERM
 echo started >>$WORK/stream
 while [ -e $WORK/hold ]; do sleep 0.1; done
@@ -94,6 +94,28 @@ if [ -e owned ] || [ -e empty/owned ]; then fail "a name became code"; fi
 [ "$(sed -n 3p "$OUT")" = "done failed failed failed failed retry retry retry done retry retry retry retry retry retry retry" ] || fail "exit statuses are classified wrongly"
 [ "$(tail -n 1 "$OUT")" = retry ] || fail "a failure after a killed program is treated as final"
 proved "the DAG imports without a database or network, hostile names are data, and only status 3 and signals are retried"
+
+"$AIRFLOW/python" - <<'PY' >"$OUT" 2>"$ERR" || fail "a schedule differs from Airflow's"
+import json, re, subprocess
+from croniter import croniter
+
+items = "* ? 0 1 7 31 60 5/15 */90 */0 5-1 1-5/2 1,2 L l5 20-L 15W W1 1W,2 5#2 fri#6 mon-wed#1 1,5#2 jan dec-feb sat-sun -1 2030".split()
+for count in (5, 6, 7):
+    for index in range(count):
+        for item in items:
+            cron = " ".join(item if n == index else "*" for n in range(count))
+            document = {"version": 1, "name": "p", "kafka": {}, "topics": {}, "schedule": {"cron": cron}}
+            dag = subprocess.run("dag-render", input=json.dumps(document), text=True, capture_output=True).stdout
+            ours = dag and croniter.expand(re.search('"cron": "(.*)"', dag)[1])
+            if ours != (croniter.expand(cron) if croniter.is_valid(cron) else ""):
+                print(cron, ours)
+PY
+[ ! -s "$OUT" ] || fail "these schedules are read otherwise than by Airflow"
+for schedule in 'cron: "@once"' 'cron: "@continuous"' 'every: 90m'; do
+  sed "s/cron: \"[^\"]*\"/$schedule/" shop.yaml | dag-render && echo 'print(tasks["lake"].operator.dag.schedule)'
+done >schedules.py
+[ "$("$AIRFLOW/python" schedules.py | tail -n 3 | xargs)" = "@once @continuous 1:30:00" ] || fail "a preset or an interval is lost"
+proved "schedules are accepted, refused and read as by Airflow"
 
 wait "$startup_pid" || fail "Airflow does not start"
 within 120 airflow_has shop broken

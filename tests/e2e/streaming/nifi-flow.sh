@@ -105,6 +105,31 @@ diff <(rows ours.W) <(rows W) >"$OUT" || fail "the rows differ"
 diff <(jq .row.id full.bad | sort) <(rows W.reject | jq .row.id | sort) >"$OUT" || fail "other rows are rejected"
 proved "the same holds with record-clean embedded in the flow"
 
+# Row 3 is too new to be read, since row 2 commits later with an earlier time. Each table stores its times differently.
+insert_row() { # insert_row ID AGE
+  postgres_do pg -c "INSERT INTO zoned VALUES ($1, now() - interval '$2 s'); INSERT INTO millis VALUES ($1, (extract(epoch FROM now()) - $2) * 1000)"
+  mariadb_do maria shop -e "INSERT INTO plain VALUES ($1, NOW(6) - INTERVAL $2 SECOND)"
+  sqlite3 s.db "INSERT INTO texts VALUES ($1, datetime('now', '-$2 seconds'))"
+}
+postgres_do pg -c 'SET ROLE app; CREATE TABLE zoned(id int, at timestamptz); CREATE TABLE millis(id int, at bigint)'
+mariadb_do maria shop -e 'CREATE TABLE plain(id int, at datetime(6))'
+sqlite3 s.db 'CREATE TABLE texts(id int, at text)'
+kafka_topic Z 1
+{
+  document late Z '' '' | sed "/name: orders/,\$d; s/key: .order_id.//; /^kafka/i\\  S: {url: 'sqlite:$WORK/s.db'}"
+  for table in A.zoned A.millis M.plain S.texts; do
+    echo "  - {name: ${table#*.}, engine: nifi, from: ${table%.*}, table: ${table#*.}, mode: incremental, cursor: [at, id], overlap: 1h, to: Z}"
+  done
+} >late.yaml
+insert_row 1 7200 && insert_row 3 60
+apply_and_run late
+[ "$(rows Z | jq -j .id)" = 1111 ] || fail "within the overlap, the topic has $(rows Z)"
+insert_row 2 120
+sed -i 's/overlap: 1h/overlap: 5s/' late.yaml
+apply_and_run late
+[ "$(rows Z | jq -j .id)" = 111122223333 ] || fail "after the overlap, the topic has $(rows Z)"
+proved "with an overlap, a row that commits late is read once"
+
 native_flow() { nifi-flow "$@" --pipeline native.yaml "${connection[@]}" "${drivers[@]}"; }
 prints_nothing() { "$@" >"$OUT" && [ ! -s "$OUT" ]; }
 prints_nothing native_flow plan || fail "a second apply would change something"

@@ -61,3 +61,9 @@ done
 ! can_i get secrets || fail "the driver may read secrets"
 ! can_i create pods -n kube-system || fail "the driver may do so elsewhere"
 proved "the driver has the permissions that Spark needs, and no more"
+
+sed 's/from: A,/& engine: nifi,/; $a nifi: {url: "https://nifi.lan"}\nworkloads: {v-minutes: {replicas: 3, memory: 1536MiB}}' \
+  "$ROOT/tests/fixtures/examples/pipeline.yaml" | dag-render -q --target kubernetes --image images.test/bareplane:1 >example.yaml
+assert_accepted -f example.yaml
+assert_field '.items[] | select(.metadata.name == "shop-v-minutes").spec | "\(.replicas) \(.template.spec.containers[0].resources.limits.memory)"' "3 1536Mi"
+proved "the server also accepts dag-render's manifest of the example, with NiFi, Spark and local files"

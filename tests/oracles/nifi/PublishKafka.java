@@ -104,8 +104,9 @@ public class PublishKafka extends AbstractProcessor {
 
     @Override
     public synchronized void onTrigger(ProcessContext context, ProcessSession session) {
-        FlowFile file = session.get();
-        if (file == null) {
+        // NiFi's processor also sends up to 500 FlowFiles in one transaction.
+        List<FlowFile> files = session.get(500);
+        if (files.isEmpty()) {
             return;
         }
         boolean transactions = context.getProperty(TRANSACTIONS).asBoolean();
@@ -117,8 +118,10 @@ public class PublishKafka extends AbstractProcessor {
                 producer.beginTransaction();
             }
             List<Future<RecordMetadata>> sent = new ArrayList<>();
-            try (InputStream in = session.read(file)) {
-                send(context, file, in, sent);
+            for (FlowFile file : files) {
+                try (InputStream in = session.read(file)) {
+                    send(context, file, in, sent);
+                }
             }
             producer.flush();
             for (Future<RecordMetadata> one : sent) {
@@ -127,15 +130,15 @@ public class PublishKafka extends AbstractProcessor {
             if (transactions) {
                 producer.commitTransaction();
             }
-            session.transfer(session.putAttribute(file, "msg.count", String.valueOf(sent.size())), SUCCESS);
+            session.transfer(files, SUCCESS);
         } catch (Exception error) {
-            getLogger().error("Failed to publish {} to Kafka", file, error);
+            getLogger().error("Failed to publish {} to Kafka", files.get(0), error);
             stopped();
             if ("Rollback".equals(context.getProperty(FAILURE).getValue())) {
                 session.rollback();
                 context.yield();
             } else {
-                session.transfer(session.penalize(file), FAILED);
+                files.forEach(file -> session.transfer(session.penalize(file), FAILED));
             }
         }
     }
