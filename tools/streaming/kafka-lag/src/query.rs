@@ -46,6 +46,9 @@ impl From<Vec<Lag>> for Measurement {
 /// Transaction markers may follow that message.
 const LOOKBACK_OFFSETS: [i64; 3] = [16, 1024, 1 << 16];
 
+/// How many groups are queried at once. Each opens consumers of its own.
+const CONCURRENT_GROUPS: usize = 8;
+
 impl LagQuery {
     pub(crate) fn is_for_all_groups(&self) -> bool {
         self.groups.is_empty() && self.optional_groups.is_empty()
@@ -72,13 +75,24 @@ impl LagQuery {
             }
             names => names.to_vec(),
         };
+        let all_groups = [groups.as_slice(), &self.optional_groups].concat();
+        let fetch_group = |group| self.fetch_group(connection, &cluster, group, &partitions);
+        let mut results = all_groups.chunks(CONCURRENT_GROUPS).flat_map(|groups| {
+            std::thread::scope(|scope| {
+                let threads: Vec<_> = groups.iter().map(|group| scope.spawn(|| fetch_group(group))).collect();
+                let results = threads.into_iter().map(std::thread::ScopedJoinHandle::join);
+                results
+                    .map(|result| result.unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+                    .collect::<Vec<_>>()
+            })
+        });
         let mut records = Vec::new();
-        for group in &groups {
-            records.extend(self.fetch_group(connection, &cluster, group, &partitions)?);
+        for result in results.by_ref().take(groups.len()) {
+            records.extend(result?);
         }
         let mut measurement = Measurement::from(records);
-        for group in &self.optional_groups {
-            match self.fetch_group(connection, &cluster, group, &partitions) {
+        for result in results {
+            match result {
                 // A user may be allowed to see only the required groups.
                 Err(Error::Auth(_)) => {}
                 records => measurement.records.extend(records?),
@@ -184,11 +198,12 @@ fn with_retries<T>(connection: &Connection, request: impl FnMut() -> Result<T>) 
     }
 }
 
-/// Opens a consumer at these offsets that prefetches as little as possible.
+/// Opens a consumer at these offsets that prefetches as little as possible, and does not wait for new messages.
 fn open_consumer(connection: &Connection, from: &BTreeMap<TopicPartition, i64>) -> Result<Consumer> {
     let connection = connection
         .clone()
         .set("max.partition.fetch.bytes", "65536")?
+        .set("fetch.wait.max.ms", "10")?
         .set("queued.min.messages", "1")?
         .set("queued.max.messages.kbytes", "1024")?;
     Consumer::assigned(&connection, None, Isolation::Committed, from)
