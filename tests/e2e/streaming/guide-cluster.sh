@@ -38,7 +38,7 @@ printf %s "$SHOP_PASSWORD" >password
 DOCUMENT=pipeline.yaml edit_document '.sinks += [{kind: "lake", name: "log", from: ["orders"], url: "s3://lake/log"}] | .sinks[].roll.age = "10s" |
   .sinks += [{kind: "warehouse", name: "loaded", from: "log", table: "loaded", url: env.DATABASE, password: "file:password"},
     {kind: "nosql", name: "latest", from: ["orders"], store: "redis", url: "redis://\($site)?tls=disable", table: "orders", pk: "id"}] |
-  .watch.freshness = "30m" | .schedule.retries = 0' --arg site $SITE_ADDRESS
+  .watch.freshness = "30m" | .schedule.retries = 0' --arg site "$SITE_ADDRESS"
 edit_document '.addons = [{name: "shop", namespace: "shop", manifest: "shop.k8s.yaml"}]'
 expect 0 guide 2
 start_orders
@@ -92,7 +92,7 @@ expect 0 guide 6
 kubectl create namespace airflow && kubectl -n airflow create serviceaccount airflow-worker
 kubectl config view --raw -o json | jq --arg token "$(kubectl -n airflow create token airflow-worker)" '.users[0].user = {$token}' >worker.conf
 add_orders 720
-expect 0 env PATH=/usr/bin KUBECONFIG="$WORK/worker.conf" "$AIRFLOW/airflow" dags test shop
+PATH=/usr/bin KUBECONFIG=$WORK/worker.conf expect 0 "$AIRFLOW/airflow" dags test shop
 expect 0 counts_add_up
 expect 0 guide 7
 grep -q '<svg' orders.html || fail "there is no chart"
