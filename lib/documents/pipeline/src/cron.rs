@@ -59,9 +59,7 @@ fn normalize(text: &str) -> Result<String, String> {
         return Err("expected five fields: minute, hour, day of the month, month, day of the week".into());
     }
     let normalize_part = |(index, part): (usize, &&str)| {
-        let mut field = CronField { ..FIELDS[index] };
-        // Sunday is 7 only in five fields.
-        field.max -= u32::from(index == WEEKDAY && parts.len() > 5);
+        let field = &FIELDS[index];
         let CronField { name, min, max, .. } = field;
         field.normalize(index, &part.to_ascii_uppercase()).ok_or_else(|| {
             let part = units::excerpt(part);
