@@ -56,6 +56,7 @@ platform_lab() {
 
 end_platform() {
   [ "$1" = 0 ] || kubectl --request-timeout 10s get pods -A -o wide || true
+  [ "$1" = 0 ] || kubectl --request-timeout 10s -n logging logs -l app.kubernetes.io/name=node-logs -c pods --prefix --tail 10 || true
   cluster_down
   site_down || true
   end_test "$1"

@@ -116,11 +116,11 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Report> {
                 report(format!("depends on {area}, so a new field there rebuilds every command"));
             }
         }
-        if !["ipmi", "kafka", "mongo", "ndjson", "xtask"].contains(&package.name.as_str())
+        if !["ipmi", "kafka", "log-tail", "mongo", "ndjson", "xtask"].contains(&package.name.as_str())
             && any_file_contains(&package.directory.join("src"), "(unsafe_code")
         {
             report(
-                "has unsafe code, which only ipmi, kafka and mongo may have, for their C interfaces, and ndjson, for SSE2".into(),
+                "has unsafe code, which only ipmi, kafka, log-tail and mongo may have, for their C interfaces, and ndjson, for SIMD".into(),
             );
         }
         if package.is_tool() {

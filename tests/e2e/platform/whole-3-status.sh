@@ -8,7 +8,9 @@
 uses platform
 platform_lab 2
 
-# A replaced shipper must report no loss.
+# A replaced shipper must report no loss, even if the log of one of the updater's ended pods is deleted meanwhile.
+knows_an_ended_pod() { for name in w1 w2; do hosts exec $name cat /var/lib/node-logs/pods; done | jq -es 'any(.[].logs[]; (.path | contains("updates")) and .parts[-1].is_complete)'; }
+eventually 300 knows_an_ended_pod
 expect 0 kubectl -n logging delete pods --all
 eventually 300 guide 8
 sed -i 1d "$OUT"

@@ -21,6 +21,7 @@
           livenessProbe:
             exec: {command: [sh, -c, 'test -n "$(find /state/pods.prom -mmin -5)"']}
             periodSeconds: 60
+            timeoutSeconds: 10
             failureThreshold: 3
 {% if journal %}
         # It needs no probe: waiting for the server is healthy, and if it exits it is restarted.

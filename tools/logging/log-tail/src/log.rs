@@ -20,10 +20,10 @@ use text_input::Encoding;
 
 use self::adopt::{FileScan, FoundFile};
 use crate::directories::ListedFile;
-use crate::encoding;
 use crate::names::{self, Age, Scheme};
 use crate::scanner::OpenedFile;
 use crate::segment::{Inode, ReadOutcome, Segment};
+use crate::{container, encoding};
 
 /// Idle time after which a deleted file, or an unterminated line in a rotated file, is considered complete.
 const DELETED_IDLE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -84,8 +84,8 @@ pub(crate) struct Losses {
     pub(crate) vanished_files: u64,
     /// Number of files that were taken for the last run's by their content alone.
     pub(crate) replaced_files: u64,
-    /// Number of files that were found to be deleted, which the state must record.
-    pub(crate) deleted_files: u64,
+    /// Number of files that were found to be deleted or complete, which the state must record.
+    pub(crate) changed_files: u64,
 }
 
 impl Log {
@@ -178,9 +178,13 @@ impl Log {
                 _ => {}
             }
         }
-        if let Some(current) = self.segments.iter().rfind(|segment| segment.name.as_ref() == Some(&self.path))
+        if let Some(current) =
+            self.segments.iter_mut().rfind(|segment| segment.name.as_ref() == Some(&self.path))
         {
             self.current_id.clone_from(&current.id);
+            if container::is_container_log(&self.path) {
+                self.losses.changed_files += u64::from(current.update_completeness());
+            }
         }
         self.release_files(options);
         std::mem::take(&mut self.losses)
@@ -226,11 +230,12 @@ impl Log {
             if is_deleted && is_given_up {
                 self.losses.bytes += segment.discard_unread();
                 // A truncation is reported as such.
-                self.losses.vanished_files +=
-                    u64::from(std::mem::take(&mut segment.is_awaited) && !segment.is_detached());
+                self.losses.vanished_files += u64::from(
+                    std::mem::take(&mut segment.is_awaited) && !segment.is_detached() && !segment.is_complete,
+                );
             }
             if is_deleted && (is_given_up || segment.file.is_some()) {
-                self.losses.deleted_files += u64::from(!std::mem::replace(&mut segment.is_gone, true));
+                self.losses.changed_files += u64::from(!std::mem::replace(&mut segment.is_gone, true));
             }
         }
         let mut excess_segments = self

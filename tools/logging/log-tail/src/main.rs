@@ -41,6 +41,7 @@
 //! A log that was moved to another disk continues at its position, with a warning.
 //!
 //! If the file of the last run is found nowhere, its last lines may be lost: there is a warning, and the status is 1.
+//! The log of a container that had already ended is known to be complete, if log-tail runs as its owner.
 //! Without `--state`, a file that is rewritten in place can give a line the `_id` of an earlier one.
 //!
 //! # Output
@@ -71,6 +72,7 @@
 // new files on a background thread, and `watcher` wakes the loop through inotify. `Sink` writes the lines and
 // saves the `state`.
 mod archive;
+mod container;
 mod directories;
 mod discovery;
 mod encoding;

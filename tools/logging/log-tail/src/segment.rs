@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use text_input::Encoding;
 
-use crate::encoding;
 use crate::position::{self, Position};
+use crate::{container, encoding};
 
 /// Size of a read: small enough for the CPU cache. It grows only for longer lines.
 const READ_BYTES: usize = 256 << 10;
@@ -45,6 +45,9 @@ pub(crate) struct Segment {
     /// Whether the file is known to be deleted, so that a later run neither searches for it nor reports it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_gone: bool,
+    /// Whether it is the log of a container that has ended, so that its deletion hides no lines.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_complete: bool,
     /// Whether it was the log's newest file when the last run ended, and has not been found since.
     #[serde(skip)]
     pub(crate) is_awaited: bool,
@@ -124,6 +127,7 @@ impl Segment {
             file: Some(file),
             name,
             is_gone: false,
+            is_complete: false,
             is_awaited: false,
             was_searched: false,
             verified_at_ns: 0,
@@ -234,6 +238,18 @@ impl Segment {
     /// Whether the segment was detached from its file by a truncation.
     pub(crate) fn is_detached(&self) -> bool {
         self.inode == Inode::default()
+    }
+
+    /// Checks whether the container that writes this file has ended. Returns whether that has changed, as it also
+    /// does when a restarted runtime opens the file again.
+    pub(crate) fn update_completeness(&mut self) -> bool {
+        let final_size = match (&self.file, &self.name) {
+            (Some(file), _) => container::final_size(file),
+            (None, Some(name)) => File::open(name).ok().as_ref().and_then(container::final_size),
+            (None, None) => return false,
+        };
+        let is_complete = final_size == Some(self.bytes);
+        std::mem::replace(&mut self.is_complete, is_complete) != is_complete
     }
 
     /// Drops the unread rest of the segment, and returns its size.

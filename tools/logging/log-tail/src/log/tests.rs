@@ -27,7 +27,7 @@ fn scan(log: &mut Log) -> Losses {
         is_last: false,
     };
     let files = Directories::default().files_of(&log.path, &[], &log.schemes);
-    Losses { deleted_files: 0, ..log.scan(&files, &options, Vec::new(), &mut |_, error| panic!("{error}")) }
+    Losses { changed_files: 0, ..log.scan(&files, &options, Vec::new(), &mut |_, error| panic!("{error}")) }
 }
 
 fn read_all_lines(log: &mut Log) -> String {
@@ -146,6 +146,31 @@ fn keeps_a_deleted_file_that_grew_while_nothing_was_read() {
     expire(&mut log.segments[0]);
     scan(&mut log);
     assert_eq!(read_all_lines(&mut log), "one\n");
+}
+
+#[test]
+fn a_log_deleted_between_runs_is_a_loss_unless_its_container_had_ended() {
+    let pod_log = "pods/shop_web_0a1b/app/0.log";
+    for (name, is_closed, is_reopened, vanished_files) in [
+        (pod_log, true, false, 0),
+        (pod_log, false, false, 1),
+        (pod_log, true, true, 1),
+        ("app/0.log", true, false, 1),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        let mut log = Log::new(dir.path().join(name));
+        fs::create_dir_all(log.path.parent().unwrap()).unwrap();
+        fs::write(&log.path, "one\n").unwrap();
+        let open = |log: &Log| File::options().append(true).open(&log.path).unwrap();
+        let _writer = (!is_closed).then(|| open(&log));
+        scan(&mut log);
+        assert_eq!(read_all_lines(&mut log), "one\n");
+        let _next_writer = is_reopened.then(|| open(&log));
+        let mut log = reload(&restart(&log));
+        fs::remove_file(&log.path).unwrap();
+        expire(&mut log.segments[0]);
+        assert_eq!(scan(&mut log), Losses { vanished_files, ..Losses::default() }, "{name} {is_closed}");
+    }
 }
 
 /// An action of the logging program, of the rotation or of log-tail.
