@@ -4,7 +4,7 @@
                truncated, every 17th forwarded without a response; every 5th gets 413 if it has more than 100 documents
     items      as mixed, but without 413, which only efk-ship survives; in every other request, every third document
                gets 429 as an item
-    outage     503 for the first ten seconds
+    outage     503 for the first ten seconds, and then 401 once for each of these requests, as from a server that starts
 
 Prints the request number and the fault for each injected fault.
 """
@@ -21,13 +21,17 @@ PORT, URL, CA, MODE = sys.argv[1:]
 COUNT = itertools.count(1)
 STARTED_AT = time.monotonic()
 OVERLOADED = {"type": "es_rejected_execution_exception", "reason": "the queue is full"}
+FAULTS_AFTER_OUTAGE: dict[bytes, str] = {}
 TLS_CONTEXT = ssl.create_default_context(cafile=CA)
 
 
-def choose_fault(number: int, documents: int) -> str:
+def choose_fault(number: int, body: bytes) -> str:
     if MODE == "outage":
-        return "503" if time.monotonic() - STARTED_AT < 10 else ""
-    if MODE == "mixed" and documents > 100 and number % 5 == 0:
+        if time.monotonic() - STARTED_AT < 10:
+            FAULTS_AFTER_OUTAGE[body] = "401"
+            return "503"
+        return FAULTS_AFTER_OUTAGE.pop(body, "")
+    if MODE == "mixed" and body.count(b"\n") // 2 > 100 and number % 5 == 0:
         return "413"
     return next((name for period, name in ((7, "429"), (11, "503"), (13, "cut"), (17, "mute")) if number % period == 0), "")
 
@@ -40,7 +44,7 @@ class Handler(http_stub.Handler):
     def do_POST(self) -> None:
         body = self.read_body()
         number = next(COUNT)
-        fault = choose_fault(number, body.count(b"\n") // 2)
+        fault = choose_fault(number, body)
         if fault:
             print(number, fault, flush=True)
         if fault.isdigit():

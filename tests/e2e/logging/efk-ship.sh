@@ -75,9 +75,10 @@ sleep 12
 elastic_do PUT /logs-full-x/_settings '{"index.blocks.write":false}' >/dev/null
 wait $! || fail "status $?"
 [ "$(count logs-full-x)" = 20000 ] || fail "$(count logs-full-x) documents"
+grep -q ' 401$' outage.faults || fail "no login was rejected after the outage"
 TARGET_URL=http://127.0.0.1:1 expect 3 ship --index logs-full-x --patience 1s rows
 assert_stderr "20000 in = 0 put"
-proved "efk-ship retries through a server outage and a read-only index"
+proved "efk-ship retries through a server outage, the start after it, and a read-only index"
 
 # Every stage is killed while the log is written and rotated.
 run_pipeline() {

@@ -25,6 +25,8 @@ const MAX_SERVER_ERROR_RETRIES: u32 = 4;
 const RETRIES_BEFORE_WARNING: u32 = 4;
 /// If this many single-document requests get status 400 and none succeeds, the documents are not the cause.
 const MAX_SINGLE_REJECTIONS: u32 = 8;
+/// The time for which status 401 is retried after an outage. A server that starts gives it until it has loaded its users.
+const STARTUP_AUTH_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// An error that stops the delivery of a bulk request.
 #[derive(Debug, thiserror::Error)]
@@ -152,6 +154,7 @@ impl Index {
         let retry = Retry::new(BACKOFF_RANGE.0, BACKOFF_RANGE.1).timeout(self.retry_timeout);
         let mut backoff = Backoff { retry, on_stall };
         let mut pending_requests = vec![(0..bulk.documents().len()).collect::<Vec<_>>()];
+        let mut unavailable_at: Option<Instant> = None;
         while let Some(indices) = pending_requests.pop().filter(|indices| !indices.is_empty()) {
             let send_result = self.send(bulk.request_body(body, &indices), &mut report.sent_bytes);
             let (retry_indices, reason, retry_after) = match send_result {
@@ -205,7 +208,13 @@ impl Index {
                     if error.kind() == FaultKind::Unavailable
                         || matches!(error, http_client::Error::InvalidBody(_)) =>
                 {
+                    unavailable_at = Some(Instant::now());
                     (indices.clone(), error.to_string(), error.retry_after())
+                }
+                Err(error @ http_client::Error::Status { status: 401, .. })
+                    if unavailable_at.is_some_and(|at| at.elapsed() < STARTUP_AUTH_TIMEOUT) =>
+                {
+                    (indices.clone(), error.to_string(), None)
                 }
                 Err(error) => return Err(error.into()),
             };

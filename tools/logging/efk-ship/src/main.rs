@@ -25,6 +25,7 @@
 //! After 429, 502, 503, 504 or a broken connection the request is sent again, after 0.2 s, 0.4 s, … up
 //! to 20 s, or when the server says. So are single documents whose error is the cluster's: a full disk, the
 //! limit on shards, a closed or missing index, a missing ingest pipeline.
+//! So is status 401 for five minutes after an outage: a server that starts does not know its users yet.
 //! Meanwhile nothing more is read. After `--retry-timeout` without progress the status is 3.
 //!
 //! Requests that are too large (413) or take too long are halved. With several nodes in `--url`, the next one
