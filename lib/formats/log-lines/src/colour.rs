@@ -15,7 +15,8 @@ pub(crate) fn remove(text: &str) -> Cow<'_, str> {
 #[inline]
 pub(crate) fn remove_escaped(json: &str) -> Cow<'_, str> {
     // After an escaped backslash, the same characters are text.
-    if !json.contains('\\') || json.contains("\\\\u001") {
+    let mut escapes = memchr::memchr_iter(b'\\', json.as_bytes());
+    if !escapes.any(|index| json[index..].starts_with("\\u001")) || json.contains("\\\\u001") {
         return json.into();
     }
     remove_after("\\u001B[", &remove_after("\\u001b[", json)).into()

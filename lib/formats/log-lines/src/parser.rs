@@ -23,6 +23,8 @@ use crate::{Level, colour, event_id, mask, source};
 const MAX_EVENT_BYTES: usize = 1 << 20;
 /// The number of lines that an exception's message may have before its first frame.
 const MAX_UNDECIDED_LINES: usize = 64;
+/// The size of each log's cache of JSON shapes, of which a node has hundreds.
+const MAX_SHAPE_EDGES: usize = 128;
 const STREAMS: [Stream; 3] = [Stream::Unspecified, Stream::Stdout, Stream::Stderr];
 
 /// The user's formats and filters.
@@ -67,12 +69,12 @@ pub struct Counts {
     pub last_format: Option<Format>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct LogState {
     pending: PendingEvents,
     /// The source fields and closing brace that end each row, per stream.
     row_suffixes: [Vec<u8>; 3],
-    shape_caches: [ShapeCache; 3],
+    shape_cache: ShapeCache,
     format: Arc<LogFormat>,
 }
 
@@ -184,7 +186,7 @@ impl LogParser {
         let format = self.formats.get(&pending.header.path, &self.options);
         let row_suffixes =
             STREAMS.map(|stream| source::row_suffix(&pending.header, stream, format.error.as_deref()));
-        LogState { pending, row_suffixes, shape_caches: Default::default(), format }
+        LogState { pending, row_suffixes, shape_cache: ShapeCache::with_max_edges(MAX_SHAPE_EDGES), format }
     }
 
     /// Parses a line of the file. `text` is its `bytes`, with those that are not UTF-8 replaced.
@@ -299,7 +301,7 @@ impl LogParser {
         let (pending, suffix) =
             (&mut log.pending.streams[stream as usize], &log.row_suffixes[stream as usize]);
         let (start, id) = (rows.len(), &log.pending.header.id);
-        let shape_cache = &mut log.shape_caches[stream as usize];
+        let shape_cache = &mut log.shape_cache;
         rows.push(b'{');
         let entry = if let EventStart::Line { envelope: None, .. } = event_start {
             // The timestamp comes first in the row but from the message, so buffer the fields.

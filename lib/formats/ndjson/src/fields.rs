@@ -25,7 +25,7 @@ pub struct FieldSelector {
 /// A path segment in the tree of selected fields.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PathNode {
-    name: String,
+    pub(crate) name: String,
     /// The index of this field's value in the output, if the field itself is selected.
     pub(crate) slot: Option<usize>,
     pub(crate) children: Vec<PathNode>,
@@ -71,7 +71,7 @@ impl FieldSelector {
     }
 
     /// Extracts from the first line of `text` like [`FieldSelector::extract`], and returns the length of that
-    /// line too. This is much faster if the line has the same keys in the same order as earlier lines.
+    /// line too. This is much faster if its keys follow each other as in earlier lines.
     ///
     /// # Errors
     /// Fails if the line is not exactly one JSON object. The content of `slots` is then unspecified.
@@ -83,44 +83,16 @@ impl FieldSelector {
         slots: &mut [Value<'a>],
     ) -> (usize, Result<(), ScanError>) {
         slots.fill(Value::Missing);
-        let shape = cache.shape.as_ref();
-        match shape.map_or(Err(0), |shape| Scanner::from_text(text).match_shape(shape, slots)) {
-            Ok(length) => (length, Ok(())),
-            Err(matched_len) => self.extract_after_mismatch(text, matched_len, cache, slots),
+        if let Some(length) = Scanner::match_shapes(text, &self.root, cache, slots) {
+            return (length, Ok(()));
         }
-    }
-
-    /// Scans the rest of a line of which only the first `matched_len` bytes match the cached shape.
-    fn extract_after_mismatch<'a>(
-        &self,
-        text: &'a str,
-        matched_len: usize,
-        cache: &mut ShapeCache,
-        slots: &mut [Value<'a>],
-    ) -> (usize, Result<(), ScanError>) {
-        let end = memchr::memchr(b'\n', &text.as_bytes()[matched_len..]);
-        let length = end.map_or(text.len(), |end| matched_len + end);
-        let line = &text[..length];
-        if matched_len == 0 {
-            slots.fill(Value::Missing);
-        }
-        let scan_result = Scanner::from_text(line).scan_from(matched_len, &self.root, slots);
-        if scan_result.is_ok()
-            && cache.record_miss()
-            && let Some(shape) =
-                Scanner::from_text(line).learn_shape(&self.root, cache.sample_line(line, &text[length..]))
-        {
-            cache.shape = Some(shape);
-        }
-        (length, scan_result)
+        slots.fill(Value::Missing);
+        let length = memchr::memchr(b'\n', text.as_bytes()).unwrap_or(text.len());
+        (length, Scanner::from_text(&text[..length]).scan_line(&self.root, slots))
     }
 }
 
 impl PathNode {
-    /// A node under which no field is selected.
-    pub(crate) const EMPTY: Self =
-        Self { name: String::new(), slot: None, children: Vec::new(), child_name_lengths: 0 };
-
     fn get_or_insert_child(&mut self, name: &str) -> &mut PathNode {
         let index = self.children.iter().position(|child| child.name == name).unwrap_or_else(|| {
             self.children.push(PathNode { name: name.into(), ..PathNode::default() });
@@ -142,12 +114,10 @@ impl PathNode {
         self.children.iter().find(|child| child.name == *raw)
     }
 
-    /// Resets the slots of this node and its descendants, so that a duplicate key replaces the earlier value.
-    pub(crate) fn clear_slots(&self, slots: &mut [Value]) {
-        if let Some(slot) = self.slot {
-            slots[slot] = Value::Missing;
-        }
-        self.children.iter().for_each(|child| child.clear_slots(slots));
+    /// Visits the slots of this node and its descendants.
+    pub(crate) fn for_each_slot(&self, visit: &mut impl FnMut(usize)) {
+        self.slot.into_iter().for_each(&mut *visit);
+        self.children.iter().for_each(|child| child.for_each_slot(visit));
     }
 }
 
@@ -189,22 +159,6 @@ mod tests {
         let mut slots = selector.empty_slots();
         selector.extract(br#"{"a.b":{"c/d":7}}"#, &mut slots).unwrap();
         assert_eq!(slots, [Value::Missing, Value::Number("7")]);
-    }
-
-    #[test]
-    fn a_value_that_only_seemed_constant_costs_one_cache_miss() {
-        let mut selector = FieldSelector::new();
-        let slot = selector.select("n").unwrap();
-        let versions = ["1", "1", "10", "2", "1.5", "1"];
-        let text = versions.iter().zip(0..).map(|(version, n)| format!("{{\"v\":{version},\"n\":{n}}}\n"));
-        let text = text.collect::<Vec<_>>().concat();
-        let (mut cache, mut slots, mut start) = (ShapeCache::default(), selector.empty_slots(), 0);
-        for (n, miss_count) in [1, 1, 2, 2, 2, 2].into_iter().enumerate() {
-            let (length, result) = selector.extract_first_line(&text[start..], &mut cache, &mut slots);
-            assert_eq!((result, slots[slot]), (Ok(()), Value::Number(&n.to_string())));
-            assert_eq!(cache.miss_count(), miss_count);
-            start += length + 1;
-        }
     }
 
     #[test]

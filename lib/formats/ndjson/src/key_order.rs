@@ -1,7 +1,7 @@
 //! The fast path for rows that have known keys in a known order.
 
+use crate::literal::Literal;
 use crate::scan::Scanner;
-use crate::shape::Literal;
 use crate::value::{Value, quote};
 
 /// The top-level keys that rows have, in their usual order.

@@ -24,6 +24,7 @@
 mod fields;
 mod key_order;
 mod lines;
+mod literal;
 mod name_check;
 mod scan;
 mod shape;

@@ -1,6 +1,7 @@
 //! The JSON scanner: validates a line and extracts the selected fields in a single pass.
 
 mod error;
+mod learn;
 mod shapes;
 mod tokens;
 
@@ -9,9 +10,6 @@ pub(crate) use tokens::find_special_byte;
 
 use crate::fields::PathNode;
 use crate::value::{RawString, Value};
-
-/// The path node for an object in which no field is selected.
-static UNSELECTED_NODE: PathNode = PathNode::EMPTY;
 
 /// The nesting limit, the same as in `serde_json`.
 const MAX_DEPTH: u32 = 127;
@@ -68,8 +66,9 @@ impl<'a> Scanner<'a> {
         Self { text, bytes: text.as_bytes(), pos: 0, error_kind: ScanErrorKind::UnexpectedEnd }
     }
 
-    pub(crate) fn scan_line(self, root: &PathNode, slots: &mut [Value<'a>]) -> Result<(), ScanError> {
-        self.scan_from(0, root, slots)
+    pub(crate) fn scan_line(mut self, root: &PathNode, slots: &mut [Value<'a>]) -> Result<(), ScanError> {
+        self.scan_root(root, slots)
+            .map_err(|ScanFailed| ScanError { column: self.pos + 1, kind: self.error_kind })
     }
 
     fn scan_root(&mut self, root: &PathNode, slots: &mut [Value<'a>]) -> Result<(), ScanFailed> {
@@ -108,18 +107,8 @@ impl<'a> Scanner<'a> {
         if self.consume_if(b'}') {
             return Ok(());
         }
-        self.scan_field(node, level, slots)?;
-        self.scan_remaining_fields(node, level, slots)
-    }
-
-    /// Scans the rest of an object, starting after one of its fields.
-    fn scan_remaining_fields(
-        &mut self,
-        node: &PathNode,
-        level: u32,
-        slots: &mut [Value<'a>],
-    ) -> Result<(), ScanFailed> {
         loop {
+            self.scan_field(node, level, slots)?;
             self.skip_whitespace();
             match self.peek() {
                 Some(b',') => self.pos += 1,
@@ -130,7 +119,6 @@ impl<'a> Scanner<'a> {
                 _ => return self.fail_expected(ScanErrorKind::ExpectedCommaInObject),
             }
             self.skip_whitespace();
-            self.scan_field(node, level, slots)?;
         }
     }
 
@@ -175,7 +163,8 @@ impl<'a> Scanner<'a> {
         level: u32,
         slots: &mut [Value<'a>],
     ) -> Result<(), ScanFailed> {
-        node.clear_slots(slots);
+        // A duplicate key replaces the earlier value.
+        node.for_each_slot(&mut |slot| slots[slot] = Value::Missing);
         let start = self.pos;
         let value = if self.peek() == Some(b'{') && !node.children.is_empty() {
             if level == MAX_DEPTH {

@@ -1,7 +1,10 @@
-//! Classifies sixteen bytes at once. Each function returns a mask whose bit N stands for byte N.
+//! Classifies 16 or 32 bytes at once. Each function returns a mask whose bit N stands for byte N.
 //!
-//! On x86-64 this uses SSE2, which every such processor has. Other targets compute with two 64-bit words.
+//! On x86-64 this uses SSE2, which every such processor has, and AVX2 if it is detected at run time. Other targets
+//! compute with 64-bit words.
 
+#[cfg(target_arch = "x86_64")]
+pub(crate) use avx2::Avx2;
 pub(crate) use imp::{non_digit_mask, special_mask};
 
 #[cfg(not(all(target_arch = "x86_64", target_feature = "sse2")))]
@@ -17,6 +20,92 @@ pub(crate) const CHUNK_BYTES: usize = 16;
 #[inline]
 pub(crate) fn load_chunk(bytes: &[u8], pos: usize) -> Option<&Chunk> {
     bytes.get(pos..pos + CHUNK_BYTES)?.try_into().ok()
+}
+
+pub(crate) type Block = [u8; BLOCK_BYTES];
+pub(crate) const BLOCK_BYTES: usize = 2 * CHUNK_BYTES;
+
+/// An instruction set that the processor has.
+pub(crate) trait Instructions: Copy {
+    /// Marks quotes, backslashes and control characters.
+    fn special_mask(self, block: &Block) -> u32;
+    /// Marks the bytes that are equal in both.
+    fn equal_mask(self, block: &Block, other: &Block) -> u32;
+}
+
+/// The instructions that every processor of the target has.
+#[derive(Clone, Copy)]
+pub(crate) struct Baseline;
+
+impl Instructions for Baseline {
+    #[inline]
+    fn special_mask(self, block: &Block) -> u32 {
+        let (chunks, _) = block.as_chunks();
+        special_mask(&chunks[0]) | special_mask(&chunks[1]) << CHUNK_BYTES
+    }
+
+    #[inline]
+    fn equal_mask(self, block: &Block, other: &Block) -> u32 {
+        let ((chunks, _), (others, _)) = (block.as_chunks(), other.as_chunks());
+        imp::equal_mask(&chunks[0], &others[0]) | imp::equal_mask(&chunks[1], &others[1]) << CHUNK_BYTES
+    }
+}
+
+#[cfg(target_arch = "x86_64")]
+#[expect(unsafe_code, clippy::inline_always, reason = "the instructions are chosen at run time")]
+mod avx2 {
+    use std::arch::x86_64::{
+        _mm256_cmpeq_epi8, _mm256_loadu_si256, _mm256_min_epu8, _mm256_movemask_epi8, _mm256_or_si256,
+        _mm256_set1_epi8, _mm256_xor_si256,
+    };
+
+    use super::{Block, Instructions};
+
+    /// Proves that the processor has AVX2 and BMI1.
+    #[derive(Clone, Copy, Debug)]
+    pub(crate) struct Avx2(());
+
+    impl Avx2 {
+        pub(crate) fn detect() -> Option<Self> {
+            (is_x86_feature_detected!("avx2") && is_x86_feature_detected!("bmi1")).then_some(Self(()))
+        }
+
+        /// Calls `work`, and compiles what is inlined into it with these instructions.
+        #[inline]
+        pub(crate) fn run<T>(self, work: impl FnOnce(Self) -> T) -> T {
+            #[target_feature(enable = "avx2,bmi1")]
+            fn with_features<T>(proof: Avx2, work: impl FnOnce(Avx2) -> T) -> T {
+                work(proof)
+            }
+            // SAFETY: `detect` has found the features.
+            unsafe { with_features(self, work) }
+        }
+    }
+
+    impl Instructions for Avx2 {
+        #[inline(always)]
+        fn special_mask(self, block: &Block) -> u32 {
+            // SAFETY: `detect` has found AVX2, and the unaligned load reads exactly the bytes of `block`.
+            unsafe {
+                let bytes = _mm256_loadu_si256(block.as_ptr().cast());
+                let backslashes = _mm256_cmpeq_epi8(bytes, _mm256_set1_epi8(b'\\'.cast_signed()));
+                // This swaps the quote with the space, which comes right after the control characters.
+                let swapped = _mm256_xor_si256(bytes, _mm256_set1_epi8(2));
+                let others = _mm256_cmpeq_epi8(swapped, _mm256_min_epu8(swapped, _mm256_set1_epi8(0x20)));
+                _mm256_movemask_epi8(_mm256_or_si256(backslashes, others)).cast_unsigned()
+            }
+        }
+
+        #[inline(always)]
+        fn equal_mask(self, block: &Block, other: &Block) -> u32 {
+            // SAFETY: as in `special_mask`.
+            unsafe {
+                let (bytes, other) =
+                    (_mm256_loadu_si256(block.as_ptr().cast()), _mm256_loadu_si256(other.as_ptr().cast()));
+                _mm256_movemask_epi8(_mm256_cmpeq_epi8(bytes, other)).cast_unsigned()
+            }
+        }
+    }
 }
 
 #[cfg(all(target_arch = "x86_64", target_feature = "sse2"))]
@@ -39,6 +128,17 @@ mod sse2 {
             let backslashes = _mm_cmpeq_epi8(bytes, _mm_set1_epi8(b'\\'.cast_signed()));
             let controls = _mm_cmpeq_epi8(bytes, _mm_min_epu8(bytes, _mm_set1_epi8(0x1f)));
             _mm_movemask_epi8(_mm_or_si128(_mm_or_si128(quotes, backslashes), controls)).cast_unsigned()
+        }
+    }
+
+    /// Marks the bytes that are equal in both.
+    #[inline]
+    pub(crate) fn equal_mask(chunk: &Chunk, other: &Chunk) -> u32 {
+        // SAFETY: as in `special_mask`.
+        unsafe {
+            let (bytes, other) =
+                (_mm_loadu_si128(chunk.as_ptr().cast()), _mm_loadu_si128(other.as_ptr().cast()));
+            _mm_movemask_epi8(_mm_cmpeq_epi8(bytes, other)).cast_unsigned()
         }
     }
 
@@ -71,6 +171,14 @@ mod portable {
     #[inline]
     pub(crate) fn non_digit_mask(chunk: &Chunk) -> u32 {
         gather(chunk, |word| below(word ^ splat(b'0'), 10) ^ HIGH_BITS)
+    }
+
+    /// Marks the bytes that are equal in both.
+    #[inline]
+    pub(crate) fn equal_mask(chunk: &Chunk, other: &Chunk) -> u32 {
+        gather(&(u128::from_le_bytes(*chunk) ^ u128::from_le_bytes(*other)).to_le_bytes(), |word| {
+            below(word, 1)
+        })
     }
 
     #[inline]
@@ -109,6 +217,12 @@ mod tests {
                 chunk[index] = byte;
                 let special = expected(&chunk, |byte| byte < 0x20 || byte == b'"' || byte == b'\\');
                 assert_eq!([special_mask(&chunk), portable::special_mask(&chunk)], [special; 2], "{chunk:?}");
+                let (fives, other) = (expected(&chunk, |byte| byte == b'5'), &[b'5'; CHUNK_BYTES]);
+                assert_eq!(
+                    [imp::equal_mask(&chunk, other), portable::equal_mask(&chunk, other)],
+                    [fives; 2],
+                    "{chunk:?}"
+                );
                 let non_digits = expected(&chunk, |byte| !byte.is_ascii_digit());
                 assert_eq!(
                     [non_digit_mask(&chunk), portable::non_digit_mask(&chunk)],
@@ -117,5 +231,25 @@ mod tests {
                 );
             }
         }
+    }
+
+    #[test]
+    fn every_instruction_set_classifies_blocks() {
+        fn check(instructions: impl Instructions) {
+            for (byte, index) in (0..=255).flat_map(|byte| (0..BLOCK_BYTES).map(move |index| (byte, index))) {
+                let (mut block, other) = ([b' '; BLOCK_BYTES], [b' '; BLOCK_BYTES]);
+                block[index] = byte;
+                let is_special = byte < 0x20 || byte == b'"' || byte == b'\\';
+                assert_eq!(instructions.special_mask(&block), u32::from(is_special) << index, "{block:?}");
+                assert_eq!(
+                    !instructions.equal_mask(&block, &other),
+                    u32::from(byte != b' ') << index,
+                    "{block:?}"
+                );
+            }
+        }
+        check(Baseline);
+        #[cfg(target_arch = "x86_64")]
+        Avx2::detect().into_iter().for_each(check);
     }
 }

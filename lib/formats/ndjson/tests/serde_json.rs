@@ -130,15 +130,17 @@ fn corrupted_object() -> impl Strategy<Value = Vec<u8>> {
 }
 
 /// Checks that scanning consecutive lines with a shape cache gives the same results as scanning each alone.
-fn check_cached_against_uncached(text: &str) -> Result<(), TestCaseError> {
+fn check_cached_against_uncached(text: &str, omitted_path: &str) -> Result<(), TestCaseError> {
     let mut selector = FieldSelector::new();
-    // A shape is not cached if an entire object is selected.
-    for path in SELECTED_PATHS.into_iter().filter(|path| *path != "meta") {
+    for path in SELECTED_PATHS.into_iter().filter(|path| *path != omitted_path) {
         selector.select(path).expect("a path");
     }
     let (mut stream_cache, mut uncached_slots, mut stream_slots) =
         (ShapeCache::default(), selector.empty_slots(), selector.empty_slots());
-    let (mut line_cache, mut line_slots) = (ShapeCache::default(), selector.empty_slots());
+    // This one gets full, and uses the portable instructions.
+    let (mut line_cache, mut line_slots) = (ShapeCache::with_max_edges(24), selector.empty_slots());
+    #[cfg(target_arch = "x86_64")]
+    line_cache.avx2.take();
     let mut remaining_text = text;
     for line in text.split('\n') {
         let (length, result) =
@@ -278,7 +280,19 @@ proptest! {
 
     #[test]
     fn the_shape_cache_does_not_change_results(text in similar_lines()) {
-        check_cached_against_uncached(&text)?;
+        // No shape is cached if both an object and its fields are selected.
+        check_cached_against_uncached(&text, "meta")?;
+        check_cached_against_uncached(&text, "")?;
+    }
+
+    #[test]
+    fn the_shape_cache_does_not_change_results_of_any_structure(
+        values in prop::collection::vec(prop_oneof![valid_value(), random_tokens()], 1..6),
+        corrupted in corrupted_object(),
+    ) {
+        let lines = values.iter().map(|value| format!("{{\"meta\":{value},\"x\":{value},\"ts\":{value}}}\n"));
+        let text = lines.collect::<String>() + &String::from_utf8_lossy(&corrupted) + "\n";
+        check_cached_against_uncached(&text.repeat(2), "meta")?;
     }
 
     #[test]

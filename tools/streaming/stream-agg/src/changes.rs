@@ -47,6 +47,12 @@ impl ChangeReader {
     /// Whether the line with these values may be a change record.
     #[inline]
     pub(crate) fn may_be_change(&self, side: usize, values: &[Value]) -> bool {
+        self.op_slots[side].iter().any(|slot| !matches!(values[*slot], Value::Missing))
+            && self.has_op(side, values)
+    }
+
+    #[inline(never)]
+    fn has_op(&self, side: usize, values: &[Value]) -> bool {
         let [op, wrapped_op, flattened_op, deleted] = self.op_slots[side].map(|slot| values[slot]);
         let is_flattened = || {
             flattened_op.text().is_some_and(|op| op == "u" || op == "d")

@@ -21,14 +21,14 @@ pub(crate) struct CombinedBlock {
 }
 
 /// Parses and aggregates a block. Returns `None` if its rows must be processed one by one, or if that is faster.
-pub(crate) fn combine(job: &Job, block: &LineBlock) -> Option<CombinedBlock> {
+pub(crate) fn combine(job: &Job, block: &LineBlock, batch: &mut Batch) -> Option<CombinedBlock> {
     if job.dedupe_within_us.is_some() || job.parser.envelope.is_some() {
         return None;
     }
     let mut combiner = Combiner::new(&job.plan)?;
-    let (mut batch, mut row_count, mut are_valid) = (Batch::default(), 0, true);
+    let (mut row_count, mut are_valid) = (0, true);
     // The events are used up in small runs, so that they never leave the processor's first cache.
-    job.parser.parse_block_in_runs(block, &mut batch, RUN_LINES, &mut |batch| {
+    job.parser.parse_block_in_runs(block, batch, RUN_LINES, &mut |batch| {
         for line in &batch.events {
             match &line.result {
                 Ok(event) => combiner.add(

@@ -97,6 +97,8 @@ pub(crate) struct Batch {
     span_text: String,
     values: Vec<StoredValue>,
     numbers: Vec<Decimal>,
+    /// Outlives the events, since it takes many lines to learn.
+    shape_cache: ShapeCache,
 }
 
 /// A parsed line: its position in the block, and its event or error.
@@ -145,7 +147,6 @@ enum StoredValue {
 pub(crate) struct Scratch {
     values: [Vec<Value<'static>>; 2],
     timestamp_parser: TimestampParser,
-    shape_cache: ShapeCache,
     change_decoder: Decoder,
     /// A copy of a single row, followed by [`ROW_PADDING`].
     padded_row: String,
@@ -215,7 +216,6 @@ impl RowParser {
         Scratch {
             values,
             timestamp_parser: TimestampParser::default(),
-            shape_cache: ShapeCache::default(),
             change_decoder: Decoder::default(),
             padded_row: String::new(),
         }
@@ -235,7 +235,7 @@ impl RowParser {
         consume: &mut dyn FnMut(&mut Batch),
     ) {
         batch.clear();
-        let (mut scratch, mut shape_cache) = (self.new_scratch(), ShapeCache::default());
+        let mut scratch = self.new_scratch();
         let Some(block_text) = block.text() else {
             let mut start = 0;
             for line in block.lines() {
@@ -250,7 +250,7 @@ impl RowParser {
         while start < block_text.len() {
             let (line_len, scan_result) = self.field_selectors[0].extract_first_line(
                 &block_text[start..],
-                &mut shape_cache,
+                &mut batch.shape_cache,
                 &mut values,
             );
             let line = block.line(batch.line_count, start, line_len);
@@ -297,7 +297,7 @@ impl RowParser {
         // message's value may contain.
         let (length, scan_result) = self.field_selectors[0].extract_first_line(
             &padded_row,
-            &mut scratch.shape_cache,
+            &mut batch.shape_cache,
             &mut field_values,
         );
         let parse_result = if scan_result.is_ok() && length == line.len() {

@@ -212,7 +212,8 @@ struct ParseTask {
 
 /// Parses the lines of a block. Runs on any thread of the pool.
 fn parse_task(job: &Job, mut task: ParseTask) -> ParseTask {
-    task.combined = task.should_combine.then(|| combine::combine(job, &task.block)).flatten();
+    task.combined =
+        task.should_combine.then(|| combine::combine(job, &task.block, &mut task.batch)).flatten();
     if task.combined.is_none() {
         job.parser.parse_block(&task.block, &mut task.batch);
     }

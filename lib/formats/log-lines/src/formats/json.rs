@@ -99,7 +99,6 @@ impl JsonParser {
     ) -> Option<Entry<'static>> {
         let mut values = [Value::Missing; FIELD_COUNT];
         let line = line.trim_end();
-        let misses_before = shape_cache.miss_count();
         let (length, scan_result) = self.field_selector.extract_first_line(line, shape_cache, &mut values);
         if scan_result.is_err() || length < line.len() {
             return None;
@@ -123,11 +122,7 @@ impl JsonParser {
             let first = readings.next().unwrap_or_default();
             std::iter::once(first).chain(readings).find(|time| *time != LineTime::Unreadable).unwrap_or(first)
         });
-        // A line of the cached shape has the keys of one that was checked before, except within arrays.
-        let may_be_unfit = shape_cache.miss_count() != misses_before
-            || memchr::memchr(b'[', line.as_bytes()).is_some() && line.matches('{').count() > MAX_DEPTH;
-        if may_be_unfit && !is_storable(line, 1) {
-            *shape_cache = ShapeCache::default();
+        if !shape_cache.is_plain() && !is_storable(line, 1) {
             row::write_string("event.original", line, out);
         } else {
             row::write_raw("app", line, out);

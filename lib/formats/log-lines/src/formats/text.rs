@@ -94,7 +94,7 @@ fn time_in_json_start(line: &str, clock: &Clock) -> Option<(Stamp, Option<Level>
     let start = line.trim_end().strip_suffix(',').filter(|start| start.starts_with("{\""))?;
     let entry = JsonParser::shared().parse(
         &format!("{start}}}"),
-        &mut ShapeCache::default(),
+        &mut ShapeCache::with_max_edges(0),
         Some(clock),
         &mut Vec::new(),
     )?;

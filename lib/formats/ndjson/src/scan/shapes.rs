@@ -1,46 +1,33 @@
-//! Learns the shape of a line, and matches later lines against it without scanning their keys.
+//! Matches lines against known keys, without scanning these.
 
-use super::{MAX_DEPTH, ScanError, ScanFailed, Scanner, UNSELECTED_NODE};
+#![expect(clippy::inline_always, reason = "the caller selects the instructions")]
+
+use super::Scanner;
 use crate::fields::PathNode;
-use crate::shape::{Literal, Shape, ShapeStep};
-use crate::simd::{CHUNK_BYTES, load_chunk, non_digit_mask, special_mask};
+use crate::literal::Literal;
+use crate::shape::{Edge, ShapeCache, UNKNOWN_KEYS, ValueKind};
+use crate::simd::{
+    BLOCK_BYTES, Baseline, Block, CHUNK_BYTES, Instructions, load_chunk, non_digit_mask, special_mask,
+};
 use crate::value::{RawString, Value};
 
 impl<'a> Scanner<'a> {
-    /// Matches the first line of the text against a cached shape, filling `slots` along the way. Returns `Ok`
-    /// with the line's length if all of it matches, otherwise `Err` with the end offset of the last top-level
-    /// field that matched.
+    /// Matches the first line of the text against the cached shapes, which it extends, and fills `slots`. Returns the
+    /// line's length; `None` if it is invalid or the cache is full.
     #[inline]
-    pub(crate) fn match_shape(&mut self, shape: &Shape, slots: &mut [Value<'a>]) -> Result<usize, usize> {
-        let (text, bytes) = (self.text, self.bytes);
-        let (mut pos, mut matched_len) = (0, 0);
-        for step in &shape.steps {
-            if !step.prefix.is_prefix_of(&bytes[pos..]) {
-                return Err(matched_len);
-            }
-            let start = pos + step.prefix.len();
-            if let Some(end) = simple_value_end(bytes, start) {
-                if let Some(target) = slots.get_mut(step.slot) {
-                    *target = simple_value(&text[start..end]);
-                }
-                pos = end;
-            } else {
-                self.pos = start;
-                if !self.match_step_value(step, slots) {
-                    return Err(matched_len);
-                }
-                pos = self.pos;
-            }
-            if step.level == 1 {
-                matched_len = pos;
-            }
+    pub(crate) fn match_shapes(
+        text: &'a str,
+        root: &PathNode,
+        cache: &mut ShapeCache,
+        slots: &mut [Value<'a>],
+    ) -> Option<usize> {
+        let mut walk = Walk { pos: 0, state: 0, key_union: UNKNOWN_KEYS, key_sum: UNKNOWN_KEYS };
+        cache.is_plain = false;
+        while !walk.follow(text, cache, slots) {
+            Scanner { pos: walk.pos, ..Scanner::from_text(text) }.learn_edge(root, cache, walk.state)?;
         }
-        let unread_bytes = &bytes[pos..];
-        if shape.suffix.is_prefix_of(unread_bytes) || shape.suffix.equals_without_last_byte(unread_bytes) {
-            Ok(pos + shape.suffix.len() - 1)
-        } else {
-            Err(matched_len)
-        }
+        cache.is_plain = walk.key_union == walk.key_sum;
+        Some(walk.pos)
     }
 
     /// Matches an object whose keys are some of `keys`, in their order, and passes each key's value to `visit`.
@@ -79,112 +66,146 @@ impl<'a> Scanner<'a> {
         }
         is_closed && matches!(bytes[pos + 1..], [] | [b'\r'])
     }
+}
 
-    /// Scans a value that the fast path cannot handle. Returns whether the line still matches the shape.
-    fn match_step_value(&mut self, step: &ShapeStep, slots: &mut [Value<'a>]) -> bool {
-        let start = self.pos;
-        let first_byte = self.peek();
-        if first_byte == Some(b'{') {
-            return false;
+/// A way through the state machine of a [`ShapeCache`].
+#[derive(Clone, Copy)]
+struct Walk {
+    pos: usize,
+    state: u32,
+    /// These two differ once a key's bit has occurred twice.
+    key_union: u64,
+    key_sum: u64,
+}
+
+impl Walk {
+    /// Follows edges. Returns true at the end of the line, and false in a state in which none matches.
+    #[inline]
+    fn follow<'a>(&mut self, text: &'a str, cache: &ShapeCache, slots: &mut [Value<'a>]) -> bool {
+        #[cfg(target_arch = "x86_64")]
+        if let Some(avx2) = cache.avx2 {
+            return avx2.run(
+                #[inline(always)]
+                |avx2| self.follow_with(avx2, text, &cache.edges, slots),
+            );
         }
-        let scan_result = match slots.get_mut(step.slot) {
-            None => self.skip_value(step.level),
-            Some(target) => self.scan_value(step.level).map(|value| *target = value),
-        };
-        // Skipping an array treats a newline as whitespace, so it may have run into the next line.
-        let crosses_newline =
-            || first_byte == Some(b'[') && memchr::memchr(b'\n', &self.bytes[start..self.pos]).is_some();
-        scan_result.is_ok() && !crosses_newline()
+        self.follow_with(Baseline, text, &cache.edges, slots)
     }
 
-    /// Scans the rest of a line whose first `matched_len` bytes are already processed.
-    pub(crate) fn scan_from(
-        mut self,
-        matched_len: usize,
-        root: &PathNode,
-        slots: &mut [Value<'a>],
-    ) -> Result<(), ScanError> {
-        let mut scan_rest = || {
-            if matched_len == 0 {
-                return self.scan_root(root, slots);
-            }
-            self.pos = matched_len;
-            self.scan_remaining_fields(root, 1, slots)?;
-            self.expect_end()
-        };
-        scan_rest().map_err(|ScanFailed| ScanError { column: self.pos + 1, kind: self.error_kind })
-    }
-
-    /// Derives the shape of a line. Unselected values that `other_line` has too become part of it. Returns
-    /// `None` if a selected field is an object or occurs twice.
-    pub(crate) fn learn_shape(mut self, root: &PathNode, other_line: &str) -> Option<Shape> {
-        let mut shape = Shape::default();
-        self.expect_object_start().ok()?;
-        let end = self.learn_object_shape(root, 1, 0, other_line, &mut shape)?;
-        self.expect_end().ok()?;
-        shape.suffix = Literal::new(&[&self.bytes[end..], b"\n"].concat());
-        Some(shape)
-    }
-
-    /// Adds an object to `shape`, starting after its opening brace. `prev_end` is the end offset of the
-    /// previous value; returns the end offset of the last value.
-    fn learn_object_shape(
+    #[inline(always)]
+    fn follow_with<'a>(
         &mut self,
-        node: &PathNode,
-        level: u32,
-        mut prev_end: usize,
-        other_line: &str,
-        shape: &mut Shape,
-    ) -> Option<usize> {
-        let mut visited_nodes: Vec<*const PathNode> = Vec::new();
-        self.skip_whitespace();
-        if self.consume_if(b'}') {
-            return Some(prev_end);
-        }
-        loop {
-            if !self.consume_if(b'"') {
-                return None;
+        instructions: impl Instructions,
+        text: &'a str,
+        edges: &[Edge],
+        slots: &mut [Value<'a>],
+    ) -> bool {
+        let (mut rest, mut index) = (&text.as_bytes()[self.pos..], self.state);
+        let mut padded = [0; BLOCK_BYTES];
+        let (Self { mut state, mut key_union, mut key_sum, .. }, mut is_done) = (*self, false);
+        while let Some(edge) = edges.get(index as usize) {
+            index = edge.alternative;
+            if !edge.literal.matches_block(instructions, first_block(rest, &mut padded))
+                || !edge.is_simple && !enter_edge(edge, rest, slots)
+            {
+                continue;
             }
-            let start = self.pos;
-            let has_escapes = self.scan_string().ok()?;
-            let child = node.child(&self.text[start..self.pos - 1], has_escapes);
-            self.expect_colon().ok()?;
-            if let Some(child) = child {
-                if visited_nodes.contains(&std::ptr::from_ref(child)) {
-                    return None;
+            let Some(value) = rest.get(edge.literal.len()..) else { continue };
+            let start = || text.len() - value.len();
+            if edge.kind == ValueKind::String {
+                let mut content = value;
+                let (specials, quotes) = loop {
+                    let block = first_block(content, &mut padded);
+                    let specials = instructions.special_mask(block);
+                    if specials != 0 {
+                        break (specials, instructions.equal_mask(block, &[b'"'; BLOCK_BYTES]));
+                    }
+                    content = &content[BLOCK_BYTES..];
+                };
+                // The next edge waits for this end, and the mask of quotes is ready first.
+                let has_escapes = quotes & specials & specials.wrapping_neg() == 0;
+                rest = if has_escapes {
+                    let start = text.len() - content.len() + specials.trailing_zeros() as usize;
+                    let Some(end) = escaped_string_end(text, start) else { break };
+                    &text.as_bytes()[end..]
+                } else {
+                    &content[quotes.trailing_zeros() as usize..]
+                };
+                if let Some(slot) = slots.get_mut(edge.slot as usize) {
+                    let quoted = &text[start() - 1..=text.len() - rest.len()];
+                    *slot = Value::Text(RawString { quoted, has_escapes });
                 }
-                visited_nodes.push(child);
-            }
-            let slot = child.and_then(|child| child.slot);
-            if self.peek() == Some(b'{') {
-                if slot.is_some() || level == MAX_DEPTH {
-                    return None;
+            } else if edge.kind == ValueKind::End {
+                if !matches!(value.first(), None | Some(b'\n')) {
+                    continue;
                 }
-                self.pos += 1;
-                let child = child.unwrap_or(&UNSELECTED_NODE);
-                prev_end = self.learn_object_shape(child, level + 1, prev_end, other_line, shape)?;
+                (rest, is_done) = (value, true);
             } else {
-                let prefix = &self.bytes[prev_end..self.pos];
-                self.skip_value(level).ok()?;
-                // The field includes the byte after its value, so that 1 differs from 10.
-                if slot.is_some() || !other_line.contains(self.text.get(start - 1..=self.pos)?) {
-                    let (prefix, slot) = (Literal::new(prefix), slot.unwrap_or(usize::MAX));
-                    shape.steps.push(ShapeStep { prefix, slot, level });
-                    prev_end = self.pos;
+                let mut length =
+                    if edge.kind == ValueKind::Scalar { simple_scalar_end(value, 0) } else { None };
+                if length.is_none() {
+                    length = other_value_length(text, start(), edge);
+                }
+                let Some(length) = length else { continue };
+                rest = &value[length..];
+                if let Some(slot) = slots.get_mut(edge.slot as usize) {
+                    *slot = simple_value(&text[start()..start() + length]);
                 }
             }
-            self.skip_whitespace();
-            match self.peek()? {
-                b',' => self.pos += 1,
-                b'}' => {
-                    self.pos += 1;
-                    return Some(prev_end);
-                }
-                _ => return None,
-            }
-            self.skip_whitespace();
+            (state, index) = (edge.target, edge.target);
+            (key_union, key_sum) = (key_union | edge.key_bits, key_sum.wrapping_add(edge.key_bits));
         }
+        *self = Self { pos: text.len() - rest.len(), state, key_union, key_sum };
+        is_done
     }
+}
+
+/// Returns the first block of the bytes, filled up with zeros if they are fewer.
+#[inline(always)]
+fn first_block<'b>(bytes: &'b [u8], padded: &'b mut Block) -> &'b Block {
+    #[cold]
+    #[inline(never)]
+    fn pad<'b>(bytes: &[u8], padded: &'b mut Block) -> &'b Block {
+        padded.fill(0);
+        padded[..bytes.len()].copy_from_slice(bytes);
+        padded
+    }
+    bytes.first_chunk().unwrap_or_else(|| pad(bytes, padded))
+}
+
+/// Checks all of the edge's literal, and clears its stale slots.
+#[cold]
+#[inline(never)]
+fn enter_edge(edge: &Edge, bytes: &[u8], slots: &mut [Value]) -> bool {
+    let is_match = edge.literal.is_prefix_of(bytes);
+    for slot in edge.stale_slots.iter().filter(|_| is_match) {
+        slots[*slot] = Value::Missing;
+    }
+    is_match
+}
+
+/// Returns the offset of the closing quote of the string that `start` is in.
+#[cold]
+#[inline(never)]
+fn escaped_string_end(text: &str, start: usize) -> Option<usize> {
+    let mut scanner = Scanner { pos: start, ..Scanner::from_text(text) };
+    scanner.scan_string().ok().map(|_| scanner.pos - 1)
+}
+
+#[cold]
+#[inline(never)]
+fn other_value_length(text: &str, start: usize, edge: &Edge) -> Option<usize> {
+    let mut scanner = Scanner { pos: start, ..Scanner::from_text(text) };
+    match (edge.kind, scanner.peek()?) {
+        (ValueKind::Container, b'{' | b'[') => {
+            scanner.skip_value(edge.level.into()).ok()?;
+            // To the scanner a newline is whitespace.
+            memchr::memchr(b'\n', &scanner.bytes[start..scanner.pos]).is_none().then_some(())?;
+        }
+        (ValueKind::Scalar, first) if first != b'"' => scanner.skip_scalar(first).ok()?,
+        _ => return None,
+    }
+    Some(scanner.pos - start)
 }
 
 /// Returns the end offset of the most common kinds of value: a string without escapes, a short number without
@@ -201,6 +222,12 @@ pub(super) fn simple_value_end(bytes: &[u8], start: usize) -> Option<usize> {
         pos += mask.trailing_zeros() as usize;
         return (bytes.get(pos) == Some(&b'"')).then_some(pos + 1);
     }
+    simple_scalar_end(bytes, start)
+}
+
+#[inline(always)]
+fn simple_scalar_end(bytes: &[u8], start: usize) -> Option<usize> {
+    let chunk = load_chunk(bytes, start)?;
     let mut mask = non_digit_mask(chunk);
     let mut first_digit = 0;
     if mask & 1 == 1 {
@@ -225,7 +252,7 @@ pub(super) fn simple_value_end(bytes: &[u8], start: usize) -> Option<usize> {
     (!matches!(chunk.get(length)?, b'e' | b'E')).then_some(start + length)
 }
 
-/// Returns the value of a text that [`simple_value_end`] has accepted.
+/// Returns the value of a text that is valid JSON, and no string with escapes.
 #[inline]
 pub(super) fn simple_value(json: &str) -> Value<'_> {
     match json.as_bytes().first() {
@@ -233,6 +260,8 @@ pub(super) fn simple_value(json: &str) -> Value<'_> {
         Some(..=b'9') => Value::Number(json),
         Some(b't') => Value::Bool(true),
         Some(b'f') => Value::Bool(false),
+        Some(b'{') => Value::Object(json),
+        Some(b'[') => Value::Array(json),
         _ => Value::Null,
     }
 }
