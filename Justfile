@@ -47,7 +47,7 @@ new area tool *kind:
     cargo xtask docs
 
 # Run every benchmark
-bench: bench-ha bench-ha-foreign bench-cluster bench-cluster-operations bench-stream bench-stream-csv bench-stream-iceberg bench-stream-growth bench-stream-commits bench-stream-query bench-partners bench-logs bench-images bench-images-beside bench-monitor bench-delivery bench-base
+bench: bench-ha bench-ha-foreign bench-cluster bench-cluster-operations bench-stream bench-stream-iceberg bench-stream-growth bench-stream-commits bench-stream-query bench-partners bench-logs bench-images bench-images-beside bench-monitor bench-delivery bench-base
 
 # Benchmark load balancing against the setup of kubeadm's guide (root)
 bench-ha *args:
@@ -97,7 +97,7 @@ bench-stream-growth *args:
 bench-stream-commits *args:
     tests/bench/stream-commits {{args}}
 
-# Benchmark lake-sink against DuckDB
+# Benchmark lake-sink on JSON and CSV against DuckDB
 bench-stream-lake *args:
     tests/bench/stream-lake {{args}}
 
@@ -105,9 +105,13 @@ bench-stream-lake *args:
 bench-stream-iceberg *args:
     tests/bench/stream-iceberg {{args}}
 
-# Benchmark lake-sink on CSV against DuckDB
-bench-stream-csv *args:
-    tests/bench/stream-csv {{args}}
+# Benchmark change capture into an Iceberg table against Debezium
+bench-stream-cdc *args:
+    tests/bench/stream-cdc {{args}}
+
+# The former name of a part of bench-stream-lake
+[private]
+bench-stream-csv *args: (bench-stream-lake args)
 
 # Benchmark lake-query against DuckDB
 bench-stream-query *args:

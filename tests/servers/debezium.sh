@@ -30,7 +30,8 @@ offset.storage.file.filename=$1/offsets
 offset.flush.interval.ms=200
 plugin.discovery=service_load
 END
-  java -Xmx512m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -XX:-UsePerfData -Duser.timezone=UTC -Djava.io.tmpdir="$1" -Dlog4j2.level=WARN \
+  # shellcheck disable=SC2086 # one word per flag
+  java ${DEBEZIUM_FLAGS:--Xmx512m -XX:+UseSerialGC -XX:TieredStopAtLevel=1} -XX:-UsePerfData -Duser.timezone=UTC -Djava.io.tmpdir="$1" -Dlog4j2.level=WARN \
     -cp "$DEBEZIUM/*" org.apache.kafka.connect.cli.ConnectStandalone "$1/connect.properties" >"$1/connect.log" 2>&1 </dev/null &
   DEBEZIUM_PID=$!
 }
