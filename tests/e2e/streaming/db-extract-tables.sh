@@ -110,3 +110,11 @@ fill new 1 5
 expect 2 new_rows
 assert_stderr "table_replaced: "
 proved "a table or file that was made again is refused if the cursor would skip its rows; a rebuilt or copied one continues"
+
+kind=pg mode=(--table backlog --mode cdc --slot backlog --until now --state backlog.state --batch 10 --roll-age 1h --into 'wc -l')
+pg "CREATE TABLE backlog(id int PRIMARY KEY); CREATE PUBLICATION backlog FOR TABLE backlog"
+expect 0 extract "${mode[@]}"
+seq -f 'INSERT INTO backlog VALUES (%g);' 100 | postgres_do pg
+expect 0 extract "${mode[@]}"
+assert_records '. == [100]'
+proved "a backlog of many reads becomes one batch of --into, without waiting for its age"

@@ -359,7 +359,7 @@ impl Extractor<'_> {
     fn save_with_overlap(&mut self, reader: &Reader) -> cli::Result<()> {
         self.unsaved_rows = 0;
         self.checkpoint.seen = reader.overlap().map(Overlap::seen).unwrap_or_default();
-        self.save_checkpoint().map(drop)
+        self.save_checkpoint()
     }
 
     /// Delivers the existing rows and then the changes, until a signal arrives or `--until now` is reached.
@@ -398,22 +398,20 @@ impl Extractor<'_> {
             if status == PollStatus::End {
                 self.close_stdout()?;
             }
-            let is_saved = if let Some(position) = batch.log_position.take() {
-                self.checkpoint.log = Some(position);
+            if let Some(position) = batch.log_position.take() {
+                self.checkpoint.log = Some(position.clone());
                 self.checkpoint.columns = changes.columns().to_vec();
                 self.checkpoint.key = changes.key().map(<[_]>::to_vec);
-                let is_saved = self.save_checkpoint()?;
+                // A slot repeats its changes until they are confirmed, and never after that. So they are saved at
+                // once, even if their batch stays open.
+                match &mut self.into_spool {
+                    Some(into) => into.mark_durable(&self.checkpoint).context(SPOOL_CONTEXT)?,
+                    None => self.save_checkpoint()?,
+                }
                 self.wait_for_acks()?;
-                is_saved
-            } else {
-                self.into_spool
-                    .as_mut()
-                    .map_or(Ok(false), |into| into.seal_if_due(&self.checkpoint))
-                    .context(SPOOL_CONTEXT)?
-            };
-            // Confirm only saved positions: the slot cannot send confirmed changes again.
-            if let Some(position) = self.checkpoint.log.as_ref().filter(|_| is_saved) {
-                with_hint(&context, changes.confirm(position))?;
+                with_hint(&context, changes.confirm(&position))?;
+            } else if let Some(into) = &mut self.into_spool {
+                into.seal_if_due(&self.checkpoint).context(SPOOL_CONTEXT)?;
             }
             if self.into_spool.as_ref().is_some_and(|into| !into.is_open()) {
                 return Ok(Answer::Yes);
@@ -491,13 +489,12 @@ impl Extractor<'_> {
         Ok(())
     }
 
-    /// Saves the checkpoint of the delivered rows. Returns false if `--into` defers it until the batch has
-    /// more rows.
-    fn save_checkpoint(&mut self) -> cli::Result<bool> {
+    /// Saves the checkpoint of the delivered rows. `--into` defers that until its batch is due.
+    fn save_checkpoint(&mut self) -> cli::Result<()> {
         if let Some(into) = &mut self.into_spool {
-            return into.mark(&self.checkpoint).context(SPOOL_CONTEXT);
+            return into.mark(&self.checkpoint).map(drop).context(SPOOL_CONTEXT);
         }
-        let Some(state) = &mut self.state else { return Ok(true) };
+        let Some(state) = &mut self.state else { return Ok(()) };
         match &mut self.acks {
             None => state.save(&self.checkpoint)?,
             Some(acks) => {
@@ -507,7 +504,7 @@ impl Extractor<'_> {
                 }
             }
         }
-        Ok(true)
+        Ok(())
     }
 
     /// With `--ack`, closes standard output, so that the consumer sees the end before this run waits for it.
