@@ -46,6 +46,8 @@ assert_records '.[0].items | (map(select(.kind == "Node").metadata.creationTimes
   (.[].metadata | select(.name | IN("pod-network", "calico-node")).creationTimestamp)'
 expect 0 kubectl get pods -n kube-system -l k8s-app=kube-dns -o json
 assert_records '[.[0].items[].spec.nodeName] | unique | length == 2'
+expect 0 kubectl get pods -A -l 'app in (traefik, speaker)' -o json
+assert_records '[.[0].items[].status.qosClass] | unique == ["Burstable"]'
 proved "one run builds the platform; the nodes joined before there was a pod network"
 
 expect 0 guide 4

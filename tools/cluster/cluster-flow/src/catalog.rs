@@ -10,6 +10,11 @@ const ELASTIC_VERSION: &str = "8.19.6";
 /// The annotation with the condition for which node-step waits.
 const WAIT_FOR: &str = "bareplane/wait-for";
 
+/// Returns the resources of a container that carries traffic. Without requests, any busy pod would starve it.
+fn reserved(cpu: &str) -> Value {
+    json!({"requests": {"cpu": cpu, "memory": "128Mi"}})
+}
+
 /// Returns the secret and the CA of a login; each is empty if there is none.
 pub(crate) type LoginReader = fn(&Login) -> cli::Result<[String; 2]>;
 
@@ -32,7 +37,7 @@ impl Renderer<'_> {
                 json!({"storageClass": {"defaultClass": true}, "helperImage": {"repository": repository, "tag": tag}})
             }
             // Layer 2 needs no routing daemon.
-            "metallb" => json!({"speaker": {"frr": {"enabled": false}}}),
+            "metallb" => json!({"speaker": {"frr": {"enabled": false}, "resources": reserved("100m")}}),
             _ => json!({}),
         };
         merge(&mut values, json!(self.addon.values));
@@ -74,6 +79,7 @@ impl Renderer<'_> {
         let ingress = json!({"publishedService": {"enabled": false}, "ingressEndpoint": {"ip": address}});
         let mut values = json!({"deployment": {"kind": "DaemonSet"}, "global": {"checkNewVersion": false},
             "service": {"spec": {"type": "NodePort"}}, "providers": {"kubernetesIngress": ingress}});
+        values["resources"] = reserved("250m");
         for (port, name) in [("web", "http"), ("websecure", "https")] {
             let Some(listener) = self.listener(name) else { continue };
             // A pod that is replaced serves until every kube-proxy has dropped it.

@@ -14,6 +14,7 @@ spec:
       {{- end }}
       containers:
         - name: main
+          resources: {{ dig $name "resources" dict $.Values.AsMap | toJson }}
           image: quay.io/metallb/{{ $name }}:lab
           args: [--namespace, {{ $.Release.Namespace }}{{ if eq $name "controller" }}, --webhook-mode=disabled, --disable-cert-rotation{{ end }}]
           env:

@@ -25,6 +25,7 @@ spec:
       containers:
         - name: traefik
           image: docker.io/traefik:lab
+          resources: {{ toJson .Values.resources }}
           readinessProbe: {httpGet: {path: /ping, port: 8080}, timeoutSeconds: 5}
           args:
             - --entryPoints.web.address=:8000/tcp
