@@ -85,6 +85,8 @@ has_restarted() {
 resume_platform() {
   local name
   eventually 600 has_restarted
+  # Under cgroup v1, each thread of a host weighs half as much as all its pods, so a burst of checks would starve etcd.
+  for name in /sys/fs/cgroup/cpu/"$LAB"/cp?/kubepods.slice/cpu.shares; do [ ! -e "$name" ] || echo 20480 >"$name"; done
   [ -z "${WITHOUT_OBSERVERS:-}" ] || return 0
   expect 0 cluster-up apply --part monitoring,logging platform.yaml
   # The empty Elasticsearch has refused the shippers, which have missed what was deleted meanwhile.
