@@ -66,6 +66,9 @@ fn signal_number(daemon: &Daemon, name: &str, deadline: Instant) -> Result<Optio
     let mut command = Command::new(daemon.proc_path("exe"));
     let output =
         process::run(command.arg(format!("--signum={name}")), &process::RunOptions::with_timeout(time_left))?;
+    if output.exit == process::ProcessExit::TimedOut {
+        return Err(std::io::Error::other("keepalived --signum did not end in time").into());
+    }
     let signal = String::from_utf8_lossy(&output.stdout).trim().parse().ok();
     Ok(signal.filter(|_| output.exit.success()))
 }

@@ -8,8 +8,10 @@ use cli::{Context, Error, Result};
 use keepalived::{Daemon, Instance};
 use load_balancing_records::VrrpState;
 
-/// Timeout for a query. keepalived responds within milliseconds unless it hangs.
-pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
+/// Returns the timeout for a query. keepalived responds within milliseconds, unless it hangs or the host is overloaded.
+pub(crate) fn query_timeout(run_timeout: Duration) -> Duration {
+    run_timeout.min(Duration::from_secs(1)).max(run_timeout / 5)
+}
 
 /// The selected keepalived processes, and the instances that they last reported.
 pub(crate) struct LocalKeepalived {
@@ -104,5 +106,16 @@ impl LocalKeepalived {
             Some(error) => Err(Error::unavailable("", error).hint("is it stopped, or starved of CPU time?")),
             None => Ok(()),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_longer_run_also_gives_keepalived_more_time() {
+        let query_ms = |run_ms| query_timeout(Duration::from_millis(run_ms)).as_millis();
+        assert_eq!([700, 5000, 20_000].map(query_ms), [700, 1000, 4000]);
     }
 }

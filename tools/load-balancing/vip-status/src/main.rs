@@ -168,7 +168,7 @@ fn run(args: &Args, out: &mut Out) -> cli::Result {
     let timeout: Duration = args.timeout.into();
     let mut keepalived = local_keepalived::LocalKeepalived::new(
         args.keepalived_pid.as_deref(),
-        timeout.min(local_keepalived::RESPONSE_TIMEOUT),
+        local_keepalived::query_timeout(timeout),
     );
     if let Some(Command::Release(subcommand)) = &args.command {
         // The keepalived of the PID file may be dead while another one owns the address.

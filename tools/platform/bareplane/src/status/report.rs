@@ -101,11 +101,11 @@ impl Survey<'_> {
 
     /// Returns the command that may give a check the chance to run.
     fn retry_line(&self, probe: &Probe) -> String {
-        self.args.remote.flow_line(if probe.status == Some(127) {
-            "cluster-up"
-        } else {
-            "bareplane status --timeout 20s"
-        })
+        if probe.status == Some(127) {
+            return self.args.remote.flow_line("cluster-up");
+        }
+        let seconds = self.args.timeout.map_or(0, |timeout| timeout.as_secs()).saturating_mul(2).max(20);
+        self.args.remote.flow_line(&format!("bareplane status --timeout {seconds}s"))
     }
 
     /// Returns the hosts whose check has a result. The others become findings, one for each reason.

@@ -30,7 +30,11 @@ fn judge(area: &str, outputs: &[(&str, &str)], local: Vec<(&'static str, Probe)>
         (host.name.clone(), HostProbes::from(&result))
     };
     let probes = Probes { hosts: platform.hosts.iter().map(host).collect(), local };
-    let survey = Survey { args: &Args::parse_from(["t"]).status, platform: &platform, probes: &probes };
+    let survey = Survey {
+        args: &Args::parse_from(["t", "--timeout=30s"]).status,
+        platform: &platform,
+        probes: &probes,
+    };
     survey.reports().into_iter().find(|report| report.area == area).unwrap()
 }
 
@@ -55,6 +59,7 @@ fn check_that_was_cut_off_does_not_pass_on_its_first_records() {
         problems(&report),
         ["certificates-not-checked cp1", "certificates-not-checked cp2, cp3, w1, w2"]
     );
+    assert!(report.findings[0].fix.as_ref().unwrap().contains("status --timeout 60s"));
 }
 
 #[test]
