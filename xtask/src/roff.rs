@@ -7,6 +7,10 @@ use crate::Result;
 /// Maps a page's name and section to the path of its Markdown version, if it has one.
 pub(crate) type Linker<'a> = &'a dyn Fn(&str, &str) -> Option<String>;
 
+/// Words of headings whose spelling is lost in a man page's upper case.
+const PROPER_NAMES: &str =
+    "API Avro CSV DynamoDB IDs MongoDB NiFi OIDC Parquet PostgreSQL Protobuf QuickSight SELinux SNMP";
+
 const CHARACTER_ESCAPES: [(&str, &str); 16] = [
     ("-", "-"),
     ("e", "\\"),
@@ -58,10 +62,7 @@ pub(crate) fn to_markdown(source: &str, link: Linker) -> Result<String> {
                 converter.paragraph = format!("{}.", capitalize(summary));
             }
             ".SH" => {
-                converter.push_block(&format!(
-                    "## {}",
-                    capitalize(&plain_text(argument.trim_matches('"'))?.to_lowercase())
-                ));
+                converter.push_block(&format!("## {}", heading(&plain_text(argument.trim_matches('"'))?)));
             }
             ".SS" => converter.push_block(&format!("### {}", plain_text(argument.trim_matches('"'))?)),
             ".IP" => converter.bullet = Some("- ".to_owned()),
@@ -104,6 +105,23 @@ impl Converter<'_> {
         }
         let _ = writeln!(self.markdown, "{text}");
     }
+}
+
+/// Converts a heading from upper case to sentence case.
+fn heading(text: &str) -> String {
+    let spell = |word: &str| {
+        let name = PROPER_NAMES.split(' ').find(|name| name.eq_ignore_ascii_case(word));
+        name.map_or_else(|| word.to_lowercase(), str::to_owned)
+    };
+    capitalize(
+        &text
+            .split_inclusive([' ', ','])
+            .map(|part| {
+                let word = part.trim_end_matches([' ', ',']);
+                spell(word) + &part[word.len()..]
+            })
+            .collect::<String>(),
+    )
 }
 
 fn capitalize(text: &str) -> String {
@@ -220,6 +238,11 @@ mod tests {
                       .IP \\(bu 2\nOne\nitem.\n.PP\n.RS 4\n.nf\n\\&./run \\e\n  *.json\n.fi\n.RE\n";
         let markdown = "# a-b\n\nDoes it.\n\n## Exit status\n\n- `--at TIME`: When.\n- One item.\n\n```\n./run \\\n  *.json\n```\n";
         assert_eq!(convert(source).unwrap(), markdown);
+    }
+
+    #[test]
+    fn headings_keep_the_spelling_of_names() {
+        assert_eq!(heading("CSV, PARQUET AND ALL API SERVERS"), "CSV, Parquet and all API servers");
     }
 
     #[test]

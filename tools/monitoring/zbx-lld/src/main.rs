@@ -25,7 +25,7 @@
 //! The template needs Zabbix 6.0 or later. It has items, and triggers for the machine's own limits and
 //! health; a value equal to a limit is within it. The trigger for a machine that is silent, or never read
 //! completely, needs no discovery. Interface counters are shown as rates, from the second reading on. The second
-//! template in the file, `Bareplane checks`, is for `scripts/monitor-check`.
+//! template in the file, `Bareplane checks`, is for `monitor-check`.
 //!
 //! # Missing values
 //! A partial reading discovers all that was read. With `--state`, the discovery also keeps what was missed. Without
