@@ -20,6 +20,8 @@ pub struct Rows {
     stop: Arc<StopSignal>,
     context: String,
     is_quiet: bool,
+    /// Whether the next read starts the converter's thread.
+    should_read_ahead: bool,
 }
 
 pub(crate) struct InterruptibleSource(InterruptibleReader<File>);
@@ -55,13 +57,26 @@ impl Rows {
             cli::warn(format!("{context}: it is empty"));
         }
         let source = InterruptibleSource(InterruptibleReader::new(file.try_clone().context(&context)?, stop));
-        Ok(Self { reader: new_reader(source), file, stop: Arc::clone(stop), context, is_quiet: false })
+        Ok(Self {
+            reader: new_reader(source),
+            file,
+            stop: Arc::clone(stop),
+            context,
+            is_quiet: false,
+            should_read_ahead: false,
+        })
     }
 
     /// Turns off the warnings about lines that are left out, for a pass that precedes the real one.
     #[must_use]
     pub fn quiet(self) -> Self {
         Self { is_quiet: true, ..self }
+    }
+
+    /// Converts a regular file on another thread, from the first read on.
+    #[must_use]
+    pub fn read_ahead(self) -> Self {
+        Self { should_read_ahead: self.file.metadata().is_ok_and(|metadata| metadata.is_file()), ..self }
     }
 
     /// Keeps the values of cells out of all messages, for a command that masks them.
@@ -150,7 +165,9 @@ impl Read for Rows {
         if self.is_converted() && self.stop.is_requested() {
             return Err(io::Error::new(ErrorKind::TimedOut, self.stop.reason()));
         }
-        let result = self.reader.read(buffer);
+        let started =
+            if std::mem::take(&mut self.should_read_ahead) { self.reader.read_ahead() } else { Ok(()) };
+        let result = started.and_then(|()| self.reader.read(buffer));
         for note in self.reader.take_notes().iter().filter(|_| !self.is_quiet) {
             cli::warn(format!("{}: {note}", self.context));
         }

@@ -16,6 +16,7 @@ mod csv;
 mod detect;
 mod invalid_row;
 mod parquet_file;
+mod read_ahead;
 mod reader;
 mod source;
 

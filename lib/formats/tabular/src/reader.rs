@@ -10,6 +10,7 @@ use crate::avro_file::AvroConverter;
 use crate::csv::{CsvConverter, Origin};
 use crate::detect::{self, Text};
 use crate::parquet_file::ParquetConverter;
+use crate::read_ahead::ReadAhead;
 use crate::source::{Replay, Source};
 use crate::{DeclaredType, Error, Format, Options};
 
@@ -21,6 +22,8 @@ pub struct RowReader<S> {
     state: State<S>,
     options: Options,
     columns: Columns,
+    /// The columns without a value in the sample; `None` unless the input is CSV or TSV.
+    empty_csv_columns: Option<Vec<String>>,
     notes: Vec<String>,
     /// Converted lines, of which the caller has read `position` bytes.
     lines: Vec<u8>,
@@ -35,7 +38,40 @@ enum State<S> {
     Csv(InputReader<Replay<S>>, Box<CsvConverter>),
     Parquet(Box<ParquetConverter>),
     Avro(InputReader<Replay<S>>, Box<AvroConverter>),
+    /// Another thread has the state of a converter.
+    Ahead(ReadAhead),
     Failed,
+}
+
+impl<S: Source> State<S> {
+    /// Appends the next converted lines to the empty `lines`. Returns whether more follow.
+    fn convert(&mut self, lines: &mut Vec<u8>, notes: &mut Vec<String>) -> io::Result<bool> {
+        match self {
+            Self::Csv(reader, converter) => converter.convert(reader, lines, notes),
+            Self::Avro(reader, converter) => converter.convert(reader, lines),
+            Self::Parquet(converter) => converter.convert(lines).map_err(Into::into),
+            Self::Ahead(thread) => thread.receive(lines, notes),
+            Self::Undetected(_) | Self::Lines(_) | Self::Failed => {
+                Err(Error::new("reading failed before").into())
+            }
+        }
+    }
+}
+
+impl<S: Source + Send + 'static> RowReader<S> {
+    /// Detects the format, and converts the remaining rows on another thread. The source must never have to wait
+    /// for data, since the reader then always counts as ready.
+    ///
+    /// # Errors
+    /// Fails like [`RowReader::detect`].
+    pub fn read_ahead(&mut self) -> io::Result<()> {
+        self.detect()?;
+        if self.is_converted() {
+            let mut state = std::mem::replace(&mut self.state, State::Failed);
+            self.state = State::Ahead(ReadAhead::spawn(move |lines, notes| state.convert(lines, notes))?);
+        }
+        Ok(())
+    }
 }
 
 impl<S: Source> RowReader<S> {
@@ -54,6 +90,7 @@ impl<S: Source> RowReader<S> {
             state,
             options,
             columns: Vec::new(),
+            empty_csv_columns: None,
             notes: Vec::new(),
             lines: Vec::new(),
             position: 0,
@@ -78,12 +115,12 @@ impl<S: Source> RowReader<S> {
 
     /// Returns whether a column of a CSV file has no value in the sample.
     pub fn is_empty_column(&self, column: &str) -> bool {
-        matches!(&self.state, State::Csv(_, converter) if converter.empty_columns.iter().any(|name| name == column))
+        self.empty_csv_columns.iter().flatten().any(|name| name == column)
     }
 
     /// Returns whether the input is CSV or TSV, which is known after the first read.
     pub fn is_csv(&self) -> bool {
-        matches!(self.state, State::Csv(..))
+        self.empty_csv_columns.is_some()
     }
 
     /// Returns the columns whose type the file declares or its sample shows. They are known after the first
@@ -114,7 +151,7 @@ impl<S: Source> RowReader<S> {
                 State::Lines(reader) => has_input(reader),
                 State::Csv(reader, converter) => converter.has_buffered_data() || has_input(reader),
                 State::Avro(reader, converter) => converter.has_buffered_data() || has_input(reader),
-                State::Parquet(_) | State::Failed => true,
+                State::Parquet(_) | State::Ahead(_) | State::Failed => true,
             }
     }
 
@@ -126,7 +163,7 @@ impl<S: Source> RowReader<S> {
                 State::Lines(reader) | State::Csv(reader, _) | State::Avro(reader, _) => {
                     reader.input().source.is_ready_within(timeout)
                 }
-                State::Parquet(_) | State::Failed => true,
+                State::Parquet(_) | State::Ahead(_) | State::Failed => true,
             }
     }
 
@@ -189,6 +226,7 @@ impl<S: Source> RowReader<S> {
         let origin = Origin { default_separator, is_utf16: head.is_utf16, is_complete: head.is_complete };
         let (converter, columns) = CsvConverter::new(head.text, origin, &csv, &mut self.notes)?;
         self.columns = columns;
+        self.empty_csv_columns = Some(converter.empty_columns.clone());
         Ok(State::Csv(reader, Box::new(converter)))
     }
 }
@@ -212,10 +250,7 @@ impl<S: Source> Read for RowReader<S> {
             let has_more = match &mut self.state {
                 State::Undetected(_) => self.detect().map(|()| true),
                 State::Lines(reader) => return reader.read(buffer),
-                State::Csv(reader, converter) => converter.convert(reader, &mut self.lines, &mut self.notes),
-                State::Avro(reader, converter) => converter.convert(reader, &mut self.lines),
-                State::Parquet(converter) => converter.convert(&mut self.lines).map_err(Into::into),
-                State::Failed => Err(Error::new("reading failed before").into()),
+                state => state.convert(&mut self.lines, &mut self.notes),
             };
             self.is_finished = !has_more.inspect_err(|_| self.lines.clear())?;
         }

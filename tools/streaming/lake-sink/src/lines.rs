@@ -86,8 +86,8 @@ fn load_rows(
     let topic = job.topic.as_deref();
     let mut decoder = topic.is_none().then(|| MessageDecoder::new(job, args, stop)).transpose()?;
     let mut has_read_input = false;
-    let mut lines =
-        LineReader::new(rows, MAX_LINE_BYTES).with_name_checker(job.expected_fields(args.messages));
+    let mut lines = LineReader::new(rows.read_ahead(), MAX_LINE_BYTES)
+        .with_name_checker(job.expected_fields(args.messages));
     let context = format!("reading {}", args.input);
     let mut is_interrupted = false;
     if let Some(topic) = topic {

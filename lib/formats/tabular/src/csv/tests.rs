@@ -73,6 +73,26 @@ fn serial_dates_stay_numbers_with_a_note() {
 }
 
 #[test]
+fn reading_ahead_gives_the_same_rows_notes_and_errors() {
+    let read_all = |text: &'static [u8], is_ahead: bool| {
+        let (mut reader, mut out) = (RowReader::new(text, Options::default()), Vec::new());
+        if is_ahead {
+            reader.read_ahead().unwrap();
+        }
+        let error = reader.read_to_end(&mut out).err().map(|error| error.to_string());
+        (out, reader.take_notes(), error, reader.is_csv() && reader.is_empty_column("note"))
+    };
+    let rows = format!("id,name,note\n{}", "1,Ann,\n".repeat(200_000));
+    for (end, has_error) in [("Total,,\n".to_owned(), false), (format!("2,\"{}", "x".repeat(24 << 20)), true)]
+    {
+        let text = (rows.clone() + &end).leak().as_bytes();
+        let ahead = read_all(text, true);
+        assert!(ahead == read_all(text, false));
+        assert_eq!((ahead.1.is_empty(), ahead.2.is_some(), ahead.3), (has_error, has_error, true));
+    }
+}
+
+#[test]
 fn dialects_give_the_same_rows() {
     for text in [
         "id,name\n1,Ann\n2,Bö\n",
