@@ -9,12 +9,13 @@ shopt -s inherit_errexit
 . "$(dirname "${BASH_SOURCE[0]}")/../kit.sh"
 uses oracles
 
-rows=${rows:-2000000} runs=${runs:-5} out='' only=()
+rows=${rows:-2000000} runs=${runs:-5} megabytes=200 out='' only=()
 while [ $# -gt 0 ]; do
   case $1 in
     --only) only+=("${2:?--only takes a part}") ;;
     --rows) rows=$2 ;;
     --runs) runs=$2 ;;
+    --megabytes) megabytes=$2 ;;
     --out) out=$(realpath "$2") ;;
     *) die 2 "no such option: $1" ;;
   esac

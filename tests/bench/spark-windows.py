@@ -3,13 +3,12 @@
     spark-windows.py file DIR           of the JSON lines in a folder
     spark-windows.py kafka BROKERS V P  of a topic, to a topic
 
-Prints its CPU seconds, those of the JVM, from the session on and of the query alone, and the rows.
+Runs the query twice, the first time to warm up the JVM. Prints the JVM's CPU seconds and the rows of each run.
 """
 import json
 import os
 import sys
 import tempfile
-import time
 
 from pyspark.sql import SparkSession
 from pyspark.sql import functions as f
@@ -22,7 +21,6 @@ def cpu(pid):
 
 
 def main(kind, where, *topics):
-    began = time.time()
     builder = SparkSession.builder.master("local[2]").config("spark.ui.enabled", "false")
     builder = builder.config("spark.driver.host", "127.0.0.1").config("spark.driver.bindAddress", "127.0.0.1")
     builder = builder.config("spark.sql.shuffle.partitions", "2").config("spark.sql.session.timeZone", "UTC")
@@ -31,7 +29,6 @@ def main(kind, where, *topics):
     spark = builder.getOrCreate()
     spark.sparkContext.setLogLevel("ERROR")
     jvm = spark._jvm.java.lang.ProcessHandle.current().pid()
-    ready, ready_cpu = time.time(), cpu(jvm)
     schema = "ts timestamp, country string, amount decimal(12,2)"
     if topics:
         source = spark.readStream.format("kafka").option("kafka.bootstrap.servers", where).option("subscribe", topics[0])
@@ -41,18 +38,18 @@ def main(kind, where, *topics):
         rows = spark.readStream.schema(schema).json(where)
     windows = rows.withWatermark("ts", "130 seconds").groupBy(f.window("ts", "1 minute"), "country")
     windows = windows.agg(f.count("*").alias("n"), f.sum("amount").alias("sum"), f.avg("amount").alias("avg"))
-    with tempfile.TemporaryDirectory() as checkpoint:
-        if topics:
-            out = windows.select(f.to_json(f.struct("window", "country", "n", "sum", "avg")).alias("value"))
-            sink = out.writeStream.format("kafka").option("kafka.bootstrap.servers", where).option("topic", topics[1])
-        else:
-            sink = windows.writeStream.format("memory").queryName("told")
-        query = sink.outputMode("append").option("checkpointLocation", checkpoint).trigger(availableNow=True).start()
-        query.awaitTermination()
-        read = sum(progress["numInputRows"] for progress in query.recentProgress)
-    done, done_cpu = time.time(), cpu(jvm)
-    print(json.dumps({"rows": read, "cpu_s": done_cpu, "query_cpu_s": done_cpu - ready_cpu,
-                      "wall_s": done - began, "query_wall_s": done - ready}))
+    for _ in range(2):
+        ready_cpu = cpu(jvm)
+        with tempfile.TemporaryDirectory() as checkpoint:
+            if topics:
+                out = windows.select(f.to_json(f.struct("window", "country", "n", "sum", "avg")).alias("value"))
+                sink = out.writeStream.format("kafka").option("kafka.bootstrap.servers", where).option("topic", topics[1])
+            else:
+                sink = windows.writeStream.format("memory").queryName("told")
+            query = sink.outputMode("append").option("checkpointLocation", checkpoint).trigger(availableNow=True).start()
+            query.awaitTermination()
+            read = sum(progress["numInputRows"] for progress in query.recentProgress)
+        print(json.dumps({"rows": read, "query_cpu_s": cpu(jvm) - ready_cpu}))
 
 
 main(*sys.argv[1:])
