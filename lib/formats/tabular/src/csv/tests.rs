@@ -83,7 +83,8 @@ fn reading_ahead_gives_the_same_rows_notes_and_errors() {
         (out, reader.take_notes(), error, reader.is_csv() && reader.is_empty_column("note"))
     };
     let rows = format!("id,name,note\n{}", "1,Ann,\n".repeat(200_000));
-    for (end, has_error) in [("Total,,\n".to_owned(), false), (format!("2,\"{}", "x".repeat(24 << 20)), true)]
+    for (end, has_error) in
+        [("# exported\n".to_owned(), false), (format!("2,\"{}", "x".repeat(24 << 20)), true)]
     {
         let text = (rows.clone() + &end).leak().as_bytes();
         let ahead = read_all(text, true);
