@@ -255,7 +255,7 @@ pub(crate) struct RenderArgs {
     /// Path of the document on the NiFi machines [default: /etc/bareplane/PIPELINE.yaml]
     #[arg(long, value_name = "FILE", requires = "record_clean")]
     document: Option<String>,
-    /// Folder of the JDBC drivers on the NiFi machines [default: the document's, or /opt/nifi/drivers]
+    /// Folder of the JDBC drivers on the NiFi machines, in place of nifi.drivers [default: /opt/nifi/drivers]
     #[arg(long, value_name = "DIR")]
     drivers: Option<String>,
     /// Use only the first cursor column, and miss rows committed late
