@@ -32,14 +32,14 @@ need_go() {
 need_venv() { python3 -c 'import ensurepip' 2>/dev/null || apt_install python3-venv; }
 
 # install_wheels VENV WHEEL…: installs from PyPI into a new virtual environment. pip installs uv, which installs the
-# rest in a tenth of pip's time.
+# rest in a tenth of pip's time. It must trust the machine's CAs as pip does, or it fails behind a company's proxy.
 install_wheels() {
   local uv=$ORACLES_CACHE/uv==0.12.21
   mkdir -p "$ORACLES_CACHE"
   # Lock, because oracles and linters may be installed concurrently.
   { flock 7 && { [ -x "$uv/bin/uv" ] || { need_venv && python3 -m venv "$uv" && "$uv/bin/pip" install -q "${uv##*/}"; }; }; } 7>"$ORACLES_CACHE/.uv" || return 1
   "$uv/bin/uv" venv -q --clear --python "$(command -v python3)" "$1" &&
-    "$uv/bin/uv" pip install -q --python "$1/bin/python" "${@:2}"
+    "$uv/bin/uv" pip install -q --system-certs --python "$1/bin/python" "${@:2}"
 }
 
 # need_wheel VARIABLE WHEEL MODULE: installs the wheel into its own virtual environment; sets VARIABLE to its Python.
