@@ -45,13 +45,13 @@ assert_stderr "16000 in = 0 written + 16000 held already + 0 rejected"
 proved "the same input again adds nothing"
 
 # check_kills NAME URL MS: each round kills one run within MS milliseconds and one after it has committed some files,
-# then lets a third run finish.
+# then lets a third run finish. The order alternates, since a late kill leaves the next run nothing to commit.
 check_kills() {
-  local url=$2 round pid name lake_dir moment min_files halfway=0
+  local url=$2 round pid name lake_dir moment moments=(any committed) min_files halfway=0
   has_committed() { [ "$(grep -c lake-file "$OUT")" -ge "$min_files" ]; }
   for ((round = 1; round <= ROUNDS; round++)); do
-    name=$1$round
-    for moment in any committed; do
+    name=$1$round moments=("${moments[1]}" "${moments[0]}")
+    for moment in "${moments[@]}"; do
       min_files=$((RANDOM % 8 + 1))
       : >"$OUT"
       EXEC="exec" sink "$name" "$url/$name" >"$OUT" 2>"$ERR" &
@@ -108,6 +108,8 @@ proved "an interrupted commit is redone with the same files"
 
 seaweedfs_up "$WORK"
 trap 'status=$?; s3_down "$WORK"; end_test $status' EXIT
+# The first write to a bucket is slow, since SeaweedFS then creates its volumes.
+expect 0 sink s3first s3://lake/s3first
 started=$(date +%s%3N)
 expect 0 sink s3once s3://lake/s3once
 run_ms=$(($(date +%s%3N) - started))
