@@ -74,7 +74,7 @@ const RESTRICTED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("rawzip", &["image-packages"]),
     ("parquet", &["lake", "tabular"]),
     ("regex", &["pipeline", "record-clean", "log-lines", "log-parse", "ssm-params", "tag-watch"]),
-    ("foldhash", &["event-windows", "lake", "lake-query"]),
+    ("foldhash", &["change-merge", "event-windows", "lake", "lake-query"]),
     ("jaq-core", &["jq"]),
     ("jaq-json", &["jq"]),
     ("jaq-std", &["jq"]),

@@ -56,7 +56,7 @@ struct ScanFailed;
 
 impl<'a> Scanner<'a> {
     pub(crate) fn new(line: &'a [u8]) -> Result<Self, ScanError> {
-        match std::str::from_utf8(line) {
+        match simdutf8::compat::from_utf8(line) {
             Ok(text) => Ok(Self { text, bytes: line, pos: 0, error_kind: ScanErrorKind::UnexpectedEnd }),
             Err(error) => Err(ScanError { column: error.valid_up_to() + 1, kind: ScanErrorKind::NotUtf8 }),
         }

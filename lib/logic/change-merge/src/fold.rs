@@ -1,8 +1,9 @@
 //! Reduces a run of changes to one write for each key.
 
-use std::collections::{HashMap, HashSet};
 use std::hash::Hash;
+use std::rc::Rc;
 
+use foldhash::{HashMap, HashMapExt, HashSet};
 use message::change::{Op, Position, json_text};
 
 use crate::version::{Age, Copied};
@@ -19,7 +20,7 @@ pub(crate) struct Change<K> {
     /// The old row, if this is a delete of Debezium.
     pub(crate) deleted_row: Option<String>,
     /// `None` for a delete.
-    pub(crate) after: Option<String>,
+    pub(crate) after: Option<Rc<str>>,
     pub(crate) unchanged: Vec<String>,
     pub(crate) position: Position,
     pub(crate) line: Line,
@@ -35,7 +36,7 @@ pub(crate) enum OldKeyRemoval {
     /// A delete that was not found yet. No position in the log tells when it happened.
     Unpaired,
     /// The delete at this position, which was merged into the change.
-    Paired(Position),
+    Paired(Box<Position>),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -113,7 +114,7 @@ struct Entry<K> {
 
 /// The keys of a run of changes, with their versions and rows so far.
 pub(crate) struct Fold<'a, K> {
-    entries: HashMap<K, Entry<K>>,
+    entries: HashMap<K, Box<Entry<K>>>,
     floor: &'a Version,
     latest: &'a Position,
     /// A snapshot that this run is the first to see, unless it is the target's first.
@@ -124,7 +125,8 @@ pub(crate) struct Fold<'a, K> {
 
 impl<'a, K: Clone + Eq + Hash> Fold<'a, K> {
     pub(crate) fn new(
-        stored: HashMap<K, Stored>,
+        key_count: usize,
+        stored: impl IntoIterator<Item = (K, Stored)>,
         state: &'a State,
         new_snapshot: Option<&'a Position>,
         blocked_keys: HashSet<K>,
@@ -136,7 +138,8 @@ impl<'a, K: Clone + Eq + Hash> Fold<'a, K> {
             is_moved: false,
             displaced: None,
         };
-        let entries = stored.into_iter().map(|(key, stored)| (key, entry(stored))).collect();
+        let mut entries = HashMap::with_capacity(key_count);
+        entries.extend(stored.into_iter().map(|(key, stored)| (key, Box::new(entry(stored)))));
         Self { entries, floor: &state.floor, latest: &state.latest, new_snapshot, blocked_keys }
     }
 
@@ -196,13 +199,17 @@ impl<'a, K: Clone + Eq + Hash> Fold<'a, K> {
 
     /// Returns the writes, in the order of their lines.
     pub(crate) fn into_writes(self) -> Vec<Write<K>> {
-        let write = |(key, Entry { version, row, line, is_moved, .. })| {
-            let row = if let Row::New(row) = row { Some(row) } else { None };
-            Some(Write { key, version, row, is_moved, line: line? })
+        let with_order = |(key, entry): (K, Box<Entry<K>>)| {
+            Some((entry.line.as_ref().map(|line| (line.input, line.number))?, key, entry))
         };
-        let mut writes: Vec<_> = self.entries.into_iter().filter_map(write).collect();
-        writes.sort_by_key(|write| (write.line.input, write.line.number));
-        writes
+        let mut entries: Vec<_> = self.entries.into_iter().filter_map(with_order).collect();
+        entries.sort_unstable_by_key(|(order, _, _)| *order);
+        let write = |(_, key, entry): (_, K, Box<Entry<K>>)| {
+            let Entry { version, row, line, is_moved, .. } = *entry;
+            let row = if let Row::New(row) = row { Some(row) } else { None };
+            Write { key, version, row, is_moved, line: line.unwrap_or_default() }
+        };
+        entries.into_iter().map(write).collect()
     }
 
     fn age(&self, change: &Change<K>, key: &K) -> Age {
@@ -228,12 +235,12 @@ impl<'a, K: Clone + Eq + Hash> Fold<'a, K> {
             is_moved: false,
             displaced: None,
         };
-        self.entries.entry(key.clone()).or_insert_with(absent)
+        self.entries.entry(key.clone()).or_insert_with(|| Box::new(absent()))
     }
 
     /// Adds the unchanged columns to a new row. Returns `None` if the old row is missing, or is a later one.
-    fn complete_row(&self, change: &Change<K>, after: &str) -> Option<NewRow<K>> {
-        let mut row = NewRow { json: after.to_owned(), base: None };
+    fn complete_row(&self, change: &Change<K>, after: &Rc<str>) -> Option<NewRow<K>> {
+        let mut row = NewRow { json: Rc::clone(after), base: None };
         let Some(base_key) = change.base_key() else { return Some(row) };
         if change.old_key_removal == OldKeyRemoval::Unpaired
             || self.blocked_keys.contains(base_key)
@@ -245,7 +252,7 @@ impl<'a, K: Clone + Eq + Hash> Fold<'a, K> {
             Row::Absent => return None,
             Row::Stored => row.base = Some((base_key.clone(), change.unchanged.clone())),
             Row::New(old_row) => {
-                row.copy_columns(&old_row.json, &change.unchanged);
+                row.json = copy_columns(after, &old_row.json, &change.unchanged).into();
                 row.base = old_row.base.clone().and_then(|(key, mut columns)| {
                     columns.retain(|name| change.unchanged.contains(name));
                     (!columns.is_empty()).then_some((key, columns))
@@ -260,13 +267,13 @@ impl<'a, K: Clone + Eq + Hash> Fold<'a, K> {
         if change.position.is_rewound_from(self.latest) {
             return Outcome::OtherLog;
         }
-        let Some(Entry { version, .. }) = self.entries.get(&change.key) else { return Outcome::Superseded };
+        let Some(entry) = self.entries.get(&change.key) else { return Outcome::Superseded };
         if change.kind == Kind::Snapshot {
             // All changes to a live row would have followed the snapshot.
             let is_new = self.new_snapshot.is_some_and(|snapshot| snapshot.compare(&change.position).is_eq());
             return if is_new && self.has_row(&change.key) { Outcome::OtherLog } else { Outcome::Superseded };
         }
-        let missed_column = version.copied.as_ref().and_then(|copied| {
+        let missed_column = entry.version.copied.as_ref().and_then(|copied| {
             let is_unseen = copied.change.as_ref().is_none_or(|seen| seen.compare(&change.position).is_lt());
             let is_relevant = is_unseen && change.after.is_some() && change.age(self.floor) >= Age::Tie;
             let is_set = |name: &&String| change.old_key.is_some() || !change.unchanged.contains(name);
@@ -326,17 +333,14 @@ fn differ(left: &str, right: &str) -> bool {
     is_different
 }
 
-impl<K> NewRow<K> {
-    /// Appends the named columns of another JSON object to the row, as far as that has them.
-    pub fn copy_columns(&mut self, other: &str, names: &[String]) {
-        let json = &mut self.json;
-        json.truncate(json.rfind('}').unwrap_or(json.len()));
-        let _ = ndjson::for_each_field(other.as_bytes(), |name, value| {
-            if names.iter().any(|wanted| *wanted == name.decode()) {
-                let separator = if json.trim_end().ends_with('{') { "" } else { "," };
-                json.extend([separator, name.quoted(), ":", json_text(value)]);
-            }
-        });
-        json.push('}');
-    }
+/// Returns a row with the named columns of another JSON object appended, as far as that has them.
+pub fn copy_columns(row: &str, other: &str, names: &[String]) -> String {
+    let mut json = row[..row.rfind('}').unwrap_or(row.len())].to_owned();
+    let _ = ndjson::for_each_field(other.as_bytes(), |name, value| {
+        if names.iter().any(|wanted| *wanted == name.decode()) {
+            let separator = if json.trim_end().ends_with('{') { "" } else { "," };
+            json.extend([separator, name.quoted(), ":", json_text(value)]);
+        }
+    });
+    json + "}"
 }

@@ -24,10 +24,12 @@ mod version;
 
 use std::collections::HashMap;
 use std::hash::Hash;
+use std::rc::Rc;
 
 use message::change::Position;
 use records::RowError;
 
+pub use fold::copy_columns;
 pub use key::{KeyError, KeyFit, KeyGuard, KeyLookup, row_identity};
 pub use merger::Merger;
 pub use state::{State, StateError};
@@ -43,6 +45,9 @@ pub trait Target {
     /// Whether [`Target::write`] is atomic. If not, it must complete all other writes before it starts those with
     /// [`Write::is_moved`].
     const IS_ATOMIC: bool;
+
+    /// Whether [`Target::write`] may return false. If not, the merger frees its records before the write.
+    const CAN_CONFLICT: bool = true;
 
     /// Reads the state; the default if there is none.
     fn read_state(&mut self) -> Result<State, Self::Error>;
@@ -84,7 +89,7 @@ pub struct Line {
     /// The line number in that input.
     pub number: u64,
     /// The line, for the reject file.
-    pub text: std::rc::Rc<[u8]>,
+    pub text: Rc<[u8]>,
 }
 
 /// The stored facts about a key.
@@ -115,7 +120,7 @@ pub struct Write<K> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewRow<K> {
     /// The known columns, as a JSON object.
-    pub json: String,
+    pub json: Rc<str>,
     /// The key of a stored row and the columns to copy from it, as it is before any of the writes.
     pub base: Option<(K, Vec<String>)>,
 }

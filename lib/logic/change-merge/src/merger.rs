@@ -1,8 +1,8 @@
 //! Collects change records, and applies them to a target in batches.
 
-use std::collections::HashSet;
 use std::hash::Hash;
 
+use foldhash::{HashSet, HashSetExt};
 use message::change::{Op, Position, RowChange, Truncate};
 use records::RowError;
 
@@ -19,10 +19,11 @@ const MAX_ATTEMPTS: u32 = 16;
 
 const LONG_VALUES_ADVICE: &str = "with REPLICA IDENTITY FULL, the source sends all columns";
 
+/// A waiting record. The boxes keep a batch cheap to grow, sort and split.
 #[derive(Debug)]
 pub(crate) enum Record<K> {
-    Change(Change<K>),
-    Truncate(Truncate, Line),
+    Change(Box<Change<K>>),
+    Truncate(Box<Truncate>, Line),
 }
 
 /// The records that wait to be applied, and the counts of those that were.
@@ -31,7 +32,7 @@ pub struct Merger<K> {
     pending: Vec<Record<K>>,
     pending_bytes: usize,
     /// The changes whose old row may still arrive by another partition.
-    deferred: Vec<Change<K>>,
+    deferred: Vec<Box<Change<K>>>,
     /// The source tables of the pending changes.
     tables: HashSet<String>,
     /// A snapshot that this run is the first to see, unless it is the target's first.
@@ -74,7 +75,7 @@ impl<K: Clone + Eq + Hash> Merger<K> {
             key,
             op: change.op,
             deleted_row: change.before.filter(|_| change.op == Op::Delete && !is_unique).map(Into::into),
-            after: change.after.map(std::borrow::Cow::into_owned),
+            after: change.after.map(Into::into),
             unchanged: change.unchanged,
             position: change.position,
             line,
@@ -104,12 +105,12 @@ impl<K: Clone + Eq + Hash> Merger<K> {
     /// Adds a truncate.
     pub fn push_truncate(&mut self, truncate: Truncate, line: Line) {
         self.pending_bytes += line.text.len();
-        self.pending.push(Record::Truncate(truncate, line));
+        self.pending.push(Record::Truncate(Box::new(truncate), line));
     }
 
     fn push(&mut self, change: Change<K>) {
         self.pending_bytes += change.line.text.len();
-        self.pending.push(Record::Change(change));
+        self.pending.push(Record::Change(Box::new(change)));
     }
 
     /// Returns the counts of an input. A sink adds the records that it handles itself.
@@ -141,7 +142,8 @@ impl<K: Clone + Eq + Hash> Merger<K> {
 
     /// Whether all waiting changes are later than `version`, so that no earlier version can matter to them.
     pub fn is_after(&self, version: &Version) -> bool {
-        let mut changes = self.pending.iter().filter_map(Record::as_change).chain(&self.deferred);
+        let deferred = self.deferred.iter().map(AsRef::as_ref);
+        let mut changes = self.pending.iter().filter_map(Record::as_change).chain(deferred);
         changes.all(|change| change.age(version) == Age::Newer)
     }
 
@@ -239,8 +241,8 @@ impl<K: Clone + Eq + Hash> Merger<K> {
     /// Returns the deferred and pending records, in the order in which they are applied.
     fn take_records(&mut self) -> Vec<Record<K>> {
         self.pending_bytes = 0;
-        let deferred = self.deferred.drain(..).map(Record::Change);
-        let records: Vec<_> = deferred.chain(self.pending.drain(..)).collect();
+        let mut records = std::mem::take(&mut self.pending);
+        records.splice(..0, self.deferred.drain(..).map(Record::Change));
         let records = pair::merge_halves(records, |delete| self.counts(delete.input).deleted += 1);
         let is_sortable_move = |change: &&Change<K>| {
             change.moved_key().is_some() && change.old_key_removal == OldKeyRemoval::Included
@@ -267,19 +269,19 @@ impl<K: Clone + Eq + Hash> Merger<K> {
     fn apply_changes<T: Target<Key = K>>(
         &mut self,
         target: &mut T,
-        changes: Vec<Change<K>>,
+        changes: Vec<Box<Change<K>>>,
         state: &State,
     ) -> Result<(), T::Error> {
         if changes.is_empty() {
             return Ok(());
         }
         let keys = distinct(changes.iter().flat_map(|change| change.old_key.iter().chain([&change.key])));
-        let base_keys = distinct(changes.iter().filter_map(Change::base_key));
+        let base_keys = distinct(changes.iter().filter_map(|change| change.base_key()));
         let mut is_rejected = vec![false; changes.len()];
-        let outcomes = loop {
+        loop {
             let blocked_keys = self.deferred.iter().map(|change| change.key.clone()).collect();
             let stored = target.fetch(&keys, &base_keys)?;
-            let mut fold = Fold::new(stored, state, self.new_snapshot.as_ref(), blocked_keys);
+            let mut fold = Fold::new(keys.len(), stored, state, self.new_snapshot.as_ref(), blocked_keys);
             let outcomes: Vec<_> = changes.iter().map(|change| fold.apply(change)).collect();
             let writes = fold.into_writes();
             // A run that ends at a rejection must leave the evidence, so that the next one ends there too.
@@ -289,11 +291,20 @@ impl<K: Clone + Eq + Hash> Merger<K> {
                     *is_rejected = true;
                 }
             }
-            if target.write(writes, state)? {
-                break outcomes;
+            if !T::CAN_CONFLICT {
+                self.count_outcomes(changes, outcomes, &is_rejected);
+                return target.write(writes, state).map(drop);
             }
-        };
-        for ((change, outcome), is_rejected) in changes.into_iter().zip(outcomes).zip(is_rejected) {
+            if target.write(writes, state)? {
+                self.count_outcomes(changes, outcomes, &is_rejected);
+                return Ok(());
+            }
+        }
+    }
+
+    /// Counts the changes, and defers those that lack their old row.
+    fn count_outcomes(&mut self, changes: Vec<Box<Change<K>>>, outcomes: Vec<Outcome>, is_rejected: &[bool]) {
+        for ((mut change, outcome), &is_rejected) in changes.into_iter().zip(outcomes).zip(is_rejected) {
             let counts = self.counts(change.line.input);
             match outcome {
                 _ if is_rejected => {}
@@ -301,11 +312,13 @@ impl<K: Clone + Eq + Hash> Merger<K> {
                 Outcome::Updated => counts.updated += 1,
                 Outcome::Deleted => counts.deleted += 1,
                 Outcome::Unchanged => counts.unchanged += 1,
-                Outcome::LacksBase => self.deferred.push(Change { attempts: change.attempts + 1, ..change }),
+                Outcome::LacksBase => {
+                    change.attempts += 1;
+                    self.deferred.push(change);
+                }
                 Outcome::Superseded | Outcome::MissedValue(_) | Outcome::OtherLog => counts.superseded += 1,
             }
         }
-        Ok(())
     }
 
     fn apply_truncate<T: Target<Key = K>>(
@@ -351,7 +364,8 @@ impl<K: Clone + Eq + Hash> Merger<K> {
 impl<K> Record<K> {
     fn line(&self) -> &Line {
         match self {
-            Self::Change(Change { line, .. }) | Self::Truncate(_, line) => line,
+            Self::Change(change) => &change.line,
+            Self::Truncate(_, line) => line,
         }
     }
 
@@ -384,7 +398,7 @@ fn distinct<'a, K: Clone + Eq + Hash + 'a>(keys: impl Iterator<Item = &'a K>) ->
 
 /// Changes that are written together.
 struct Run<K> {
-    changes: Vec<Change<K>>,
+    changes: Vec<Box<Change<K>>>,
     /// The old and the new keys of the changes that take columns along.
     moved_from: HashSet<K>,
     moved_to: HashSet<K>,
@@ -404,7 +418,7 @@ impl<K: Clone + Eq + Hash> Run<K> {
             .is_none_or(|old| !self.moved_to.contains(old) && !self.moved_from.contains(&change.key))
     }
 
-    fn push(&mut self, change: Change<K>) {
+    fn push(&mut self, change: Box<Change<K>>) {
         if let Some(old_key) = change.moved_key() {
             self.moved_from.insert(old_key.clone());
             self.moved_to.insert(change.key.clone());

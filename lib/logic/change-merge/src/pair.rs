@@ -26,7 +26,7 @@ pub(crate) fn merge_halves<K: Eq + Hash>(
             (records[delete].take(), &mut records[insert])
         {
             on_merged(&delete.line);
-            insert.old_key_removal = OldKeyRemoval::Paired(delete.position);
+            insert.old_key_removal = OldKeyRemoval::Paired(Box::new(delete.position));
         }
     }
     order.into_iter().filter_map(|index| records[index].take()).collect()

@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use records::RowError;
 use serde_json::{Value, json};
 
-use crate::{Line, Merger, State, Stored, Target, Version, Write};
+use crate::{Line, Merger, State, Stored, Target, Version, Write, copy_columns};
 
 /// A target that writes one key at a time, and crashes after `writes_left`.
 #[derive(Default)]
@@ -89,11 +89,9 @@ impl Target for Memory {
         writes.sort_by_key(|write| (write.is_moved, write.key));
         for write in writes {
             self.spend_write()?;
-            let row = write.row.map(|mut row| {
-                if let Some((key, columns)) = row.base.take() {
-                    row.copy_columns(former[&key].1.as_ref().unwrap(), &columns);
-                }
-                row.json
+            let row = write.row.map(|row| match row.base {
+                Some((key, columns)) => copy_columns(&row.json, former[&key].1.as_ref().unwrap(), &columns),
+                None => row.json.to_string(),
             });
             self.keys.insert(write.key, (write.version.to_string(), row));
         }

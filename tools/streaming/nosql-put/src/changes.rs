@@ -6,7 +6,7 @@
 
 use std::collections::HashMap;
 
-use change_merge::{KeyError, KeyLookup, Line, State, Stored, Target, Version, Write};
+use change_merge::{KeyError, KeyLookup, Line, State, Stored, Target, Version, Write, copy_columns};
 use cli::{BatchId, Error, skips_change};
 use message::change::Position;
 use records::RowError;
@@ -254,7 +254,7 @@ impl Target for StoreTarget<'_> {
                 && let Some((base_key, columns)) = row.base.take()
             {
                 let base_row = self.found.get(&base_key).and_then(|found| found.row.as_deref());
-                row.copy_columns(base_row.unwrap_or_default(), &columns);
+                row.json = copy_columns(&row.json, base_row.unwrap_or_default(), &columns).into();
             }
             let (next_version, row) = (self.next_version(&key), row.as_ref().map(|row| &*row.json));
             let item = Item::from_change(key, next_version, version.to_string(), row, Some(&line));

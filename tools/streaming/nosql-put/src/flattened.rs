@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use change_merge::{NewRow, Version};
+use change_merge::{Version, copy_columns};
 use message::change::{Position, RowChange, is_metadata_field, is_unavailable};
 use ndjson::Line;
 use records::RowError;
@@ -67,9 +67,7 @@ pub(crate) fn versioned_item(
                 .saturating_add((stored_row.is_some() && stored.version == Some(item.version)).into());
         }
         (Some(after), Some(stored_row)) => {
-            let mut row = NewRow::<()> { json: after.into_owned(), base: None };
-            row.copy_columns(&stored_row, &change.unchanged);
-            item.row = Some(row.json.into_bytes().into());
+            item.row = Some(copy_columns(&after, &stored_row, &change.unchanged).into_bytes().into());
         }
         (Some(_), None) if stored.version >= Some(item.version) => {}
         (Some(_), None) => {

@@ -3,6 +3,7 @@
 use std::cmp::Ordering;
 use std::fmt;
 use std::str::FromStr;
+use std::sync::Arc;
 
 use super::{ObjectFields, json_text};
 
@@ -14,12 +15,12 @@ const PARTITION_ORIGIN: &str = "partition";
 /// The text form is stored by sinks: `OFFSET/TIME/ORIGIN/NUMBER`, with empty parts where they are unknown.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Position {
-    /// The LSN, or the binlog's file number and position, followed by the number of the change there.
-    offset: Option<u128>,
+    /// The LSN, or the binlog's file number and position, and the number of the change there.
+    offset: Option<(u64, u64)>,
     /// The time of the commit or statement, in microseconds since 1970.
     time_us: Option<i64>,
     /// The origin of the GTID (`MySQL`'s server UUID or `MariaDB`'s domain) and its sequence number.
-    gtid: Option<(String, u64)>,
+    gtid: Option<Arc<(String, u64)>>,
 }
 
 impl Position {
@@ -31,7 +32,7 @@ impl Position {
     pub fn compare(&self, other: &Self) -> Ordering {
         let by_time = self.time_us.zip(other.time_us).map(|(a, b)| a.cmp(&b));
         let by_offset = self.offset.zip(other.offset).map(|(a, b)| a.cmp(&b));
-        match (&self.gtid, &other.gtid) {
+        match (self.gtid.as_deref(), other.gtid.as_deref()) {
             (Some((a, m)), Some((b, n))) if a == b => m.cmp(n).then(by_offset.unwrap_or(Ordering::Equal)),
             (Some(_), Some(_)) => by_time.unwrap_or(Ordering::Equal),
             _ => by_offset.or(by_time).unwrap_or(Ordering::Equal),
@@ -59,7 +60,7 @@ impl Position {
     /// Returns a position directly after this one.
     #[must_use]
     pub fn successor(&self) -> Self {
-        Self { offset: self.offset.map(|offset| offset.saturating_add(1)), ..self.clone() }
+        Self { offset: self.offset.map(|(place, number)| (place, number.saturating_add(1))), ..self.clone() }
     }
 
     /// Whether the position has a time. Those of db-extract's snapshots have none.
@@ -79,7 +80,7 @@ impl Position {
 
     /// Whether this is only the offset of a Kafka message, which orders the changes of one partition.
     pub fn is_message_offset(&self) -> bool {
-        self.gtid.as_ref().is_some_and(|(origin, _)| origin.starts_with(PARTITION_ORIGIN))
+        self.gtid.as_deref().is_some_and(|(origin, _)| origin.starts_with(PARTITION_ORIGIN))
     }
 
     /// Returns the offset of the message in a line; the default if the line is no message.
@@ -93,9 +94,9 @@ impl Position {
         let place =
             source.get("lsn").text().and_then(|text| parse_lsn(&text).or_else(|| parse_binlog(&text)));
         Self {
-            offset: place.map(|place| join(place, source.integer("seq"))),
+            offset: place.map(|place| (place, source.integer("seq").unwrap_or(0))),
             time_us: source.get("ts").text().and_then(|text| values::time::parse_micros(&text)),
-            gtid: source.get("tx").text().and_then(|text| parse_gtid(&text)),
+            gtid: source.get("tx").text().and_then(|text| parse_gtid(&text)).map(Arc::new),
         }
     }
 
@@ -110,9 +111,9 @@ impl Position {
         // Without GTIDs, only the server's ID shows that a binlog position is from the log of another server.
         let server = || Some((format!("server{}", source.integer("server_id").filter(|id| *id > 0)?), 0));
         Self {
-            offset: place.map(|place| join(place, source.integer("row"))),
+            offset: place.map(|place| (place, source.integer("row").unwrap_or(0))),
             time_us: time_us(source).or_else(|| time_us(envelope)),
-            gtid: source.get("gtid").text().and_then(|text| parse_gtid(&text)).or_else(server),
+            gtid: source.get("gtid").text().and_then(|text| parse_gtid(&text)).or_else(server).map(Arc::new),
         }
     }
 
@@ -122,12 +123,8 @@ impl Position {
             return self;
         }
         let origin = format!("{PARTITION_ORIGIN}{}", json_text(message.get("partition")));
-        Self { gtid: message.integer("offset").map(|offset| (origin, offset)), ..self }
+        Self { gtid: message.integer("offset").map(|offset| Arc::new((origin, offset))), ..self }
     }
-}
-
-fn join(place: u64, number: Option<u64>) -> u128 {
-    u128::from(place) << 64 | u128::from(number.unwrap_or(0))
 }
 
 /// Parses a PostgreSQL LSN such as `16/B374D848`.
@@ -163,14 +160,14 @@ fn parse_gtid(text: &str) -> Option<(String, u64)> {
 
 impl fmt::Display for Position {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let Some(offset) = self.offset {
-            write!(f, "{:x}.{:x}", offset >> 64, offset & u128::from(u64::MAX))?;
+        if let Some((place, number)) = self.offset {
+            write!(f, "{place:x}.{number:x}")?;
         }
         f.write_str("/")?;
         if let Some(time_us) = self.time_us {
             write!(f, "{time_us}")?;
         }
-        match &self.gtid {
+        match self.gtid.as_deref() {
             Some((origin, number)) => write!(f, "/{origin}/{number}"),
             None => f.write_str("//"),
         }
@@ -187,14 +184,14 @@ impl FromStr for Position {
         let hex = |digits| u64::from_str_radix(digits, 16).map_err(drop);
         Ok(Self {
             offset: match offset.split_once('.') {
-                Some((place, number)) => Some(join(hex(place)?, Some(hex(number)?))),
+                Some((place, number)) => Some((hex(place)?, hex(number)?)),
                 None if offset.is_empty() => None,
                 None => return Err(()),
             },
             time_us: (!time_us.is_empty()).then(|| time_us.parse().map_err(drop)).transpose()?,
             gtid: match origin {
                 "" => None,
-                origin => Some((origin.to_owned(), number.parse().map_err(drop)?)),
+                origin => Some(Arc::new((origin.to_owned(), number.parse().map_err(drop)?))),
             },
         })
     }

@@ -1,21 +1,22 @@
 //! The new state of each key that the next commit changes.
 
-use std::collections::HashMap;
 use std::fmt::Write;
+use std::rc::Rc;
 
+use foldhash::HashMap;
 use iceberg_spec::Literal;
 
 use crate::cell::Cell;
 
 /// The values of a row's key columns.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Key(pub(super) Vec<Literal>);
+pub struct Key(pub(super) Rc<[Literal]>);
 
 impl Key {
     /// Returns the text under which a deleted key is stored.
     pub(super) fn to_text(&self, field_ids: &[i32]) -> String {
         let mut text = String::new();
-        for (id, value) in field_ids.iter().zip(&self.0) {
+        for (id, value) in field_ids.iter().zip(&*self.0) {
             let _ = match value {
                 Literal::Bool(flag) => write!(text, "{id}={flag};"),
                 Literal::Long(number) => write!(text, "{id}={number};"),

@@ -3,9 +3,9 @@
 //! A row's version is in a Parquet column whose field ID is in no schema, so that readers ignore it, and a rollback
 //! takes it along. Another engine that rewrites the row drops it.
 
-use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
+use foldhash::HashMap;
 use iceberg_spec::{DataFile, Field, Literal, ManifestEntry, Type};
 
 use super::change_set::Key;
@@ -66,7 +66,7 @@ impl KeyIndex {
         if search.keys.is_empty() {
             return Ok(());
         }
-        self.keys.extend(search.keys.iter().map(|key| ((*key).clone(), None)));
+        self.keys.extend(search.keys.values().map(|key| ((*key).clone(), None)));
         let files = table.live_files()?;
         let delete_index = DeleteIndex::new(&files.deletes)?;
         for entry in &files.data {
@@ -82,17 +82,17 @@ impl KeyIndex {
 pub(super) struct KeySearch<'t, 'k> {
     table: &'t Table,
     fields: &'t [Field],
-    keys: HashSet<&'k Key>,
+    keys: HashMap<&'k [Literal], &'k Key>,
     /// The values of the first key column, in ascending order.
     first_values: Vec<&'k Literal>,
 }
 
 impl<'t, 'k> KeySearch<'t, 'k> {
     pub(super) fn new(table: &'t Table, fields: &'t [Field], keys: impl Iterator<Item = &'k Key>) -> Self {
-        let keys: HashSet<_> = keys.collect();
+        let keys: Vec<_> = keys.collect();
         let mut first_values: Vec<_> = keys.iter().filter_map(|key| key.0.first()).collect();
         first_values.sort();
-        Self { table, fields, keys, first_values }
+        Self { table, fields, keys: keys.into_iter().map(|key| (&*key.0, key)).collect(), first_values }
     }
 
     /// Returns a file's live rows that have one of the keys, in their order.
@@ -106,14 +106,14 @@ impl<'t, 'k> KeySearch<'t, 'k> {
         }
         let reader = DataReader::open(self.table.io(), &entry.file)?;
         let columns = self.fields.iter().map(|field| reader.column(field, self.table.metadata()));
-        let (mut matches, mut key) = (Vec::new(), Key::default());
+        let (mut matches, mut values) = (Vec::new(), Vec::new());
         reader.for_each_row(
             &columns.collect::<Result<Vec<_>>>()?,
             |_| true,
             |position, cells| {
-                key.0.clear();
-                key.0.extend(cells.iter().filter_map(literal));
-                if self.keys.contains(&key) {
+                values.clear();
+                values.extend(cells.iter().filter_map(literal));
+                if let Some(&key) = self.keys.get(&values[..]) {
                     matches.push(Match { position, key: key.clone(), version: None });
                 }
                 Ok(())

@@ -108,7 +108,7 @@ fn write(writer: &mut TableWriter, id: u32, version: u32, row: Option<&str>, bas
     let (key, version) = (key(writer, id), Some(version.to_string()));
     let base = base.map(|id| (self::key(writer, id), vec!["note".to_owned()]));
     writer.fetch(&[key.clone(), base.clone().map_or(key.clone(), |(key, _)| key)], |_| true).unwrap();
-    writer.write(vec![KeyWrite { key, version, row: row.map(str::to_owned), base }]).unwrap();
+    writer.write(vec![KeyWrite { key, version, row: row.map(Into::into), base }]).unwrap();
     let state = ChangeState { text: String::new(), latest_version: String::new(), may_replace: |_, _| true };
     writer.set_change_state(state);
 }

@@ -89,6 +89,7 @@ impl Target for TableTarget {
     type Key = Key;
     type Error = Error;
     const IS_ATOMIC: bool = true;
+    const CAN_CONFLICT: bool = false;
 
     fn read_state(&mut self) -> Result<State> {
         Ok(self.progress()?.0.clone())

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use change_merge::{KeyGuard, Line, Merger, NewRow};
+use change_merge::{KeyGuard, Line, Merger, copy_columns};
 use lake::iceberg::{Committed, Key, Result, TableWriter};
 use lake::{CommittedOffsets, InvalidRow, SourceTypes};
 use message::change::{Decoder, Event, Position, RowChange, Truncate, has_debezium_headers, is_change};
@@ -322,12 +322,16 @@ impl TopicWriter {
             self.guard.push_change(&mut self.merger, change, [None, None], line);
             return Ok(Outcome::Deleted);
         }
+        let mut key = None;
         if let Some(after) = change.after.take() {
             let after = self.with_key(after, &mut change);
             let unchanged = &change.unchanged;
-            let check = |table: &mut TableWriter, row: &[u8]| Ok(table.check_row(row, unchanged));
+            let check = |table: &mut TableWriter, row: &[u8]| Ok(table.check_row(row, unchanged).map(drop));
             change.after = Some(match self.target.table.check_row(after.as_bytes(), unchanged) {
-                Ok(()) => after,
+                Ok(row_key) => {
+                    key = row_key;
+                    after
+                }
                 Err(error) => match self.retry(after.as_bytes(), error, policy, true, &check)? {
                     Ok(row) => String::from_utf8_lossy(&row).into_owned().into(),
                     Err(error) => return Ok(Outcome::Invalid(error)),
@@ -336,8 +340,8 @@ impl TopicWriter {
         }
         let (before, after) = (change.before.as_deref(), change.after.as_deref());
         let old_key = before.and(after).map(|_| self.parse_key([before, after], policy)).transpose();
-        let (key, old_key) = match self.parse_key([after, before], policy).and_then(|key| Ok((key, old_key?)))
-        {
+        let key = key.map_or_else(|| self.parse_key([after, before], policy), Ok);
+        let (key, old_key) = match key.and_then(|key| Ok((key, old_key?))) {
             Ok(keys) => keys,
             Err(error) => return Ok(Outcome::Invalid(error)),
         };
@@ -353,9 +357,7 @@ impl TopicWriter {
         if omitted.is_empty() {
             return after;
         }
-        let mut row = NewRow::<()> { json: after.into_owned(), base: None };
-        row.copy_columns(change.before.as_deref().unwrap_or_default(), &omitted);
-        row.json.into()
+        copy_columns(&after, change.before.as_deref().unwrap_or_default(), &omitted).into()
     }
 
     /// Parses a tombstone's key, which is an object of the key columns, or the value of the only one.

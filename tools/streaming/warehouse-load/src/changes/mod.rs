@@ -350,10 +350,5 @@ fn message_key(layout: &Layout, key: &str) -> Result<String, RowError> {
 
 /// Returns the row for validation. A long key that did not change is not in it, and is added.
 fn with_key<'a>(row: &'a str, key: &str, unchanged: &[String]) -> std::borrow::Cow<'a, str> {
-    if unchanged.is_empty() {
-        return row.into();
-    }
-    let mut row = change_merge::NewRow::<()> { json: row.to_owned(), base: None };
-    row.copy_columns(key, unchanged);
-    row.json.into()
+    if unchanged.is_empty() { row.into() } else { change_merge::copy_columns(row, key, unchanged).into() }
 }

@@ -1,5 +1,7 @@
 //! Turns the messages of logical decoding into change records.
 
+use std::io::Write;
+
 use super::{SlotSource, Transaction, TransactionStart, unexpected_response};
 use crate::changes;
 use crate::postgres::deferred_key::{self, Change};
@@ -222,13 +224,16 @@ impl SlotSource {
     fn finish_change(&mut self, partition: Option<&str>, batch: &mut Batch) {
         let Transaction { xid, commit_lsn, committed_at, change_count, .. } = &mut self.transaction;
         *change_count += 1;
-        let source_suffix = format!(
-            ",\"src\":{{\"db\":{},\"table\":{},\"lsn\":\"{commit_lsn}\",\"tx\":{xid},\"seq\":{change_count},\"ts\":\"{committed_at}\"{}}}}}\n",
-            json::quoted(&self.database),
-            json::quoted(partition.unwrap_or(&self.options.table)),
+        let out = &mut batch.lines;
+        out.extend_from_slice(b",\"src\":{\"db\":");
+        json::write_string(self.database.as_bytes(), out);
+        out.extend_from_slice(b",\"table\":");
+        json::write_string(partition.unwrap_or(&self.options.table).as_bytes(), out);
+        let _ = writeln!(
+            out,
+            ",\"lsn\":\"{commit_lsn}\",\"tx\":{xid},\"seq\":{change_count},\"ts\":\"{committed_at}\"{}}}}}",
             changes::partition_field(partition.is_some()),
         );
-        batch.lines.extend_from_slice(source_suffix.as_bytes());
         batch.rows += 1;
     }
 }

@@ -2,9 +2,10 @@
 //!
 //! The caller decides which changes apply, by the version that it stores with each key. Versions are opaque here.
 
-use std::collections::HashMap;
+use std::rc::Rc;
 use std::sync::Arc;
 
+use foldhash::{HashMap, HashMapExt};
 use iceberg_spec::Field;
 use ndjson::Value;
 
@@ -36,7 +37,7 @@ pub struct KeyWrite {
     /// The version to store with it.
     pub version: Option<String>,
     /// The row as a JSON object; `None` deletes it.
-    pub row: Option<String>,
+    pub row: Option<Rc<str>>,
     /// The key of a row, and the columns to copy from it as it is before any of the writes.
     pub base: Option<(Key, Vec<String>)>,
 }
@@ -204,13 +205,18 @@ impl TableWriter {
         Ok(Some(stored.map(|(row, key)| (wanted[&row.key], key)).chain(pending).collect()))
     }
 
-    /// Checks a row against the columns. It may lack those in `omitted`.
+    /// Checks a row against the columns. It may lack those in `omitted`. Returns its key, if it has all of that.
     ///
     /// # Errors
     /// Returns the reason why the row is invalid.
-    pub fn check_row(&mut self, row: &[u8], omitted: &[String]) -> std::result::Result<(), InvalidRow> {
+    pub fn check_row(
+        &mut self,
+        row: &[u8],
+        omitted: &[String],
+    ) -> std::result::Result<Option<Key>, InvalidRow> {
         let mut cells = vec![Cell::Null; self.layout.fields.len()];
-        self.layout.parse_row(row, &mut cells, &self.positions(omitted), &mut self.timestamps)
+        self.layout.parse_row(row, &mut cells, &self.positions(omitted), &mut self.timestamps)?;
+        Ok(self.key_cells.iter().map(|index| literal(&cells[*index])).collect::<Option<_>>().map(Key))
     }
 
     fn positions(&self, names: &[String]) -> Vec<usize> {
@@ -308,6 +314,7 @@ impl TableWriter {
                 KeyState { row: cells.map(|cells| self.changes.inherit(cells, base_key, omitted)), version },
             ));
         }
+        self.changes.keys.reserve(states.len());
         states.into_iter().for_each(|(key, state)| self.changes.insert(key, state));
         Ok(())
     }
