@@ -55,8 +55,8 @@ fn terminating_a_command_ends_its_child_process() {
 
 #[test]
 fn package_installation_finishes_before_a_signal_ends_the_command() {
-    if !Path::new("/usr/bin/apt-get").exists() {
-        test_support::skip("apt-get is missing");
+    if !Path::new("/usr/bin/apt-get").exists() || !test_support::is_root() {
+        test_support::skip("needs apt-get, and root for the node's lock");
         return;
     }
     let dir = tempfile::tempdir().expect("a temporary folder");
