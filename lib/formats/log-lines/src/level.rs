@@ -38,11 +38,9 @@ impl Level {
     /// Reads a level in any spelling that logging libraries use.
     #[inline]
     pub(crate) fn from_word(word: &str) -> Option<Self> {
-        let mut buffer = [0; 13];
-        let lowercase = buffer.get_mut(..word.len())?;
-        lowercase.copy_from_slice(word.as_bytes());
+        let mut lowercase = (word.len() <= 16).then(|| ndjson::load_short(word.as_bytes()))?.to_le_bytes();
         lowercase.make_ascii_lowercase();
-        Some(match &*lowercase {
+        Some(match &lowercase[..word.len()] {
             b"info" | b"inf" | b"information" | b"informational" => Self::Info,
             b"debug" | b"dbg" | b"dbug" | b"debu" | b"trace" | b"trc" | b"trce" | b"trac" | b"verbose"
             | b"vrb" | b"fine" | b"finer" | b"finest" | b"silly" => Self::Debug,

@@ -1,8 +1,10 @@
 //! Writes the JSON fields of a row, each followed by a comma.
 
+#![expect(clippy::inline_always, reason = "a constant name is copied without a call")]
+
 use crate::Level;
 
-#[inline]
+#[inline(always)]
 pub(crate) fn write_string(name: &str, value: &str, out: &mut Vec<u8>) {
     write_key(name, out);
     ndjson::quote(value, out);
@@ -10,7 +12,7 @@ pub(crate) fn write_string(name: &str, value: &str, out: &mut Vec<u8>) {
 }
 
 /// Writes a field with a string value, unless the value is empty or `-`.
-#[inline]
+#[inline(always)]
 pub(crate) fn write_present(name: &str, value: &str, out: &mut Vec<u8>) {
     if !matches!(value, "" | "-") {
         write_string(name, value, out);
@@ -80,7 +82,7 @@ pub(crate) fn write_object(name: &str, out: &mut Vec<u8>, write_fields: impl FnO
 }
 
 /// Writes a field whose value is already JSON.
-#[inline]
+#[inline(always)]
 pub(crate) fn write_raw(name: &str, value: &str, out: &mut Vec<u8>) {
     write_key(name, out);
     out.extend_from_slice(value.as_bytes());
@@ -88,7 +90,7 @@ pub(crate) fn write_raw(name: &str, value: &str, out: &mut Vec<u8>) {
 }
 
 /// Writes a key and its colon. The name must not need escaping.
-#[inline]
+#[inline(always)]
 pub(crate) fn write_key(name: &str, out: &mut Vec<u8>) {
     out.push(b'"');
     out.extend_from_slice(name.as_bytes());

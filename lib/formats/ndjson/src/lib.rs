@@ -37,6 +37,7 @@ pub use lines::{Line, LineBlock, LineReader};
 pub use name_check::{FieldNameChecker, MisspelledField};
 pub use scan::{ScanError, ScanErrorKind, array_items, for_each_field};
 pub use shape::ShapeCache;
+pub use simd::{find_byte_or_special, load_short};
 pub use value::{RawString, Value, escape, quote, recycle_slots};
 
 // The tests in `tests/` use the crate by its name.

@@ -172,7 +172,7 @@ impl<R: Read> LineReader<R> {
         (self.start, self.end, self.search_start) = (0, partial_len, partial_len);
         let (offset, preceding_lines, max_line_bytes) = (self.offset, self.line_count, self.max_line_bytes);
         let block = LineBlock { bytes, start, end, offset, preceding_lines, max_line_bytes };
-        self.line_count += memchr::memchr_iter(b'\n', block.bytes()).count() as u64;
+        self.line_count += crate::simd::count_newlines(block.bytes());
         self.offset += length as u64;
         Some(block)
     }
@@ -190,7 +190,7 @@ impl<R: Read> LineReader<R> {
         }
         // Read little enough at a time for the data to stay in the CPU cache until it is scanned. The buffer
         // grows only for long lines.
-        let min_buffer_len = self.end + (128 << 10);
+        let min_buffer_len = self.end + (256 << 10);
         if self.buffer.len() < min_buffer_len {
             self.buffer.resize(min_buffer_len, 0);
         }

@@ -1,6 +1,6 @@
 //! An expected byte sequence, prepared for fast comparison.
 
-use crate::simd::{BLOCK_BYTES, Baseline, Block, Instructions};
+use crate::simd::{Block, CHUNK_BYTES, Instructions, equal_mask};
 
 #[derive(Clone, Debug)]
 pub(crate) struct Literal {
@@ -39,8 +39,10 @@ impl Literal {
     /// Returns whether `text` starts with the literal.
     #[inline]
     pub(crate) fn is_prefix_of(&self, text: &[u8]) -> bool {
-        match text.first_chunk() {
-            Some(block) if self.len() <= BLOCK_BYTES => self.matches_block(Baseline, block),
+        match (text.first_chunk(), self.head.first_chunk()) {
+            (Some(chunk), Some(head)) if self.len() <= CHUNK_BYTES => {
+                equal_mask(chunk, head) | self.unused == u32::MAX
+            }
             _ => text.starts_with(&self.bytes),
         }
     }

@@ -6,7 +6,6 @@ mod shapes;
 mod tokens;
 
 pub use error::{ScanError, ScanErrorKind};
-pub(crate) use tokens::find_special_byte;
 
 use crate::fields::PathNode;
 use crate::value::{RawString, Value};

@@ -5,7 +5,7 @@
 
 #[cfg(target_arch = "x86_64")]
 pub(crate) use avx2::Avx2;
-pub(crate) use imp::{non_digit_mask, special_mask};
+pub(crate) use imp::{equal_mask, non_digit_mask, special_mask};
 
 #[cfg(not(all(target_arch = "x86_64", target_feature = "sse2")))]
 use portable as imp;
@@ -20,6 +20,60 @@ pub(crate) const CHUNK_BYTES: usize = 16;
 #[inline]
 pub(crate) fn load_chunk(bytes: &[u8], pos: usize) -> Option<&Chunk> {
     bytes.get(pos..pos + CHUNK_BYTES)?.try_into().ok()
+}
+
+/// Returns the position of the first quote, backslash or control character from `pos` on, or the length of `bytes`.
+#[inline]
+pub(crate) fn find_special_byte(bytes: &[u8], pos: usize) -> usize {
+    find_marked(bytes, pos, special_mask)
+}
+
+/// Returns the position of the first byte from `pos` on that is `wanted` or needs an escape in JSON, or the length of
+/// `bytes`.
+#[inline]
+pub fn find_byte_or_special(bytes: &[u8], pos: usize, wanted: u8) -> usize {
+    find_marked(bytes, pos, |chunk| special_mask(chunk) | equal_mask(chunk, &[wanted; CHUNK_BYTES]))
+}
+
+#[inline]
+fn find_marked(bytes: &[u8], mut pos: usize, mark: impl Fn(&Chunk) -> u32) -> usize {
+    while let Some(chunk) = load_chunk(bytes, pos) {
+        let mask = mark(chunk);
+        if mask != 0 {
+            return pos + mask.trailing_zeros() as usize;
+        }
+        pos += CHUNK_BYTES;
+    }
+    let rest = &bytes[pos..];
+    let mask = match bytes.last_chunk() {
+        Some(chunk) => mark(chunk) >> (CHUNK_BYTES - rest.len()),
+        None => mark(&load_short(rest).to_le_bytes()),
+    };
+    pos + (mask | 1 << rest.len()).trailing_zeros() as usize
+}
+
+/// Loads at most sixteen bytes as a little-endian number. Overlapping loads are faster than a copy.
+#[inline]
+pub fn load_short(bytes: &[u8]) -> u128 {
+    let length = bytes.len();
+    if let Some((first, last)) = bytes.first_chunk().zip(bytes.last_chunk()) {
+        u128::from(u64::from_le_bytes(*first)) | u128::from(u64::from_le_bytes(*last)) << (8 * (length - 8))
+    } else if let Some((first, last)) = bytes.first_chunk().zip(bytes.last_chunk()) {
+        (u64::from(u32::from_le_bytes(*first)) | u64::from(u32::from_le_bytes(*last)) << (8 * (length - 4)))
+            .into()
+    } else if length > 0 {
+        let byte = |index: usize| u32::from(bytes[index]) << (8 * index);
+        (byte(0) | byte(length / 2) | byte(length - 1)).into()
+    } else {
+        0
+    }
+}
+
+/// Counts the newlines. Sums that fit a byte let the compiler use vectors.
+pub(crate) fn count_newlines(bytes: &[u8]) -> u64 {
+    let count = |part: &[u8]| u64::from(part.iter().map(|byte| u8::from(*byte == b'\n')).sum::<u8>());
+    let (parts, rest) = bytes.as_chunks::<224>();
+    parts.iter().map(|part| count(part)).sum::<u64>() + count(rest)
 }
 
 pub(crate) type Block = [u8; BLOCK_BYTES];
@@ -47,7 +101,7 @@ impl Instructions for Baseline {
     #[inline]
     fn equal_mask(self, block: &Block, other: &Block) -> u32 {
         let ((chunks, _), (others, _)) = (block.as_chunks(), other.as_chunks());
-        imp::equal_mask(&chunks[0], &others[0]) | imp::equal_mask(&chunks[1], &others[1]) << CHUNK_BYTES
+        equal_mask(&chunks[0], &others[0]) | equal_mask(&chunks[1], &others[1]) << CHUNK_BYTES
     }
 }
 
@@ -219,7 +273,7 @@ mod tests {
                 assert_eq!([special_mask(&chunk), portable::special_mask(&chunk)], [special; 2], "{chunk:?}");
                 let (fives, other) = (expected(&chunk, |byte| byte == b'5'), &[b'5'; CHUNK_BYTES]);
                 assert_eq!(
-                    [imp::equal_mask(&chunk, other), portable::equal_mask(&chunk, other)],
+                    [equal_mask(&chunk, other), portable::equal_mask(&chunk, other)],
                     [fives; 2],
                     "{chunk:?}"
                 );
@@ -231,6 +285,25 @@ mod tests {
                 );
             }
         }
+    }
+
+    #[test]
+    fn searches_find_the_first_match_from_any_position() {
+        for (length, index) in (0..40).flat_map(|length| (0..=length).map(move |index| (length, index))) {
+            for byte in [0, b'"', b'\\', b';'] {
+                let bytes: Vec<_> = (0..length).map(|at| if at == index { byte } else { 0xc3 }).collect();
+                for pos in 0..=length {
+                    let expected = if pos <= index { index } else { length };
+                    assert_eq!(find_byte_or_special(&bytes, pos, b';'), expected, "{bytes:?} {pos}");
+                    assert_eq!(find_special_byte(&bytes, pos), if byte == b';' { length } else { expected });
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn counts_more_newlines_than_a_byte_holds() {
+        assert_eq!([count_newlines(&[b'\n'; 1000]), count_newlines(&b"ab\n".repeat(1000))], [1000; 2]);
     }
 
     #[test]

@@ -2,6 +2,8 @@
 
 use std::borrow::Cow;
 
+use crate::simd::find_special_byte;
+
 /// The JSON value at a field path, borrowed from the line.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Value<'a> {
@@ -84,39 +86,43 @@ impl<'a> RawString<'a> {
     }
 }
 
-/// Resolves the escapes of a string that the scanner has validated.
-pub(crate) fn unescape(raw: &str) -> String {
-    let mut unescaped_text = String::with_capacity(raw.len());
-    let mut remaining_text = raw;
-    while let Some(backslash) = remaining_text.find('\\') {
-        unescaped_text.push_str(&remaining_text[..backslash]);
-        let (decoded_char, length) = decode_escape(&remaining_text[backslash + 1..]);
-        unescaped_text.push(decoded_char);
-        remaining_text = &remaining_text[backslash + 1 + length..];
+/// The letters of the escapes with two characters, and the bytes that they stand for.
+const SHORT_ESCAPES: [&[u8]; 2] = [b"\"\\/bfnrt", b"\"\\/\x08\x0c\n\r\t"];
+/// These tables replace branches that the processor cannot predict. They have 0 for all other bytes.
+pub(crate) static ESCAPED_BYTES: [u8; 256] = byte_table(SHORT_ESCAPES[0], SHORT_ESCAPES[1]);
+static ESCAPE_LETTERS: [u8; 256] = byte_table(SHORT_ESCAPES[1], SHORT_ESCAPES[0]);
+
+const fn byte_table(keys: &[u8], values: &[u8]) -> [u8; 256] {
+    let (mut table, mut index) = ([0; 256], 0);
+    while index < keys.len() {
+        table[keys[index] as usize] = values[index];
+        index += 1;
     }
-    unescaped_text.push_str(remaining_text);
-    unescaped_text
+    table
 }
 
-/// Decodes the escape that follows a backslash. Returns the character and the length without the backslash.
-fn decode_escape(sequence: &str) -> (char, usize) {
-    let code_unit =
-        |offset: usize| sequence.get(offset..offset + 4).and_then(|hex| u16::from_str_radix(hex, 16).ok());
-    match sequence.as_bytes().first() {
-        Some(b'u') => {
-            let code_units = [code_unit(1).unwrap_or_default(), code_unit(7).unwrap_or_default()];
-            let decoded_char = char::decode_utf16(code_units).next().and_then(Result::ok);
-            let decoded_char = decoded_char.unwrap_or(char::REPLACEMENT_CHARACTER);
-            (decoded_char, if decoded_char.len_utf16() == 2 { 11 } else { 5 })
-        }
-        Some(b'n') => ('\n', 1),
-        Some(b't') => ('\t', 1),
-        Some(b'r') => ('\r', 1),
-        Some(b'b') => ('\u{8}', 1),
-        Some(b'f') => ('\u{c}', 1),
-        Some(&other) => (char::from(other), 1),
-        None => ('\\', 0),
+/// Resolves the escapes of a string that the scanner has validated.
+pub(crate) fn unescape(raw: &str) -> String {
+    let (mut text, mut start) = (String::with_capacity(raw.len()), 0);
+    loop {
+        let backslash = find_special_byte(raw.as_bytes(), start);
+        text.push_str(&raw[start..backslash]);
+        let (character, length) = match raw.as_bytes().get(backslash + 1) {
+            None => return text,
+            Some(b'u') => decode_unicode_escape(&raw[backslash..]),
+            Some(letter) => (ESCAPED_BYTES[usize::from(*letter)].into(), 2),
+        };
+        text.push(character);
+        start = backslash + length;
     }
+}
+
+/// Decodes `\uXXXX`, or a pair of them. Returns the character and the length.
+fn decode_unicode_escape(text: &str) -> (char, usize) {
+    let code_unit = |offset: usize| u16::from_str_radix(text.get(offset..offset + 4)?, 16).ok();
+    let character = char::decode_utf16([2, 8].into_iter().filter_map(code_unit)).next().and_then(Result::ok);
+    let character = character.unwrap_or(char::REPLACEMENT_CHARACTER);
+    (character, 6 * character.len_utf16())
 }
 
 /// Appends `text` to `line` as a JSON string, with quotes and escapes.
@@ -130,32 +136,18 @@ pub fn quote(text: &str, line: &mut Vec<u8>) {
 /// Appends `text` to `line` with JSON escapes, but without the surrounding quotes.
 #[inline]
 pub fn escape(text: &str, line: &mut Vec<u8>) {
-    let mut remaining_bytes = text.as_bytes();
-    while let Some(index) = crate::scan::find_special_byte(remaining_bytes) {
-        line.extend_from_slice(&remaining_bytes[..index]);
-        let escape_letter = match remaining_bytes[index] {
-            b'\n' => b'n',
-            b'\r' => b'r',
-            b'\t' => b't',
-            8 => b'b',
-            12 => b'f',
-            0..0x20 => b'u',
-            byte => byte,
-        };
-        line.extend_from_slice(&[b'\\', escape_letter]);
-        if escape_letter == b'u' {
-            let hex_digits = b"0123456789abcdef";
-            let byte = remaining_bytes[index];
-            line.extend_from_slice(&[
-                b'0',
-                b'0',
-                hex_digits[usize::from(byte >> 4)],
-                hex_digits[usize::from(byte & 15)],
-            ]);
+    let (bytes, mut start) = (text.as_bytes(), 0);
+    loop {
+        let end = find_special_byte(bytes, start);
+        line.extend_from_slice(&bytes[start..end]);
+        let Some(byte) = bytes.get(end) else { return };
+        let hex = |digit: u8| b"0123456789abcdef"[usize::from(digit)];
+        match ESCAPE_LETTERS[usize::from(*byte)] {
+            0 => line.extend_from_slice(&[b'\\', b'u', b'0', b'0', hex(byte >> 4), hex(byte & 15)]),
+            letter => line.extend_from_slice(&[b'\\', letter]),
         }
-        remaining_bytes = &remaining_bytes[index + 1..];
+        start = end + 1;
     }
-    line.extend_from_slice(remaining_bytes);
 }
 
 #[cfg(test)]

@@ -5,8 +5,9 @@ use std::{io, thread};
 
 use crate::Error;
 
-/// The number of converted chunks that may wait for the caller.
-const QUEUED_CHUNKS: usize = 4;
+/// The number of converted chunks that may wait for the caller: some megabytes, so that it has work while this
+/// thread waits for a core.
+const QUEUED_CHUNKS: usize = 32;
 
 #[derive(Default)]
 struct Chunk {

@@ -132,7 +132,7 @@ impl OpenBatch {
     pub(crate) fn new(state_path: &Path, number: u64) -> Result<Self> {
         let path = batch_path(state_path, number);
         let file = OpenOptions::new().create(true).write(true).truncate(true).mode(0o600).open(&path);
-        let file = BufWriter::with_capacity(256 << 10, file.context(format!("writing {}", path.display()))?);
+        let file = BufWriter::with_capacity(128 << 10, file.context(format!("writing {}", path.display()))?);
         let batch = Batch { number, rows: 0, bytes: 0, crc32: 0, variables: BTreeMap::new() };
         Ok(Self { path, file, batch, crc: crc32fast::Hasher::new() })
     }
@@ -141,7 +141,9 @@ impl OpenBatch {
         self.batch.rows += rows;
         self.batch.bytes += lines.len() as u64;
         self.crc.update(lines);
-        self.file.write_all(lines).context(format!("writing {}", self.path.display()))
+        self.file
+            .write_all(lines)
+            .or_else(|error| Err(error).context(format!("writing {}", self.path.display())))
     }
 
     /// Deletes the file; the source produces these rows again.

@@ -108,7 +108,11 @@ impl JsonParser {
             Value::Text(text) => Some(text),
             _ => None,
         });
-        message.inspect(|message| row::write_raw("message", &colour::remove_escaped(message.quoted()), out));
+        match message {
+            Some(text) if text.as_plain_str().is_some() => row::write_raw("message", text.quoted(), out),
+            Some(text) => row::write_raw("message", &colour::remove_escaped(text.quoted()), out),
+            None => {}
+        }
         let level = match levels.iter().find_map(|slot| scalar(values[*slot])) {
             Some(value) => row::level_or_write(&value, out),
             None => implied_level(std::array::from_fn(|index| values[hints[index]])).into(),

@@ -62,19 +62,20 @@ fn next_pair(text: &str) -> Option<(&str, Cow<'_, str>, &str)> {
 
 /// Resolves the usual escapes of a Go string, and leaves the others as they are.
 fn unescape(value: &str) -> Cow<'_, str> {
-    if !value.contains('\\') {
-        return value.into();
+    let (mut text, mut rest) = (String::new(), value);
+    while let Some(index) = memchr::memchr(b'\\', rest.as_bytes()) {
+        let (before, after) = (&rest[..index], &rest[index + 1..]);
+        let (character, length) = match after.as_bytes().first() {
+            Some(b'n') => ('\n', 1),
+            Some(b'r') => ('\r', 1),
+            Some(b't') => ('\t', 1),
+            Some(escaped @ (b'"' | b'\\')) => (char::from(*escaped), 1),
+            _ => ('\\', 0),
+        };
+        text.reserve(rest.len());
+        text.push_str(before);
+        text.push(character);
+        rest = &after[length..];
     }
-    let (mut text, mut chars) = (String::with_capacity(value.len()), value.chars());
-    while let Some(c) = chars.next() {
-        match (c == '\\').then(|| chars.next()).flatten() {
-            None => text.push(c),
-            Some('n') => text.push('\n'),
-            Some('r') => text.push('\r'),
-            Some('t') => text.push('\t'),
-            Some(escaped @ ('"' | '\\')) => text.push(escaped),
-            Some(other) => text.extend([c, other]),
-        }
-    }
-    text.into()
+    if text.is_empty() { value.into() } else { (text + rest).into() }
 }

@@ -126,10 +126,11 @@ fn split_at_byte(text: &str, separator: u8) -> Option<(&str, &str)> {
 fn split_at_quote(text: &str) -> Option<(&str, &str)> {
     let mut end = 0;
     loop {
-        end += memchr::memchr2(b'"', b'\\', text.as_bytes().get(end..)?)?;
-        if text.as_bytes()[end] == b'"' {
-            return Some((&text[..end], &text[end + 1..]));
+        end = ndjson::find_byte_or_special(text.as_bytes(), end.min(text.len()), b'"');
+        match text.as_bytes().get(end)? {
+            b'"' => return Some((&text[..end], &text[end + 1..])),
+            b'\\' => end += 2,
+            _ => end += 1,
         }
-        end += 2;
     }
 }

@@ -329,6 +329,7 @@ impl Cursor<'_> {
     fn zone_name(&mut self) -> Option<Zone> {
         self.expect(b" ");
         let (word, rest) = self.0.split_at(self.0.iter().take_while(|b| b.is_ascii_uppercase()).count());
+        word.first()?;
         let (name, minutes) = ZONE_NAMES.iter().find(|(name, _)| name.as_bytes() == word)?;
         self.0 = rest;
         let zone = minutes.map_or(Zone::Ambiguous(name), |minutes| Zone::Offset(minutes * 60));

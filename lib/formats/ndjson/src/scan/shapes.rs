@@ -6,9 +6,7 @@ use super::Scanner;
 use crate::fields::PathNode;
 use crate::literal::Literal;
 use crate::shape::{Edge, ShapeCache, UNKNOWN_KEYS, ValueKind};
-use crate::simd::{
-    BLOCK_BYTES, Baseline, Block, CHUNK_BYTES, Instructions, load_chunk, non_digit_mask, special_mask,
-};
+use crate::simd::{BLOCK_BYTES, Baseline, Block, Instructions, load_chunk, non_digit_mask};
 use crate::value::{RawString, Value};
 
 impl<'a> Scanner<'a> {
@@ -47,7 +45,12 @@ impl<'a> Scanner<'a> {
             let mut value = Value::Missing;
             if !is_closed && key.is_prefix_of(&bytes[pos..]) {
                 let start = skip_space(pos + key.len());
-                if let Some(end) = simple_value_end(bytes, start) {
+                if bytes.get(start) == Some(&b'"') {
+                    self.pos = start + 1;
+                    let Ok(has_escapes) = self.scan_string() else { return false };
+                    (value, pos) =
+                        (Value::Text(RawString { quoted: &text[start..self.pos], has_escapes }), self.pos);
+                } else if let Some(end) = simple_scalar_end(bytes, start) {
                     (value, pos) = (simple_value(&text[start..end]), end);
                 } else {
                     self.pos = start;
@@ -208,35 +211,22 @@ fn other_value_length(text: &str, start: usize, edge: &Edge) -> Option<usize> {
     Some(scanner.pos - start)
 }
 
-/// Returns the end offset of the most common kinds of value: a string without escapes, a short number without
-/// exponent, or a keyword. `None` only means that the caller must use the general scanner.
-#[inline]
-pub(super) fn simple_value_end(bytes: &[u8], start: usize) -> Option<usize> {
-    let chunk = load_chunk(bytes, start)?;
-    if chunk[0] == b'"' {
-        let (mut pos, mut mask) = (start, special_mask(chunk) & !1);
-        while mask == 0 {
-            pos += CHUNK_BYTES;
-            mask = special_mask(load_chunk(bytes, pos)?);
-        }
-        pos += mask.trailing_zeros() as usize;
-        return (bytes.get(pos) == Some(&b'"')).then_some(pos + 1);
-    }
-    simple_scalar_end(bytes, start)
-}
-
+/// Returns the end offset of a keyword, or of a short number without exponent. `None` only means that the caller must
+/// use the general scanner.
 #[inline(always)]
 fn simple_scalar_end(bytes: &[u8], start: usize) -> Option<usize> {
     let chunk = load_chunk(bytes, start)?;
     let mut mask = non_digit_mask(chunk);
     let mut first_digit = 0;
     if mask & 1 == 1 {
-        match chunk {
-            [b't', b'r', b'u', b'e', ..] | [b'n', b'u', b'l', b'l', ..] => return Some(start + 4),
-            [b'f', b'a', b'l', b's', b'e', ..] => return Some(start + 5),
-            [b'-', b'0'..=b'9', ..] => (mask, first_digit) = (mask - 1, 1),
-            _ => return None,
+        if !matches!(chunk, [b'-', b'0'..=b'9', ..]) {
+            // No branch tells true from false, since the processor cannot predict it.
+            let length = 4 * usize::from(chunk.starts_with(b"true"))
+                + 4 * usize::from(chunk.starts_with(b"null"))
+                + 5 * usize::from(chunk.starts_with(b"false"));
+            return (length > 0).then_some(start + length);
         }
+        (mask, first_digit) = (mask - 1, 1);
     }
     let mut length = mask.trailing_zeros() as usize;
     if chunk[first_digit] == b'0' && length > first_digit + 1 {
@@ -252,16 +242,14 @@ fn simple_scalar_end(bytes: &[u8], start: usize) -> Option<usize> {
     (!matches!(chunk.get(length)?, b'e' | b'E')).then_some(start + length)
 }
 
-/// Returns the value of a text that is valid JSON, and no string with escapes.
+/// Returns the value of a text that is valid JSON, and no string.
 #[inline]
-pub(super) fn simple_value(json: &str) -> Value<'_> {
+fn simple_value(json: &str) -> Value<'_> {
     match json.as_bytes().first() {
-        Some(b'"') => Value::Text(RawString { quoted: json, has_escapes: false }),
         Some(..=b'9') => Value::Number(json),
-        Some(b't') => Value::Bool(true),
-        Some(b'f') => Value::Bool(false),
         Some(b'{') => Value::Object(json),
         Some(b'[') => Value::Array(json),
-        _ => Value::Null,
+        Some(b'n') => Value::Null,
+        _ => Value::Bool(json.len() == "true".len()),
     }
 }

@@ -1,7 +1,8 @@
 //! Scans the tokens of JSON: strings, numbers, keywords and whitespace.
 
 use super::{ScanErrorKind, ScanFailed, Scanner};
-use crate::simd::{CHUNK_BYTES, load_chunk, special_mask};
+use crate::simd::find_special_byte;
+use crate::value::ESCAPED_BYTES;
 
 impl Scanner<'_> {
     #[inline]
@@ -92,7 +93,7 @@ impl Scanner<'_> {
     /// escapes.
     #[inline]
     pub(super) fn scan_string(&mut self) -> Result<bool, ScanFailed> {
-        self.skip_plain_bytes();
+        self.pos = find_special_byte(self.bytes, self.pos);
         if self.consume_if(b'"') { Ok(false) } else { self.scan_string_slow() }
     }
 
@@ -109,32 +110,10 @@ impl Scanner<'_> {
                     has_escapes = true;
                     self.skip_escape()?;
                 }
-                Some(0..=0x1f) => return self.fail(ScanErrorKind::ControlCharacter),
-                Some(_) => self.pos += 1,
+                Some(_) => return self.fail(ScanErrorKind::ControlCharacter),
                 None => return self.fail(ScanErrorKind::UnexpectedEnd),
             }
-            self.skip_plain_bytes();
-        }
-    }
-
-    /// Skips ordinary string bytes, sixteen at a time. May stop early within the last seven bytes of the text.
-    #[inline]
-    fn skip_plain_bytes(&mut self) {
-        while let Some(chunk) = load_chunk(self.bytes, self.pos) {
-            let mask = special_mask(chunk);
-            if mask != 0 {
-                self.pos += mask.trailing_zeros() as usize;
-                return;
-            }
-            self.pos += CHUNK_BYTES;
-        }
-        if let Some(word) = self.peek_word() {
-            let mask = special_byte_mask(word);
-            if mask != 0 {
-                self.pos += (mask.trailing_zeros() / 8) as usize;
-                return;
-            }
-            self.pos += 8;
+            self.pos = find_special_byte(self.bytes, self.pos);
         }
     }
 
@@ -143,7 +122,7 @@ impl Scanner<'_> {
         let start = self.pos;
         self.pos += 1;
         match self.peek() {
-            Some(b'"' | b'\\' | b'/' | b'b' | b'f' | b'n' | b'r' | b't') => self.pos += 1,
+            Some(letter) if ESCAPED_BYTES[usize::from(letter)] != 0 => self.pos += 1,
             Some(b'u') => {
                 self.pos += 1;
                 let code_unit = self.scan_hex4()?;
@@ -236,47 +215,4 @@ pub(super) fn leading_digits(word: u64) -> usize {
     let plus_six = word.wrapping_add(0x0606_0606_0606_0606);
     let non_digits = ((word & HIGH_BITS) ^ DIGIT_NIBBLES) | ((plus_six & HIGH_BITS) ^ DIGIT_NIBBLES);
     (non_digits.trailing_zeros() / 8) as usize
-}
-
-/// Returns the index of the first quote, backslash or control character.
-#[inline]
-pub(crate) fn find_special_byte(bytes: &[u8]) -> Option<usize> {
-    let mut pos = 0;
-    while let Some(chunk) = load_chunk(bytes, pos) {
-        let mask = special_mask(chunk);
-        if mask != 0 {
-            return Some(pos + mask.trailing_zeros() as usize);
-        }
-        pos += CHUNK_BYTES;
-    }
-    if let Some(chunk) = bytes[pos..].first_chunk() {
-        let mask = special_byte_mask(u64::from_le_bytes(*chunk));
-        if mask != 0 {
-            return Some(pos + (mask.trailing_zeros() / 8) as usize);
-        }
-        pos += 8;
-    }
-    if pos == bytes.len() {
-        return None;
-    }
-    // Check the last eight bytes. The overlap is safe, because no byte before `pos` is special.
-    if let Some(last_word) = bytes.last_chunk() {
-        let mask = special_byte_mask(u64::from_le_bytes(*last_word));
-        return (mask != 0).then(|| bytes.len() - 8 + (mask.trailing_zeros() / 8) as usize);
-    }
-    bytes.iter().position(|byte| *byte < 0x20 || matches!(byte, b'"' | b'\\'))
-}
-
-/// Returns a mask with the high bit set in each byte that is a quote, backslash or control character. Only
-/// the lowest set bit is reliable: higher bytes may be false positives.
-#[inline]
-fn special_byte_mask(word: u64) -> u64 {
-    const ONES: u64 = 0x0101_0101_0101_0101;
-    const HIGH_BITS: u64 = 0x8080_8080_8080_8080;
-    let quote = word ^ (ONES * u64::from(b'"'));
-    let backslash = word ^ (ONES * u64::from(b'\\'));
-    let quote = quote.wrapping_sub(ONES) & !quote;
-    let backslash = backslash.wrapping_sub(ONES) & !backslash;
-    let control = word.wrapping_sub(ONES * 0x20) & !word;
-    (quote | backslash | control) & HIGH_BITS
 }

@@ -2,6 +2,8 @@
 
 use std::borrow::Cow;
 
+use ndjson::find_byte_or_special;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Dialect {
     pub(crate) separator: u8,
@@ -114,7 +116,7 @@ impl Dialect {
     fn read_unquoted(self, text: &[u8], start: usize) -> Field {
         let (mut end, mut is_plain) = (start, true);
         loop {
-            end = find_special_byte(text, end, self.separator);
+            end = find_byte_or_special(text, end, self.separator);
             match text.get(end) {
                 Some(byte) if *byte != self.separator && !matches!(byte, b'\n' | b'\r') => {
                     (end, is_plain) = (end + 1, false);
@@ -129,7 +131,7 @@ impl Dialect {
     fn read_quoted(self, text: &[u8], opening: usize, is_eof: bool) -> Option<Quoted> {
         let (mut end, mut is_plain) = (opening + 1, true);
         loop {
-            end = find_special_byte(text, end, self.quote);
+            end = find_byte_or_special(text, end, self.quote);
             end += match &text[end..] {
                 [] => return is_eof.then(|| self.judge_stray_quote(&text[opening..], false)),
                 [first, second, ..] if *first == self.quote && *second == self.quote => 2,
@@ -166,39 +168,20 @@ impl Dialect {
         if field.is_plain || !field.is_quoted {
             return Cow::Borrowed(raw);
         }
-        let (mut content, mut bytes) = (Vec::with_capacity(raw.len()), raw.iter().copied().peekable());
-        while let Some(byte) = bytes.next() {
-            let escaped = match byte {
-                b'\\' if self.has_backslash_escapes => {
-                    bytes.next_if(|next| [self.quote, b'\\'].contains(next))
-                }
-                _ if byte == self.quote => bytes.next(),
-                _ => None,
+        let (mut content, mut start) = (Vec::with_capacity(raw.len()), 0);
+        loop {
+            let end = find_byte_or_special(raw, start, self.quote);
+            content.extend_from_slice(&raw[start..end]);
+            let is_escape = match raw[end..] {
+                [] => return Cow::Owned(content),
+                [b'\\', next, ..] if self.has_backslash_escapes => [self.quote, b'\\'].contains(&next),
+                [first, _, ..] => first == self.quote,
+                [_] => false,
             };
-            content.push(escaped.unwrap_or(byte));
+            start = end + 1 + usize::from(is_escape);
+            content.push(raw[start - 1]);
         }
-        Cow::Owned(content)
     }
-}
-
-/// Returns the position of the first byte from `position` on that is `wanted` or needs an escape in JSON, or
-/// the length of the text. It tests eight bytes at a time.
-#[inline]
-fn find_special_byte(text: &[u8], mut position: usize, wanted: u8) -> usize {
-    const ONES: u64 = 0x0101_0101_0101_0101;
-    while let Some(chunk) = text[position..].first_chunk() {
-        let word = u64::from_le_bytes(*chunk);
-        let below = |word: u64, limit: u8| word.wrapping_sub(ONES * u64::from(limit)) & !word;
-        let equal = |byte: u8| below(word ^ (ONES * u64::from(byte)), 1);
-        // A borrow can set the bits above a match, but never one below the first.
-        let matches = (equal(wanted) | equal(b'"') | equal(b'\\') | below(word, 0x20)) & (ONES * 0x80);
-        if matches != 0 {
-            return position + (matches.trailing_zeros() / 8) as usize;
-        }
-        position += 8;
-    }
-    let is_special = |byte: &u8| *byte == wanted || matches!(byte, b'"' | b'\\' | 0..0x20);
-    text[position..].iter().position(is_special).map_or(text.len(), |index| position + index)
 }
 
 fn count_line_breaks(text: &[u8]) -> usize {

@@ -187,7 +187,7 @@ impl RowWriter {
                     [] | b"\\N" => out.extend_from_slice(b"null"),
                     _ => {
                         let content = self.dialect.content(text, field);
-                        let content = str::from_utf8(&content)
+                        let content = simdutf8::basic::from_utf8(&content)
                             .map_err(|_| format!("column {}: not UTF-8", column.name))?;
                         ndjson::quote(content, out);
                     }
