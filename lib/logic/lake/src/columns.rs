@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use parquet::basic::{ConvertedType, Type as Physical};
-use parquet::column::writer::{ColumnCloseResult, ColumnWriter};
+use parquet::column::writer::ColumnWriter;
 use parquet::data_type::{
     BoolType, ByteArray, ByteArrayType, DoubleType, FixedLenByteArray, FixedLenByteArrayType, FloatType,
     Int32Type, Int64Type,
@@ -15,7 +15,7 @@ use parquet::schema::types::{ColumnDescPtr, Type as Node};
 
 use crate::Result;
 use crate::cell::Cell;
-use crate::dictionary::Dictionary;
+use crate::column_chunk::{Dictionary, EncodedChunk, Text, encode_plain};
 
 /// The rows of the next row group, stored by column.
 #[derive(Debug)]
@@ -107,7 +107,7 @@ impl RowGroupBuffer {
         let descriptors = file_writer.schema_descr().columns().to_vec();
         let mut group = file_writer.next_row_group()?;
         for (column, descriptor) in self.columns.iter_mut().zip(descriptors) {
-            if let Some((pages, description)) = column.encode_with_dictionary(descriptor)? {
+            if let Some((pages, description)) = column.encode(descriptor)? {
                 group.append_column(&pages, description)?;
             } else if let Some(writer) = group.next_column()? {
                 column.write(writer)?;
@@ -123,25 +123,36 @@ impl RowGroupBuffer {
 }
 
 impl ColumnBuffer {
-    /// Encodes a top-level column of integers or texts whose values repeat.
-    fn encode_with_dictionary(
-        &mut self,
-        descriptor: ColumnDescPtr,
-    ) -> Result<Option<(Bytes, ColumnCloseResult)>> {
+    /// Encodes a top-level column of integers or texts. Returns `None` for a column that is left to [`Self::write`].
+    fn encode(&mut self, descriptor: ColumnDescPtr) -> Result<Option<EncodedChunk>> {
         let levels = &self.definition_levels;
-        let chunk = match &self.values {
-            _ if self.has_many_values || self.repetition_levels.is_some() => None,
-            ColumnValues::Int64(values) if !values.is_sorted_by(|earlier, later| earlier < later) => {
-                Dictionary::new(values.iter().copied())
-                    .map(|dictionary| dictionary.encode(descriptor, levels))
+        let (plain_chunk, value_count) = match &mut self.values {
+            _ if self.repetition_levels.is_some() => return Ok(None),
+            ColumnValues::Int64(values) => {
+                if !self.has_many_values
+                    && !values.is_sorted_by(|earlier, later| earlier < later)
+                    && let Some(dictionary) = Dictionary::new(values.iter().copied())
+                {
+                    return Ok(Some(dictionary.encode(descriptor, levels)?));
+                }
+                (encode_plain(values.iter().copied(), 8 * values.len(), descriptor, levels)?, values.len())
             }
-            ColumnValues::Text { text, ends } => Dictionary::new(ranges(ends).map(|range| &text[range]))
-                .map(|dictionary| dictionary.encode(descriptor, levels)),
-            _ => None,
+            ColumnValues::Text { text, ends } => {
+                let values = ranges(ends).map(|range| Text::new(text, range));
+                if !self.has_many_values
+                    && let Some(dictionary) = Dictionary::new(values.clone())
+                {
+                    return Ok(Some(dictionary.encode(descriptor, levels)?));
+                }
+                let chunk = encode_plain(values, text.len(), descriptor, levels)?;
+                // A partition that gets no more rows must not keep this memory.
+                *text = String::new();
+                (chunk, ends.len())
+            }
+            _ => return Ok(None),
         };
-        self.has_many_values |=
-            chunk.is_none() && levels.iter().filter(|level| **level > 0).count() > 1 << 16;
-        Ok(chunk.transpose()?)
+        self.has_many_values |= value_count > 1 << 16;
+        Ok(plain_chunk)
     }
 
     fn write(&mut self, mut writer: SerializedColumnWriter) -> Result<()> {
@@ -197,7 +208,7 @@ impl ColumnBuffer {
 }
 
 /// Returns the adjacent ranges that have these ends.
-fn ranges(ends: &[usize]) -> impl ExactSizeIterator<Item = Range<usize>> {
+fn ranges(ends: &[usize]) -> impl ExactSizeIterator<Item = Range<usize>> + Clone {
     let mut start = 0;
     ends.iter().map(move |end| std::mem::replace(&mut start, *end)..*end)
 }
@@ -220,7 +231,8 @@ impl ColumnValues {
     }
 
     /// Appends a cell unless it is null, and returns the number of bytes added.
-    #[inline]
+    #[inline(always)]
+    #[expect(clippy::inline_always, reason = "a call costs as much as the work")]
     #[expect(
         clippy::cast_possible_truncation,
         reason = "Cell::from_json checked that the cell fits its column"

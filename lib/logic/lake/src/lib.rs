@@ -22,11 +22,11 @@
 
 mod cell;
 mod check;
+mod column_chunk;
 mod columns;
 mod compact;
 mod ddl;
 mod decimal;
-mod dictionary;
 mod error;
 mod expire;
 mod fit;

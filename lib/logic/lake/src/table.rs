@@ -12,9 +12,9 @@ use pipeline::{Partition, PartitionSource};
 use values::time;
 
 use crate::cell::Cell;
+use crate::column_chunk::ZSTD_LEVEL;
 use crate::columns::RowGroupBuffer;
 use crate::decimal;
-use crate::dictionary::ZSTD_LEVEL;
 use crate::schema::{ColumnType, Schema};
 use crate::writer::InvalidRow;
 use crate::{Error, Result};
@@ -52,7 +52,7 @@ impl Table {
             .set_offset_index_disabled(true)
             .set_created_by("bareplane".to_owned());
         for field in parquet_schema.get_fields() {
-            // The `parquet` crate gets these only if `Dictionary` has found too many different values.
+            // The `parquet` crate gets these only if they have no values.
             if matches!(field.get_physical_type(), Physical::INT64 | Physical::BYTE_ARRAY) {
                 properties = properties.set_column_dictionary_enabled(field.name().into(), false);
             }

@@ -37,6 +37,9 @@ pub struct WriterOptions {
 /// memory.
 const MAX_OPEN_FILES: usize = 64;
 
+/// A row group of this size is synced at once, while more rows arrive, so that the commit waits less for the disk.
+const EARLY_SYNC_BYTES: usize = 4 << 20;
+
 const MAX_HASHED_BYTES: usize = 4096;
 
 /// Returns the hash of a row, by which an input is recognized on resume.
@@ -509,6 +512,9 @@ impl SpoolFile {
         self.rows += self.spare_buffer.rows;
         self.spare_buffer.write(&mut writer)?;
         let size_after = writer.bytes_written();
+        if size_after - size_before >= EARLY_SYNC_BYTES {
+            writer.inner().sync_data().map_err(io_error(&self.path))?;
+        }
         self.writer = Some(writer);
         Ok((size_after - size_before) as u64)
     }

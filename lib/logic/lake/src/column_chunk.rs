@@ -1,11 +1,11 @@
-//! Encodes a Parquet column chunk of integers or texts with a dictionary.
+//! Encodes a Parquet column chunk of integers or texts, with or without a dictionary.
 //!
 //! The `parquet` crate needs a reference-counted handle for each text and compares every value with the
-//! bounds. Here values are borrowed and the bounds come from the dictionary. The layout is that of
+//! bounds. Here values are borrowed, and a dictionary gives the bounds. The layout is that of
 //! <https://parquet.apache.org/docs/file-format/data-pages/encodings/>.
 
-use std::collections::hash_map::Entry;
-use std::hash::Hash;
+use std::hash::{Hash, Hasher};
+use std::ops::Range;
 
 use bytes::Bytes;
 use foldhash::{HashMap, HashMapExt};
@@ -21,17 +21,57 @@ use parquet::schema::types::ColumnDescPtr;
 
 pub(crate) const ZSTD_LEVEL: i32 = 1;
 /// The limits that the `parquet` crate has by default.
-const MAX_DICTIONARY_BYTES: usize = 1 << 20;
+const MAX_PAGE_BYTES: usize = 1 << 20;
 const MAX_PAGE_ROWS: usize = 20_000;
 const MAX_BOUND_BYTES: usize = 64;
 
-/// A value of a column that can have a dictionary.
-pub(crate) trait DictionaryValue: Copy + Hash + Ord {
+/// The compressed pages of a column chunk, and their description.
+pub(crate) type EncodedChunk = (Bytes, ColumnCloseResult);
+
+/// A text, with its first sixteen bytes as a big-endian number. That alone settles most comparisons.
+#[derive(Clone, Copy, Eq, PartialOrd, Ord)]
+pub(crate) struct Text<'a> {
+    head: u128,
+    text: &'a str,
+}
+
+impl<'a> Text<'a> {
+    #[inline(always)]
+    #[expect(clippy::inline_always, reason = "a call costs as much as the work")]
+    pub(crate) fn new(buffer: &'a str, range: Range<usize>) -> Self {
+        let (rest, text) = (&buffer.as_bytes()[range.start..], &buffer[range]);
+        let head = match rest.first_chunk() {
+            Some(bytes) => {
+                u128::from_be_bytes(*bytes) & !u128::MAX.unbounded_shr(8 * to_u32(text.len().min(16)))
+            }
+            None => ndjson::load_short(text.as_bytes()).swap_bytes(),
+        };
+        Self { head, text }
+    }
+}
+
+impl PartialEq for Text<'_> {
+    #[inline]
+    fn eq(&self, other: &Self) -> bool {
+        let length = self.text.len();
+        self.head == other.head && length == other.text.len() && (length <= 16 || self.text == other.text)
+    }
+}
+
+impl Hash for Text<'_> {
+    #[inline]
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        if self.text.len() <= 16 { self.head.hash(state) } else { self.text.hash(state) }
+    }
+}
+
+/// A value of a column that is encoded here.
+pub(crate) trait ChunkValue: Copy + Hash + Ord {
     fn write_plain(self, out: &mut Vec<u8>);
     fn statistics(min: Self, max: Self, null_count: u64) -> Statistics;
 }
 
-impl DictionaryValue for i64 {
+impl ChunkValue for i64 {
     fn write_plain(self, out: &mut Vec<u8>) {
         out.extend_from_slice(&self.to_le_bytes());
     }
@@ -42,13 +82,14 @@ impl DictionaryValue for i64 {
     }
 }
 
-impl DictionaryValue for &str {
+impl ChunkValue for Text<'_> {
     fn write_plain(self, out: &mut Vec<u8>) {
-        out.extend_from_slice(&to_u32(self.len()).to_le_bytes());
-        out.extend_from_slice(self.as_bytes());
+        out.extend_from_slice(&to_u32(self.text.len()).to_le_bytes());
+        out.extend_from_slice(self.text.as_bytes());
     }
 
     fn statistics(min: Self, max: Self, null_count: u64) -> Statistics {
+        let (min, max) = (min.text, max.text);
         let (lower, upper) = (&min[..min.floor_char_boundary(MAX_BOUND_BYTES)], upper_bound(max));
         let bound = |text: &str| Some(ByteArray::from(text));
         ValueStatistics::new(bound(lower), bound(&upper), None, Some(null_count), false)
@@ -77,79 +118,142 @@ pub(crate) struct Dictionary<T> {
     max: T,
 }
 
-impl<T: DictionaryValue> Dictionary<T> {
+impl<T: ChunkValue> Dictionary<T> {
     /// Returns `None` if there are no values, or too many different ones.
     pub(crate) fn new(values: impl ExactSizeIterator<Item = T>) -> Option<Self> {
         let (mut page, mut indices) = (Vec::new(), Vec::with_capacity(values.len()));
         let mut index_by_value = HashMap::new();
         for value in values {
-            let next_index = to_u32(index_by_value.len());
-            indices.push(match index_by_value.entry(value) {
-                Entry::Occupied(entry) => *entry.get(),
-                Entry::Vacant(_) if page.len() > MAX_DICTIONARY_BYTES => return None,
-                Entry::Vacant(entry) => {
-                    value.write_plain(&mut page);
-                    *entry.insert(next_index)
-                }
-            });
+            if let Some(index) = index_by_value.get(&value) {
+                indices.push(*index);
+            } else if page.len() > MAX_PAGE_BYTES {
+                return None;
+            } else {
+                let index = to_u32(index_by_value.len());
+                value.write_plain(&mut page);
+                index_by_value.insert(value, index);
+                indices.push(index);
+            }
         }
         let (min, max) = (*index_by_value.keys().min()?, *index_by_value.keys().max()?);
         Some(Self { page, entry_count: index_by_value.len(), indices, min, max })
     }
 
-    /// Returns the compressed pages of a column without nesting, and their description. `levels` has the
-    /// definition level of each row.
-    pub(crate) fn encode(&self, column: ColumnDescPtr, levels: &[i16]) -> Result<(Bytes, ColumnCloseResult)> {
-        let mut chunk = TrackedWrite::new(Vec::new());
-        let mut page_writer = SerializedPageWriter::new(&mut chunk);
-        let mut compressor = zstd::bulk::Compressor::new(ZSTD_LEVEL)?;
-        let page = Page::DictionaryPage {
-            buf: compressor.compress(&self.page)?.into(),
-            num_values: to_u32(self.entry_count),
-            encoding: Encoding::PLAIN,
-            is_sorted: false,
-        };
-        let dictionary_page = page_writer.write_page(CompressedPage::new(page, self.page.len()))?;
-        let mut uncompressed_bytes = dictionary_page.uncompressed_size;
+    /// Encodes a column without nesting. `levels` has the definition level of each row.
+    pub(crate) fn encode(&self, column: ColumnDescPtr, levels: &[i16]) -> Result<EncodedChunk> {
+        let mut writer = ChunkWriter::new(column, Some((&self.page, self.entry_count)))?;
         let bit_width = self.entry_count.next_power_of_two().trailing_zeros().max(1);
-        let (mut indices, mut content) = (&self.indices[..], Vec::new());
+        let mut indices = &self.indices[..];
         for levels in levels.chunks(MAX_PAGE_ROWS) {
-            content.clear();
-            if column.max_def_level() > 0 {
-                let mut run = Vec::new();
-                write_run(levels, 1, |level| level.cast_unsigned().into(), &mut run);
-                content.extend_from_slice(&to_u32(run.len()).to_le_bytes());
-                content.append(&mut run);
-            }
-            let page_indices;
-            (page_indices, indices) = indices.split_at(levels.iter().filter(|level| **level > 0).count());
-            content.push(bit_width.to_le_bytes()[0]);
-            write_run(page_indices, bit_width, |index| index, &mut content);
-            let page = Page::DataPage {
-                buf: compressor.compress(&content)?.into(),
-                num_values: to_u32(levels.len()),
-                encoding: Encoding::RLE_DICTIONARY,
-                def_level_encoding: Encoding::RLE,
-                rep_level_encoding: Encoding::RLE,
-                statistics: None,
-            };
-            uncompressed_bytes +=
-                page_writer.write_page(CompressedPage::new(page, content.len()))?.uncompressed_size;
+            writer.write_data_page(levels, |count, page| {
+                page.push(bit_width.to_le_bytes()[0]);
+                write_run(&indices[..count], bit_width, |index| index, page);
+                indices = &indices[count..];
+            })?;
         }
-        let chunk = Bytes::from(chunk.into_inner()?);
-        let metadata = ColumnChunkMetaData::builder(column)
+        writer.finish(
+            levels.len(),
+            T::statistics(self.min, self.max, (levels.len() - self.indices.len()) as u64),
+        )
+    }
+}
+
+/// Encodes a column like [`Dictionary::encode`], with the values themselves, which take about `value_bytes` in all.
+/// Returns `None` if there are none.
+pub(crate) fn encode_plain<T: ChunkValue>(
+    mut values: impl ExactSizeIterator<Item = T> + Clone,
+    value_bytes: usize,
+    column: ColumnDescPtr,
+    levels: &[i16],
+) -> Result<Option<EncodedChunk>> {
+    let Some(first) = values.clone().next() else { return Ok(None) };
+    let (mut min, mut max, null_count) = (first, first, levels.len() - values.len());
+    let mut writer = ChunkWriter::new(column, None)?;
+    for levels in levels.chunks(levels.len().div_ceil(1 + value_bytes / MAX_PAGE_BYTES).min(MAX_PAGE_ROWS)) {
+        writer.write_data_page(levels, |count, page| {
+            for value in values.by_ref().take(count) {
+                (min, max) = (min.min(value), max.max(value));
+                value.write_plain(page);
+            }
+        })?;
+    }
+    writer.finish(levels.len(), T::statistics(min, max, null_count as u64)).map(Some)
+}
+
+/// Compresses and collects the pages of a chunk.
+struct ChunkWriter {
+    column: ColumnDescPtr,
+    chunk: TrackedWrite<Vec<u8>>,
+    compressor: zstd::bulk::Compressor<'static>,
+    page: Vec<u8>,
+    /// The size of the dictionary page; 0 without one.
+    data_offset: usize,
+    uncompressed_bytes: usize,
+}
+
+impl ChunkWriter {
+    /// Starts a chunk. `dictionary` has the content of its page and the number of entries.
+    fn new(column: ColumnDescPtr, dictionary: Option<(&[u8], usize)>) -> Result<Self> {
+        let (chunk, compressor) = (TrackedWrite::new(Vec::new()), zstd::bulk::Compressor::new(ZSTD_LEVEL)?);
+        let mut writer =
+            Self { column, chunk, compressor, page: Vec::new(), data_offset: 0, uncompressed_bytes: 0 };
+        if let Some((content, entry_count)) = dictionary {
+            let (buf, num_values) = (writer.compressor.compress(content)?.into(), to_u32(entry_count));
+            let page = Page::DictionaryPage { buf, num_values, encoding: Encoding::PLAIN, is_sorted: false };
+            writer.append(CompressedPage::new(page, content.len()))?;
+            writer.data_offset = writer.chunk.bytes_written();
+        }
+        Ok(writer)
+    }
+
+    /// Writes the rows that have these levels. `write_values` gets the number of those that are not null.
+    fn write_data_page(
+        &mut self,
+        levels: &[i16],
+        write_values: impl FnOnce(usize, &mut Vec<u8>),
+    ) -> Result<()> {
+        self.page.clear();
+        if self.column.max_def_level() > 0 {
+            let mut run = Vec::new();
+            write_run(levels, 1, |level| level.cast_unsigned().into(), &mut run);
+            self.page.extend_from_slice(&to_u32(run.len()).to_le_bytes());
+            self.page.append(&mut run);
+        }
+        write_values(levels.iter().filter(|level| **level > 0).count(), &mut self.page);
+        let page = Page::DataPage {
+            buf: self.compressor.compress(&self.page)?.into(),
+            num_values: to_u32(levels.len()),
+            encoding: if self.data_offset > 0 { Encoding::RLE_DICTIONARY } else { Encoding::PLAIN },
+            def_level_encoding: Encoding::RLE,
+            rep_level_encoding: Encoding::RLE,
+            statistics: None,
+        };
+        self.append(CompressedPage::new(page, self.page.len()))
+    }
+
+    fn append(&mut self, page: CompressedPage) -> Result<()> {
+        self.uncompressed_bytes +=
+            SerializedPageWriter::new(&mut self.chunk).write_page(page)?.uncompressed_size;
+        Ok(())
+    }
+
+    fn finish(self, row_count: usize, statistics: Statistics) -> Result<EncodedChunk> {
+        let (chunk, has_dictionary) = (Bytes::from(self.chunk.into_inner()?), self.data_offset > 0);
+        let mut encodings = vec![Encoding::PLAIN, Encoding::RLE];
+        encodings.extend(has_dictionary.then_some(Encoding::RLE_DICTIONARY));
+        let metadata = ColumnChunkMetaData::builder(self.column)
             .set_compression(Compression::ZSTD(ZstdLevel::try_new(ZSTD_LEVEL)?))
-            .set_encodings(vec![Encoding::PLAIN, Encoding::RLE, Encoding::RLE_DICTIONARY])
+            .set_encodings(encodings)
             .set_total_compressed_size(chunk.len().try_into()?)
-            .set_total_uncompressed_size(uncompressed_bytes.try_into()?)
-            .set_num_values(levels.len().try_into()?)
-            .set_dictionary_page_offset(Some(0))
-            .set_data_page_offset(dictionary_page.bytes_written.try_into()?)
-            .set_statistics(T::statistics(self.min, self.max, (levels.len() - self.indices.len()) as u64))
+            .set_total_uncompressed_size(self.uncompressed_bytes.try_into()?)
+            .set_num_values(row_count.try_into()?)
+            .set_dictionary_page_offset(has_dictionary.then_some(0))
+            .set_data_page_offset(self.data_offset.try_into()?)
+            .set_statistics(statistics)
             .build()?;
         let description = ColumnCloseResult {
             bytes_written: chunk.len() as u64,
-            rows_written: levels.len() as u64,
+            rows_written: row_count as u64,
             metadata,
             bloom_filter: None,
             column_index: None,
@@ -251,8 +355,21 @@ mod tests {
 
     #[test]
     fn too_many_or_no_values_get_no_dictionary() {
-        check_round_trip(&(0..140_000).map(|row| Some(-row)).collect::<Vec<_>>(), false);
+        check_round_trip(&(0..170_000).map(|row| (row % 9 != 0).then_some(-row)).collect::<Vec<_>>(), false);
         check_round_trip(&[None, None], false);
+    }
+
+    #[test]
+    fn texts_compare_like_strings_whatever_follows_them() {
+        let endings = ["", "\0", "a", "b", "é", "ab"];
+        let texts =
+            [0, 3, 14, 15, 16].map(|length| endings.map(|ending| "a".repeat(length) + ending)).concat();
+        for (left, right) in texts.iter().flat_map(|left| texts.iter().map(move |right| (left, right))) {
+            let buffer = format!("{left}{right}");
+            let [first, second] =
+                [0..left.len(), left.len()..buffer.len()].map(|range| Text::new(&buffer, range));
+            assert_eq!((first.cmp(&second), first == second), (left.cmp(right), left == right), "{buffer}");
+        }
     }
 
     #[test]
