@@ -123,7 +123,8 @@ impl FromStr for Decimal {
 }
 
 /// Parses the common case quickly: at most 18 digits on each side of the point, and no exponent.
-#[inline]
+#[inline(always)]
+#[expect(clippy::inline_always, reason = "returning the number through memory costs as much as parsing it")]
 fn parse_short(digits: &[u8]) -> Option<Decimal> {
     const FRACTION_SCALES: [i128; 19] = {
         let mut scales = [FRACTION_SCALE; 19];
@@ -134,6 +135,12 @@ fn parse_short(digits: &[u8]) -> Option<Decimal> {
         }
         scales
     };
+    if let Some((integer, fraction)) = parse_word(digits) {
+        return Some(Decimal {
+            integer: integer.into(),
+            fraction: i128::from(fraction) * FRACTION_SCALES[8],
+        });
+    }
     let parse_digits = |start: usize| {
         let (mut value, mut position) = (0_u64, start);
         while let Some(byte) = digits.get(position)
@@ -156,6 +163,28 @@ fn parse_short(digits: &[u8]) -> Option<Decimal> {
     let (fraction, end) = parse_digits(position + 1)?;
     (end == digits.len())
         .then(|| Decimal { integer, fraction: i128::from(fraction) * FRACTION_SCALES[end - position - 1] })
+}
+
+/// Parses four to eight bytes, as most amounts have, without a branch on the number of digits. Returns the integer and
+/// eight digits of the fraction.
+#[inline]
+fn parse_word(text: &[u8]) -> Option<(u64, u64)> {
+    const ONES: u64 = 0x0101_0101_0101_0101;
+    let bits = 8 * u32::try_from(text.len()).ok().filter(|length| *length <= 8)?;
+    let half = |bytes: &[u8; 4]| u64::from(u32::from_le_bytes(*bytes) ^ 0x3030_3030);
+    let word = half(text.first_chunk()?) | half(text.last_chunk()?) << (bits - 32);
+    let non_digits = |word: u64| (word | word.wrapping_add(0x76 * ONES)) & (0x80 * ONES);
+    let point = (non_digits(word).trailing_zeros() & !7).min(bits);
+    let fraction = word.unbounded_shr(point + 8);
+    let has_point = word.unbounded_shr(point) & 0xff == u64::from(b'.' ^ b'0') && point + 8 < bits;
+    // Each step joins neighbours: digits to pairs, these to groups of four, and those to the number.
+    let number = |digits: u64| {
+        let pairs = (digits * 10 + (digits >> 8)) & 0x00ff_00ff_00ff_00ff;
+        let groups = (pairs * 100 + (pairs >> 16)) & 0x0000_ffff_0000_ffff;
+        (groups * 10_000 + (groups >> 32)) & 0xffff_ffff
+    };
+    (point > 0 && (has_point || point == bits) && non_digits(fraction) == 0)
+        .then(|| (number(word << (64 - point)), number(fraction)))
 }
 
 /// Formats as a JSON number without trailing zeros.
@@ -192,6 +221,13 @@ mod tests {
 
     fn round_trip(text: &str) -> String {
         text.parse::<Decimal>().unwrap().to_string()
+    }
+
+    proptest! {
+        #[test]
+        fn short_numbers_parse_like_long_ones(text in "-?[1-9][0-9]{0,7}[./:eé]?[0-9]{0,5}|[1-9][0-9.]{2,8}") {
+            prop_assert_eq!(text.parse::<Decimal>().ok(), Decimal::parse_long(&text).ok());
+        }
     }
 
     #[test]

@@ -1,15 +1,13 @@
 //! Aggregates whole blocks on the threads that parse them, so that the main thread only merges the results.
 
-use event_windows::Combiner;
+use event_windows::{Combiner, Input};
 use ndjson::LineBlock;
 
 use crate::job::Job;
-use crate::parse::Batch;
+use crate::parse::{Batch, MAX_LINE_BYTES};
 
 /// The minimum number of rows for each partial aggregate at which combining saves work.
 const MIN_ROWS_PER_GROUP: usize = 4;
-/// The number of lines that are parsed before their events are added.
-const RUN_LINES: usize = 32;
 /// The maximum number of blocks between two attempts.
 const MAX_PAUSE_BLOCKS: u32 = 64;
 
@@ -22,28 +20,32 @@ pub(crate) struct CombinedBlock {
 
 /// Parses and aggregates a block. Returns `None` if its rows must be processed one by one, or if that is faster.
 pub(crate) fn combine(job: &Job, block: &LineBlock, batch: &mut Batch) -> Option<CombinedBlock> {
-    if job.dedupe_within_us.is_some() || job.parser.envelope.is_some() {
+    if job.dedupe_within_us.is_some() || job.parser.envelope.is_some() || job.parser.joined_topic.is_some() {
         return None;
     }
     let mut combiner = Combiner::new(&job.plan)?;
-    let (mut row_count, mut are_valid) = (0, true);
-    // The events are used up in small runs, so that they never leave the processor's first cache.
-    job.parser.parse_block_in_runs(block, batch, RUN_LINES, &mut |batch| {
-        for line in &batch.events {
-            match &line.result {
-                Ok(event) => combiner.add(
-                    event.time_us,
-                    batch.key(event),
-                    batch.values(event, job.parser.inputs.len()),
-                ),
-                Err(_) => are_valid = false,
-            }
+    let (parser, selector) = (&job.parser, &job.parser.field_selectors[0]);
+    let (mut values, mut inputs) = (selector.empty_slots(), vec![Input::Nothing; parser.inputs.len()]);
+    let (mut rest, mut scratch, mut row_count, mut line_count) = (block.text()?, parser.new_scratch(), 0, 0);
+    while !rest.is_empty() {
+        let (length, scan_result) = selector.extract_first_line(rest, &mut batch.shape_cache, &mut values);
+        let line = (length <= MAX_LINE_BYTES).then_some(&rest.as_bytes()[..length])?;
+        (rest, line_count) = (&rest[length + 1..], line_count + 1);
+        if scan_result.is_err() {
+            line.trim_ascii().is_empty().then_some(())?;
+            continue;
         }
-        row_count += batch.events.len();
-        batch.clear_events();
-    });
-    let is_useful = are_valid && combiner.group_count() * MIN_ROWS_PER_GROUP <= row_count;
-    is_useful.then_some(CombinedBlock { combiner, row_count: row_count as u64, line_count: batch.line_count })
+        row_count += 1;
+        if let Some((time_us, key)) = parser.borrow_event(&values, &mut scratch, &mut inputs) {
+            combiner.add(time_us, key.as_bytes(), inputs.iter().copied());
+        } else {
+            batch.clear();
+            let event = parser.build_event(&values, line, &mut scratch, batch).ok()?;
+            combiner.add(event.time_us, batch.key(&event), batch.values(&event, inputs.len()));
+        }
+    }
+    let is_useful = combiner.group_count() * MIN_ROWS_PER_GROUP <= row_count;
+    is_useful.then_some(CombinedBlock { combiner, row_count: row_count as u64, line_count })
 }
 
 /// Decides which blocks to combine. It backs off while that fails, as with many keys or late rows.

@@ -98,7 +98,7 @@ pub(crate) struct Batch {
     values: Vec<StoredValue>,
     numbers: Vec<Decimal>,
     /// Outlives the events, since it takes many lines to learn.
-    shape_cache: ShapeCache,
+    pub(crate) shape_cache: ShapeCache,
 }
 
 /// A parsed line: its position in the block, and its event or error.
@@ -155,11 +155,6 @@ pub(crate) struct Scratch {
 impl Batch {
     pub(crate) fn clear(&mut self) {
         self.line_count = 0;
-        self.clear_events();
-    }
-
-    /// Removes the events, and keeps counting lines.
-    pub(crate) fn clear_events(&mut self) {
         self.events.clear();
         self.span_text.clear();
         self.values.clear();
@@ -223,17 +218,6 @@ impl RowParser {
 
     /// Parses the lines of a block into `batch`, skipping blank lines.
     pub(crate) fn parse_block(&self, block: &LineBlock, batch: &mut Batch) {
-        self.parse_block_in_runs(block, batch, usize::MAX, &mut |_| {});
-    }
-
-    /// Like [`Self::parse_block`], but calls `consume` whenever `batch` has `run_len` events, and at the end.
-    pub(crate) fn parse_block_in_runs(
-        &self,
-        block: &LineBlock,
-        batch: &mut Batch,
-        run_len: usize,
-        consume: &mut dyn FnMut(&mut Batch),
-    ) {
         batch.clear();
         let mut scratch = self.new_scratch();
         let Some(block_text) = block.text() else {
@@ -244,7 +228,7 @@ impl RowParser {
                 batch.push_line(start, length, parse_result);
                 start += length + 1;
             }
-            return consume(batch);
+            return;
         };
         let (mut start, mut values) = (0, self.field_selectors[0].empty_slots());
         while start < block_text.len() {
@@ -264,11 +248,7 @@ impl RowParser {
                 batch.push_line(start, line_len, parse_result);
             }
             start += line_len + 1;
-            if batch.events.len() >= run_len {
-                consume(batch);
-            }
         }
-        consume(batch);
     }
 
     pub(crate) fn parse_line(
@@ -312,7 +292,7 @@ impl RowParser {
     }
 
     #[inline(always)]
-    fn build_event(
+    pub(crate) fn build_event(
         &self,
         values: &[Value],
         line: &[u8],
@@ -329,6 +309,37 @@ impl RowParser {
         };
         (event.topic, event.partition) = (topic, partition);
         Ok(event)
+    }
+
+    /// Returns the time and key of a row that is not joined, and sets the `inputs` of its aggregates, without a copy.
+    /// Returns `None` for the less common rows, which need [`Self::build_event`].
+    #[inline(always)]
+    pub(crate) fn borrow_event<'a>(
+        &self,
+        values: &[Value<'a>],
+        scratch: &mut Scratch,
+        inputs: &mut [Input],
+    ) -> Option<(i64, &'a str)> {
+        let [key_field] = &self.key_fields[..] else { return None };
+        let Value::Text(key) = values[key_field.slot] else { return None };
+        if key.as_plain_str().is_none() || self.may_be_change(0, values) {
+            return None;
+        }
+        for (index, input) in self.inputs.iter().enumerate() {
+            inputs[index] = match input {
+                AggregateInput::Row => Input::Present,
+                AggregateInput::SameAs(earlier) => inputs[*earlier],
+                AggregateInput::Number(field) => match values[field.slot] {
+                    Value::Number(text) => Input::Number(text.parse().ok()?),
+                    _ => return None,
+                },
+                AggregateInput::Any(_) => return None,
+            };
+        }
+        Some((
+            self.parse_time(&self.time_fields[0], values, &mut scratch.timestamp_parser).ok()?,
+            key.quoted(),
+        ))
     }
 
     pub(crate) fn parse_joined_row(
