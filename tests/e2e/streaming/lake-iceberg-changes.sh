@@ -71,6 +71,15 @@ sql "TRUNCATE orders"
 synchronize
 proved "a truncate removes exactly the rows before it, although the partitions deliver it at different times, also as merged lines"
 
+# Each of these inserts has over 4 MiB, so lake-sink merges it before the next statement.
+insert 1 6000
+sql "UPDATE orders SET id = id + 20000 WHERE id % 20 = 0; DELETE FROM orders WHERE id % 30 = 0"
+insert 6001 12000
+sql "UPDATE orders SET city = 'later' WHERE id % 10 = 0"
+insert 30 30
+synchronize
+proved "a batch that is merged in parts keeps the long values, moves and deletes of its earlier parts"
+
 kafka_topic keyless 2
 send_change() { printf '{"record":"row_change","op":"%s","after":{"id":1,"v":"%s"},"src":{"lsn":"0/%s","seq":1}}\n' "${@:2}" | kcat -b "$KAFKA" -P -t keyless -p "$1"; }
 send_change 1 c old 8

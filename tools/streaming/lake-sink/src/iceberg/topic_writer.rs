@@ -15,6 +15,10 @@ use crate::row::Row;
 
 /// The size of the lines at which changes are merged. Each merge reads the keys of the table's files.
 const MAX_WAITING_BYTES: usize = 128 << 20;
+/// Changes that come straight from a source's log are merged earlier, to save memory: at this size, plus so much for
+/// each stored row that reading the keys stays cheap in comparison.
+const EARLY_MERGE_BYTES: usize = 4 << 20;
+const EARLY_MERGE_BYTES_PER_ROW: usize = 24;
 
 /// The property with the key that the source had at the last commit.
 const SOURCE_KEY: &str = "bareplane.source-key";
@@ -60,6 +64,7 @@ pub(super) struct TopicWriter {
     declared: Option<SourceColumns>,
     guard: KeyGuard<Key>,
     merger: Merger<Key>,
+    early_merge_bytes: usize,
     /// Whether the table has the columns of Kafka Connect's wrapper, as earlier releases created them.
     stores_wrapper: bool,
 }
@@ -88,6 +93,7 @@ impl TopicWriter {
             declared: Some(declared),
             guard: KeyGuard::new(Vec::new(), None),
             merger: Merger::default(),
+            early_merge_bytes: early_merge_bytes(&table),
             stores_wrapper: names().any(|name| name == "payload")
                 && names().all(|name| name == "schema" || name == "payload"),
             target: TableTarget::new(table),
@@ -126,6 +132,7 @@ impl TopicWriter {
     pub(super) fn commit(&mut self, offsets: BTreeMap<String, CommittedOffsets>) -> Result<(Committed, u64)> {
         let committed = self.target.table.commit(offsets)?;
         self.target.after_commit();
+        self.early_merge_bytes = early_merge_bytes(&self.target.table);
         if let Err(error) = self.target.table.merge_tiny_files() {
             cli::warn(format!("{}: small files were not merged: {error}", self.target.table.table().name()));
         }
@@ -137,7 +144,11 @@ impl TopicWriter {
     pub(super) fn write(&mut self, row: &Row, policy: RowPolicy) -> Result<Outcome> {
         if self.has_key && !policy.keeps_changes {
             let outcome = self.write_keyed(row, policy)?;
-            if self.merger.has_reached(usize::MAX / 2, MAX_WAITING_BYTES * 2) || self.guard.is_full() {
+            // Only the source itself declares a key. Messages of several partitions need a large batch to be sorted.
+            let is_in_order =
+                !policy.source_key.is_empty() && !policy.is_partitioned && !self.merger.has_deferred();
+            let max_bytes = if is_in_order { self.early_merge_bytes } else { MAX_WAITING_BYTES * 2 };
+            if self.merger.has_reached(usize::MAX / 2, max_bytes) || self.guard.is_full() {
                 self.merge(false)?;
             }
             return Ok(outcome);
@@ -397,6 +408,13 @@ impl TopicWriter {
 }
 
 pub(super) const NEW_TABLE_HINT: &str = "drop the table or use another --topic, and send all rows again: db-extract --resnapshot, or a new snapshot of Debezium";
+
+fn early_merge_bytes(table: &TableWriter) -> usize {
+    let snapshot = table.table().metadata().current_snapshot();
+    let rows = snapshot.map_or(Some(0), |snapshot| snapshot.summary.get("total-records")?.parse().ok());
+    let bytes = rows.unwrap_or(usize::MAX).saturating_mul(EARLY_MERGE_BYTES_PER_ROW);
+    bytes.saturating_add(EARLY_MERGE_BYTES).min(MAX_WAITING_BYTES * 2)
+}
 
 fn has_null_key(message: &[u8]) -> bool {
     let mut is_null = false;
