@@ -56,9 +56,9 @@ fn find_marked(bytes: &[u8], mut pos: usize, mark: impl Fn(&Chunk) -> u32) -> us
 #[inline]
 pub fn load_short(bytes: &[u8]) -> u128 {
     let length = bytes.len();
-    if let Some((first, last)) = bytes.first_chunk().zip(bytes.last_chunk()) {
+    if let Some((first, last)) = bytes.first_chunk::<8>().zip(bytes.last_chunk()) {
         u128::from(u64::from_le_bytes(*first)) | u128::from(u64::from_le_bytes(*last)) << (8 * (length - 8))
-    } else if let Some((first, last)) = bytes.first_chunk().zip(bytes.last_chunk()) {
+    } else if let Some((first, last)) = bytes.first_chunk::<4>().zip(bytes.last_chunk()) {
         (u64::from(u32::from_le_bytes(*first)) | u64::from(u32::from_le_bytes(*last)) << (8 * (length - 4)))
             .into()
     } else if length > 0 {

@@ -124,7 +124,6 @@ impl FromStr for Decimal {
 
 /// Parses the common case quickly: at most 18 digits on each side of the point, and no exponent.
 #[inline(always)]
-#[expect(clippy::inline_always, reason = "returning the number through memory costs as much as parsing it")]
 fn parse_short(digits: &[u8]) -> Option<Decimal> {
     const FRACTION_SCALES: [i128; 19] = {
         let mut scales = [FRACTION_SCALE; 19];
