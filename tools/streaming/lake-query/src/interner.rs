@@ -24,7 +24,7 @@ pub(crate) struct StringInterner {
     strings: StringViewBuilder,
     /// A view that identifies each string, indexed by ID.
     views: Vec<u128>,
-    /// A direct-mapped cache from a view's hash to the last ID seen with it. A hit costs one comparison.
+    /// A two-way cache from a view's hash to an ID. Its second half has the IDs that the first has evicted.
     cache: Vec<u32>,
     /// The data buffers of the previous batch.
     buffers: Vec<Buffer>,
@@ -45,18 +45,23 @@ impl StringInterner {
     pub(crate) fn intern(&mut self, column: &StringViewArray, ids: &mut Vec<usize>) {
         let is_shared = self.track_buffers(column.data_buffers());
         let nulls = column.nulls();
-        self.cache.resize(1 << CACHE_BITS, 0);
+        let is_null = |row| nulls.is_some_and(|nulls| nulls.is_null(row));
+        self.cache.resize(2 << CACHE_BITS, 0);
         ids.resize(column.len(), 0);
+        // Misses are collected without a branch, so that the processor overlaps the lookups.
+        let (mut missed_rows, mut miss_count) = (vec![0; column.len()], 0);
+        let (cache, views) = (&self.cache[..1 << CACHE_BITS], &self.views[..]);
         for (row, (id, view)) in ids.iter_mut().zip(column.views()).enumerate() {
-            *id = if nulls.is_some_and(|nulls| nulls.is_null(row)) {
+            *id = cache[cache_slot(*view)] as usize;
+            missed_rows[miss_count] = row;
+            miss_count += usize::from(is_null(row) || views.get(*id) != Some(view));
+        }
+        for &row in &missed_rows[..miss_count] {
+            let view = column.views()[row];
+            ids[row] = if is_null(row) {
                 self.null_id.unwrap_or_else(|| self.insert(None))
-            } else if is_shared || is_inline(*view) {
-                let cached_id = self.cache[cache_slot(*view)] as usize;
-                if self.views.get(cached_id) == Some(view) {
-                    cached_id
-                } else {
-                    self.intern_and_cache(column.value(row), *view)
-                }
+            } else if is_shared || is_inline(view) {
+                self.intern_and_cache(column.value(row), view)
             } else {
                 self.get_or_insert(column.value(row))
             };
@@ -80,13 +85,18 @@ impl StringInterner {
         is_same
     }
 
-    #[inline(never)]
     fn intern_and_cache(&mut self, text: &str, view: u128) -> usize {
+        let slots = [cache_slot(view), cache_slot(view) + (1 << CACHE_BITS)];
+        let cached_ids = slots.map(|slot| self.cache[slot] as usize);
+        if let Some(id) = cached_ids.into_iter().find(|id| self.views.get(*id) == Some(&view)) {
+            return id;
+        }
         let id = self.get_or_insert(text);
         if std::mem::replace(&mut self.views[id], view) == NO_VIEW && !is_inline(view) {
             self.buffer_dependent_ids.push(id);
         }
-        self.cache[cache_slot(view)] = u32::try_from(id).unwrap_or_default();
+        self.cache[slots[1]] = self.cache[slots[0]];
+        self.cache[slots[0]] = u32::try_from(id).unwrap_or_default();
         id
     }
 
@@ -141,6 +151,16 @@ mod tests {
             assert_eq!(intern_column(&mut interner, &column), [0, 1, 2, 3, 4, 0, 1, 2, 3, 4]);
         }
         assert_eq!(interner.finish().iter().collect::<Vec<_>>(), values);
+    }
+
+    #[test]
+    fn strings_that_share_a_slot_keep_their_ids() {
+        let ids: Vec<usize> = (0..3 << CACHE_BITS).collect();
+        let column = StringViewArray::from_iter_values(ids.iter().map(|id| format!("{id:0$}", id % 20)));
+        let mut interner = StringInterner::default();
+        for _ in 0..3 {
+            assert_eq!(intern_column(&mut interner, &column), ids);
+        }
     }
 
     #[test]
