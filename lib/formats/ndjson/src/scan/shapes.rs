@@ -214,7 +214,7 @@ fn other_value_length(text: &str, start: usize, edge: &Edge) -> Option<usize> {
 /// Returns the end offset of a keyword, or of a short number without exponent. `None` only means that the caller must
 /// use the general scanner.
 #[inline(always)]
-fn simple_scalar_end(bytes: &[u8], start: usize) -> Option<usize> {
+pub(super) fn simple_scalar_end(bytes: &[u8], start: usize) -> Option<usize> {
     let chunk = load_chunk(bytes, start)?;
     let mut mask = non_digit_mask(chunk);
     let mut first_digit = 0;
@@ -244,7 +244,7 @@ fn simple_scalar_end(bytes: &[u8], start: usize) -> Option<usize> {
 
 /// Returns the value of a text that is valid JSON, and no string.
 #[inline]
-fn simple_value(json: &str) -> Value<'_> {
+pub(super) fn simple_value(json: &str) -> Value<'_> {
     match json.as_bytes().first() {
         Some(..=b'9') => Value::Number(json),
         Some(b'{') => Value::Object(json),

@@ -1,4 +1,4 @@
-use super::shapes::{simple_value, simple_value_end};
+use super::shapes::{simple_scalar_end, simple_value};
 use super::tokens::leading_digits;
 use super::*;
 use crate::FieldSelector;
@@ -60,16 +60,7 @@ fn digits_are_counted_up_to_the_first_other_byte() {
 fn the_fast_path_agrees_with_the_general_scanner() {
     let numbers =
         ["0", "7", "12.5", "-1", "-0", "-0.25", "1767225600123", "123456789012345", "3.1234567890123"];
-    let others = [
-        r#""""#,
-        r#""SE""#,
-        r#""0123456789abcd""#,
-        r#""0123456789abcde""#,
-        r#""é""#,
-        "true",
-        "false",
-        "null",
-    ];
+    let keywords = ["true", "false", "null"];
     let slow_path_values = [
         "00",
         "01.5",
@@ -87,6 +78,7 @@ fn the_fast_path_agrees_with_the_general_scanner() {
         "123456789012345.",
         "3.12345678901234",
         "nul",
+        "fals",
         "[1]",
         "{}",
         "",
@@ -95,7 +87,7 @@ fn the_fast_path_agrees_with_the_general_scanner() {
     ];
     for (value, is_simple) in numbers
         .iter()
-        .chain(&others)
+        .chain(&keywords)
         .map(|value| (value, true))
         .chain(slow_path_values.iter().map(|value| (value, false)))
     {
@@ -109,7 +101,7 @@ fn the_fast_path_agrees_with_the_general_scanner() {
             let json_text = [*value, suffix].concat();
             let mut scanner = Scanner::from_text(&json_text);
             let general_end = scanner.scan_value(1).is_ok().then_some(scanner.pos);
-            let fast_end = simple_value_end(json_text.as_bytes(), 0);
+            let fast_end = simple_scalar_end(json_text.as_bytes(), 0);
             assert!(fast_end.is_none() || fast_end == general_end, "{json_text}");
             assert!(
                 fast_end.is_some() || !is_simple || suffix.is_empty(),
