@@ -17,8 +17,13 @@ uses() {
   done
 }
 
-# Prints an unused TCP port on loopback.
-free_port() { python3 -c 'import socket; s = socket.socket(); s.bind(("127.0.0.1", 0)); print(s.getsockname()[1])'; }
+# Prints an unused TCP port on loopback. The kernel may assign an ephemeral port again before its server binds it, so
+# this one lies below that range, and follows the process ID: consecutive calls differ.
+free_port() {
+  local probe='import os, socket; port = 20000 + os.getpid() % 10000; socket.socket().bind(("127.0.0.1", port)); print(port)'
+  for _ in {1..20}; do ! python3 -c "$probe" 2>/dev/null || return 0; done
+  python3 -c "$probe"
+}
 # is_listening PORT: whether the loopback port accepts connections.
 is_listening() { (: <"/dev/tcp/127.0.0.1/$1") 2>/dev/null; }
 

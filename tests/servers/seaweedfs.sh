@@ -8,14 +8,10 @@
 need_seaweedfs() { need_forge SEAWEEDFS seaweedfs=4.18 && need_wheel BOTO boto3==1.45.9 boto3; }
 
 seaweedfs_up() {
-  local dir=$1/seaweedfs name port ports=()
+  local dir=$1/seaweedfs name ports=()
   mkdir -p "$dir"
   s3_environment
-  for name in {master,volume,filer}.port{,.grpc} s3.port.grpc; do
-    # None of the ports is bound yet, so free_port may repeat one.
-    while port=$(free_port) && [[ "$S3 ${ports[*]} " == *[:=]"$port "* ]]; do :; done
-    ports+=("-$name=$port")
-  done
+  for name in {master,volume,filer}.port{,.grpc} s3.port.grpc; do ports+=("-$name=$(free_port)"); done
   jq -n '{identities: [{name: "tests", actions: ["Admin", "Read", "Write", "List", "Tagging"],
     credentials: [{accessKey: env.AWS_ACCESS_KEY_ID, secretKey: env.AWS_SECRET_ACCESS_KEY}]}]}' >"$dir/identities.json"
   "$SEAWEEDFS/bin/weed" server -dir="$dir" -ip=127.0.0.1 -ip.bind=127.0.0.1 "${ports[@]}" -master.telemetry=false \
