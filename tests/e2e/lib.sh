@@ -107,11 +107,12 @@ random_sleep() { sleep "$(awk -v max_ms="$1" -v random="$RANDOM" 'BEGIN {print m
 # kill_repeatedly NAME MS COMMAND…: starts the command and kills its process NAME after up to MS milliseconds. Repeats
 # until ten kills have hit, or a hundred with SOAK=1. Sets KILLED to their number.
 kill_repeatedly() {
-  local name=$1 max_ms=$2 rounds=10 status pid command
+  local name=$1 max_ms=$2 rounds=10 attempts=0 status pid command
   shift 2
   [ -z "${SOAK:-}" ] || rounds=100
   KILLED=0
   while [ "$KILLED" -lt "$rounds" ]; do
+    [ $((attempts++)) -lt $((rounds * 100)) ] || fail "$name finishes before it can be killed: only $KILLED kills hit"
     "$@" >"$OUT" 2>"$ERR" &
     pid=$!
     random_sleep "$max_ms"
