@@ -17,10 +17,13 @@ uses() {
   done
 }
 
-# Prints an unused TCP port on loopback. The kernel may assign an ephemeral port again before its server binds it, so
-# this one lies below that range, and follows the process ID: consecutive calls give ports far apart.
+# Prints a loopback port that is unused for TCP and UDP. The kernel may assign an ephemeral port again before its server
+# binds it, so this one lies below that range, and follows the process ID: consecutive calls give ports far apart.
 free_port() {
-  local probe='import os, socket; port = 20000 + os.getpid() * 101 % 10000; socket.socket().bind(("127.0.0.1", port)); print(port)'
+  local probe='import os, socket
+port = 20000 + os.getpid() * 101 % 10000
+for kind in socket.SOCK_STREAM, socket.SOCK_DGRAM: socket.socket(type=kind).bind(("127.0.0.1", port))
+print(port)'
   for _ in {1..20}; do ! python3 -c "$probe" 2>/dev/null || return 0; done
   python3 -c "$probe"
 }

@@ -6,14 +6,11 @@
 #   ipmi_faulty_up DIR [FAULT…]   starts tests/oracles/ipmi_controller.py, which lists the faults; $FAULTY_IPMI
 #                                 is its address, and DIR/sessions holds the number of open sessions
 #   ipmi_tool ADDRESS ARG…        runs ipmitool as the user `monitor`; CIPHER is the cipher suite [default: 3]
-#   ipmi_port                     prints an unused UDP port
 #   ipmi_down DIR                 stops all controllers started in DIR
-
-ipmi_port() { python3 -c 'import socket; s = socket.socket(type=socket.SOCK_DGRAM); s.bind(("127.0.0.1", 0)); print(s.getsockname()[1])'; }
 
 ipmi_up() {
   local port
-  port=$(ipmi_port)
+  port=$(free_port)
   IPMI=127.0.0.1:$port
   mkdir -p "$1/sim/state"
   python3 "$ROOT/tests/oracles/ipmi_machine.py" "$1/sim" "$port" "${2:-0}"
@@ -25,7 +22,7 @@ ipmi_up() {
 
 ipmi_faulty_up() {
   local port
-  port=$(ipmi_port)
+  port=$(free_port)
   FAULTY_IPMI=127.0.0.1:$port
   # Earlier controllers may still write their counts, so each has its own file.
   ln -sfn "sessions-$port" "$1/sessions"

@@ -109,10 +109,7 @@ nifi_pack() (
 nifi_up() {
   local dir=$1 port management_port
   mkdir -p "$dir/conf"
-  read -r port management_port < <(python3 -c 'import socket
-sockets = [socket.socket() for _ in range(2)]
-for sock in sockets: sock.bind(("127.0.0.1", 0))
-print(*[sock.getsockname()[1] for sock in sockets])')
+  port=$(free_port) management_port=$(free_port)
   [ ! -e "$dir/port" ] || port=$(cat "$dir/port")
   echo "$port" >"$dir/port"
   # All instances share the NAR working directory, so archives are unpacked only once.

@@ -124,7 +124,7 @@ assert_stderr 'wrong password'
 expect 2 ipmi-metrics --target "m=$FAULTY_IPMI" --user nobody --password env:MONITOR
 assert_stderr 'unknown user'
 [ "$(cat sessions)" = 0 ] || fail "a refused login left a session"
-expect 3 scrape "127.0.0.1:$(ipmi_port)"
+expect 3 scrape "127.0.0.1:$(free_port)"
 assert_records '.[-1].error == "refused"'
 proved "a wrong password, a dead host, and a full, an old and a stuck controller give distinct errors"
 
@@ -144,7 +144,7 @@ proved "after a deadline or a signal, the readings so far are printed and the se
 
 ipmi_faulty_up "$WORK"
 mapfile -t machines < <(for n in $(seq 40); do printf -- '--target\nm%s=%s\n' "$n" "$FAULTY_IPMI"; done)
-expect 1 ipmi-metrics "${machines[@]}" --target "dead=127.0.0.1:$(ipmi_port)" --user monitor --password env:MONITOR
+expect 1 ipmi-metrics "${machines[@]}" --target "dead=127.0.0.1:$(free_port)" --user monitor --password env:MONITOR
 assert_records 'map(select(.record == "scrape" and .complete)) | length == 40'
 assert_records 'map(select(.record == "scrape" and .error != null) | .target) == ["dead"]'
 [ "$(cat sessions)" = 0 ] || fail "one of many left a session"
