@@ -116,11 +116,11 @@ need_cargo() {
   command -v cargo >/dev/null || [ ! -x "$HOME/.cargo/bin/cargo" ] || PATH=$HOME/.cargo/bin:$PATH
   command -v cargo >/dev/null || die 3 "cargo is missing; this brings it: curl --proto '=https' -sSf https://sh.rustup.rs | sh -s -- -y"
   local missing=()
-  # ring compiles C and assembler; librdkafka is built with the system's OpenSSL.
-  type -P cc >/dev/null || missing+=(build-essential)
+  # ring compiles C and assembler; librdkafka needs a C++ compiler, make and the system's OpenSSL.
+  type -P cc c++ make >/dev/null || missing+=(build-essential)
   type -P pkg-config >/dev/null || missing+=(pkg-config)
   pkg-config --exists openssl 2>/dev/null || missing+=(libssl-dev)
-  [ ${#missing[@]} = 0 ] || apt_install "${missing[@]}" || die 3 "a C compiler or OpenSSL's headers are missing"
+  [ ${#missing[@]} = 0 ] || apt_install "${missing[@]}" || die 3 "build tools or OpenSSL's headers are missing"
 }
 
 # compile ARG…: runs `cargo build` with periodic progress messages, and prints the errors if it fails.
