@@ -32,7 +32,7 @@ class Result:
 
 
 def read_skipped_parts(log: Path) -> list[tuple[str, str]]:
-    return re.findall(r"(?m)^skipped part: (\S+): (.*)$", log.read_text(encoding="utf-8", errors="replace"))
+    return re.findall(r"(?m)^skipped part: (.+?): (.*)$", log.read_text(encoding="utf-8", errors="replace"))
 
 
 @dataclass

@@ -9,7 +9,7 @@ import header
 from admission import in_start_order, next_admitted
 from header import HeaderError, Test
 from sandbox import TIMED_OUT
-from schedule import Scheduler
+from schedule import Scheduler, read_skipped_parts
 
 
 class Headers(unittest.TestCase):
@@ -25,6 +25,14 @@ class Headers(unittest.TestCase):
     def test_every_area_has_a_smoke_test(self):
         areas = {test.name.split("/")[0] for test in header.load(header.E2E, []) if test.is_smoke}
         self.assertEqual(areas, {path.name for path in (header.ROOT / "tools").iterdir()})
+
+
+class SkippedParts(unittest.TestCase):
+    def test_a_name_may_have_several_words(self):
+        with tempfile.TemporaryDirectory() as directory:
+            log = Path(directory, "log")
+            log.write_text("skipped part: fluentd: A is not set\nproved: x\nskipped part: the pod network: B is not set\n")
+            self.assertEqual(read_skipped_parts(log), [("fluentd", "A is not set"), ("the pod network", "B is not set")])
 
 
 class Admission(unittest.TestCase):
