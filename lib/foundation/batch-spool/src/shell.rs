@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Seek};
 use std::os::fd::AsFd;
-use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::Arc;
@@ -110,14 +110,13 @@ impl Shell {
 
     fn spawn(&self, script: &str, variables: &Variables, rows: &File, stdout: Stdio) -> Result<Child> {
         let context = || format!("starting {}", self.program);
-        Command::new(self.program)
+        let mut shell = Command::new(self.program);
+        shell
             .args(["-o", "pipefail", "-c", script])
             .envs(variables)
             .stdin(rows.try_clone().context(context())?)
-            .stdout(stdout)
-            .process_group(0)
-            .spawn()
-            .context(context())
+            .stdout(stdout);
+        process::spawn_group(&mut shell, &self.stop).context(context())
     }
 
     /// Waits for the command to exit. After a stop request it gets a grace period, then SIGTERM, then

@@ -2,7 +2,7 @@
 //!
 //! [`run`] starts a program in its own process group, writes its input, captures a limited amount of its
 //! output, and kills the whole group on a timeout. [`ProcessSet`] does the same for many programs at once, in
-//! one thread.
+//! one thread. [`spawn_group`] only starts one. No termination signal to this process orphans these programs.
 //!
 //! [`StopSignal`] turns termination signals and deadlines into a flag that a loop can check, and
 //! [`ReloadSignal`] does so for SIGHUP. [`InterruptibleReader`], [`InterruptibleWriter`] and
@@ -20,6 +20,7 @@
 //! ```
 
 mod backoff;
+mod group;
 mod linger;
 mod process_set;
 mod reader;
@@ -28,9 +29,11 @@ mod retry;
 mod run;
 mod socket;
 mod stop;
+mod termination;
 mod writer;
 
 pub use backoff::backoff_delay;
+pub use group::{spawn_detached, spawn_group};
 pub use linger::Linger;
 pub use process_set::{CapturedOutput, OutputSink, ProcessOutcome, ProcessSet, ProcessSpec};
 pub use reader::InterruptibleReader;

@@ -4,7 +4,6 @@ use std::collections::VecDeque;
 use std::fs::File;
 use std::io::{self, ErrorKind, Read, Write};
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
-use std::os::unix::process::CommandExt;
 use std::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -14,8 +13,11 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::signal::{Signal, killpg};
 use rustix::process::{PidfdFlags, pidfd_open};
 
-use crate::StopSignal;
 use crate::run::{Error, ProcessExit, exit_from_status, kill_group, process_group};
+use crate::{StopSignal, spawn_group};
+
+/// The time between SIGTERM and SIGKILL for the processes of a set that is dropped.
+const DROP_GRACE_PERIOD: Duration = Duration::from_secs(2);
 
 /// The destination of a child's standard output or standard error.
 #[derive(Debug)]
@@ -67,7 +69,7 @@ pub struct CapturedOutput {
     pub omitted_bytes: u64,
 }
 
-/// Child processes that run concurrently, each identified by a key.
+/// Child processes that run concurrently, each identified by a key. Dropping the set terminates them.
 #[derive(Debug)]
 pub struct ProcessSet<K> {
     processes: Vec<RunningProcess<K>>,
@@ -101,6 +103,12 @@ impl<K> Default for ProcessSet<K> {
     }
 }
 
+impl<K> Drop for ProcessSet<K> {
+    fn drop(&mut self) {
+        self.terminate_all(DROP_GRACE_PERIOD);
+    }
+}
+
 impl<K> ProcessSet<K> {
     /// Returns the number of running processes.
     pub fn len(&self) -> usize {
@@ -116,17 +124,15 @@ impl<K> ProcessSet<K> {
     ///
     /// # Errors
     /// Fails if the program cannot be started.
-    pub fn start(&mut self, key: K, mut spec: ProcessSpec) -> Result<(), Error> {
+    pub fn start(&mut self, key: K, mut spec: ProcessSpec, stop: &StopSignal) -> Result<(), Error> {
         let program = spec.command.get_program().to_string_lossy().into_owned();
         let started_at = Instant::now();
         let spawn = || -> io::Result<RunningProcess<K>> {
-            let mut child = spec
-                .command
-                .process_group(0)
+            spec.command
                 .stdin(if spec.input.is_empty() { Stdio::null() } else { Stdio::piped() })
                 .stdout(Stdio::piped())
-                .stderr(Stdio::piped())
-                .spawn()?;
+                .stderr(Stdio::piped());
+            let mut child = spawn_group(&mut spec.command, stop)?;
             let (stdin, stdout, stderr) = (child.stdin.take(), child.stdout.take(), child.stderr.take());
             let prepare_polling = || -> io::Result<OwnedFd> {
                 stdin.as_ref().map_or(Ok(()), |pipe| set_nonblocking(pipe.as_fd()))?;
@@ -366,7 +372,7 @@ mod tests {
         let stop = StopSignal::on_signals().unwrap();
         let mut processes = ProcessSet::default();
         for (key, spec) in specs.into_iter().enumerate() {
-            processes.start(key, spec).unwrap();
+            processes.start(key, spec, &stop).unwrap();
         }
         let mut outcomes = Vec::new();
         while !processes.is_empty() {
@@ -437,9 +443,19 @@ mod tests {
     }
 
     #[test]
+    fn dropping_the_set_ends_its_processes() {
+        let mut processes = ProcessSet::default();
+        processes.start((), shell("exec sleep 60", "", 90_000), &StopSignal::on_signals().unwrap()).unwrap();
+        let group = process_group(&processes.processes[0].child);
+        drop(processes);
+        assert_eq!(killpg(group, None), Err(nix::errno::Errno::ESRCH));
+    }
+
+    #[test]
     fn terminate_all_kills_a_process_that_ignores_sigterm() {
         let mut processes = ProcessSet::default();
-        processes.start((), shell("trap '' TERM; sleep 60", "", 90_000)).unwrap();
+        let stop = StopSignal::on_signals().unwrap();
+        processes.start((), shell("trap '' TERM; sleep 60", "", 90_000), &stop).unwrap();
         let outcomes = processes.terminate_all(Duration::from_millis(100));
         assert!(outcomes[0].1.exit.is_none(), "the process exited by itself");
     }

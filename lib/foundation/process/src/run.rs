@@ -1,18 +1,18 @@
 //! Runs one program until it exits or times out.
 
 use std::io::{self, ErrorKind, Read, Write};
-use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::os::unix::process::ExitStatusExt;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use fault::{Fault, FaultKind};
-use nix::sys::signal::{SigSet, SigmaskHow, Signal, killpg, raise};
-use nix::sys::signalfd::{SfdFlags, SignalFd};
+use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 
-use crate::stop::are_signals_caught;
+use crate::spawn_detached;
+use crate::termination::{self, DeferredTermination};
 
 /// The time to wait for a killed program to exit. It may be stuck in the kernel, for example on an
 /// unreachable file server.
@@ -98,15 +98,13 @@ impl Fault for Error {
 pub fn run(command: &mut Command, options: &RunOptions) -> Result<RunOutput, Error> {
     let program = command.get_program().to_string_lossy().into_owned();
     let started_at = Instant::now();
-    let mut child = command
-        .process_group(0)
+    let error = |source| Error { program: program.clone(), source };
+    command
         .stdin(if options.input.is_empty() { Stdio::null() } else { Stdio::piped() })
         .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .map_err(|source| Error { program: program.clone(), source })?;
-    // Block signals only after the spawn, or the program would inherit the mask.
-    let mut blocked_signals = BlockedSignals::block();
+        .stderr(Stdio::piped());
+    let deferred_termination = DeferredTermination::begin().map_err(error)?;
+    let mut child = spawn_detached(command).map_err(error)?;
     if let Some(mut stdin) = child.stdin.take() {
         let input = options.input.clone();
         // A program is free not to read its input.
@@ -114,10 +112,8 @@ pub fn run(command: &mut Command, options: &RunOptions) -> Result<RunOutput, Err
     }
     let stdout = spawn_reader(child.stdout.take(), options.max_output_bytes);
     let stderr = spawn_reader(child.stderr.take(), options.max_output_bytes);
-    let forwarder = blocked_signals.as_mut().filter(|_| !options.must_finish);
-    let exit = wait_with_timeout(&mut child, started_at, options.timeout, forwarder);
-    drop(blocked_signals);
-    let exit = exit.map_err(|source| Error { program, source })?;
+    let exit = wait_with_timeout(&mut child, started_at, options).map_err(error)?;
+    drop(deferred_termination);
     // A grandchild that left the group may hold the pipes open: do not wait for it.
     let deadline = Instant::now() + Duration::from_millis(200);
     let (stdout, is_stdout_truncated) = collect_output(&stdout, options.max_output_bytes, deadline);
@@ -131,66 +127,27 @@ pub fn run(command: &mut Command, options: &RunOptions) -> Result<RunOutput, Err
     })
 }
 
-/// A guard that blocks termination signals in this thread while a program runs.
-struct BlockedSignals {
-    signals: SignalFd,
-    previous_mask: SigSet,
-    received_signal: Option<Signal>,
-}
-
-impl BlockedSignals {
-    /// Blocks SIGINT, SIGTERM and SIGHUP. Returns `None` if a `StopSignal` already handles them.
-    fn block() -> Option<Self> {
-        if are_signals_caught() {
-            return None;
-        }
-        let mask: SigSet = [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP].into_iter().collect();
-        let signals = SignalFd::with_flags(&mask, SfdFlags::SFD_NONBLOCK | SfdFlags::SFD_CLOEXEC).ok()?;
-        let previous_mask = mask.thread_swap_mask(SigmaskHow::SIG_BLOCK).ok()?;
-        Some(Self { signals, previous_mask, received_signal: None })
-    }
-
-    /// Forwards pending signals to the program's process group, which the terminal does not signal.
-    fn forward(&mut self, child: &Child) {
-        while let Ok(Some(info)) = self.signals.read_signal() {
-            let signal_number = i32::try_from(info.ssi_signo).unwrap_or_default();
-            if let Ok(signal) = Signal::try_from(signal_number) {
-                let _ = killpg(process_group(child), signal);
-                self.received_signal = Some(signal);
-            }
-        }
-    }
-}
-
-/// Unblocks the signals and raises the received one, which normally terminates this process.
-impl Drop for BlockedSignals {
-    fn drop(&mut self) {
-        let _ = self.previous_mask.thread_set_mask();
-        if let Some(signal) = self.received_signal {
-            let _ = raise(signal);
-        }
-    }
-}
-
 fn wait_with_timeout(
     child: &mut Child,
     started_at: Instant,
-    timeout: Duration,
-    mut forwarder: Option<&mut BlockedSignals>,
+    options: &RunOptions,
 ) -> io::Result<ProcessExit> {
     let mut delay = Duration::from_micros(200);
+    let mut forwarded_signal = None;
     loop {
         if let Some(status) = child.try_wait()? {
             return Ok(exit_from_status(status));
         }
-        if started_at.elapsed() >= timeout {
+        if started_at.elapsed() >= options.timeout {
             kill_group(child);
             return Ok(ProcessExit::TimedOut);
         }
-        if let Some(forwarder) = &mut forwarder {
-            forwarder.forward(child);
+        let signal = termination::pending_signal().and_then(|number| Signal::try_from(number).ok());
+        if signal != forwarded_signal && !options.must_finish {
+            let _ = killpg(process_group(child), signal);
+            forwarded_signal = signal;
         }
-        thread::sleep(delay.min(timeout.saturating_sub(started_at.elapsed())));
+        thread::sleep(delay.min(options.timeout.saturating_sub(started_at.elapsed())));
         delay = (delay * 2).min(Duration::from_millis(10));
     }
 }
@@ -276,7 +233,7 @@ mod tests {
 
     #[test]
     fn wait_for_exit_times_out_on_a_running_child() {
-        let mut child = Command::new("sleep").arg("60").process_group(0).spawn().unwrap();
+        let mut child = spawn_detached(Command::new("sleep").arg("60")).unwrap();
         assert!(!wait_for_exit(&mut child, Duration::from_millis(20)));
         kill_group(&mut child);
         assert!(wait_for_exit(&mut child, Duration::ZERO));

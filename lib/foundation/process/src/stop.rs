@@ -9,10 +9,9 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
-use nix::sys::signal::{SigSet, SigmaskHow};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 
-use crate::ReloadSignal;
+use crate::{ReloadSignal, termination};
 
 /// Tells a loop that a signal or a deadline has requested it to stop.
 ///
@@ -26,10 +25,6 @@ pub struct StopSignal {
 
 /// The signal flag of the first `StopSignal` in this process. It is set once signals are being caught.
 static PROCESS_SIGNAL: OnceLock<Arc<AtomicUsize>> = OnceLock::new();
-
-pub(crate) fn are_signals_caught() -> bool {
-    PROCESS_SIGNAL.get().is_some()
-}
 
 /// Returns the reason for the stop request of this process, if there was one.
 pub fn requested_reason() -> Option<&'static str> {
@@ -45,12 +40,16 @@ fn describe_signal(signal: usize) -> &'static str {
 }
 
 impl StopSignal {
-    /// Catches SIGTERM, SIGINT and SIGHUP.
+    /// Catches SIGTERM and SIGINT, and SIGHUP unless it is ignored, as under nohup.
     ///
     /// # Errors
     /// Fails if a socket pair cannot be created or a handler cannot be installed.
     pub fn on_signals() -> io::Result<Self> {
-        Self::install(&[SIGTERM, SIGINT, SIGHUP])
+        Self::install(if termination::is_ignored(SIGHUP) {
+            &[SIGTERM, SIGINT]
+        } else {
+            &[SIGTERM, SIGINT, SIGHUP]
+        })
     }
 
     /// Catches SIGTERM and SIGINT as stop requests, and SIGHUP as a reload request.
@@ -61,13 +60,12 @@ impl StopSignal {
         Ok((Self::install(&[SIGTERM, SIGINT])?, ReloadSignal::on_signal()?))
     }
 
-    /// Installs the handlers with all signals blocked: a signal that arrived during installation would be
-    /// lost.
     fn install(signals: &[i32]) -> io::Result<Self> {
-        let previous_mask = SigSet::all().thread_swap_mask(SigmaskHow::SIG_BLOCK)?;
-        let stop = Self::register_handlers(signals);
-        previous_mask.thread_set_mask()?;
-        stop
+        termination::with_signals_blocked(|| {
+            let stop = Self::register_handlers(signals)?;
+            termination::hand_over();
+            Ok(stop)
+        })
     }
 
     fn register_handlers(signals: &[i32]) -> io::Result<Self> {

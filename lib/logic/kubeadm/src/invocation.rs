@@ -165,6 +165,7 @@ impl Invocation {
                 stdout: OutputSink::Capture(MAX_OUTPUT_BYTES),
                 stderr: OutputSink::Capture(MAX_OUTPUT_BYTES),
             },
+            &stop,
         )?;
         let finished_process = processes.wait(&stop, None).pop();
         let Some(((), ProcessOutcome { exit: Some(process_exit), stdout, stderr, .. })) = finished_process

@@ -126,7 +126,7 @@ impl<'a, E: Operation> Scheduler<'a, E> {
                     && let Some(host_index) = batch.pop_front()
                 {
                     let task = self.operation.first_task(&self.hosts[host_index]);
-                    self.start(Attempt { host_index, task, tries: 1, time_spent: Duration::ZERO })?;
+                    self.start(Attempt { host_index, task, tries: 1, time_spent: Duration::ZERO }, stop)?;
                 }
                 self.poll(stop)?;
             }
@@ -145,7 +145,7 @@ impl<'a, E: Operation> Scheduler<'a, E> {
             || self.deadline.is_some_and(|deadline| Instant::now() >= deadline)
     }
 
-    fn start(&mut self, attempt: Attempt) -> cli::Result<()> {
+    fn start(&mut self, attempt: Attempt, stop: &StopSignal) -> cli::Result<()> {
         let host = &self.hosts[attempt.host_index];
         let remaining_time = self.deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()));
         let timeout = self
@@ -157,7 +157,7 @@ impl<'a, E: Operation> Scheduler<'a, E> {
             .session_config
             .process_spec(attempt.host_index, host, &attempt.task, timeout)
             .unavailable("opening a file for the output")?;
-        self.running_sessions.start(attempt, job).context("starting ssh")
+        self.running_sessions.start(attempt, job, stop).context("starting ssh")
     }
 
     /// Waits until a session ends or a retry is due, and handles those.
@@ -175,7 +175,7 @@ impl<'a, E: Operation> Scheduler<'a, E> {
                 self.commit_output_files(attempt.host_index, &mut result);
                 self.finish(attempt.host_index, result)?;
             } else if due_at <= Instant::now() {
-                self.start(attempt)?;
+                self.start(attempt, stop)?;
             } else {
                 self.retries.push((due_at, attempt, result));
             }
@@ -216,7 +216,7 @@ impl<'a, E: Operation> Scheduler<'a, E> {
         if let Some(task) =
             next_unless_cancelled(self.operation.next_task(host, &mut result), is_cancelled, &mut result)
         {
-            return self.start(Attempt { task, time_spent, ..attempt });
+            return self.start(Attempt { task, time_spent, ..attempt }, stop);
         }
         self.commit_output_files(attempt.host_index, &mut result);
         self.finish(attempt.host_index, result)

@@ -265,7 +265,7 @@ impl Git<'_> {
             stdout: OutputSink::Capture(MAX_OUTPUT_BYTES),
             stderr: OutputSink::Capture(MAX_OUTPUT_BYTES),
         };
-        processes.start((), process_spec).map_err(|error| {
+        processes.start((), process_spec, &self.run_context.stop).map_err(|error| {
             FailureReason::new("missing", error.kind(), cli::normalize_message(&error.to_string()))
         })?;
         match processes.wait(&self.run_context.stop, None).pop() {

@@ -92,7 +92,7 @@ fn build_job(args: &CommandArgs, event: &HookEvent) -> cli::Result<ProcessSpec> 
 /// Runs the job to its end; returns `None` if it was terminated because this process got a signal.
 fn run_job(job: ProcessSpec, stop: &StopSignal) -> Result<Option<ProcessExit>, process::Error> {
     let mut jobs = ProcessSet::default();
-    jobs.start((), job)?;
+    jobs.start((), job, stop)?;
     let mut finished_jobs = jobs.wait(stop, None);
     if finished_jobs.is_empty() {
         finished_jobs = jobs.terminate_all(SHUTDOWN_GRACE);

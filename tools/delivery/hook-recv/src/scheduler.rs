@@ -159,10 +159,9 @@ impl<'a> Scheduler<'a> {
                 process.env_remove(name);
             }
         }
-        // A separate process group keeps terminal signals from reaching the command.
-        std::os::unix::process::CommandExt::process_group(&mut process, 0);
-        let mut child =
-            process.stdin(Stdio::null()).stdout(Stdio::null()).spawn().context("starting a command")?;
+        process.stdin(Stdio::null()).stdout(Stdio::null());
+        // The runner finishes its command, and records the result, also after the receiver was stopped.
+        let mut child = process::spawn_detached(&mut process).context("starting a command")?;
         self.started_event_ids.insert(id);
         let wakeup_sender = self.wakeup_sender.clone();
         thread::spawn(move || {

@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::fs::File;
-use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::os::unix::process::ExitStatusExt;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
@@ -44,15 +44,15 @@ impl Attempt<'_> {
             Some(tempfile::tempfile().unavailable("making a temporary file")?)
         };
         let mut command = Command::new(&self.command[0]);
-        // A separate process group lets timeouts and signals reach the command's children too.
-        command.args(&self.command[1..]).process_group(0).stdin(match self.stdin_file {
+        command.args(&self.command[1..]).stdin(match self.stdin_file {
             Some(file) => Stdio::from(file.try_clone().unavailable("rereading standard input")?),
             None => Stdio::null(),
         });
         if let Some(file) = &stdout_file {
             command.stdout(file.try_clone().unavailable("keeping output")?);
         }
-        let outcome = match command.spawn() {
+        // A separate process group lets timeouts and signals reach the command's children too.
+        let outcome = match process::spawn_group(&mut command, stop) {
             Ok(child) => self.wait(child, stop)?,
             Err(error) => {
                 let context = format!("starting {}", self.command[0]);

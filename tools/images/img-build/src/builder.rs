@@ -115,7 +115,7 @@ impl<'a> Builder<'a> {
             stderr: stderr_sink().context("opening the log")?,
         };
         let mut children = ProcessSet::default();
-        let start_result = children.start((), process_spec);
+        let start_result = children.start((), process_spec, self.stop);
         let is_missing =
             start_result.as_ref().is_err_and(|error| error.source.kind() == io::ErrorKind::NotFound);
         start_result.unavailable("building").map_err(|error| {

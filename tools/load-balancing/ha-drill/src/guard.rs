@@ -1,7 +1,6 @@
 //! Repairs the fault if ha-drill itself is killed, runs out of memory or panics.
 
 use std::io::{self, Write};
-use std::os::unix::process::CommandExt;
 use std::process::{Child, ChildStdin, Command, Stdio};
 
 /// A child process that runs the repair command if ha-drill exits without dismissing it.
@@ -21,14 +20,14 @@ impl RepairGuard {
     /// Fails if the process cannot be spawned.
     pub(crate) fn spawn(repair_command: &[String]) -> io::Result<Self> {
         // The command is passed as arguments to a constant script, so the shell never parses it.
-        let mut child = Command::new("sh")
+        let mut shell = Command::new("sh");
+        shell
             .args(["-c", r#"read -r goodbye || exec "$@""#, "ha-drill-guard"])
             .args(repair_command)
-            .process_group(0)
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn()?;
+            .stderr(Stdio::null());
+        let mut child = process::spawn_detached(&mut shell)?;
         let pipe = child.stdin.take();
         Ok(Self { child, pipe })
     }

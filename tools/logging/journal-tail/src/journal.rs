@@ -6,7 +6,6 @@
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::io::{self, BufRead, BufReader, ErrorKind};
-use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, Stdio};
 use std::thread::{self, JoinHandle};
@@ -59,7 +58,7 @@ pub(crate) fn directory(args: &Args) -> Option<PathBuf> {
 }
 
 impl Journal {
-    pub(crate) fn open(args: &Args, start: &Start) -> cli::Result<Self> {
+    pub(crate) fn open(args: &Args, start: &Start, stop: &process::StopSignal) -> cli::Result<Self> {
         let mut arguments: Vec<OsString> = vec!["--output=export".into(), "--no-pager".into()];
         let option = |name: &str, value: &Path| {
             let mut argument = OsString::from(name);
@@ -77,7 +76,8 @@ impl Journal {
                     .map(|us| OsString::from(format!("--since=@{}.{:06}", us / 1_000_000, us % 1_000_000))),
             ),
         }
-        let mut child = Command::new("journalctl")
+        let mut journalctl = Command::new("journalctl");
+        journalctl
             .args(arguments)
             .env("LC_ALL", "C")
             // journalctl reports damaged entries only at debug level. The log target prefixes each line with
@@ -87,17 +87,15 @@ impl Journal {
             .env("SYSTEMD_COLORS", "0")
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            // A separate process group keeps terminal signals from journalctl, so that this process decides
-            // when it ends.
-            .process_group(0)
-            .spawn()
-            .map_err(|error| match error.kind() {
-                ErrorKind::NotFound => {
-                    Error::invalid(READ_CONTEXT, "journalctl not found").hint("it is a part of systemd")
-                }
-                _ => Error::unavailable(READ_CONTEXT, error),
-            })?;
+            .stderr(Stdio::piped());
+        // A separate process group keeps terminal signals from journalctl, so that this process decides
+        // when it ends.
+        let mut child = process::spawn_group(&mut journalctl, stop).map_err(|error| match error.kind() {
+            ErrorKind::NotFound => {
+                Error::invalid(READ_CONTEXT, "journalctl not found").hint("it is a part of systemd")
+            }
+            _ => Error::unavailable(READ_CONTEXT, error),
+        })?;
         let entries = child.stdout.take().map(|out| BufReader::with_capacity(256 << 10, out));
         let stderr_reader =
             child.stderr.take().map(|err| thread::spawn(|| Diagnostics::from_stderr(BufReader::new(err))));

@@ -140,7 +140,7 @@ impl<'a> Tailer<'a> {
         let mut damaged_cursor;
         let mut is_empty = true;
         let has_read_all = loop {
-            let mut journal = match Journal::open(self.args, &start) {
+            let mut journal = match Journal::open(self.args, &start, &self.stop) {
                 Ok(journal) => journal,
                 Err(error) => return self.handle_failure(error),
             };
@@ -275,8 +275,8 @@ impl<'a> Tailer<'a> {
     /// Reports why a poll returned no entry at all, although it should include the one at the saved position.
     fn diagnose_empty_poll(&mut self) {
         let mut entry = Entry::default();
-        let has_entry =
-            Journal::open(self.args, &Start::Newest).is_ok_and(|mut journal| journal.read_entry(&mut entry));
+        let has_entry = Journal::open(self.args, &Start::Newest, &self.stop)
+            .is_ok_and(|mut journal| journal.read_entry(&mut entry));
         let newest_time = entry
             .text_field("__CURSOR")
             .filter(|_| has_entry)
