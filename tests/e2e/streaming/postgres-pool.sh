@@ -51,13 +51,20 @@ use_pool() {
   pg "UPDATE sales.$name SET note = 'd'; ALTER TABLE sales.$name ALTER note TYPE varchar(9)"
   follow
   assert_records 'map(.after.note) == ["d", "d"]'
+  # This run's last request is the one for changes.
+  follow
+  assert_records 'length == 0'
 }
 
 # Another client has left statements behind, with the names that our driver chooses.
 pooled one "PREPARE s0 AS SELECT 1; PREPARE s1 AS SELECT 1"
 leftovers >before
 grep -qx statement_timeout=90000 before || fail "the role's settings do not apply"
+# A slow server answers a COMMIT well after the rows before it. A client that leaves in between costs the pool its
+# connection. Only root may attach to the server.
+! is_root || job strace -qq -o /dev/null -e trace=sendto -e inject=sendto:delay_enter=30ms -p "$(head -n 1 before)"
 use_pool one
+! is_root || end_job "$JOB"
 leftovers | diff before - || fail "the pool's connection has changed"
 proved "after loads, reads and change capture, the pool's only connection is as it was"
 

@@ -316,6 +316,7 @@ impl SlotSource {
         loop {
             let connection = self.connection.as_ref().ok_or_else(unexpected_response)?;
             let Some(row) = connection.wait(stream.next())? else {
+                connection.await_commit()?;
                 self.phase = Phase::Peek;
                 break;
             };
@@ -327,6 +328,8 @@ impl SlotSource {
                 (batch.rows, self.position.transactions) = (start.rows, start.last_transaction);
                 batch.log_position = Some(self.checkpoint_at(self.emitted_lsn));
                 self.phase = Phase::Peek;
+                drop(stream);
+                self.connection.as_ref().ok_or_else(unexpected_response)?.await_commit()?;
                 return Ok(PollStatus::More);
             }
             let batch_bytes = batch.lines.len();

@@ -7,8 +7,10 @@
 use std::cell::Cell;
 use std::future::Future;
 use std::pin::pin;
+use std::sync::Arc;
 
 use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
 use tokio::runtime::{Builder, Runtime};
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
@@ -49,7 +51,7 @@ macro_rules! parameters {
 parameters!(bool => BOOL, u32 => OID, i32 => INT4, &str => TEXT, String => TEXT, Vec<&str> => TEXT_ARRAY);
 
 pub(crate) struct Connection {
-    pub(crate) client: Client,
+    pub(crate) client: Arc<Client>,
     runtime: Runtime,
     wait_policy: WaitPolicy,
     /// The URL's settings, with only the host that was selected, and the password.
@@ -57,6 +59,7 @@ pub(crate) struct Connection {
     /// The `SET LOCAL` statements that start each transaction.
     settings: String,
     is_in_transaction: Cell<bool>,
+    pending_commit: Cell<Option<BoxFuture<'static, std::result::Result<(), tokio_postgres::Error>>>>,
 }
 
 impl std::fmt::Debug for Connection {
@@ -81,12 +84,13 @@ impl Connection {
         let (client, host) = login.connect(server.target_session.unwrap_or(default_target))?;
         let password = password.map(str::to_owned).or_else(|| server.password.clone());
         Ok(Self {
-            client,
+            client: Arc::new(client),
             runtime,
             wait_policy: wait_policy.clone(),
             server: Server { hosts: vec![host], password, target_session: None, ..server.clone() },
             settings: local_settings(server),
             is_in_transaction: Cell::new(false),
+            pending_commit: Cell::new(None),
         })
     }
 
@@ -148,18 +152,30 @@ impl Connection {
     }
 
     /// Runs the last query of the open transaction. The COMMIT is sent at once, so that a pool gets its
-    /// connection back without waiting for the rows to be processed.
+    /// connection back without waiting for the rows to be processed. Call [`Self::await_commit`] after the last
+    /// row.
     pub(super) fn stream_and_commit(
         &self,
         sql: &str,
     ) -> Result<std::result::Result<RowStream, tokio_postgres::Error>> {
         let no_parameters: [(&str, Type); 0] = [];
         let mut query = pin!(self.client.query_typed_raw(sql, no_parameters));
-        // The driver queues a request when its future is first polled, and discards an unread response.
+        // The driver queues a request when its future is first polled.
         let early_result = query.as_mut().now_or_never();
-        drop(self.client.batch_execute("COMMIT").now_or_never());
+        let client = Arc::clone(&self.client);
+        let mut commit = async move { client.batch_execute("COMMIT").await }.boxed();
+        match commit.as_mut().now_or_never() {
+            Some(result) => result?,
+            None => self.pending_commit.set(Some(commit)),
+        }
         self.is_in_transaction.set(false);
         early_result.map_or_else(|| self.wait(query), Ok)
+    }
+
+    /// Waits until the server has answered the COMMIT of [`Self::stream_and_commit`]. A pool closes a server
+    /// connection whose client leaves before that.
+    pub(super) fn await_commit(&self) -> Result<()> {
+        self.pending_commit.take().map_or(Ok(()), |commit| Ok(self.wait(commit)??))
     }
 
     /// Prepares a COPY in the open transaction. Dropping the statement closes it.
