@@ -5,6 +5,7 @@
 # cross-compiled. Those of this machine are needed too, since they generate the completions.
 
 ALL_PACKAGES=(bareplane-{common,ha,cluster,monitoring,logging,streaming,images,delivery,base-image})
+SELECTED_PACKAGES=()
 NATIVE_ARCH=$(dpkg --print-architecture 2>/dev/null || uname -m)
 ARCH=${ARCH:-$NATIVE_ARCH}
 case $ARCH in
@@ -17,12 +18,17 @@ RUST_TARGET=$CPU-unknown-linux-gnu
 CROSS=""
 [ "$ARCH" = "$NATIVE_ARCH" ] || CROSS=$CPU-linux-gnu-
 
-# Sets NATIVE_BIN and BIN to the directories of the commands for this machine and for ARCH.
+# need_package_commands PACKAGE…: builds their commands. Sets NATIVE_BIN and BIN to the directories of those for this
+# machine and for ARCH.
 need_package_commands() {
+  local package commands
   NATIVE_BIN=${PREBUILT_BIN:-$CARGO_TARGET_DIR/release} BIN=${PREBUILT_BIN:-$CARGO_TARGET_DIR/release}
   need jq=jq strip=binutils || die 3 "jq or strip is missing"
-  [ -n "$PREBUILT_BIN" ] || { need_cargo && EVERYTHING=yes build_release; } || die 3 "the commands could not be built"
+  [ -n "$PREBUILT_BIN" ] || { need_cargo && say "compiling bareplane, which lists the commands" && build_commands release bareplane; } ||
+    die 3 "the commands could not be built"
   CATALOG=$("$NATIVE_BIN/bareplane" --format json | jq -r '"\(.package) \(.kind) \(.name) \(.summary)"')
+  mapfile -t commands < <(for package; do members "$package" command; done)
+  [ -n "$PREBUILT_BIN" ] || build_release "${commands[@]}" || die 3 "the commands could not be built"
   [ -n "$CROSS" ] || return 0
   BIN=${BAREPLANE_CROSS_BIN:-$CARGO_TARGET_DIR/$RUST_TARGET/release}
   need "${CROSS}gcc=crossbuild-essential-$ARCH" || die 3 "the cross compiler is missing"
@@ -33,7 +39,7 @@ need_package_commands() {
   (
     export "CARGO_TARGET_${CPU^^}_UNKNOWN_LINUX_GNU_LINKER=${CROSS}gcc" CARGO_BUILD_TARGET=$RUST_TARGET
     export PKG_CONFIG_ALLOW_CROSS=1 "PKG_CONFIG_PATH_${RUST_TARGET//-/_}=/usr/lib/$CPU-linux-gnu/pkgconfig"
-    EVERYTHING=yes build_release
+    build_release "${commands[@]}"
   ) || die 3 "the commands could not be built for $ARCH"
 }
 
@@ -50,6 +56,22 @@ needed_packages() {
     *) echo bareplane-common ;;
   esac
 }
+
+# area_packages AREA: prints its package and those that it needs; fails for an unknown area. An area is named as its
+# package or as its directory in tools/.
+area_packages() {
+  local package=bareplane-${1#bareplane-}
+  case $1 in load-balancing) package=bareplane-ha ;; helpers | platform) package=bareplane-common ;; esac
+  [[ " ${ALL_PACKAGES[*]} " == *" $package "* ]] && echo "$(needed_packages "$package") $package"
+}
+
+# select_area AREA: adds its packages to SELECTED_PACKAGES.
+select_area() {
+  local packages package
+  packages=$(area_packages "$1") || die 2 "no such area: $1; there are ${ALL_PACKAGES[*]#bareplane-}"
+  for package in $packages; do is_selected "$package" || SELECTED_PACKAGES+=("$package"); done
+}
+is_selected() { [[ " ${SELECTED_PACKAGES[*]} " == *" $1 "* ]]; }
 
 header_of() { sed '1d;/^#/!Q;s/^# \{0,1\}//' "$ROOT/scripts/$1"; }
 
@@ -97,6 +119,9 @@ stage_package() (
     "${CROSS}strip" -o "$dest/bin/$installed" "$BIN/$name"
     write "share/man/man1/$installed.1" <"man/$name.1"
     if [ "$name" = retry ]; then completions "$installed" renamed_retry; else completions "$name" "$NATIVE_BIN/$name" --generate; fi
+    for side in in out; do
+      "$NATIVE_BIN/$name" --schema $side | install -D -m 0644 /dev/stdin "$dest/share/bareplane/schemas/$name.$side.json"
+    done
   done
   for name in $(members "$package" flow); do
     install -D -m 0755 -t "$dest/share/bareplane/scripts" "scripts/$name"
@@ -109,11 +134,6 @@ stage_package() (
       for page in man/*.[57]; do write "share/man/man${page##*.}/${page##*/}" <"$page"; done
       data scripts/lib scripts/lib/common.sh
       data schemas schemas/*.json
-      for name in $(for each in "${ALL_PACKAGES[@]}"; do members "$each" command; done); do
-        for side in in out; do
-          "$NATIVE_BIN/$name" --schema $side | install -m 0644 /dev/stdin "$dest/share/bareplane/schemas/$name.$side.json"
-        done
-      done
       rm -rf "$dest/share/bareplane/examples"
       cp -r tests/fixtures/examples "$dest/share/bareplane/"
       chmod -R u=rwX,go=rX "$dest/share/bareplane/examples"

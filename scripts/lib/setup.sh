@@ -138,24 +138,29 @@ compile() {
 report_build_progress() {
   local line printed_at=$SECONDS
   while IFS= read -r -d $'\r' line; do
-    if [ $((SECONDS - printed_at)) -ge 30 ] && [[ $line =~ \ ([0-9]+)/([0-9]+): ]]; then
-      say "compiled ${BASH_REMATCH[1]} of ${BASH_REMATCH[2]} crates" 2>&"${PROGRESS_FD:-2}"
+    if [ $((SECONDS - printed_at)) -ge 30 ] && [[ $line =~ \ ([0-9]+)/([0-9]+):\ ([a-z0-9_-]*) ]]; then
+      say "compiled ${BASH_REMATCH[1]} of ${BASH_REMATCH[2]} crates, now ${BASH_REMATCH[3]}" 2>&"${PROGRESS_FD:-2}"
       printed_at=$SECONDS
     fi
   done
 }
 
 # build_commands PROFILE COMMAND…: selects binaries, never packages. Cargo unifies features over the
-# selected packages, so each other selection would compile the shared crates again. Only lake-query
-# is selected apart: its engine would add features, and minutes, to all other commands.
+# selected packages, so each other selection would compile the shared crates again. Only an unoptimised lake-query
+# is selected apart: its engine would add features, and minutes, to the build of the tests.
 build_commands() {
   local profile=$1 command binaries=()
   shift
   [ "$profile" != demo ] || { build_minimal "$@"; return; }
+  [ "$profile" != release ] || { compile_release "${@/#/--bin=}"; return; }
   for command; do [ "$command" = lake-query ] || binaries+=("--bin=$command"); done
   [ ${#binaries[@]} = 0 ] || compile --profile "$profile" "${binaries[@]}" || return 1
   [ ${#binaries[@]} = $# ] || compile --profile "$profile" --package lake-query
 }
+
+# compile_release TARGET_OPTION…: with the features of the whole workspace, a command is the same whichever others are
+# built, and a later build reuses all crates of an earlier one.
+compile_release() { compile --release --config .cargo/opt-levels.toml --workspace "$@"; }
 
 # build_minimal COMMAND…: builds some of TOUR_COMMANDS without the clients that the demo's tour does not use. Selecting
 # all of their packages gives every part of the tour the same features, and downloads no other command's crates.
@@ -165,11 +170,16 @@ build_minimal() {
   RUSTFLAGS="${RUSTFLAGS:-} --cfg minimal_build --cap-lints allow" compile --profile demo "${packages[@]/#/--package=}" "${@/#/--bin=}"
 }
 
-# Builds the commands for release. ha-vipcheck, which keepalived starts every second, uses a profile that makes it
-# smaller. lake-query, whose engine takes minutes to compile, is built only if EVERYTHING is set.
+# build_release COMMAND…: builds them for installation. ha-vipcheck, which keepalived starts every second, has a profile
+# that makes it smaller.
 build_release() {
-  compile --release && { [ -z "${EVERYTHING:-}" ] || build_commands release lake-query; } &&
-    compile --profile small --package ha-vipcheck &&
+  local command others=()
+  for command; do [ "$command" = ha-vipcheck ] || others+=("$command"); done
+  say "compiling ${#others[@]} commands"
+  build_commands release "${others[@]}" || return 1
+  [ ${#others[@]} != $# ] || return 0
+  say "compiling ha-vipcheck"
+  compile --profile small --package ha-vipcheck &&
     install -m 755 "$CARGO_TARGET_DIR/${CARGO_BUILD_TARGET:-}"/{small,release}/ha-vipcheck
 }
 

@@ -8,7 +8,7 @@ need_example() {
   if [ -z "$PREBUILT_BIN" ] || [ ! -x "$EXAMPLES/$1" ]; then
     need_cargo
     # No --package: another selection of packages would unify features differently, and compile shared crates again.
-    compile --release --example "$1" || die 3 "cannot build the example $1"
+    compile_release --example "$1" || die 3 "cannot build the example $1"
     EXAMPLES=$CARGO_TARGET_DIR/release/examples
   fi
 }
