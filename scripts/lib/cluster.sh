@@ -22,7 +22,13 @@ STEP_COUNT=0 step_number=0 is_complete=false renderer="" EXIT_FUNCTIONS=() is_tr
 need_local() {
   local name missing=()
   for name; do command -v "$name" >/dev/null || missing+=("$name"); done
-  [ ${#missing[@]} = 0 ] || die 2 "not in the PATH: ${missing[*]}"
+  [ ${#missing[@]} != 0 ] || return 0
+  say "not in the PATH: ${missing[*]}"
+  case ${missing[0]} in
+    ssh | tar | gzip | helm) echo "hint: install ${missing[0]} on this machine" ;;
+    *) echo "hint: install the package bareplane-cluster, or run \`scripts/install cluster\` in a checkout" ;;
+  esac >&2
+  exit 2
 }
 
 # ask VERB ARG…: cluster-flow, which prints its messages under this flow's name. With `flow`, a failure ends the run.

@@ -3,6 +3,7 @@
 # not the expected ones, and later needs no network. Upstream's names lead to a server on loopback.
 # Weight: 0.5
 # Needs: root, need_proxy, need socat=socat gpg=gnupg, need_forge HELM kubernetes-helm
+# Clock: real, since helm would refuse the certificate of the chart repository
 . "$(dirname "$0")/../lib.sh"
 [ "$(id -u)" = 0 ] || skip "the proxy needs root"
 uses proxy tls_front oracles
@@ -77,6 +78,14 @@ cmp "$(jq -r 'select(.name == "calico").path' "$OUT")" $calico || fail "the save
 echo '# edited' >>remote/platform.downloads/calico-v3.99.1.yaml
 expect 1 unshare --net cluster-download --only calico remote/platform.yaml
 proved "a copy works without a network, and is verified again"
+
+expect 0 unshare --net cluster-download --only kubernetes-key remote/platform.yaml
+assert_stderr "the saved kubernetes-key has expired"
+cp other.asc $key
+expect 0 download --only kubernetes-key
+assert_stderr "hint: .*packages.kubernetes.fingerprints"
+cmp {site,remote}/platform.downloads/kubernetes-v1.35.key || fail "another key has replaced the expired one"
+proved "an expired key that cannot be renewed stays, with a warning"
 
 gpg -q --batch --quick-set-expire "$first" 1y && gpg -q --armor --export first >$key
 expect 0 download --only kubernetes-key

@@ -33,3 +33,8 @@ pub enum CommandKind {
     /// A shell script that chains commands.
     Flow,
 }
+
+/// Returns the hint for a command whose area, such as `logging`, is not installed.
+pub fn install_hint(area: &str) -> String {
+    format!("install the package bareplane-{area}, or run `scripts/install {area}` in a checkout")
+}

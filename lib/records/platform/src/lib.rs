@@ -6,5 +6,5 @@
 mod command;
 mod status;
 
-pub use command::{CommandEntry, CommandKind};
+pub use command::{CommandEntry, CommandKind, install_hint};
 pub use status::{AreaStatus, HistoryEntry};

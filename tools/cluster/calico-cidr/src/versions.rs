@@ -199,6 +199,8 @@ fn check_kubernetes(calico: &SemanticVersion, kubernetes: &SemanticVersion) -> O
         current: Some(kubernetes.to_string()),
         want: Some(format!("1.{oldest} to 1.{newest}")),
         why: format!("Calico {} {verb} tested with this version of Kubernetes", name(calico)),
+        fix: (status == Status::Warn)
+            .then(|| "set cluster.cni.calico to a release that lists this Kubernetes".into()),
         reference: Some(REQUIREMENTS_URL.into()),
         ..Finding::default()
     })

@@ -191,8 +191,11 @@ fn calico(cni: &Cni) -> Result<Artifact> {
     let upstream =
         format!("https://raw.githubusercontent.com/projectcalico/calico/{tag}/manifests/calico.yaml");
     if cni.manifest.is_none() && tag.split('.').count() < 3 {
-        return Err(Error::invalid("looking for Calico's manifest", format!("{tag} names no release"))
-            .hint("add the patch number to cluster.cni.calico"));
+        return Err(Error::invalid(
+            "looking for Calico's manifest",
+            format!("this Bareplane knows no release of {tag}"),
+        )
+        .hint("add the patch number to cluster.cni.calico"));
     }
     let location = cni.manifest.as_deref().unwrap_or(&upstream);
     let is_upstream = location == upstream;

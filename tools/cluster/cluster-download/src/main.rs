@@ -42,7 +42,8 @@
 //!   recorded in the lock file. Commit that file with the document
 //!
 //! Keys are compared by fingerprint, so a key whose expiry was extended passes. A saved
-//! key that has expired is downloaded again, if its server answers.
+//! key that has expired is downloaded again. If that fails, or brings another key, the
+//! saved one stays, and a message says what to do.
 //!
 //! # Files
 //!
@@ -168,7 +169,7 @@ impl Store<'_> {
         let saved = saved_path.exists().then(|| read(&saved_path)).transpose()?;
         let fetched = match &saved {
             None => Some(self.fetcher.fetch(artifact)?),
-            Some(key) if artifact.is_key() && trust::has_expired(key) => self.fetcher.fetch(artifact).ok(),
+            Some(key) if artifact.is_key() && trust::has_expired(key) => self.renew_key(artifact),
             Some(_) => None,
         };
         let (content, path) = match &fetched {
@@ -208,5 +209,31 @@ impl Store<'_> {
             files::replace(&path, content, &files::Attributes::mode(0o644)).context(context)?;
         }
         Ok(Ok(record(&path, content, verified_by)))
+    }
+
+    /// Downloads a key whose saved copy has expired. A running cluster needs no valid key, so a failure is only a
+    /// warning here; repo-setup refuses to install the saved one.
+    fn renew_key(&self, artifact: &Artifact) -> Option<fetch::Fetched> {
+        let warn = |reason: &str, hint: &str| {
+            cli::warn_with_hint(
+                format!("the saved {} has expired, and is not renewed: {reason}", artifact.name),
+                hint,
+            );
+        };
+        let hint = "run cluster-download where there is internet, and copy its files beside the document";
+        let fetched =
+            self.fetcher.fetch(artifact).inspect_err(|error| warn(&error.to_string(), hint)).ok()?;
+        let Some(fingerprints) = trust::identify(artifact, &fetched.content) else {
+            warn("the download is not an OpenPGP key", hint);
+            return None;
+        };
+        if let Err(finding) = trust::verify(artifact, &fingerprints, &self.lock, fetched.is_authentic) {
+            warn(
+                &format!("{}: {}", finding.why, fingerprints.join(", ")),
+                finding.fix.as_deref().unwrap_or(hint),
+            );
+            return None;
+        }
+        Some(fetched)
     }
 }

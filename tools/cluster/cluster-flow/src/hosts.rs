@@ -118,6 +118,8 @@ pub(crate) enum Group {
     Silent,
     /// The nodes with expired certificates that they can renew themselves.
     Expired,
+    /// The joined nodes that keep their repositories, since a signing key for them has expired.
+    KeyExpired,
     /// The hosts that have answered cluster-bundle.
     Collected,
     /// The nodes that leave the cluster, and the control planes that stay.
@@ -184,6 +186,7 @@ impl Run {
             Part::Network | Part::Verify => return is(Group::Seed),
             // The plan of the upgrade covers these.
             Part::Repositories | Part::Packages if self.is_plan() && is(Group::Upgrading) => false,
+            Part::Repositories if is(Group::KeyExpired) => false,
             Part::Hosts | Part::Nodes | Part::Monitoring | Part::Logging => true,
             Part::Upgrade | Part::Reconfigure => is(Group::Joined),
             Part::Repositories | Part::Runtime => is(Group::Nodes),

@@ -139,31 +139,34 @@ impl Run {
         parts.flat_map(|part| part.host_commands().split_whitespace()).collect()
     }
 
-    /// Returns the programs that must be in this machine's PATH.
-    pub(crate) fn local_commands(&self, platform: &Platform) -> Vec<&'static str> {
+    /// Returns the programs that must be in this machine's PATH, each with the area that installs it, unless it is
+    /// not one of Bareplane's.
+    pub(crate) fn local_commands(&self, platform: &Platform) -> Vec<(Option<&'static str>, &'static str)> {
         let is_copied = !self.options.has("commands");
         let (monitors, logs) = (self.uses_section(Part::Monitoring), self.uses_section(Part::Logging));
         let addons = || self.staged_addons(platform);
+        let [cluster, monitoring, logging] = ["cluster", "monitoring", "logging"].map(Some);
+        let downloads = addons().any(|addon| is_remote(&addon)) || !self.download_args().is_empty();
         let lists = [
-            ("net-plan", true),
-            ("calico-cidr", self.options.has("calico") || self.calico.version.is_some()),
-            (NODE_COMMANDS, is_copied),
-            (OPERATION_COMMANDS, is_copied && !self.is_plan()),
-            ("node-agents zbx-sync zbx-lld", monitors),
-            ("zbx-send", monitors && is_copied),
-            (POLLER_COMMANDS, monitors && is_copied),
-            ("node-agents es-setup es-query kibana-objects", logs),
-            ("fluentd-render", logs && platform.shipper_image().is_some()),
-            (SHIPPER_COMMANDS, logs && is_copied),
-            (POD_SHIPPER_COMMANDS, logs && is_copied),
-            ("helm", addons().any(|addon| addon.chart.is_some())),
-            (
-                "cluster-download",
-                is_copied || addons().any(|addon| is_remote(&addon)) || !self.download_args().is_empty(),
-            ),
+            (None, "helm", addons().any(|addon| addon.chart.is_some())),
+            (cluster, "net-plan", true),
+            (cluster, "calico-cidr", self.options.has("calico") || self.calico.version.is_some()),
+            (cluster, NODE_COMMANDS, is_copied),
+            (cluster, OPERATION_COMMANDS, is_copied && !self.is_plan()),
+            (cluster, "node-agents", monitors || logs),
+            (cluster, "cluster-download", is_copied || downloads),
+            (monitoring, "zbx-sync zbx-lld", monitors),
+            (monitoring, "zbx-send", monitors && is_copied),
+            (monitoring, POLLER_COMMANDS, monitors && is_copied),
+            (logging, "es-setup es-query kibana-objects", logs),
+            (logging, "fluentd-render", logs && platform.shipper_image().is_some()),
+            (logging, SHIPPER_COMMANDS, logs && is_copied),
+            (logging, POD_SHIPPER_COMMANDS, logs && is_copied),
         ];
         let mut seen = BTreeSet::new();
-        let needed = lists.into_iter().filter(|(_, is_needed)| *is_needed);
-        needed.flat_map(|(names, _)| names.split_whitespace()).filter(|name| seen.insert(*name)).collect()
+        let needed = lists.into_iter().filter(|(.., is_needed)| *is_needed);
+        let commands =
+            needed.flat_map(|(area, names, _)| names.split_whitespace().map(move |name| (area, name)));
+        commands.filter(|(_, name)| seen.insert(*name)).collect()
     }
 }

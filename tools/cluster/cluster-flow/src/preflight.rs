@@ -69,14 +69,14 @@ impl Run {
         })?;
         let mut problems = Vec::new();
         let mut absent = self.local_commands(&self.document()?);
-        absent.retain(|name| !is_in_path(name));
+        absent.retain(|(_, name)| !is_in_path(name));
         self.lacks_local_commands = !absent.is_empty();
-        if absent.extract_if(.., |name| *name == "helm").count() > 0 {
-            problems.push("not in the PATH: helm; install helm on this machine".to_owned());
-        }
-        if !absent.is_empty() {
-            problems
-                .push(format!("not in the PATH: {}; `bareplane NAME` names the package", absent.join(" ")));
+        for commands in absent.chunk_by(|a, b| a.0 == b.0) {
+            let names = commands.iter().map(|(_, name)| *name).collect::<Vec<_>>().join(" ");
+            let (area, _) = commands[0];
+            let hint = area
+                .map_or_else(|| format!("install {names} on this machine"), platform_records::install_hint);
+            problems.push(format!("not in the PATH: {names}; {hint}"));
         }
         let given = self.sources.named().into_iter().filter_map(|(_, source)| source.file());
         let extra = self.options.all("extra").iter().map(Path::new);
@@ -208,6 +208,7 @@ impl Run {
 
     /// Adds the findings that need no further command, and reports all.
     pub(crate) fn finish_preflight(&mut self) -> Outcome {
+        self.tolerate_expired_keys();
         self.check_pod_network();
         self.check_new_cluster();
         self.check_kubeconfig_out();

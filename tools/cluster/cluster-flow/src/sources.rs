@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use platform::Platform;
+use records::{Severity, Status};
 use serde::{Deserialize, Serialize};
 
 use crate::hosts::Group;
@@ -155,6 +156,22 @@ impl Run {
         let (lacks_kubernetes, lacks_containerd) = (lacks("kubernetes-packages"), lacks("containerd"));
         self.sources.kubernetes_key.demand(lacks_kubernetes);
         self.sources.docker_key.demand(lacks_containerd);
+    }
+
+    /// A joined node that is not upgraded takes no package from these repositories. An expired key must not keep the
+    /// run from repairing it.
+    pub(crate) fn tolerate_expired_keys(&mut self) {
+        let settled = self.names_where(&[Group::Joined], |host| !self.is_in(host, Group::Upgrading));
+        let mut names = Vec::new();
+        for finding in self.missing.iter_mut().filter(|finding| finding.check == "key-expired") {
+            if let Some(name) = settled.iter().find(|name| *name == finding.host()) {
+                (finding.status, finding.severity) = (Status::Warn, Severity::Medium);
+                finding.why += "; this node's repositories are left as they are";
+                finding.fix("before the next upgrade, get the renewed key with cluster-download(1), or give it with --key or --docker-key");
+                names.push(name.as_str());
+            }
+        }
+        self.set_group(Group::KeyExpired, names);
     }
 
     /// Returns the options of cluster-download; none if nothing is wanted. A plan saves nothing.

@@ -411,3 +411,21 @@ fn text_shares_changes_and_a_stopped_plan_claims_none() {
         assert_eq!(lines, [format!("{:48}w1 w2", "  update /etc/ hosts"), expected.into()]);
     }
 }
+
+#[test]
+fn an_expired_key_stops_only_a_run_that_needs_packages() {
+    let preflight = |joined, upgrading: &[&str], check| {
+        let mut flow = Flow::logged_in("apply --part repositories", joined, "");
+        let finding = flow.run.finding("w2", check, "", "");
+        flow.run.missing.push(finding);
+        flow.run.set_group(crate::hosts::Group::Upgrading, upgrading.iter().copied());
+        (flow.decide(Decision::Preflight, 0, &[]), flow)
+    };
+    let (status, mut flow) = preflight(NODES, &[], "key-expired");
+    assert_eq!((status, flow.findings()), (0, vec!["w2 key-expired".to_owned()]));
+    flow.run.part = Some(crate::parts::Part::Repositories);
+    assert_eq!(flow.names("chosen"), "cp1 cp2 cp3 w1");
+    assert_eq!(preflight("cp1 cp2 cp3 w1", &[], "key-expired").0, 1, "w2 is new");
+    assert_eq!(preflight(NODES, &["w2"], "key-expired").0, 1);
+    assert_eq!(preflight(NODES, &[], "key-revoked").0, 1);
+}

@@ -293,7 +293,7 @@ fn exit_status(coverage: &Coverage, bom: &Bom) -> cli::Result {
             }
             let hint = match error {
                 "stale_data" => {
-                    "rebuild the database (with --as-of for a feed that rarely changes), or raise --max-db-age; releases past their end of life get no new data"
+                    "rebuild the database (with --as-of for a feed that rarely changes), or raise --max-db-age; releases past their end of life get no new data: use a newer base image"
                 }
                 _ => "add the missing feed with vulndb-build, or continue with --allow-gaps",
             };

@@ -207,7 +207,7 @@ fn exit_status(verdicts: &[Verdict]) -> cli::Result {
         "no_data" => "give img-scan a database with the data that these packages and the policy need",
         "unreadable" => "the scan lists files that it could not read: repair them, or scan with --allow-gaps",
         "stale_data" => {
-            "rebuild the database, or raise --max-db-age; releases past their end of life get no new data"
+            "rebuild the database, or raise --max-db-age; releases past their end of life get no new data: use a newer base image"
         }
         _ => "run the scan again",
     };

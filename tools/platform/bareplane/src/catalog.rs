@@ -50,13 +50,17 @@ pub(crate) fn entries() -> impl Iterator<Item = Entry> {
 
 impl Entry {
     pub(crate) fn package(&self) -> String {
-        let suffix = match (self.area, self.name) {
+        format!("bareplane-{}", self.install_area())
+    }
+
+    /// Returns the area by its name in scripts/install.
+    fn install_area(&self) -> &'static str {
+        match (self.area, self.name) {
             // The flows of all areas read the platform document with inventory.
             ("helpers" | "platform", _) | (_, "inventory") => "common",
             ("load-balancing", _) => "ha",
             (area, _) => area,
-        };
-        format!("bareplane-{suffix}")
+        }
     }
 
     /// Looks beside this program, then in the PATH.
@@ -105,7 +109,7 @@ pub(crate) fn command(name: &str) -> Result<Command> {
     };
     let path = entry.locate().ok_or_else(|| {
         Error::invalid(format!("running {name}"), "it is not installed")
-            .hint(format!("install the package {}", entry.package()))
+            .hint(platform_records::install_hint(entry.install_area()))
     })?;
     let mut command = Command::new(&path);
     let mut directories: Vec<_> = env::split_paths(&env::var_os("PATH").unwrap_or_default()).collect();

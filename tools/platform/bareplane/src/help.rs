@@ -64,6 +64,14 @@ fn render(entries: &[Entry]) -> String {
         }
         text.push('\n');
     }
+    if entries.iter().any(|entry| entry.locate().is_none()) {
+        text += &cli::wrap_text(
+            "[needs bareplane-AREA]: ",
+            &platform_records::install_hint("AREA"),
+            crate::columns(),
+        );
+        text.push('\n');
+    }
     text
 }
 

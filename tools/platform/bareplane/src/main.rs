@@ -1,7 +1,7 @@
 //! Finds and runs Bareplane's commands, writes first documents, and shows the state of the whole platform.
 //!
 //! Without arguments it lists all commands and flows by task. A flow is a shell script that chains commands.
-//! `bareplane NAME …` runs one, and names its package if it is not installed.
+//! `bareplane NAME …` runs one, or says how to install it.
 //!
 //! To find a command, and to start a platform document:
 //!

@@ -7,7 +7,8 @@ version: 1
 
 cluster:
   name: @name@
-  # To upgrade, raise it by one minor version at a time.
+  # To upgrade, raise it by one minor version at a time. Each gets fixes for about a year:
+  # see https://kubernetes.io/releases/
   # @tested@.
   kubernetes: "1.36.3"
   # The pod network. For another one, write `other_cni` instead.

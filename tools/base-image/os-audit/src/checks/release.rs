@@ -48,7 +48,7 @@ pub(super) fn check(facts: &Facts) -> Result<Outcome, String> {
         return if os.version.is_none() {
             Ok(Outcome::not_applicable(format!("{name} has no end-of-life date")))
         } else {
-            Err(format!("{name} is newer than the table {file}"))
+            Err(format!("{name} is newer than the table {file}; upgrade the package distro-info-data"))
         };
     };
     let dates: Vec<_> = dates.iter().map(|(name, date)| (name.as_str(), date.as_str())).collect();
