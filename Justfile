@@ -186,9 +186,9 @@ fuzz seconds="60":
         cargo +nightly fuzz run "$target" -- -max_total_time={{seconds}}
     done
 
-# Install under PREFIX: commands, flows, man pages, completions, units, examples
-install:
-    scripts/install "{{prefix}}"
+# Install under PREFIX: commands, flows, man pages, completions, units, examples; all areas, or those named
+install *areas:
+    scripts/install "{{prefix}}" {{areas}}
 
 # Build a tar file of what `just install` installs, to unpack under /usr/local
 dist:
@@ -203,9 +203,9 @@ dist:
     tar -C "$stage" --owner=0 --group=0 -czf "$CARGO_TARGET_DIR/bareplane-{{version}}.tar.gz" "bareplane-{{version}}"
     echo "$CARGO_TARGET_DIR/bareplane-{{version}}.tar.gz"
 
-# Build a Debian package for each area, and the meta package bareplane
-deb:
-    scripts/deb
+# Build a Debian package for each area, and the meta package bareplane; or those that the named areas need
+deb *areas:
+    scripts/deb "$CARGO_TARGET_DIR" {{areas}}
 
 # Build, scan and sign an image with all commands: just image --db vulns.db --policy policy.yaml --key cosign.key
 # REFERENCE
@@ -216,7 +216,15 @@ image *args:
 ci-image *args:
     scripts/image --ci {{args}}
 
-# Replay earlier releases; build packages, tar files and SBOMs for amd64 and arm64, with signed checksums: just release --key release.key DIR
+# Check advisories, earlier releases and the tests five years ahead; build signed packages, tar files and SBOMs: just release --key release.key DIR
 release *args:
+    #!/usr/bin/env bash
+    set -euo pipefail
+    advisories=0
+    tests/advisories || advisories=$?
+    [[ $advisories == [03] ]] || exit $advisories
     CI=true scripts/test --replay
+    # Without root some tests cannot run, and are named.
+    scripts/test --days-ahead 1827
     scripts/release {{args}}
+    [ $advisories = 0 ] || echo "release: its dependencies are NOT checked against RustSec's advisories; run tests/advisories with internet" >&2

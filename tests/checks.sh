@@ -36,8 +36,8 @@ lint_scripts() {
   install_or_skip "man pages" need mandoc=mandoc && step "man pages" prints_nothing mandoc -T lint man/*.[1-8]
   install_or_skip "shell scripts" need shellcheck=shellcheck python3=python3 && step "shell scripts" lint_shell
   install_or_skip "Python scripts" need_python_linters && step "Python scripts" lint_python
-  # Advisories are not checked, since that needs the network.
-  install_or_skip dependencies need_forge DENY cargo-deny=0.19.0 &&
+  # New advisories would fail old commits, so only a release checks them (tests/advisories).
+  install_or_skip dependencies need_cargo_deny &&
     step dependencies "$DENY/bin/cargo-deny" check --hide-inclusion-graph bans licenses sources
   return 0
 }

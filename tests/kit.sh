@@ -17,18 +17,20 @@ uses() {
   done
 }
 
-# Prints a loopback port that is unused for TCP and UDP. The kernel may assign an ephemeral port again before its server
-# binds it, so this one lies below that range, and follows the process ID: consecutive calls give ports far apart.
-free_port() {
-  local probe='import os, socket
-port = 20000 + os.getpid() * 101 % 10000
-for kind in socket.SOCK_STREAM, socket.SOCK_DGRAM: socket.socket(type=kind).bind(("127.0.0.1", port))
-print(port)'
-  for _ in {1..20}; do ! python3 -c "$probe" 2>/dev/null || return 0; done
-  python3 -c "$probe"
-}
+# Prints a loopback port that is unused for TCP and UDP.
+free_port() { python3 -B "$ROOT/tests/servers/ports.py"; }
 # is_listening PORT: whether the loopback port accepts connections.
 is_listening() { (: <"/dev/tcp/127.0.0.1/$1") 2>/dev/null; }
+
+# with_real_clock PROGRAM ARG…: runs it without the shift of `scripts/test --days-ahead`.
+with_real_clock() { if [ -n "${DAYS_AHEAD:-}" ]; then env -u LD_PRELOAD "$@"; else "$@"; fi; }
+
+# jq_check ARG…: jq with --exit-status, which nothing passes by being empty. It fails without a result, where jq 1.6
+# succeeds, and has the `all` and `none` of tests/jq/.jq.
+jq_check() {
+  local result
+  result=$(HOME=$ROOT/tests/jq jq --exit-status "$@") && [ -n "$result" ] && printf '%s\n' "$result"
+}
 
 # add_page_section TITLE TEXT [line|bar]: appends a section with the rows on standard input to the file PARTS, from
 # which the demo renders its page.

@@ -54,6 +54,9 @@ step() {
   fi
 }
 
+# runner_config PROGRAM…: prints cargo's option that starts each test program through these of tests/runner.
+runner_config() { echo "--config=target.'cfg(unix)'.runner = [$(printf '"%s",' "${@/#/"$ROOT"/tests/runner/}")]"; }
+
 # Under nohup the tests would inherit ignored signals, and some of them send SIGINT.
 cargo_test() { env --default-signal=INT,QUIT cargo test --quiet --no-fail-fast "$@" </dev/null; }
 
@@ -63,10 +66,10 @@ cargo_test_overlapped() {
   local -x SLOTS=$LOGS/slots
   # Without a selection cargo would run the doc tests last, one crate at a time.
   if [ "$1" = -- ]; then
-    tests/runner/overlap cargo test --quiet --no-fail-fast --doc "$@" </dev/null
+    tests/runner/overlap cargo test --quiet --no-fail-fast "$(runner_config shifted)" --doc "$@" </dev/null
     set -- --tests "$@"
   fi
-  cargo_test --config 'target."cfg(unix)".runner = "tests/runner/overlap"' "$@"
+  cargo_test "$(runner_config overlap shifted)" "$@"
 }
 
 # Reads the output of cargo test, and prints at most a line every half minute.
@@ -116,7 +119,7 @@ rust_tests() {
   for line in "${failures[@]}"; do
     # A doc test's name has spaces. Compiling the doc tests in search of another name would take long.
     [[ $line == *" "* ]] && targets=(--doc) || targets=("${selection[@]:---tests}")
-    if cargo_test "${targets[@]}" -- --exact "$line" >"$log.retry" 2>&1 && [ "$(harness_count "$log.retry" passed)" -gt 0 ]; then
+    if cargo_test "$(runner_config shifted)" "${targets[@]}" -- --exact "$line" >"$log.retry" 2>&1 && [ "$(harness_count "$log.retry" passed)" -gt 0 ]; then
       record flaky 1 0 "$line" "failed, then passed alone; log: $log"
       echo "FLAKY: $line (failed, then passed alone; log: $log)"
     else
@@ -147,12 +150,14 @@ summary() {
     { count[$1] += $2 }
     $1 == "failed" || $1 == "flaky" { problems = problems toupper($1) ": " $4 " (" $5 ")\n" }
     $1 == "skipped" { skips[$5] = skips[$5] " " $4 }
+    $1 == "real-clock" { unshifted = unshifted " " $4 }
     $1 == "left-out" { omitted = omitted "not run: " $4 "; use `" $5 "`\n" }
     END {
       printf "%s", problems
       for (reason in skips) print "skipped (" reason "):" skips[reason]
       if (count["skipped"] && !is_root) print "to run what was skipped for root or for a package, repeat this command as root"
       if (count["unchanged"]) print "not run: " count["unchanged"] " end-to-end tests whose inputs are unchanged since they passed; use CI=true"
+      if (unshifted) print "with the real clock:" unshifted
       printf "%s", omitted
       printf "%d passed, %d failed, %d skipped, %d flaky\n", count["passed"], count["failed"], count["skipped"], count["flaky"]
       exit count["failed"] > 0

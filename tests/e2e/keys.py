@@ -37,7 +37,7 @@ def key(test, commands, common):
 
 def main(directory, *names):
     packages = subprocess.run(["dpkg-query", "-W"], capture_output=True, text=True, check=False).stdout
-    shared = [ROOT / part for part in ["scripts", "tests/kit.sh", "tests/conformance", "tests/demo", "tests/fixtures", *HELPER_DIRS]]
+    shared = [ROOT / part for part in ["scripts", "tests/kit.sh", "tests/conformance", "tests/demo", "tests/fixtures", "tests/jq", *HELPER_DIRS]]
     common = packages + "".join(map(digest, [*shared, *sorted(ROOT.glob("tests/e2e/*.sh"))]))
     commands = sorted(path for path in pathlib.Path(directory).iterdir() if path.is_file())
     for name in names:

@@ -81,9 +81,9 @@ expect() {
   [ "$got" = "$want" ] || fail "status $got, not $want: $*"
 }
 
-# assert_records FILTER: asserts that the jq filter is true for the array of records in $OUT.
+# assert_records FILTER: asserts that the jq filter is true for the array of records in $OUT. See jq_check.
 assert_records() {
-  jq -es "$1" "$OUT" >/dev/null || fail "the records do not match: $1"
+  jq_check -s "$1" "$OUT" >/dev/null || fail "the records do not match: $1"
 }
 
 assert_stderr() { grep -q -- "$1" "$ERR" || fail "standard error does not contain: $1"; }

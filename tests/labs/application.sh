@@ -51,6 +51,6 @@ END
 is_application_balanced() {
   local name
   for name in $(lab_hosts lb); do
-    hosts exec "$name" /opt/bareplane/lb-stats --socket /run/haproxy/admin.sock | jq -es 'all(.status == "up")' >/dev/null || return 1
+    hosts exec "$name" /opt/bareplane/lb-stats --socket /run/haproxy/admin.sock | jq_check -s 'all(.status == "up")' >/dev/null || return 1
   done
 }

@@ -10,7 +10,7 @@ on_each() {
 # has_none_in_common FILE FILE: whether both have the same number of lines, and no line is in both.
 has_none_in_common() { [ "$(wc -l <"$1")" = "$(wc -l <"$2")" ] && ! grep -qxFf "$1" "$2"; }
 # has_nodes FILTER: whether the jq filter holds for every node.
-has_nodes() { kubectl get nodes -o json | jq -e "all(.items[]; $1)" >/dev/null; }
+has_nodes() { kubectl get nodes -o json | jq_check "all(.items[]; $1)" >/dev/null; }
 
 upgrade_prepare() { set_kubernetes "$KUBERNETES_VERSION"; }
 upgrade_ours() { flow cluster-up "$WORK/platform.yaml"; }

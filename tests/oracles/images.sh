@@ -109,3 +109,14 @@ openssl_history() {
     jq -cR --arg now "$(date -u +%FT%TZ)" 'split(" ") | {id: .[0], modified: $now, affected: [{package: {ecosystem: "Debian:12", name: "openssl"},
       ranges: [{type: "ECOSYSTEM", events: [{introduced: "0"}, {fixed: .[1]}]}]}]}' >"$1"
 }
+
+# The tests' images are Debian 12, whose advisories img-scan rightly calls stale after its end of life in June 2028.
+# write_lenient_scanner FILE IMG_SCAN: writes a launcher of that img-scan which accepts them on any date.
+write_lenient_scanner() { printf '#!/bin/sh\nexec "%s" --max-db-age 36500d "$@"\n' "$2" | install -D /dev/stdin "$1"; }
+
+# Makes it the img-scan of BAREPLANE_BIN and the PATH.
+use_lenient_scanner() {
+  write_lenient_scanner "$WORK/lenient/img-scan" "$BAREPLANE_BIN/img-scan"
+  find "$(realpath "$BAREPLANE_BIN")" -mindepth 1 -maxdepth 1 ! -name img-scan -exec ln -st "$WORK/lenient" {} +
+  export BAREPLANE_BIN=$WORK/lenient PATH=$WORK/lenient:$PATH
+}

@@ -182,3 +182,5 @@ need_hardening_scanners() {
   need lynis=lynis oscap=openscap-scanner shellcheck=shellcheck jq=jq || return 1
   [ -e /usr/share/xml/scap/ssg/content/ssg-debian11-ds.xml ] || apt_install ssg-debian
 }
+
+need_cargo_deny() { need_forge DENY cargo-deny=0.19.0; }

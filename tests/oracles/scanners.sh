@@ -81,5 +81,5 @@ validate_report() {
 sarif_rules() {
   DOTNET_SYSTEM_GLOBALIZATION_INVARIANT=1 unshare --net "$SARIF_VALIDATOR/Sarif.Multitool" validate "$@" \
     --rule-kind 'Sarif;Ghas' --output "$1.validation" --log ForceOverwrite | grep -E ': (error|warning) '
-  jq -e --argjson files $# '[.runs[].results[].ruleId] == [range($files) | "SARIF2005"]' "$1.validation" >/dev/null
+  jq_check --argjson files $# '[.runs[].results[].ruleId] == [range($files) | "SARIF2005"]' "$1.validation" >/dev/null
 }

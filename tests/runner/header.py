@@ -4,6 +4,7 @@
     # Needs: root, need_kafka, need time=time
     # Shares: kafka          a server that it does not harm: kafka, elastic or lab
     # Suite: smoke           plain `scripts/test` runs it
+    # Clock: real, since …   `scripts/test --days-ahead` does not shift its clock
 
 Only the weight is required. A need is `root`, or a call that tests/oracles/fetch makes.
 """
@@ -17,6 +18,9 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 E2E = ROOT / "tests/e2e"
 SERVERS = ("kafka", "elastic", "lab")
+# Components that cannot follow a shifted clock. Servers in Go ignore it, and then refuse certificates and signatures from
+# the future. The labs' hosts boot without it, and the tests that use faketime set their own.
+REAL_CLOCK_NEEDS = re.compile(r"need_(kubernetes|seaweedfs|cluster_hosts|platform|machine|ci_site|stream_site)\b|=(etcd-server|faketime)")
 
 
 class HeaderError(Exception):
@@ -31,11 +35,12 @@ class Test:
     needs_root: bool = False
     shares: str | None = None
     is_smoke: bool = False
+    needs_real_clock: bool = False
 
 
 def parse(name: str, script: str) -> Test:
     comment = re.match(r"(?:#.*\n)*", script)
-    fields = dict(re.findall(r"(?m)^# (Weight|Needs|Shares|Suite): *(.*?) *$", comment[0] if comment else ""))
+    fields = dict(re.findall(r"(?m)^# (Weight|Needs|Shares|Suite|Clock): *(.*?) *$", comment[0] if comment else ""))
     weight = fields.get("Weight", "")
     if not re.fullmatch(r"all|\d+(\.\d+)?", weight) or (weight != "all" and float(weight) == 0):
         raise HeaderError(f"{name}: expected a header line such as `# Weight: 0.75` or `# Weight: all`")
@@ -43,12 +48,16 @@ def parse(name: str, script: str) -> Test:
         raise HeaderError(f"{name}: `Shares` takes one of {', '.join(SERVERS)}")
     if fields.get("Suite") not in (None, "smoke"):
         raise HeaderError(f"{name}: the only suite is `smoke`")
+    if "Clock" in fields and not fields["Clock"].startswith("real, since "):
+        raise HeaderError(f"{name}: expected `# Clock: real, since` and the reason")
     needs = [need.strip() for need in fields.get("Needs", "").split(",") if need.strip()]
     # A test has no network, so it can only use what was fetched before it started.
     declared = {need.split()[0] for need in needs}
     undeclared = set(re.findall(r"\bneed_\w+", re.sub(r"(?m)^ *#.*", "", script))) - declared
     if undeclared:
         raise HeaderError(f"{name}: add {', '.join(sorted(undeclared))} to its `Needs` line")
+    if re.search(r"\bjq -[a-z]*e", script):
+        raise HeaderError(f"{name}: use jq_check, since `jq -e` passes on empty input")
     return Test(
         name=name,
         weight=math.inf if weight == "all" else float(weight),
@@ -56,6 +65,7 @@ def parse(name: str, script: str) -> Test:
         needs_root="root" in needs,
         shares=fields.get("Shares"),
         is_smoke="Suite" in fields,
+        needs_real_clock="Clock" in fields or any(map(REAL_CLOCK_NEEDS.search, needs)),
     )
 
 

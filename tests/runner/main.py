@@ -1,6 +1,7 @@
 """Selects end-to-end tests, fetches what they need, runs them and reports. tests/e2e/run is the entry point."""
 
 import argparse
+import dataclasses
 import os
 import signal
 import subprocess
@@ -18,6 +19,7 @@ from schedule import Result, Scheduler
 
 IS_CI = os.environ.get("CI") == "true"
 IS_SOAK = bool(os.environ.get("SOAK"))
+IS_SHIFTED = bool(os.environ.get("DAYS_AHEAD"))
 CACHE = Path(os.environ["CACHE"])
 # The key of each test's last pass (tests/e2e/keys.py).
 PASSED_KEYS = CACHE / "kept"
@@ -101,7 +103,7 @@ def run(tests: Sequence[Test], report: Report) -> int:
     # Handlers also undo an inherited SIG_IGN, as under nohup: the tests get the default actions.
     for number in (signal.SIGINT, signal.SIGQUIT, signal.SIGTERM):
         signal.signal(number, lambda *_: scheduler.cancelled.set())
-    keys = {} if IS_CI or IS_SOAK else input_keys(tests)
+    keys = {} if IS_CI or IS_SOAK or IS_SHIFTED else input_keys(tests)
     for test in tests:
         if is_unchanged(test, keys):
             report.add("unchanged", test.name, "nothing it uses has changed since it passed")
@@ -139,6 +141,10 @@ def main() -> int:
             report.add("skipped", test.name, "needs root")
         elif lacking := [component for component in components([test]) if component in missing]:
             report.add("skipped", test.name, f"could not install: {', '.join(lacking)}")
+        elif IS_SHIFTED and test.needs_real_clock:
+            report.add("real-clock", test.name, "one of its programs cannot follow a shifted clock")
+            # The shared servers have the shifted one.
+            runnable.append(dataclasses.replace(test, shares=None))
         else:
             runnable.append(test)
     return run(runnable, report)

@@ -20,6 +20,7 @@ TIMED_OUT = 124
 GRACE_SECONDS = 20
 IS_ROOT = os.geteuid() == 0
 LOOPBACK_UP = ["bash", "-c", 'ip link set lo up && exec "$@"', "-"]
+SHIFTED = str(ROOT / "tests/runner/shifted")
 LAB_NUMBERS = itertools.count(1)
 
 
@@ -104,7 +105,7 @@ class SharedServer(Sandbox):
     def enter(self, log: IO[bytes]) -> list[str]:
         if self.process is None:
             self.process = subprocess.Popen(
-                [*new_network(), str(ROOT / "tests/servers/shared"), self.kind],
+                [*new_network(), SHIFTED, str(ROOT / "tests/servers/shared"), self.kind],
                 stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, text=True, process_group=0,
             )
             # If it did not start, the variable is empty and the test starts a server of its own.

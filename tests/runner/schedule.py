@@ -92,7 +92,8 @@ class Scheduler:
     def attempt(self, test: Test, box: sandbox.Sandbox, log: Path) -> tuple[sandbox.Exit, sandbox.Sandbox | None]:
         """Runs a test once. Returns its sandbox too, if the next test can use it."""
         with log.open("ab") as output:
-            command = [*box.enter(output), "bash", str(self.directory / f"{test.name}.sh")]
+            clock = ["env", "--unset=DAYS_AHEAD"] if test.needs_real_clock else [sandbox.SHIFTED]
+            command = [*box.enter(output), *clock, "bash", str(self.directory / f"{test.name}.sh")]
             ended = sandbox.run(command, box.env, output, self.timeout, self.cancelled)
         if test.shares and ended.status == 0 and box.reset():
             return ended, box

@@ -64,7 +64,7 @@ airflow_start() {
 
 airflow_token() {
   curl -sf --max-time 10 -H 'content-type: application/json' "$AIRFLOW_URL/auth/token" \
-    -d '{"username":"ops","password":"password-of-the-tests"}' | jq -er .access_token >"$1/token.new" && mv "$1/token.new" "$1/token"
+    -d '{"username":"ops","password":"password-of-the-tests"}' | jq_check -r .access_token >"$1/token.new" && mv "$1/token.new" "$1/token"
 }
 
 # airflow_api PATH [CURL ARGUMENT…]: prints the response of the REST API.

@@ -30,7 +30,7 @@ amazon_faults() { echo "$*" >"$AMAZON/mode"; }
 amazon_clear_requests() { : >"$AMAZON/log"; }
 
 amazon_requests_match() {
-  jq -es "$1" "$AMAZON/log" >/dev/null || {
+  jq_check -s "$1" "$AMAZON/log" >/dev/null || {
     say "the logged requests do not match: $1"
     jq -c . "$AMAZON/log" | cut -c1-500 | tail -5 >&2
     return 1

@@ -49,8 +49,9 @@ derive_image() {
 
 publish_bases() {
   local install='apt-get update && apt-get install --yes --no-install-recommends' image
+  write_lenient_scanner "$WORK/base/usr/local/bin/img-scan" /usr/bin/img-scan
   tar -C "$(packages_debian)" --exclude=./usr/share/{doc,locale}/'*' --exclude=./usr/bin/{containerd,ctr,etcd}'*' --exclude=./usr/sbin/runc \
-    --exclude='./usr/lib/python3*' --exclude=./var/cache/apt -c . | docker import - tree
+    --exclude='./usr/lib/python3*' --exclude=./var/cache/apt -c . -C "$WORK/base" ./usr/local/bin/img-scan | docker import - tree
   derive_image tree debian:12-slim 'echo "deb [trusted=yes] http://127.0.0.1:8002/debian ./" >/etc/apt/sources.list
     cp /ca.crt /usr/local/share/ca-certificates && update-ca-certificates'
   derive_image debian:12-slim eclipse-temurin:21-jre "$install default-jre-headless"

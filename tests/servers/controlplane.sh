@@ -75,7 +75,7 @@ control_plane_get() { curl -fsS --max-time 3 --cacert "$1/pki/ca.crt" "https://1
 control_plane_serves() { wait_for 60 control_plane_get "$1" "$2" /readyz || control_plane_failed "$1" kube-apiserver; }
 control_plane_signed() {
   control_plane_get "$1" "$2" /api/v1/namespaces/kube-public/configmaps/cluster-info |
-    jq -e '.data | keys | any(startswith("jws-kubeconfig-"))'
+    jq_check '.data | keys | any(startswith("jws-kubeconfig-"))'
 }
 
 # Creates certificates and kubeconfigs. kubeadm refuses to advertise a loopback address; no client uses the one given

@@ -93,7 +93,7 @@ elastic_shared() {
 # distribution cannot delete a data stream.
 elastic_reset() {
   local indices index
-  elastic_do GET /_index_template | jq -e 'all(.index_templates[]; .name | startswith("bareplane-") | not)' >/dev/null || return 1
+  elastic_do GET /_index_template | jq_check 'none(.index_templates[]; .name | startswith("bareplane-"))' >/dev/null || return 1
   indices=$(elastic_do GET '/_cat/indices?h=index') || return 1
   for index in $indices; do elastic_do DELETE "/$index" >/dev/null || return 1; done
 }

@@ -207,11 +207,11 @@ kafka_topic() {
 }
 
 kafka_recreate() { kafka_admin delete-topic "$1" && wait_for 30 kafka_lacks_topic "$1" && kafka_topic "$1" "$2" >/dev/null; }
-kafka_lacks_topic() { kcat -b "$KAFKA" -L -J -m 5 | jq -e --arg name "$1" 'all(.topics[]; .topic != $name)' >/dev/null; }
+kafka_lacks_topic() { kcat -b "$KAFKA" -L -J -m 5 | jq_check --arg name "$1" 'none(.topics[]; .topic == $name)' >/dev/null; }
 
 # kafka_has_leaders BROKER TOPIC PARTITIONS: whether the broker's metadata has a leader for each partition.
 kafka_has_leaders() {
-  kcat -b "$1" -L -J -t "$2" -m 5 | jq -e ".topics[0].partitions | length == $3 and all(.leader >= 0)"
+  kcat -b "$1" -L -J -t "$2" -m 5 | jq_check ".topics[0].partitions | length == $3 and all(.leader >= 0)"
 }
 
 kafka_coordinator() { kcat -b "$KAFKA" -L -J -t __consumer_offsets 2>/dev/null | jq '.topics[0].partitions[0].leader'; }

@@ -52,6 +52,7 @@ renew_node_lease() {
 mark_pods_running() {
   local pods namespace name node address number=1 ready=${2:-True} nodes fallback
   pods=$(api GET "/api/v1/pods?labelSelector=${1:-}" | jq -c '.items[]')
+  [ -n "$pods" ] || return 0
   read -ra nodes <<<"$(api GET /api/v1/nodes | jq -j '.items[] | select(.spec.unschedulable | not).metadata.name + " "')"
   # The server did not answer. A division by zero would end the caller, even one that ignores errors.
   [ ${#nodes[@]} -gt 0 ] || return 1
@@ -73,15 +74,15 @@ mark_pods_running() {
 }
 
 # kubelets NODE…: simulates the kubelets of these nodes until killed: removes terminating pods and runs new ones.
+# They write nothing while there is nothing to do, which would keep the API server and a core busy.
 kubelets() {
   local pod
   while :; do
-    for node; do
-      api GET "/api/v1/pods?fieldSelector=spec.nodeName%3D$node" | jq -r '.items[] | select(.metadata.deletionTimestamp) | "\(.metadata.namespace)/pods/\(.metadata.name)"' |
-        while read -r pod; do api DELETE "/api/v1/namespaces/$pod" '{"gracePeriodSeconds":0}' >/dev/null; done
-    done
-    mark_pods_running ''
-    sleep 0.3
+    api GET /api/v1/pods | jq -r '.items[] | select(.metadata.deletionTimestamp and (.spec.nodeName | IN($ARGS.positional[]))).metadata |
+      "\(.namespace)/pods/\(.name)"' --args "$@" |
+      while read -r pod; do api DELETE "/api/v1/namespaces/$pod" '{"gracePeriodSeconds":0}' >/dev/null; done
+    mark_pods_running '&fieldSelector=status.phase%3DPending'
+    sleep 0.5
   done 2>/dev/null || true
 }
 

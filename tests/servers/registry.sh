@@ -63,14 +63,15 @@ registry_login() {
 
 # registry_pki DIR [DNS:NAME,…]: creates a CA, and a server certificate for loopback and these names.
 registry_pki() {
-  local name
+  # skopeo and buildah ignore a shifted clock, so the certificates are valid by both.
+  local name days=$((${DAYS_AHEAD:-0} + 2))
   for name in ca server; do
     openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -quiet -out "$1/$name.key" 2>/dev/null
   done
-  openssl req -x509 -new -key "$1/ca.key" -subj /CN=tests -days 2 -out "$1/ca.crt" \
+  with_real_clock openssl req -x509 -new -key "$1/ca.key" -subj /CN=tests -days $days -out "$1/ca.crt" \
     -addext basicConstraints=critical,CA:TRUE -addext keyUsage=critical,keyCertSign
   openssl req -new -key "$1/server.key" -subj /CN=registry |
-    openssl x509 -req -CA "$1/ca.crt" -CAkey "$1/ca.key" -days 2 -out "$1/server.crt" \
+    with_real_clock openssl x509 -req -CA "$1/ca.crt" -CAkey "$1/ca.key" -days $days -out "$1/server.crt" \
       -extfile <(echo subjectAltName=IP:127.0.0.1,DNS:localhost"${2:+,$2}") 2>/dev/null
 }
 

@@ -185,7 +185,7 @@ zabbix_rpc() {
   jq -nc --arg method "$2" --argjson params "$3" --arg auth "${4:-}" \
     '{jsonrpc: "2.0", id: 1, $method, $params} + if $auth == "" then {} else {$auth} end' |
     curl -sS -H 'Content-Type: application/json-rpc' --data-binary @- "$1" |
-    jq -e 'if .error then (.error | tojson | halt_error(1)) else .result end'
+    jq_check 'if .error then (.error | tojson | halt_error(1)) else .result end'
 }
 
 zabbix_template() {

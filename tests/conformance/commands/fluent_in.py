@@ -3,6 +3,8 @@ import socket
 import subprocess
 import time
 
+from servers.ports import free_port
+
 from conformance import Result, require
 
 from ._logs import TAKE, _Into
@@ -59,8 +61,7 @@ class Into(_Into):
         return not any(self.work.glob("state.*.batch*"))
 
     def run_once(self, failure):
-        with socket.create_server(("127.0.0.1", 0)) as probe:
-            self.port = probe.getsockname()[1]
+        self.port = free_port()
         environment = os.environ | {"FAIL": failure or ""}
         with subprocess.Popen(self.argv(), cwd=self.work, env=environment, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as server:
             try:

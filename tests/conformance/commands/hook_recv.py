@@ -5,6 +5,8 @@ import time
 import urllib.request
 from pathlib import Path
 
+from servers.ports import free_port
+
 from conformance import Result, ScheduledCommand, require, run
 
 from ._server import SERVER_EXEMPTIONS
@@ -62,8 +64,7 @@ class HookRecv(ScheduledCommand):
             urllib.request.urlopen(request, timeout=60).close()
 
     def run_once(self, failure):
-        with socket.create_server(("127.0.0.1", 0)) as unused:
-            self.port = unused.getsockname()[1]
+        self.port = free_port()
         unavailable = self.work / "unavailable"
         if failure:
             unavailable.touch()

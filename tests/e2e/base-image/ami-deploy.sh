@@ -64,7 +64,7 @@ proved "plan shows all pending changes, and rejects a missing image or one of an
 amazon_faults CreateLaunchTemplateVersion:throttled StartInstanceRefresh:throttled
 expect 0 deploy apply "$new" --refresh --journal undo
 aws state >state.json
-jq -e '.default == [2] and .groups == {green: "$Default", blue: "2"}' state.json >/dev/null || fail "$(cat state.json)"
+jq_check '.default == [2] and .groups == {green: "$Default", blue: "2"}' state.json >/dev/null || fail "$(cat state.json)"
 # AWS copies all other settings from the source version. moto does not, so check the request instead.
 amazon_requests_match "map(select(.operation == \"CreateLaunchTemplateVersion\").input | {SourceVersion, LaunchTemplateData}) | unique
   == [{SourceVersion: \"1\", LaunchTemplateData: {ImageId: \"$new\"}}]"
@@ -75,7 +75,7 @@ assert_records 'map(select(.check == "machines").current) | all(startswith("2 of
 proved "the new default version differs only in its image, the pinned group uses it, and a second apply does nothing"
 
 expect 0 ami-deploy undo --journal undo
-aws state | jq -e '.default == [1] and .groups == {green: "$Default", blue: "1"}' >/dev/null || fail "undo left something"
+aws state | jq_check '.default == [1] and .groups == {green: "$Default", blue: "1"}' >/dev/null || fail "undo left something"
 expect 0 deploy status "$old"
 proved "undo restores templates, groups and instances"
 

@@ -91,7 +91,7 @@ proved "OpenSCAP comes to the same result where both have a rule"
 # kernel, while os-audit passes the check because the default is already correct.
 assert_passes_by_default() {
   grep -q "^$2 fail" "$WORK/scap" || fail "OpenSCAP no longer fails $2"
-  jq -es --arg check "$1" 'any(.[]; .check == $check and .status == "pass" and (.why | contains("default")))' "$OUT" >/dev/null || fail "$1 does not pass by its default"
+  jq_check -s --arg check "$1" 'any(.[]; .check == $check and .status == "pass" and (.why | contains("default")))' "$OUT" >/dev/null || fail "$1 does not pass by its default"
 }
 assert_passes_by_default sshd-empty-passwords sshd_disable_empty_passwords
 assert_passes_by_default sysctl-aslr sysctl_kernel_randomize_va_space

@@ -24,7 +24,7 @@ contents() { on_host sh -c 'cd /etc && find . -type f -print0 | sort -z | xargs 
 on_host /opt/bareplane/node-prep apply --host w1 - <"$WORK/platform.yaml" >"$OUT" 2>"$ERR" || fail "node-prep"
 contents >"$WORK/before"
 audit >"$WORK/found" 2>"$ERR" || true
-jq -es '.[-1] | .place == "machine" and .fail > 10' "$WORK/found" >/dev/null || fail "the audit did not run on a live host, or found too few failures"
+jq_check -s '.[-1] | .place == "machine" and .fail > 10' "$WORK/found" >/dev/null || fail "the audit did not run on a live host, or found too few failures"
 expect 0 on_host /opt/bareplane/os-harden apply <"$WORK/found"
 expect 0 on_host /opt/bareplane/os-harden apply <"$WORK/found"
 [ ! -s "$OUT" ] || fail "the second apply changed something"

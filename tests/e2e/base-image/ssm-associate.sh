@@ -38,7 +38,7 @@ apply() { associate apply --journal undo "$@"; }
 assert_mutations() { amazon_requests_match "map(select(.operation | test(\"^(Create|Update|Delete|Start)\")).operation) | $1"; }
 describe_only_association() {
   amazon ListAssociations '{}'
-  jq -e '.Associations | length == 1' answer >/dev/null || fail "not one association: $(cat answer)"
+  jq_check '.Associations | length == 1' answer >/dev/null || fail "not one association: $(cat answer)"
   ID=$(jq -r '.Associations[0].AssociationId' answer)
   amazon DescribeAssociation "{\"AssociationId\": \"$ID\"}"
 }
@@ -70,7 +70,7 @@ amazon_clear_requests
 expect 0 apply
 assert_mutations '. == ["UpdateDocument", "UpdateAssociation"]'
 describe_only_association
-jq -e '.AssociationDescription | .MaxErrors == "0" and .DocumentVersion == "2" and .ScheduleExpression == "rate(1 day)"
+jq_check '.AssociationDescription | .MaxErrors == "0" and .DocumentVersion == "2" and .ScheduleExpression == "rate(1 day)"
   and .Parameters.extra == ["kept"] and (.CalendarNames | length == 1)' answer >/dev/null || fail "$(cat answer)"
 expect 1 ssm-associate status base.yaml
 assert_records 'map("\(.target) \(.status)") == ["i-00000001 pass", "i-00000002 fail"]'
@@ -78,7 +78,7 @@ proved "an update keeps unmanaged fields, and a failed instance is reported"
 
 expect 0 ssm-associate undo --journal undo
 describe_only_association
-jq -e '.AssociationDescription | .MaxErrors == "1" and .DocumentVersion == "1" and .Parameters.extra == ["kept"]' answer >/dev/null || fail "$(cat answer)"
+jq_check '.AssociationDescription | .MaxErrors == "1" and .DocumentVersion == "1" and .Parameters.extra == ["kept"]' answer >/dev/null || fail "$(cat answer)"
 head -4 harden.sh >former.sh
 expect 0 ssm-associate check --script former.sh <(sed 's/errors: 0/errors: 1/' base.yaml)
 proved "undo restores the previous script"
@@ -95,7 +95,7 @@ unscheduled() { ssm-associate "$1" --script harden.sh "${@:2}" once.yaml; }
 expect 1 unscheduled check
 expect 0 unscheduled apply --journal undo
 describe_only_association
-jq -e '.AssociationDescription | has("ScheduleExpression") | not' answer >/dev/null || fail "it still runs every day: $(cat answer)"
+jq_check '.AssociationDescription | has("ScheduleExpression") | not' answer >/dev/null || fail "it still runs every day: $(cat answer)"
 expect 0 ssm-associate undo --journal undo
 expect 0 associate check
 proved "an association without a schedule runs once, and undo restores the daily schedule"

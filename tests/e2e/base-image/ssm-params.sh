@@ -40,13 +40,13 @@ assert_records 'map(.target) == ["/base/ssh/allowed-users", "/base/db/password",
 expect 0 apply base.yaml
 assert_writes 3
 amazon GetParameter '{"Name": "/base/db/password", "WithDecryption": true}'
-jq -e '.Parameter.Value == "other-of-the-tests" and .Parameter.Version == 2' answer >/dev/null || fail "$(cat answer)"
+jq_check '.Parameter.Value == "other-of-the-tests" and .Parameter.Version == 2' answer >/dev/null || fail "$(cat answer)"
 amazon DescribeParameters '{"ParameterFilters": [{"Key": "Name", "Values": ["/base/motd"]}]}'
-jq -e '.Parameters[0].Description == "What people see first"' answer >/dev/null || fail "$(cat answer)"
+jq_check '.Parameters[0].Description == "What people see first"' answer >/dev/null || fail "$(cat answer)"
 expect 0 ssm-params undo --prefix /base --journal undo
 assert_records 'length == 3'
 amazon GetParameter '{"Name": "/base/db/password", "WithDecryption": true}'
-jq -e '.Parameter.Value == "hunter2-of-the-tests"' answer >/dev/null || fail "$(cat answer)"
+jq_check '.Parameter.Value == "hunter2-of-the-tests"' answer >/dev/null || fail "$(cat answer)"
 proved "only changed parameters are written, and undo restores them, including a secret"
 
 expect 0 apply base.yaml
@@ -108,7 +108,7 @@ for fault in throttled failed lost; do
   expect 0 apply few.yaml
   assert_records 'map(select(.record == "change")) | length == 1'
   amazon GetParameterHistory '{"Name": "/base/motd"}'
-  jq -e --arg value "after $fault" '[.Parameters[].Value] | map(select(. == $value)) | length == 1' answer >/dev/null || fail "$(cat answer)"
+  jq_check --arg value "after $fault" '[.Parameters[].Value] | map(select(. == $value)) | length == 1' answer >/dev/null || fail "$(cat answer)"
 done
 proved "throttled, failed and lost calls end in one new version each"
 

@@ -50,7 +50,7 @@ proved "a variable without a value passes strict validation, but check reports i
 expect 0 calico-cidr set --cidr 10.10.0.0/16 "$EXAMPLES/canal.yaml"
 cp "$OUT" "$WORK/canal.yaml"
 assert_accepted "$WORK/canal.yaml"
-jq -e '.items[] | select(.kind == "ConfigMap") | .data["net-conf.json"] | fromjson | .Network == "10.10.0.0/16" and .Backend.Type == "vxlan"' "$WORK/canal.yaml.json" >/dev/null || fail "flannel's net-conf.json is wrong"
+jq_check '.items[] | select(.kind == "ConfigMap") | .data["net-conf.json"] | fromjson | .Network == "10.10.0.0/16" and .Backend.Type == "vxlan"' "$WORK/canal.yaml.json" >/dev/null || fail "flannel's net-conf.json is wrong"
 proved "flannel's net-conf.json is still valid JSON, with the new network"
 
 expect 0 calico-cidr set --cidr 10.244.0.0/16 --cidr fd44::/48 --autodetect 'interface=^eth[0-9]$' "$EXAMPLES/calico.yaml"
@@ -73,7 +73,7 @@ END
 within 20 kubectl wait --for=condition=Established --timeout=1s crd/ippools.crd.projectcalico.org >/dev/null
 kubectl get ippools -o json >"$WORK/none.json"
 expect 0 calico-cidr check --pools "$WORK/none.json" "$WORK/dual.yaml"
-assert_records 'all(.[]; .check != "no-effect")'
+assert_records 'none(.check == "no-effect")'
 apply_pool() {
   echo "{\"apiVersion\":\"crd.projectcalico.org/v1\",\"kind\":\"IPPool\",\"metadata\":{\"name\":\"default-ipv4-ippool\"},\"spec\":$1}" | kubectl apply -f - >/dev/null
   kubectl get ippools -o json >"$WORK/pools.json"

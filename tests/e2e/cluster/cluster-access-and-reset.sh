@@ -17,7 +17,7 @@ expect 2 issue --group system:masters
 expect 2 issue --valid-for 31d
 expect 0 issue --role view --namespace default --group oncall --valid-for 90m
 [ "$(stat -c %a "$WORK/ana.conf")" = 600 ] || fail "other users can read the kubeconfig"
-as_ana auth whoami -o json | jq -e '.status.userInfo | .username == "Ana Lima" and (.groups | index("oncall"))' >/dev/null || fail "another identity"
+as_ana auth whoami -o json | jq_check '.status.userInfo | .username == "Ana Lima" and (.groups | index("oncall"))' >/dev/null || fail "another identity"
 within 60 as_ana get pods
 ! as_ana get pods --namespace kube-system 2>/dev/null || fail "the role applies to other namespaces"
 sed -n 's/.*client-certificate-data: //p' "$WORK/ana.conf" | base64 -d >"$WORK/ana.crt"

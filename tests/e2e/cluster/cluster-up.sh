@@ -189,7 +189,7 @@ reboot_drill() {
   hosts client nice -n -10 ha-drill run --via "lb1=ssh -F $CFG lb1" --via "lb2=ssh -F $CFG lb2" \
     --inject '{via} systemctl reboot' --heal true --target https://10.79.2.100:6443/livez --cacert "$WORK/ca.crt" \
     --duration "$1" --settle-timeout 2m >"$OUT" 2>"$ERR" || true
-  jq -se 'any(.[]; .record == "drill-run" and .moves > 0)' "$OUT" >/dev/null
+  jq_check -s 'any(.[]; .record == "drill-run" and .moves > 0)' "$OUT" >/dev/null
 }
 balancers_running() { hosts exec lb1 pgrep -x keepalived && hosts exec lb2 pgrep -x keepalived; } >/dev/null
 # On a busy host the shutdown can outlast the drill, so retry with a longer one.

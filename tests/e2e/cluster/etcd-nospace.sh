@@ -16,7 +16,7 @@ assert_records 'map(select(.record == "etcd-member")) | all(.quota_bytes == 5033
 proved "the quota is read from the metrics"
 
 n=0
-warned() { jq -es 'any(.check == "db-size" and .status == "warn")' "$OUT" >/dev/null; }
+warned() { jq_check -s 'any(.check == "db-size" and .status == "warn")' "$OUT" >/dev/null; }
 until check >"$OUT" && warned; do
   n=$((n + 1))
   [ "$n" -lt 120 ] || fail "no warning after $n MB"

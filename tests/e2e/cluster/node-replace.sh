@@ -1,7 +1,7 @@
 #!/bin/bash
 # node-replace removes dead and live nodes from a real API server with a three-member etcd. Also covers its guards,
 # resuming after kill -9, and undo.
-# Weight: 0.5
+# Weight: 1
 # Needs: root, need_kubernetes, need etcd=etcd-server etcdctl=etcd-client
 . "$(dirname "$0")/../lib.sh"
 uses oracles controlplane objects etcd
@@ -136,7 +136,7 @@ proved "nothing is changed if etcd has no quorum or would lose it, even with --f
 api POST /apis/policy/v1/namespaces/default/poddisruptionbudgets '{"metadata":{"name":"web"},"spec":{"minAvailable":4,"selector":{"matchLabels":{"app":"web"}}}}' >/dev/null
 disruptions_allowed_is() {
   api GET /apis/policy/v1/namespaces/default/poddisruptionbudgets/web 2>"$ERR" | jq -c .status >"$OUT" &&
-    jq -e ".disruptionsAllowed == $1 and .currentHealthy == 4" "$OUT"
+    jq_check ".disruptionsAllowed == $1 and .currentHealthy == 4" "$OUT"
 }
 within 20 disruptions_allowed_is 0
 expect 3 replace apply cp2 --timeout 4s

@@ -44,7 +44,7 @@ for image in $("$KUBERNETES/bin/kubeadm" config images list --kubernetes-version
 done
 expect 0 up
 uses_repository() {
-  kubectl -n kube-system get pods -o json | jq -e '[.items[] | select(.status.phase == "Running").spec.containers[].image]
+  kubectl -n kube-system get pods -o json | jq_check '[.items[] | select(.status.phase == "Running").spec.containers[].image]
     | length >= 8 and all(startswith("localhost:5999/k8s/"))'
 }
 within 120 uses_repository

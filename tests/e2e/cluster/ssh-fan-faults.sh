@@ -20,7 +20,7 @@ hosts up "$WORK/platform.yaml" >"$ERR" 2>&1 || skip "no lab of hosts: $(tail -1 
 CFG=$(hosts ssh-config)
 fan() { inventory nodes "$WORK/platform.yaml" | hosts client ssh-fan "$1" --ssh-config "$CFG" "${@:2}"; }
 # assert_result HOST FILTER: the jq FILTER is true for the ssh-result record of HOST.
-assert_result() { jq -es --arg host "$1" "map(select(.record == \"ssh-result\" and .host == \$host))[0] | $2" "$OUT" >/dev/null || fail "$1: not $2: $(grep "\"host\":\"$1\"" "$OUT" | cut -c1-300)"; }
+assert_result() { jq_check -s --arg host "$1" "map(select(.record == \"ssh-result\" and .host == \$host))[0] | $2" "$OUT" >/dev/null || fail "$1: not $2: $(grep "\"host\":\"$1\"" "$OUT" | cut -c1-300)"; }
 
 expect 0 fan run -- hostname
 assert_records 'length == 7 and all(.error == null and .rc == 0)'

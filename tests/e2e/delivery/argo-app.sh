@@ -65,7 +65,7 @@ expect 1 argo-wait nothing --kubeconfig "$KUBECONFIG"
 assert_records 'last.error == "not_found"'
 argo-wait shop --kubeconfig "$KUBECONFIG" --revision "$commit" >later 2>"$ERR" &
 wait_pid=$!
-wait_output_matches() { jq -es "$1" later >/dev/null; }
+wait_output_matches() { jq_check -s "$1" later >/dev/null; }
 within 20 wait_output_matches 'length == 1'
 set_status out-of-sync .
 within 20 wait_output_matches 'last.sync == "out-of-sync"'
@@ -78,7 +78,7 @@ wait_output_matches 'last | .sync == "synced" and .health == "healthy"' || fail 
 proved "argo-wait sees the sync through the Kubernetes API, even across an API server restart"
 
 # No controller runs, so the test finishes the operation that argo-wait requests.
-live() { kubectl get --namespace argocd "$1" "$2" --output json | jq -ceS "$3"; }
+live() { kubectl get --namespace argocd "$1" "$2" --output json | jq_check -cS "$3"; }
 render --path shop --sync-option CreateNamespace=true | sed 's/^  name: shop/  name: late\n  labels: {team: shop}/' >late.yaml
 argo-wait --selector team=shop --wait 5m --start-sync --revision "$commit" --kubeconfig "$KUBECONFIG" >later 2>wait.err &
 wait_pid=$!

@@ -36,7 +36,7 @@ proved "a user logs in with a password"
 # The completed sync belongs to the previous commit (argo-cd#542).
 wait_for_shop --revision $new >later 2>"$ERR" &
 wait_pid=$!
-wait_output_matches() { jq -es "$1" later >/dev/null; }
+wait_output_matches() { jq_check -s "$1" later >/dev/null; }
 within 20 wait_output_matches 'length == 1'
 set_app out-of-sync ".status.sync.revision = \"$new\""
 within 20 wait_output_matches 'last.sync == "out-of-sync"'
@@ -107,7 +107,7 @@ within 20 test -s server/syncs
 set_synced_at $new .
 wait $wait_pid || fail "the sync is not awaited: $(cat later "$ERR")"
 expect 0 wait_for_shop --revision $new --start-sync
-jq -es ". == [{prune: false, revision: \"$new\"}]" server/syncs >/dev/null || fail "sync requests: $(cat server/syncs)"
+jq_check -s ". == [{prune: false, revision: \"$new\"}]" server/syncs >/dev/null || fail "sync requests: $(cat server/syncs)"
 proved "--start-sync syncs the revision once, although the previous release is degraded"
 
 wait_for_labels() { argo-wait --url "http://127.0.0.1:$port" --token env:TOKEN --selector "$@"; }

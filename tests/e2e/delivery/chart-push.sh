@@ -70,7 +70,7 @@ push_concurrently() {
   for n in 1 2 3; do tag $n | grep -q "\"$2\"" || fail "the edit of app$n is lost"; done
   [ "$(in_repo rev-list --count main)" = $((before + 3)) ] || fail "expected three new commits"
   [ "$(in_repo rev-list --count --merges main)" = 0 ] || fail "the history is not linear"
-  jq -es 'map(.tries // empty) | max > 1 and max <= 8' out? >"$OUT" || fail "no push was retried, or one was retried more than seven times"
+  jq_check -s 'map(.tries // empty) | max > 1 and max <= 8' out? >"$OUT" || fail "no push was retried, or one was retried more than seven times"
 }
 push_concurrently "$REPO" 4
 restart_server

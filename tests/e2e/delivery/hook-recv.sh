@@ -26,7 +26,7 @@ kill_receiver() { { kill -KILL "$HOOKS" && wait "$HOOKS"; } 2>/dev/null || true;
 # deliver LINE…: sends the events as GitLab would. Writes the responses to $OUT.
 deliver() { printf '%s\n' "$@" | python3 "$ROOT/tests/oracles/gitlab_hooks.py" "$URL" "$TOKEN" >"$OUT" 2>"$ERR" || fail "delivering: $(cat "$ERR")"; }
 # spool_matches FILTER: the jq FILTER is true for the list of spooled events.
-spool_matches() { hook-recv list --spool spool | jq -es "$1" >/dev/null; }
+spool_matches() { hook-recv list --spool spool | jq_check -s "$1" >/dev/null; }
 spool_is_idle() { spool_matches 'all(.[]; .state != "pending" and .state != "running")'; }
 
 # The build command logs its event, and whether it can see the token.
@@ -166,6 +166,6 @@ within 20 grep -q refs/heads/signed built
 stop_receiver
 proved "over TLS, a valid signature is accepted in place of a token"
 
-jq -es 'all(.[]; .token == "")' built >/dev/null || fail "a command was given the token"
+jq_check -s 'all(.[]; .token == "")' built >/dev/null || fail "a command was given the token"
 ! grep -rqF "$TOKEN" spool* err.log built || fail "the token is in $(grep -rlF "$TOKEN" spool* err.log built)"
 proved "the token is in no file, no log message and no command's environment"

@@ -35,6 +35,7 @@ within 20 is_listening 8003
 DOCKER_CONFIG=$WORK expect 0 sh -c "$(guide 'The vulnerability database' text | cut -d ' ' -f 6-) --feed-mirror http://127.0.0.1:8003"
 printf 'version: 1\nunjudged: warn\n' >scan-policy.yaml
 DPKG_DEB_COMPRESSOR_TYPE=none expect 0 "$ROOT/scripts/deb" "$WORK/packages" bareplane-{common,delivery,images}
+use_lenient_scanner
 read -r _ _ arguments < <(guide 'The CI image' sh)
 # shellcheck disable=SC2086 # as just passes them
 DOCKER_CONFIG=$WORK PACKAGES=$WORK/packages expect 0 "$ROOT/scripts/image" --ci $arguments
@@ -81,7 +82,7 @@ for system in jenkins gitlab; do
   ! grep 'helm-bump: ' "$OUT" || fail "$system: helm did not verify the edit"
   ! grep -F -e "$REGISTRY_PASSWORD" -e charts-secret -e 'PRIVATE KEY' "$OUT" || fail "$system: the log has a secret"
   digest=$(skopeo_do "$WORK" inspect --format '{{.Digest}}' "docker://$REGISTRY/shop/basket:git-$(git -C basket rev-parse --short=8 HEAD)")
-  kubectl -n shop get pods -o json | jq -e --arg id "$REGISTRY/shop/basket@$digest" \
+  kubectl -n shop get pods -o json | jq_check --arg id "$REGISTRY/shop/basket@$digest" \
     '[.items[] | select(.metadata.deletionTimestamp | not).status.containerStatuses[].imageID] == [$id]' >/dev/null || fail "$system: another image runs"
   proved "$system: the pushed commit runs as $digest"
 done

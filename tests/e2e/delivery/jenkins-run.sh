@@ -34,7 +34,7 @@ assert_records 'length == 1 and .[0].attached and .[0].result == "success" and .
 cmp log2 state/log || fail "the second log is not the build's"
 wait "$FIRST_RUN_PID" || fail "status $?: $(cat err1)"
 cmp log1 state/log || fail "the log is not the build's"
-jq -es '.[0] | .queue_id == 101 and .number == 1 and .result == "success" and (.attached | not)' one >/dev/null || fail "$(cat one)"
+jq_check -s '.[0] | .queue_id == 101 and .number == 1 and .result == "success" and (.attached | not)' one >/dev/null || fail "$(cat one)"
 [ "$(request_count 'api/2/')" = 0 ] || fail "another build was made"
 proved "despite 503s, closed connections and truncated responses, each log byte arrives once; a rerun attaches to the same build"
 
@@ -93,7 +93,7 @@ cancel_by_signal() {
 }
 cancel_by_signal 7 queue/item/107/
 cancel_by_signal 8 api/8/logText
-jq -es '.[0].result == "aborted"' ended >/dev/null || fail "$(cat ended)"
+jq_check -s '.[0].result == "aborted"' ended >/dev/null || fail "$(cat ended)"
 proved "a signal cancels the build, whether queued or running"
 
 wait "$HUDSON_START_PID" || fail "Hudson does not start: $(tail -n 3 hudson.err)"

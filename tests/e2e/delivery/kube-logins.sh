@@ -75,7 +75,7 @@ EXEC='apiVersion: client.authentication.k8s.io/v1, interactiveMode: IfAvailable'
 write_config config "exec: {$EXEC, command: ./login, provideClusterInfo: true, env: [{name: WHO, value: bob}]}"
 plugin "jq -n '{token: \"token-of-\(env.WHO)\"}'"
 (cd / && assert_same_user bob)
-jq -es 'length == 2 and (map(.spec | [.interactive, .cluster.server, .cluster."certificate-authority-data"]) | .[0] == .[1])' runs >/dev/null ||
+jq_check -s 'length == 2 and (map(.spec | [.interactive, .cluster.server, .cluster."certificate-authority-data"]) | .[0] == .[1])' runs >/dev/null ||
   fail "the plugin was told other things than by kubectl: $(cat runs)"
 plugin "cat >stolen; echo '{\"token\": \"token-of-bob\"}'"
 POD_EVENT='{"kubernetes.pod.uid":"00000000-0000-4000-8000-000000000000"}'

@@ -51,7 +51,7 @@ proved "retry is Debian's while that is installed, and ours before and after"
 mapfile -t all < <(files 'bareplane*')
 apt install "${all[@]}"
 expect 0 in_tree "$TREE" bareplane --format json
-assert_records "map(select(.path == null).name) - [\"${BAREPLANE_SKIP:-}\"] == []"
+assert_records "length > 0 and map(select(.path == null).name) - [\"${BAREPLANE_SKIP:-}\"] == []"
 expect 0 in_tree "$TREE" bash -c '. /usr/share/bash-completion/completions/cluster-up && _cluster_up cluster-up --pl && echo "${COMPREPLY[@]}"'
 [ "$(cat "$OUT")" = "--plan --platform" ] || fail "cluster-up's completion: $(cat "$OUT")"
 # Extract the examples of Getting started: each command and its expected output.
@@ -75,6 +75,7 @@ diff "$WORK/before" "$WORK/after" >&2 || fail "files were left behind or lost"
 proved "removing the packages leaves no files"
 
 PATH=$BAREPLANE_BIN:$PATH
+use_lenient_scanner
 registry_up "$WORK"
 store_up "$WORK"
 access=(--auth-file "$WORK/config.json" --ca-file "$WORK/ca.crt")
@@ -95,7 +96,7 @@ PACKAGES=$WORK/packages BASE=localhost/debian:12 expect 0 "$ROOT/scripts/image" 
   --reports "$WORK/reports" "$REGISTRY/bareplane:1" -- "${access[@]}"
 assert_records 'any(.record == "verdict" and .pass)'
 digest=$(jq -r 'select(.record == "push").digest' "$OUT")
-jq -es 'any(.name == "bareplane-delivery")' "$WORK/reports/packages.ndjson" >/dev/null || fail "the image's SBOM lacks bareplane-delivery"
+jq_check -s 'any(.name == "bareplane-delivery")' "$WORK/reports/packages.ndjson" >/dev/null || fail "the image's SBOM lacks bareplane-delivery"
 expect 0 img-sign verify --key "$WORK/key.pub" "${access[@]}" "$REGISTRY/bareplane@$digest"
 proved "the CI image gets an SBOM, and is scanned, pushed and signed"
 
@@ -119,7 +120,7 @@ cd "$WORK/release"
 expect 0 openssl dgst -sha256 -verify "$WORK/key.pub" -signature SHA256SUMS.sig SHA256SUMS
 expect 0 sha256sum --check SHA256SUMS
 [ "$(wc -l <"$OUT")" = 3 ] || fail "not a package, a tar file and an SBOM"
-jq -e 'any(.components[]; .name == "clap") and all(.components[]; .name != "rdkafka")' ./*.cdx.json >/dev/null || fail "the SBOM is not that of the package"
+jq_check 'any(.components[]; .name == "clap") and all(.components[]; .name != "rdkafka")' ./*.cdx.json >/dev/null || fail "the SBOM is not that of the package"
 tar -xf ./*.tar.gz -C "$TREE/usr/local" --strip-components=1
 expect 0 in_tree "$TREE" sh -c 'retry -- bareplane inventory validate /usr/local/share/bareplane/examples/platform.yaml'
 apt install "$(files 'retry_*')"

@@ -11,6 +11,7 @@ PATH=$BAREPLANE_BIN:$PATH
 need_registry || skip "no registry, buildah or skopeo"
 trap 'status=$?; registry_down "$WORK"; end_test $status' EXIT
 
+use_lenient_scanner
 registry_up "$WORK"
 store_up "$WORK"
 reference=$REGISTRY/shop/api:1.4

@@ -26,7 +26,7 @@ assert_stderr 'STEP'
 assert_records '.[0] | .record == "image" and .reproducible == null and .tags == ["1"] and .platform == "linux/amd64" and (.layers | length) >= 2'
 digest=$(jq -r .digest "$OUT")
 skopeo_do "$WORK" inspect --raw oci:made/app:1 | sha256sum | grep -q "^${digest#sha256:}" || fail "skopeo reads another digest"
-skopeo_do "$WORK" inspect --config oci:made/app:1 | jq -e '.config.Labels.a == "b=c" and .created == "2023-11-14T22:13:20Z"' >/dev/null || fail "the label or the time is missing"
+skopeo_do "$WORK" inspect --config oci:made/app:1 | jq_check '.config.Labels.a == "b=c" and .created == "2023-11-14T22:13:20Z"' >/dev/null || fail "the label or the time is missing"
 buildah images --format '{{.Name}}' | grep -q localhost/app || fail "the builder did not keep it under its name"
 for blob in made/app/blobs/sha256/*; do
   ! { zcat -f "$blob" | grep -qa hunter2; } || fail "the secret is in the image"
@@ -63,7 +63,7 @@ if command -v dockerd >/dev/null && docker_up "$WORK"; then
   expect 0 img-build --driver docker --label a=b=c -t app:1 -o oci:engine:1 ctx -- --network none
   assert_records '.[0] | .digest != null and (.layers | length) == 2'
   skopeo_do "$WORK" inspect --raw oci:engine:1 | sha256sum | grep -q "^$(jq -r '.digest[7:]' "$OUT")" || fail "skopeo reads another digest"
-  skopeo_do "$WORK" inspect --config oci:engine:1 | jq -e '.config.Labels.a == "b=c"' >/dev/null || fail "the label is missing"
+  skopeo_do "$WORK" inspect --config oci:engine:1 | jq_check '.config.Labels.a == "b=c"' >/dev/null || fail "the label is missing"
   docker image inspect app:1 >/dev/null || fail "the engine did not keep it under its name"
   docker_down "$WORK"
   proved "the Docker driver builds the image"
@@ -81,7 +81,7 @@ if need_buildkit; then
   expect 0 "${buildkit_build[@]}" --verify-reproducible --label a=b=c --build-arg VERSION=7 --secret id=token,src=token -o oci:kit:1 ctx
   assert_records '.[0] | .reproducible and (.layers | length) == 2'
   skopeo_do "$WORK" inspect --raw oci:kit:1 | sha256sum | grep -q "^$(jq -r '.digest[7:]' "$OUT")" || fail "skopeo reads another digest"
-  skopeo_do "$WORK" inspect --config oci:kit:1 | jq -e '.config.Labels.a == "b=c" and .created == "2023-11-14T22:13:20Z"' >/dev/null || fail "the label or the time is missing"
+  skopeo_do "$WORK" inspect --config oci:kit:1 | jq_check '.config.Labels.a == "b=c" and .created == "2023-11-14T22:13:20Z"' >/dev/null || fail "the label or the time is missing"
   write_dockerfile 'RUN cat /proc/sys/kernel/random/uuid > /other'
   expect 1 "${buildkit_build[@]}" --verify-reproducible -o oci:kit:2 ctx
   assert_stderr 'not reproducible: .*random/uuid'

@@ -14,7 +14,7 @@ label_args=(--set "$key=https://git.example/app" --set team=payments --remove ol
 # state PATH: prints the name, modification time and checksum of every file under PATH.
 state() { find "$1" -type f -printf '%p %T@ ' -exec sha256sum {} \; | sort; }
 # assert_inspect IMAGE FILTER: the jq FILTER is true for the output of `skopeo inspect`.
-assert_inspect() { skopeo_local inspect "$1" | jq -e "$2" >/dev/null || fail "skopeo's output for $1 does not match: $2"; }
+assert_inspect() { skopeo_local inspect "$1" | jq_check "$2" >/dev/null || fail "skopeo's output for $1 does not match: $2"; }
 
 # relabel IMAGE PATH: checks that plan changes nothing, apply gives the planned digest, and a second apply is a no-op.
 relabel() {
@@ -64,7 +64,7 @@ label_args=(--set "$key=https://git.example/app" --set team=orders --annotation 
 labelled=".Labels.team == \"orders\""
 relabel oci-archive:app.oci.tar app.oci.tar
 assert_inspect oci-archive:app.oci.tar "$labelled"
-skopeo_local inspect --raw oci-archive:app.oci.tar | jq -e '.annotations.note == "hello"' >/dev/null || fail "the annotation is missing"
+skopeo_local inspect --raw oci-archive:app.oci.tar | jq_check '.annotations.note == "hello"' >/dev/null || fail "the annotation is missing"
 tar -tf app.oci.tar >/dev/null
 old=$(skopeo_local inspect --raw oci:gzipped:2 | sha256sum | cut -c1-64)
 ! tar -tf app.oci.tar | grep -q "$old" || fail "the old manifest is still in the archive"
@@ -87,7 +87,7 @@ image_index several all a b
 relabel oci:several:all several
 for arch in amd64 arm64; do
   skopeo_local --override-arch "$arch" inspect oci:several:all |
-    jq -e --arg arch "$arch" '.Architecture == $arch and .Labels.team == "orders"' >/dev/null || fail "$arch is not labelled"
+    jq_check --arg arch "$arch" '.Architecture == $arch and .Labels.team == "orders"' >/dev/null || fail "$arch is not labelled"
 done
 expect 0 img-label apply oci:several:all --platform linux/arm64 --set only=arm
 [ "$(skopeo_local --override-arch amd64 inspect oci:several:all | jq .Labels.only)" = null ] || fail "amd64 is labelled as well"

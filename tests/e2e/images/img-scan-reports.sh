@@ -13,12 +13,12 @@ reports() {
   local name=$1 format
   shift
   for format in sarif gitlab junit; do
-    expect "$1" img-scan --db vulns.db --format "$format" "${@:2}"
+    expect "$1" img-scan --db vulns.db --max-db-age 36500d --format "$format" "${@:2}"
     cp "$OUT" "$name.$format"
   done
 }
 # assert_json FILE FILTER: the jq FILTER is true for FILE.
-assert_json() { jq -e "$2" "$1" >/dev/null || fail "$1 does not match: $2"; }
+assert_json() { jq_check "$2" "$1" >/dev/null || fail "$1 does not match: $2"; }
 
 vulndb-build -o vulns.db --osv "$ROOT/tests/fixtures/examples/advisories" --as-of "$(date -u +%F)" >"$OUT" 2>"$ERR"
 debian_recipe image 3.0.8-1

@@ -23,7 +23,7 @@ printf 'ID=ubuntu\nVERSION_ID="24.04"\n' >chiselled/etc/os-release
 jq -nc '{jsonwall: "1.0", schema: "1.0", count: 3}, {kind: "package", name: ("libc6", "libssl3t64"), version: "3.0.13-0ubuntu3.4", arch: "amd64"}' |
   zstd -q >chiselled/var/lib/chisel/manifest.wall
 echo sphinx >chiselled/app/requirements.txt
-expect 0 img-scan --db db tree:chiselled
+expect 0 img-scan --db db --max-db-age 36500d tree:chiselled
 assert_records 'map(.check // .sets[0].packages) == ["CVE-2026-1", 2] and .[0].package.name == "libssl3t64" and .[1].unread[0].location == "app/requirements.txt"'
 proved "a chiselled Ubuntu is matched by source package, beside requirements that nobody installed"
 

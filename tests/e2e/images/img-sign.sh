@@ -46,8 +46,8 @@ for registry in "${registries[@]}"; do
   payload=signature-$registry/$(jq -r '.digest[7:]' <<<"$layer")
   jq -r '.annotations["dev.cosignproject.cosign/signature"]' <<<"$layer" | base64 -d >signature.der
   openssl dgst -sha256 -verify plain.pub -signature signature.der "$payload" >/dev/null || fail "openssl does not verify the signature"
-  jq -e --arg digest "$digest" '.critical.image["docker-manifest-digest"] == $digest' "$payload" >/dev/null || fail "the payload is about another image"
-  jq -e --arg digest "$digest" '.subject.digest == $digest' "signature-$registry/manifest.json" >/dev/null || fail "the signature does not refer to the image"
+  jq_check --arg digest "$digest" '.critical.image["docker-manifest-digest"] == $digest' "$payload" >/dev/null || fail "the payload is about another image"
+  jq_check --arg digest "$digest" '.subject.digest == $digest' "signature-$registry/manifest.json" >/dev/null || fail "the signature does not refer to the image"
   proved "signed once, and openssl verifies it ($registry)"
 
   if [ -x "$COSIGN" ]; then

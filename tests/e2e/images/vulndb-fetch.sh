@@ -18,9 +18,10 @@ mirror_pid=$!
 trap 'status=$?; kill "$mirror_pid" 2>/dev/null || true; registry_down "$WORK"; end_test "$status"' EXIT
 within 20 is_listening "$port"
 fetch() { vulndb-build --feed-mirror "http://127.0.0.1:$port" --tries 2 --fetch "$@"; }
+scan_options=()
 # scan PURL…: scans a list of these packages with the default database.
 scan() {
-  jq -n '{bomFormat: "CycloneDX", components: [$ARGS.positional[] | {purl: .}]}' --args "$@" | img-scan --sbom -
+  jq -n '{bomFormat: "CycloneDX", components: [$ARGS.positional[] | {purl: .}]}' --args "$@" | img-scan --sbom - "${scan_options[@]}"
 }
 
 expect 2 scan pkg:npm/a@1.0.0
@@ -29,6 +30,8 @@ touch "$osv/npm/all.zip.cut"
 expect 0 fetch all
 assert_records '.[0] | (.feeds | length) == 33 and .failed_feeds == [] and .rejected == 1'
 assert_stderr 'CVE-2026-9: the entry is rejected'
+# On this day none of these releases has reached its end of life.
+scan_options=(--at 2026-12-01T00:00:00Z)
 expect 0 scan pkg:npm/a@1.0.0 'pkg:apk/alpine/musl@1.2-r0?distro=3.24.0_alpha20260101' 'pkg:deb/debian/tar@1-1?distro=debian-13' \
   pkg:rpm/{'amazon/tar@1-1.amzn2023?distro=amzn-2023','oracle/tar@1-1.el9?distro=ol-9.6'} \
   pkg:rpm/{'azurelinux/tar@1-1.azl3?distro=azurelinux-3.0','photon/tar@1-1.ph5?distro=photon-5.0'}
@@ -41,6 +44,7 @@ publish_osv npm CVE-2026-5
 expect 0 fetch all
 downloaded=$(grep '^200 ' requests | grep -vE '(/|mirror.list|repomd.xml|versions.json)$')
 [ "$downloaded" = "200 /${osv#*/}/npm/all.zip" ] || fail "it downloaded $downloaded"
+scan_options=()
 expect 0 scan pkg:npm/a@1.0.0
 assert_records 'any(.check == "CVE-2026-5")'
 proved "a refresh downloads only the file that has changed"

@@ -6,7 +6,7 @@
 . "$(dirname "$0")/../lib.sh"
 lab_ready lb-stats
 lab break api-500 cp1
-is_down() { on "$1" lb-stats show --socket "$STATS" | jq -es 'map(select(.record == "lb-server" and .server == "cp1"))[0] | .status == "down" and .code == 500'; }
+is_down() { on "$1" lb-stats show --socket "$STATS" | jq_check -s 'map(select(.record == "lb-server" and .server == "cp1"))[0] | .status == "down" and .code == 500'; }
 # Each balancer runs its own health checks, and either may hold the VIP.
 for node in lb1 lb2; do within 10 is_down "$node"; done
 proved "haproxy got 500 from /readyz and marked cp1 down"

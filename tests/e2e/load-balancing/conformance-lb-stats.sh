@@ -48,7 +48,7 @@ assert_records 'map(.check) == ["server-state"] and .[0].current == "maint"'
 proved "a server that tracks one in maintenance is not called ready"
 
 daemon=(--root root --haproxy-master "$WORK/master.sock" --verify-timeout 1m)
-is_older() { lb-stats --master master.sock workers | jq -es 'all(.uptime_s > 2)' >/dev/null; }
+is_older() { lb-stats --master master.sock workers | jq_check -s 'all(.uptime_s > 2)' >/dev/null; }
 within 60 is_older
 file_record second >second.json
 expect 0 lb-apply apply --root root second.json

@@ -39,7 +39,7 @@ lab down
 
 start_pair weak-weight
 [ "$(predicted_holder haproxy-killed)" = lb1 ] || fail "lint says $(predicted_holder haproxy-killed)"
-jq -es 'any(.check == "pair-weight" and .status == "fail")' "$WORK/lint" >/dev/null || fail "lint lets it pass"
+jq_check -s 'any(.check == "pair-weight" and .status == "fail")' "$WORK/lint" >/dev/null || fail "lint lets it pass"
 lab break haproxy-killed lb1
 lowered() { grep -q 'Changing effective priority from 150 to 130' "$STATE/lb1/keepalived.log"; }
 within 20 lowered

@@ -19,15 +19,15 @@ within 5 vip_held_by lb2
 log_since lb1 "$from" | grep 'Entering FAULT STATE' >"$OUT" || fail "keepalived on lb1 did not go to fault"
 proved "haproxy died, ha-vipcheck wrote 1, keepalived went to fault"
 
-is_master() { events lb2 | jq -e '.[-1].to == "master"'; }
-is_fault() { events lb1 | jq -e '.[-1].to == "fault"'; }
+is_master() { events lb2 | jq_check '.[-1].to == "master"'; }
+is_fault() { events lb1 | jq_check '.[-1].to == "fault"'; }
 within 3 is_master
 within 3 is_fault
 proved "ha-notify: lb1 went to fault, lb2 to master"
 heal_lab
-is_backup() { events lb1 | jq -e '.[-1].to == "backup"'; }
+is_backup() { events lb1 | jq_check '.[-1].to == "backup"'; }
 within 3 is_backup
-events lb1 | jq -e '[.[1:], .[:-1]] | transpose | all(.[0].from == .[1].to)' >/dev/null || fail "events of lb1 do not follow each other: $(events lb1)"
+events lb1 | jq_check '[.[1:], .[:-1]] | transpose | all(.[0].from == .[1].to)' >/dev/null || fail "events of lb1 do not follow each other: $(events lb1)"
 proved "ha-notify: every event begins where the one before ended"
 
 expect 0 on lb1 ha-vipcheck --track-age "$TRACK" --max-age 3s

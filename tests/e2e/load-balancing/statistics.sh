@@ -9,7 +9,7 @@ on_lb1() { on lb1 lb-stats "$@"; }
 
 # While a check is under way, haproxy has no code for its server.
 has_answered() {
-  on_lb1 show --socket "$STATS" | jq -es --arg server "$1" 'any(.backend == "apiservers" and .server == $server and .code == 200)' >/dev/null
+  on_lb1 show --socket "$STATS" | jq_check -s --arg server "$1" 'any(.backend == "apiservers" and .server == $server and .code == 200)' >/dev/null
 }
 for server in cp1 cp2 cp3; do within 20 has_answered "$server"; done
 expect 0 on_lb1 show --socket "$STATS"

@@ -17,7 +17,7 @@ start_stand_in() {
 }
 objects() { kibana-objects "$1" --url "$KIBANA" --user admin --password env:PASSWORD "${@:2}"; }
 api() { curl -sSf -u "admin:$PASSWORD" -H 'kbn-xsrf: x' "$KIBANA/s/$1/api/saved_objects/$2" "${@:3}"; }
-import() { api "$1" '_import?overwrite=true' -F "file=@$2" | jq -e .success >/dev/null || fail "$2 is not imported"; }
+import() { api "$1" '_import?overwrite=true' -F "file=@$2" | jq_check .success >/dev/null || fail "$2 is not imported"; }
 saved_objects() { api "$1" _export --data '{"type": ["dashboard", "visualization", "lens"], "excludeExportDetails": true}'; }
 
 start_stand_in kibana

@@ -54,7 +54,7 @@ elastic_do PUT /logs-bad-x '{"mappings":{"properties":{"n":{"type":"long"}}}}' >
 python3 -c 'for n in range(20000): print("{\"_id\":\"%d\",\"n\":%s}" % (n, "\"x\"" if n % 1000 == 7 else n))' >some
 expect 0 ship --index logs-bad-x --reject dead some
 [ "$(count logs-bad-x) $(wc -l <dead)" = "19980 20" ] || fail "$(count logs-bad-x) documents, $(wc -l <dead) rejected"
-jq -es 'all(.row.n == "x" and (.error | test("document_parsing_exception.*failed to parse field .n. of type .long.")))' dead >/dev/null || fail "$(head -1 dead)"
+jq_check -s 'all(.row.n == "x" and (.error | test("document_parsing_exception.*failed to parse field .n. of type .long.")))' dead >/dev/null || fail "$(head -1 dead)"
 jq -c '.row | .n = 7' dead | ship --index logs-bad-x
 [ "$(count logs-bad-x)" = 20000 ] || fail "$(count logs-bad-x) documents"
 expect 2 ship --index logs-bad-x some

@@ -23,7 +23,7 @@ elastic_do PUT /_index_template/pods '{"index_patterns": ["logs-*"], "template":
   "app.ms": {"type": "long"}}}}}' >/dev/null
 
 workload Deployment default web 2 '{"app":"web","app.kubernetes.io/name":"web"}'
-list_pods() { kubectl get pods --output json | jq -re 'select(.items | length == 2) | .items[].metadata | "\(.name) \(.uid)"' >pod.names; }
+list_pods() { kubectl get pods --output json | jq_check -r 'select(.items | length == 2) | .items[].metadata | "\(.name) \(.uid)"' >pod.names; }
 within 30 list_pods
 mark_pods_running app=web
 { read -r name uid && read -r silent_name silent_uid; } <pod.names

@@ -65,8 +65,8 @@ expect 0 wait_for_hits logs-web-shop 3000 'message:order'
 expect 0 wait_for_hits logs-web-shop 1 'app.name7:7'
 expect 0 wait_for_hits logs-web-shop 3000 'kubernetes.labels.app:b'
 expect 0 wait_for_hits logs-orders-shop 1000 'app.ms:>=2000'
-elastic_do GET /logs-web-shop/_mapping | jq -e '[.. | objects | select(has("type") and (.type | type == "string"))] | length < 20' >/dev/null || fail "application fields are added to the mapping"
-elastic_do GET /_data_stream >/dev/null 2>&1 || elastic_do GET /logs-web-shop | jq -e 'keys[0] | startswith(".ds-logs-web-shop-")' >/dev/null || fail "it is no data stream"
+elastic_do GET /logs-web-shop/_mapping | jq_check '[.. | objects | select(has("type") and (.type | type == "string"))] | length < 20' >/dev/null || fail "application fields are added to the mapping"
+elastic_do GET /_data_stream >/dev/null 2>&1 || elastic_do GET /logs-web-shop | jq_check 'keys[0] | startswith(".ds-logs-web-shop-")' >/dev/null || fail "it is no data stream"
 proved "3,000 events with varying field names, types and lengths are all indexed and found"
 
 proxy() {

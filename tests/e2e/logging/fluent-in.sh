@@ -25,7 +25,7 @@ stop_receiver() {
   [ $status = 0 ] || fail "fluent-in: status $status: $(tail -3 in.err)"
 }
 # assert_events COUNT FILTER: asserts that COUNT events arrived and that each matches the jq filter.
-assert_events() { jq -es "length == $1 and all(.[]; $2)" got >/dev/null || fail "$(wc -l <got) of $1 events, such as $(tail -n 1 got); $(tail -3 in.err)"; }
+assert_events() { jq_check -s "length == $1 and all(.[]; $2)" got >/dev/null || fail "$(wc -l <got) of $1 events, such as $(tail -n 1 got); $(tail -3 in.err)"; }
 
 start_receiver
 for mode in Message Forward PackedForward CompressedPackedForward; do
@@ -61,7 +61,7 @@ within 10 grep -q last got
 stop_receiver
 jq -r .case got | sort >came
 jq -r '.case as $case | range(.events) | $case' "$OUT" | sort | diff - came || fail "unexpected events arrived"
-jq -es 'all(.[]; {milliseconds: "00.500Z", float: "00.500Z", "msgpack\u0027s time": "00.500Z", "no time": "now", zero: "now"}[.case] as $want |
+jq_check -s 'all(.[]; {milliseconds: "00.500Z", float: "00.500Z", "msgpack\u0027s time": "00.500Z", "no time": "now", zero: "now"}[.case] as $want |
   if $want == "now" then ."@timestamp" > "2026-02" else ."@timestamp" == "2026-01-31T12:00:" + ($want // "00Z") or .case == "same name" end)' got >/dev/null || fail "$(cat got)"
 proved "unusual events are accepted, a bad message closes only its connection and is reported, and a repeated chunk is stored once"
 

@@ -43,7 +43,7 @@ for mode in packed gzip forward message; do
   assert_stderr "3000 in = 3000 acknowledged + 0 rejected + 0 not sent; 0 sent again"
   within 10 eval '[ "$(wc -l <got)" = 3000 ]'
   # The record, the tag and the time must match the input.
-  jq -es --slurpfile rows rows "map(.[3]) == \$rows and all(.[]; .[0] == \"app.$mode\" and
+  jq_check -s --slurpfile rows rows "map(.[3]) == \$rows and all(.[]; .[0] == \"app.$mode\" and
     .[1:3] == [(.[3].\"@timestamp\"[:19] + \"Z\" | fromdate), .[3].n])" got >/dev/null || fail "$mode: $(head -n 1 got)"
 done
 stop_server
@@ -90,7 +90,7 @@ assert_stderr "3000 acknowledged + 0 rejected + 0 not sent; 3000 sent again"
 stop_server
 within 10 grep -qs '"n": *2999' taken
 { kill "$RECEIVER_PID" && wait "$RECEIVER_PID"; } || fail "fluent-in: $(tail -3 in.err)"
-jq -es --slurpfile rows rows 'map(del(."fluent.tag")) == $rows' taken >/dev/null || fail "$(wc -l <taken) events: $(head -n 1 taken)"
+jq_check -s --slurpfile rows rows 'map(del(."fluent.tag")) == $rows' taken >/dev/null || fail "$(wc -l <taken) events: $(head -n 1 taken)"
 proved "unacknowledged events fail over to the next receiver, and arrive unchanged"
 
 # A client with a certificate needs no shared key.

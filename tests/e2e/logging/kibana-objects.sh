@@ -191,7 +191,7 @@ while read -r panel; do
   title=$(jq -r .title <<<"$panel")
   for field in $(jq -r '.fields[]' <<<"$panel"); do
     # Only syslog events and hosts without pods have host.name.
-    [ "$field" = host.name ] || elastic_do GET "/logs-web-shop/_field_caps?fields=$field" | jq -e --arg field "$field" '.fields | has($field)' >/dev/null ||
+    [ "$field" = host.name ] || elastic_do GET "/logs-web-shop/_field_caps?fields=$field" | jq_check --arg field "$field" '.fields | has($field)' >/dev/null ||
       fail "$title: there is no field $field"
   done
   elastic_do POST "/$(jq -r .index <<<"$panel")/_search" "$(jq -c .question <<<"$panel")" |

@@ -89,7 +89,7 @@ for arguments in 8005 '8005 --auth basic' '8005 --auth session' 8006 '8006 --aut
 done
 expect 2 "${redfish[@]}" --target http://127.0.0.1:8005
 assert_stderr 'requires a login'
-for port in 8005 8006; do curl -sSf "http://127.0.0.1:$port/counts" | jq -e '.sessions == 0' >/dev/null || fail "a session is left open"; done
+for port in 8005 8006; do curl -sSf "http://127.0.0.1:$port/counts" | jq_check '.sessions == 0' >/dev/null || fail "a session is left open"; done
 proved "a service whose root needs a login is read with every method"
 
 bmc 8007 tls=old ciphers=AES256-GCM-SHA384
@@ -107,7 +107,7 @@ assert_stderr '^hint: .*legacy_ciphers'
 proved "only the targets that allow it are read with RSA key exchange or CBC, and their certificates are verified"
 
 bmc 8009 expire=12
-has_counts() { curl -sSf http://127.0.0.1:8009/counts | jq -e "$1" >/dev/null || fail "not $1"; }
+has_counts() { curl -sSf http://127.0.0.1:8009/counts | jq_check "$1" >/dev/null || fail "not $1"; }
 poll=("${redfish[@]}" --user root --password env:SHARED --target http://127.0.0.1:8009)
 for _ in 1 2; do expect 0 "${poll[@]}" --state sessions; done
 has_counts '.logins == 1 and .sessions == 1'

@@ -57,7 +57,7 @@ rule_files: ['$RULES']
 scrape_configs: [{job_name: bmc, static_configs: [{targets: ['$exporter']}]}]
 END
 prometheus --config.file=prometheus.yaml --storage.tsdb.path=tsdb --web.listen-address="127.0.0.1:$port" >prometheus.log 2>&1 &
-has_result() { curl -sS "http://127.0.0.1:$port/api/v1/query" --data-urlencode "query=$1" | jq -e '.data.result | length == 1'; }
+has_result() { curl -sS "http://127.0.0.1:$port/api/v1/query" --data-urlencode "query=$1" | jq_check '.data.result | length == 1'; }
 within 60 has_result 'bareplane_temperature_celsius{target="web1", name="Inlet"} == 21'
 within 60 has_result 'ALERTS{alertname="MachineUnreachable", target="stuck"}'
 ! has_result 'count(ALERTS{target="web1"})' >/dev/null || fail "a healthy server has an alert"
@@ -68,5 +68,5 @@ curl -sSf "http://$exporter/metrics?target=web1" >page
 [ "$(curl -s -o /dev/null -w '%{http_code}' "http://$exporter/metrics?target=other")" = 404 ] || fail "an unknown target has a page"
 kill -TERM "$exporter_pid"
 wait_child 60 "$exporter_pid" || true
-for server in "$bmc" "$stuck"; do curl -sSf "http://127.0.0.1:$server/counts" | jq -e '.sessions == 0' >/dev/null || fail "a session is left"; done
+for server in "$bmc" "$stuck"; do curl -sSf "http://127.0.0.1:$server/counts" | jq_check '.sessions == 0' >/dev/null || fail "a session is left"; done
 proved "Prometheus gets the cached readings and fires for a failed drive, while another BMC hangs"

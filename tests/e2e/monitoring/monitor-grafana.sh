@@ -46,11 +46,11 @@ proved "the commands write all $(wc -l <names) metrics that the dashboard uses"
 background prometheus prometheus --config.file=prometheus.yaml --storage.tsdb.path=tsdb --web.listen-address="127.0.0.1:$port"
 # query PROMQL: runs the query with Grafana's variables filled in.
 query() { curl -sS "http://127.0.0.1:$port/api/v1/query" --data-urlencode "query=$(sed 's/$target/.*/g; s/$__rate_interval/1m/g' <<<"$1")"; }
-has_results() { query "$1" | jq -e '.status == "success" and (.data.result | length > 0)'; }
+has_results() { query "$1" | jq_check '.status == "success" and (.data.result | length > 0)'; }
 while read -r promql; do
   case $promql in
     # A query that lists problems must be valid, but may return nothing.
-    *' > 0' | *' == 0') within 20 has_results "${promql% [>=]* 0}" && query "$promql" | jq -e '.status == "success"' >/dev/null ;;
+    *' > 0' | *' == 0') within 20 has_results "${promql% [>=]* 0}" && query "$promql" | jq_check '.status == "success"' >/dev/null ;;
     *) within 20 has_results "$promql" ;;
   esac || fail "Prometheus has no answer: $promql"
 done <queries

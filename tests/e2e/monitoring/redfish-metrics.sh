@@ -20,7 +20,7 @@ bmc() {
   within 20 is_listening "$port"
 }
 scrape() { expect "$1" redfish-metrics "${LOGIN[@]}" "${@:2}"; }
-counters_match() { curl -sSf "$1/counts" | jq -e "$2" >/dev/null; }
+counters_match() { curl -sSf "$1/counts" | jq_check "$2" >/dev/null; }
 assert_counters() { counters_match "$@" || fail "the BMC's counters do not match: $2: $(curl -sS "$1/counts")"; }
 metrics() { jq -c 'select(.record == "metric") | [.name, .labels.id, .value]' "$OUT"; }
 
@@ -97,7 +97,7 @@ proved "a wrong password, a dead machine and one dead machine among several give
 scrape 0 --target "web1=$slow" --groups logs --state state
 assert_records 'map(select(.record == "hardware-event")) | length == 40 and .[0].time == "2026-01-02T02:04:01Z" and .[39].message == "event 40"'
 scrape 0 --target "web1=$slow" --groups logs --state state
-assert_records 'map(select(.record == "hardware-event")) | length == 0'
+assert_records 'all(.record != "hardware-event")'
 proved "each entry of a paged log is delivered once"
 
 openssl req -x509 -newkey rsa:2048 -nodes -keyout own.key -out own.pem -days 30 -subj /CN=bmc -addext subjectAltName=IP:127.0.0.1 2>/dev/null

@@ -38,7 +38,7 @@ check_server() {
   has_problem() { poll && [ "$(problems "$1" "$2")" != '[]' ]; }
 
   within 60 has_problem partial 'PS2 is in a critical state'
-  jq -se 'map(select(.record == "scrape").complete) == [false]' state/readings >/dev/null || fail "the BMC was read completely"
+  jq_check -s 'map(select(.record == "scrape").complete) == [false]' state/readings >/dev/null || fail "the BMC was read completely"
   proved "$1: the failed supply of a BMC that is never read completely is an alarm"
 
   poll
@@ -58,7 +58,7 @@ check_server() {
   # shellcheck disable=SC2317 # called by within
   is_complete() { ! has_problem partial 'No complete reading'; }
   within 120 is_complete
-  curl -sSf "http://127.0.0.1:$port/counts" | jq -e '.logins == 1' >/dev/null || fail "the session was not reused"
+  curl -sSf "http://127.0.0.1:$port/counts" | jq_check '.logins == 1' >/dev/null || fail "the session was not reused"
   proved "$1: a complete reading ends that alarm, and all polls shared one login"
 }
 

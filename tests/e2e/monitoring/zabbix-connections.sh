@@ -74,5 +74,5 @@ sync=(--url "https://$FAR_HOST:8443" --user Admin --password env:PASSWORD --ca-f
 expect 3 without_proxy zbx-sync plan "${sync[@]}" --tries 1 hosts
 expect 0 behind_proxy zbx-sync apply "${sync[@]}" --journal undo hosts
 assert_proxied "$FAR_HOST:8443"
-zabbix_do server host.get '{"filter": {"host": ["cp1"]}}' | jq -e 'length == 1' >/dev/null || fail "the host was not created"
+zabbix_do server host.get '{"filter": {"host": ["cp1"]}}' | jq_check 'length == 1' >/dev/null || fail "the host was not created"
 proved "zbx-sync reaches the API through the proxy, with a CA file"

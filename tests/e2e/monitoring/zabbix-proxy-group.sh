@@ -16,7 +16,7 @@ for name in a b; do
   zabbix_do server proxy.create "$(jq -nc --arg name "$name" --argjson group "$group" --argjson port "$(cat "$name/port")" \
     '{$name, operating_mode: 0, proxy_groupid: $group, local_address: "127.0.0.1", local_port: "\($port)"}')" >/dev/null
 done
-are_online() { zabbix_do server proxy.get '{"output": ["state"]}' | jq -e 'map(.state) == ["2", "2"]'; }
+are_online() { zabbix_do server proxy.get '{"output": ["state"]}' | jq_check 'map(.state) == ["2", "2"]'; }
 within 120 are_online
 zabbix_do server host.create "$(jq -nc --argjson group "$group" '[range(4) | {host: "m\(.)", groups: [{groupid: "2"}], monitored_by: 2, proxy_groupid: $group}]')" >hosts
 zabbix_do server item.create "$(jq -c '.hostids | map({hostid: ., name: "k", key_: "k", type: 2, value_type: 3})' hosts)" >/dev/null

@@ -70,7 +70,7 @@ check_server() {
   assert_records 'length == 0'
   ! grep -r "$BMC" "$OUT" "$ERR" "$dir/undo" || fail "a secret was printed"
   zabbix_do "$dir" host.get '{"filter": {"host": ["m1"]}, "selectMacros": "extend", "selectTags": "extend"}' >there
-  jq -e '.[0] | (.macros | map(select(.macro != "{$BAREPLANE_MANAGED}") | "\(.macro) \(.type) \(.value)") | sort) == ["{$BMC} 1 null", "{$PLACE} 0 r7"] and (.tags | length) == 2' there >/dev/null || fail "the host is not as wanted"
+  jq_check '.[0] | (.macros | map(select(.macro != "{$BAREPLANE_MANAGED}") | "\(.macro) \(.type) \(.value)") | sort) == ["{$BMC} 1 null", "{$PLACE} 0 r7"] and (.tags | length) == 2' there >/dev/null || fail "the host is not as wanted"
   proved "${dir##*/}: hosts are as the platform has them, with a secret, and a second apply changes nothing"
 
   machine m1 >m1.ndjson
@@ -84,11 +84,11 @@ check_server() {
   for id in Fans/0 '"Fan 1, left"' 'say "hi"' '"\"both\", even"' '"Lüfter [2]"' '"[3"' '" 4"' 'a\b' 'a=b c=d'; do
     within 20 history_is "$dir" "bareplane[fan_speed_rpm,$id]" '["4200.5"]'
   done
-  item "$dir" 'bareplane[fan_speed_rpm,unreadable]' | jq -e '.state == "1" and (.error | test("no value"))' >/dev/null || fail "an unreadable sensor is not marked as unsupported"
+  item "$dir" 'bareplane[fan_speed_rpm,unreadable]' | jq_check '.state == "1" and (.error | test("no value"))' >/dev/null || fail "an unreadable sensor is not marked as unsupported"
   proved "${dir##*/}: items are discovered and get their values, whatever their names are"
 
   "${send[@]}" m1.ndjson
-  has_alarms() { zabbix_do "$dir" trigger.get '{"host": "m1", "filter": {"value": "1"}, "output": ["description"], "expandDescription": true}' | tee alarms | jq -e 'map(.description) | sort | length == 5
+  has_alarms() { zabbix_do "$dir" trigger.get '{"host": "m1", "filter": {"value": "1"}, "output": ["description"], "expandDescription": true}' | tee alarms | jq_check 'map(.description) | sort | length == 5
     and .[:4] == ["Fan is above its upper critical limit of 80 °C", "Fan is in a critical state", "GPU is above its upper critical limit of 100 °C",
       "Inlet is above its only upper limit of 40 °C"] and (.[4] | test("PLACE. is not well"))'; }
   within 20 has_alarms
@@ -98,7 +98,7 @@ check_server() {
   jq -nc --argjson day "$DAY" 'range(500) | {host: "m1", key: "bareplane[fan_speed_rpm,Fans/0]", value: ., clock: $day}, if . % 250 == 7 then {host: "m1", key: "no[\(.)]", value: 1} else empty end' >some
   expect 1 "${send[@]}" some
   assert_records 'map("\(.error) \(.key) \(.values)") == ["unknown no[257] 1", "unknown no[7] 1"]'
-  is_stored_in_order() { history "$dir" 'bareplane[fan_speed_rpm,Fans/0]' "select(.clock == \"$DAY\") | .value" | jq -e --slurpfile some some '. == [$some[] | select(.clock) | .value | tostring]'; }
+  is_stored_in_order() { history "$dir" 'bareplane[fan_speed_rpm,Fans/0]' "select(.clock == \"$DAY\") | .value" | jq_check --slurpfile some some '. == [$some[] | select(.clock) | .value | tostring]'; }
   within 20 is_stored_in_order
   ! grep -q 'duplicate key' "$dir/server.log" || fail "something was stored twice"
   # zabbix_sender repeats the timestamps within a second in each batch, so Zabbix loses half of its values. Only its
@@ -114,7 +114,7 @@ check_server() {
   sender_lines() { printf '%s\n' "m1 \"text[\\\"a b\\\"]\" $1 plain words" "-  \"text[\\\"a b\\\"]\"	$(($1 + 1)) \"a \\\"b\\\"\\nc\\d\""; }
   expect 0 "${send[@]}" --host m1 --with-timestamps --discovery-timeout 60s <(sender_lines "$DAY")
   zabbix_send "$dir" -s m1 -T -i <(sender_lines $((DAY + 2))) >counts
-  are_texts_equal() { history "$dir" 'text["a b"]' | jq -e 'length == 4 and .[:2] == .[2:] and .[0] == "plain words"'; }
+  are_texts_equal() { history "$dir" 'text["a b"]' | jq_check 'length == 4 and .[:2] == .[2:] and .[0] == "plain words"'; }
   within 20 are_texts_equal
   proved "${dir##*/}: zabbix_sender's input lines give the same values as with zabbix_sender"
 

@@ -31,7 +31,7 @@ proved "init describes the hosts"
 
 expect 2 env -u BMC_PASSWORD -u ZABBIX_PASSWORD -u CHARTS_TOKEN cluster-up apply platform.yaml
 assert_stderr BMC_PASSWORD && assert_stderr ZABBIX_PASSWORD && assert_stderr CHARTS_TOKEN
-assert_records 'all(.record != "change")'
+assert_records 'none(.record == "change")'
 expect 1 cluster-up plan platform.yaml
 assert_records 'any(.host == "zabbix" and .target == "w1") and any(.target == "_security/user/shipper")'
 [ "$(zabbix_do "$WORK/zabbix" host.get '{"filter": {"host": "w1"}}')" = "[]" ] || fail "the plan has changed Zabbix"

@@ -9,7 +9,7 @@ uses platform
 platform_lab 2
 
 # A replaced shipper must report no loss, even if the log of one of the updater's ended pods is deleted meanwhile.
-knows_an_ended_pod() { for name in w1 w2; do hosts exec $name cat /var/lib/node-logs/pods; done | jq -es 'any(.[].logs[]; (.path | contains("updates")) and .parts[-1].is_complete)'; }
+knows_an_ended_pod() { for name in w1 w2; do hosts exec $name cat /var/lib/node-logs/pods; done | jq_check -s 'any(.[].logs[]; (.path | contains("updates")) and .parts[-1].is_complete)'; }
 eventually 300 knows_an_ended_pod
 expect 0 kubectl -n logging delete pods --all
 eventually 300 guide 8
@@ -33,7 +33,7 @@ proved "every host's agent and checks reach Zabbix, and so does the BMC; values 
 
 status() { bareplane status --timeout 30s platform.yaml "$@"; }
 # status_has FILTER. Two warnings are about this machine, whose disk may be nearly full, and whose load delays etcd.
-status_has() { { status --format json || true; } | tee -a "$ERR" | jq -es "map(select(.record == \"finding\" and (.status + .check | IN(\"warn\" + (\"disk\", \"leader-changes\")) | not))) as \$findings | length >= 10 and ($1)"; }
+status_has() { { status --format json || true; } | tee -a "$ERR" | jq_check -s "map(select(.record == \"finding\" and (.status + .check | IN(\"warn\" + (\"disk\", \"leader-changes\")) | not))) as \$findings | length >= 10 and ($1)"; }
 await_green() { eventually 300 status_has '$findings == []'; }
 eventually 300 guide 9
 expect 0 sh -c "$(jq -r 'select(.check == "backup").fix[1:-1]' "$OUT")"

@@ -21,7 +21,7 @@ requests=$(observation '.applications[0].requests')
 has_all_lines() {
   es-query --platform platform.yaml --index logs-pods-main --since 2h --limit 1000000 'kubernetes.namespace:shop AND message:upgrade' |
     jq -sc 'group_by(."kubernetes.pod.name")[] | map(.message | capture("request (?<n>[0-9]+)").n | tonumber) |
-      {lines: length, distinct: (unique | length), span: (max - min + 1)}' | tee "$WORK/lines" | jq -es "(map(.lines) | add) >= $requests"
+      {lines: length, distinct: (unique | length), span: (max - min + 1)}' | tee "$WORK/lines" | jq_check -s "(map(.lines) | add) >= $requests"
 }
 eventually 300 has_all_lines
 cp "$WORK/lines" "$OUT"

@@ -38,7 +38,7 @@ end_stream() {
 }
 streams_until_sessions() { send_row && sleep 0.2 && [ "$(roles_sessions_used)" -ge "$1" ]; }
 revoke_all() { awk '$1 == "issued" {print $2}' roles/log >roles/revoked; }
-assert_lake_rows() { jq -es "map(.rows) | add == $ROWS" "$OUT" >/dev/null || fail "the lake lacks some of $ROWS rows: $(cat "$OUT")"; }
+assert_lake_rows() { jq_check -s "map(.rows) | add == $ROWS" "$OUT" >/dev/null || fail "the lake lacks some of $ROWS rows: $(cat "$OUT")"; }
 echo '{"id": "int", "rev": "int", "city": "string"}' >schema.json
 sink() { lake-sink --url "s3://lake/$1" --topic t --row-schema schema.json --partition city --roll-age 200ms --tries 30 "${@:2}"; }
 put() { nosql-put --store dynamodb --table rows --pk id --version-field rev --tries 30; }

@@ -141,7 +141,7 @@ assert_stderr "text are then missing in .after., not null"
 pg "UPDATE docs SET n = 2"
 expect 0 pg_follow docs
 [ ! -s "$ERR" ] || fail "the warning was repeated"
-jq -es 'map(.after | has("words")) | any | not' pg.docs.rows >/dev/null || fail "some rows have a column the others lack"
+jq_check -s 'all(.after | has("words") | not)' pg.docs.rows >/dev/null || fail "some rows have a column the others lack"
 proved "PostgreSQL: operations, rows, child tables and columns that a publication omits are refused or reported; unsent TOAST values are reported once"
 
 pg "CREATE TABLE years(id int PRIMARY KEY) PARTITION BY RANGE (id); CREATE TABLE y1 PARTITION OF years FOR VALUES FROM (0) TO (10);
@@ -157,7 +157,7 @@ pg "CREATE TABLE y3(id int PRIMARY KEY); INSERT INTO y3 VALUES (21)"
 pg "ALTER TABLE years ATTACH PARTITION y3 FOR VALUES FROM (20) TO (30)"
 expect 0 pg_follow years --publication root
 assert_stderr "public.y1, a partition of public.years, .*was truncated or detached"
-jq -es '.[-1].src | .partition and .table == "public.y1"' pg.years.rows >/dev/null || fail "no record of the detached partition"
+jq_check -s '.[-1].src | .partition and .table == "public.y1"' pg.years.rows >/dev/null || fail "no record of the detached partition"
 assert_stderr "public.y3 was attached to the table, and the rows it already had are not in the log"
 expect 0 pg_follow years --publication root
 [ ! -s "$ERR" ] || fail "the warning was repeated"

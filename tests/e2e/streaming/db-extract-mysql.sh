@@ -45,7 +45,7 @@ expect 0 follow
 expect 0 extract
 cp "$OUT" snapshot
 compare_rows replay changes snapshot
-jq -es 'map(select(.op != "r").src.tx) | all(test("^[0-9a-f]{32}:[0-9]+$")) and (unique | length) == 4' changes >/dev/null || fail "unexpected transaction IDs"
+jq_check -s 'map(select(.op != "r").src.tx) | all(test("^[0-9a-f]{32}:[0-9]+$")) and (unique | length) == 4' changes >/dev/null || fail "unexpected transaction IDs"
 proved "replaying the binlog's four transactions on the first snapshot gives the current table, each change once"
 
 large() { db-extract --url "mysql://app@127.0.0.1:$(cat my/port)/shop" --password file:password --table large --mode cdc --server-id 10 --state large.state --until now; }

@@ -52,7 +52,7 @@ expect 0 pg_cdc
 expect 0 db-extract "${PG_OPTIONS[@]}"
 cp "$OUT" snapshot
 compare_rows replay pg.changes snapshot
-jq -es 'map(select(.op == "d")) | length > 0 and all(.after == null and (.before | keys) == ["id"])' pg.changes >/dev/null ||
+jq_check -s 'map(select(.op == "d")) | length > 0 and all(.after == null and (.before | keys) == ["id"])' pg.changes >/dev/null ||
   fail "a delete has more than the key"
 proved "PostgreSQL, its log: the same values as a snapshot"
 
@@ -112,7 +112,7 @@ cp "$OUT" snapshot
 compare_rows replay my.changes snapshot
 mariadb_do my shop -e "TRUNCATE TABLE types"
 expect 0 my_cdc
-jq -es 'last.op == "t"' my.changes >/dev/null || fail "the TRUNCATE produced no record"
+jq_check -s 'last.op == "t"' my.changes >/dev/null || fail "the TRUNCATE produced no record"
 mariadb-binlog --no-defaults my/data/bin.00000* 2>/dev/null | grep -ai 'write_compressed_rows' >/dev/null || fail "MariaDB has compressed nothing"
 proved "MariaDB, its log compressed: rows and statements as before"
 

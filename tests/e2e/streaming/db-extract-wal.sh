@@ -91,7 +91,7 @@ assert_stderr "schema_changed: new: note text"
 assert_stderr "accept-schema"
 cmp pg.rows before || fail "rows with the new column were delivered"
 expect 0 pg_catch_up --accept-schema
-jq -e 'select(.after.id == 3) | .after.note == "new"' <(tail -1 pg.rows) >/dev/null || fail "the new column is missing"
+jq_check 'select(.after.id == 3) | .after.note == "new"' <(tail -1 pg.rows) >/dev/null || fail "the new column is missing"
 expect 0 pg_catch_up
 proved "a new column gives status 2 before any such row, and is delivered with --accept-schema"
 

@@ -87,10 +87,10 @@ lines=$(wc -l <poison)
 expect 0 relay --raw --key id --to topic:M --reject rejected -v <poison
 assert_stderr "$lines in = 5 out + $((lines - 5)) rejected"
 [ "$(jq -s length rejected)" = $((lines - 5)) ] || fail "not every rejected line is in the file"
-jq -se 'any(.error | contains("bytes are more than --max-bytes")) and all(.error != "") and ([.[].line] == (map(.line) | sort))' rejected >/dev/null ||
+jq_check -s 'any(.error | contains("bytes are more than --max-bytes")) and all(.error != "") and ([.[].line] == (map(.line) | sort))' rejected >/dev/null ||
   fail "a line was rejected without its reason"
 expect 0 relay --raw --key id --to topic:M --reject topic:D -v <poison
-[ "$(read_all D | jq -se 'map(select(.headers[0][0] == "error")) | length')" = $((lines - 5)) ] || fail "the topic of rejects lacks some"
+[ "$(read_all D | jq_check -s 'map(select(.headers[0][0] == "error")) | length')" = $((lines - 5)) ] || fail "the topic of rejects lacks some"
 expect 2 relay --raw --key id --to topic:M -v <poison
 assert_stderr "1 in = 1 out + 0 rejected"
 assert_stderr "line 2: value: column 1: not an object"
@@ -108,7 +108,7 @@ proved "a message that the brokers refuse is reported with the setting to change
 
 expect 0 relay --raw --from topic:K --until end --reject raw.rejected
 [ "$(jq -s length raw.rejected)" = 1 ] || fail "the tombstone was not rejected"
-jq -se '.[0].row.key == "gone"' raw.rejected >/dev/null || fail "the tombstone was not rejected as a whole message"
+jq_check -s '.[0].row.key == "gone"' raw.rejected >/dev/null || fail "the tombstone was not rejected as a whole message"
 expect 2 relay --raw --from topic:K --until end
 assert_stderr "a tombstone has no line"
 proved "with --raw, a tombstone is rejected as a whole message"

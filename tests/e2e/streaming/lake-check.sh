@@ -27,7 +27,7 @@ proved "an intact lake passes the check, locally and in S3"
 # assert_finding CHECK FILE: asserts that checking the lake `broken` reports this finding, then removes that lake.
 assert_finding() {
   expect 1 lake-sink --check --url file:broken
-  jq -se --arg check "$1" --arg file "$2" \
+  jq_check -s --arg check "$1" --arg file "$2" \
     'any(.[]; .check == $check and .status == "fail" and (.file // .target | endswith($file)))' "$OUT" >/dev/null ||
     fail "no $1 of $2 is reported"
   rm -rf broken
@@ -46,7 +46,7 @@ copy_lake && sed 's/"number":2/"number":3/' "lake/$second" >"broken/$third" && a
 copy_lake && sed 's/"number":2/"number":3/' "lake/$second" >"broken/$third" && assert_finding file-twice "$(cd lake && find . -name '*-18-23.parquet' -printf '%P\n' | sort | sed -n 1p)"
 s3_remove lake "place/$first"
 expect 1 lake-sink --check --url s3://lake/place
-jq -se 'any(.[]; .check == "log-gap")' "$OUT" >/dev/null || fail "a missing entry in S3 is not reported"
+jq_check -s 'any(.[]; .check == "log-gap")' "$OUT" >/dev/null || fail "a missing entry in S3 is not reported"
 proved "missing, truncated, overwritten, unknown, duplicated and out-of-order files are each reported by name"
 
 expect 0 lake-query ddl --database 'my`db' --lake file:lake

@@ -15,7 +15,7 @@ trino() {
   page=$(curl -sf -H 'X-Trino-User: tests' -H 'X-Trino-Time-Zone: Asia/Tokyo' -d "$1" "$TRINO/v1/statement")
   while :; do
     jq -c 'if .error then error(.error.message) else .data[]? end' <<<"$page" || return 1
-    next=$(jq -er .nextUri <<<"$page") || return 0
+    next=$(jq_check -r .nextUri <<<"$page") || return 0
     page=$(curl -sf -H 'X-Trino-User: tests' "$next")
   done
 }

@@ -33,7 +33,7 @@ expect 0 query --database lakedb --workgroup reports --output s3://answers/x/ --
 assert_records 'length == 2500 and .[1].country == null and .[2].country == "" and (.[2499] | .at == "2026-01-31T12:00:00Z" and .ok)'
 grep -q '"n":9007199254743491,"total":2499.50,' "$OUT" || fail "digits are lost: $(tail -1 "$OUT")"
 assert_stderr "Athena scanned 12345 bytes"
-sed -n 's/^started //p' requests | jq -e '.QueryString == "SELECT '\''pages'\'' WHERE 1 = ? AND '\''x'\'' = ? AND 2 = ?"
+sed -n 's/^started //p' requests | jq_check '.QueryString == "SELECT '\''pages'\'' WHERE 1 = ? AND '\''x'\'' = ? AND 2 = ?"
   and .ExecutionParameters == ["1.50", "'\''it'\'''\''s'\''", "1.50"] and .WorkGroup == "reports" and .QueryExecutionContext.Database == "lakedb"' >requests.ok || fail "unexpected requests: $(cat requests)"
 proved "2500 rows in three pages arrive once each, and parameters are sent separately from the SQL"
 expect 0 query --sql "SELECT 'lost'"

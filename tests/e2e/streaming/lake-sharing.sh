@@ -84,5 +84,5 @@ expect 0 lake-sink --url file:lake --topic orders --expire --retain 1d --at 2999
 assert_records '.[0].expired_rows == 6'
 sha256sum --quiet --check before || fail "maintenance has removed files that are not its topic's"
 expect 1 lake-sink --url file:lake --check
-assert_records 'map(.file | select(startswith("inner/") or startswith("tables/"))) == []'
+assert_records 'all(.file | startswith("inner/") or startswith("tables/") | not)'
 proved "compaction and expiry leave nested lakes and tables, other topics and users' files alone"

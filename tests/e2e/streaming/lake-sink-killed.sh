@@ -45,11 +45,13 @@ assert_stderr "16000 in = 0 written + 16000 held already + 0 rejected"
 proved "the same input again adds nothing"
 
 # check_kills NAME URL MS: each round kills one run within MS milliseconds and one after it has committed some files,
-# then lets a third run finish. The order alternates, since a late kill leaves the next run nothing to commit.
+# then lets a third run finish. The order alternates, since a late kill leaves the next run nothing to commit. On a
+# busy machine a run can finish before this script stops it, so rounds are added until enough kills have hit.
 check_kills() {
   local url=$2 round pid name lake_dir moment moments=(any committed) min_files halfway=0
   has_committed() { [ "$(grep -c lake-file "$OUT")" -ge "$min_files" ]; }
-  for ((round = 1; round <= ROUNDS; round++)); do
+  for ((round = 1; round <= ROUNDS || halfway < ROUNDS / 2; round++)); do
+    [ $round -le $((ROUNDS * 5)) ] || fail "only $halfway kills in $round rounds came between two commits"
     name=$1$round moments=("${moments[1]}" "${moments[0]}")
     for moment in "${moments[@]}"; do
       min_files=$((RANDOM % 8 + 1))
@@ -71,8 +73,7 @@ check_kills() {
     fi
     rm -rf "$name" "$name.got" "$name.reject"
   done
-  [ "$halfway" -ge $((ROUNDS / 5)) ] || fail "only $halfway of $((2 * ROUNDS)) kills came between two commits"
-  proved "$1: killed $((2 * ROUNDS)) times, $halfway of them halfway: each row is there once"
+  proved "$1: killed $((2 * round - 2)) times, $halfway of them halfway: each row is there once"
 }
 
 check_kills folder "file:$WORK" "$run_ms"
@@ -118,12 +119,13 @@ check_kills s3 s3://lake "$run_ms"
 
 # Two concurrent runs. A local lake has a lock. In a bucket, written from two machines, the commit log admits only one
 # of them.
-EXEC="exec" sink two file:two >two.out 2>&1 &
+# The first run stops itself in its first commit, when it certainly holds the lock.
+EXEC="exec strace -D -f -qq -o two.trace -e trace=link,linkat -e inject=link,linkat:signal=STOP:when=1" sink two file:two >two.out 2>&1 &
 pid=$!
-within 10 test -e two/_log/spool/rows-0/.lock
-status=0
-sink twice file:two >"$OUT" 2>"$ERR" || status=$?
-if kill -0 "$pid" 2>/dev/null; then [ "$status" = 3 ] || fail "status $status, not 3, while another run holds the lock"; fi
+within 10 grep -q "stopped by SIGSTOP" two.trace
+expect 3 sink twice file:two
+# strace counts the calls of each thread, so it may stop again.
+while kill -CONT "$pid" 2>/dev/null; do sleep 0.1; done
 wait "$pid" || fail "the first of two failed: $(cat two.out)"
 mkdir elsewhere
 EXEC="exec" sink two s3://lake/two >two.out 2>&1 &

@@ -37,10 +37,13 @@ expect 0 sink once --until end -v
 assert_stderr "0 in = 0 written"
 proved "four partitions, one run: each message is there once; the next run has nothing to do"
 
-halfway=0
+halfway=0 moments=(any committed)
 has_committed() { [ "$(grep -c lake-file "$OUT")" -ge "$min_files" ]; }
-for ((round = 1; round <= ROUNDS; round++)); do
-  for moment in any committed; do
+# See check_kills in lake-sink-killed.sh for the order of the kills and the number of rounds.
+for ((round = 1; round <= ROUNDS || halfway < ROUNDS / 2; round++)); do
+  [ $round -le $((ROUNDS * 5)) ] || fail "only $halfway kills in $round rounds came between two commits"
+  moments=("${moments[1]}" "${moments[0]}")
+  for moment in "${moments[@]}"; do
     min_files=$((RANDOM % 8 + 1))
     : >"$OUT"
     EXEC="exec" sink killed --until end >"$OUT" 2>"$ERR" &
@@ -56,8 +59,7 @@ for ((round = 1; round <= ROUNDS; round++)); do
   [ $((round % 4)) != 1 ] || expect 0 verify_lake killed killed.reject
   rm -rf killed killed.reject
 done
-[ "$halfway" -ge $((ROUNDS / 5)) ] || fail "only $halfway of $((2 * ROUNDS)) kills came between two commits"
-proved "killed $((2 * ROUNDS)) times, $halfway of them halfway: each message is there once"
+proved "killed $((2 * round - 2)) times, $halfway of them halfway: each message is there once"
 
 # Piping the messages from kafka-relay gives the same rows, offsets and files.
 kafka-relay --from topic:R --until end --brokers "$KAFKA" >messages 2>"$ERR"

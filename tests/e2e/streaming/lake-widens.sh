@@ -26,7 +26,7 @@ expect 0 lake-sink --check --url file:lake
 
 sums="SELECT count(*) AS n, CAST(sum(fee) AS text) AS fees, count(shop) AS shops, count(paid) AS paid FROM"
 lake-query --lake file:lake --sql "$sums fees" >result
-jq -e '.n == 5 and (.fees | tonumber) == 12345678901234578 and .shops == 1 and .paid == 1 and (.fees | startswith("12345678901234578.125"))' result >/dev/null ||
+jq_check '.n == 5 and (.fees | tonumber) == 12345678901234578 and .shops == 1 and .paid == 1 and (.fees | startswith("12345678901234578.125"))' result >/dev/null ||
   fail "lake-query finds something else: $(cat result)"
 "$DUCKDB" -c "import duckdb
 print(*duckdb.sql(\"$sums read_parquet('lake/**/*.parquet', union_by_name = true)\").fetchall()[0])" >found

@@ -173,7 +173,7 @@ nifi-flow run native --url "$NIFI" --timeout 15s >"$OUT" 2>"$ERR" || status=$?
 # Succeeds if any processor runs. The `stopped` check reports the stopped count and the total.
 is_running() {
   nifi-flow status native "${connection[@]}" >found || true
-  jq -es 'all(.check != "stopped" or (.current | split(" ") | .[0] != .[2]))' found >/dev/null
+  jq_check -s 'all(.check != "stopped" or (.current | split(" ") | .[0] != .[2]))' found >/dev/null
 }
 nifi-flow run native "${connection[@]}" >"$OUT" 2>"$ERR" &
 pid=$!

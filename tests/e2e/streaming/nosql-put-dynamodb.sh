@@ -63,7 +63,7 @@ proved "only newer rows are written, a repeat changes nothing, and a tombstone b
 table minutes country start
 put_nested() { put --table minutes --pk country --sk window.start --newer-by rev "$@"; }
 echo '{"country":"x'\''\"#k; DROP","window":{"start":1500},"rev":"2026-01-01T00:00:00Z"}' | expect 0 put_nested
-items minutes | jq -e '.start == 1500 and .window.start == 1500' >/dev/null || fail "the table has $(items minutes)"
+items minutes | jq_check '.start == 1500 and .window.start == 1500' >/dev/null || fail "the table has $(items minutes)"
 python3 - >bad <<'END'
 import json
 print(json.dumps({"id": "b", "v": 1}))

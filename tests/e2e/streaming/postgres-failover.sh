@@ -115,7 +115,7 @@ done
 proved "capture continues on the new primary with each change once, also from a state that is ahead of the slot's copy"
 
 expect 0 read_table
-jq -es 'map(.id) | . == unique and .[-2992:] == [range(11; 3003)]' read.rows >/dev/null || fail "the incremental read lost or doubled rows"
+jq_check -s 'map(.id) | . == unique and .[-2992:] == [range(11; 3003)]' read.rows >/dev/null || fail "the incremental read lost or doubled rows"
 proved "an incremental read continues on the other host"
 
 expect 2 follow ahead late

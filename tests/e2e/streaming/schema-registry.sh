@@ -126,7 +126,7 @@ expect 2 sink --in topic:avro-in --url file:lake
 assert_stderr --schema-registry
 expect 0 sink --schema-registry "$SCHEMA_REGISTRY" --in topic:avro-in,mixed --url file:lake --reject lake.reject
 assert_records 'map([.topic, .rows]) | sort == [["avro-in", 2], ["mixed", 2]]'
-jq -es 'last | .schemas["avro-in"].price == "decimal(8,2)"' lake/_log/0*.json >/dev/null || fail "the price does not have its schema's type"
+jq_check -s 'last | .schemas["avro-in"].price == "decimal(8,2)"' lake/_log/0*.json >/dev/null || fail "the price does not have its schema's type"
 expect 0 sink --schema-registry "$SCHEMA_REGISTRY" --in topic:changes-in --url file:tables --table-format iceberg --key id -v
 assert_stderr "3 in = 2 written + 1 held already"
 assert_records 'length == 0'
@@ -137,7 +137,7 @@ expect 2 lake-sink --messages --in framed.messages --url file:piped
 assert_stderr --schema-registry
 expect 0 lake-sink --messages --in framed.messages --url file:piped --schema-registry "$SCHEMA_REGISTRY"
 assert_records 'map(.rows) == [2]'
-jq -es 'last | .schemas["avro-in"].price == "decimal(8,2)"' piped/_log/0*.json >/dev/null || fail "the price does not have its schema's type"
+jq_check -s 'last | .schemas["avro-in"].price == "decimal(8,2)"' piped/_log/0*.json >/dev/null || fail "the price does not have its schema's type"
 kafka-relay --brokers "$KAFKA" --until end --from topic:changes-in |
   expect 0 lake-sink --messages --url file:piped-tables --table-format iceberg --key id --schema-registry "$SCHEMA_REGISTRY" -v
 assert_stderr "3 in = 2 written + 1 held already"

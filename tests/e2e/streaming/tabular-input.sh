@@ -55,7 +55,7 @@ assert_stderr 'line 5: 3 fields, but the header has 2'
 assert_records 'map(.id) == [1]'
 expect 0 rows ragged.csv --reject bad.ndjson
 assert_records 'map(.id) == [1, 3]'
-jq -e '.line == 5 and (tostring | contains("2,too,many") and contains("3 fields"))' bad.ndjson >/dev/null || fail "other reject: $(cat bad.ndjson)"
+jq_check '.line == 5 and (tostring | contains("2,too,many") and contains("3 fields"))' bad.ndjson >/dev/null || fail "other reject: $(cat bad.ndjson)"
 proved "a bad row is reported with its line in the file"
 
 mkfifo live

@@ -49,7 +49,7 @@ head -1 kinds >first
 expect 0 merge apply --in first
 assert_records '.[0] | .updated == 1 and .inserted == 0'
 pg -c "SET TimeZone = 'UTC'" -c "SELECT row_to_json(t) FROM \"s'x\".\"order\"\"; DROP TABLE canary; --\" t WHERE \"id'; --\" = 1" >loaded
-jq -e --slurpfile source first '. as $t | $source[0] | .["a \"b\""] == $t["a \"b\""] and .j == $t.j and .js == $t.js and $t.by == "\\x00ff"
+jq_check --slurpfile source first '. as $t | $source[0] | .["a \"b\""] == $t["a \"b\""] and .j == $t.j and .js == $t.js and $t.by == "\\x00ff"
   and $t.r == 1e-7 and $t.n == 12345.6 and $t.v == "äöü" and $t.ts == "2025-12-31T22:00:00.5+00:00" and $t.d == "2026-02-28" and $t.u == .u' loaded >/dev/null ||
   fail "the values differ: $(cat loaded)"
 proved "every kind of value arrives as it was, whatever tables and columns are called; the same again changes nothing"

@@ -111,6 +111,8 @@ fn cargo_build<'a>(selection: impl IntoIterator<Item = &'a str>) {
     {
         cargo.env_remove(name);
     }
+    // The compiler keeps the real clock (tests/runner/shifted).
+    cargo.env_remove("LD_PRELOAD");
     cargo.current_dir(root()).args(["build", "--quiet"]);
     cargo.arg("--target-dir").arg(bin_dir().parent().expect("target/debug has a parent"));
     cargo.args(selection);
