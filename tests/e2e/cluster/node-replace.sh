@@ -139,7 +139,11 @@ disruptions_allowed_is() {
     jq_check ".disruptionsAllowed == $1 and .currentHealthy == 4" "$OUT"
 }
 within 20 disruptions_allowed_is 0
-expect 3 replace apply cp2 --timeout 4s
+# The timeout covers the whole run, so on a busy machine a short one can end it before the first eviction.
+for timeout in 4s 16s 64s; do
+  expect 3 replace apply cp2 --timeout $timeout
+  ! grep -q 'violate the pod' "$ERR" || break
+done
 assert_records 'any(.step == "drain" and .error == "timeout")'
 assert_stderr 'violate the pod'
 cordoned cp2 || fail "cp2 is not cordoned"
@@ -162,7 +166,7 @@ within 20 make_cp2_leader
 # Kill the run repeatedly: after growing delays, then during the etcd step, then at steps of a few milliseconds.
 apply_cp2=(node-replace apply --node cp2 --kubeconfig "$API_DIR/super-admin.conf" --journal "$WORK/journal-cp2"
   --ca "$E/pki/ca.crt" --cert "$E/pki/client.crt" --key "$E/pki/client.key" "$PLATFORM")
-kills=0 finished=""
+kills=0
 # killed_after MS: starts the apply and kills it after MS milliseconds.
 killed_after() {
   status=0
@@ -185,12 +189,11 @@ text=""
 until [[ $text = *etcd-member* ]] || ! kill -0 $pid 2>/dev/null; do IFS= read -rd '' text <"$WORK/journal-cp2/journal.json" || true; done
 { kill -KILL $pid && wait $pid; } 2>/dev/null || true
 kills=$((kills + 1))
-# The last delays are long enough for the slowest host to finish.
-for n in $(seq 15 2 200) 500 1000 2000 5000 10000; do
+for n in $(seq 15 2 200) 500 1000; do
   killed_after "$n"
-  [ "$status" != 0 ] || { finished=1 && break; }
+  [ "$status" != 0 ] || break
 done
-[ -n "$finished" ] || fail "the apply never finishes"
+"${apply_cp2[@]}" >>"$WORK/killed" 2>"$ERR" || fail "status $? after the kills"
 [ "$(members)" = "cp1 cp3" ] || fail "etcd has $(members)"
 ! node_exists cp2 || fail "cp2 is still a node"
 [ "$(grep -c '"target":"etcd-member/' "$WORK/killed")" -le 1 ] || fail "the member was removed twice"
