@@ -310,6 +310,13 @@ impl Lake {
         self.latest_commit.as_ref().and_then(|latest| latest.held.get(topic)?.get(partition))
     }
 
+    /// Returns whether an entry that was added since the log was read has offsets of a partition.
+    pub(crate) fn has_unread_offsets(&self, topic: &str, partition: &str) -> Result<bool> {
+        let newest = self.store.latest_entry_number()?;
+        Ok(newest > self.entry_count()
+            && self.read_entry(newest)?.held.get(topic).is_some_and(|held| held.contains_key(partition)))
+    }
+
     /// Returns every topic and partition that has committed offsets.
     pub fn partitions(&self) -> impl Iterator<Item = (&str, &str, &CommittedOffsets)> {
         let topics = self.latest_commit.iter().flat_map(|latest| &latest.held);

@@ -168,7 +168,15 @@ impl PartitionWriter {
     ) -> Result<Self> {
         let writer_id = format!("{topic}-{partition}");
         let (spool, lock) = lake.store.lock_spool(&writer_id)?;
-        let pending_intent = lake.pending_intent(topic, partition)?;
+        let mut pending_intent = lake.pending_intent(topic, partition)?;
+        // Only the intent of a partition's first commit tells where it starts. One that follows another writer's
+        // commits, which this run has not read, would make all earlier rows look out of order.
+        if pending_intent.as_ref().is_some_and(|intent| intent.from > start_offset)
+            && lake.committed_offsets(topic, partition).is_none()
+            && lake.has_unread_offsets(topic, partition)?
+        {
+            pending_intent = None;
+        }
         if let Some(committed) = lake.committed_offsets(topic, partition)
             && pending_intent.is_none()
             && let Some(intent) = lake.last_intent(topic, partition)?.filter(|last| last.from < committed.to)
@@ -617,6 +625,21 @@ mod tests {
             commit_rows(&mut appending, late_rows, true).unwrap();
             assert_eq!(stored_rows(&directory), [&[r#"{"a":1}"#], late_rows].concat());
         }
+    }
+
+    #[test]
+    fn a_writer_that_is_two_commits_behind_is_fenced_and_rejects_no_row() {
+        let directory = tempfile::tempdir().unwrap();
+        let (mut behind, mut ahead) = (lake(&directory), lake(&directory));
+        for offset in 0..2 {
+            let mut writer = open_writer(&ahead);
+            writer.push(offset, ROW).unwrap();
+            writer.commit(&mut ahead, offset + 1).unwrap();
+        }
+        let mut writer = open_writer(&behind);
+        assert!(matches!(writer.push(0, ROW).unwrap(), PushOutcome::Accepted));
+        assert!(matches!(writer.commit(&mut behind, 1), Err(Error::Fenced { .. })));
+        assert_eq!(stored_rows(&directory).len(), 2);
     }
 
     #[test]
