@@ -2,6 +2,7 @@
 # Real keepalived follows ha-vipcheck's track file, runs ha-vipcheck as a script, and reports transitions to ha-notify.
 # Weight: 0.5
 # Needs: root, need_lab
+# Clock: real, since the check that keepalived runs as a script fails with a shifted one
 # Shares: lab
 . "$(dirname "$0")/../lib.sh"
 lab_ready lb-render lb-apply ha-vipcheck ha-notify
