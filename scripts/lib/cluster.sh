@@ -12,6 +12,8 @@ LIB=$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")
 
 # The hosts' directory for documents and, during a plan, for commands.
 DIR=/run/bareplane
+# It stands for DIR in all that is sent to the hosts. A plan has its own, so that no apply reads its files.
+OWN_DIR=$DIR
 # shellcheck disable=SC2034 # for the flows
 HOST_ARGS=(--host '{name}' "$DIR/platform.yaml")
 # The meaning of a host's status 1 (see `cluster-flow results`), more options of ssh-fan, and a decision's subject.
@@ -70,6 +72,7 @@ start_flow() {
   flow start "$1" -- "${@:2}"
   for file in "$WORK"/variables/*; do mapfile -d '' -t "${file##*/}" <"$file"; done
   trap 'clean_up $?' EXIT
+  [ "$VERB" = apply ] || { OWN_DIR=$DIR/plan-${WORK##*.} && at_exit remove_own_dir; }
   [ "$FORMAT" != text ] || start_renderer
 }
 
@@ -120,7 +123,11 @@ progress() {
 
 # ssh_fan HOSTS VERB ARG…: ssh-fan with the common options, and with its own output and status.
 ssh_fan() { ! has "$1" || fan_out "${@:2}"; }
-fan_out() { ssh-fan "$1" --hosts "$WORK/hosts" "${SSH_OPTIONS[@]}" --control-path "$WORK/ssh" --keep 2m "${@:2}"; }
+fan_out() {
+  local args=("${@:2}")
+  ssh-fan "$1" --hosts "$WORK/hosts" "${SSH_OPTIONS[@]}" --control-path "$WORK/ssh" --keep 2m "${args[@]//$DIR\//$OWN_DIR/}"
+}
+remove_own_dir() { ssh_fan all run --raw -- "umount $DIR/bin; rm -rf $DIR/" &>/dev/null; }
 
 # output_of HOST ARG…: runs a command on the one host, and prints its standard output, which must be text.
 output_of() { { ssh_fan "$1" run --limit-output 67108864 -- "${@:2}" || true; } | ask stdout; }
@@ -144,7 +151,11 @@ slowly() { local FAN_OPTIONS=(--host-timeout 45m) && "$@"; }
 # run_command HOSTS COMMAND ARG…: runs one of Bareplane's commands on the hosts.
 run_command() { fan "$1" run --records "${FAN_OPTIONS[@]}" -- "$BIN/$2" "${@:3}"; }
 # run_step HOSTS ARG…: runs a step of node-step(1) on the hosts.
-run_step() { fan "$1" script --records "${FAN_OPTIONS[@]}" "$LIB/on-host" "$BIN" "${@:2}"; }
+run_step() {
+  local dir=()
+  [[ $VERB = apply || $2 = commands || $2 = runnable ]] || dir=(--dir "$DIR/")
+  fan "$1" script --records "${FAN_OPTIONS[@]}" "$LIB/on-host" "$BIN" "${dir[@]}" "${@:2}"
+}
 # run_lone_step HOSTS ARG…: the same, for a flow that installs nothing.
 run_lone_step() { local BIN=$TEMPORARY_BIN && install_commands "$1" node-step && run_step "$@"; }
 
@@ -174,7 +185,7 @@ node_roll() {
   [ -e "$WORK/node-roll${BIN//\//-}" ] || { install_commands rolling node-roll && touch "$WORK/node-roll${BIN//\//-}"; }
   shift 2
   while [ $# -gt 0 ] && [ "$1" != -- ]; do args+=("$1") && shift; done
-  node-roll "${args[@]}" "$PLATFORM" "$@"
+  node-roll "${args[@]//$DIR\//$OWN_DIR/}" "$PLATFORM" "$@"
 }
 
 # roll HOSTS [OPTION…] [-- STEP ARG…]: plans or applies a roll. Any failure but a plan's status 1 ends the run.

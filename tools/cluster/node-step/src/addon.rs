@@ -20,7 +20,6 @@ use crate::step::{
     ADMIN_CONF, RUN_DIR, Result, Step, Stop, exists, last_lines, read_file, text, with_retries,
 };
 
-const FILES: &str = "/run/bareplane/addons";
 /// A file for each installed add-on, by which cluster-up knows to look for leftovers.
 const MARKERS: &str = "/var/lib/bareplane/addons";
 const MANAGER: [&str; 3] = ["--server-side", "--field-manager", "bareplane"];
@@ -72,17 +71,20 @@ pub(crate) fn run(step: &mut Step, args: &Args) -> Result {
     if args.operation == Operation::Leftovers {
         return report_leftovers(step, &args.name);
     }
-    let lock = Retry::new(Duration::from_secs(1), Duration::from_secs(2))
-        .timeout(Duration::from_mins(1))
-        .run(|| Lock::acquire(format!("{RUN_DIR}/addons.lock").as_ref()));
-    let _lock = lock.context("waiting for another run that installs add-ons")?;
+    let lock = step.is_apply().then(|| {
+        Retry::new(Duration::from_secs(1), Duration::from_secs(2))
+            .timeout(Duration::from_mins(1))
+            .run(|| Lock::acquire(format!("{RUN_DIR}/addons.lock").as_ref()))
+    });
+    let _lock = lock.transpose().context("waiting for another run that installs add-ons")?;
+    let files = format!("{}/addons", step.dir);
     // With --namespace, kubectl would refuse objects that name another one.
-    let kubeconfig = format!("{FILES}/kubeconfig");
-    step.call(&["install", "-m", "0600", ADMIN_CONF, &kubeconfig])?;
-    step.search_path.0.insert(0, format!("{RUN_DIR}/bin").into());
+    let kubeconfig = format!("{files}/kubeconfig");
+    step.call(&["install", "-D", "-m", "0600", ADMIN_CONF, &kubeconfig])?;
+    step.search_path.0.insert(0, format!("{}/bin", step.dir).into());
     step.environment = vec![("KUBECONFIG", kubeconfig)];
     step.environment.extend(
-        ["HELM_CACHE_HOME", "HELM_CONFIG_HOME", "HELM_DATA_HOME"].map(|it| (it, format!("{FILES}/helm"))),
+        ["HELM_CACHE_HOME", "HELM_CONFIG_HOME", "HELM_DATA_HOME"].map(|it| (it, format!("{files}/helm"))),
     );
     step.call(&["kubectl", "config", "set-context", "--current", "--namespace", &args.namespace])?;
     let addon = Addon { step, args };
@@ -132,7 +134,7 @@ struct Addon<'a, 'b> {
 
 impl Addon<'_, '_> {
     fn file(&self, extension: &str) -> String {
-        format!("{FILES}/{}.{extension}", self.args.name)
+        format!("{}/addons/{}.{extension}", self.step.dir, self.args.name)
     }
 
     fn record_name(&self) -> String {

@@ -4,7 +4,7 @@ use clap::Args as Group;
 use platform::Selinux;
 use records::{Action, Change, FileRecord};
 
-use crate::step::{self, PLATFORM, Result, Step, exists, pass_on_messages, text};
+use crate::step::{self, Result, Step, exists, pass_on_messages, text};
 
 const WATCHER: &str = "bareplane-vipcheck";
 /// The units, in the order in which they start.
@@ -33,16 +33,16 @@ pub(crate) fn set_up(step: &mut Step, args: &Args) -> Result {
         "--tools-dir",
         &bin,
         "--json",
-        PLATFORM,
+        "-",
     ];
-    let rendered = step.run(&render, "")?;
+    let rendered = step.run(&render, step.document()?)?;
     pass_on_messages(&rendered, 0)?;
     let files: Vec<FileRecord> = step::records(&rendered.stdout);
     // A unit has a file or a drop-in. There is no watcher if keepalived runs the check itself.
     let is_rendered = |unit: &str| files.iter().any(|file| file.path.contains(&format!("/{unit}.service")));
     let drops_watcher = !is_rendered(WATCHER) && exists(&format!("/etc/systemd/system/{WATCHER}.service"));
     let has_selinux =
-        step::platform()?.is_some_and(|platform| platform.defaults.selinux == Selinux::Configure);
+        step.platform()?.is_some_and(|platform| platform.defaults.selinux == Selinux::Configure);
     let options: Vec<_> =
         drops_watcher.then_some("--prune").into_iter().chain(has_selinux.then_some("--selinux")).collect();
     let input = text(&rendered.stdout);

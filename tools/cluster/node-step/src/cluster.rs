@@ -5,7 +5,7 @@ use process::ProcessExit;
 use records::Action;
 
 use crate::step::{
-    CA_CERTIFICATE, PLATFORM, Result, Step, failure, pass_on_messages, read_file, text, with_retries,
+    CA_CERTIFICATE, RUN_DIR, Result, Step, failure, pass_on_messages, read_file, text, with_retries,
 };
 
 #[derive(Group)]
@@ -34,7 +34,7 @@ pub(crate) fn create_ca(step: &mut Step, host: &Host) -> Result {
         return Ok(());
     }
     step.change(CA_CERTIFICATE, Action::Create, |step| {
-        let config = step.run(&["kubeadm-init", "render", "--host", &host.name, PLATFORM], "")?;
+        let config = step.run(&["kubeadm-init", "render", "--host", &host.name, "-"], step.document()?)?;
         pass_on_messages(&config, 0)?;
         step.feed(
             &["kubeadm", "init", "phase", "certs", "ca", "--config", "/dev/stdin"],
@@ -75,7 +75,9 @@ pub(crate) fn apply_manifest(step: &mut Step, Manifest { file }: &Manifest) -> R
     if !differs {
         return Ok(());
     }
-    step.change(file, Action::Update, |step| Ok(with_retries(|| step.read(&kubectl("apply")).map(drop))?))
+    // The records and the history name the same path in every run.
+    let path = file.replacen(&step.dir, RUN_DIR, 1);
+    step.change(&path, Action::Update, |step| Ok(with_retries(|| step.read(&kubectl("apply")).map(drop))?))
 }
 
 /// In a new cluster, the first node that becomes ready gets all DNS pods. Their anti-affinity puts a new one elsewhere.

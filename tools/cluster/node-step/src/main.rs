@@ -1,7 +1,7 @@
 //! Runs one step of a cluster flow on this host.
 //!
 //! cluster-up(1), cluster-reset(1) and cluster-kubeconfig(1) copy it to the hosts and
-//! call it as root. They put the platform document at `/run/bareplane/platform.yaml`.
+//! call it as root. They put the platform document into `--dir`, as `platform.yaml`.
 //! Run a step by hand to see why it fails:
 //!
 //! ```sh
@@ -44,6 +44,9 @@ use crate::step::{Result, Step};
 
 #[derive(Parser)]
 struct Args {
+    /// The run's directory on this host
+    #[arg(long, value_name = "DIR", default_value = step::RUN_DIR)]
+    dir: String,
     #[command(subcommand)]
     command: Command,
 }
@@ -72,7 +75,7 @@ enum Command {
     Manifest(WithMode<cluster::Manifest>),
     /// Replace a DNS pod if all run on one node, although another is ready
     SpreadDns(WithMode<()>),
-    /// Install or remove an add-on whose files are in /run/bareplane/addons
+    /// Install or remove an add-on whose files are in DIR/addons
     Addon(WithMode<addon::Args>),
     /// Set up the timer that backs up a control plane; `check` only validates the schedule
     BackupTimer(WithMode<backup_timer::Args>),
@@ -116,7 +119,7 @@ fn main() -> ExitCode {
 }
 
 fn run(args: &Args, out: &mut Out) -> cli::Result {
-    let mut step = Step::new(out)?;
+    let mut step = Step::new(args, out)?;
     let result = dispatch(&args.command, &mut step);
     step.finish(result)
 }

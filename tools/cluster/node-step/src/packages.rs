@@ -11,7 +11,7 @@ use node::package_manager::{CONTAINERD_PACKAGES, KUBERNETES_PACKAGES, Package};
 use records::{Action, Finding, Severity};
 use version::SemanticVersion as Version;
 
-use crate::step::{self, KUBELET_CONF, MAX_DURATION, Result, Step, Stop, exists, read_file};
+use crate::step::{KUBELET_CONF, MAX_DURATION, Result, Step, Stop, exists, read_file};
 
 /// The kubelet needs version 1 of the CRI API, which containerd has since 1.6.
 pub(crate) const OLDEST_CONTAINERD: &str = "1.6";
@@ -223,7 +223,7 @@ pub(crate) fn detect_manager(step: &Step) -> std::result::Result<PackageManager,
 
 fn refreshed_manager(step: &Step) -> cli::Result<PackageManager> {
     let mut manager = detect_manager(step).unavailable(CONTEXT)?;
-    if let Some(platform) = step::platform()? {
+    if let Some(platform) = step.platform()? {
         manager = manager.with_proxy(&platform);
     }
     if let Some(warning) = manager.refresh().context("fetching the package lists")? {

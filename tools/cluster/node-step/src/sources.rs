@@ -14,7 +14,7 @@ use records::{Finding, Severity, Status};
 use version::SemanticVersion as Version;
 
 use crate::packages::{self, Containerd, DOCKER_FIX, OLDEST_CONTAINERD, parse_version};
-use crate::step::{self, KUBELET_CONF, PLATFORM, RUN_DIR, Result, Step, exists, text};
+use crate::step::{self, KUBELET_CONF, RUN_DIR, Result, Step, exists, text};
 
 #[derive(Group)]
 #[group(skip)]
@@ -77,8 +77,8 @@ fn stage(step: &Step, args: &Args, root: &str) -> Result<Vec<Finding>> {
         return Ok(Vec::new());
     }
     let words = ["repo-setup", "apply", "--root", root, "--host", &args.name].into_iter();
-    let words: Vec<_> = words.chain(args.setup.iter().map(String::as_str)).chain([PLATFORM]).collect();
-    let output = step.run(&words, "")?;
+    let words: Vec<_> = words.chain(args.setup.iter().map(String::as_str)).chain(["-"]).collect();
+    let output = step.run(&words, step.document()?)?;
     let mut findings: Vec<Finding> = step::records(&output.stdout);
     findings.retain(|finding| finding.check.starts_with("key") && finding.status == Status::Fail);
     if findings.is_empty() && !matches!(output.exit, ProcessExit::Code(0 | 1)) {
@@ -99,7 +99,7 @@ fn query(step: &Step, args: &Args, needed: &[&str], root: &str) -> Result<Vec<Fi
         finding.with_current(cause.replace(root, ""))
     };
     let manager = match packages::detect_manager(step) {
-        Ok(manager) => manager.with_staged_sources(root.as_ref(), step::platform()?.as_ref()),
+        Ok(manager) => manager.with_staged_sources(root.as_ref(), step.platform()?.as_ref()),
         Err(error) => {
             let finding = step.finding("packages", &error.message, "install these packages yourself");
             return Ok(vec![finding.with_expected(needed.join(" "))]);

@@ -13,10 +13,9 @@ use platform::Platform;
 use process::{ProcessExit, Retry, RunOptions, RunOutput};
 use records::{Action, Change, Finding, Rule, Severity, Status};
 
-use crate::Mode;
+use crate::{Args, Mode};
 
 pub(crate) const RUN_DIR: &str = "/run/bareplane";
-pub(crate) const PLATFORM: &str = "/run/bareplane/platform.yaml";
 pub(crate) const ADMIN_CONF: &str = "/etc/kubernetes/admin.conf";
 pub(crate) const KUBELET_CONF: &str = "/etc/kubernetes/kubelet.conf";
 pub(crate) const CA_CERTIFICATE: &str = "/etc/kubernetes/pki/ca.crt";
@@ -24,6 +23,7 @@ pub(crate) const CA_CERTIFICATE: &str = "/etc/kubernetes/pki/ca.crt";
 pub(crate) const MAX_DURATION: Duration = Duration::from_hours(24);
 /// The flow in whose name findings and history are written.
 const FLOW: &str = "cluster-up";
+const MAX_DOCUMENT_BYTES: u64 = 16 << 20;
 const HISTORY_FILE: &str = "/var/lib/bareplane/history.ndjson";
 const LOCK_TIMEOUT: Duration = Duration::from_mins(5);
 /// The API is briefly unavailable while control planes join.
@@ -58,6 +58,10 @@ pub(crate) type Result<T = ()> = std::result::Result<T, Stop>;
 pub(crate) struct Step<'a> {
     pub(crate) out: &'a mut Out,
     pub(crate) mode: Mode,
+    /// The run's directory.
+    pub(crate) dir: String,
+    /// The text of the platform document, if there is one.
+    document: Option<String>,
     /// The target of the records.
     pub(crate) target: String,
     pub(crate) search_path: SearchPath,
@@ -70,7 +74,7 @@ pub(crate) struct Step<'a> {
 }
 
 impl<'a> Step<'a> {
-    pub(crate) fn new(out: &'a mut Out) -> cli::Result<Self> {
+    pub(crate) fn new(args: &Args, out: &'a mut Out) -> cli::Result<Self> {
         let mut search_path = SearchPath::with_system_directories(env::var_os("PATH").as_deref());
         // Unlike the executable's path, the name of the call is not resolved to the target of a link.
         let called_as = PathBuf::from(env::args_os().next().unwrap_or_default());
@@ -80,8 +84,12 @@ impl<'a> Step<'a> {
         if !search_path.0.contains(&commands) {
             search_path.0.insert(0, commands.clone());
         }
+        let path = format!("{}/platform.yaml", args.dir);
+        let input = exists(&path).then(|| Input::File(path.into()));
         Ok(Self {
             out,
+            dir: args.dir.trim_end_matches('/').to_owned(),
+            document: input.map(|input| input.read_text(MAX_DOCUMENT_BYTES)).transpose()?,
             mode: Mode::Plan,
             target: cli::host_name(None)?,
             search_path,
@@ -108,6 +116,23 @@ impl<'a> Step<'a> {
     /// Returns the subcommand that another of Bareplane's commands gets.
     pub(crate) fn verb(&self) -> &'static str {
         if self.is_apply() { "apply" } else { "plan" }
+    }
+
+    /// Returns the text of the platform document, for another command's standard input.
+    pub(crate) fn document(&self) -> cli::Result<&str> {
+        let missing = || Error::invalid(format!("reading {}/platform.yaml", self.dir), "no such file");
+        self.document.as_deref().ok_or_else(missing)
+    }
+
+    /// Returns the platform document, if there is one.
+    pub(crate) fn platform(&self) -> cli::Result<Option<Platform>> {
+        let parse = |text: &str| {
+            platform::parse(text).or_else(|problems| {
+                typography::normalize_document(text).map_or(Err(problems), |text| platform::parse(&text))
+            })
+        };
+        let platform = self.document.as_deref().map(parse).transpose();
+        platform.map_err(|problems| Error::invalid_all("reading the platform document", problems))
     }
 
     /// Takes the node's lock, unless this is a plan.
@@ -244,11 +269,6 @@ pub(crate) fn exists(path: &str) -> bool {
 /// Returns a file's text; an empty one if it cannot be read.
 pub(crate) fn read_file(path: &str) -> String {
     text(&fs::read(path).unwrap_or_default())
-}
-
-/// Returns the platform document, if a flow has copied it.
-pub(crate) fn platform() -> cli::Result<Option<Platform>> {
-    exists(PLATFORM).then(|| Input::File(PLATFORM.into()).parse_document(platform::parse)).transpose()
 }
 
 /// Returns the records of one type among the lines of a command's output.
